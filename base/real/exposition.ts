@@ -6,11 +6,13 @@
  * Rendering yields to the event loop every millisecond or two, however large the response is.
  * Concurrent scrapes share one rendering.
  */
+
 import { readdir, stat } from 'node:fs/promises'
 import type { Registry } from 'prom-client'
 import { assert } from '../assert.ts'
 import { type Clock, delay } from '../clock.ts'
 import { Histogram, type Labels, type MetricFamily, type Metrics } from '../metrics.ts'
+import { nextTurn, Slices } from '../slices.ts'
 
 /** Gauges that are named like counters, which `promtool check metrics` rejects. */
 const MISNAMED = [
@@ -93,31 +95,25 @@ export class PrometheusMetrics implements Metrics {
     if (this.#hasProcess) {
       const openFiles = await countOpenFiles()
       pieces.push(Buffer.from(await this.#processText(exposition, openFiles)))
-      await this.#yieldToEventLoop()
+      await nextTurn(this.#clock)
     }
     let text = ''
-    let sinceMs = this.#clock.monotonicMs()
+    const slices = new Slices(this.#clock, SLICE_MS)
     for (const family of [...this.#families.values()]) {
       const series: Series[] = []
       family.collect((labels, value) => series.push({ labels, value }))
       if (series.length > 0) text += renderHead(family, exposition)
       for (let at = 0; at < series.length; at++) {
         text += renderSeries(family.name, series[at]!)
-        if (at % SERIES_AT_ONCE !== 0 || this.#clock.monotonicMs() - sinceMs < SLICE_MS) continue
+        if (at % SERIES_AT_ONCE !== 0 || !slices.isOver()) continue
         pieces.push(Buffer.from(text))
         text = ''
-        await this.#yieldToEventLoop()
-        sinceMs = this.#clock.monotonicMs()
+        await slices.rest()
       }
     }
     if (exposition === 'openmetrics') text += '# EOF\n'
     pieces.push(Buffer.from(text))
     return pieces
-  }
-
-  /** Yields to the event loop, so that pending events are handled. */
-  #yieldToEventLoop(): Promise<void> {
-    return new Promise((resolve) => this.#clock.soon(resolve))
   }
 
   async #processText(exposition: Exposition, openFiles: number | undefined): Promise<string> {

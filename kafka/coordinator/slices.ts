@@ -1,5 +1,10 @@
-/** Spreads a long loop over several turns of the event loop. */
+/**
+ * Spreads a search over several turns of the event loop. It counts work instead of time, because
+ * most items cost less than reading the clock.
+ */
+
 import type { Clock } from '../../base/clock.ts'
+import { nextTurn } from '../../base/slices.ts'
 
 /** A few milliseconds of work. One unit is one step of a pattern on one character. */
 const WORK_PER_TURN = 50_000
@@ -15,7 +20,7 @@ export async function visitInSlices<T>(
   let work = 0
   for (const item of items) {
     if (work >= WORK_PER_TURN) {
-      await new Promise<void>((resolve) => clock.soon(resolve))
+      await nextTurn(clock)
       work = 0
     }
     work += ITEM_WORK + visit(item)

@@ -1,6 +1,8 @@
 /** Implements `Client`, on the real network or in a simulation. */
+
 import { UserError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
+import { nextTurn } from '../../base/slices.ts'
 import type { Codec } from '../../base/wire/batch/compression.ts'
 import { adminOf } from './admin/admin.ts'
 import type { Admin } from './admin/types.ts'
@@ -156,7 +158,7 @@ export class ConnectedClient implements Client {
   /** Runs before a signal ends the process. The program may still send, or close the client. */
   async #flush(): Promise<void> {
     await Promise.all([this.#producer.flush(), this.#awaitTransactions(CLOSE_TIMEOUT_MS)])
-    await new Promise<void>((resolve) => this.#deps.cluster.clock.soon(resolve))
+    await nextTurn(this.#deps.cluster.clock)
     await this.#closing
   }
 

@@ -1,5 +1,6 @@
 /** Sends the batches that become ready in one turn of the event loop in one request per broker. */
 
+import { nextTurn } from '../../base/slices.ts'
 import { produce } from '../../base/wire/messages/00-produce.ts'
 import { type Infer, ZERO_UUID } from '../../base/wire/schema.ts'
 import type { Cluster } from './cluster.ts'
@@ -75,7 +76,7 @@ export class ProduceRequests {
 
   #begin(leaderId: number): Request {
     const batches: EncodedBatch[] = []
-    const results = new Promise<void>((resolve) => this.#cluster.clock.soon(resolve)).then(() => {
+    const results = nextTurn(this.#cluster.clock).then(() => {
       if (this.#open.get(leaderId)?.batches === batches) this.#open.delete(leaderId)
       return this.#exchange(leaderId, batches)
     })

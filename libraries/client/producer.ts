@@ -5,6 +5,7 @@
  *
  * Invariant: a call fails only for a reason that concerns its own records or its partition.
  */
+import { nextTurn } from '../../base/slices.ts'
 import {
   MESSAGE_TOO_LARGE,
   RECORD_LIST_TOO_LARGE,
@@ -315,7 +316,7 @@ export class Producer {
     let outage: Error | undefined
     for (;;) {
       // The callers that the last acknowledgement has woken get their records into this batch.
-      await new Promise<void>((resolve) => clock.soon(resolve))
+      await nextTurn(clock)
       const batch = batches.shift()
       if (batch === undefined) break
       // An expired batch must not wait for another request timeout after the one before it.

@@ -8,6 +8,7 @@
  * does not ask again once that has been rejected.
  */
 
+import { nextTurn } from '../../base/slices.ts'
 import type { ApiSchema } from '../../base/wire/api-schema.ts'
 import {
   CONCURRENT_TRANSACTIONS,
@@ -295,7 +296,7 @@ export class TransactionalProducer {
   /** Adds all the partitions that join during this turn of the event loop with one request. */
   #addSoon(identity: Identity): Joining {
     const topics = new Map<string, number[]>()
-    const added = new Promise<void>((resolve) => this.#cluster.clock.soon(resolve)).then(() => {
+    const added = nextTurn(this.#cluster.clock).then(() => {
       this.#joining = undefined
       return this.#add(topics, identity)
     })

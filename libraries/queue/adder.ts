@@ -4,8 +4,10 @@
  *
  * Invariants: operations take effect in the order of the calls, and so do jobs with the same key.
  */
+
 import { UserError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
+import { nextTurn } from '../../base/slices.ts'
 import {
   CLUSTER_AUTHORIZATION_FAILED,
   INVALID_REQUEST,
@@ -140,7 +142,7 @@ export class Adder {
   async #run(): Promise<void> {
     this.#isRunning = true
     while (this.#calls.length > 0) {
-      await new Promise<void>((resolve) => this.#cluster.clock.soon(resolve))
+      await nextTurn(this.#cluster.clock)
       const calls = this.#calls.splice(0, roundSize(this.#calls))
       const results = await this.#perform(calls).catch((error) => calls.map(() => error as Error))
       for (const [at, { resolve, reject }] of calls.entries()) {

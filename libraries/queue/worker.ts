@@ -5,9 +5,11 @@
  * not those that have timed out. A job on a spare delivery runs alone until its result is
  * confirmed, so that the broker can blame a crash on it.
  */
+
 import type { Timer } from '../../base/clock.ts'
 import type { Random } from '../../base/random.ts'
 import { RepeatedLine } from '../../base/repeated-line.ts'
+import { Slices } from '../../base/slices.ts'
 import { UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION } from '../../base/wire/errors.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { hasCode } from '../client/errors.ts'
@@ -218,7 +220,7 @@ export class QueueWorker<T> {
     if (this.#isAbandoned || this.#isExclusive || this.#waiting.length === 0) return
     if (this.#sliceTimer !== undefined) return
     const { clock } = this.#deps.cluster
-    const sliceEndMs = clock.monotonicMs() + SLICE_MS
+    const slice = new Slices(clock, SLICE_MS)
     let isOver = false
     const deliveries = this.#waiting
     this.#waiting = []
@@ -231,7 +233,7 @@ export class QueueWorker<T> {
       if (waitMs > 0 || isFull || this.#mustRunAlone(delivery)) this.#waiting.push(delivery)
       else {
         this.#run(delivery).catch((error) => this.#fail(error))
-        isOver = clock.monotonicMs() > sliceEndMs
+        isOver = slice.isOver()
       }
     }
     if (isOver) {

@@ -4,6 +4,7 @@
  */
 
 import type { Clock } from '../../base/clock.ts'
+import { Slices } from '../../base/slices.ts'
 import { replicationFactorOf } from '../../base/wire/replication-factor.ts'
 import { isInternalTopic } from '../../base/wire/topic-names.ts'
 import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
@@ -93,8 +94,8 @@ export class PlacementReview {
       const request = { ...nodes, goal: 'rebalance', replicationFactor: 0, sizes: [], disks: [] }
       this.#steps = planCluster(context(), request)
     }
-    const pauseAtMs = clock.monotonicMs() + TURN_MS
-    while (this.#steps !== undefined && clock.monotonicMs() < pauseAtMs) {
+    const slice = new Slices(clock, TURN_MS)
+    while (this.#steps !== undefined && !slice.isOver()) {
       const step = this.#steps.next()
       if (step.done !== true) continue
       this.#plan = step.value

@@ -1,5 +1,7 @@
 /** Removes the series of topics and groups that a user may not describe from rendered metrics. */
+
 import type { Clock } from '../../base/clock.ts'
+import { nextTurn } from '../../base/slices.ts'
 import type { ClientPermissions } from '../../kafka/client-permissions.ts'
 
 /** A quote inside a label value is escaped, so this cannot match within a value. */
@@ -40,7 +42,7 @@ export async function visibleSeries(
     const visible = lines.filter(isVisible)
     hidden += lines.length - visible.length
     pieces.push(visible.length === lines.length ? piece : Buffer.from(visible.join('\n')))
-    await new Promise<void>((resolve) => clock.soon(resolve))
+    await nextTurn(clock)
   }
   return { pieces, hidden }
 }

@@ -6,17 +6,18 @@
  * has committed its records. The log of an unknown topic is deleted only if the metadata records
  * the topic's deletion. Otherwise the metadata may be older than the log, so the log is kept.
  */
+
 import { Backoff } from '../../base/backoff.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
+import { Slices } from '../../base/slices.ts'
 import type { MetadataDelta } from '../../kafka/metadata/image/apply.ts'
 import {
   type MetadataImage,
   type PartitionImage,
   topicById,
 } from '../../kafka/metadata/image/image.ts'
-import { Slices } from '../../storage/log/concurrency.ts'
 import type { PartitionLog } from '../../storage/log/partition-log.ts'
 import type { ListedLog, LogStore } from '../../storage/log/store/store.ts'
 import { endOfLog, type LogEnd, type LogEndQuery, NO_LOG } from './log-ends.ts'

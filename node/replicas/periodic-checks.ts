@@ -2,10 +2,9 @@
  * Checks registered items periodically until each one is done. All items share one timer, which
  * runs only while there is something to check.
  */
-import type { Clock, Timer } from '../../base/clock.ts'
 
-/** Maximum time for which the checks block the event loop. */
-const SLICE_MS = 5
+import type { Clock, Timer } from '../../base/clock.ts'
+import { Slices } from '../../base/slices.ts'
 
 export interface PeriodicChecksOptions<T> {
   readonly clock: Clock
@@ -48,9 +47,10 @@ export class PeriodicChecks<T> {
     if (this.#isClosed) return
     const { clock, check } = this.#options
     const nowMs = clock.monotonicMs()
+    const slice = new Slices(clock)
     for (let next = items.next(); next.done !== true; next = items.next()) {
       if (!check(next.value, nowMs)) this.#items.delete(next.value)
-      if (clock.monotonicMs() - nowMs < SLICE_MS) continue
+      if (!slice.isOver()) continue
       clock.soon(() => this.#check(items))
       return
     }

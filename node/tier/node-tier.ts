@@ -2,14 +2,16 @@
  * The object store of a node, and the work that uses it for each partition that the node leads. A
  * node without a store has none of this.
  */
+
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import { ObjectStoreError } from '../../base/object-store.ts'
+import { Slices } from '../../base/slices.ts'
 import type { World } from '../../base/world.ts'
 import { storeConfigOf } from '../../kafka/config/object-store.ts'
 import { type MetadataImage, topicById } from '../../kafka/metadata/image/image.ts'
 import type { Partition } from '../../replication/partition.ts'
-import { Slices, Slots } from '../../storage/log/concurrency.ts'
+import { Slots } from '../../storage/log/concurrency.ts'
 import { BlockCache } from '../../storage/tier/block-cache.ts'
 import { Bucket } from '../../storage/tier/bucket.ts'
 import type { TierAccess } from '../../storage/tier/reader.ts'

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { SimClock } from '../../base/sim/clock.ts'
 import { Scheduler } from '../../base/sim/scheduler.ts'
-import { Lock, SharedWork, Slices, Starts } from './concurrency.ts'
+import { Slices } from '../../base/slices.ts'
+import { Lock, SharedWork, Starts } from './concurrency.ts'
 
 describe('storage/log/concurrency: SharedWork', () => {
   it('shares one further run among the calls that arrive during a run', async () => {

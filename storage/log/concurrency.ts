@@ -1,10 +1,12 @@
 /**
  * Concurrency primitives for background work: `SharedWork` coalesces calls, `Lock` is a mutex,
- * `Slots` is a semaphore, and `Slices` and `Starts` yield to the event loop during long work.
+ * `Slots` is a semaphore, and `Starts` yields to the event loop during a burst.
  */
+
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import { isShortage } from '../../base/errors.ts'
+import { Slices } from '../../base/slices.ts'
 
 /**
  * Runs one operation at a time. All calls that arrive during a run share the next run.
@@ -111,39 +113,6 @@ export async function allOf(work: readonly Promise<unknown>[]): Promise<void> {
   // Callers retry after a shortage of disk space or file descriptors, so throw any other error
   // first. A shortage must not hide a failed fsync.
   if (errors.length > 0) throw errors.find((error) => !isShortage(error)) ?? errors[0]
-}
-
-const SLICE_MS = 2
-
-/**
- * Divides long work into time slices and yields to the event loop between them. Workers that share
- * an instance yield together and then share the next slice.
- */
-export class Slices {
-  readonly #clock: Clock
-  #since: number
-  #rest: Promise<void> | undefined = undefined
-
-  constructor(clock: Clock) {
-    this.#clock = clock
-    this.#since = clock.monotonicMs()
-  }
-
-  isOver(): boolean {
-    return this.#clock.monotonicMs() - this.#since >= SLICE_MS
-  }
-
-  /** Yields without a timer, because timers that keep becoming due can starve Node's I/O. */
-  rest(): Promise<void> {
-    this.#rest ??= new Promise((resolve) => {
-      this.#clock.soon(() => {
-        this.#rest = undefined
-        this.#since = this.#clock.monotonicMs()
-        resolve()
-      })
-    })
-    return this.#rest
-  }
 }
 
 /**

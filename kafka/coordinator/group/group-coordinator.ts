@@ -11,6 +11,7 @@ import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { Logger } from '../../../base/logger.ts'
 import type { Random } from '../../../base/random.ts'
+import { SlicedTasks } from '../../../base/slices.ts'
 import type { Turn } from '../../../base/turn.ts'
 import { partitionOf } from '../../../base/wire/coordinator-partition.ts'
 import {
@@ -114,7 +115,6 @@ import { joinError, syncError } from './rebalance.ts'
 import { RebalanceHistory } from './rebalance-history.ts'
 import { type GroupRecord, groupRecords, OFFSETS_TOPIC } from './records.ts'
 import { ShareGroups, type ShareGroupsDeps } from './share/share-groups.ts'
-import { TimeSlices } from './time-slices.ts'
 import { TurnBudget } from './turn-budget.ts'
 
 export interface GroupCoordinatorDeps {
@@ -169,7 +169,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     this.#consumerApis = new ConsumerApis({ random, options, patterns, shardOf })
     const { probe } = this
     const expiries = new TurnBudget(clock, EXPIRIES_PER_TURN)
-    const slices = new TimeSlices(clock)
+    const slices = new SlicedTasks(clock)
     const groupDeps = { clock, expiryMs, random, logger, probe, options, cluster, patterns }
     this.#runtime = new CoordinatorRuntime<Groups, GroupRecord>({
       clock,

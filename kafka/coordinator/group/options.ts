@@ -2,12 +2,12 @@
 import type { Clock } from '../../../base/clock.ts'
 import type { Logger } from '../../../base/logger.ts'
 import type { Random } from '../../../base/random.ts'
+import type { SlicedTasks } from '../../../base/slices.ts'
 import type { RequestContext } from '../../api/define.ts'
 import type { CoordinatorProbe } from '../probe.ts'
 import type { ClusterView } from './cluster-view.ts'
 import type { Patterns } from './consumer/patterns.ts'
 import type { RebalanceHistory } from './rebalance-history.ts'
-import type { TimeSlices } from './time-slices.ts'
 import type { TurnBudget } from './turn-budget.ts'
 
 /** The broker's settings for consumer groups. Group settings come from `ClusterView`. */
@@ -83,7 +83,7 @@ export interface GroupDeps {
   /** Spreads out the removal of members and groups that expire together. */
   readonly expiries: TurnBudget
   /** Limits the time that matching topics against regular expressions takes in each turn. */
-  readonly slices: TimeSlices
+  readonly slices: SlicedTasks
   /** Belongs to one term of one shard. */
   readonly history: RebalanceHistory
 }

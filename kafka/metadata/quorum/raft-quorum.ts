@@ -12,6 +12,7 @@ import type { Disk } from '../../../base/disk.ts'
 import { CorruptionError, StorageError, UserError } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/logger.ts'
 import type { Random } from '../../../base/random.ts'
+import { nextTurn } from '../../../base/slices.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import {
   NotLeading,
@@ -591,7 +592,7 @@ export class RaftQuorum implements MetadataQuorum {
     const { image } = this
     const endOffset = image.offset + 1
     const id = { endOffset, term: image.epoch, membership: driver.membershipAt(endOffset) }
-    const pause = () => new Promise<void>((resolve) => clock.soon(resolve))
+    const pause = () => nextTurn(clock)
     try {
       const records = snapshotRecords(image)
       const isNewest = await takeSnapshot(storage.checkpoints, id, {

@@ -2,8 +2,10 @@
  * Runs rebalances on the active controller: it computes plans without blocking the event loop,
  * advances the stored plan, and unregisters removed nodes once they have stopped.
  */
+
 import type { Clock } from '../../../base/clock.ts'
 import type { Logger } from '../../../base/logger.ts'
+import { Slices } from '../../../base/slices.ts'
 import type {
   RebalanceChange,
   RebalancePlan,
@@ -19,8 +21,6 @@ import { decideCancel, decideStart, decideStep, hasReplicas, nextMoves } from '.
 import { NO_PLAN, type PlanningContext, planCluster } from './planning.ts'
 import { leavingNodes, storedPlan } from './stored-plan.ts'
 
-/** How long the planner may hold the event loop. */
-const TURN_MS = 4
 /** Each plan in progress holds a copy of the cluster's layout. */
 const CONCURRENT_PLANS_MAX = 4
 /** A node is also fenced while it starts, so one that was never seen serving gets this long. */
@@ -58,12 +58,10 @@ export class Rebalancer {
     const steps = planCluster(context, request)
     this.#planCount++
     try {
-      for (let pauseAtMs = clock.monotonicMs() + TURN_MS; ; ) {
+      for (const slices = new Slices(clock); ; ) {
         const step = steps.next()
         if (step.done === true) return step.value
-        if (clock.monotonicMs() < pauseAtMs) continue
-        await new Promise<void>((resume) => clock.soon(resume))
-        pauseAtMs = clock.monotonicMs() + TURN_MS
+        if (slices.isOver()) await slices.rest()
       }
     } finally {
       this.#planCount--

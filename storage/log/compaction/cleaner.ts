@@ -15,6 +15,7 @@
 import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { CorruptionError } from '../../../base/errors.ts'
+import { Slices } from '../../../base/slices.ts'
 import {
   batchSizeAt,
   LOG_OVERHEAD_BYTES,
@@ -22,7 +23,6 @@ import {
   RECORDS_AT,
 } from '../../../base/wire/batch/batch-layout.ts'
 import { verifyBatch } from '../../../base/wire/batch/records.ts'
-import { Slices } from '../concurrency.ts'
 import type { LogConfig } from '../config.ts'
 import type { AbortedEntry } from '../producers/transaction-index.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/segment.ts'

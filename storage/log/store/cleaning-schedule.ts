@@ -6,16 +6,17 @@
  * uncleanable log does not block the others: it is logged once, counted, and skipped until one of
  * its segments is removed or replaced, for example by a repair.
  */
+
 import type { Clock, Timer } from '../../../base/clock.ts'
 import { CorruptionError, isShortage, StorageError } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/logger.ts'
+import { Slices } from '../../../base/slices.ts'
 import {
   type CleanableSegment,
   Cleaner,
   type CleanerCheckpoint,
   type CleaningNeed,
 } from '../compaction/cleaner.ts'
-import { Slices } from '../concurrency.ts'
 import type { PartitionLog } from '../partition-log.ts'
 import type { LogProbe } from '../probe.ts'
 

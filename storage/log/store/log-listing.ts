@@ -3,7 +3,7 @@
 import type { Clock } from '../../../base/clock.ts'
 import type { Disk } from '../../../base/disk.ts'
 import type { Logger } from '../../../base/logger.ts'
-import { Slices } from '../concurrency.ts'
+import { Slices } from '../../../base/slices.ts'
 import { PARTITION_METADATA, parseTopicId, readTopicIdFile } from '../files/checkpoints.ts'
 import type { LogProbe } from '../probe.ts'
 import { ForeignDirectories } from './foreign-files.ts'

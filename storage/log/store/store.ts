@@ -5,7 +5,6 @@
  * Invariant: a recovery point is checkpointed only after the records below it and their leader
  * epochs are durable.
  */
-
 import { assert } from '../../../base/assert.ts'
 import { type Clock, delay, type Timer } from '../../../base/clock.ts'
 import { forEachConcurrently } from '../../../base/concurrency.ts'
@@ -13,8 +12,9 @@ import type { Disk } from '../../../base/disk.ts'
 import { isShortage, StorageError } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/logger.ts'
 import type { Random } from '../../../base/random.ts'
+import { Slices } from '../../../base/slices.ts'
 import type { CleanerCheckpoint } from '../compaction/cleaner.ts'
-import { allOf, Slices } from '../concurrency.ts'
+import { allOf } from '../concurrency.ts'
 import type { LogConfig } from '../config.ts'
 import { PARTITION_METADATA, renderTopicId } from '../files/checkpoints.ts'
 import { FlushSchedule } from '../files/flush-schedule.ts'

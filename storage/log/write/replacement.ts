@@ -10,6 +10,7 @@
 
 import { assert } from '../../../base/assert.ts'
 import { isShortage, StorageError } from '../../../base/errors.ts'
+import { Slices } from '../../../base/slices.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
@@ -18,7 +19,6 @@ import {
   RECORDS_AT,
 } from '../../../base/wire/batch/batch-layout.ts'
 import type { CleanableSegment, CleanedSegment } from '../compaction/cleaner.ts'
-import { Slices } from '../concurrency.ts'
 import { isForeignEntry, isLeftover } from '../files/names.ts'
 import type { AbortedEntry } from '../producers/transaction-index.ts'
 import { scanIntact } from '../segment/scan.ts'

@@ -1,0 +1,79 @@
+/** Divides long work into time slices, so that the event loop handles other events in between. */
+import type { Clock } from './clock.ts'
+
+const SLICE_MS = 2
+const SHARED_SLICE_MS = 5
+
+/**
+ * Resolves at the end of this turn of the event loop. It uses no timer, because timers that keep
+ * becoming due can starve Node's I/O.
+ */
+export function nextTurn(clock: Clock): Promise<void> {
+  return new Promise((resolve) => clock.soon(resolve))
+}
+
+/** Times a loop. Workers that share an instance yield together and then share the next slice. */
+export class Slices {
+  readonly #clock: Clock
+  readonly #sliceMs: number
+  #since: number
+  #rest: Promise<void> | undefined = undefined
+
+  constructor(clock: Clock, sliceMs = SLICE_MS) {
+    this.#clock = clock
+    this.#sliceMs = sliceMs
+    this.#since = clock.monotonicMs()
+  }
+
+  isOver(): boolean {
+    return this.#clock.monotonicMs() - this.#since >= this.#sliceMs
+  }
+
+  /** Yields to the event loop, and starts the next slice. */
+  rest(): Promise<void> {
+    this.#rest ??= new Promise((resolve) => {
+      this.#clock.soon(() => {
+        this.#rest = undefined
+        this.#since = this.#clock.monotonicMs()
+        resolve()
+      })
+    })
+    return this.#rest
+  }
+}
+
+/**
+ * Runs generators for synchronous code, which cannot await a slice. All generators share one slice
+ * per turn, and they alternate, so a long one does not starve a short one.
+ */
+export class SlicedTasks {
+  readonly #clock: Clock
+  readonly #waiting: Iterator<void>[] = []
+  #usedMs = 0
+  #isScheduled = false
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** Advances `work` immediately if this turn has time left, and finishes it in later ones. */
+  run(work: Iterator<void>): void {
+    let isDone = false
+    while (!isDone && this.#usedMs < SHARED_SLICE_MS) {
+      const startMs = this.#clock.monotonicMs()
+      isDone = work.next().done === true
+      this.#usedMs += this.#clock.monotonicMs() - startMs
+    }
+    if (!isDone) this.#waiting.push(work)
+    if (this.#usedMs === 0 || this.#isScheduled) return
+    this.#isScheduled = true
+    this.#clock.soon(() => this.#startTurn())
+  }
+
+  #startTurn(): void {
+    this.#isScheduled = false
+    this.#usedMs = 0
+    while (this.#waiting.length > 0 && this.#usedMs < SHARED_SLICE_MS)
+      this.run(this.#waiting.shift()!)
+  }
+}
