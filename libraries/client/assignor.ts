@@ -1,17 +1,11 @@
-/**
- * The consumer protocol (ConsumerProtocolSubscription and ConsumerProtocolAssignment), and the
- * interface for partition assignors.
- */
-import { compile } from '../../base/wire/compile.ts'
+/** The interface for partition assignors, and their view of subscriptions and assignments. */
 import {
-  array,
-  int16,
-  int32,
-  nullableBytes,
-  nullableString,
-  string,
-  struct,
-} from '../../base/wire/schema.ts'
+  type AssignedTopic,
+  assignedTopics,
+  encodeAssignedTopics,
+  parseSubscription,
+  writeSubscription,
+} from '../../base/wire/consumer-protocol.ts'
 
 export interface Assigned {
   readonly topic: string
@@ -47,34 +41,6 @@ export interface Assignor {
   ): readonly Share[]
 }
 
-const subscription = struct({
-  version: int16(),
-  topics: array(string()),
-  userData: nullableBytes(),
-  ownedPartitions: array(
-    { topic: string(), partitions: array(int32()) },
-    { since: 1, default: [], ignorable: true },
-  ),
-  generationId: int32({ since: 2, default: -1, ignorable: true }),
-  rackId: nullableString({ since: 3, default: null, ignorable: true }),
-})
-
-const subscriptions = [0, 1, 2, 3].map((version) => {
-  return compile(subscription, { version, isFlexible: false })
-})
-const VERSION = 2
-/** The version for subscriptions that contain only topics. */
-const TOPICS_ONLY = 0
-
-const assignment = compile(
-  struct({
-    version: int16(),
-    assignedPartitions: array({ topic: string(), partitions: array(int32()) }),
-    userData: nullableBytes(),
-  }),
-  { version: 0, isFlexible: false },
-)
-
 export interface Subscription {
   readonly topics: readonly string[]
   /** Assignor-specific data. */
@@ -84,52 +50,35 @@ export interface Subscription {
   readonly generation: number
 }
 
-export function encodeSubscription(said: Subscription): Buffer {
-  const hasMore = said.userData !== null || said.generation !== -1
-  const version = hasMore ? VERSION : TOPICS_ONLY
-  return subscriptions[version]!.encode({
-    version,
-    topics: [...said.topics].sort(),
-    userData: said.userData,
-    ownedPartitions: byTopic(said.owned),
-    generationId: said.generation,
-  })
+export function encodeSubscription(subscription: Subscription): Buffer {
+  return writeSubscription({ ...subscription, owned: byTopic(subscription.owned) })
 }
 
-/** Unknown versions are read as the latest known one, since new versions only append fields. */
 export function decodeSubscription(blob: Buffer): Subscription {
-  const codec = subscriptions[Math.min(blob.readInt16BE(0), subscriptions.length - 1)]
-  if (codec === undefined) throw new RangeError('the subscription has no valid version')
-  const { topics, userData, ownedPartitions, generationId } = codec.decodeRequest(blob)
-  return { topics, userData, owned: flat(ownedPartitions), generation: generationId }
+  const subscription = parseSubscription(blob)
+  if (subscription === undefined) throw new RangeError("a member's subscription is malformed")
+  const { topics, userData, owned, generation } = subscription
+  return { topics, userData, owned: flat(owned), generation }
 }
 
 export function encodeAssignment(assigned: readonly Assigned[], userData?: Buffer): Buffer {
-  const assignedPartitions = byTopic(assigned)
-  return assignment.encode({ version: 0, assignedPartitions, userData: userData ?? null })
+  return encodeAssignedTopics(byTopic(assigned), userData ?? null)
 }
 
 /** An empty buffer is an empty assignment. */
 export function decodeAssignment(blob: Buffer): Assigned[] {
-  return blob.length === 0 ? [] : flat(assignment.decodeRequest(blob).assignedPartitions)
+  const topics = assignedTopics(blob)
+  if (topics === undefined) throw new RangeError("a member's assignment is malformed")
+  return flat(topics)
 }
 
-export function assignedUserData(blob: Buffer): Buffer | null {
-  return blob.length === 0 ? null : assignment.decodeRequest(blob).userData
-}
-
-interface TopicPartitions {
-  readonly topic: string
-  readonly partitions: readonly number[]
-}
-
-function flat(topics: Iterable<TopicPartitions>): Assigned[] {
+function flat(topics: Iterable<AssignedTopic>): Assigned[] {
   return [...topics].flatMap(({ topic, partitions }) => {
     return [...partitions].map((partition) => ({ topic, partition }))
   })
 }
 
-function byTopic(assigned: readonly Assigned[]): TopicPartitions[] {
+function byTopic(assigned: readonly Assigned[]): AssignedTopic[] {
   const topics = new Map<string, number[]>()
   for (const { topic, partition } of assigned) {
     const row = topics.get(topic)

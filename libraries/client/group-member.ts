@@ -5,7 +5,9 @@
  *
  * With a cooperative assignor (KIP-429), it keeps its partitions and can commit while rejoining.
  */
+
 import type { Timer } from '../../base/clock.ts'
+import { assignedUserData } from '../../base/wire/consumer-protocol.ts'
 import {
   GROUP_ID_NOT_FOUND,
   ILLEGAL_GENERATION,
@@ -24,7 +26,6 @@ import { describeGroups } from '../../base/wire/messages/15-describe-groups.ts'
 import {
   type Assigned,
   type Assignor,
-  assignedUserData,
   decodeAssignment,
   decodeSubscription,
   encodeAssignment,

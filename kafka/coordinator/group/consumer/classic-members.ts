@@ -6,7 +6,7 @@
 
 import {
   CONSUMER_PROTOCOL_TYPE,
-  encodeAssignment,
+  encodeAssignedTopics,
 } from '../../../../base/wire/consumer-protocol.ts'
 import {
   GROUP_MAX_SIZE_REACHED,
@@ -111,7 +111,7 @@ export class ClassicMembers {
       return response(syncError(REBALANCE_IN_PROGRESS))
     }
     this.#membership.sessions.cancelRebalanceTimeout(group, memberId)
-    const assignment = encodeAssignment(named(assigned, this.#deps.cluster))
+    const assignment = encodeAssignedTopics(named(assigned, this.#deps.cluster))
     return confirm({ errorCode: NONE, protocolType, protocolName, assignment })
   }
 

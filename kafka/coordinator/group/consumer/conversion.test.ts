@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../../base/sim/random.ts'
-import { assignedTopics, encodeAssignment } from '../../../../base/wire/consumer-protocol.ts'
+import { assignedTopics, encodeAssignedTopics } from '../../../../base/wire/consumer-protocol.ts'
 import * as errors from '../../../../base/wire/errors.ts'
 import { type ConsumerGroupOptions, DEFAULT_GROUP_OPTIONS } from '../options.ts'
 import { ConsumerWorld } from '../testing/consumer-world.ts'
@@ -12,7 +12,7 @@ const STATIC = { groupInstanceId: 'i' }
 /** Creates a stable classic group whose only member is static and owns all partitions. */
 async function classic(
   consumer: Partial<ConsumerGroupOptions> = {},
-  assignment = encodeAssignment(EVERYTHING),
+  assignment = encodeAssignedTopics(EVERYTHING),
 ) {
   const w = new ConsumerWorld({ consumer: { ...DEFAULT_GROUP_OPTIONS.consumer, ...consumer } })
   await w.lead()
@@ -103,7 +103,7 @@ describe('conversion between classic and consumer groups', () => {
 
   it('is rejected for custom assignors, and as the migration policy says', async () => {
     const userData = Buffer.from('0000000107', 'hex')
-    const custom = Buffer.concat([encodeAssignment(EVERYTHING).subarray(0, -4), userData])
+    const custom = Buffer.concat([encodeAssignedTopics(EVERYTHING).subarray(0, -4), userData])
     for (const { w } of [await classic({}, custom), await classic({ canUpgrade: false })]) {
       assert.equal((await w.beat('new', 0)).errorCode, errors.GROUP_ID_NOT_FOUND)
       assert.equal(await w.state(), 'Stable')

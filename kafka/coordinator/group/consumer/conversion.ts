@@ -6,9 +6,9 @@
 import {
   type AssignedTopic,
   assignedTopics,
+  assignedUserData,
   CONSUMER_PROTOCOL_TYPE,
-  encodeAssignment,
-  hasUserData,
+  encodeAssignedTopics,
   parseSubscription,
 } from '../../../../base/wire/consumer-protocol.ts'
 import type { ClassicGroup, MemberOptions } from '../classic-group.ts'
@@ -90,7 +90,9 @@ export function upgradeRecords(
   for (const member of classic.members.values()) {
     const found = adoptClassicMember(member)
     const assigned = assignedTopics(member.assignment)
-    const isCustom = hasUserData(member.assignment) && !STICKY_PROTOCOLS.has(classic.protocol ?? '')
+    const isCustom =
+      (assignedUserData(member.assignment)?.length ?? 0) > 0 &&
+      !STICKY_PROTOCOLS.has(classic.protocol ?? '')
     if (found === undefined || assigned === undefined || isCustom) {
       return 'its members use a custom assignor'
     }
@@ -152,7 +154,7 @@ export function downgradeRecords(
       rebalanceTimeout: member.rebalanceTimeoutMs,
       sessionTimeout: sessionTimeoutMs,
       subscription: supportedProtocols.find(({ name }) => name === protocol)!.metadata,
-      assignment: encodeAssignment(named(group.assignmentOf(memberId).assigned, cluster)),
+      assignment: encodeAssignedTopics(named(group.assignmentOf(memberId).assigned, cluster)),
     }
   })
   const state = { generation, protocol, leader: null, currentStateTimestamp: nowMs }

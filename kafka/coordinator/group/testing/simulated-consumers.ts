@@ -4,7 +4,7 @@ import type { Random } from '../../../../base/random.ts'
 import {
   type AssignedTopic,
   assignedTopics,
-  encodeAssignment,
+  encodeAssignedTopics,
   parseSubscription,
 } from '../../../../base/wire/consumer-protocol.ts'
 import {
@@ -142,7 +142,7 @@ export class ClassicConsumer extends SimulatedConsumer {
   async #join(): Promise<void> {
     const { world } = this.around
     if (!this.isCooperative) this.owned.clear()
-    const owned = encodeAssignment(byTopic(this.owned)).subarray(2, -4)
+    const owned = encodeAssignedTopics(byTopic(this.owned)).subarray(2, -4)
     const metadata = Buffer.concat([subscription(...this.topics), owned])
     metadata.writeInt16BE(1)
     const protocols = [{ name: 'simulated', metadata }]
@@ -181,7 +181,7 @@ export class ClassicConsumer extends SimulatedConsumer {
       }
     }
     return shares.map(({ memberId, places }) => {
-      return { memberId, assignment: encodeAssignment(byTopic(places)) }
+      return { memberId, assignment: encodeAssignedTopics(byTopic(places)) }
     })
   }
 
