@@ -1,19 +1,18 @@
 /** Finds out which nodes a cluster has, and which of them are down or cut off. */
+
 import { hostPort } from '../../base/address.ts'
 import { UserError } from '../../base/errors.ts'
-import { describeCluster } from '../../base/wire/messages/60-describe-cluster.ts'
+import { type ClusterDescription, describeNodes } from '../../libraries/client/admin/nodes.ts'
+import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
-import { check } from '../../libraries/client/errors.ts'
 import { isCutOff, viewAt } from '../../libraries/client/majority.ts'
-
-const BROKERS = 1
 
 /**
  * Returns the cluster ID and all brokers, including fenced ones. Without a controller, dead brokers
  * are not fenced, so each broker is then contacted directly.
  */
 export async function brokersOf(cluster: Cluster) {
-  const response = await describe(cluster)
+  const response = await describeNodes(remoteRequests(cluster))
   if (response.controllerId >= 0) return response
   const brokers = await Promise.all(
     [...response.brokers].map(async (one) => {
@@ -37,7 +36,9 @@ export async function registeredNodes(cluster: Cluster) {
  * Throws UserError if any of the nodes is running and cut off, so that its records are not lost.
  */
 export async function expectNotIsolated(cluster: Cluster, ids: readonly number[]): Promise<void> {
-  const brokers = (await describe(cluster)).brokers.filter(({ brokerId }) => ids.includes(brokerId))
+  const brokers = (await describeNodes(remoteRequests(cluster))).brokers.filter(({ brokerId }) =>
+    ids.includes(brokerId),
+  )
   const isolated = await isolatedAmong(cluster, brokers)
   if (isolated.length === 0) return
   throw new UserError(
@@ -49,20 +50,9 @@ export async function expectNotIsolated(cluster: Cluster, ids: readonly number[]
 /** Returns the fenced brokers that respond, but know no controller. */
 export async function isolatedAmong(
   { deps, options }: Cluster,
-  brokers: Awaited<ReturnType<typeof describe>>['brokers'],
+  brokers: ClusterDescription['brokers'],
 ): Promise<number[]> {
   const fenced = brokers.filter(({ isFenced }) => isFenced)
   const views = await Promise.all(fenced.map((one) => viewAt(deps, options, hostPort(one))))
   return fenced.filter((_, at) => isCutOff(views[at])).map(({ brokerId }) => brokerId)
-}
-
-async function describe(cluster: Cluster) {
-  const response = await cluster.request(undefined, describeCluster, {
-    includeClusterAuthorizedOperations: false,
-    endpointType: BROKERS,
-    includeFencedBrokers: true,
-    includeUnlistedNodes: true,
-  })
-  check(response.errorCode, response.errorMessage ?? 'cluster')
-  return response
 }

@@ -1,13 +1,11 @@
 /** Asks each node for its health findings, over the Kafka listener that the client already uses. */
 
 import { CLUSTER_AUTHORIZATION_FAILED } from '../../base/wire/errors.ts'
-import { describeCluster } from '../../base/wire/messages/60-describe-cluster.ts'
+import { describeHealth } from '../../libraries/client/admin/nodes.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
-import { ClientError, check } from '../../libraries/client/errors.ts'
+import { check } from '../../libraries/client/errors.ts'
 
 const RESPONSE_TIMEOUT_MS = 5000
-/** The client allows one second for the first connection attempt, and doubles that each time. */
-const ATTEMPTS = 3
 
 export interface NodeFinding {
   /** The node that observed the problem. */
@@ -77,18 +75,7 @@ export function healthOfUnlistedNode(node: { nodeId: number; isFenced: boolean }
   return { node: node.nodeId, status, findingCount: 0, findings: [] }
 }
 
-async function ask(cluster: Cluster, { brokerId: nodeId, host, port }: Broker) {
-  const { clock, options } = cluster
-  const timeoutMs = Math.min(options.timeoutMs, RESPONSE_TIMEOUT_MS)
-  const deadlineMs = clock.monotonicMs() + timeoutMs
-  const request = { includeClusterAuthorizedOperations: false, includeHealth: true }
-  for (let attempt = 0; attempt < ATTEMPTS && clock.monotonicMs() < deadlineMs; attempt++) {
-    cluster.learnNode({ nodeId, host, port })
-    try {
-      return await cluster.request(nodeId, describeCluster, request, timeoutMs)
-    } catch (error) {
-      if (!(error instanceof ClientError) || error.code === 'denied') throw error
-    }
-  }
-  return undefined
+function ask(cluster: Cluster, { brokerId: nodeId, host, port }: Broker) {
+  const timeoutMs = Math.min(cluster.options.timeoutMs, RESPONSE_TIMEOUT_MS)
+  return describeHealth(cluster, { nodeId, host, port }, timeoutMs)
 }

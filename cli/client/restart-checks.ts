@@ -1,15 +1,14 @@
 /** Applies the restart check to the state of a cluster, as a Kafka client sees it. */
 
-import { describeConfigs } from '../../base/wire/messages/32-describe-configs.ts'
 import type { RestartCheck } from '../../http/api/cluster.ts'
 import { type NodeState, restartChecks } from '../../http/cluster/restart-check.ts'
+import { readTopicSetting } from '../../libraries/client/admin/configs.ts'
+import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
-import { check } from '../../libraries/client/errors.ts'
 import { brokersOf } from './brokers.ts'
 import { healthOfNode, healthOfUnlistedNode } from './node-health.ts'
 import { quorumOf } from './quorum.ts'
 
-const TOPIC_RESOURCE = 2
 const MIN_ISR = 'min.insync.replicas'
 const NAMED_MAX = 5
 
@@ -49,19 +48,9 @@ export async function restartsOf(cluster: Cluster): Promise<Restarts> {
 
 async function minIsrsOf(cluster: Cluster): Promise<Map<string, number>> {
   const { topics } = await cluster.metadata(null)
-  const { results } = await cluster.request(undefined, describeConfigs, {
-    resources: topics.map(({ name }) => {
-      return { resourceType: TOPIC_RESOURCE, resourceName: name!, configurationKeys: [MIN_ISR] }
-    }),
-    includeSynonyms: false,
-    includeDocumentation: false,
-  })
-  return new Map(
-    results.map(({ resourceName, errorCode, errorMessage, configs }) => {
-      check(errorCode, errorMessage ?? resourceName)
-      return [resourceName, Number(configs[0]?.value)]
-    }),
-  )
+  const names = topics.map(({ name }) => name!)
+  const values = await readTopicSetting(remoteRequests(cluster), names, MIN_ISR)
+  return new Map([...values].map(([topic, value]) => [topic, Number(value)]))
 }
 
 /** Explains why a node must keep running. Returns undefined if it can be restarted. */

@@ -188,7 +188,6 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
     'proto/mixed-links.ts',
     'proto/name-resolver.ts',
     'proto/sockets.ts',
-    'tools/bench/transport/raw-stream.ts',
   ],
   '@grpc/proto-loader': ['proto/load.ts'],
   'prom-client': ['base/real/exposition.ts'],
@@ -546,6 +545,15 @@ function importTests(findings: Findings, files: () => readonly SourceFile[]): vo
   it('has few top-level folders', () => {
     const folders = trackedFiles().flatMap((path) => /^([^./]+)\//.exec(path)?.[1] ?? [])
     assert.ok(new Set(folders).size <= FOLDERS_MAX, [...new Set(folders)].join(' '))
+  })
+
+  it("sends the command line's admin requests through the client", () => {
+    const schema = /^import (?!type )[^']*'[./]+base\/wire\/messages\/\d/gm
+    findings(({ path, uncommented }) => {
+      if (!path.startsWith('cli/') || isTest(path) || path.endsWith('.suite.ts')) return []
+      const lines = [...uncommented.matchAll(schema)].map((one) => lineOf(uncommented, one.index))
+      return lines.map((line) => `${path}:${line}: add an operation to libraries/client/admin`)
+    })
   })
 
   it('keeps the libraries away from the broker', () => {

@@ -259,8 +259,22 @@ export function adminTests(brokers: () => string): void {
     const changes = await admin.resetOffsets(f.group, { to: { shift: -3 } })
     assert.deepEqual(changes, [{ ...place, offset: 7, previousOffset: 10 }])
     assert.equal(await f.committed(), 7)
+    const lag = await admin.listGroupLag(f.group)
+    assert.deepEqual(lag, [{ ...place, committed: 7, end: 10, lag: 3 }])
     await admin.deleteGroups([f.group])
     await assert.rejects(admin.describeGroup(f.group), { codeName: 'GROUP_ID_NOT_FOUND' })
+  })
+
+  it('reports the outcome of each election', async () => {
+    await using f = await fixture(brokers())
+    const partitions = [0, 7].map((partition) => ({ topic: f.numbers.name, partition }))
+    const elections = await f.client.admin.electLeaders({ partitions })
+    const outcomes = elections.map((one) => [one.partition, one.outcome, one.error !== null])
+    assert.deepEqual(outcomes.sort(), [
+      [0, 'not-needed', false],
+      [7, 'failed', true],
+    ])
+    assert.deepEqual(await f.client.admin.electLeaders({ partitions: [] }), [])
   })
 
   it('lists, describes and aborts a transaction, which does not hang', async () => {

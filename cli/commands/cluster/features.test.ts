@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict'
+import { listFeatures } from '../../../libraries/client/admin/features.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { startCluster, type TestCluster } from '../../../testing/cluster.ts'
 import { withCluster } from '../../client/session.ts'
-import { featuresOf, finalize } from './features.ts'
+import { finalize } from './features.ts'
 
 const ELR = 'eligible.leader.replicas.version'
 
@@ -16,7 +18,12 @@ describe('cli/commands/cluster/features', () => {
   const withClient = (work: (cluster: Cluster) => Promise<void>) =>
     withCluster({ bootstrap: servers.bootstrap, output: 'text', timeout: '5000' }, work)
   const levelsOf = async (cluster: Cluster) =>
-    new Map((await featuresOf(cluster)).map(({ feature, finalized }) => [feature, finalized]))
+    new Map(
+      (await listFeatures(remoteRequests(cluster))).map(({ feature, finalized }) => [
+        feature,
+        finalized,
+      ]),
+    )
 
   it('downgrades a feature on request, and upgrades all to the highest supported level', () =>
     withClient(async (cluster) => {
@@ -30,7 +37,10 @@ describe('cli/commands/cluster/features', () => {
       await finalize(cluster, [`${ELR}=0`], { downgrade: true })
       assert.equal((await levelsOf(cluster)).get(ELR), 0)
       await finalize(cluster, [], {})
-      const all = (await featuresOf(cluster)).map(({ feature, highest }) => [feature, highest])
+      const all = (await listFeatures(remoteRequests(cluster))).map(({ feature, highest }) => [
+        feature,
+        highest,
+      ])
       assert.deepEqual(await levelsOf(cluster), new Map(all as [string, number][]))
       assert.match(await finalize(cluster, [], {}), /nothing to change/)
     }))

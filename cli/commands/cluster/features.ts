@@ -2,16 +2,16 @@
  * odradek cluster features|finalize: shows the cluster's feature levels, and raises them after an
  * upgrade (KIP-584).
  */
+
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
-import { apiVersions } from '../../../base/wire/messages/18-api-versions.ts'
 import {
-  SAFE_DOWNGRADE,
-  UPGRADE,
-  updateFeatures,
-} from '../../../base/wire/messages/57-update-features.ts'
+  type FinalizeOptions,
+  finalizeFeatures,
+  listFeatures,
+} from '../../../libraries/client/admin/features.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
-import { check } from '../../../libraries/client/errors.ts'
 import {
   EXIT,
   numberIn,
@@ -20,20 +20,6 @@ import {
   withSharedOptions,
 } from '../../client/session.ts'
 import { type Format, printRows, printStatus } from '../../output.ts'
-
-export interface Feature {
-  readonly feature: string
-  /** The finalized level, or 0 if the feature is disabled. */
-  readonly finalized: number
-  /** The range of levels that the queried node supports. */
-  readonly lowest: number
-  readonly highest: number
-}
-
-export interface FinalizeOptions {
-  readonly dryRun?: boolean
-  readonly downgrade?: boolean
-}
 
 const UPDATE_OF = /^([a-z.]+)=(\d+)$/
 
@@ -60,19 +46,6 @@ export function addFeatureCommands(group: Command): void {
     )
 }
 
-export async function featuresOf(cluster: Cluster): Promise<Feature[]> {
-  const software = { clientSoftwareName: 'odradek-cli', clientSoftwareVersion: '0' }
-  const response = await cluster.request(undefined, apiVersions, software)
-  check(response.errorCode, 'features')
-  const levels = new Map(response.finalizedFeatures.map((one) => [one.name, one.maxVersionLevel]))
-  return response.supportedFeatures.map(({ name, minVersion, maxVersion }) => ({
-    feature: name,
-    finalized: levels.get(name) ?? 0,
-    lowest: minVersion,
-    highest: maxVersion,
-  }))
-}
-
 /**
  * Updates feature levels. Without arguments, raises every feature to the highest level that the
  * queried node supports. The controller checks that all nodes support it.
@@ -82,7 +55,7 @@ export async function finalize(
   words: readonly string[],
   options: FinalizeOptions,
 ): Promise<string> {
-  const features = await featuresOf(cluster)
+  const features = await listFeatures(remoteRequests(cluster))
   const wanted =
     words.length > 0
       ? words.map(levelOf)
@@ -91,16 +64,7 @@ export async function finalize(
     features.every((one) => one.feature !== feature || one.finalized !== level),
   )
   if (changes.length === 0) return 'nothing to change: these levels are already finalized'
-  const response = await cluster.request(undefined, updateFeatures, {
-    timeoutMs: cluster.options.timeoutMs,
-    featureUpdates: changes.map(({ feature, level }) => ({
-      feature,
-      maxVersionLevel: level,
-      upgradeType: options.downgrade === true ? SAFE_DOWNGRADE : UPGRADE,
-    })),
-    validateOnly: options.dryRun === true,
-  })
-  check(response.errorCode, response.errorMessage ?? 'finalize')
+  await finalizeFeatures(remoteRequests(cluster), changes, options)
   const levels = changes.map(({ feature, level }) => `${feature} ${level}`).join(', ')
   return options.dryRun === true ? `would finalize: ${levels}` : `finalized: ${levels}`
 }
@@ -114,7 +78,7 @@ function levelOf(word: string): { feature: string; level: number } {
 
 async function printFeatures(cluster: Cluster, format: Format): Promise<void> {
   printRows(
-    await featuresOf(cluster),
+    await listFeatures(remoteRequests(cluster)),
     [
       { title: 'FEATURE', value: (row) => row.feature },
       { title: 'FINALIZED', value: (row) => row.finalized },

@@ -2,17 +2,10 @@
 
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
-import { ELECTION_NOT_NEEDED, errorName } from '../../../base/wire/errors.ts'
-import {
-  electLeaders,
-  PREFERRED_ELECTION,
-  UNCLEAN_ELECTION,
-} from '../../../base/wire/messages/43-elect-leaders.ts'
-import { alterPartitionReassignments } from '../../../base/wire/messages/45-alter-partition-reassignments.ts'
 import { rebalanceStatus } from '../../../libraries/client/admin/rebalance.ts'
+import { reassignPartition, runElections } from '../../../libraries/client/admin/replicas.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
-import { check } from '../../../libraries/client/errors.ts'
 import { brokersOf, expectNotIsolated } from '../../client/brokers.ts'
 import {
   EXIT,
@@ -109,18 +102,7 @@ async function move(
       ? null
       : nodes.split(',').map((text) => int32(text.trim(), 'a node ID'))
   if (replicas !== null) await confirmFewer(cluster, { topic, index }, replicas, options)
-  const controller = await cluster.controller()
-  const response = await controller.request(
-    alterPartitionReassignments,
-    {
-      timeoutMs: cluster.options.timeoutMs,
-      topics: [{ name: topic, partitions: [{ partitionIndex: index, replicas }] }],
-    },
-    cluster.options.timeoutMs,
-  )
-  check(response.errorCode, response.errorMessage ?? topic)
-  const result = response.responses[0]?.partitions[0]
-  check(result?.errorCode ?? -1, result?.errorMessage ?? `${topic}:${index}`)
+  await reassignPartition(remoteRequests(cluster), { topic, partition: index }, replicas)
   if (replicas === null) printStatus(`cancelled the reassignment of ${topic}:${index}`)
   else printStatus(`reassigning ${topic}:${index} to ${replicas.join(',')}`)
   await follow(cluster, { topic, index }, options.wait === true)
@@ -269,36 +251,20 @@ export async function elect(
   const question = `run an unclean election${many}, which can lose acknowledged records?`
   if (isUnclean) await expectNotIsolated(cluster, await offlineReplicasOf(cluster, wanted))
   if (isUnclean) await ask(question, options.yes === true)
-  const controller = await cluster.controller()
-  const response = await controller.request(
-    electLeaders,
-    {
-      electionType: isUnclean ? UNCLEAN_ELECTION : PREFERRED_ELECTION,
-      topicPartitions:
-        wanted.length === 0
-          ? null
-          : wanted.map(({ topic, index }) => ({ topic, partitions: [index] })),
-      timeoutMs: cluster.options.timeoutMs,
-    },
-    cluster.options.timeoutMs,
-  )
-  check(response.errorCode, 'elections')
+  const partitions = wanted.map(({ topic, index }) => ({ topic, partition: index }))
+  const selection = wanted.length === 0 ? null : partitions
+  const elections = await runElections(remoteRequests(cluster), selection, isUnclean)
   const rejected: string[] = []
-  let elected = 0
-  for (const { topic, partitionResult } of response.replicaElectionResults) {
-    for (const { partitionId, errorCode, errorMessage } of partitionResult) {
-      const name = `${topic}:${partitionId}`
-      if (errorCode === ELECTION_NOT_NEEDED) {
-        if (wanted.length > 0) printStatus(`${name} does not need an election`)
-      } else if (errorCode === 0) {
-        elected++
-        if (wanted.length > 0) printStatus(`${name} has a new leader`)
-      } else {
-        const why = errorMessage ?? errorName(errorCode)
-        rejected.push(`election failed for ${name}: ${why}`)
-      }
+  for (const { topic, partition, outcome, error } of elections) {
+    const name = `${topic}:${partition}`
+    if (error !== null) rejected.push(`election failed for ${name}: ${error}`)
+    else if (wanted.length > 0) {
+      printStatus(
+        `${name} ${outcome === 'elected' ? 'has a new leader' : 'does not need an election'}`,
+      )
     }
   }
+  const elected = elections.filter(({ outcome }) => outcome === 'elected').length
   for (const line of rejected) printStatus(line)
   printStatus(`${elected} ${elected === 1 ? 'leader' : 'leaders'} elected`)
   if (rejected.length === 0) return

@@ -1,17 +1,10 @@
 /** odradek group list|describe|reset|delete */
+
 import type { Command } from 'commander'
 import { deleteGroup, describeGroup, groupsOfNode } from '../../../libraries/client/admin/groups.ts'
-import { countUnread } from '../../../libraries/client/admin/lag.ts'
-import { lookUpRanges } from '../../../libraries/client/admin/offset-lookup.ts'
-import { groupOffsets, inPartitionOrder } from '../../../libraries/client/admin/offsets.ts'
+import { groupLag } from '../../../libraries/client/admin/lag.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
-import type {
-  MemberDescription,
-  PartitionOffsets,
-  TopicPartition,
-} from '../../../libraries/client/admin/types.ts'
-import type { Cluster } from '../../../libraries/client/cluster.ts'
-import { byTopic } from '../../../libraries/client/group/offsets.ts'
+import type { MemberDescription, TopicPartition } from '../../../libraries/client/admin/types.ts'
 import { fromEachNode } from '../../client/each-node.ts'
 import { type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
 import { ask } from '../../confirm.ts'
@@ -19,9 +12,6 @@ import { forEach } from '../../outcomes.ts'
 import { type Format, print, printRows, printStatus } from '../../output.ts'
 import { addResetCommand } from './group-reset.ts'
 import { printShareGroup } from './group-share.ts'
-
-/** Number of partitions whose lag is measured at the same time. */
-const CONCURRENT_PARTITIONS = 16
 
 export function addGroupCommands(program: Command): void {
   const group = program
@@ -89,7 +79,7 @@ function addDescribe(group: Command): void {
         return
       }
       const readers = readersOf(members)
-      const offsets = (await committedOffsets(cluster, name, readers.keys())).map((row) => {
+      const offsets = (await groupLag(cluster, name, readers.keys())).map((row) => {
         return { ...row, reader: readers.get(`${row.topic}:${row.partition}`) ?? null }
       })
       if (isJson) {
@@ -148,39 +138,6 @@ function readersOf(members: readonly DescribedMember[]): Map<string, string> {
       assignment.map((partition) => [partition, `${clientId} ${clientHost}`] as const),
     ),
   )
-}
-
-/** Returns committed offsets and lag. Partitions in `read` with no commit have offset -1. */
-export async function committedOffsets(cluster: Cluster, name: string, read: Iterable<string>) {
-  const found = await groupOffsets(remoteRequests(cluster), { name, isShare: false })
-  const places = found.map(({ topic, partition, offset }) => ({
-    topic,
-    partition,
-    committed: offset,
-  }))
-  const known = new Set(places.map(({ topic, partition }) => `${topic}:${partition}`))
-  for (const text of read) {
-    if (known.has(text)) continue
-    const at = text.lastIndexOf(':')
-    places.push({ topic: text.slice(0, at), partition: Number(text.slice(at + 1)), committed: -1 })
-  }
-  const ranges = new Map<string, PartitionOffsets>()
-  for (const [topic, row] of byTopic(places)) {
-    const partitions = row.map(({ partition }) => partition)
-    for (const range of await lookUpRanges(remoteRequests(cluster), topic, partitions)) {
-      ranges.set(`${topic}:${range.partition}`, range)
-    }
-  }
-  const withLag = async ({ topic, partition, committed }: (typeof places)[number]) => {
-    const { earliest: start, latest: end } = ranges.get(`${topic}:${partition}`)!
-    const range = { topic, partition, fromOffset: Math.max(committed, start), endOffset: end }
-    return { topic, partition, committed, end, lag: await countUnread(cluster, range) }
-  }
-  const rows = []
-  for (let at = 0; at < places.length; at += CONCURRENT_PARTITIONS) {
-    rows.push(...(await Promise.all(places.slice(at, at + CONCURRENT_PARTITIONS).map(withLag))))
-  }
-  return rows.sort(inPartitionOrder)
 }
 
 function addDelete(group: Command): void {

@@ -1,8 +1,10 @@
 /** odradek streams list|describe|lag|reset: manages applications built with odradek/streams. */
+
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import { GROUP_ID_NOT_FOUND } from '../../../base/wire/errors.ts'
 import { deleteGroup, describeGroup, groupsOfNode } from '../../../libraries/client/admin/groups.ts'
+import { groupLag } from '../../../libraries/client/admin/lag.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { hasCode } from '../../../libraries/client/errors.ts'
@@ -11,7 +13,6 @@ import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../
 import { ask } from '../../confirm.ts'
 import { type Format, print, printRows, printStatus } from '../../output.ts'
 import { removeTopics } from '../topics/remove-topics.ts'
-import { committedOffsets } from './group.ts'
 
 /** Matches internal topics, which are named as in Kafka Streams, such as `APP-NAME-changelog`. */
 const OWN = /-(changelog|repartition|subscription-(registration|response)-topic)$/
@@ -159,7 +160,7 @@ function unlessMissing(error: unknown): undefined {
 /** Returns an application's lag for each topic. */
 async function lagOf(cluster: Cluster, app: string) {
   const byTopic = new Map<string, { topic: string; partitions: number; waiting: number }>()
-  for (const { topic, lag: waiting } of await committedOffsets(cluster, app, [])) {
+  for (const { topic, lag: waiting } of await groupLag(cluster, app, [])) {
     const row = byTopic.get(topic) ?? { topic, partitions: 0, waiting: 0 }
     row.partitions++
     row.waiting += waiting

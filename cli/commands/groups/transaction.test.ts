@@ -5,6 +5,7 @@ import { deleteTopics } from '../../../base/wire/messages/20-delete-topics.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import { simNodeSettings } from '../../../kafka/config/testing/node-settings.ts'
 import { abortHanging, findHanging } from '../../../libraries/client/admin/hanging.ts'
+import { groupLag } from '../../../libraries/client/admin/lag.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { HangingFilter } from '../../../libraries/client/admin/types.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
@@ -15,7 +16,6 @@ import { Producer } from '../../../libraries/client/producer.ts'
 import { isTransient } from '../../../libraries/client/retry.ts'
 import { TransactionalProducer } from '../../../libraries/client/transactional-producer.ts'
 import { Node } from '../../../node/node.ts'
-import { committedOffsets } from './group.ts'
 import { abort } from './transaction.ts'
 
 const IDS = [1, 2, 3, 4]
@@ -160,7 +160,7 @@ describe('cli/commands/groups/transaction', () => {
   })
 
   it('group describe counts neither markers nor aborted records as lag', async () => {
-    const lag = async () => (await run(committedOffsets(cluster, 'g', [])))[0]?.lag
+    const lag = async () => (await run(groupLag(cluster, 'g', [])))[0]?.lag
     await run((await begin('a')).commit())
     await run((await begin('b')).abort())
     await world.runFor(500)

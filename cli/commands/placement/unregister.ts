@@ -2,12 +2,10 @@
 
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
-import { BROKER_ID_NOT_REGISTERED } from '../../../base/wire/errors.ts'
-import { unregisterBroker } from '../../../base/wire/messages/64-unregister-broker.ts'
+import { unregisterNode } from '../../../libraries/client/admin/nodes.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
-import { hasCode } from '../../../libraries/client/errors.ts'
 import { registeredNodes } from '../../client/brokers.ts'
-import { askController } from '../../client/controller.ts'
 import { quorumOf } from '../../client/quorum.ts'
 import {
   EXIT,
@@ -37,12 +35,7 @@ export function addUnregisterCommand(group: Command): void {
 }
 
 export async function unregister(cluster: Cluster, brokerId: number): Promise<void> {
-  try {
-    await askController(cluster, unregisterBroker, { brokerId })
-  } catch (error) {
-    // The controller unregisters a removed node by itself, and may have been faster.
-    if (!hasCode(error, [BROKER_ID_NOT_REGISTERED])) throw error
-  }
+  await unregisterNode(remoteRequests(cluster), brokerId)
   printStatus(`unregistered node ${brokerId}`)
 }
 

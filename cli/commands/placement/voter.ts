@@ -4,11 +4,10 @@ import type { Command } from 'commander'
 import { hostPort } from '../../../base/address.ts'
 import { UserError } from '../../../base/errors.ts'
 import { DUPLICATE_VOTER, INVALID_REQUEST, VOTER_NOT_FOUND } from '../../../base/wire/errors.ts'
-import { addRaftVoter } from '../../../base/wire/messages/80-add-raft-voter.ts'
-import { removeRaftVoter } from '../../../base/wire/messages/81-remove-raft-voter.ts'
+import { addVoter, removeVoter } from '../../../libraries/client/admin/nodes.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { hasCode } from '../../../libraries/client/errors.ts'
-import { askController } from '../../client/controller.ts'
 import { quorumOf } from '../../client/quorum.ts'
 import {
   EXIT,
@@ -30,18 +29,18 @@ export function addVoterCommands(group: Command): void {
       .command('add-voter <node>')
       .description('Promote an observer to a voter of the metadata quorum'),
   ).action((node: string, options: SharedOptions) =>
-    withCluster(options, (cluster) => addVoter(cluster, int32(node, 'node'))),
+    withCluster(options, (cluster) => promote(cluster, int32(node, 'node'))),
   )
   withSharedOptions(
     group
       .command('remove-voter <node>')
       .description('Remove a voter from the metadata quorum, for example to decommission it'),
   ).action((node: string, options: SharedOptions) =>
-    withCluster(options, (cluster) => removeVoter(cluster, int32(node, 'node'))),
+    withCluster(options, (cluster) => demote(cluster, int32(node, 'node'))),
   )
 }
 
-async function addVoter(cluster: Cluster, id: number): Promise<void> {
+async function promote(cluster: Cluster, id: number): Promise<void> {
   const { currentVoters } = await quorumOf(cluster)
   if (currentVoters.some(({ replicaId }) => replicaId === id)) {
     throw new UserError(`node ${id} is already a voter`, EXIT.usage)
@@ -49,7 +48,7 @@ async function addVoter(cluster: Cluster, id: number): Promise<void> {
   await changeVoters(cluster, [id], [])
 }
 
-async function removeVoter(cluster: Cluster, id: number): Promise<void> {
+async function demote(cluster: Cluster, id: number): Promise<void> {
   const { currentVoters } = await quorumOf(cluster)
   if (!currentVoters.some(({ replicaId }) => replicaId === id)) {
     throw new UserError(`node ${id} is not a voter`, EXIT.usage)
@@ -86,8 +85,7 @@ export async function changeVoters(
 
 /** The leader rejects a change for a moment after an election, and while a new voter catches up. */
 async function setVoter(cluster: Cluster, voterId: number, shouldVote: boolean): Promise<void> {
-  const { timeoutMs } = cluster.options
-  const deadlineMs = cluster.clock.monotonicMs() + Math.min(timeoutMs, RETRY_FOR_MS)
+  const deadlineMs = cluster.clock.monotonicMs() + Math.min(cluster.options.timeoutMs, RETRY_FOR_MS)
   for (;;) {
     const { currentVoters, observers } = await quorumOf(cluster)
     const voter = currentVoters.find(({ replicaId }) => replicaId === voterId)
@@ -100,12 +98,12 @@ async function setVoter(cluster: Cluster, voterId: number, shouldVote: boolean):
         EXIT.usage,
       )
     }
-    const request = { clusterId: null, voterId, voterDirectoryId: member.replicaDirectoryId }
-    // The other nodes get the address of a new voter from its registration.
-    const adding = { ...request, timeoutMs, listeners: [], ackWhenCommitted: true }
+    const change = shouldVote ? addVoter : removeVoter
     try {
-      if (shouldVote) await askController(cluster, addRaftVoter, adding)
-      else await askController(cluster, removeRaftVoter, request)
+      await change(remoteRequests(cluster), {
+        voterId,
+        voterDirectoryId: member.replicaDirectoryId,
+      })
       return
     } catch (error) {
       if (!hasCode(error, MOMENTARY) || cluster.clock.monotonicMs() >= deadlineMs) throw error

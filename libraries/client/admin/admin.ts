@@ -24,10 +24,11 @@ import { alterConfigs, readConfigs } from './configs.ts'
 import { replayDeadLetters } from './dead-letters.ts'
 import { deleteGroup, describeGroup, findShareGroup, groupsOfNode } from './groups.ts'
 import { abortHanging, findHanging } from './hanging.ts'
+import { groupLag } from './lag.ts'
 import { lookUpRanges } from './offset-lookup.ts'
 import { applyWholeReset, type Group, groupOffsets, planReset } from './offsets.ts'
 import { alterQuotas, listQuotas } from './quotas.ts'
-import { partitionHealth } from './replicas.ts'
+import { partitionHealth, runElections } from './replicas.ts'
 import { type AdminRequests, remoteRequests } from './requests.ts'
 import {
   createTopics,
@@ -48,6 +49,7 @@ import type {
   CreateTopicsOptions,
   HangingFilter,
   OffsetChange,
+  PartitionLag,
   ResetOptions,
   TopicName,
 } from './types.ts'
@@ -84,6 +86,7 @@ const HANGING_FIELDS: OptionNames<HangingFilter> = {
 const WITH_DEFAULT_ARGUMENT: readonly (keyof Admin)[] = [
   'createTopics',
   'deleteTopics',
+  'electLeaders',
   'listAcls',
   'findHangingTransactions',
   'abortHangingTransactions',
@@ -103,6 +106,7 @@ export function adminOf(cluster: Cluster, random: Random): Admin {
     ...transactionMethods(requests),
     ...userMethods(requests, random),
     ...backupMethods(requests),
+    listGroupLag: async (group) => lagOf(cluster, text('group', group)),
     replayDeadLetters: async (queue, options = {}) =>
       replayDeadLetters(cluster, nameOf(queue), options),
   })
@@ -145,6 +149,19 @@ function topicMethods(requests: AdminRequests) {
     },
     listOffsets: async (topic) => lookUpRanges(requests, nameOf(topic)),
     describePartitionHealth: () => partitionHealth(requests),
+    async electLeaders(options = {}) {
+      checkOptionNames('electLeaders()', options, { partitions: true, unclean: true })
+      checkFlags(options, 'unclean')
+      const { partitions, unclean = false } = options
+      const selected =
+        partitions === undefined
+          ? null
+          : list('partitions', partitions).map((one) => ({
+              topic: text('a topic name', one?.topic),
+              partition: between('a partition', one.partition, 0),
+            }))
+      return runElections(requests, selected, unclean)
+    },
   } satisfies Partial<Admin>
 }
 
@@ -318,6 +335,19 @@ async function resetOffsets(
     offset: step.next,
     previousOffset: step.current,
   }))
+}
+
+async function lagOf(cluster: Cluster, group: string): Promise<PartitionLag[]> {
+  const { type, members } = await describeGroup(remoteRequests(cluster), group)
+  if (type === 'share') {
+    throw new UserError(`${group} is a share group; use the counts() of its queue instead`)
+  }
+  const assigned = members.flatMap(({ assignment }) => assignment)
+  return groupLag(
+    cluster,
+    group,
+    assigned.map(({ topic, partition }) => `${topic}:${partition}`),
+  )
 }
 
 async function groupOf(requests: AdminRequests, name: string): Promise<Group> {

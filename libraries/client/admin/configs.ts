@@ -41,6 +41,26 @@ export function readConfigs(
   )
 }
 
+/** Reads one setting of many topics in one request. It makes one attempt. */
+export async function readTopicSetting(
+  requests: AdminRequests,
+  topics: readonly string[],
+  setting: string,
+): Promise<Map<string, string | null>> {
+  const resources = topics.map((topic) => ({
+    ...partsOf({ topic }).named,
+    configurationKeys: [setting],
+  }))
+  const body = { resources, includeSynonyms: false }
+  const { results } = await requests.send({ to: 'any', api: describeConfigs, body })
+  return new Map(
+    results.map((one) => [
+      one.resourceName,
+      succeeded(one, one.resourceName).configs[0]?.value ?? null,
+    ]),
+  )
+}
+
 /** Sets some settings, resets those that are null, and leaves the others unchanged. */
 export async function alterConfigs(
   requests: AdminRequests,

@@ -1,11 +1,20 @@
-/** Describes how partitions and the metadata log are replicated. */
+/** Describes how partitions and the metadata log are replicated, and moves replicas and leaders. */
+
+import { ELECTION_NOT_NEEDED, errorName, NONE } from '../../../base/wire/errors.ts'
+import {
+  electLeaders,
+  PREFERRED_ELECTION,
+  UNCLEAN_ELECTION,
+} from '../../../base/wire/messages/43-elect-leaders.ts'
+import { alterPartitionReassignments } from '../../../base/wire/messages/45-alter-partition-reassignments.ts'
 import { listPartitionReassignments } from '../../../base/wire/messages/46-list-partition-reassignments.ts'
 import { describeQuorum } from '../../../base/wire/messages/55-describe-quorum.ts'
 import { isUnderReplicated } from '../../../base/wire/replication-factor.ts'
 import { ClientError, KafkaError } from '../errors.ts'
-import { type AdminRequests, succeeded, type Target } from './requests.ts'
+import { byTopic } from '../group/offsets.ts'
+import { type AdminRequests, ask, succeeded, type Target } from './requests.ts'
 import { readMetadata } from './topics.ts'
-import type { PartitionHealth } from './types.ts'
+import type { Election, PartitionHealth, TopicPartition } from './types.ts'
 
 const METADATA_TOPIC = '__cluster_metadata'
 /** A controller that does not respond must not delay a health check. */
@@ -31,6 +40,48 @@ export async function reassignments(requests: AdminRequests, timeoutMs = request
       adding: [...one.addingReplicas],
       removing: [...one.removingReplicas],
     })),
+  )
+}
+
+/** Starts a reassignment, or cancels one if `replicas` is null. It makes one attempt. */
+export async function reassignPartition(
+  requests: AdminRequests,
+  { topic, partition }: TopicPartition,
+  replicas: readonly number[] | null,
+): Promise<void> {
+  const topics = [{ name: topic, partitions: [{ partitionIndex: partition, replicas }] }]
+  const body = { timeoutMs: requests.timeoutMs, topics }
+  const api = alterPartitionReassignments
+  const response = await requests.send({ to: 'controller', api, body, isChange: true })
+  succeeded(succeeded(response, topic).responses[0]?.partitions[0], `${topic}:${partition}`)
+}
+
+/** Null selects every partition that needs an election. */
+export function runElections(
+  requests: AdminRequests,
+  partitions: readonly TopicPartition[] | null,
+  isUnclean: boolean,
+): Promise<Election[]> {
+  const body = {
+    electionType: isUnclean ? UNCLEAN_ELECTION : PREFERRED_ELECTION,
+    topicPartitions:
+      partitions &&
+      [...byTopic(partitions)].map(([topic, some]) => ({
+        topic,
+        partitions: some.map(({ partition }) => partition),
+      })),
+    timeoutMs: requests.timeoutMs,
+  }
+  return ask(requests, { to: 'controller', api: electLeaders, body, isChange: true }, (response) =>
+    succeeded(response, 'elections').replicaElectionResults.flatMap(({ topic, partitionResult }) =>
+      partitionResult.map(({ partitionId: partition, errorCode, errorMessage }): Election => {
+        if (errorCode === NONE) return { topic, partition, outcome: 'elected', error: null }
+        if (errorCode === ELECTION_NOT_NEEDED) {
+          return { topic, partition, outcome: 'not-needed', error: null }
+        }
+        return { topic, partition, outcome: 'failed', error: errorMessage ?? errorName(errorCode) }
+      }),
+    ),
   )
 }
 

@@ -36,6 +36,8 @@ export interface Admin {
   listOffsets(topic: TopicName): Promise<PartitionOffsets[]>
   /** Finds the partitions without a leader, and those with fewer in-sync replicas than normal. */
   describePartitionHealth(): Promise<PartitionHealth>
+  /** Makes each partition's preferred replica its leader, or runs unclean elections. */
+  electLeaders(options?: ElectionOptions): Promise<Election[]>
 
   describeConfigs(resource: ConfigResource): Promise<Record<string, ConfigValue>>
   /** Sets the given settings, resets those that are null, and leaves the others unchanged. */
@@ -46,6 +48,8 @@ export interface Admin {
   deleteGroups(groups: readonly string[]): Promise<void>
   /** Returns a group's committed offsets, or the start offsets of a share group. */
   listGroupOffsets(group: string): Promise<GroupOffset[]>
+  /** Returns a consumer group's lag in each partition that it has an offset in or is assigned. */
+  listGroupLag(group: string): Promise<PartitionLag[]>
   /** Sets the offsets of a group that has no members. */
   resetOffsets(group: string, options: ResetOptions): Promise<OffsetChange[]>
 
@@ -156,6 +160,31 @@ export interface MemberDescription {
 
 export interface GroupOffset extends TopicPartition {
   readonly offset: number
+}
+
+export interface PartitionLag extends TopicPartition {
+  /** The committed offset, or -1 if there is none. */
+  readonly committed: number
+  /** The high watermark. */
+  readonly end: number
+  /**
+   * The records from the committed offset, or else from the start of the log. Transaction markers
+   * and aborted records do not count, provided that the user may read the topic.
+   */
+  readonly lag: number
+}
+
+export interface ElectionOptions {
+  /** Default: all partitions that need an election. */
+  readonly partitions?: readonly TopicPartition[]
+  /** Gives partitions without a leader an out-of-sync one, which can lose acknowledged records. */
+  readonly unclean?: boolean
+}
+
+export interface Election extends TopicPartition {
+  readonly outcome: 'elected' | 'not-needed' | 'failed'
+  /** The reason if the election failed, and otherwise null. */
+  readonly error: string | null
 }
 
 export interface ResetOptions {
