@@ -27,9 +27,12 @@ export const nodeStateHandlers = (node: Source) => ({
 function clusterHandlers(node: Source) {
   return {
     localHealth() {
-      const report = node.health.report()
+      const { nodeId, findings: all, counts } = node.health.report()
+      const findings = all.map(({ kind, resource, durationMs, offsets, evidence, action }) => {
+        return { kind, resource, durationMs, offsets, evidence, action }
+      })
       const warnings = node.health.warnings()
-      return { isHealthy: report.findings.length === 0, ...report, warnings }
+      return { isHealthy: findings.length === 0, nodeId, findings, counts, warnings }
     },
 
     localCluster() {

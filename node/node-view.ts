@@ -1,4 +1,6 @@
-/** The parts of a node that the HTTP API uses. A handler picks the ones that it needs. */
+/**
+ * The parts of a node that diagnosis and the HTTP API use. Each user picks the ones that it needs.
+ */
 import type { Settings } from '../kafka/config/settings.ts'
 import type { GroupCoordinator } from '../kafka/coordinator/group/group-coordinator.ts'
 import type { TransactionCoordinator } from '../kafka/coordinator/transaction/transaction-coordinator.ts'
@@ -32,7 +34,7 @@ export interface NodeView {
   >
   readonly transactions: Pick<TransactionCoordinator, 'snapshot' | 'phase'>
   readonly server: Pick<KafkaServer, 'permissionsOf' | 'probe' | 'observe'>
-  readonly health: Pick<HealthMonitor, 'report' | 'warnings'>
+  readonly health: Pick<HealthMonitor, 'report' | 'warnings' | 'findings'>
   readonly lags: Pick<ClusterLags, 'measure' | 'highWatermarks'>
   readonly throughput: Pick<ClusterThroughput, 'read'>
   readonly schemas: SchemaRegistry

@@ -1,6 +1,5 @@
 /** Contract tests for every `Kv` implementation. */
 import assert from 'node:assert/strict'
-import { compareBytes } from '../bytes.ts'
 import { StorageError } from '../errors.ts'
 import type { Kv, KvRange, KvStores, KvWrite } from '../kv.ts'
 import { SimRandom } from '../sim/random.ts'
@@ -114,7 +113,7 @@ export function kvSuite(name: string, start: () => Promise<KvUnderTest>): void {
         writes.push(put(key, String(i)))
       }
       await batch(kv, writes)
-      const sorted = [...model].sort((x, y) => compareBytes(bytes(x[0]), bytes(y[0])))
+      const sorted = [...model].sort((x, y) => Buffer.compare(bytes(x[0]), bytes(y[0])))
       const list = (range?: KvRange) => parts.complete(all(kv, range))
       assert.deepEqual(await list(), sorted)
       assert.deepEqual(await list({ limit: 10 }), sorted.slice(0, 10))

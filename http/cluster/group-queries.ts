@@ -4,11 +4,11 @@
  */
 
 import { partitionOf } from '../../base/wire/coordinator-partition.ts'
-import { isReplayGroup } from '../../base/wire/queue/replay-groups.ts'
 import type { ClientPermissions } from '../../kafka/client-permissions.ts'
 import { groupSettingValue } from '../../kafka/config/group-values.ts'
 import type { GroupSnapshot } from '../../kafka/coordinator/group/group-reads.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
+import { recordsReplays } from '../../node/diagnosis/group-samples.ts'
 import type { NodeView } from '../../node/node-view.ts'
 import type { GroupDetail, GroupMember, GroupSummary, GroupType } from '../api/groups.ts'
 import { compare, int64Of, sumOf } from './lists.ts'
@@ -68,15 +68,6 @@ export const GROUP_SUMMARIES: NodeQuery<SummariesRequest, Summaries> = {
     if (measuresLag) await measureLags(node, views)
     return { summaries: views.map((view) => summaryOf(view, node)), loadedPartitions }
   },
-}
-
-export function recordsReplays(
-  { groupId, protocolType, offsets }: GroupSnapshot,
-  { quorum }: Pick<NodeView, 'quorum'>,
-): boolean {
-  const hasOffsetsOf = (name: string) => offsets.some(({ topic }) => topic === name)
-  const group = { groupId, protocolType, hasOffsetsOf }
-  return isReplayGroup(group, (name) => quorum.image.topics.has(name))
 }
 
 /** Leaves out the groups that have neither members nor an offset in the topic. */

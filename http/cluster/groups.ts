@@ -7,6 +7,7 @@ import {
 } from '../../base/wire/errors.ts'
 import { leaderOf } from '../../kafka/metadata/image/image.ts'
 import * as groups from '../../libraries/client/admin/groups.ts'
+import { counted } from '../../node/diagnosis/units.ts'
 import type { Change } from '../api/common.ts'
 import type { GroupDetail } from '../api/groups.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'
@@ -22,7 +23,6 @@ import {
 import { int64Of, numberOf, pageOf, searchFor } from './lists.ts'
 import { logSizes } from './log-sizes.ts'
 import { nodeUnion, OFFSETS_TOPIC, type UserCluster } from './user-cluster.ts'
-import { counted } from './wording.ts'
 
 /** Returns the nodes whose groups are offline, or else missing from the summaries, if given. */
 export function absentCoordinators(

@@ -49,14 +49,3 @@ export const int64Of = (value: number | null | undefined): string | null =>
 
 export const numberOf = (int64: string | null): number | null =>
   int64 === null ? null : Number(int64)
-
-export function groupBy<T, K>(items: Iterable<T>, keyOf: (item: T) => K): Map<K, T[]> {
-  const groups = new Map<K, T[]>()
-  for (const item of items) {
-    const key = keyOf(item)
-    const group = groups.get(key)
-    if (group === undefined) groups.set(key, [item])
-    else group.push(item)
-  }
-  return groups
-}

@@ -15,6 +15,7 @@ import {
   type ResetTarget,
 } from '../../libraries/client/admin/offsets.ts'
 import { GROUP_KEY } from '../../libraries/client/coordinator.ts'
+import { counted } from '../../node/diagnosis/units.ts'
 import type { OffsetReset } from '../api/groups.ts'
 import type { RequestOf } from '../api/routes.ts'
 import { expectPermission, HttpError, invalidRequest, kafkaError } from '../server/errors.ts'
@@ -25,7 +26,6 @@ import { activeMembersMessage, findGroup } from './groups.ts'
 import { int64Of } from './lists.ts'
 import { retried } from './retries.ts'
 import { OFFSETS_TOPIC, type UserCluster } from './user-cluster.ts'
-import { counted } from './wording.ts'
 
 type Request = RequestOf<'resetOffsets'>
 

@@ -5,8 +5,8 @@
 
 import type { PartitionImage } from '../../kafka/metadata/image/image.ts'
 import { requiredIsr } from '../../kafka/metadata/partitions/partition-change.ts'
+import { counted } from '../../node/diagnosis/units.ts'
 import type { NodeSummary, RestartCheck } from '../api/cluster.ts'
-import { counted } from './wording.ts'
 
 const LISTED_MAX = 100
 

@@ -3,13 +3,13 @@
 import { effectiveValue, topicSetting } from '../../kafka/config/topic-log-config.ts'
 import { overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
 import { durationMs } from '../../libraries/client/options/duration.ts'
+import { counted } from '../../node/diagnosis/units.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'
 import { invalidRequest } from '../server/errors.ts'
 import { lookUpOffsets } from './admin-requests.ts'
 import { sumOf } from './lists.ts'
 import { logSizes } from './log-sizes.ts'
 import type { UserCluster } from './user-cluster.ts'
-import { counted } from './wording.ts'
 
 export type Settings = RequestOf<'configureTopic'>['settings']
 type Preview = Pick<ResponseOf<'configureTopic'>, 'changes' | 'deletion'>

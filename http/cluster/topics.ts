@@ -7,6 +7,7 @@ import { describeTopic } from '../../kafka/config/describe.ts'
 import { overridesOf, RESOURCE, type TopicImage } from '../../kafka/metadata/image/image.ts'
 import { alterConfigs } from '../../libraries/client/admin/configs.ts'
 import * as admin from '../../libraries/client/admin/topics.ts'
+import { counted } from '../../node/diagnosis/units.ts'
 import type { PartitionDetail, Setting, TopicDetail, TopicSummary } from '../api/cluster.ts'
 import type { Change } from '../api/common.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'
@@ -21,7 +22,6 @@ import { HEALTH_ORDER, minIsrOf, placementOf, topicValue } from './placement.ts'
 import type { RateCache, Rates } from './rates.ts'
 import { deletionText, previewOf, type Settings, withPlainNumbers } from './topic-settings.ts'
 import { nodeUnion, type UserCluster } from './user-cluster.ts'
-import { counted } from './wording.ts'
 
 export function topicHandlers(rates: RateCache): Handlers {
   return {

@@ -3,14 +3,13 @@
  * leaders hold, so that it also finds hanging transactions, which only the leaders know (KIP-664).
  */
 
+import { groupBy } from '../../base/group-by.ts'
 import { COORDINATOR_NOT_AVAILABLE } from '../../base/wire/errors.ts'
 import { TRANSACTIONS_TOPIC } from '../../kafka/coordinator/transaction/records.ts'
-import {
-  findOrphans,
-  UNFINISHED_STATES,
-  writeAbortMarker,
-} from '../../libraries/client/admin/hanging.ts'
+import { findOrphans, writeAbortMarker } from '../../libraries/client/admin/hanging.ts'
 import { abortTransaction as abortById } from '../../libraries/client/admin/transactions.ts'
+import { coordinatedTransactions } from '../../node/coordination/transaction-views.ts'
+import { counted } from '../../node/diagnosis/units.ts'
 import type { Transaction } from '../api/cluster.ts'
 import type { Change } from '../api/common.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'
@@ -18,9 +17,8 @@ import { expectPermission, HttpError, kafkaError } from '../server/errors.ts'
 import type { ApiContext } from '../server/handlers.ts'
 import { adminRequests } from './admin-requests.ts'
 import { WAITING_GROUPS } from './group-queries.ts'
-import { groupBy, int64Of, pageOf, searchFor } from './lists.ts'
+import { int64Of, pageOf, searchFor } from './lists.ts'
 import { type NodeQuery, nodeUnion, type UserCluster } from './user-cluster.ts'
-import { counted } from './wording.ts'
 
 /** A shorter wait is normal wherever producers use transactions. */
 const BLOCKING_MS = 3000
@@ -78,30 +76,21 @@ export const COORDINATED_TRANSACTIONS: NodeQuery<
   name: 'coordinated-transactions',
   answer(_request, node, permissions) {
     const nowMs = node.member.mesh.time.asClock().nowMs()
-    const transactions: Coordinated[] = []
-    for (const [id, transaction] of node.transactions.snapshot()) {
-      const { producerId, previousProducerId, epoch, state, startedMs, timeoutMs } = transaction
-      if (!UNFINISHED_STATES.includes(state)) continue
-      transactions.push({
+    const all = coordinatedTransactions(node.transactions, node.quorum.image)
+    const transactions = all.transactions.map((one) => {
+      const { transactionalId: id, producerIds, producerEpoch, state, startedMs, timeoutMs } = one
+      return {
+        ...{ producerIds, producerEpoch, state, timeoutMs },
         transactionalId: permissions.allows('describe', 'transactionalId', id) ? id : null,
-        producerIds: [producerId, previousProducerId],
-        producerEpoch: epoch,
-        state,
         coordinator: node.settings.nodeId,
         startedAtMs: startedMs,
         ageMs: Math.max(0, nowMs - startedMs),
-        timeoutMs,
-        partitions: [...transaction.partitions]
-          .filter(([topic]) => permissions.allows('describe', 'topic', topic))
-          .flatMap(([topic, indexes]) => [...indexes].map((partition) => ({ topic, partition }))),
-      })
-    }
-    const loadedPartitions = (
-      node.quorum.image.topics.get(TRANSACTIONS_TOPIC.name)?.partitions ?? []
-    )
-      .map(({ index }) => index)
-      .filter((index) => node.transactions.phase(index) === 'active')
-    return { transactions, loadedPartitions }
+        partitions: one.partitions.filter(({ topic }) =>
+          permissions.allows('describe', 'topic', topic),
+        ),
+      }
+    })
+    return { transactions, loadedPartitions: all.loadedPartitions }
   },
 }
 

@@ -1,4 +1,4 @@
-/** Formats the summaries and the equivalent commands of changes. */
+/** Formats the equivalent commands of changes. */
 
 /** Quotes a word for a POSIX shell. Names come from clients, and users paste these commands. */
 function quote(word: string): string {
@@ -19,6 +19,3 @@ export function commandOf(
   if (words.some((word) => /[\p{Cc}\p{Cf}]/u.test(word))) return ''
   return ['odradek', subcommand, ...words.map(quote)].join(' ')
 }
-
-export const counted = (count: number, noun: string): string =>
-  `${count.toLocaleString('en-US')} ${noun}${count === 1 ? '' : 's'}`

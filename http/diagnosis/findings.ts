@@ -1,7 +1,7 @@
 /** Gathers the findings of all nodes, and applies the rules that need more than one node's data. */
 
+import { groupBy } from '../../base/group-by.ts'
 import { groupedByCause } from '../../node/diagnosis/causes.ts'
-import { healthOf } from '../../node/diagnosis/health-findings.ts'
 import { availabilityFindings } from '../../node/diagnosis/rules/availability.ts'
 import { DISK_HISTORY_MIN_MS } from '../../node/diagnosis/rules/disk-filling.ts'
 import {
@@ -17,12 +17,12 @@ import { durationText } from '../../node/diagnosis/units.ts'
 import { LISTED_PER_KIND_MAX } from '../../node/health/findings.ts'
 import { detailsOf, visible } from '../../node/health/visibility.ts'
 import type { Finding, Findings } from '../api/diagnosis.ts'
-import { compare, groupBy } from '../cluster/lists.ts'
+import { compare } from '../cluster/lists.ts'
 import { listTransactions } from '../cluster/transactions.ts'
 import type { NodeQuery } from '../cluster/user-cluster.ts'
 import type { ApiContext } from '../server/handlers.ts'
 import type { FrequentKeys } from './frequent-keys.ts'
-import { hangingTransactions, type Stall } from './hanging-transaction.ts'
+import { hangingTransactions, STALL_KIND, type Stall, stallsOf } from './hanging-transaction.ts'
 
 const SEVERITIES = ['critical', 'warning', 'info']
 /** Keys are sampled for this many hot partitions, which bounds the reads of one request. */
@@ -57,12 +57,12 @@ export class ClusterFindings {
       answer(_request, node, permissions) {
         const isShown = ({ topic }: { topic: string }) =>
           permissions.allows('describe', 'topic', topic)
-        const health = healthOf(node)
-        const others = health.findings.filter(({ kind }) => kind !== 'last-stable-offset-stuck')
+        const health = node.health.findings()
+        const others = health.filter(({ kind }) => kind !== STALL_KIND)
         const busy = [...sampler.inflows.inflows()].filter(isBusy).filter(isShown)
         return {
           ...limited(visible<Finding>([...others, ...sampler.findings()], permissions)),
-          stalls: health.stalls.filter(isShown),
+          stalls: stallsOf(health, node).filter(isShown),
           busyTopics: [...new Set(busy.map(({ topic }) => topic))],
           historyMs: sampler.historyMs,
         }

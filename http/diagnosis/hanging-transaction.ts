@@ -3,11 +3,12 @@
  * whether a last stable offset is stuck; this rule names the transaction and the blocked groups.
  */
 
-import { nameText } from '../../node/diagnosis/units.ts'
+import { counted, nameText } from '../../node/diagnosis/units.ts'
 import { detailsOf } from '../../node/health/visibility.ts'
+import type { NodeView } from '../../node/node-view.ts'
 import type { Transaction } from '../api/cluster.ts'
 import type { Finding } from '../api/diagnosis.ts'
-import { commandOf, counted } from '../cluster/wording.ts'
+import { commandOf } from '../cluster/wording.ts'
 
 /** A partition with the health finding `last-stable-offset-stuck`. */
 export interface Stall {
@@ -16,6 +17,20 @@ export interface Stall {
   readonly offset: number
   readonly endOffset: number
   readonly durationMs: number
+}
+
+export const STALL_KIND = 'last-stable-offset-stuck'
+
+export function stallsOf(
+  findings: readonly Finding[],
+  node: Pick<NodeView, 'partitions'>,
+): Stall[] {
+  return findings.flatMap(({ kind, subject: { topic = '', partition = -1 }, durationMs }) => {
+    const replica = kind === STALL_KIND ? node.partitions.find(topic, partition) : undefined
+    if (replica === undefined) return []
+    const { lastStableOffset: offset, highWatermark: endOffset } = replica
+    return [{ topic, partition, offset, endOffset, durationMs }]
+  })
 }
 
 /** `transactions` are those that the user may describe, so the blocking one may be absent. */

@@ -1,5 +1,6 @@
 /** Lists queues, and reads and replays the failed jobs in their dead-letter topics (KIP-1191). */
 
+import { groupBy } from '../../base/group-by.ts'
 import {
   addAgain,
   type QueueAccess,
@@ -9,6 +10,7 @@ import {
 } from '../../libraries/client/admin/replay.ts'
 import { originOf } from '../../libraries/client/share/dead-letters.ts'
 import type { ReplayProgress } from '../../libraries/client/share/replay-progress.ts'
+import { counted } from '../../node/diagnosis/units.ts'
 import type { FailedJob, Replay } from '../api/groups.ts'
 import type { TopicRecord } from '../api/records.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'
@@ -19,11 +21,10 @@ import {
   lacksDeadLetterTopic,
 } from '../cluster/group-queries.ts'
 import { listGroups } from '../cluster/groups.ts'
-import { groupBy, int64Of, sumOf } from '../cluster/lists.ts'
+import { int64Of, sumOf } from '../cluster/lists.ts'
 import { logSizes } from '../cluster/log-sizes.ts'
 import { settled } from '../cluster/retries.ts'
 import { nodeUnion } from '../cluster/user-cluster.ts'
-import { counted } from '../cluster/wording.ts'
 import { expectPermission, HttpError, invalidRequest } from '../server/errors.ts'
 import type { ApiContext, Handlers } from '../server/handlers.ts'
 import { readPage } from './browse.ts'

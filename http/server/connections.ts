@@ -3,9 +3,10 @@
  * turns a new connection away. It closes one that is not serving a user, so that idle or
  * unauthenticated sockets cannot keep out probes and logins.
  */
+
 import { createServer, type Server, type ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import { groupBy } from '../cluster/lists.ts'
+import { groupBy } from '../../base/group-by.ts'
 
 /** A token of 64 KiB, which is the limit over SASL, and the cookies of a sign-on proxy. */
 export const HEADER_BYTES_MAX = 96 * 1024

@@ -4,9 +4,9 @@
  * and time.
  */
 
-import type { TimelineEvent } from '../../http/api/diagnosis.ts'
 import type { HandlerContext } from '../../kafka/api/define.ts'
 import { shorten } from '../../kafka/audit.ts'
+import type { TimelineEvent } from './timeline-event.ts'
 
 export const AUTHOR_LABEL = 'Requested by'
 /** Allows for the difference between the clocks of two nodes, and for a late follower. */

@@ -1,8 +1,8 @@
 /** Puts each failed node before the findings that its failure explains. */
 
-import type { Finding } from '../../http/api/diagnosis.ts'
-import { groupBy } from '../../http/cluster/lists.ts'
+import { groupBy } from '../../base/group-by.ts'
 import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
+import type { Finding } from '../health/findings.ts'
 import { LISTED_PER_KIND_MAX } from '../health/findings.ts'
 import { failedReplicaOf } from './rules/availability.ts'
 

@@ -1,7 +1,8 @@
 /** Samples the free space of this node's directories, and the size of the topics in each. */
+
 import type { Disk } from '../../base/disk.ts'
 import { StorageError } from '../../base/errors.ts'
-import { groupBy } from '../../http/cluster/lists.ts'
+import { groupBy } from '../../base/group-by.ts'
 import type { NodeView } from '../node-view.ts'
 import { DISK_TREND_MS, type DiskFacts, type TopicUsage } from './rules/disk-filling.ts'
 import { MINUTE_MS, Series } from './series.ts'

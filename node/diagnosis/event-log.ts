@@ -1,14 +1,16 @@
 /** The recent events that this node has observed, in memory and limited in number. */
+
 import type { Clock } from '../../base/clock.ts'
-import type { Finding, TimelineEvent } from '../../http/api/diagnosis.ts'
 import type { MetadataDelta } from '../../kafka/metadata/image/apply.ts'
 import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
+import type { Finding } from '../health/findings.ts'
 import type { Guarded } from '../health/visibility.ts'
 import type { NodeView } from '../node-view.ts'
 import { type AdminLog, adminObserver } from './admin-requests.ts'
 import type { Authorship } from './authors.ts'
 import { condensed, metadataEvents, nodeEvent, type Occurrence } from './metadata-events.ts'
 import type { FindingChanges } from './open-findings.ts'
+import type { TimelineEvent } from './timeline-event.ts'
 
 const METADATA_EVENTS_MAX = 3000
 const OWN_EVENTS_MAX = 500

@@ -1,13 +1,14 @@
 /** Samples the groups that this node coordinates. A group's history restarts when it moves. */
 
 import type { Clock } from '../../base/clock.ts'
+import { groupBy } from '../../base/group-by.ts'
 import { NONE } from '../../base/wire/errors.ts'
-import type { Finding, LagTrend } from '../../http/api/diagnosis.ts'
-import { recordsReplays } from '../../http/cluster/group-queries.ts'
-import { groupBy } from '../../http/cluster/lists.ts'
+import { isReplayGroup } from '../../base/wire/queue/replay-groups.ts'
 import type { GroupSnapshot, RebalanceEntry } from '../../kafka/coordinator/group/group-reads.ts'
+import type { Finding } from '../health/findings.ts'
 import type { Guarded } from '../health/visibility.ts'
 import type { NodeView } from '../node-view.ts'
+import type { LagTrend } from './lag-trend.ts'
 import { lagTrendOf, NO_TREND, type Progress } from './lag-trend.ts'
 import { rebalanceStorms, STORM_WINDOW_MS } from './rules/rebalance-storm.ts'
 import { type Owner, stuckConsumers, stuckQueues } from './rules/stuck-consumer.ts'
@@ -264,4 +265,14 @@ export class GroupSamples {
     }
     return groups
   }
+}
+
+/** Returns true for a group whose offsets only record which dead letters were replayed. */
+export function recordsReplays(
+  { groupId, protocolType, offsets }: GroupSnapshot,
+  { quorum }: Pick<NodeView, 'quorum'>,
+): boolean {
+  const hasOffsetsOf = (name: string) => offsets.some(({ topic }) => topic === name)
+  const group = { groupId, protocolType, hasOffsetsOf }
+  return isReplayGroup(group, (name) => quorum.image.topics.has(name))
 }

@@ -1,6 +1,20 @@
 /** Derives the trend of a group's lag from its samples. */
-import type { LagTrend } from '../../http/api/diagnosis.ts'
 import { MINUTE_MS, SAMPLE_MS, type Series } from './series.ts'
+
+export interface LagTrend {
+  readonly verdict:
+    | 'unknown'
+    | 'caught-up'
+    | 'catching-up'
+    | 'steady'
+    | 'falling-behind'
+    | 'stuck'
+    | 'stopped'
+  readonly samples: readonly { readonly atMs: number; readonly lag: string | null }[]
+  readonly producedPerSecond: number | null
+  readonly consumedPerSecond: number | null
+  readonly catchUpSeconds: number | null
+}
 
 const WINDOW_MS = 2 * MINUTE_MS
 const HISTORY_MIN_MS = 2 * SAMPLE_MS

@@ -1,10 +1,8 @@
 /** Describes the difference between two metadata images as timeline events. */
 
+import { groupBy } from '../../base/group-by.ts'
 import { aclWords } from '../../base/security/acls.ts'
 import { parseQuotaKey } from '../../base/security/quotas.ts'
-import type { Severity, TimelineEvent } from '../../http/api/diagnosis.ts'
-import { groupBy } from '../../http/cluster/lists.ts'
-import { counted } from '../../http/cluster/wording.ts'
 import {
   type BrokerImage,
   type ConfigResource,
@@ -16,6 +14,7 @@ import {
   type TopicImage,
 } from '../../kafka/metadata/image/image.ts'
 import type { SharedMap } from '../../kafka/metadata/image/shared-map.ts'
+import type { Severity } from '../health/findings.ts'
 import {
   DESCRIBE_CLUSTER,
   describeTopic,
@@ -23,7 +22,8 @@ import {
   type Guarded,
   type Permission,
 } from '../health/visibility.ts'
-import { nameText } from './units.ts'
+import type { TimelineEvent } from './timeline-event.ts'
+import { counted, nameText } from './units.ts'
 
 /** An event that has not been given its time yet. */
 export type Occurrence = Guarded<Omit<TimelineEvent, 'atMs'>>

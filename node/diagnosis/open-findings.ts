@@ -1,5 +1,5 @@
 /** Keeps a finding open until it has had no symptoms for a minute, so that it does not flap. */
-import type { Finding } from '../../http/api/diagnosis.ts'
+import type { Finding } from '../health/findings.ts'
 import type { Guarded } from '../health/visibility.ts'
 import { MINUTE_MS } from './series.ts'
 import { durationText } from './units.ts'

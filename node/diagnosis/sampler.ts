@@ -7,14 +7,13 @@ import type { Clock, Timer } from '../../base/clock.ts'
 import { stackOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { World } from '../../base/world.ts'
-import type { Finding } from '../../http/api/diagnosis.ts'
+import type { Finding } from '../health/findings.ts'
 import { FINDING_KINDS, WARNING_KINDS } from '../health/findings.ts'
 import type { Guarded } from '../health/visibility.ts'
 import type { NodeView } from '../node-view.ts'
 import { DiskSamples } from './disk-samples.ts'
 import { EventLog } from './event-log.ts'
 import { GroupSamples } from './group-samples.ts'
-import { healthOf } from './health-findings.ts'
 import { InflowSamples } from './inflow-samples.ts'
 import { OpenFindings } from './open-findings.ts'
 import { diskFilling } from './rules/disk-filling.ts'
@@ -91,7 +90,7 @@ export class Sampler {
   async #sample(atMs: number): Promise<void> {
     this.inflows.sample(this.#node.partitions.all(), atMs)
     this.#disks.sample(atMs)
-    const health = healthOf(this.#node).findings
+    const health = this.#node.health.findings()
     await this.groups.sample(atMs)
     const disks = this.#disks.disks().flatMap((disk) => {
       const found = diskFilling(disk)

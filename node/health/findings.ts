@@ -1,35 +1,74 @@
 /**
- * Health findings: problems that a node observes and that affect clients. `odradek cluster health`,
- * `/api/v1/health`, the metrics and the alerts all report the same findings.
+ * A finding is a problem that a node observes. Health findings come from the node's present state,
+ * and `odradek cluster health`, `/api/v1/health`, the metrics and the alerts all report them. The
+ * rules in `node/diagnosis` add findings that need a history of samples.
  */
+import { DESCRIBE_CLUSTER, describeTopic, detailsOf, type Guarded } from './visibility.ts'
 
-/** The names are an interface: they appear in JSON, in metric labels and in alert rules. */
-export const FINDING_KINDS = [
-  'disk-full',
-  'file-descriptors-exhausted',
-  'metadata-log-stalled',
-  'corrupt-records',
-  'replica-offline',
-  'coordinator-unavailable',
-  'partition-not-writable',
-  'last-stable-offset-stuck',
-  'object-store-unavailable',
-  'tier-damaged',
-  'restore-stalled',
-] as const
+export type Severity = 'critical' | 'warning' | 'info'
 
-export type FindingKind = (typeof FINDING_KINDS)[number]
+/** The resources that a finding or an event concerns. */
+export interface Subject {
+  readonly node?: number | undefined
+  readonly topic?: string | undefined
+  readonly partition?: number | undefined
+  readonly offset?: string | undefined
+  readonly group?: string | undefined
+  readonly transactionalId?: string | undefined
+}
+
+/** The HTTP API's reference describes the fields. */
+export interface Finding {
+  readonly kind: string
+  readonly severity: Severity
+  readonly title: string
+  /** A partition (`orders-0`), a group, a directory or a node (`node-2`). */
+  readonly resource: string
+  readonly subject: Subject
+  readonly evidence: string
+  readonly action: string
+  readonly details: readonly { readonly label: string; readonly value: string }[]
+  readonly durationMs: number
+  readonly runbook: string | null
+  readonly causeNode?: number | undefined
+  readonly consequences?:
+    | readonly { readonly kind: string; readonly severity: Severity; readonly summary: string }[]
+    | undefined
+}
+
+/**
+ * The kinds of health finding, with their titles. The names are an interface: they appear in JSON,
+ * in metric labels and in alert rules.
+ */
+const TITLES = {
+  'disk-full': (_, node) => `The disk of node ${node} is full`,
+  'file-descriptors-exhausted': (_, node) => `Node ${node} has run out of file descriptors`,
+  'metadata-log-stalled': (resource) => `The metadata log of ${resource} is stalled`,
+  'corrupt-records': (resource, node) => `${resource} has corrupt records on node ${node}`,
+  'replica-offline': (resource, node) => `The replica of ${resource} on node ${node} is offline`,
+  'coordinator-unavailable': (resource) => `The coordinator of ${resource} is unavailable`,
+  'partition-not-writable': (resource) => `Partition ${resource} is not writable`,
+  'last-stable-offset-stuck': (resource) => `A hanging transaction blocks ${resource}`,
+  'object-store-unavailable': (_, node) => `Node ${node} cannot use the object store`,
+  'tier-damaged': (resource) => `Tiered records of ${resource} cannot be read`,
+  'restore-stalled': (resource) => `The restore of ${resource} is stalled`,
+} satisfies Record<string, (resource: string, node: number) => string>
+
+export type FindingKind = keyof typeof TITLES
+export const FINDING_KINDS = Object.keys(TITLES) as readonly FindingKind[]
 
 /** A warning concerns a cluster that serves its clients. These names are an interface too. */
-export const WARNING_KINDS = [
-  'single-point-of-failure',
-  'too-few-replicas',
-  'uneven-placement',
-  'node-leaving',
-] as const
+const WARNING_TITLES = {
+  'single-point-of-failure': 'The cluster cannot survive the failure of a node',
+  'too-few-replicas': 'Some topics cannot survive the failure of a node',
+  'uneven-placement': 'The load is spread unevenly over the nodes',
+  'node-leaving': 'A node is being removed',
+}
+
+export const WARNING_KINDS = Object.keys(WARNING_TITLES) as readonly Warning['kind'][]
 
 export interface Warning extends Omit<Explanation, 'offsets'> {
-  readonly kind: (typeof WARNING_KINDS)[number]
+  readonly kind: keyof typeof WARNING_TITLES
   readonly resource: string
 }
 
@@ -42,18 +81,15 @@ export interface Explanation {
   readonly offsets?: string
 }
 
-export interface Finding extends Required<Explanation> {
+export interface HealthFinding extends Guarded<Finding> {
   readonly kind: FindingKind
-  /** A partition (`orders-0`), a directory or a node (`node-2`). */
-  readonly resource: string
-  /** How long the node has observed the problem. */
-  readonly durationMs: number
+  readonly offsets: string
 }
 
 export interface HealthReport {
   readonly nodeId: number
   /** At most `LISTED_PER_KIND_MAX` of each kind, in the order of `FINDING_KINDS`. */
-  readonly findings: readonly Finding[]
+  readonly findings: readonly HealthFinding[]
   /** The number of findings of each kind, including those that are not listed. */
   readonly counts: Readonly<Record<FindingKind, number>>
 }
@@ -61,10 +97,16 @@ export interface HealthReport {
 /** Keeps responses and metric series small when a failed disk affects thousands of partitions. */
 export const LISTED_PER_KIND_MAX = 20
 
+/** A partition, a node, or a directory or object. Seeing a partition needs its topic's ACL. */
+export type Affected =
+  | { readonly topic: string; readonly index: number }
+  | { readonly node: number }
+  | { readonly path: string }
+
 /** A suspicious state. It becomes a finding once it has lasted for `graceMs` without progress. */
 export interface Symptom {
   readonly kind: FindingKind
-  readonly resource: string
+  readonly resource: Affected
   readonly graceMs: number
   /** An offset that is expected to advance. The grace period restarts whenever it changes. */
   readonly position?: number
@@ -84,7 +126,7 @@ export class Symptoms {
   update(symptoms: Iterable<Symptom>, nowMs: number): void {
     const tracked = new Map<string, Tracked>()
     for (const symptom of symptoms) {
-      const key = `${symptom.kind} ${symptom.resource}`
+      const key = `${symptom.kind} ${nameOf(symptom.resource)}`
       const known = this.#tracked.get(key)
       const continues = known !== undefined && known.symptom.position === symptom.position
       tracked.set(key, { symptom, sinceMs: continues ? known.sinceMs : nowMs })
@@ -95,14 +137,48 @@ export class Symptoms {
   report(nodeId: number, nowMs: number): HealthReport {
     const zeros = FINDING_KINDS.map((kind) => [kind, 0])
     const counts = Object.fromEntries(zeros) as Record<FindingKind, number>
-    const findings: Finding[] = []
+    const findings: HealthFinding[] = []
     for (const { symptom, sinceMs } of this.#tracked.values()) {
-      const { kind, resource, graceMs } = symptom
       const durationMs = Math.floor(nowMs - sinceMs)
-      if (durationMs < graceMs || ++counts[kind] > LISTED_PER_KIND_MAX) continue
-      findings.push({ kind, resource, durationMs, offsets: '', ...symptom.explain() })
+      if (durationMs < symptom.graceMs || ++counts[symptom.kind] > LISTED_PER_KIND_MAX) continue
+      findings.push(findingOf(symptom, nodeId, durationMs))
     }
     findings.sort((a, b) => FINDING_KINDS.indexOf(a.kind) - FINDING_KINDS.indexOf(b.kind))
     return { nodeId, findings, counts }
+  }
+}
+
+function nameOf(resource: Affected): string {
+  if ('topic' in resource) return `${resource.topic}-${resource.index}`
+  return 'node' in resource ? `node-${resource.node}` : resource.path
+}
+
+function findingOf(symptom: Symptom, node: number, durationMs: number): HealthFinding {
+  const { kind, resource } = symptom
+  const { evidence, action, offsets = '' } = symptom.explain()
+  const isPartition = 'topic' in resource
+  return {
+    ...{ kind, evidence, action, offsets, durationMs },
+    severity: 'critical',
+    title: TITLES[kind](nameOf(resource), node),
+    resource: nameOf(resource),
+    subject: isPartition ? { node, topic: resource.topic, partition: resource.index } : { node },
+    details: detailsOf({ 'Reported by': `node ${node}`, Offsets: offsets }),
+    runbook: `operate/runbooks.md#${kind.replaceAll('-', '')}`,
+    needs: [DESCRIBE_CLUSTER, ...(isPartition ? [describeTopic(resource.topic)] : [])],
+  }
+}
+
+export function findingOfWarning(warning: Warning): Guarded<Finding> {
+  const { kind } = warning
+  return {
+    ...warning,
+    severity: kind === 'single-point-of-failure' ? 'warning' : 'info',
+    title: WARNING_TITLES[kind],
+    subject: {},
+    details: [],
+    durationMs: 0,
+    runbook: 'operate/resize.md#health-warnings',
+    needs: [DESCRIBE_CLUSTER],
   }
 }

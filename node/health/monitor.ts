@@ -13,12 +13,20 @@ import type { Coordinators } from '../coordination/coordinators.ts'
 import { internalReplicasOf } from '../coordination/internal-replicas.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 import type { NodeTier } from '../tier/node-tier.ts'
-import { type HealthReport, type Symptom, Symptoms, type Warning } from './findings.ts'
+import {
+  type Finding,
+  findingOfWarning,
+  type HealthReport,
+  type Symptom,
+  Symptoms,
+  type Warning,
+} from './findings.ts'
 import { OpenTransactions } from './open-transactions.ts'
 import { PlacementReview } from './placement.ts'
 import { replicaSymptoms, STALL_MS } from './replicas.ts'
 import { Shortages } from './shortages.ts'
 import { TierHealth } from './tier.ts'
+import type { Guarded } from './visibility.ts'
 
 /**
  * How long a follower's metadata log may stall before it is reported. The limit allows for
@@ -95,6 +103,12 @@ export class HealthMonitor {
     return this.#placement.warnings()
   }
 
+  /** The findings of `report`, followed by the warnings. */
+  findings(): Guarded<Finding>[] {
+    const findings = this.report().findings.map(({ offsets: _, ...finding }) => finding)
+    return [...findings, ...this.warnings().map(findingOfWarning)]
+  }
+
   report(): HealthReport {
     const { clock, settings } = this.#deps
     const nowMs = clock.monotonicMs()
@@ -118,7 +132,7 @@ export class HealthMonitor {
 function* metadataSymptoms(nodeId: number, quorum: RaftQuorum): Generator<Symptom> {
   const { leaderId, highWatermark, nextOffset } = quorum
   const stalled = { kind: 'metadata-log-stalled', position: highWatermark } as const
-  const own = { ...stalled, resource: `node-${nodeId}`, graceMs: STALL_MS }
+  const own = { ...stalled, resource: { node: nodeId }, graceMs: STALL_MS }
   if (leaderId < 0) {
     yield {
       ...own,
@@ -149,7 +163,7 @@ function* metadataSymptoms(nodeId: number, quorum: RaftQuorum): Generator<Sympto
     if (id === nodeId || !isServing || endOffset < 0 || endOffset >= highWatermark) continue
     yield {
       ...stalled,
-      resource: `node-${id}`,
+      resource: { node: id },
       graceMs: FOLLOWER_STALL_MS,
       position: endOffset,
       explain: () => ({

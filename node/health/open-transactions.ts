@@ -8,10 +8,7 @@
 
 import type { Clock } from '../../base/clock.ts'
 import { RpcError, type RpcPeer } from '../../base/rpc.ts'
-import {
-  TRANSACTIONS_TOPIC,
-  type Transaction,
-} from '../../kafka/coordinator/transaction/records.ts'
+import { TRANSACTIONS_TOPIC } from '../../kafka/coordinator/transaction/records.ts'
 import type { TransactionCoordinator } from '../../kafka/coordinator/transaction/transaction-coordinator.ts'
 import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
 import { willEnd } from '../../libraries/client/admin/hanging.ts'
@@ -23,10 +20,11 @@ import type {
 } from '../../proto/generated/messages.ts'
 import { CLUSTER_OWNERS } from '../../proto/methods.ts'
 import type { Partition } from '../../replication/partition.ts'
+import { coordinatedTransactions } from '../coordination/transaction-views.ts'
 import { type CallRoute, callRoute } from '../peers/call-route.ts'
 import { helloOf, type SelfIdentity } from '../peers/hello.ts'
 import type { Explanation, Symptom } from './findings.ts'
-import { nameOf, STALL_MS } from './replicas.ts'
+import { STALL_MS } from './replicas.ts'
 
 /** How long an offset stalls before the coordinators are asked, and how often they are asked. */
 const ASK_AFTER_MS = 5000
@@ -94,7 +92,7 @@ export class OpenTransactions {
       const isStuck = owner === 'none' || owner?.isOverdue === true
       yield {
         kind: 'last-stable-offset-stuck',
-        resource: nameOf(replica),
+        resource: replica,
         position: offset,
         graceMs: isStuck ? 0 : maxTimeoutMs + STALL_MS,
         explain: () => explain(blocked),
@@ -164,30 +162,15 @@ export class OpenTransactions {
 
   #search(transactions: readonly OpenTransaction[]): Owners {
     const { coordinator, clock, image } = this.#deps
-    const wanted = new Set(transactions.map(({ producerId }) => producerId))
-    const byProducer = new Map<number, [string, Transaction]>()
-    for (const entry of coordinator.snapshot()) {
-      const [, { producerId, previousProducerId }] = entry
-      if (wanted.has(producerId)) byProducer.set(producerId, entry)
-      if (wanted.has(previousProducerId)) byProducer.set(previousProducerId, entry)
-    }
+    const { transactions: known, loadedPartitions } = coordinatedTransactions(coordinator, image())
+    const byProducer = new Map(known.flatMap((one) => one.producerIds.map((id) => [id, one])))
     const owners = transactions.flatMap((open, index) => {
-      const [transactionalId, transaction] = byProducer.get(open.producerId) ?? []
-      if (transactionalId === undefined || transaction === undefined) return []
-      const { state, startedMs, timeoutMs, updatedMs } = transaction
-      const known = {
-        producerIds: [transaction.producerId, transaction.previousProducerId],
-        producerEpoch: transaction.epoch,
-        state,
-        partitions: transaction.partitions.get(open.topic)?.has(open.partition) ? [open] : [],
-      }
-      if (!willEnd(open, known)) return []
+      const owner = byProducer.get(open.producerId)
+      if (owner === undefined || !willEnd(open, owner)) return []
+      const { transactionalId, state, startedMs, timeoutMs, updatedMs } = owner
       const dueMs = state === 'Ongoing' ? startedMs + timeoutMs : updatedMs
       return [{ index, transactionalId, state, isOverdue: clock.nowMs() > dueMs + STALL_MS }]
     })
-    const loadedPartitions = (image().topics.get(TRANSACTIONS_TOPIC.name)?.partitions ?? [])
-      .map(({ index }) => index)
-      .filter((index) => coordinator.phase(index) === 'active')
     return { owners, loadedPartitions }
   }
 }

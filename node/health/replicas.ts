@@ -45,10 +45,6 @@ export function* replicaSymptoms(sources: ReplicaSources): Generator<Symptom> {
   }
 }
 
-export function nameOf({ topic, index }: Pick<Partition, 'topic' | 'index'>): string {
-  return `${topic}-${index}`
-}
-
 function notOpen(doubt: Doubt | undefined, topic: string, index: number): Symptom {
   const explain = (): Explanation => {
     if (doubt?.kind === 'missing-log') {
@@ -78,7 +74,7 @@ function notOpen(doubt: Doubt | undefined, topic: string, index: number): Sympto
       action: "Check the disk and the node's log. Restart the node if the replica stays offline.",
     }
   }
-  return { kind: 'replica-offline', resource: nameOf({ topic, index }), graceMs: STALL_MS, explain }
+  return { kind: 'replica-offline', resource: { topic, index }, graceMs: STALL_MS, explain }
 }
 
 /** The other doubts only make a follower leave the ISR or catch up, so they yield no finding. */
@@ -107,7 +103,7 @@ function* inDoubt(replica: Partition, doubts: readonly Doubt[]): Generator<Sympt
 function offline(replica: Partition, explanation: Explanation): Symptom {
   return {
     kind: 'replica-offline',
-    resource: nameOf(replica),
+    resource: replica,
     graceMs: 0,
     explain: () => explanation,
   }
@@ -126,7 +122,7 @@ function pendingVerification(replica: Partition, doubts: readonly Doubt[]): Symp
     evidence: `The offsets in corrupt.skip.ranges are being verified in ${log.directory}.`,
     action: 'Wait for the verification to finish.',
   })
-  return { kind: 'corrupt-records', resource: nameOf(replica), graceMs: 0, explain }
+  return { kind: 'corrupt-records', resource: replica, graceMs: 0, explain }
 }
 
 /** A damaged segment that has no known hole is normally verified or replaced within seconds. */
@@ -138,7 +134,7 @@ function stalledRepair(replica: Partition, doubts: readonly Doubt[]): Symptom | 
     action:
       "Check the disk and its free space. The node's log has the error as replica.repair_failed.",
   })
-  return { kind: 'corrupt-records', resource: nameOf(replica), graceMs: REPAIR_MS, explain }
+  return { kind: 'corrupt-records', resource: replica, graceMs: REPAIR_MS, explain }
 }
 
 function formatRange({ fromOffset, toOffset }: CorruptRange): string {
@@ -164,7 +160,7 @@ function corruption(replica: Partition, ranges: readonly CorruptRange[]): Sympto
         `\`odradek partition skip-corrupt ${topic}:${index} --offsets ${skipped}\`.`,
     }
   }
-  return { kind: 'corrupt-records', resource: nameOf(replica), graceMs: 0, explain }
+  return { kind: 'corrupt-records', resource: replica, graceMs: 0, explain }
 }
 
 /** Checks whether a produce request with acks=all would be rejected or would wait forever. */
@@ -185,7 +181,7 @@ function blockedWrites(replica: Partition): Symptom | undefined {
             'corrupt-records finding of this partition.'
           : ''),
     })
-    return { kind, resource: nameOf(replica), graceMs: 0, explain }
+    return { kind, resource: replica, graceMs: 0, explain }
   }
   const error = replica.writes.appendError(ACKS_ALL)
   if (error !== NONE) {
@@ -197,7 +193,7 @@ function blockedWrites(replica: Partition): Symptom | undefined {
         `Check this node's log and its connection to the controller; see \`odradek topic ` +
         `describe ${topic}\`.`,
     })
-    return { kind, resource: nameOf(replica), graceMs: STALL_MS, explain }
+    return { kind, resource: replica, graceMs: STALL_MS, explain }
   }
   if (highWatermark >= logEndOffset) return undefined
   const explain = () => ({
@@ -206,7 +202,7 @@ function blockedWrites(replica: Partition): Symptom | undefined {
       `ends at ${logEndOffset}.`,
     action: adviceForStall(replica),
   })
-  return { kind, resource: nameOf(replica), graceMs: STALL_MS, position: highWatermark, explain }
+  return { kind, resource: replica, graceMs: STALL_MS, position: highWatermark, explain }
 }
 
 function adviceForStall(replica: Partition): string {
@@ -225,7 +221,7 @@ function unavailableCoordinator(replica: Partition, phase: string): Symptom {
   const hasFailed = phase === 'failed'
   return {
     kind: 'coordinator-unavailable',
-    resource: nameOf(replica),
+    resource: replica,
     graceMs: hasFailed ? 0 : STALL_MS,
     explain: () => ({
       evidence:

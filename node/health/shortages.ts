@@ -75,7 +75,7 @@ export class Shortages {
     if (isOutOfFiles || this.#isRecent(this.#rejectingAtMs)) {
       yield {
         kind: 'file-descriptors-exhausted',
-        resource: `node-${nodeId}`,
+        resource: { node: nodeId },
         graceMs: 0,
         explain: () => ({
           evidence: isOutOfFiles
@@ -129,7 +129,12 @@ function isFull(space: DiskSpace | undefined): boolean {
   return writableBytes < Math.min(FULL_BELOW_BYTES, sizeBytes * FULL_BELOW_SHARE)
 }
 
-function diskFull(resource: string, evidence: string): Symptom {
+function diskFull(path: string, evidence: string): Symptom {
   const action = 'Enlarge the disk, shorten retention or delete topics.'
-  return { kind: 'disk-full', resource, graceMs: 0, explain: () => ({ evidence, action }) }
+  return {
+    kind: 'disk-full',
+    resource: { path },
+    graceMs: 0,
+    explain: () => ({ evidence, action }),
+  }
 }

@@ -60,7 +60,7 @@ export class TierHealth {
     this.#first ??= { atMs: clock.monotonicMs(), appendedBytes: appendedBytes() }
     yield {
       kind: 'object-store-unavailable',
-      resource: `node-${nodeId}`,
+      resource: { node: nodeId },
       graceMs: STORE_GRACE_MS,
       explain: () => ({
         evidence: `${message}. ${effect} ${this.#forecast()}`,
@@ -86,12 +86,11 @@ export class TierHealth {
 }
 
 function* partitionSymptoms(partition: Partition, tier: NodeTier): Generator<Symptom> {
-  const resource = `${partition.topic}-${partition.index}`
   const { errors, restoreError } = tier.ledOf(partition) ?? {}
   if (restoreError !== undefined && tier.bucket.failure === undefined) {
     yield {
       kind: 'restore-stalled',
-      resource,
+      resource: partition,
       graceMs: STORE_GRACE_MS,
       explain: () => ({
         evidence: `The restore stays at offset ${partition.logEndOffset}: ${restoreError.message}.`,
@@ -114,7 +113,7 @@ function* partitionSymptoms(partition: Partition, tier: NodeTier): Generator<Sym
   damages.sort((a, b) => a.offset - b.offset)
   yield {
     kind: 'tier-damaged',
-    resource,
+    resource: partition,
     graceMs: 0,
     explain: () => ({
       evidence: `${damages[0]!.message}.`,

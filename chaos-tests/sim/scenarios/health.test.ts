@@ -13,6 +13,7 @@ import { type ClusterHealth, healthOf, summaryOf } from '../../../cli/commands/c
 import { noOpRecord } from '../../../kafka/metadata/image/records.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { TransactionalProducer } from '../../../libraries/client/transactional-producer.ts'
+import type { Affected } from '../../../node/health/findings.ts'
 import { type FindingKind, LISTED_PER_KIND_MAX, Symptoms } from '../../../node/health/findings.ts'
 import { replicaSymptoms } from '../../../node/health/replicas.ts'
 import { sourceOf } from '../../../node/metrics/all.ts'
@@ -236,7 +237,7 @@ describe('chaos-tests/sim: health findings', () => {
       const symptoms = () => [...replicaSymptoms({ nodeId: 4, partitions, coordinators, store })]
       assert.deepEqual(
         symptoms().map(({ kind, resource }) => [kind, resource]),
-        [['corrupt-records', 'single-0']],
+        [['corrupt-records', partitions.find('single', 0)]],
       )
       await wait(all, 1000)
       assert.deepEqual(symptoms(), [])
@@ -412,18 +413,23 @@ describe('chaos-tests/sim: health findings', () => {
 
   it('counts all findings, and lists a limited number of each kind', () => {
     const explain = () => ({ evidence: '', action: '' })
-    const symptom = (kind: FindingKind, resource: string) => ({
+    const symptom = (kind: FindingKind, resource: Affected) => ({
       kind,
       resource,
       graceMs: 0,
       explain,
     })
-    const many = Array.from({ length: 500 }, (_, at) => symptom('replica-offline', `t-${at}`))
+    const many = Array.from({ length: 500 }, (_, index) =>
+      symptom('replica-offline', { topic: 't', index }),
+    )
     const symptoms = new Symptoms()
-    symptoms.update([...many, symptom('disk-full', '/data')], 0)
+    symptoms.update([...many, symptom('disk-full', { path: 'data-1' })], 0)
     const { findings, counts } = symptoms.report(1, 0)
     assert.equal(counts['replica-offline'], 500)
     assert.equal(findings.length, LISTED_PER_KIND_MAX + 1)
     assert.equal(findings[0]?.kind, 'disk-full')
+    // The directory's name looks like a partition's.
+    assert.deepEqual(findings[0]?.subject, { node: 1 })
+    assert.deepEqual(findings[1]?.subject, { node: 1, topic: 't', partition: 0 })
   })
 })

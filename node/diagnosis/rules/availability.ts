@@ -1,15 +1,15 @@
 /** The problems that the metadata shows: nodes that are down, and the partitions they affect. */
 
+import { groupBy } from '../../../base/group-by.ts'
 import { isUnderReplicated } from '../../../base/wire/replication-factor.ts'
-import type { Finding } from '../../../http/api/diagnosis.ts'
-import { groupBy } from '../../../http/cluster/lists.ts'
-import { counted } from '../../../http/cluster/wording.ts'
 import {
   leaderOf,
   type MetadataImage,
   type PartitionImage,
 } from '../../../kafka/metadata/image/image.ts'
+import type { Finding } from '../../health/findings.ts'
 import { detailsOf } from '../../health/visibility.ts'
+import { counted } from '../units.ts'
 
 const NAMED_PARTITIONS = 10
 

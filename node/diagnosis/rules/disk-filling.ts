@@ -1,5 +1,5 @@
 /** The rule for a disk that is nearly full, or that will fill before retention limits its logs. */
-import type { Finding } from '../../../http/api/diagnosis.ts'
+import type { Finding } from '../../health/findings.ts'
 import {
   DESCRIBE_CLUSTER,
   describeTopic,

@@ -1,5 +1,5 @@
 /** The rule for a partition that receives much more than the others of its topic. */
-import type { Finding } from '../../../http/api/diagnosis.ts'
+import type { Finding } from '../../health/findings.ts'
 import { detailsOf } from '../../health/visibility.ts'
 import { MINUTE_MS } from '../series.ts'
 import { bytesText } from '../units.ts'

@@ -1,12 +1,11 @@
 /** The rule for a group that keeps rebalancing for other reasons than a deployment. */
 
-import type { Finding } from '../../../http/api/diagnosis.ts'
-import { counted } from '../../../http/cluster/wording.ts'
 import type { RebalanceEntry } from '../../../kafka/coordinator/group/group-reads.ts'
+import type { Finding } from '../../health/findings.ts'
 import { describeGroup, detailsOf, type Guarded } from '../../health/visibility.ts'
 import { causeText } from '../rebalance-causes.ts'
 import { MINUTE_MS } from '../series.ts'
-import { durationText, nameText } from '../units.ts'
+import { counted, durationText, nameText } from '../units.ts'
 
 export const STORM_WINDOW_MS = 10 * MINUTE_MS
 const STORM_COUNT = 5

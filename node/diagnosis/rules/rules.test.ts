@@ -1,6 +1,5 @@
 /** Each rule with its fault, and with a harmless twin that must stay quiet. */
 import assert from 'node:assert/strict'
-import { hangingTransactions } from '../../../http/diagnosis/hanging-transaction.ts'
 import type { RebalanceEntry } from '../../../kafka/coordinator/group/group-reads.ts'
 import { lagTrendOf } from '../lag-trend.ts'
 import { HOUR_MS, MINUTE_MS, SAMPLE_MS, Series } from '../series.ts'
@@ -19,26 +18,6 @@ function seriesOf(minutes: number, valueAt: (minute: number) => number): Series 
 }
 
 describe('node/diagnosis/rules', () => {
-  it('advises aborting a transaction only if every coordinator has responded', () => {
-    const place = { topic: 't', partition: 0 }
-    const actionIn = (state: string) => {
-      const partitions = [{ ...place, firstOffset: '3', blockedRecords: '6' }]
-      const unknown = {
-        transactionalId: null,
-        coordinator: null,
-        startedAtMs: null,
-        ageMs: null,
-        timeoutMs: null,
-      }
-      const producer = { producerId: '7', producerEpoch: 0 }
-      const transaction = { ...unknown, ...producer, state, partitions, blockedGroups: [] }
-      const stall = { ...place, offset: 3, endOffset: 9, durationMs: MINUTE_MS }
-      return hangingTransactions([stall], [transaction])[0]!.action
-    }
-    assert.match(actionIn('Unknown'), /transaction abort/)
-    assert.doesNotMatch(actionIn('CoordinatorUnavailable'), /abort/)
-  })
-
   describe('stuck consumer', () => {
     const examine = (waitedMs: number, commitDelaysMs: number[], group = 'g') => {
       const wait = { topic: 't', offset: 7, isCommitted: true, lag: 3, waitedMs, owner: undefined }
