@@ -124,7 +124,7 @@ function gaugesOf(app: string, shown: () => Shown): MetricFamily[] {
       'input_lag_records',
       'Number of records not yet consumed from the input partition, as of the last fetch.',
       (one) => {
-        return Math.max(0, (one.endOffset ?? 0) - one.readTo)
+        return Math.max(0, (one.fetches.endOffset ?? 0) - one.readTo)
       },
     ),
     gauge(

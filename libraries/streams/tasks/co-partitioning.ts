@@ -5,7 +5,7 @@ import type { Input } from './input.ts'
 
 /** Samples an input's current record. Throws UserError if its key belongs elsewhere in a topic. */
 export function checkCoPartitioning(input: Input, all: readonly Input[], count: number): void {
-  const key = input.keyBytes
+  const key = input.record.keyBytes
   if (key === null) return
   if (count > 1) checkWindows(input)
   if (count > 1 || input.nodes[0]!.source!.handler !== undefined) checkCodecs(input, key)

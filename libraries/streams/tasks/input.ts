@@ -6,17 +6,14 @@
  * application writes the topic itself, by stamp.
  */
 
+import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
-import type { RecordHeader } from '../../../base/wire/batch/records.ts'
-import type { BatchReader, ConsumedRecord, FetchedBatches } from '../../client/fetched-batches.ts'
-import { type Codec, decodeAt } from '../../client/topics/codec.ts'
-import type { Topic } from '../../client/topics/topic.ts'
-import type { Node, Source } from '../graph/graph.ts'
+import type { BatchReader, FetchedBatches } from '../../client/fetched-batches.ts'
+import type { Node } from '../graph/graph.ts'
 import type { Position } from '../partition.ts'
-import { BadTime, unreadable } from '../record-error.ts'
-import { hasSchemas, notReadyIn, withoutFraming } from '../stores/schema-codecs.ts'
 import { Feed, type Highest } from '../time/feed.ts'
-import { isWatermark, type Reports } from '../time/reports.ts'
+import { FetchProgress, NEVER } from '../time/fetch-progress.ts'
+import type { Reports } from '../time/reports.ts'
 import type { Spill } from '../time/spill.ts'
 import {
   END,
@@ -29,8 +26,9 @@ import {
   type Stamp,
   type WallMs,
 } from '../time/stamp.ts'
-import { loopStampOf, stampOf, withoutStamp } from '../time/stamp-headers.ts'
+import { loopStampOf, stampOf } from '../time/stamp-headers.ts'
 import type { WallClock } from '../time/wall-clock.ts'
+import { InputRecord } from './input-record.ts'
 import { KeyRules } from './key-rules.ts'
 import type { InputPlan } from './plan.ts'
 import { RecordQueue } from './record-queue.ts'
@@ -41,10 +39,13 @@ const FRESH_MS = 2000
 /** How long a partition without traffic holds time back, and one that never had a record. */
 export const QUIET_MS = 30_000
 const QUIET_IF_EMPTY_MS = 5000
-const NOT_DECODED = Symbol('not decoded')
-/** Stands for a value that no operator uses. */
-const UNUSED = Symbol('unused')
-const NEVER = Number.NEGATIVE_INFINITY
+
+/**
+ * - 'empty': no record can be processed, because none is fetched or the sort buffer holds them.
+ * - 'ready': the current record has its stamp, and waits for its turn.
+ * - 'awaiting row': a lookup has undone the current record, which is tried again.
+ */
+type State = 'empty' | 'ready' | 'awaiting row'
 
 export interface InputDeps {
   readonly app: string
@@ -66,29 +67,22 @@ export class Input {
   readonly isOwn: boolean
   /** The index of this input's reader in `Activity`. */
   readonly reader: number
-  /** The declarations of the topic whose codecs load schemas. */
-  readonly framed: readonly Topic<unknown, unknown>[]
+  /** The current record. */
+  readonly record: InputRecord
+  readonly fetches = new FetchProgress()
   readonly rules = new KeyRules()
   /** Set if the application writes the topic, whose records are then sorted by their stamps. */
   readonly buffer: SortBuffer | undefined
-  /** The partition's end offset as of the last fetch, or undefined before the first. */
-  endOffset: number | undefined
   /** When the current or last record arrived, or the input was opened. */
   arrivedMs: WallMs
   /** The position to commit, as of the last `take`. */
   committed: Position
   /** The number of records processed since the last `take`. */
   doneCount = 0
-  /** The offset of the current record, or -1 if there is none. */
-  offset = -1
-  /** The event time of the current record, or -1 if it has none. */
-  timestampMs: EventMs = -1
   /** The stamp of the current record. */
   moment: Moment | undefined
   /** How far past its stamp the current record lets other inputs go, to wait for a row. */
   waitMs = 0
-  /** Whether the current record has begun to wait for a row. */
-  isWaiting = false
   /** The result of the last `lookAhead`. */
   ahead: Highest | undefined
   /** The current record at the last `lookAhead`, and `readTo` when `ahead` was last computed. */
@@ -99,46 +93,22 @@ export class Input {
   #feed: Feed | undefined
   /** The highest timestamp among those that have been processed. */
   #reachedMs: ProgressMs
-  /** The source whose codecs decode a record to find its time. */
-  readonly #decoding: Source | undefined
-  readonly #time: Source['time']
-  /** See `Position.delayMs`. It is -1 if unknown. */
-  #delayMs: number
+  #state: State = 'empty'
+  /** Reads the records that follow the current one. */
+  readonly #later: InputRecord
   readonly #queue: RecordQueue
-  /** When the last successful fetch was sent, and the last one that reached the partition's end. */
-  #fetchedMs: WallMs = NEVER
-  #atEndMs: WallMs = NEVER
-  /**
-   * The records that were written before this time precede `endOffset`. It is earlier than
-   * `#fetchedMs` while a transaction is open.
-   */
-  #stableMs: WallMs = NEVER
-  /** A high watermark that `endOffset` has yet to reach, and when it was fetched. */
-  #unstable: { readonly offset: number; readonly atMs: WallMs } | undefined
-  /** The records before this offset were known to exist at this time. A backlog shares one time. */
-  #known: { readonly toOffset: number; readonly atMs: WallMs } = { toOffset: -1, atMs: 0 }
   /** Reports that did not come through the topic, each with the time at which it was learned. */
   readonly #reports: { readonly reports: Reports; readonly atMs: WallMs }[] = []
-  #reader: BatchReader | undefined
-  #headers: readonly RecordHeader[] | undefined
-  /** The current key and value as decoded by `#decoding`, and the error if `time` failed. */
-  #key: unknown = NOT_DECODED
-  #value: unknown = NOT_DECODED
-  #timeError: unknown
   /** The last reading of the clock, which suffices for timestamps that are not ahead of it. */
   #nowMs = NEVER
 
   constructor(plan: InputPlan, position: Position, reader: number, deps: InputDeps) {
-    const sources = plan.nodes.map(({ source }) => source!)
-    const timed = sources.find(({ time }) => time !== undefined)
     this.plan = plan
     this.reader = reader
     this.#deps = deps
-    this.isOwn = sources[0]!.isOwn
-    this.framed = sources.map(({ topic }) => topic).filter(hasSchemas)
-    this.#time = timed?.time
-    this.#decoding = timed ?? sources.find(({ handler }) => handler === undefined)
-    this.#delayMs = position.delayMs ?? -1
+    this.isOwn = plan.nodes[0]!.source!.isOwn
+    this.record = new InputRecord(plan, position.delayMs)
+    this.#later = new InputRecord(plan)
     this.topic = position.topic
     this.index = position.partition
     const loop = { app: deps.app, topic: this.topic }
@@ -176,7 +146,7 @@ export class Input {
   /** Whether every record that the partition had at the last fetch has been processed. */
   get isCaughtUp(): boolean {
     if (this.moment !== undefined || (this.buffer?.size ?? 0) > 0) return false
-    return this.endOffset !== undefined && this.readTo >= this.endOffset
+    return this.fetches.isAtEnd(this.readTo)
   }
 
   /** The time that the partition has reached, or the lowest among the tasks that write to it. */
@@ -218,15 +188,15 @@ export class Input {
   /** The records that other programs wrote before this time have all been fetched. */
   get #completeMs(): WallMs {
     if (this.isOwn && this.buffer?.upstream.isComplete) return Number.POSITIVE_INFINITY
-    if (this.endOffset === undefined || this.readTo < this.endOffset) return NEVER
+    if (!this.fetches.isAtEnd(this.readTo)) return NEVER
     const { isTable, isStrict } = this.plan
     if (isStrict && this.#silentMs < this.#quietMsMax) return NEVER
     // One producer's open transaction must not stop every stream that looks up the table.
-    return isTable || this.isOwn ? this.#fetchedMs : this.#stableMs
+    return isTable || this.isOwn ? this.fetches.fetchedMs : this.fetches.stableMs
   }
 
   get #silentMs(): number {
-    return Math.min(this.#stableMs, this.#deps.wallClock.nowMs()) - this.arrivedMs
+    return Math.min(this.fetches.stableMs, this.#deps.wallClock.nowMs()) - this.arrivedMs
   }
 
   get #quietMsMax(): number {
@@ -239,15 +209,15 @@ export class Input {
     const feed = this.#feed
     if (feed === undefined) return
     const nowMs = this.#deps.wallClock.nowMs()
-    const fetchedMs = Math.min(nowMs, this.#fetchedMs)
-    const isRead = this.#queue.reader === undefined && this.readTo >= (this.endOffset ?? Infinity)
-    if (!isRead || nowMs - fetchedMs > FRESH_MS || this.#stableMs === NEVER) {
+    const fetchedMs = Math.min(nowMs, this.fetches.fetchedMs)
+    const isRead = this.#queue.reader === undefined && this.fetches.isAtEnd(this.readTo)
+    if (!isRead || nowMs - fetchedMs > FRESH_MS || this.fetches.stableMs === NEVER) {
       feed.onActive(-1)
       return
     }
     const atMs = Math.floor(this.#deps.clock.nowMs() - (nowMs - fetchedMs))
     // An open transaction hides the newest records, which prolongs the wait by its age.
-    const hiddenMs = Math.ceil(Math.max(0, fetchedMs - this.#stableMs))
+    const hiddenMs = Math.ceil(Math.max(0, fetchedMs - this.fetches.stableMs))
     const { idleMs } = this.plan
     if (idleMs === undefined) feed.onQuiet(atMs, this.#quietMsMax + hiddenMs, highest)
     else if (this.#silentMs >= idleMs) feed.onActive(atMs - hiddenMs - idleMs)
@@ -266,20 +236,15 @@ export class Input {
     const last = this.#queue.last((reader) => this.#trustedMsOf(reader) !== -1)
     if (last === undefined) return
     const ms = Math.max(this.moment!.ms, this.#trustedMsOf(last.reader))
-    const isKnown = last.reader.offset < this.#known.toOffset
-    const seenMs = isKnown ? Math.min(this.#known.atMs, last.arrivedMs) : last.arrivedMs
+    const isKnown = last.reader.offset < this.fetches.known.toOffset
+    const seenMs = isKnown ? Math.min(this.fetches.known.atMs, last.arrivedMs) : last.arrivedMs
     this.ahead = { ms, sinceMs: Math.ceil(clock.nowMs() - (wallClock.nowMs() - seenMs)) }
   }
 
   /** Returns the time to which a later record is going to advance the clock, or else -1. */
   #trustedMsOf(reader: BatchReader): EventMs {
-    const current = [this.#reader, this.#headers, this.#key, this.#value, this.#timeError] as const
-    const times = [this.timestampMs, this.#delayMs] as const
-    this.#read(reader)
-    const timeMs = this.#isTrusted() ? this.timestampMs : -1
-    ;[this.#reader, this.#headers, this.#key, this.#value, this.#timeError] = current
-    ;[this.timestampMs, this.#delayMs] = times
-    return timeMs
+    this.#later.read(reader)
+    return this.#isTrusted(this.#later) ? this.#later.timestampMs : -1
   }
 
   /** The number of fetched records whose results have not yet been taken for a commit. */
@@ -303,10 +268,10 @@ export class Input {
         : this.plan.eventMsAt(Math.min(this.timeMs, buffer.held.ms))
     const position = { topic, partition, offset, timeMs, reachedMs }
     // This runs for every record of a handler, and even an empty spread is slow.
-    if (this.#delayMs === -1 && processed === undefined) return position
+    if (this.record.delayMs === -1 && processed === undefined) return position
     return {
       ...position,
-      ...(this.#delayMs !== -1 && { delayMs: this.#delayMs }),
+      ...(this.record.delayMs !== -1 && { delayMs: this.record.delayMs }),
       ...(processed !== undefined && { processed }),
     }
   }
@@ -314,7 +279,7 @@ export class Input {
   /** Queues fetched batches and returns their number of records. Throws CorruptionError. */
   add(batches: FetchedBatches): number {
     const nowMs = this.#deps.wallClock.nowMs()
-    const count = this.#queue.add(batches, nowMs, Math.min(this.#atEndMs, nowMs))
+    const count = this.#queue.add(batches, nowMs, Math.min(this.fetches.atEndMs, nowMs))
     this.refresh()
     return count
   }
@@ -325,19 +290,8 @@ export class Input {
    */
   onFetched(offset: number, endOffset: number, sentAtMs: number, highWatermark = endOffset): void {
     const sentMs = this.#deps.wallClock.at(sentAtMs)
-    if (this.#unstable !== undefined && endOffset >= this.#unstable.offset) {
-      this.#stableMs = this.#unstable.atMs
-      this.#unstable = undefined
-    }
-    if (highWatermark > endOffset) this.#unstable ??= { offset: highWatermark, atMs: sentMs }
-    else {
-      this.#stableMs = sentMs
-      this.#unstable = undefined
-    }
+    this.fetches.onFetched(offset, endOffset, highWatermark, sentMs)
     this.readTo = Math.max(this.readTo, offset)
-    this.endOffset = endOffset
-    this.#fetchedMs = sentMs
-    if (offset >= endOffset) this.#atEndMs = sentMs
     this.#placeReports()
   }
 
@@ -348,11 +302,23 @@ export class Input {
   }
 
   #placeReports(): void {
-    while (this.#reports.length > 0 && this.#reports[0]!.atMs <= this.#stableMs) {
-      const toOffset = Math.max(this.readTo, this.endOffset!)
+    while (this.#reports.length > 0 && this.#reports[0]!.atMs <= this.fetches.stableMs) {
+      const toOffset = Math.max(this.readTo, this.fetches.endOffset!)
       this.buffer!.addReports(this.#reports.shift()!.reports, toOffset)
     }
     this.refresh()
+  }
+
+  /** Whether the current record has begun to wait for a row. */
+  get isWaiting(): boolean {
+    return this.#state === 'awaiting row'
+  }
+
+  /** Lets the other inputs go this far past the current record, because they may bring its row. */
+  awaitRow(waitMs: number): void {
+    assert(this.moment !== undefined, 'only a record with a stamp waits for a row')
+    this.#state = 'awaiting row'
+    this.waitMs = waitMs
   }
 
   /** Looks for a record again, if there is no current one. */
@@ -370,79 +336,22 @@ export class Input {
   rewind(offset: number): void {
     this.buffer?.clear()
     this.#queue.rewind(offset)
-    this.#known = { toOffset: -1, atMs: 0 }
+    this.fetches.rewind()
     this.#aheadOffset = -1
     this.#next()
   }
 
   /** Marks the current record as processed and moves to the next. Throws CorruptionError. */
   shift(hasFailed = false): void {
+    assert(this.moment !== undefined, 'only a record with a stamp is processed')
     this.doneCount++
     if (this.buffer?.moment === undefined && !(hasFailed && this.#deps.hasKafkaTime)) {
-      this.#reachedMs = this.moment!.ms
+      assert(this.moment.ms >= this.#reachedMs, "a partition's clock never goes back")
+      this.#reachedMs = this.moment.ms
       this.#feed!.onActive(this.#reachedMs)
     }
     ;(this.buffer ?? this.#queue).shift()
     this.#next()
-  }
-
-  get hasKey(): boolean {
-    return this.#reader!.keyLength !== -1
-  }
-
-  get keyBytes(): Buffer | null {
-    const { bytes, keyStart, keyLength } = this.#reader!
-    return keyLength === -1 ? null : bytes.subarray(keyStart, keyStart + keyLength)
-  }
-
-  get valueBytes(): Buffer | null {
-    const { bytes, valueStart, valueLength } = this.#reader!
-    return valueLength === -1 ? null : bytes.subarray(valueStart, valueStart + valueLength)
-  }
-
-  get sizeBytes(): number {
-    return this.#reader!.sizeBytes
-  }
-
-  /** The timestamp that the producer or the broker gave the current record. */
-  get writtenMs(): number {
-    return this.#reader!.timestampMs
-  }
-
-  get headers(): readonly RecordHeader[] {
-    if (this.#headers !== undefined) return this.#headers
-    const headers = withoutStamp(this.#reader!.headers())
-    this.#headers = this.framed.length === 0 ? headers : withoutFraming(headers, this.framed)
-    return this.#headers
-  }
-
-  /** Whether the current record is a watermark that no sort buffer has taken in. */
-  get isWatermark(): boolean {
-    return this.isOwn && isWatermark(this.#reader!)
-  }
-
-  /** Decodes the current record's key. Throws Unreadable. */
-  key(topic: Topic<unknown, unknown>): unknown {
-    if (this.#key !== NOT_DECODED && topic === this.#decoding!.topic) return this.#key
-    const { bytes, keyStart, keyLength } = this.#reader!
-    return topic.key === undefined
-      ? null
-      : this.#decoded(topic.key, 'key', bytes, keyStart, keyLength)
-  }
-
-  /** Decodes the current record's value, which may be null. Throws Unreadable. */
-  value(topic: Topic<unknown, unknown>): unknown {
-    if (this.#value !== NOT_DECODED && topic === this.#decoding!.topic) return this.#value
-    const { bytes, valueStart, valueLength } = this.#reader!
-    if (this.plan.skipsValues) return valueLength === -1 ? null : UNUSED
-    return valueLength === -1
-      ? null
-      : this.#decoded(topic.value, 'value', bytes, valueStart, valueLength)
-  }
-
-  /** Throws the error, if any, that occurred while the time was taken from the record's value. */
-  checkTime(): void {
-    if (this.#timeError !== undefined) throw this.#timeError
   }
 
   /** Returns how far a timestamp is ahead of the clock if that exceeds a limit, and otherwise 0. */
@@ -452,103 +361,45 @@ export class Input {
     return timestampMs - limitMs > this.#nowMs ? timestampMs - this.#nowMs : 0
   }
 
-  /** Returns the current record as a ConsumedRecord. With `isRaw`, it keeps its stamp. */
-  record(isRaw = false): ConsumedRecord {
-    const record = this.#reader!.record()
-    if (isRaw || record.headers.length === 0) return record
-    return { ...record, headers: withoutStamp(record.headers) }
-  }
-
   #next(): void {
-    const { buffer } = this
+    const { buffer, record } = this
     const reader = buffer === undefined ? this.#queue.reader : buffer.next()
     this.waitMs = 0
-    this.isWaiting = false
-    this.#read(reader)
-    this.offset = reader?.offset ?? -1
+    record.read(reader)
     this.moment = reader && buffer?.moment
+    this.#state = reader === undefined ? 'empty' : 'ready'
     if (reader === undefined) return
     this.arrivedMs = this.moment?.seenMs ?? this.#queue.arrivedMs
     if (this.moment !== undefined) {
-      if (!this.isOwn) this.#findTime()
+      if (!this.isOwn) record.findTime(this.#reachedMs)
       return
     }
-    const isTrusted = this.#isTrusted()
+    const isTrusted = this.#isTrusted(record)
     if (this.plan.mayLoop) this.#checkLoop(reader)
-    const ms = Math.max(0, this.#reachedMs, isTrusted ? this.timestampMs : 0)
-    this.moment = new Moment(ms, this.#tieAt(this.offset), this.#seenMs())
+    const ms = Math.max(0, this.#reachedMs, isTrusted ? record.timestampMs : 0)
+    this.moment = new Moment(ms, this.#tieAt(reader.offset), this.#seenMs(reader.offset))
     this.#feed ??= new Feed(-1)
     this.#feed.onActive(this.#deps.hasKafkaTime ? -1 : ms)
   }
 
-  #read(reader: BatchReader | undefined): void {
-    this.#headers = this.#timeError = undefined
-    this.#key = this.#value = NOT_DECODED
-    this.#reader = reader
-    if (reader !== undefined) this.timestampMs = reader.timestampMs
-  }
-
   /** A record that is going to fail for its time or its encoding does not advance the clock. */
-  #isTrusted(): boolean {
-    const isValid = this.isOwn || this.#findTime()
-    return isValid && this.aheadMs(this.timestampMs, this.plan.maxAheadMs) === 0
+  #isTrusted(record: InputRecord): boolean {
+    const isValid = this.isOwn || record.findTime(this.#reachedMs)
+    return isValid && this.aheadMs(record.timestampMs, this.plan.maxAheadMs) === 0
   }
 
   #tieAt(offset: number): string {
     return recordTie(this.plan.rank, this.index, offset)
   }
 
-  #seenMs(): WallMs {
-    if (this.offset >= this.#known.toOffset) {
-      const toOffset = Math.max(this.readTo, this.endOffset ?? 0)
-      this.#known = { toOffset, atMs: this.#deps.wallClock.nowMs() }
-    }
-    return Math.min(this.#known.atMs, this.arrivedMs)
+  #seenMs(offset: number): WallMs {
+    const { fetches } = this
+    if (offset >= fetches.known.toOffset) fetches.know(this.readTo, this.#deps.wallClock.nowMs())
+    return Math.min(fetches.known.atMs, this.arrivedMs)
   }
 
   #checkLoop(reader: BatchReader): void {
     const found = loopStampOf(reader, { app: this.#deps.app, topic: this.topic }, 0)
     if (found !== undefined) this.#deps.onLoops(found.loops.split(','))
-  }
-
-  /** Decodes the current record and finds its event time. Returns false if that fails. */
-  #findTime(): boolean {
-    const time = this.#time
-    if (this.#decoding === undefined) return true
-    if (time !== undefined && this.#reader!.valueLength === -1) {
-      const estimatedMs = this.#delayMs === -1 ? 0 : this.writtenMs - this.#delayMs
-      this.timestampMs = Math.max(0, this.#reachedMs, estimatedMs)
-      return false
-    }
-    try {
-      const { topic } = this.#decoding
-      this.#key = this.key(topic)
-      this.#value = this.value(topic)
-      if (time === undefined) return true
-      const info = { timestampMs: this.writtenMs, headers: this.headers }
-      const timeMs = time(this.#value, this.#key, info)
-      if (typeof timeMs !== 'number' || !(timeMs >= 0 && timeMs <= Number.MAX_SAFE_INTEGER)) {
-        throw new BadTime(`time returned ${String(timeMs)} instead of milliseconds since 1970`)
-      }
-      this.timestampMs = Math.floor(timeMs)
-      if (this.plan.isTable) this.#delayMs = Math.max(0, this.writtenMs - this.timestampMs)
-      return true
-    } catch (error) {
-      if (time === undefined && notReadyIn(error) === undefined) return false
-      this.timestampMs = -1
-      this.#timeError = error ?? new BadTime('time failed')
-      return false
-    }
-  }
-
-  #decoded(codec: Codec<unknown>, what: string, bytes: Buffer, at: number, length: number) {
-    if (length === -1) throw unreadable(what)
-    try {
-      if (codec.decodeWithHeaders === undefined || this.isOwn)
-        return decodeAt(codec, bytes, at, at + length)
-      return codec.decodeWithHeaders(bytes.subarray(at, at + length), this.#reader!.headers())
-    } catch (error) {
-      throw unreadable(what, codec.name, error)
-    }
   }
 }

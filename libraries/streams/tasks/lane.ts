@@ -5,17 +5,17 @@
  * Invariant: each stage of a lane does its work in the order of the stamps. Work starts only when
  * no input, no earlier lane and no earlier stage can still produce an earlier stamp from the
  * records that exist. Results that only leave the application are exempt, so that records do not
- * wait for them.
+ * wait for them. `LaneProgress` holds how far the lane has come.
  */
+import { assert } from '../../../base/assert.ts'
 import { Heap } from '../../../base/heap.ts'
+import { LaneProgress } from '../time/lane-progress.ts'
 import type { Progress } from '../time/reports.ts'
 import {
   AFTER_PHASES,
-  after,
   END,
   earlier,
   isBefore,
-  later,
   type Moment,
   type ProgressMs,
   passedMs,
@@ -92,18 +92,10 @@ export class Lane {
   readonly #wallClock: WallClock
   /** The inputs of this lane and of earlier ones that time has to wait for. */
   readonly #timed: readonly Input[]
-  /** The latest stamp among the records that have been processed. */
-  #reached: Stamp = START
-  /** Works like `#reached`, but stays behind a record that waits for a row. */
-  #done: Stamp = START
-  /** Windows close and timers fire before this stamp. */
-  #horizon: Stamp = START
+  readonly #progress = new LaneProgress()
   /** The last horizon before which nothing is due, if no record can make anything due before it. */
   #settledAt: Stamp | undefined
-  /** A time that the inputs have reached while none had a record, and when that was noticed. */
-  #target: { readonly timeMs: ProgressMs; readonly seenMs: WallMs } = { timeMs: -1, seenMs: -1 }
-  /** The `seenMs` of the results that time causes. */
-  #seenMs: WallMs = -1
+  readonly #nowMs = () => this.#wallClock.nowMs()
 
   constructor(inputs: readonly Input[], before: Lane | undefined, worker: Worker, wall: WallClock) {
     this.inputs = inputs
@@ -121,7 +113,7 @@ export class Lane {
 
   /** The stamp up to which the lane has processed its records. */
   get done(): Stamp {
-    return this.#done
+    return this.#progress.done
   }
 
   get isDrained(): boolean {
@@ -143,21 +135,32 @@ export class Lane {
   step(): boolean {
     const source = this.#next()
     if (this.#timed.length > 0) this.#advance(source?.moment)
-    if (this.#horizon !== this.#settledAt && this.#stepStages()) return true
-    if (source === undefined || !this.#worker.hasRoom()) return false
-    if ('shift' in source && source.plan.isReadAhead) return this.#worker.process(source)
+    const hasRoom = this.#worker.hasRoom()
+    if (this.#progress.horizon !== this.#settledAt && this.#stepStages()) return true
+    return source !== undefined && hasRoom && this.#start(source)
+  }
+
+  /** Processes the earliest record, unless a result that precedes it must wait for time. */
+  #start(source: Source): boolean {
+    const progress = this.#progress
+    const input = 'shift' in source ? source : undefined
+    if (input?.plan.isReadAhead === true) return this.#worker.process(input)
     const moment = source.moment!
-    if (moment.ms > this.#worker.untilMs && 'shift' in source && !source.isOwn) return false
-    const due = this.#settledAt === undefined ? this.#dueBefore(moment) : END
-    if (due !== END) return this.inputs.some((input) => input.timeMs < due.ms && input.readOn())
-    if (isBefore(this.#reached, moment)) this.#reached = moment
-    else if ('shift' in source && !source.isWaiting)
-      this.#worker.onBehind(source, this.#reached.ms - moment.ms)
-    if ('shift' in source && !this.#worker.process(source)) {
-      return source.waitMs > 0 && (this.#next() ?? source) !== source
+    if (moment.ms > this.#worker.untilMs && input?.isOwn === false) return false
+    if (this.#settledAt === undefined) {
+      const due = this.#dueBefore(moment)
+      if (due !== END) return this.inputs.some((one) => one.timeMs < due.ms && one.readOn())
+      const skipped = this.#nextDue(this.#stages[0]!.clocks, moment)
+      assert(skipped === undefined, 'the results that are due before a record have been emitted')
+    }
+    if (!progress.start(moment) && input?.isWaiting === false) {
+      this.#worker.onBehind(input, progress.reached.ms - moment.ms)
     }
     if ('deliver' in source) this.#worker.run(moment, () => source.deliver())
-    if (this.inputs.length === 1 || !this.inputs.some(isWaiting)) this.#done = this.#reached
+    else if (!this.#worker.process(source)) {
+      return source.waitMs > 0 && (this.#next() ?? source) !== source
+    }
+    if (this.inputs.length === 1 || !this.inputs.some(isWaiting)) progress.finish()
     return true
   }
 
@@ -168,7 +171,7 @@ export class Lane {
     const { clocks } = this.#stages[0]!
     const isSimple = clocks.every(({ plan }) => !plan.isOrdered && plan.node.calls === undefined)
     if (isSimple && this.#stages.length === 1 && this.#nextDue(clocks, END) === undefined) {
-      this.#settledAt = this.#horizon
+      this.#settledAt = this.#progress.horizon
     }
     return false
   }
@@ -236,22 +239,17 @@ export class Lane {
   #advance(next: Moment | undefined): void {
     let timeMs = this.#worker.untilMs
     for (const input of this.#timed) timeMs = Math.min(timeMs, input.timeMs)
-    const horizon = this.#horizon
-    if (timeMs < horizon.ms || (timeMs === horizon.ms && horizon.tie === AFTER_PHASES)) return
-    if (next === undefined && passedMs(horizon, AFTER_PHASES) >= this.#target.timeMs) {
-      this.#target = { timeMs, seenMs: this.#wallClock.nowMs() }
-    }
-    const { seenMs } = next ?? this.#target
+    if (this.#progress.covers(timeMs)) return
+    const seenMs = next?.seenMs ?? this.#progress.aimAt(timeMs, this.#nowMs)
     const wanted = { ms: timeMs, tie: AFTER_PHASES }
     const limit = next ?? this.#incoming(seenMs)
-    this.#horizon = later(horizon, earlier(wanted, limit))
-    if (this.#horizon !== horizon) this.#seenMs = seenMs
+    this.#progress.advance(earlier(wanted, limit), seenMs)
     if (next === undefined && isBefore(limit, wanted)) this.#worker.onWanted(seenMs)
   }
 
   /** Returns the stamp of an ordered result that precedes a record but must wait for time. */
   #dueBefore(moment: Moment): Stamp {
-    const passed = later(this.#horizon, this.#reached)
+    const passed = this.#progress.passed
     for (const { clocks } of this.#stages) {
       for (const clock of clocks) {
         const due = clock.plan.isOrdered ? clock.dueBefore(moment) : END
@@ -272,10 +270,10 @@ export class Lane {
     if (isReady) limit = first.moment
     const clock = this.#nextDue(clocks, limit)
     if (clock !== undefined) return this.#fire(clocks, limit)
-    const to = earlier(this.#horizon, limit)
+    const to = earlier(this.#progress.horizon, limit)
     for (const one of clocks) if (one.pass(to)) this.#worker.onTime()
     if (!isReady) return false
-    inbox.pop()
+    assert(inbox.pop() === first, 'a stage takes its records in the order of their stamps')
     this.#worker.run(first.moment, first.work)
     return true
   }
@@ -293,14 +291,15 @@ export class Lane {
 
   /** A call can set a timer after later records have started. It then cannot wait for time. */
   #passed({ plan }: OperatorClock): Stamp {
-    return plan.isOrdered ? later(this.#horizon, this.#reached) : this.#horizon
+    return plan.isOrdered ? this.#progress.passed : this.#progress.horizon
   }
 
   #fire(clocks: readonly OperatorClock[], limit: Stamp): boolean {
     const clock = this.#nextDue(clocks, limit)
     if (clock === undefined || !this.#worker.hasRoom()) return false
     const due = clock.dueBefore(END)
-    this.#worker.run(undefined, () => clock.fire(due, this.#seenMs))
+    assert(isBefore(due, earlier(limit, this.#passed(clock))), 'a result is not emitted early')
+    this.#worker.run(undefined, () => clock.fire(due, this.#progress.seenMs))
     this.#worker.onTime()
     return true
   }
@@ -317,13 +316,18 @@ export class Lane {
     const { asOfMs } = this
     let unfinished = END
     for (const stage of this.#stages) unfinished = stage.bound(unfinished)
-    const done = later(this.#done === START ? START : after(this.#done), this.#horizon)
+    const { horizon, startedTo } = this.#progress
+    const isSettled = horizon === this.#settledAt
+    assert(
+      !isSettled || !this.#nextDue(this.#stages[0]!.clocks, END),
+      'a settled lane has none due',
+    )
     const waitsMs = this.#timed.map(({ quietMs }) => quietMs ?? Number.NaN)
     const quietMs = Math.max(0, ...waitsMs)
     return {
-      timeMs: Math.max(-1, passedMs(earlier(this.#horizon, unfinished), AFTER_PHASES)),
+      timeMs: Math.max(-1, passedMs(earlier(horizon, unfinished), AFTER_PHASES)),
       quietMs: Number.isNaN(quietMs) ? undefined : quietMs,
-      done: earlier(done, unfinished),
+      done: earlier(startedTo, unfinished),
       next: this.bound(asOfMs),
       asOfMs: Math.max(-1, asOfMs),
     }

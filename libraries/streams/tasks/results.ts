@@ -36,9 +36,9 @@ export class Unit {
 
   constructor(input: Input | undefined) {
     this.input = input
-    this.origin = input && { topic: input.topic, offset: input.offset }
+    this.origin = input && { topic: input.topic, offset: input.record.offset }
     this.from = input?.position()
-    this.sizeBytes = UNIT_OBJECT_BYTES + (input?.sizeBytes ?? 0)
+    this.sizeBytes = UNIT_OBJECT_BYTES + (input?.record.sizeBytes ?? 0)
   }
 }
 

@@ -109,7 +109,7 @@ export class Steps {
   }
 
   get headers(): readonly RecordHeader[] {
-    return this.#input?.headers ?? this.#headers
+    return this.#input?.record.headers ?? this.#headers
   }
 
   /** The stamp of the current step. */

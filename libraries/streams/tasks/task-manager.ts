@@ -462,7 +462,7 @@ export class Tasks {
   /** Loads the schemas of fetched records. Returns undefined if their codecs have none. */
   prepare(fetched: readonly FetchedBatches[]): Promise<unknown> | undefined {
     const loading = fetched.flatMap((batches) => {
-      const framed = this.partition(batches)?.framed ?? []
+      const framed = this.partition(batches)?.record.framed ?? []
       return framed.map((topic) => this.waiter.prepare(new BatchReader(batches), topic))
     })
     return loading.length === 0 ? undefined : Promise.all(loading)

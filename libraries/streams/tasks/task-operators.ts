@@ -248,7 +248,7 @@ export class Operators {
         return new Moment(ms, tie, clock!.instant.seenMs)
       },
       headers: () => steps.headers,
-      valueBytes: () => steps.input?.valueBytes,
+      valueBytes: () => steps.input?.record.valueBytes,
       send: (topic, record) => {
         const placed = node.sink?.isOwn ? this.#placed(topic, record) : record
         const isStamped = written.length > 0

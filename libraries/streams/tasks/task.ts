@@ -262,7 +262,7 @@ export class Task implements StepsOwner, Worker {
   }
 
   process(input: Input): boolean {
-    this.#deps.activity.enter(input.reader, this.partition, input.offset)
+    this.#deps.activity.enter(input.reader, this.partition, input.record.offset)
     this.#steps.open(input, input.moment)
     try {
       if (!input.isOwn || !this.#isControl(input)) return this.#runRecord(input)
@@ -276,17 +276,17 @@ export class Task implements StepsOwner, Worker {
 
   /** Handles a record of a repartition topic that is not meant for the operators. */
   #isControl(input: Input): boolean {
-    if (input.hasKey) return this.#isRerouted(input)
-    if (!input.isWatermark) this.#steps.drop(input.nodes[0]!, 'null_key')
+    if (input.record.hasKey) return this.#isRerouted(input)
+    if (!input.record.isWatermark) this.#steps.drop(input.nodes[0]!, 'null_key')
     return true
   }
 
   /** Passes on a record that was repartitioned before the right partitioner was known. */
   #isRerouted(input: Input): boolean {
     const partitioner = this.#deps.partitionerOf(input.topic)
-    const partition = partitioner?.(input.keyBytes!, this.#deps.partitionCount(input.topic))
+    const partition = partitioner?.(input.record.keyBytes!, this.#deps.partitionCount(input.topic))
     if (partition === undefined || partition === this.partition) return false
-    this.#steps.send(input.topic, { ...input.record(true), partition })
+    this.#steps.send(input.topic, { ...input.record.consumed(true), partition })
     return true
   }
 
@@ -299,13 +299,13 @@ export class Task implements StepsOwner, Worker {
       if (failure === undefined) continue
       if (failure.cause === ROW_MISSING) return false
       hasFailed = true
-      const failed = failedRecord(node.source!.handler ?? this.#deps.app, input.record())
+      const failed = failedRecord(node.source!.handler ?? this.#deps.app, input.record.consumed())
       const error = this.#steps.giveUp(node, failed, failure.cause)
       if (error === undefined) continue
       this.stop(error, node === entrances[0]![0])
       return false
     }
-    this.#inputBytes += input.sizeBytes
+    this.#inputBytes += input.record.sizeBytes
     input.shift(hasFailed)
     // The record may have brought the row for which another input is waiting.
     if (this.inputs.length > 1) for (const other of this.inputs) other.waitMs = 0
@@ -317,15 +317,17 @@ export class Task implements StepsOwner, Worker {
     if (input === undefined) return
     const { clock, wallClock } = this.#deps
     const others = this.inputs.filter((other) => other !== input && !other.isCaughtUp)
-    const heldMs = Math.max(wallClock.nowMs() - input.arrivedMs, clock.nowMs() - input.writtenMs)
+    const heldMs = Math.max(
+      wallClock.nowMs() - input.arrivedMs,
+      clock.nowMs() - input.record.writtenMs,
+    )
     // When the time is up, a backlog of the table may still have the row.
     if (heldMs >= waitMs && others.length === 0) return
     const untilMs = input.moment!.ms + waitMs
     const isPast = ({ moment, waitMs }: Input) =>
       moment !== undefined && moment.ms + waitMs >= untilMs
     if (others.length > 0 && others.every(isPast)) return
-    input.waitMs = waitMs
-    input.isWaiting = true
+    input.awaitRow(waitMs)
     throw ROW_MISSING
   }
 
@@ -471,20 +473,20 @@ export class Task implements StepsOwner, Worker {
   }
 
   #enter(input: Input, node: Node, forward: Forward): void {
-    const { timestampMs } = input
+    const { timestampMs } = input.record
     const { topic, maxAheadMs = input.plan.lenientAheadMs, handler } = node.source!
     if (this.inputs.length > 1 && !input.rules.isKnown) {
       checkCoPartitioning(input, this.inputs, this.#deps.partitionCount(input.topic))
     }
-    input.checkTime()
+    input.record.checkTime()
     if (handler !== undefined) {
       if (maxAheadMs !== Infinity) checkTimestamp(input, maxAheadMs)
-      forward(null, input.record(), timestampMs)
-    } else if (node.store !== undefined && !input.hasKey) {
+      forward(null, input.record.consumed(), timestampMs)
+    } else if (node.store !== undefined && !input.record.hasKey) {
       this.#steps.drop(node, 'null_key')
     } else {
-      const key = input.key(topic)
-      const value = input.value(topic)
+      const key = input.record.key(topic)
+      const value = input.record.value(topic)
       checkTimestamp(input, maxAheadMs)
       forward(key, value, timestampMs)
     }
@@ -492,8 +494,8 @@ export class Task implements StepsOwner, Worker {
 }
 
 function checkTimestamp(input: Input, maxAheadMs: number): void {
-  if (input.timestampMs < 0) throw new BadTime('the record has no timestamp')
-  const aheadMs = input.aheadMs(input.timestampMs, maxAheadMs)
+  if (input.record.timestampMs < 0) throw new BadTime('the record has no timestamp')
+  const aheadMs = input.aheadMs(input.record.timestampMs, maxAheadMs)
   if (aheadMs === 0) return
   const ahead =
     aheadMs >= HOUR_MS ? `${Math.floor(aheadMs / HOUR_MS)} h` : `${Math.ceil(aheadMs / 1000)} s`
