@@ -95,7 +95,7 @@ export class Fetcher {
     const { partitions } = this.#tasks
     const maxBytes = Math.min(QUEUED_BYTES_MAX / partitions.length, PARTITION_QUEUED_BYTES_MAX)
     const open = partitions.filter((one) => {
-      return one.queuedBytes < maxBytes && !this.leaving.has(nameOf(one))
+      return (one.queuedBytes < maxBytes || one.isUndecided) && !this.leaving.has(nameOf(one))
     })
     const isRead = (one: Input) => this.#reading.get(nameOf(one)) === one
     if (open.length !== this.#reading.size || !open.every(isRead)) {

@@ -27,7 +27,7 @@ import { type Batch, Tasks } from '../../../libraries/streams/tasks/task-manager
 import { VirtualClock } from '../../../libraries/streams/testing/virtual-clock.ts'
 
 /** Far after the timestamps of the records. */
-const START_MS = 10_000_000
+export const START_MS = 10_000_000
 /** Half of a broker's default limit, which leaves room for longer names and keys. */
 const METADATA_BYTES_MAX = 2048
 

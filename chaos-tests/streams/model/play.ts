@@ -6,6 +6,7 @@ import { app } from '../../../libraries/streams/app.ts'
 import { Bench } from './bench.ts'
 import { AFTER_SNAPSHOT, DEAD, KEYS, Program, results, type Setting } from './programs.ts'
 import { type InputRecord, Interpreter } from './reference.ts'
+import { withWrongTimes } from './wrong-times.ts'
 
 /** Far enough from 1970 that no window is cut off there. */
 const FIRST_MS = 80
@@ -22,6 +23,8 @@ const ROUNDS_MAX = 2000
  * differ, but all records must still be processed.
  */
 export type Mode = 'backlog' | 'live' | 'skewed' | 'too late'
+
+const MODES: Mode[] = ['backlog', 'live', 'skewed', 'backlog', 'live', 'skewed', 'too late']
 
 /** Returns records in bursts, with equal times, disorder, late records and idle partitions. */
 export function inputOf(
@@ -82,10 +85,11 @@ export function expectedOf(
   seed: number,
   partitions: number,
   mayBeQuiet = false,
+  distort = (input: InputRecord[], _: Program) => input,
 ): Expected {
   const program = new Program(random.split('program'), seed)
   const reference = new Interpreter((t) => program.build(t, { options: {}, later: (run) => run() }))
-  const input = inputOf(program, random.split('input'), partitions, mayBeQuiet)
+  const input = distort(inputOf(program, random.split('input'), partitions, mayBeQuiet), program)
   reference.run(input)
   const own = reference.results.filter(({ topic }) => topic === results.name)
   const lines = linesOf(program, own)
@@ -112,18 +116,13 @@ export function linesOf(
 export async function playModel(seed: number): Promise<Program> {
   const random = new SimRandom(`streams model ${seed}`)
   const [partitions, instances] = [random.between(1, 3), random.between(1, 3)]
-  const expected = expectedOf(random, seed, partitions, true)
+  const picked = random.pick(MODES)
+  const times = random.split('times')
+  const expected = expectedOf(random, seed, partitions, true, (sane, program) => {
+    return times.chance(0.5) ? withWrongTimes(sane, program, times, picked !== 'live') : sane
+  })
   const { program, input } = expected
   // The rows of a table with `time` take effect before they are written, unless they are a backlog.
-  const picked = random.pick<Mode>([
-    'backlog',
-    'live',
-    'skewed',
-    'backlog',
-    'live',
-    'skewed',
-    'too late',
-  ])
   const mode = picked === 'live' && program.operators.includes(AFTER_SNAPSHOT) ? 'skewed' : picked
   const isEarly = ({ topic }: InputRecord) =>
     mode === 'backlog' || program.topics.get(topic) === 'timed table'

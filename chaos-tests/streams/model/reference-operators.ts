@@ -35,6 +35,19 @@ const COUNT: Fold = {
   merge: (a, b) => Number(a) + Number(b),
 }
 
+/** Moves a timer that a record has set far in the past to the present, after ten firings. */
+function skipRepeats(
+  timer: { dueMs?: number | undefined },
+  firedMs: number,
+  nowMs: number,
+  firedCount: number,
+): void {
+  if (timer.dueMs === undefined || timer.dueMs > nowMs || firedCount < 10) return
+  const periodMs = timer.dueMs - firedMs
+  const missedCount = Math.floor((nowMs - timer.dueMs) / periodMs) + 1
+  if (firedCount + missedCount > 1000) timer.dueMs += missedCount * periodMs
+}
+
 export class Stream extends Vertex {
   /** Adds an operator, which passes its results to `out`. */
   pipe(make: (out: Push) => Push, ...links: Link[]): Stream {
@@ -227,8 +240,8 @@ export class Stream extends Vertex {
         flow.set(keys, idOf(key), entry)
       })
     }
-    const settle = () => {
-      for (;;) {
+    const settle = (isAfterRecord = false) => {
+      for (let firedCount = 0; ; ) {
         const dues = [...keys].map(([id, entry]) => {
           const expiryMs = entry.state === undefined ? Infinity : entry.setMs + ttl
           return { id, entry, atMs: Math.min(entry.dueMs ?? Infinity, expiryMs) }
@@ -241,13 +254,14 @@ export class Stream extends Vertex {
         else {
           entry.dueMs = undefined
           attempt(entry.key, atMs, (context) => call(onTimer!, context))
+          if (isAfterRecord) skipRepeats(keys.get(idOf(entry.key))!, atMs, nowMs, ++firedCount)
         }
       }
     }
     this.take((key, value, timestampMs) => {
       flow.defer(() => {
         attempt(key, timestampMs, (context) => call(run, value, context))
-        settle()
+        settle(true)
       })
     })
     const pass = (eventMs: number) => {
@@ -336,8 +350,10 @@ export class Table extends Vertex {
     const due = new Map<string, number>()
     let nowMs = -1
     this.take((key, values, timestampMs) => {
-      const after = timestampMs + ttlMs > nowMs ? (values as unknown[])[1] : undefined
-      this.flow.set(due, idOf(key), after === undefined ? after : timestampMs + ttlMs)
+      // An old timestamp does not shorten the life of a row, and a future one is not inherited.
+      const dueMs = Math.max(timestampMs + ttlMs, Math.min(due.get(idOf(key)) ?? -1, nowMs + ttlMs))
+      const after = dueMs > nowMs ? (values as unknown[])[1] : undefined
+      this.flow.set(due, idOf(key), after === undefined ? after : dueMs)
       kept.#follow(key, after, timestampMs)
     })
     const pass = (eventMs: number) => {

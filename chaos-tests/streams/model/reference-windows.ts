@@ -65,7 +65,8 @@ export function windowsOf<S extends Vertex>(
   input.take((key, value, atMs) => {
     if (windows.kind === 'time') {
       const { sizeMs, advanceMs } = windows
-      for (let startMs = 0; startMs <= atMs; startMs += advanceMs) {
+      const fromMs = Math.max(0, Math.floor((atMs - sizeMs) / advanceMs) * advanceMs)
+      for (let startMs = fromMs; startMs <= atMs; startMs += advanceMs) {
         const bounds = { key, startMs, endMs: startMs + sizeMs }
         if (bounds.endMs <= atMs || closesMs(bounds) <= nowMs) continue
         const { sum = fold.init(), timestampMs = 0 } = all.get(idIn(bounds)) ?? {}
@@ -74,7 +75,7 @@ export function windowsOf<S extends Vertex>(
     } else if (windows.kind === 'session') {
       const near = [...all.values()].filter((one) => {
         const isNear = one.endMs >= atMs - windows.gapMs && one.startMs <= atMs + windows.gapMs
-        return isNear && idOf(one.key) === idOf(key)
+        return isNear && idOf(one.key) === idOf(key) && closesMs(one) > nowMs
       })
       near.sort((a, b) => a.endMs - b.endMs)
       const startMs = Math.min(atMs, ...near.map((one) => one.startMs))

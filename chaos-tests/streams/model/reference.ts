@@ -4,7 +4,8 @@
  *
  * 1. A record's place is the highest timestamp so far in its partition, or for its key in a table
  *    with `time`. Among equal places, topics that feed a table which is read come first, then lower
- *    topic names, partitions and offsets.
+ *    topic names, partitions and offsets. An outlier does not count toward the place: it is more
+ *    than 10 s ahead of its partition, and the records after it return to the earlier time.
  * 2. The clock passes each millisecond before the records of that millisecond. Upstream operators
  *    see it first, and then those with lower names.
  * 3. An operator's event time is the clock, less what the windows and joins upstream of it may
@@ -42,6 +43,22 @@ interface Deferred {
 
 interface Source {
   readonly stream: Stream
+}
+
+const JUMP_MS = 10_000
+
+/**
+ * Whether at some point at least half of the witnesses have returned from a jump, before 32 have
+ * confirmed it. A partition without a clock needs two more, as the witnesses may be the outliers.
+ */
+function isOutlier(clockMs: number, { timestampMs }: InputRecord, later: InputRecord[]): boolean {
+  if (timestampMs <= clockMs + JUMP_MS) return false
+  const witnesses = later.slice(0, 256).filter((one) => one.timestampMs >= clockMs - JUMP_MS)
+  return witnesses.some((_, at) => {
+    const first = witnesses.slice(0, at + 1)
+    const { length: confirming } = first.filter((one) => one.timestampMs >= timestampMs - JUMP_MS)
+    return confirming < 32 && first.length - confirming >= confirming + (clockMs === 0 ? 2 : 0)
+  })
 }
 
 export class Interpreter implements Flow {
@@ -83,10 +100,15 @@ export class Interpreter implements Flow {
   /** Sorts records that are in the order of their offsets within each partition. */
   sort(input: readonly InputRecord[]): Placed[] {
     const reachedMs = new Map<string, number>()
-    const placed = input.map((record) => {
+    const placed = input.map((record, at) => {
       const { topic, partition, key } = record
       const name = `${topic} ${this.#unordered.has(topic) ? key : partition}`
-      reachedMs.set(name, Math.max(record.timestampMs, reachedMs.get(name) ?? 0))
+      const clockMs = reachedMs.get(name) ?? 0
+      const later = input.slice(at + 1).filter((one) => {
+        return one.topic === topic && one.partition === partition
+      })
+      const isIgnored = !this.#unordered.has(topic) && isOutlier(clockMs, record, later)
+      reachedMs.set(name, isIgnored ? clockMs : Math.max(record.timestampMs, clockMs))
       return { ...record, placeMs: reachedMs.get(name)! }
     })
     return placed.sort((a, b) => this.#compare(a, b))

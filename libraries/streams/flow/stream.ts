@@ -693,7 +693,7 @@ export class Flow {
   #windowed(from: Edge, windows: AnyWindows, detail: Detail = {}) {
     return this.#sums((name, fold, codec, meaning): object => {
       const own = this.#store('table', name, keyOf(from, name), codec)
-      const store = { ...own, ...spanOf(windows), ...meaning, ...detail }
+      const store = { ...own, ...spanOf(windows), graceMs: windows.graceMs, ...meaning, ...detail }
       const made =
         windows.kind === 'time'
           ? aggregateTimeWindows(from, store, windows, fold)

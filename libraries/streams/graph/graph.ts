@@ -4,6 +4,7 @@
  */
 
 import type { RecordHeader } from '../../../base/wire/batch/records.ts'
+import type { LogFields } from '../../client/observe/log.ts'
 import type { ProducerRecord } from '../../client/producer-record.ts'
 import type { Codec } from '../../client/topics/codec.ts'
 import type { Topic } from '../../client/topics/topic.ts'
@@ -104,6 +105,8 @@ export interface Pending {
 }
 
 export interface Timing {
+  /** The disorder that the operator is declared to accept, if it has windows. */
+  readonly graceMs?: number
   /**
    * The outputs on which passing time causes results. Each has a function that takes the operator's
    * event time, and returns the lowest timestamp that the results still to come can have.
@@ -243,6 +246,10 @@ export interface TaskContext {
    * have reached that time yet, because it also waits for partitions without records.
    */
   eventMs(): EventMs
+  /** Returns the event time that the operator is going to reach without more input. */
+  horizonMs(): EventMs
+  /** Logs a warning about a record or a key, at a limited rate. */
+  warn(line: string, fields: LogFields): void
   /** Returns the moment at which the operator reaches an event time. */
   momentOf(dueMs: EventMs): Moment
   /** Stamps a record that a handler sends, if the application reads its topic. */

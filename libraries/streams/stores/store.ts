@@ -17,6 +17,8 @@ export interface Store {
   readonly calendar?: Calendar
   /** A window closes when stream time is more than this past the time in its store key. */
   readonly lagMs: number
+  /** The part of `lagMs` that allows for disorder. */
+  readonly graceMs?: number
   /** How far before the open windows a record can still read a closed one. */
   readonly reachMs: number
   /** How long windows are retained. Undefined means forever. */

@@ -10,9 +10,18 @@ import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { BatchReader, FetchedBatches } from '../../client/fetched-batches.ts'
 import type { Node } from '../graph/graph.ts'
-import type { Position } from '../partition.ts'
+import type { Position, TopicPartition } from '../partition.ts'
 import { Feed, type Highest } from '../time/feed.ts'
 import { FetchProgress, NEVER } from '../time/fetch-progress.ts'
+import {
+  JUMP_MS,
+  PartitionClock,
+  type TimeFinding,
+  type Verdict,
+  verdictOf,
+  WITNESSES_MAX,
+  type Witness,
+} from '../time/partition-clock.ts'
 import type { Reports } from '../time/reports.ts'
 import type { Spill } from '../time/spill.ts'
 import {
@@ -39,13 +48,16 @@ const FRESH_MS = 2000
 /** How long a partition without traffic holds time back, and one that never had a record. */
 export const QUIET_MS = 30_000
 const QUIET_IF_EMPTY_MS = 5000
+/** How long a jump in time waits for the records that confirm or disprove it. */
+const JUMP_WAIT_MS = 5000
 
 /**
  * - 'empty': no record can be processed, because none is fetched or the sort buffer holds them.
+ * - 'undecided': the time of the current record has jumped, and its stamp depends on later records.
  * - 'ready': the current record has its stamp, and waits for its turn.
  * - 'awaiting row': a lookup has undone the current record, which is tried again.
  */
-type State = 'empty' | 'ready' | 'awaiting row'
+type State = 'empty' | 'undecided' | 'ready' | 'awaiting row'
 
 export interface InputDeps {
   readonly app: string
@@ -56,6 +68,11 @@ export interface InputDeps {
   readonly hasKafkaTime: boolean
   /** Replaces the default for sources that do not set `quiet`. */
   readonly quietMs?: number
+  /** Replaces the time for which a jump at the end of a partition waits. */
+  readonly jumpWaitMs?: number
+  /** Whether `clock` has not begun to run, so that it tells nothing about a timestamp. */
+  readonly isClockStopped?: () => boolean
+  readonly onTimeFinding: (place: TopicPartition, finding: TimeFinding) => void
   /** Called when a handler of the application turns out to write to one of its input topics. */
   readonly onLoops: (loops: readonly string[]) => void
 }
@@ -91,8 +108,11 @@ export class Input {
   readonly #deps: InputDeps
   /** The time of the records that other programs write. Undefined until there is one. */
   #feed: Feed | undefined
-  /** The highest timestamp among those that have been processed. */
-  #reachedMs: ProgressMs
+  readonly #clock: PartitionClock
+  /** The time of the current record, or -1 if it is going to fail or is a table's tombstone. */
+  #validMs: EventMs = -1
+  /** The records after the current one that have been examined for a jump. */
+  readonly #witnesses: Witness[] = []
   #state: State = 'empty'
   /** Reads the records that follow the current one. */
   readonly #later: InputRecord
@@ -119,9 +139,11 @@ export class Input {
     this.buffer = plan.isSorted ? new SortBuffer(position, this.#queue, deps.spill) : undefined
     this.committed = position
     const { timeMs = -1, reachedMs = -1 } = position
-    this.#reachedMs = reachedMs !== -1 || plan.isSorted ? reachedMs : timeMs
-    if (!plan.isSorted || (!this.isOwn && reachedMs !== -1)) this.#feed = new Feed(timeMs)
     this.arrivedMs = deps.wallClock.nowMs()
+    const clockMs = reachedMs !== -1 || plan.isSorted ? reachedMs : timeMs
+    const options = { graceMs: plan.graceMs, waitMs: this.#jumpWaitMs }
+    this.#clock = new PartitionClock(clockMs, deps.clock.nowMs(), this.arrivedMs, options)
+    if (!plan.isSorted || (!this.isOwn && reachedMs !== -1)) this.#feed = new Feed(timeMs)
   }
 
   /** The source nodes that read the topic: its stream or table, and one for each handler. */
@@ -145,7 +167,7 @@ export class Input {
 
   /** Whether every record that the partition had at the last fetch has been processed. */
   get isCaughtUp(): boolean {
-    if (this.moment !== undefined || (this.buffer?.size ?? 0) > 0) return false
+    if (this.#state !== 'empty' || (this.buffer?.size ?? 0) > 0) return false
     return this.fetches.isAtEnd(this.readTo)
   }
 
@@ -182,13 +204,14 @@ export class Input {
     const sorted = this.buffer?.bound(seenMs) ?? END
     if (this.#completeMs >= seenMs) return sorted
     if (this.#feed === undefined) return this.isOwn ? START : sorted
-    return earlier(sorted, { ms: this.#reachedMs, tie: this.#tieAt(this.readTo) })
+    const offset = this.isUndecided ? this.record.offset : this.readTo
+    return earlier(sorted, { ms: this.#clock.reachedMs, tie: this.#tieAt(offset) })
   }
 
   /** The records that other programs wrote before this time have all been fetched. */
   get #completeMs(): WallMs {
     if (this.isOwn && this.buffer?.upstream.isComplete) return Number.POSITIVE_INFINITY
-    if (!this.fetches.isAtEnd(this.readTo)) return NEVER
+    if (!this.fetches.isAtEnd(this.readTo) || this.isUndecided) return NEVER
     const { isTable, isStrict } = this.plan
     if (isStrict && this.#silentMs < this.#quietMsMax) return NEVER
     // One producer's open transaction must not stop every stream that looks up the table.
@@ -202,6 +225,13 @@ export class Input {
   get #quietMsMax(): number {
     const { idleMs, quietMs = this.#deps.quietMs ?? QUIET_MS } = this.plan
     return idleMs ?? (quietMs === QUIET_MS && this.readTo === 0 ? QUIET_IF_EMPTY_MS : quietMs)
+  }
+
+  /** Only an input that can close windows or is strict waits, as nothing else is irreversible. */
+  get #jumpWaitMs(): number {
+    const { isStrict, isTimed, isFollowed, idleMs, quietMs = QUIET_MS } = this.plan
+    const ownMs = isStrict ? (idleMs ?? quietMs) : Math.min(idleMs ?? quietMs, JUMP_WAIT_MS)
+    return this.#deps.jumpWaitMs ?? (isStrict || isTimed || isFollowed ? ownMs : 0)
   }
 
   /** Called periodically, to account for a partition that has no records. */
@@ -219,32 +249,41 @@ export class Input {
     // An open transaction hides the newest records, which prolongs the wait by its age.
     const hiddenMs = Math.ceil(Math.max(0, fetchedMs - this.fetches.stableMs))
     const { idleMs } = this.plan
+    const silentMs = this.#clock.silentMsAt(fetchedMs - Math.max(QUIET_MS, this.#quietMsMax))
+    if (silentMs > feed.ownMs) feed.ownMs = silentMs
     if (idleMs === undefined) feed.onQuiet(atMs, this.#quietMsMax + hiddenMs, highest)
     else if (this.#silentMs >= idleMs) feed.onActive(atMs - hiddenMs - idleMs)
   }
 
   /**
-   * Finds the time of the last fetched record, for quiet partitions to follow. The current record
-   * may be waiting for such a partition, and each record after it would otherwise wait again.
+   * Finds the time that the fetched records reach, for quiet partitions to follow. The current
+   * record may be waiting for such a partition, and each later one would otherwise wait again.
    */
   lookAhead(): void {
     const isStalled = this.moment !== undefined && this.moment === this.#lookedAt
     this.#lookedAt = this.moment
     if (!isStalled || this.buffer !== undefined || this.#aheadOffset === this.readTo) return
     this.#aheadOffset = this.readTo
+    const tail = Array.from(this.#queue.tail(WITNESSES_MAX), ({ reader, arrivedMs }) => {
+      return { arrivedMs, ...this.#witnessOf(reader) }
+    })
+    let last: (typeof tail)[number] | undefined
+    for (const [at, one] of tail.entries()) {
+      const clockMs = Number(last?.timeMs ?? this.moment!.ms)
+      if (one.timeMs < clockMs) continue
+      let verdict = this.plan.hasOutliers
+        ? verdictOf(clockMs, one.timeMs, (index) => tail[at + 1 + index])
+        : 'real'
+      if (verdict === 'undecided') verdict = this.#settle(one.timeMs, one.arrivedMs)
+      if (verdict === 'undecided') this.#aheadOffset = -1
+      if (verdict === 'real') last = one
+    }
+    if (last === undefined || Number(last.timeMs) === this.ahead?.ms) return
     const { clock, wallClock } = this.#deps
-    const last = this.#queue.last((reader) => this.#trustedMsOf(reader) !== -1)
-    if (last === undefined) return
-    const ms = Math.max(this.moment!.ms, this.#trustedMsOf(last.reader))
-    const isKnown = last.reader.offset < this.fetches.known.toOffset
-    const seenMs = isKnown ? Math.min(this.fetches.known.atMs, last.arrivedMs) : last.arrivedMs
-    this.ahead = { ms, sinceMs: Math.ceil(clock.nowMs() - (wallClock.nowMs() - seenMs)) }
-  }
-
-  /** Returns the time to which a later record is going to advance the clock, or else -1. */
-  #trustedMsOf(reader: BatchReader): EventMs {
-    this.#later.read(reader)
-    return this.#isTrusted(this.#later) ? this.#later.timestampMs : -1
+    const { toOffset, atMs } = this.fetches.known
+    const seenMs = last.offset < toOffset ? Math.min(atMs, last.arrivedMs) : last.arrivedMs
+    const sinceMs = Math.ceil(clock.nowMs() - (wallClock.nowMs() - seenMs))
+    this.ahead = { ms: Number(last.timeMs), sinceMs }
   }
 
   /** The number of fetched records whose results have not yet been taken for a commit. */
@@ -261,7 +300,7 @@ export class Input {
   position(): Position {
     const { offset, processed } = this.buffer ?? this.#queue
     const { topic, index: partition, buffer } = this
-    const reachedMs = this.#reachedMs
+    const reachedMs = this.#clock.reachedMs
     const timeMs =
       buffer === undefined
         ? this.#feed!.ownMs
@@ -280,7 +319,8 @@ export class Input {
   add(batches: FetchedBatches): number {
     const nowMs = this.#deps.wallClock.nowMs()
     const count = this.#queue.add(batches, nowMs, Math.min(this.fetches.atEndMs, nowMs))
-    this.refresh()
+    // The end offset is still that of the previous fetch.
+    if (this.moment === undefined) this.#next(false)
     return count
   }
 
@@ -307,6 +347,16 @@ export class Input {
       this.buffer!.addReports(this.#reports.shift()!.reports, toOffset)
     }
     this.refresh()
+  }
+
+  /** Whether the current record needs later ones, which must be fetched whatever their size. */
+  get isUndecided(): boolean {
+    return this.#state === 'undecided'
+  }
+
+  /** Whether the current record is ahead of its partition, and does not move its clock. */
+  get isOutlier(): boolean {
+    return this.plan.hasOutliers && this.#validMs > this.moment!.ms
   }
 
   /** Whether the current record has begun to wait for a row. */
@@ -336,6 +386,7 @@ export class Input {
   rewind(offset: number): void {
     this.buffer?.clear()
     this.#queue.rewind(offset)
+    this.#witnesses.length = 0
     this.fetches.rewind()
     this.#aheadOffset = -1
     this.#next()
@@ -346,9 +397,12 @@ export class Input {
     assert(this.moment !== undefined, 'only a record with a stamp is processed')
     this.doneCount++
     if (this.buffer?.moment === undefined && !(hasFailed && this.#deps.hasKafkaTime)) {
-      assert(this.moment.ms >= this.#reachedMs, "a partition's clock never goes back")
-      this.#reachedMs = this.moment.ms
-      this.#feed!.onActive(this.#reachedMs)
+      assert(this.moment.ms >= this.#clock.reachedMs, "a partition's clock never goes back")
+      const { ms } = this.moment
+      const timeMs = this.plan.hasOutliers && !hasFailed ? this.#validMs : -1
+      const finding = this.#clock.pass(this.record.offset, timeMs, ms, this.arrivedMs)
+      if (finding) this.#deps.onTimeFinding({ topic: this.topic, partition: this.index }, finding)
+      this.#feed!.onActive(ms)
     }
     ;(this.buffer ?? this.#queue).shift()
     this.#next()
@@ -361,31 +415,69 @@ export class Input {
     return timestampMs - limitMs > this.#nowMs ? timestampMs - this.#nowMs : 0
   }
 
-  #next(): void {
+  #next(isEndKnown = true): void {
     const { buffer, record } = this
     const reader = buffer === undefined ? this.#queue.reader : buffer.next()
     this.waitMs = 0
+    this.#validMs = -1
     record.read(reader)
     this.moment = reader && buffer?.moment
     this.#state = reader === undefined ? 'empty' : 'ready'
     if (reader === undefined) return
     this.arrivedMs = this.moment?.seenMs ?? this.#queue.arrivedMs
     if (this.moment !== undefined) {
-      if (!this.isOwn) record.findTime(this.#reachedMs)
+      if (!this.isOwn) record.findTime(this.#clock.reachedMs)
       return
     }
-    const isTrusted = this.#isTrusted(record)
+    this.#validMs = this.#validMsOf(record)
     if (this.plan.mayLoop) this.#checkLoop(reader)
-    const ms = Math.max(0, this.#reachedMs, isTrusted ? record.timestampMs : 0)
-    this.moment = new Moment(ms, this.#tieAt(reader.offset), this.#seenMs(reader.offset))
     this.#feed ??= new Feed(-1)
+    const clockMs = Math.max(0, this.#clock.reachedMs)
+    const isJump = this.plan.hasOutliers && this.#validMs > clockMs + JUMP_MS
+    const verdict = isJump ? this.#judge(isEndKnown) : 'real'
+    if (verdict === 'undecided') {
+      this.#state = 'undecided'
+      return
+    }
+    const ms = verdict === 'real' ? Math.max(clockMs, this.#validMs) : clockMs
+    this.moment = new Moment(ms, this.#tieAt(reader.offset), this.#seenMs(reader.offset))
     this.#feed.onActive(this.#deps.hasKafkaTime ? -1 : ms)
   }
 
   /** A record that is going to fail for its time or its encoding does not advance the clock. */
-  #isTrusted(record: InputRecord): boolean {
-    const isValid = this.isOwn || record.findTime(this.#reachedMs)
-    return isValid && this.aheadMs(record.timestampMs, this.plan.maxAheadMs) === 0
+  #validMsOf(record: InputRecord): EventMs {
+    const isValid = this.isOwn || record.findTime(this.#clock.reachedMs)
+    const { timestampMs } = record
+    return isValid && this.aheadMs(timestampMs, this.plan.maxAheadMs) === 0 ? timestampMs : -1
+  }
+
+  /** Judges the jump of the current record. */
+  #judge(isEndKnown: boolean): Verdict {
+    const witnesses = this.#witnesses
+    while ((witnesses[0]?.offset ?? Infinity) <= this.record.offset) witnesses.shift()
+    const verdict = verdictOf(this.#clock.reachedMs, this.#validMs, (at) => {
+      const reader = at < witnesses.length ? undefined : this.#queue.peek()
+      if (reader !== undefined) witnesses.push(this.#witnessOf(reader))
+      return witnesses[at]
+    })
+    return verdict === 'undecided' && isEndKnown
+      ? this.#settle(this.#validMs, this.arrivedMs)
+      : verdict
+  }
+
+  /** Judges a jump for which the fetched records are too few. */
+  #settle(timeMs: EventMs, arrivedMs: WallMs): Verdict {
+    if (!this.fetches.isAtEnd(this.readTo)) return 'undecided'
+    const isFuture = this.#deps.isClockStopped?.() !== true && this.aheadMs(timeMs, JUMP_MS) > 0
+    // The wait ends with a fetch, so that an outage does not count as silence.
+    const nowMs = Math.max(arrivedMs, this.fetches.atEndMs)
+    return this.#clock.settle(timeMs, arrivedMs, nowMs, isFuture)
+  }
+
+  #witnessOf(reader: BatchReader): Witness {
+    this.#later.read(reader)
+    const { offset, sizeBytes } = reader
+    return { offset, timeMs: this.#validMsOf(this.#later), sizeBytes }
   }
 
   #tieAt(offset: number): string {

@@ -34,6 +34,8 @@ export interface Worker {
   readonly untilMs: ProgressMs
   /** Whether more calls may start. */
   hasRoom(): boolean
+  /** Whether a record with this place may start before the running calls have ended. */
+  mayStart(placeMs: ProgressMs): boolean
   /** Processes an input's current record. Returns false if it remains unprocessed. */
   process(input: Input): boolean
   /** Runs work that no current record causes. */
@@ -116,6 +118,11 @@ export class Lane {
     return this.#progress.done
   }
 
+  /** The time that the records or the horizon have reached. */
+  get passedMs(): ProgressMs {
+    return this.#progress.passed.ms
+  }
+
   get isDrained(): boolean {
     return this.#stages.every(({ inbox }) => inbox.size === 0)
   }
@@ -147,6 +154,7 @@ export class Lane {
     if (input?.plan.isReadAhead === true) return this.#worker.process(input)
     const moment = source.moment!
     if (moment.ms > this.#worker.untilMs && input?.isOwn === false) return false
+    if (!this.#worker.mayStart(moment.ms)) return false
     if (this.#settledAt === undefined) {
       const due = this.#dueBefore(moment)
       if (due !== END) return this.inputs.some((one) => one.timeMs < due.ms && one.readOn())
@@ -199,6 +207,7 @@ export class Lane {
     for (const input of inputs) {
       isReady &&= input.moment !== undefined || !isBefore(input.bound(seenMs), first)
     }
+    // Mutation test: streams-skip-merge
     if (isReady) return next
     this.#worker.onWanted(seenMs)
     return undefined

@@ -46,6 +46,10 @@ export interface InputPlan {
   readonly isTimed: boolean
   /** Whether the quiet partitions of some operator with windows or timers follow its time. */
   readonly isFollowed: boolean
+  /** Whether its records are in the order of time, and some operator depends on that order. */
+  readonly hasOutliers: boolean
+  /** The disorder that all the windows which it reaches first accept. */
+  readonly graceMs: number
   readonly eventMsAt: TimeMapping
   /** The lowest `maxAhead` among the nodes, and that of a handler which does not set one. */
   readonly maxAheadMs: number
@@ -215,6 +219,8 @@ function inputPlanner(
     const hasOwnQuiet = (quietMs ?? options.quietMs) !== options.quietMs
     const isFollowed = followed.includes(topic)
     const lenientAheadMs = isTimed || isFollowed ? MAX_AHEAD_MS : Infinity
+    const mayLoop = !isSorted && flow.nodes.some((node) => flow.canLoop(node, topic))
+    const hasOrder = !options.hasKafkaTime && !first.source!.isOwn && !isUnordered(first)
     return {
       nodes,
       lane: stageOf(first).lane,
@@ -228,7 +234,9 @@ function inputPlanner(
       isUnordered: isUnordered(first),
       isReadAhead: isUnordered(first) && nodes.length === 1,
       isSorted,
-      mayLoop: !isSorted && flow.nodes.some((node) => flow.canLoop(node, topic)),
+      mayLoop,
+      hasOutliers: hasOrder && (isFollowed || mayLoop || nodes.some(flow.needsOrder)),
+      graceMs: graceMsOf(flow, nodes),
       isTimed,
       isFollowed,
       eventMsAt: timeOf(first),
@@ -242,6 +250,16 @@ function inputPlanner(
         (hasOwnQuiet && nodes.some((node) => strictByDefault.has(node))),
     }
   }
+}
+
+function graceMsOf(flow: Dataflow, sources: readonly Node[]): number {
+  const reached = reachable(sources, (node) => {
+    if (node.timing?.graceMs !== undefined) return []
+    const readers = flow.writtenBy(node).flatMap((topic) => flow.sourcesOf(topic))
+    return [...flow.takers(node).map((taker) => taker.node), ...readers]
+  })
+  const all = [...reached].flatMap(({ timing }) => timing?.graceMs ?? [])
+  return all.length === 0 ? 0 : Math.min(...all)
 }
 
 /**

@@ -30,6 +30,7 @@ export class RecordQueue {
   #processed: Processed | undefined
   #waiting: Fetched[] = []
   #fetched: Fetched | undefined
+  #peeked: { readonly fetched: Fetched; readonly reader: BatchReader } | undefined
 
   constructor({ offset, processed }: Position, stampOf: StampReader) {
     this.#stampOf = stampOf
@@ -78,29 +79,45 @@ export class RecordQueue {
     } while (this.#processed !== undefined && this.#isProcessed(this.reader, this.#processed))
   }
 
-  /** Returns a new reader at the last record, or at a recent one if that is not accepted. */
-  last(accepts: (reader: BatchReader) => boolean) {
-    for (const { batches, arrivedMs } of [this.#fetched ?? [], this.#waiting].flat().reverse()) {
-      const count = new BatchReader(batches).left
-      for (let back = 0; back < count; back = 2 * back + 1) {
-        const reader = new BatchReader(batches)
-        let isFound = reader.next()
-        while (isFound && reader.left > back) isFound = reader.next()
-        if (isFound && accepts(reader)) return { reader, arrivedMs }
+  /**
+   * Returns a reader at the next record that follows the first one and has not been returned yet.
+   * Throws CorruptionError.
+   */
+  peek(): BatchReader | undefined {
+    for (;;) {
+      const { fetched, reader } = this.#peeked ?? {}
+      while (reader?.next() === true) if (reader.offset > this.offset) return reader
+      const at = fetched === this.#fetched ? -1 : this.#waiting.indexOf(fetched!)
+      const next = fetched === undefined ? this.#fetched : this.#waiting[at + 1]
+      if (next === undefined) return undefined
+      this.#peeked = { fetched: next, reader: new BatchReader(next.batches) }
+    }
+  }
+
+  /** Yields a reader at each of the last `count` records. Throws CorruptionError. */
+  *tail(count: number): Generator<{ reader: BatchReader; arrivedMs: WallMs }> {
+    const all = [this.#fetched ?? [], this.#waiting].flat()
+    let left = this.size
+    for (const { batches, arrivedMs, reader: own } of all) {
+      left -= own.left + Number(own === this.reader)
+      if (left >= count) continue
+      const reader = new BatchReader(batches)
+      while (reader.next()) {
+        if (left + reader.left < count && reader.offset >= this.offset) yield { reader, arrivedMs }
       }
     }
-    return undefined
   }
 
   rewind(offset: number): void {
     this.#waiting = []
-    this.#fetched = this.reader = this.#processed = undefined
+    this.#fetched = this.#peeked = this.reader = this.#processed = undefined
     this.sizeBytes = 0
     this.readTo = offset
   }
 
   #nextFetched(): boolean {
     this.sizeBytes -= this.#fetched?.sizeBytes ?? 0
+    if (this.#peeked?.fetched === this.#fetched) this.#peeked = undefined
     this.#fetched = this.#waiting.shift()
     this.reader = this.#fetched?.reader
     if (this.#fetched === undefined) return false

@@ -190,6 +190,7 @@ export class SortBuffer {
       run.seenMs = seenMs
       run.bound = this.upstream.bound(seenMs)
     }
+    // Mutation test: streams-skip-sort
     return !isBefore(run.bound, run.moment)
   }
 

@@ -187,6 +187,7 @@ export class Steps {
     try {
       run()
     } catch (cause) {
+      // Mutation test: streams-keep-failed
       this.undo.undo()
       outputs.length = length
       this.#after.length = afterCount

@@ -34,6 +34,7 @@ import { Queries } from './queries.ts'
 import { type TakenStore, Task, type TaskDeps } from './task.ts'
 import { type GroupReports, notedReports } from './task-time.ts'
 import { logUnordered } from './unordered.ts'
+import { Warnings } from './warnings.ts'
 
 /** What the tasks need to know about the topics of a cluster. */
 export interface TopicFacts {
@@ -46,7 +47,7 @@ export interface TopicFacts {
   backupOf(store: Store): string | undefined
 }
 
-export interface TasksDeps {
+export interface TasksDeps extends Pick<InputDeps, 'jumpWaitMs' | 'isClockStopped'> {
   readonly clock: Clock
   /** Measures the timeouts of calls, if `clock` cannot advance while a call is running. */
   readonly timeoutClock?: Clock
@@ -165,8 +166,11 @@ export class Tasks {
       partitionerOf: (store) => topics.partitionerOf(store.changelog),
     })
     this.globals = new GlobalTables(app.globals, this.queries, this.drops, this.waiter)
+    const { warn, onTimeFinding } = new Warnings(clock, log)
     this.#taskDeps = {
       ...deps,
+      warn,
+      onTimeFinding,
       app: app.name,
       spill: deps.spill ?? new Spill(),
       wallClock: deps.wallClock ?? wallClockOf(clock),
@@ -608,11 +612,14 @@ export class Tasks {
 
   /** Runs one task. Returns false if the time slice ran out. */
   #work(task: Task, untilMs: number, roomBytes: number): boolean {
-    for (let count = 1; !task.isDropped && task.step(); count++) {
+    for (let count = 1; !task.isDropped; count++) {
+      // A paused timer has not been set again yet, so a record would overtake its next firings.
+      if (this.#calls.isYielding) return false
+      if (!task.step()) break
       this.progressCount++
       if (count % RECORDS_BETWEEN_CLOCK_READS > 0) continue
       if (task.uncommittedBytes >= roomBytes) return true
-      if (this.#calls.isYielding || this.#deps.clock.monotonicMs() > untilMs) return false
+      if (this.#deps.clock.monotonicMs() > untilMs) return false
     }
     return true
   }

@@ -23,6 +23,7 @@ import type { Steps } from './steps.ts'
 export interface OperatorsDeps {
   readonly app: string
   readonly wallClock: WallClock
+  readonly warn: TaskContext['warn']
   readonly isEager: boolean
   readonly hasKafkaTime: boolean
   readonly partitionCount: (topic: string) => number
@@ -243,6 +244,9 @@ export class Operators {
       calls: steps.callsOf(node, isOrdered ? this.#stageOf(node) : undefined, clock),
       // A record without a stamp may have been written before the results that are due by its time.
       eventMs: () => (steps.moment.tie === '' ? -1 : clock!.eventMsAt(steps.moment)),
+      horizonMs: () =>
+        clock!.plan.eventMsAt(this.#host.lanes.get(plan.stageOf(node).lane)!.passedMs),
+      warn: this.#deps.warn,
       momentOf: (dueMs) => {
         const { ms, tie } = clock!.stampOf(dueMs)
         return new Moment(ms, tie, clock!.instant.seenMs)

@@ -29,8 +29,10 @@ import { NO_HEADERS } from './results.ts'
 import { Steps, type StepsDeps, type StepsOwner } from './steps.ts'
 import { Operators, type OperatorsDeps } from './task-operators.ts'
 import { TaskTime, type TimeDeps, type TopicReport } from './task-time.ts'
+import { durationText } from './warnings.ts'
 
-const HOUR_MS = 3_600_000
+/** The span of event time that the running calls of a task with timers can cover. */
+const CALLS_SPAN_MS = 3_600_000
 /** The limit on the records of one task whose calls have not finished. */
 const UNFINISHED_BYTES_MAX = 4 * 1024 * 1024
 /** Stores estimate their changes from samples, so the size of the input is a lower bound. */
@@ -97,6 +99,8 @@ export class Task implements StepsOwner, Worker {
   /** Whether an operator's time has advanced since the last commit. */
   #hasTimePassed = false
   #inputBytes = 0
+  /** Records up to this place start without waiting for the running calls. */
+  #callsToMs: ProgressMs
   /** The commit that is being prepared while it waits for calls. No record starts meanwhile. */
   #flush: { at: number; readonly stores: TakenStore[] } | undefined
 
@@ -119,6 +123,7 @@ export class Task implements StepsOwner, Worker {
     const limits = plan.part.nodes.map(({ calls }) => calls?.aheadMax ?? 0)
     const isOnlyEach = plan.part.nodes.every(({ calls, kind }) => !calls || kind === 'each')
     this.#aheadMax = isOnlyEach && !plan.mustDrain ? Infinity : Math.max(...limits)
+    this.#callsToMs = plan.part.nodes.some(({ kind }) => kind === 'timers') ? -1 : Infinity
     const { lanes } = this.#time
     const awaitRow = (waitMs: number) => this.#awaitRow(waitMs)
     this.#operators = new Operators({ plan, partition, steps, lanes, loaded, awaitRow }, deps)
@@ -248,6 +253,17 @@ export class Task implements StepsOwner, Worker {
     if (unfinishedCount < this.#aheadMax && unfinishedBytes < UNFINISHED_BYTES_MAX) return true
     this.#steps.flush()
     return false
+  }
+
+  /**
+   * A running call can set a timer that repeats throughout a gap. Its firings are steps of their
+   * own only if they come before the record after the gap has started.
+   */
+  mayStart(placeMs: ProgressMs): boolean {
+    if (placeMs <= this.#callsToMs) return true
+    if (!this.hasUnfinished) this.#callsToMs = placeMs + CALLS_SPAN_MS
+    else this.#steps.flush()
+    return placeMs <= this.#callsToMs
   }
 
   run(moment: Moment | undefined, work: () => void): void {
@@ -474,32 +490,35 @@ export class Task implements StepsOwner, Worker {
 
   #enter(input: Input, node: Node, forward: Forward): void {
     const { timestampMs } = input.record
-    const { topic, maxAheadMs = input.plan.lenientAheadMs, handler } = node.source!
+    const { topic, maxAheadMs = input.plan.lenientAheadMs, handler, dead } = node.source!
     if (this.inputs.length > 1 && !input.rules.isKnown) {
       checkCoPartitioning(input, this.inputs, this.#deps.partitionCount(input.topic))
     }
     input.record.checkTime()
     if (handler !== undefined) {
-      if (maxAheadMs !== Infinity) checkTimestamp(input, maxAheadMs)
+      if (maxAheadMs !== Infinity) checkTimestamp(input, maxAheadMs, dead)
       forward(null, input.record.consumed(), timestampMs)
     } else if (node.store !== undefined && !input.record.hasKey) {
       this.#steps.drop(node, 'null_key')
     } else {
       const key = input.record.key(topic)
       const value = input.record.value(topic)
-      checkTimestamp(input, maxAheadMs)
+      checkTimestamp(input, maxAheadMs, dead)
       forward(key, value, timestampMs)
     }
   }
 }
 
-function checkTimestamp(input: Input, maxAheadMs: number): void {
-  if (input.record.timestampMs < 0) throw new BadTime('the record has no timestamp')
-  const aheadMs = input.aheadMs(input.record.timestampMs, maxAheadMs)
-  if (aheadMs === 0) return
-  const ahead =
-    aheadMs >= HOUR_MS ? `${Math.floor(aheadMs / HOUR_MS)} h` : `${Math.ceil(aheadMs / 1000)} s`
-  throw new BadTime(`the timestamp is ${ahead} ahead of this machine's clock`)
+function checkTimestamp(input: Input, maxAheadMs: number, dead: string | undefined): void {
+  const { timestampMs, writtenMs } = input.record
+  if (timestampMs < 0) throw new BadTime('the record has no timestamp')
+  const aheadMs = input.aheadMs(timestampMs, maxAheadMs)
+  if (aheadMs > 0) {
+    throw new BadTime(`the timestamp is ${durationText(aheadMs)} ahead of this machine's clock`)
+  }
+  // A record that would have failed when it was written also fails on a later day.
+  if (dead === undefined || timestampMs - writtenMs <= maxAheadMs || !input.isOutlier) return
+  throw new BadTime(`the time is ${durationText(timestampMs - writtenMs)} ahead of its timestamp`)
 }
 
 /** Whether a store emits nothing at a commit, and can change until the last call has ended. */

@@ -35,6 +35,7 @@ class Bench {
         backupOf: () => undefined,
       },
       isEager: false,
+      jumpWaitMs: 0,
       groupReports: () => 'all',
       commitEveryMs: HOUR_MS,
       log: () => {},
@@ -69,6 +70,7 @@ class Bench {
     })
     const source = encodeBatch(records, { baseOffset: fromOffset })
     this.#tasks.add({ ...place, source, start: 0, end: source.length, fromOffset })
+    this.#tasks.partition(place)!.onFetched(this.#offset, this.#offset, 0)
     this.#tasks.processAll()
   }
 

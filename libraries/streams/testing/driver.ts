@@ -100,6 +100,8 @@ export class Driver<R = unknown> {
   #ready: Promise<void>
   #failure: Error | undefined
   #mustReopen = false
+  /** Until a test advances the clock, its timestamps need not have anything to do with it. */
+  #hasAdvanced = false
   /** The records that the global tables have yet to receive. */
   readonly #globalRows: ConsumedRecord[] = []
   #topology: Topology = {}
@@ -170,6 +172,7 @@ export class Driver<R = unknown> {
   /** Advances virtual time and runs the timers that become due. */
   async advance(duration: Duration): Promise<void> {
     await this.#ready
+    this.#hasAdvanced = true
     const untilMs = this.#clock.monotonicMs() + durationMs(duration)
     do await this.#settle()
     while (this.#clock.step(untilMs))
@@ -292,6 +295,8 @@ export class Driver<R = unknown> {
       hasKafkaTime: this.#hasKafkaTime,
       groupReports: () => 'all',
       quietMs: 0,
+      jumpWaitMs: 0,
+      isClockStopped: () => !this.#hasAdvanced,
       commitEveryMs: 0,
       log: this.#log,
       onFinished: () => {},
@@ -394,7 +399,9 @@ export class Driver<R = unknown> {
     }
     records.push(record)
     if (this.#tasks.globals.topics.includes(topic)) this.#globalRows.push(record)
-    if (this.#tasks.partition(record) !== undefined) this.#tasks.add(batchOf(record))
+    const input = this.#tasks.partition(record)
+    input?.add(batchOf(record))
+    if (input?.isUndecided === true) input.refresh()
   }
 
   /** Processes everything, and then lets the partitions without records follow the others. */

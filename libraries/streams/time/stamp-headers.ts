@@ -65,7 +65,8 @@ export function stampOf(reader: BatchReader, arrivedMs: WallMs): Moment {
     ms = timestampMs
     if (!isOrder(bytes, cursor.headerKeyStart, cursor.headerKeyLength)) stamp = undefined
     else if (length > 0 && bytes[at] === MARK) stamp = decoded(bytes, at, at + length, arrivedMs)
-    else if (length > 0) ms = Number(bytes.toString('latin1', at, at + length)) || timestampMs
+    else if (length > 0) ms = Number(bytes.toString('latin1', at, at + length))
+    if (Number.isNaN(ms)) ms = timestampMs
   }
   return stamp?.ms === ms ? stamp : new Moment(ms, '', arrivedMs)
 }

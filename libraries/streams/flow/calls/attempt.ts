@@ -50,7 +50,11 @@ export class Attempt {
     this.#id = id
     this.timestampMs = timestampMs
     this.headers = headers
-    if (headers === undefined) this.dueMs = null
+    if (this.isTimer) this.dueMs = null
+  }
+
+  get isTimer(): boolean {
+    return this.headers === undefined
   }
 
   /** Ends the attempt. Any later use of the context by the handler is rejected. */
@@ -95,7 +99,7 @@ export class Attempt {
     if (dueMs !== null && !(Number.isFinite(dueMs) && dueMs >= 0)) {
       throw new RangeError(`a timer needs a time in milliseconds since 1970, not ${dueMs}`)
     }
-    if (dueMs !== null && this.headers === undefined && dueMs <= this.timestampMs) {
+    if (dueMs !== null && this.isTimer && dueMs <= this.timestampMs) {
       throw new RangeError('onTimer must set the timer to a later time than the one that fired')
     }
     this.dueMs = dueMs === null ? null : Math.ceil(dueMs)

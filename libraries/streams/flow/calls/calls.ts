@@ -169,6 +169,7 @@ export class Calls {
       }
       if (result instanceof Promise) return this.#rest(entry, result)
       if (!entry.job.onSuccess(result)) return
+      if (this.isYielding) return this.#rest(entry, this.#again(entry))
     }
   }
 
@@ -198,7 +199,9 @@ export class Calls {
     this.#notifyIdle()
   }
 
+  /** A job with many calls lets the event loop run between them. */
   async #again(entry: Entry): Promise<unknown> {
+    if (this.isYielding) await new Promise<void>((resolve) => this.#deps.clock.soon(resolve))
     return this.#attempt(entry)
   }
 

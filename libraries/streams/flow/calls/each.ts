@@ -52,6 +52,12 @@ interface Arrival {
   readonly timestampMs: number
 }
 
+/** A timer that is behind fires this often before it can skip, and at most this often otherwise. */
+const REPEATS_MIN = 10
+const REPEATS_MAX = 1000
+/** No traffic pauses for 20 years, so a timer that is this far behind comes from a wrong clock. */
+const GAP_MS_MAX = 20 * 365 * 86_400_000
+
 /** The state and timers of one handler in one task. */
 class Keys implements Handler, Keeper {
   readonly name: string
@@ -67,6 +73,8 @@ class Keys implements Handler, Keeper {
   readonly #checks = new Checks()
   /** The stamps of the timers that were already due when they were set. */
   readonly #overdue = new Map<string, Moment>()
+  /** How often each timer has fired in a row while it was behind. */
+  readonly #repeats = new Map<string, number>()
   readonly #forward: Forward | undefined
   timeMs = -1
 
@@ -161,6 +169,36 @@ class Keys implements Handler, Keeper {
     this.#overdue.set(id, attempt.moment.deferred())
   }
 
+  /**
+   * Moves a repeating timer to the present if a wrong timestamp has set it far in the past, because
+   * it would fire for each period since then. `setAtMs` is the event time at which a record has
+   * just set the timer, or -1.
+   */
+  limitRepeats(id: string, attempt: Attempt, setAtMs: number, origin: Ticket): void {
+    const { dueMs, timestampMs: firedMs } = attempt
+    const horizonMs = this.#task.horizonMs()
+    const presentMs = setAtMs === -1 && horizonMs - firedMs > GAP_MS_MAX ? horizonMs : setAtMs
+    const firedCount = (this.#repeats.get(id) ?? 0) + 1
+    this.#repeats.delete(id)
+    if (typeof dueMs !== 'number' || dueMs > presentMs) return
+    const periodMs = dueMs - firedMs
+    const count = Math.floor((presentMs - dueMs) / periodMs) + 1
+    if (firedCount < REPEATS_MIN || firedCount + count <= REPEATS_MAX) {
+      this.#repeats.set(id, firedCount)
+      return
+    }
+    // Mutation test: streams-repeat-timer
+    attempt.dueMs = dueMs + count * periodMs
+    const { topic, partition, offset } = origin
+    const key = bytesOf(id).toString()
+    const cause = offset < 0 ? 'a record' : `${topic}-${partition} offset ${offset}`
+    this.#task.warn(
+      `${this.name} skipped ${count} firings of the timer of key ${key}, which ${cause} had set ` +
+        'far in the past; check the clock of its producer',
+      { event: 'streams.timer_skipped', handler: this.name, key, count },
+    )
+  }
+
   /** Schedules the next check of a key, after a job that may have changed its timer or state. */
   schedule(id: string): void {
     const dueMs = Math.min(this.dueMsOf(id) ?? Infinity, this.expiryMsOf(id) ?? Infinity)
@@ -238,8 +276,12 @@ class KeyJob implements Job {
   }
 
   onSuccess(): boolean {
-    if (this.#attempt !== undefined)
-      this.#keys.keep(this.#id, this.#key, this.#attempt, this.#ticket)
+    const attempt = this.#attempt
+    if (attempt !== undefined) {
+      const setAtMs = this.#isHandled ? this.#timeMs : -1
+      if (attempt.isTimer) this.#keys.limitRepeats(this.#id, attempt, setAtMs, this.#ticket)
+      this.#keys.keep(this.#id, this.#key, attempt, this.#ticket)
+    }
     return this.#goOn()
   }
 

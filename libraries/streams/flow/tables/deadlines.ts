@@ -129,9 +129,14 @@ export function expiry(changes: Edge, store: Store, ttlMs: number): Node {
       })
       task.keep(node, deadlines)
       return (key, change, timestampMs) => {
-        const dueMs = timestampMs + ttlMs
-        const isKept = (change as RowChange).after !== undefined && dueMs > task.eventMs()
-        deadlines.set(deadlines.cells.textOf(key), isKept ? dueMs : undefined, timestampMs)
+        const [id, nowMs] = [deadlines.cells.textOf(key), task.eventMs()]
+        // An old timestamp does not shorten the life of a row, and a future one is not inherited.
+        const beforeMs = Math.min((deadlines.get(id) ?? -1) - ttlMs, nowMs)
+        // Mutation test: streams-expire-early
+        const changedMs = Math.max(timestampMs, beforeMs)
+        const { after } = change as RowChange
+        const isKept = after !== undefined && changedMs + ttlMs > nowMs
+        deadlines.set(id, isKept ? changedMs + ttlMs : undefined, changedMs)
         forward(key, isKept ? change : gone, timestampMs)
       }
     },

@@ -25,12 +25,15 @@ interface Session {
 
 class Sessions extends WindowedState<SessionFold> {
   readonly #gapMs: number
+  /** Whether a record extends a closed session, as in Kafka Streams. */
+  readonly #reopens: boolean
   /** The sessions that a record can still change, by key and then by time. */
   readonly #index: KeyIndex
 
   constructor(task: TaskContext, store: Store, gapMs: number, fold: SessionFold, out: Outputs) {
     super(task, store, fold, out)
     this.#gapMs = gapMs
+    this.#reopens = task.hasKafkaTime
     this.#index = new KeyIndex(task.undo, task.load(store).index!)
   }
 
@@ -46,7 +49,6 @@ class Sessions extends WindowedState<SessionFold> {
     }
     let sum = fold.init()
     for (const { cell } of near) {
-      this.emitIfDue(cell.storeKey)
       sum = sum === undefined ? cell.value : fold.merge(sum, cell.value, key)
     }
     sum = fold.add(sum, value, key) ?? undefined
@@ -84,8 +86,10 @@ class Sessions extends WindowedState<SessionFold> {
   #near(key: unknown, keyText: string, timestampMs: number): Session[] {
     const prefix = indexPrefix(keyText)
     const near: Session[] = []
-    const expiredMs = this.#expiredMs(this.eventMs)
-    for (let fromMs = Math.max(timestampMs - this.#gapMs, expiredMs); ; ) {
+    // A closed session has its final result, so a record near it begins another one.
+    // Mutation test: streams-reopen-session
+    const firstMs = this.#reopens ? this.#expiredMs(this.clock.nowMs) : this.closedMs
+    for (let fromMs = Math.max(timestampMs - this.#gapMs, firstMs); ; ) {
       const [indexKey] = this.#index.keys.between(prefix + timeText(fromMs), prefix + CLOCK_KEY, 1)
       if (indexKey === undefined) return near
       const endMs = timeAt(indexKey, prefix.length)

@@ -92,19 +92,6 @@ export abstract class WindowedState<F extends Fold = Fold> implements Keeper {
     this.clock.emitClosed(this.#emit)
   }
 
-  /** The operator's event time at the current record. */
-  protected get eventMs(): number {
-    return Math.max(this.clock.nowMs, this.#task.hasKafkaTime ? -1 : this.#task.eventMs())
-  }
-
-  /**
-   * Emits the result of a window that has closed at the current record, before it changes again.
-   */
-  protected emitIfDue(storeKey: string): void {
-    if (timeAt(storeKey, 0) >= this.closedMs || this.#task.hasKafkaTime) return
-    if (this.clock.unwatch(storeKey)) this.#emit(storeKey)
-  }
-
   readonly #emit = (storeKey: string): void => {
     const found = this.cells.peek(storeKey, storeKey.slice(PREFIX[this.store.kind]))
     if (found === undefined) return
@@ -149,7 +136,10 @@ export function windowedNode(
     inputs: [input],
     store,
     windowsInKeys: (port) => Number(port !== 'late'),
-    timing: { outputs: { final: (eventMs) => firstWindowFrom(closedBeforeMs(store, eventMs)) } },
+    timing: {
+      graceMs: store.graceMs!,
+      outputs: { final: (eventMs) => firstWindowFrom(closedBeforeMs(store, eventMs)) },
+    },
     open(task, out) {
       const state = open(task, out)
       const late = out('late')

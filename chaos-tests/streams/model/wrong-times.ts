@@ -1,0 +1,50 @@
+/** Adds a real gap and records with wrong timestamps to the input of a random program. */
+import type { SimRandom } from '../../../base/sim/random.ts'
+import { START_MS } from './bench.ts'
+import type { Program } from './programs.ts'
+import type { InputRecord } from './reference.ts'
+
+/** Just long enough to be a jump, because the interpreter passes each millisecond. */
+const GAP_MS = 11_000
+const AHEAD_MS = 1_800_000
+/** An outlier is followed by enough records to show that it is one. */
+const FOLLOWERS = 5
+
+/**
+ * Unless `mayWait`, all outliers are ahead of the wall clock. A partition that nothing waits for
+ * cannot tell any other from a gap while it is the last record.
+ */
+export function withWrongTimes(
+  input: readonly InputRecord[],
+  program: Program,
+  random: SimRandom,
+  mayWait: boolean,
+): InputRecord[] {
+  const gapAtMs = random.chance(0.4) ? random.between(100, 160) : Infinity
+  const partitions = new Map<string, InputRecord[]>()
+  for (const one of input) {
+    const name = `${one.topic} ${one.partition}`
+    const records = partitions.get(name) ?? []
+    const isAfterGap = [...records, one].some(({ timestampMs }) => timestampMs >= gapAtMs)
+    const timestampMs = one.timestampMs + (isAfterGap ? GAP_MS : 0)
+    partitions.set(name, [...records, { ...one, timestampMs }])
+  }
+  // The interpreter defines sliding windows only for records that are not late.
+  const mayBeLate = !program.operators.includes('sliding')
+  return [...partitions.values()].flatMap((records) => {
+    if (program.topics.get(records[0]!.topic) === 'timed table') return records
+    const copy = (timestampMs: number) => {
+      return { ...random.pick(records), value: random.below(1000), timestampMs }
+    }
+    const firstAfterGap = records.findIndex(({ timestampMs }) => timestampMs > GAP_MS)
+    const lastAhead = records.length - FOLLOWERS
+    const aheadAt = lastAhead > 0 && random.chance(0.7) ? random.below(lastAhead) : -1
+    const behindAt = firstAfterGap !== -1 && mayBeLate ? firstAfterGap + random.between(3, 6) : -1
+    return records.flatMap((one, at) => {
+      const aheadMs = AHEAD_MS + (mayWait && random.chance(0.5) ? 0 : START_MS)
+      const length = at === aheadAt ? random.pick([1, 1, 2, 3]) : 0
+      const ahead = Array.from({ length }, (_, index) => copy(aheadMs + index))
+      return [...ahead, ...(at === behindAt ? [copy(0)] : []), one]
+    })
+  })
+}

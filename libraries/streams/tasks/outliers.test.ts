@@ -1,0 +1,180 @@
+/** Tests that a wrong timestamp affects only its own record. */
+import assert from 'node:assert/strict'
+import { app, type Builder, json, session, string, topic, tumbling } from '../app.ts'
+import { type Driver, driver } from '../testing/driver.ts'
+
+const events = topic('events', { key: string, value: json<number>() })
+const out = topic('out', { key: string, value: json<number>() })
+const dead = topic('dead', { key: string, value: json<number>() })
+const [SECOND, MINUTE, HOUR, DAY] = [1000, 60_000, 3_600_000, 86_400_000]
+const NOW_MS = 20_000 * DAY
+
+type Build = (t: Builder) => unknown
+type Row = readonly [key: string, timestampMs: number, value?: number]
+
+const sumOf = (d: Driver) => d.read(out).reduce((sum, { value }) => sum + value, 0)
+const logged = (d: Driver, name: string) => d.logFields.filter(({ event }) => event === name)
+const every = (count: number, stepMs: number, fromMs = NOW_MS): Row[] =>
+  Array.from({ length: count }, (_, at) => ['a', fromMs + at * stepMs])
+
+/** Starts a program on the records that a topic already has, ten days after `NOW_MS`. */
+async function backlog(build: Build, rows: readonly Row[]): Promise<Driver> {
+  const idle = app('shop', (t) => t.stream(topic('other', { value: string })).filter(() => false))
+  const d = driver(idle, { partitions: 1, startMs: NOW_MS + 10 * DAY })
+  for (const [key, timestampMs, value = 1] of rows)
+    await d.send(events, key, value, { timestampMs })
+  return d.upgrade(app('shop', build))
+}
+
+const counting =
+  (options: Parameters<Builder['stream']>[1] = {}): Build =>
+  (t) =>
+    t
+      .stream(events, options)
+      .filter((_, key) => key === 'a')
+      .keyBy('all', () => 'all', string)
+      .window(tumbling('1m', { grace: 0 }))
+      .count('minutes')
+      .final()
+      .to(out, () => 'n')
+
+describe('a record that is ahead of its partition', () => {
+  const LAST: Row = ['end', NOW_MS + 9 * DAY]
+
+  it('does not make live records late', async () => {
+    const d = driver(app('shop', counting()), { startMs: NOW_MS, partitions: 2 })
+    for (let at = 0; at < 30; at++) {
+      if (at === 10) await d.send(events, 'a', 1, { timestampMs: NOW_MS + 30 * MINUTE })
+      if (at === 11) await d.crash()
+      await d.send(events, 'a', 1)
+      await d.advance('10s')
+    }
+    await d.advance('1m')
+    await d.send(events, 'end', 1)
+    assert.equal(sumOf(d), 30)
+    assert.deepEqual(
+      d.logFields.map(({ event, offset }) => [event, offset]),
+      [['streams.time_outlier', 10]],
+    )
+  })
+
+  for (const [at, count] of [
+    [0, 1],
+    [0, 20],
+    [100, 1],
+    [100, 32],
+    [299, 1],
+  ] as const) {
+    it(`is ignored by the clock in a run of ${count} at offset ${at} of a backlog`, async () => {
+      const rows = every(300, SECOND).toSpliced(at, 0, ...every(count, 1, NOW_MS + HOUR))
+      const d = await backlog(counting(), [...rows, LAST])
+      assert.equal(sumOf(d), 300 + count)
+      assert.equal(logged(d, 'streams.time_outlier').length, count)
+    })
+  }
+
+  it('is reported if the clock has followed it', async () => {
+    const rows = every(300, SECOND).toSpliced(100, 0, ...every(40, 1, NOW_MS + HOUR))
+    const d = await backlog(counting(), [...rows, LAST])
+    assert.deepEqual(
+      logged(d, 'streams.clock_misled').map(({ offset }) => offset),
+      [100],
+    )
+  })
+
+  it('is no outlier after a real gap, even if a record from 1970 follows', async () => {
+    const monday = every(50, 5 * MINUTE, NOW_MS + 3 * DAY).toSpliced(1, 0, ['old', 0])
+    const d = await backlog(counting(), [...every(50, 5 * MINUTE), ...monday])
+    assert.equal(sumOf(d), 99)
+    assert.deepEqual(
+      logged(d, 'streams.time_outlier').map(({ timestampMs }) => timestampMs),
+      [0],
+    )
+  })
+
+  it('fails for maxAhead on any day, if its time is in a field', async () => {
+    const options = { time: (value: unknown) => value as number, deadLetter: dead.name }
+    const rows = every(10, SECOND).map(([key, ms], at): Row => [key, ms, at === 5 ? ms + DAY : ms])
+    const live = driver(app('shop', counting(options)), { startMs: NOW_MS })
+    for (const [key, timestampMs, value] of rows)
+      await live.send(events, key, value!, { timestampMs })
+    const later = await backlog(counting(options), rows)
+    for (const d of [live, later])
+      assert.deepEqual(d.read(dead), [{ key: 'a', value: rows[5]![2] }])
+  })
+
+  it('closes windows at the pace of the wall clock if nothing follows it', async () => {
+    const d = driver(app('shop', counting()), { startMs: NOW_MS })
+    await d.advance('1s')
+    await d.send(events, 'a', 1)
+    await d.send(events, 'a', 1, { timestampMs: NOW_MS + 10 * MINUTE })
+    assert.equal(sumOf(d), 0)
+    await d.advance('2m')
+    assert.equal(sumOf(d), 1)
+  })
+})
+
+describe('a record that is far behind its partition', () => {
+  const ticking: Build = (t) => {
+    t.each(
+      'ticks',
+      events,
+      {
+        onTimer: ({ key, timer, send, timestampMs }) => {
+          send(out, key, timestampMs)
+          timer.in('1m')
+        },
+      },
+      (_, { timer }) => void (timer.dueMs ?? timer.in('1m')),
+    )
+  }
+
+  for (const at of [0, 5]) {
+    it(`does not make a timer repeat since 1970, at offset ${at}`, async () => {
+      const d = await backlog(ticking, every(11, MINUTE).toSpliced(at, 0, ['old', 0]))
+      const ticks = d.read(out)
+      assert.equal(ticks.filter(({ key }) => key === 'a').length, 10)
+      assert.equal(ticks.filter(({ value }) => value < NOW_MS).length, 10)
+      assert.equal(ticks.findLast(({ key }) => key === 'old')!.value, NOW_MS + 10 * MINUTE)
+      assert.equal(logged(d, 'streams.timer_skipped').length, 1)
+    })
+  }
+
+  it('differs from a real gap, throughout which a timer fires', async () => {
+    const d = await backlog(ticking, every(2, 2 * DAY))
+    assert.equal(d.read(out).length, (2 * DAY) / MINUTE)
+    assert.deepEqual(d.log, [])
+  })
+
+  it('does not reopen a session', async () => {
+    const d = driver(
+      app('shop', (t) => {
+        t.stream(events)
+          .window(session(10, { grace: 0 }))
+          .reduce('visits', (a, b) => a + b)
+          .final()
+          .to(out, (_, { key }) => key)
+      }),
+      { partitions: 1 },
+    )
+    await d.send(events, 'a', 100, { timestampMs: 100 })
+    await d.send(events, 'b', 0, { timestampMs: 112 })
+    await d.send(events, 'a', 1, { timestampMs: 108 })
+    await d.send(events, 'b', 0, { timestampMs: 500 })
+    assert.equal(sumOf(d), 101)
+  })
+
+  it('does not delete a live row of a table with expire', async () => {
+    const d = driver(
+      app('shop', (t) => ({ live: t.table('rows', events).expire('live', '1h') })),
+      { partitions: 1, startMs: NOW_MS + DAY },
+    )
+    await d.send(events, 'a', 1, { timestampMs: NOW_MS })
+    await d.send(events, 'a', 2, { timestampMs: 0 })
+    await d.crash()
+    await d.send(events, 'b', 1, { timestampMs: NOW_MS + HOUR - 1 })
+    assert.equal(await d.stores.live.get('a'), 2)
+    await d.send(events, 'b', 1, { timestampMs: NOW_MS + HOUR })
+    assert.equal(await d.stores.live.get('a'), undefined)
+  })
+})

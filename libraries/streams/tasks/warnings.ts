@@ -1,0 +1,58 @@
+/** Logs warnings about single records and keys, of which a topic can have any number. */
+import type { Clock } from '../../../base/clock.ts'
+import { RepeatedLine } from '../../../base/repeated-line.ts'
+import type { Log, LogFields } from '../../client/observe/log.ts'
+import type { TopicPartition } from '../partition.ts'
+import type { TimeFinding } from '../time/partition-clock.ts'
+
+/** The warnings of each event that are logged before the rate is limited. */
+const UNLIMITED_COUNT = 100
+
+export class Warnings {
+  readonly #clock: Clock
+  readonly #log: Log
+  readonly #events = new Map<unknown, { count: number; readonly line: RepeatedLine }>()
+
+  constructor(clock: Clock, log: Log) {
+    this.#clock = clock
+    this.#log = log
+  }
+
+  readonly warn = (line: string, fields: LogFields): void => {
+    const known = this.#events.get(fields.event) ?? { count: 0, line: new RepeatedLine() }
+    this.#events.set(fields.event, known)
+    if (known.count++ < UNLIMITED_COUNT) this.#log(line, fields)
+    else {
+      known.line.write(this.#clock, (leftOut) => {
+        this.#log(`${line} (${leftOut} similar lines were left out)`, { ...fields, leftOut })
+      })
+    }
+  }
+
+  readonly onTimeFinding = ({ topic, partition }: TopicPartition, finding: TimeFinding): void => {
+    const { kind, offset, timestampMs, clockMs } = finding
+    const distance = `${durationText(Math.abs(timestampMs - clockMs))} `
+    const side = timestampMs > clockMs ? 'ahead of' : 'behind'
+    const where =
+      clockMs > 0 ? `${distance}${side} the records before it` : 'ahead of later records'
+    const what = `the time of ${topic}-${partition} offset ${offset} is ${where}`
+    const outcome =
+      kind === 'outlier'
+        ? '; it is processed with that time, but does not move the clock'
+        : ', and the clock has followed it, but later records have returned to the earlier time ' +
+          'and can be late; check the clocks of the producers'
+    const event = kind === 'outlier' ? 'streams.time_outlier' : 'streams.clock_misled'
+    this.warn(what + outcome, { event, topic, partition, offset, timestampMs, clockMs })
+  }
+}
+
+const UNITS = [
+  ['days', 86_400_000],
+  ['h', 3_600_000],
+  ['min', 60_000],
+] as const
+
+export function durationText(durationMs: number): string {
+  const [name, unitMs] = UNITS.find(([, ms]) => durationMs >= 2 * ms) ?? ['s', 1000]
+  return `${Math.round(durationMs / unitMs)} ${name}`
+}

@@ -1,0 +1,155 @@
+/**
+ * Decides which timestamps move the clock of an input partition (decision 34).
+ *
+ * A jump is a timestamp that is more than `JUMP_MS` ahead of the clock. The records that follow are
+ * its witnesses: they stay with a real gap, and return from an outlier. An outlier is processed
+ * like any record, but leaves the clock where it is.
+ *
+ * The verdict depends on the wall clock only if the partition ends before its witnesses decide.
+ */
+import type { EventMs, ProgressMs, WallMs } from './stamp.ts'
+
+export const JUMP_MS = 10_000
+/** This many witnesses make a jump real, so a longer run of outliers is taken for a gap. */
+const CONFIRMATIONS = 32
+/** The limits on the records after a jump that are examined. */
+export const WITNESSES_MAX = 256
+const WITNESS_BYTES_MAX = 4 * 1024 * 1024
+/** A record that is this far behind the clock is reported, even if no window misses it. */
+const FAR_BEHIND_MS = 86_400_000
+/** This many records in a row before a jump show that the clock should not have followed it. */
+const RETURNS = 3
+
+export type Verdict = 'real' | 'outlier' | 'undecided'
+
+export interface Witness {
+  readonly offset: number
+  /** The event time, or -1 if the record cannot move the clock. */
+  readonly timeMs: EventMs
+  readonly sizeBytes: number
+}
+
+/** Judges a timestamp by the records after it. `witnessAt` returns undefined past the last one. */
+export function verdictOf(
+  clockMs: ProgressMs,
+  timeMs: EventMs,
+  witnessAt: (index: number) => Witness | undefined,
+): Verdict {
+  if (timeMs <= Math.max(0, clockMs) + JUMP_MS) return 'real'
+  // Without a clock, a witness that returns may itself be the outlier.
+  const margin = clockMs > 0 ? 0 : 2
+  let [confirming, returning, sizeBytes] = [0, 0, 0]
+  for (let at = 0; at < WITNESSES_MAX && sizeBytes < WITNESS_BYTES_MAX; at++) {
+    const witness = witnessAt(at)
+    if (witness === undefined) return 'undecided'
+    sizeBytes += witness.sizeBytes
+    // Mutation test: streams-past-witness
+    if (witness.timeMs < Math.max(0, clockMs - JUMP_MS)) continue
+    if (witness.timeMs < timeMs - JUMP_MS) returning++
+    else if (++confirming === CONFIRMATIONS) break
+    // Mutation test: streams-follow-outlier
+    if (returning >= confirming + margin) return 'outlier'
+  }
+  return 'real'
+}
+
+/** A record whose time does not fit its partition. */
+export interface TimeFinding {
+  /** 'followed' is a jump that has moved the clock, and from which later records have returned. */
+  readonly kind: 'outlier' | 'followed'
+  readonly offset: number
+  readonly timestampMs: EventMs
+  readonly clockMs: ProgressMs
+}
+
+export interface ClockOptions {
+  /** Disorder up to this much is expected by the program, and is not reported. */
+  readonly graceMs: number
+  /** How long a jump at the end of the partition waits for witnesses. */
+  readonly waitMs: number
+}
+
+export class PartitionClock {
+  readonly #options: ClockOptions
+  #reachedMs: ProgressMs
+  /** How long after its time the record that last moved the clock has arrived. */
+  #lagMs: number
+  /** The outliers since the clock last moved, and the time of the last one. */
+  #outlierCount = 0
+  #outlierMs: EventMs = -1
+  /** The last jump that moved the clock, and how many records in a row have returned from it. */
+  #jump: TimeFinding | undefined
+  #returnCount = 0
+
+  /** `startMs` is the time that the partition is taken to have at `nowMs`, if it has no clock. */
+  constructor(reachedMs: ProgressMs, startMs: number, nowMs: WallMs, options: ClockOptions) {
+    this.#options = options
+    this.#reachedMs = reachedMs
+    this.#lagMs = nowMs - (reachedMs > 0 ? reachedMs : startMs)
+  }
+
+  /** The place of the last record that has been processed, or -1. */
+  get reachedMs(): ProgressMs {
+    return this.#reachedMs
+  }
+
+  /** Judges a jump that is still undecided at the end of the partition. */
+  settle(timeMs: EventMs, arrivedMs: WallMs, nowMs: WallMs, isFuture: boolean): Verdict {
+    // Time that has kept pace with the wall clock has not jumped, so sparse traffic does not wait.
+    const aheadMs = timeMs - (arrivedMs - this.#lagMs)
+    if ((this.#reachedMs > 0 ? aheadMs : Math.abs(aheadMs)) <= JUMP_MS) return 'real'
+    if (nowMs - arrivedMs < this.#options.waitMs) return 'undecided'
+    return isFuture && this.#outlierCount < CONFIRMATIONS ? 'outlier' : 'real'
+  }
+
+  /**
+   * Returns the time that a silent partition has reached by `atMs`, or -1. If its last records were
+   * outliers, nothing has disproved them, so time approaches them at the pace of the wall clock.
+   */
+  silentMsAt(atMs: WallMs): ProgressMs {
+    return this.#outlierCount === 0 ? -1 : Math.floor(Math.min(this.#outlierMs, atMs - this.#lagMs))
+  }
+
+  /** Accounts for a record that has been processed. `timeMs` is -1 if it has no valid time. */
+  pass(
+    offset: number,
+    timeMs: EventMs,
+    placeMs: ProgressMs,
+    arrivedMs: WallMs,
+  ): TimeFinding | undefined {
+    const clockMs = this.#reachedMs
+    this.#reachedMs = placeMs
+    if (timeMs < 0) return undefined
+    if (timeMs <= placeMs) this.#outlierCount = 0
+    if (timeMs === Number(placeMs)) this.#lagMs = arrivedMs - timeMs
+    if (timeMs > placeMs) {
+      this.#outlierCount++
+      this.#outlierMs = timeMs
+    }
+    const usualMs = Math.max(JUMP_MS, this.#options.graceMs)
+    if (Math.abs(timeMs - clockMs) <= usualMs) {
+      this.#returnCount = 0
+      return undefined
+    }
+    const finding = { kind: 'outlier', offset, timestampMs: timeMs, clockMs } as const
+    if (timeMs > placeMs) return finding
+    if (timeMs < placeMs) return this.#onBehind(finding, usualMs)
+    this.#jump = { ...finding, kind: 'followed' }
+    this.#returnCount = 0
+    return undefined
+  }
+
+  #onBehind(finding: TimeFinding, usualMs: number): TimeFinding | undefined {
+    const { timestampMs, clockMs } = finding
+    const jump = this.#jump
+    const hasReturned =
+      jump !== undefined &&
+      timestampMs >= jump.clockMs - JUMP_MS &&
+      timestampMs < jump.timestampMs - usualMs
+    if (!hasReturned || ++this.#returnCount < RETURNS) {
+      return clockMs - timestampMs > FAR_BEHIND_MS ? finding : undefined
+    }
+    this.#jump = undefined
+    return jump
+  }
+}
