@@ -29,6 +29,8 @@ export interface World {
   readonly readText?: (url: URL) => Promise<string>
   /** Returns the expiry time of this node's certificate, or undefined if it has none. */
   certificateEndsMs?(): number | undefined
+  /** The CPU time that this process has used. Absent in simulation. */
+  cpuTimeMs?(): number
   /** Maximum number of open files and sockets; undefined if unknown or unlimited. */
   descriptorLimit?(): number | undefined
   /**

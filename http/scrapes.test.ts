@@ -47,7 +47,7 @@ const COUNTED = new RegExp(
     'replicas_without_room|logs_moved_away|leaders|groups|group_members|transactions|',
     'share_sessions|transaction_stalled_markers|producer_states|log_(segments|failed|open_files)|',
     'compaction_uncleanable_logs|disk_readonly|partition_(leader|replicas)|',
-    'partitions_[a-z_]+)$',
+    'node_demoted|partitions_[a-z_]+)$',
   ].join(''),
 )
 
@@ -68,7 +68,11 @@ function nodeWith(partitionCount: number, level = 'auto'): ScrapedNode {
     settings: nodeSettings({ 'log.dirs': '/data', 'metrics.partition.level': level }),
     identity: { clusterId: 'c' },
     state: 'running',
-    health: { report: () => new Symptoms().report(1, 0), warnings: () => [] },
+    health: {
+      report: () => new Symptoms().report(1, 0),
+      warnings: () => [],
+      demotions: () => new Map([[2, { cause: 'disk' }]]),
+    },
     partitions: {
       image: { ...EMPTY_IMAGE, topics, partitionCount },
       all: () => partitions,

@@ -34,6 +34,7 @@ import { ImageAuthorizer } from './adapters/image-authorizer.ts'
 import { NodeUsers } from './adapters/users.ts'
 import { internalReplicasOf } from './coordination/internal-replicas.ts'
 import type { ControllerClient } from './peers/controller-client.ts'
+import { DelayMeter } from './peers/delay-meter.ts'
 import type { SelfIdentity } from './peers/hello.ts'
 import { Mesh } from './peers/mesh.ts'
 import { MetadataFiles } from './peers/metadata-files.ts'
@@ -66,6 +67,8 @@ export interface ClusterMemberDeps {
   readonly lastTimeMs: number | undefined
   /** The node's lifecycle state, for status requests. */
   state(): string
+  /** Called about twice a second with whether a hung disk has made the metadata stale. */
+  onStale(isStale: boolean): void
   onFatal(error: unknown): void
 }
 
@@ -84,6 +87,7 @@ export class ClusterMember {
   readonly users: NodeUsers
   /** This broker's registration and heartbeats. */
   readonly session: BrokerSession
+  readonly meter: DelayMeter
   /** Queries the log end offsets on this and other nodes. */
   readonly logEnds: LogEnds
   readonly rangeReads: RangeReads
@@ -122,6 +126,7 @@ export class ClusterMember {
       localLogEnd: (question) =>
         this.#partitions?.endOfLog(question) ?? { ...NO_LOG, state: 'UNREADABLE' },
     })
+    this.meter = this.#createMeter()
     this.rangeReads = this.#serveRangeReads()
     this.quorum = this.#createQuorum()
     const keyFile = settings.optionalText('secrets.key.file')
@@ -143,6 +148,7 @@ export class ClusterMember {
       authorizer: this.authorizer,
       vault,
       ignoresCase: deps.ignoresCase,
+      ownDelays: () => this.meter.delays(),
       silentFor: () => this.mesh.peers.silentFor(),
       runningAs: (id) => (id === self.nodeId ? self.incarnationId : this.mesh.peers.runningAs(id)),
       askLogEnds: (id, places) => this.logEnds.ask(id, places),
@@ -155,6 +161,7 @@ export class ClusterMember {
       registration: () => this.#registration(),
       // Whole directories never go offline; replica-failures.ts reports each failed replica.
       offlineDirectoryIds: () => [],
+      delays: () => this.meter.delays(),
       heartbeatMs: settings.number('broker.heartbeat.interval.ms'),
       sessionTimeoutMs: settings.number('broker.session.timeout.ms'),
       registrationTimeoutMs: settings.number('initial.broker.registration.timeout.ms'),
@@ -270,10 +277,33 @@ export class ClusterMember {
 
   async stop(): Promise<void> {
     this.session.close()
+    const measured = this.meter.close()
     await this.#handOver()
     this.controller.stop()
     await this.quorum.stop()
     await this.mesh.close()
+    await measured
+  }
+
+  #createMeter(): DelayMeter {
+    const { world, settings, onStale } = this.#deps
+    return new DelayMeter({
+      world,
+      peers: this.mesh.peers,
+      directories: [...new Set([...settings.logDirectories, settings.metadataDirectory])],
+      isEnabled: () => this.settings().number('broker.slow.threshold.ms') > 0,
+      onMeasured: () => onStale(this.#isStale()),
+    })
+  }
+
+  /**
+   * Whether a hung disk keeps this node from following the metadata. It would then name itself as
+   * the leader of partitions that have moved, and leave their writes waiting.
+   */
+  #isStale(): boolean {
+    return (
+      this.meter.hasHungDisk && this.session.lease.untilMs < this.#deps.world.clock.monotonicMs()
+    )
   }
 
   #createQuorum(): RaftQuorum {

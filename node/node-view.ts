@@ -34,7 +34,7 @@ export interface NodeView {
   >
   readonly transactions: Pick<TransactionCoordinator, 'snapshot' | 'phase'>
   readonly server: Pick<KafkaServer, 'permissionsOf' | 'probe' | 'observe'>
-  readonly health: Pick<HealthMonitor, 'report' | 'warnings' | 'findings'>
+  readonly health: Pick<HealthMonitor, 'report' | 'warnings' | 'findings' | 'demotions'>
   readonly lags: Pick<ClusterLags, 'measure' | 'highWatermarks'>
   readonly throughput: Pick<ClusterThroughput, 'read'>
   readonly schemas: SchemaRegistry

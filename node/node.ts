@@ -344,6 +344,7 @@ export class Node {
         ignoresCase: store.ignoresCase,
         lastTimeMs: store.expiryTimeMs,
         state: () => node?.state ?? 'starting',
+        onStale: (isStale) => node?.server.suspend(isStale),
         onFatal,
       })
       await member.start()
@@ -462,6 +463,7 @@ export class Node {
     this.#sample() // take the first sample before this node leads anything
     member.session.ready()
     await member.session.whenUnfenced()
+    member.meter.start()
     this.#diskGenerations.start()
     this.#producerExpiration.start()
     this.tier?.start(partitions)

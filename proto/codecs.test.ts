@@ -35,6 +35,7 @@ describe('proto/codecs', () => {
       offlineDirectoryIds: ['a', 'b'],
       loopProgress: 0,
       wallClockMs: 0,
+      delays: null,
     }
     assert.deepEqual(sessionRequest.decode(sessionRequest.encode({ heartbeat })), {
       hello: null,

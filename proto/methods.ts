@@ -2,6 +2,7 @@
 
 export const RAFT_EXCHANGE = 'raft/exchange'
 export const REPLICATION_FETCH = 'replication/fetch'
+export const REPLICATION_ECHO = 'replication/echo'
 export const CLUSTER_PULSE = 'cluster/pulse'
 export const CLUSTER_SESSION = 'cluster/session'
 export const CLUSTER_FORWARD = 'cluster/forward'
@@ -27,6 +28,7 @@ export interface RpcMethod {
 export const METHODS: readonly RpcMethod[] = [
   { name: RAFT_EXCHANGE, isStream: true },
   { name: REPLICATION_FETCH, isStream: true },
+  { name: REPLICATION_ECHO, isStream: true },
   { name: CLUSTER_PULSE, isStream: true },
   { name: CLUSTER_SESSION, isStream: true },
   { name: CLUSTER_FORWARD, isStream: false },

@@ -104,6 +104,8 @@ export interface ReplicaDeps {
   rackOf?(nodeId: number): string | undefined
   /** Whether the controller would accept the node into an ISR. */
   isEligible(nodeId: number): boolean
+  /** Whether the controller has demoted the node because it is slow. */
+  isDemoted?(nodeId: number): boolean
   /** Reads a range from another node's replica. Never rejects. */
   readRange(nodeId: number, request: RangeRequest): Promise<RangeCopy>
   /** The partition's leader epoch, or -1 while this node's metadata may be out of date. */

@@ -36,6 +36,10 @@ export function realWorld(options: {
     maybe: () => false,
     trackAllocation,
     descriptorLimit,
+    cpuTimeMs() {
+      const { user, system } = process.cpuUsage()
+      return (user + system) / 1000
+    },
     openObjectStore,
     fetch: globalThis.fetch,
     readText: (url) => readFile(url, 'utf8'),

@@ -80,6 +80,8 @@ export class SimDisk implements Disk {
   readonly #locks = new Set<SimNode>()
   readonly #openPaths = new Map<SimFile, string>()
   #generation = 0
+  /** While the device hangs, the completions of the fsyncs that wait for it. */
+  #hung: (() => void)[] | undefined
 
   constructor(options: SimDiskOptions) {
     this.#random = options.random
@@ -365,8 +367,20 @@ export class SimDisk implements Disk {
       }
       if (this.#scheduler === undefined) return queueMicrotask(finish)
       const delayUs = this.latencyUs(operation, this.#random)
-      this.#scheduler.after(delayUs, LABELS[operation], finish)
+      this.#scheduler.after(delayUs, LABELS[operation], () => {
+        if (this.#hung !== undefined && operation.startsWith('sync')) this.#hung.push(finish)
+        else finish()
+      })
     })
+  }
+
+  /** Keeps all fsyncs from completing until the returned function is called. */
+  hang(): () => void {
+    this.#hung ??= []
+    return () => {
+      for (const finish of this.#hung ?? []) this.#scheduler?.after(0, LABELS.sync, finish)
+      this.#hung = undefined
+    }
   }
 
   #check(operation: DiskOperation, path: string): void {

@@ -328,6 +328,13 @@ const BROKEN: Readonly<Record<string, () => Entry[]>> = {
     admin({ action: 'read', partitions: 0 }),
   ],
   'memory-bound': () => [memory(1001)],
+  'slow-writes': () => [
+    fault('slow by', 1),
+    fault('healed', 0),
+    ...['a', 'b', 'c', 'd'].map((value, offset) => send([value], offset)),
+    fault('load ends'),
+    final(['a', 'b', 'c', 'd'].map((value, offset) => [offset, value])),
+  ],
   unavailable: () => [
     fault('healed', 1),
     fault('later'),

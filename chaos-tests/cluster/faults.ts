@@ -9,7 +9,6 @@ import type { LinkFaults } from '../../tools/rig/link.ts'
 import { type ServerProcess, sleep } from '../../tools/rig/processes.ts'
 import { POWER_FILE } from './machine.ts'
 import { TIER_1 } from './machine-faults.ts'
-import { ABSENCE } from './progress.ts'
 import {
   type ClusterFault,
   ensureRunning,
@@ -20,12 +19,9 @@ import {
 } from './stage.ts'
 
 const DOWN_MAX_MS = 3000
-/**
- * The `absent` fault measures normal throughput for STEADY_MS, and then keeps a node down for
- * ABSENT_MS.
- */
+/** A lasting fault measures normal throughput for STEADY_MS, and then lasts for LASTING_MS. */
 const STEADY_MS = 15_000
-const ABSENT_MS = 30_000
+const LASTING_MS = 30_000
 const KILLS_IN_A_ROW = 4
 /** A fault that kills a process at a disk call picks one of this many upcoming calls. */
 const CALLS_MAX = 200
@@ -43,17 +39,30 @@ async function killed(stage: Stage, node: ServerProcess): Promise<void> {
 }
 
 /**
- * Kills a node and keeps it down for a long time. The wait before the kill provides a throughput
- * baseline, and is not recorded as part of the fault.
+ * Builds a fault under which throughput must hold up (progress.ts). The wait before it provides the
+ * baseline, and is not recorded as part of the fault. The restart after it ends a demotion.
  */
-async function absent(stage: Stage): Promise<void> {
-  await sleep(STEADY_MS)
-  const node = await stage.target()
-  stage.begins()
-  await node.kill()
-  await sleep(ABSENT_MS)
-  stage.ends()
-  await node.start()
+const lastingFault =
+  (during: (node: ServerProcess, stage: Stage) => Promise<void>) =>
+  async (stage: Stage): Promise<void> => {
+    await sleep(STEADY_MS)
+    const node = await stage.target()
+    stage.begins()
+    await Promise.all([during(node, stage), sleep(LASTING_MS)])
+    stage.ends()
+    await node.kill()
+    rmSync(rulesFileOf(node), { force: true })
+    stage.mesh.heal()
+    await node.start()
+  }
+
+async function starve(node: ServerProcess): Promise<void> {
+  for (const untilMs = performance.now() + LASTING_MS; performance.now() < untilMs; ) {
+    node.signal('SIGSTOP')
+    await sleep(500)
+    node.signal('SIGCONT')
+    await sleep(50)
+  }
 }
 
 async function paused(stage: Stage, node: ServerProcess): Promise<void> {
@@ -170,9 +179,32 @@ const TIER_0: readonly ClusterFault[] = [
     inflict: async (stage) => killed(stage, await stage.target()),
   },
   {
-    name: ABSENCE,
+    name: 'absence',
     about: 'kill -9 after 15 s of steady load, then a restart 30 s later',
-    inflict: absent,
+    inflict: lastingFault((node) => node.kill()),
+  },
+  {
+    name: 'hung-disk',
+    about: 'after 15 s of steady load, the fsyncs of one node hang for 30 s',
+    inflict: lastingFault(async (node) => writeFileSync(rulesFileOf(node), 'sync delay=60000\n')),
+  },
+  {
+    name: 'stalling-disk',
+    about: 'after 15 s of steady load, each fsync of one node takes 0.7 s, for 30 s',
+    inflict: lastingFault(async (node) => writeFileSync(rulesFileOf(node), 'sync delay=700\n')),
+  },
+  {
+    name: 'slow-link',
+    about: 'after 15 s of steady load, the links of one node have 100 ms of latency, for 30 s',
+    inflict: lastingFault(async (node, stage) => {
+      const { from, to } = stage.mesh.around(idOf(stage, node))
+      for (const link of [...from, ...to]) link.set({ delayMs: 100 })
+    }),
+  },
+  {
+    name: 'starvation',
+    about: 'after 15 s of steady load, one node runs for only 50 of every 550 ms, for 30 s',
+    inflict: lastingFault(starve),
   },
   {
     name: 'kill-all',

@@ -4,7 +4,7 @@
  */
 import { SimRandom } from '../../base/sim/random.ts'
 import { CLUSTER_FAULTS } from './faults.ts'
-import { ABSENCE } from './progress.ts'
+import { LASTING_FAULTS } from './progress.ts'
 
 export const PRESETS = ['mixes', 'short', 'power-loss', 'roles', 'progress', 'each'] as const
 export type Preset = (typeof PRESETS)[number]
@@ -14,7 +14,7 @@ export const ABOUT_PRESETS: Readonly<Record<Preset, string>> = {
   short: '6 runs of one minute that together cover the faults; suitable for every change',
   'power-loss': '200 power losses of all nodes',
   roles: 'kill, restart and pause of leader, follower, controller and coordinator, 30 times each',
-  progress: 'a node is down for 30 s; throughput must recover to 95% within 5 s',
+  progress: 'a node is down or slow for 30 s; throughput must recover',
   each: 'each fault once',
 }
 
@@ -37,7 +37,17 @@ export function runsOf(
   if (preset === 'power-loss') {
     return [['--faults', 'power-loss-all', '--count', '200', '--minutes', LONG]]
   }
-  if (preset === 'progress') return [['--faults', ABSENCE, '--count', '4', '--minutes', LONG]]
+  if (preset === 'progress') {
+    const [absence, ...slow] = Object.keys(LASTING_FAULTS)
+    return [absence!, slow.join()].map((faults) => [
+      '--faults',
+      faults,
+      '--count',
+      '4',
+      '--minutes',
+      LONG,
+    ])
+  }
   if (preset === 'each') {
     return [['--faults', 'all', '--count', String(CLUSTER_FAULTS.length), '--minutes', LONG]]
   }
@@ -57,8 +67,8 @@ interface Mixes {
 
 function mixes(size: Mixes, random: SimRandom, canDo: (name: string) => boolean): string[][] {
   const all = CLUSTER_FAULTS.map(({ name }) => name).filter(canDo)
-  // The fault that keeps a node down takes about a minute, which is too long for a short run.
-  const names = size.minutes > 1 ? all : all.filter((name) => name !== ABSENCE)
+  // A lasting fault takes about a minute, which is too long for a short run.
+  const names = size.minutes > 1 ? all : all.filter((name) => !(name in LASTING_FAULTS))
   const deck = new Deck(names, random)
   return Array.from({ length: size.runs }, (_, at) => {
     const drawn = new Set<string>()

@@ -1,14 +1,23 @@
 /**
- * Checks that throughput holds up while a node is down. Compares the acknowledged records per
- * second before and during the outage, excluding the failover itself.
+ * Checks that throughput holds up while a node is down or slow. Compares the acknowledged records
+ * per second before and during the fault, excluding the failover itself.
  */
 import { entriesOf, type History, type Violation } from '../checkers/history.ts'
 
-export const ABSENCE = 'absence'
-const SETTLE_MS = 5000
-/** Length of the baseline period before the outage. */
+/**
+ * The faults that last long enough for this, with the time that the failover may take and the share
+ * of the throughput that must remain. A slow node still competes for the test machine's CPU.
+ */
+export const LASTING_FAULTS = {
+  absence: { settleMs: 5000, ratioMin: 0.95 },
+  'hung-disk': { settleMs: 5000, ratioMin: 0.8 },
+  'stalling-disk': { settleMs: 15_000, ratioMin: 0.8 },
+  'slow-link': { settleMs: 15_000, ratioMin: 0.8 },
+  starvation: { settleMs: 15_000, ratioMin: 0.8 },
+} as const
+
+/** Length of the baseline period before the fault. */
 const BEFORE_MS = 15_000
-const RATIO_MIN = 0.95
 
 export interface Progress {
   /** A human-readable result. */
@@ -17,15 +26,11 @@ export interface Progress {
 }
 
 /**
- * Compares the throughput before and during the node outages in the history, averaged over all of
- * them. The summary is empty if there was no outage.
+ * Compares the throughput before and during the lasting faults in the history, averaged over all
+ * faults of a kind. The summary is empty if there was none.
  */
 export function lagging(history: History): Progress {
   const sends = entriesOf(history, 'send').filter(({ outcome }) => outcome === 'ok')
-  const absences = entriesOf(history, 'fault').filter(({ name, forMs }) => {
-    return name === ABSENCE && forMs > SETTLE_MS
-  })
-  if (absences.length === 0) return { summary: '', violations: [] }
   const rate = (fromMs: number, toMs: number) => {
     let records = 0
     for (const { endMs, values } of sends) {
@@ -33,15 +38,23 @@ export function lagging(history: History): Progress {
     }
     return records / (toMs - fromMs)
   }
-  const ratios = absences.map(({ atMs, forMs }) => {
-    return rate(atMs + SETTLE_MS, atMs + forMs) / rate(Math.max(0, atMs - BEFORE_MS), atMs)
-  })
-  const mean = ratios.reduce((sum, ratio) => sum + ratio, 0) / ratios.length
-  const summary =
-    `throughput with one node down was ${percent(mean)} of the baseline ` +
-    `(${ratios.map(percent).join(', ')})`
-  const violations = mean >= RATIO_MIN ? [] : [{ checker: 'progress', message: summary }]
-  return { summary, violations }
+  const summaries: string[] = []
+  const violations: Violation[] = []
+  for (const [kind, { settleMs, ratioMin }] of Object.entries(LASTING_FAULTS)) {
+    const ratios = entriesOf(history, 'fault')
+      .filter(({ name, forMs }) => name === kind && forMs > settleMs)
+      .map(({ atMs, forMs }) => {
+        return rate(atMs + settleMs, atMs + forMs) / rate(Math.max(0, atMs - BEFORE_MS), atMs)
+      })
+    if (ratios.length === 0) continue
+    const mean = ratios.reduce((sum, ratio) => sum + ratio, 0) / ratios.length
+    const message =
+      `throughput during ${kind} was ${percent(mean)} of the baseline ` +
+      `(${ratios.map(percent).join(', ')})`
+    summaries.push(message)
+    if (!(mean >= ratioMin)) violations.push({ checker: 'progress', message })
+  }
+  return { summary: summaries.join('; '), violations }
 }
 
 const percent = (ratio: number): string => `${(ratio * 100).toFixed(1)} %`

@@ -25,7 +25,7 @@ import { ABILITIES, type Ability, cleanUp, faketimeLibrary, LoopDisk, whyNot } f
 import { clockFileOf } from './machine-faults.ts'
 import { runInParallel } from './parallel-runs.ts'
 import { ABOUT_PRESETS, PRESETS, runsOf } from './presets.ts'
-import { ABSENCE, lagging } from './progress.ts'
+import { LASTING_FAULTS, lagging } from './progress.ts'
 import type { ClusterFault } from './stage.ts'
 
 const DISK_MEGABYTES = 768
@@ -271,7 +271,7 @@ async function play(flags: Flags): Promise<Played> {
       const { summary: throughput, violations: late } = lagging(run.recorder.entries)
       if (throughput !== '') print(throughput)
       // The throughput ratio is only meaningful when no other kind of fault was injected.
-      if (flags.faults.every(({ name }) => name === ABSENCE)) violations.push(...late)
+      if (flags.faults.every(({ name }) => name in LASTING_FAULTS)) violations.push(...late)
     } catch (error) {
       const message = stackOf(error)
       violations.push({ checker: 'run', message })

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 import { SimRandom } from '../../base/sim/random.ts'
 import { TIER_0_NAMES } from './faults.ts'
 import { Deck } from './presets.ts'
-import { ABSENCE } from './progress.ts'
+import { LASTING_FAULTS } from './progress.ts'
 
 const RUN = fileURLToPath(new URL('run.js', import.meta.url))
 const SEEDS = [1, 2, 3, 4]
@@ -15,7 +15,7 @@ const MINUTES = '0.5'
 
 describe('chaos-tests/cluster: real nodes', function () {
   this.timeout(600_000)
-  const names = TIER_0_NAMES.filter((name) => name !== ABSENCE)
+  const names = TIER_0_NAMES.filter((name) => !(name in LASTING_FAULTS))
   const deck = new Deck(names, new SimRandom('runs'))
 
   for (const seed of SEEDS) {

@@ -159,6 +159,24 @@ tests:
       - expr: count(ALERTS{alertname="RestoreStalled", alertstate="firing"}) > bool 0
         eval_time: 200s
         exp_samples: []
+  - name: SlowNode fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_node_demoted{job="odradek",instance="n1",broker="2",cause="disk"}'
+        values: '1+0x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="SlowNode", alertstate="firing", broker="2", cause="disk"}) > bool 0
+        eval_time: 100s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: SlowNode stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_node_demoted{job="odradek",instance="n1",broker="2",cause="disk"}'
+        values: '1+0x3 stale'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="SlowNode", alertstate="firing"}) > bool 0
+        eval_time: 100s
+        exp_samples: []
   - name: TierDamaged fires
     interval: 10s
     input_series:

@@ -98,6 +98,14 @@ groups:
           summary: 'The metadata log of {{ $labels.resource }} does not advance, as seen by {{ $labels.instance }}.'
           description: 'Topic changes and leader elections do not take effect there.'
           runbook_url: docs/operate/runbooks.md#metadatalogstalled
+      - alert: SlowNode
+        expr: 'max by (cluster, broker, cause) (odradek_node_demoted)'
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Node {{ $labels.broker }} is demoted because of a slow {{ $labels.cause }}.'
+          description: 'The other nodes do its work, and its partitions tolerate one failure less.'
+          runbook_url: docs/operate/runbooks.md#slownode
       - alert: CoordinatorUnavailable
         expr: 'odradek_health_finding_seconds{kind="coordinator-unavailable"}'
         for: 30s

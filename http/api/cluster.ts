@@ -37,6 +37,10 @@ const NODE = {
     ['up', 'unreachable', 'down', 'stopping'],
     'An unreachable node did not respond to this request; a node that is down has been fenced.',
   ),
+  slowCause: nullable(
+    oneOf(['disk', 'link', 'cpu']),
+    'Set while the node is demoted because it is slow.',
+  ),
   isController: bool(),
   isVoter: bool(),
   isBroker: bool(),

@@ -2,6 +2,7 @@
 
 import { isUnderReplicated } from '../../base/wire/replication-factor.ts'
 import { effectiveValue, topicSetting } from '../../kafka/config/topic-log-config.ts'
+import { demotedNodes } from '../../kafka/metadata/image/demoted-nodes.ts'
 import {
   leaderOf,
   type MetadataImage,
@@ -79,6 +80,7 @@ export function nodeSummaries(cluster: UserCluster, rates: Rates): NodeSummary[]
     return {
       id,
       state,
+      slowCause: demotedNodes(image).get(id)?.cause ?? null,
       isController: node.quorum.leaderId === id,
       isVoter: voters.includes(id),
       isBroker: address !== null,

@@ -132,6 +132,7 @@ export class KafkaServer {
   readonly #sharedReads: SharedReads
   #sweep: Timer | undefined
   #isClosing = false
+  #isSuspended = false
   #onEmpty: (() => void) | undefined
 
   /** `apis` restricts the served APIs, for tests. */
@@ -299,7 +300,7 @@ export class KafkaServer {
     listener: string,
     address: string,
   ): 'stopping' | 'limit' | 'descriptors' | undefined {
-    if (this.#isClosing) return 'stopping'
+    if (this.#isClosing || this.#isSuspended) return 'stopping'
     if (this.counts.isFullFor(listener, address)) return 'limit'
     return this.counts.isOutOfDescriptors ? 'descriptors' : undefined
   }
@@ -440,6 +441,21 @@ export class KafkaServer {
       this.pool.trim()
       if (this.#connections.size > 0) this.#sweep = this.#startSweep()
     })
+  }
+
+  /** Closes all connections and rejects new ones, so that clients turn to the other nodes. */
+  suspend(isSuspended: boolean): void {
+    if (isSuspended === this.#isSuspended) return
+    this.#isSuspended = isSuspended
+    const { logger } = this.#world
+    if (!isSuspended) {
+      logger.info('Accepting clients again', { event: 'node.clients_resumed' })
+      return
+    }
+    logger.warn('Disconnecting clients, because a hung disk keeps the metadata out of date', {
+      event: 'node.clients_suspended',
+    })
+    for (const connection of this.#connections) connection.close('stopping')
   }
 
   /** Stops accepting, drains connections for up to `drainMs`, then closes the remaining ones. */

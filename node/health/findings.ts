@@ -44,6 +44,7 @@ const TITLES = {
   'disk-full': (_, node) => `The disk of node ${node} is full`,
   'file-descriptors-exhausted': (_, node) => `Node ${node} has run out of file descriptors`,
   'metadata-log-stalled': (resource) => `The metadata log of ${resource} is stalled`,
+  'slow-node': (resource) => `${resource.replace('node-', 'Node ')} is slow and has been demoted`,
   'corrupt-records': (resource, node) => `${resource} has corrupt records on node ${node}`,
   'replica-offline': (resource, node) => `The replica of ${resource} on node ${node} is offline`,
   'coordinator-unavailable': (resource) => `The coordinator of ${resource} is unavailable`,
@@ -159,10 +160,12 @@ function findingOf(symptom: Symptom, node: number, durationMs: number): HealthFi
   const isPartition = 'topic' in resource
   return {
     ...{ kind, evidence, action, offsets, durationMs },
-    severity: 'critical',
+    severity: kind === 'slow-node' ? 'warning' : 'critical',
     title: TITLES[kind](nameOf(resource), node),
     resource: nameOf(resource),
-    subject: isPartition ? { node, topic: resource.topic, partition: resource.index } : { node },
+    subject: isPartition
+      ? { node, topic: resource.topic, partition: resource.index }
+      : { node: 'node' in resource ? resource.node : node },
     details: detailsOf({ 'Reported by': `node ${node}`, Offsets: offsets }),
     runbook: `operate/runbooks.md#${kind.replaceAll('-', '')}`,
     needs: [DESCRIBE_CLUSTER, ...(isPartition ? [describeTopic(resource.topic)] : [])],

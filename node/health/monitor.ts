@@ -3,6 +3,7 @@
  * each report, so it adds nothing to the path of a record.
  */
 
+import type { Demotions } from '../../kafka/metadata/image/demoted-nodes.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Disk } from '../../base/disk.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
@@ -25,6 +26,7 @@ import { OpenTransactions } from './open-transactions.ts'
 import { PlacementReview } from './placement.ts'
 import { replicaSymptoms, STALL_MS } from './replicas.ts'
 import { Shortages } from './shortages.ts'
+import { reportedDemotions, slowNodeSymptoms } from './slow-nodes.ts'
 import { TierHealth } from './tier.ts'
 import type { Guarded } from './visibility.ts'
 
@@ -109,6 +111,11 @@ export class HealthMonitor {
     return [...findings, ...this.warnings().map(findingOfWarning)]
   }
 
+  /** Empty unless this node is the one that reports slow nodes. */
+  demotions(): Demotions {
+    return reportedDemotions(this.#deps.member.quorum.image, this.#deps.settings)
+  }
+
   report(): HealthReport {
     const { clock, settings } = this.#deps
     const nowMs = clock.monotonicMs()
@@ -122,6 +129,7 @@ export class HealthMonitor {
     const { nodeId } = settings
     yield* this.#shortages.symptoms()
     yield* metadataSymptoms(nodeId, member.quorum)
+    yield* slowNodeSymptoms(this.demotions())
     yield* replicaSymptoms({ nodeId, store, partitions, coordinators })
     const open = [...partitions.all()].filter(({ tier }) => !tier.rejectsClients)
     yield* this.openTransactions.symptoms(open)

@@ -24,6 +24,18 @@ export const HEALTH_FAMILIES: readonly Family[] = [
     },
   },
   {
+    name: 'odradek_node_demoted',
+    type: 'gauge',
+    help:
+      '1 for each node that is demoted because it is slow, by node ID and cause: disk, link or ' +
+      'cpu. Only one node reports it.',
+    collect({ node }, emit) {
+      for (const [id, { cause }] of node.health.demotions()) {
+        emit({ broker: String(id), cause }, 1)
+      }
+    },
+  },
+  {
     name: 'odradek_health_warnings',
     type: 'gauge',
     help: 'Number of health warnings about the cluster, by kind. Only the controller counts any.',

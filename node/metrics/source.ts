@@ -89,6 +89,7 @@ export interface ScrapedNode {
   readonly health: {
     report(): HealthReport
     warnings(): readonly Warning[]
+    demotions(): ReadonlyMap<number, { readonly cause: string }>
     readonly tier?: { readonly diskSecondsLeft: number | undefined }
   }
   readonly backups?: { readonly ageMs: number | undefined; readonly intervalMs: number | undefined }

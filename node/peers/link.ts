@@ -80,6 +80,8 @@ export class PeerLink {
   isRefusing = false
   /** Whether it was refused although the node was alive, which indicates a wrong address. */
   hasWrongAddress = false
+  /** The total size of the messages on the streams that this node has opened. */
+  receivedBytes = 0
   readonly #deps: LinkDeps
   readonly #events: LinkEvents
   readonly #channels = new Map<Lane, RpcPeer>()

@@ -20,6 +20,7 @@ import {
   CLUSTER_SESSION,
   CLUSTER_STATUS,
   RAFT_EXCHANGE,
+  REPLICATION_ECHO,
 } from '../../proto/methods.ts'
 import type { Message } from '../../raft/messages.ts'
 import { AddressDiscovery } from './address-discovery.ts'
@@ -28,6 +29,7 @@ import { callRoute } from './call-route.ts'
 import { ClusterTime } from './cluster-time.ts'
 import { Confirmation } from './confirmation.ts'
 import { ControllerClient } from './controller-client.ts'
+import { echo } from './delay-meter.ts'
 import { ForwardService } from './forward-service.ts'
 import type { SelfIdentity } from './hello.ts'
 import type { PeerAddress } from './link.ts'
@@ -86,6 +88,7 @@ export type SessionOptions = Pick<
   | 'heartbeatMs'
   | 'sessionTimeoutMs'
   | 'registrationTimeoutMs'
+  | 'delays'
   | 'onFencing'
   | 'maybe'
 >
@@ -135,6 +138,7 @@ export class Mesh {
         this.#membership === undefined ? '' : historyOf(this.#membership.quorum.image),
       receive: (...message) => this.#membership?.quorum.receive(...message),
     })
+    this.server.routeStream(REPLICATION_ECHO, (_remote, stream) => echo(stream))
     this.server.routeStream(RAFT_EXCHANGE, (remote, stream) =>
       this.transport.accept(remote, stream),
     )

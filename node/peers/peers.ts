@@ -122,6 +122,11 @@ export class Peers {
     return link?.isUp === true ? link.remote?.incarnationId : undefined
   }
 
+  /** See `PeerLink.receivedBytes`. */
+  receivedBytes(nodeId: number): number {
+    return this.#links.get(nodeId)?.receivedBytes ?? 0
+  }
+
   /** If false, opening a stream would fail immediately. */
   isOpen(nodeId: number): boolean {
     return this.#links.get(nodeId)?.isOpen === true
@@ -262,7 +267,10 @@ export class Peers {
     const link = this.#links.get(nodeId)
     if (link !== undefined) {
       return link.stream(method, {
-        onMessage: (message) => handler.onMessage(message),
+        onMessage: (message) => {
+          link.receivedBytes += message.length
+          handler.onMessage(message)
+        },
         onDrain: () => handler.onDrain(),
         onClose: (error) => {
           if (error !== undefined) this.probe.failed(method, nodeId, error.code)

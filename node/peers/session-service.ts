@@ -2,6 +2,7 @@
  * The controller's side of broker sessions. Passes heartbeats to the controller, and sends each
  * response only after a majority has confirmed that this node still leads (see lease.ts).
  */
+
 import type { Logger } from '../../base/logger.ts'
 import type { RpcStream, RpcStreamHandler } from '../../base/rpc.ts'
 import { KAFKA_STORAGE_ERROR, NOT_CONTROLLER } from '../../base/wire/errors.ts'
@@ -9,10 +10,11 @@ import type {
   BrokerHeartbeatRequest,
   BrokerHeartbeatResponse,
 } from '../../base/wire/messages/63-broker-heartbeat.ts'
+import type { Delay, NodeDelays } from '../../kafka/metadata/brokers/slowness.ts'
 import type { Controller } from '../../kafka/metadata/controller/controller.ts'
 import { NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
 import { ProtocolError, sessionRequest, sessionResponse } from '../../proto/codecs.ts'
-import type { Heartbeat, HeartbeatResult } from '../../proto/generated/messages.ts'
+import type { Delays, Heartbeat, HeartbeatResult } from '../../proto/generated/messages.ts'
 import type { ClusterTime } from './cluster-time.ts'
 import type { RemoteNode } from './hello.ts'
 
@@ -64,7 +66,9 @@ export class SessionService {
       const reasonToFence = this.#deps.reasonToFence(remote.nodeId)
       const wantsFence = heartbeat.wantsFence || reasonToFence !== undefined
       const request = heartbeatRequest(remote.nodeId, { ...heartbeat, wantsFence })
-      const response = await this.#deps.controller.heartbeat(request, heartbeat.loopProgress)
+      const { loopProgress, delays } = heartbeat
+      const measured = delays?.loop ? { ...delays, loop: delays.loop } : undefined
+      const response = await this.#deps.controller.heartbeat(request, loopProgress, measured)
       // Read the offset before confirming leadership, so that every change by a later controller is
       // sure to come after this offset.
       const metadataOffset = this.#deps.metadataOffset()
@@ -125,6 +129,16 @@ export function heartbeatRequest(nodeId: number, heartbeat: Heartbeat): BrokerHe
     wantShutDown: heartbeat.wantsShutdown,
     offlineLogDirs: [...heartbeat.offlineDirectoryIds],
     cordonedLogDirs: null,
+  }
+}
+
+export function delaysMessage({ loop, cpuPercent, disks, links }: NodeDelays): Delays {
+  const measured = (delay: Delay) => ({ directory: '', nodeId: 0, ...delay })
+  return {
+    loop: measured(loop),
+    cpuPercent,
+    disks: disks.map(measured),
+    links: links.map(measured),
   }
 }
 

@@ -4,6 +4,7 @@
  * heartbeat does not wait for the previous response, so a slow response cannot get the broker
  * fenced.
  */
+
 import { assert } from '../../base/assert.ts'
 import { type Clock, delay, type Timer } from '../../base/clock.ts'
 import { isShortage, UserError } from '../../base/errors.ts'
@@ -24,6 +25,7 @@ import type {
 } from '../../base/wire/messages/62-broker-registration.ts'
 import { brokerRegistration } from '../../kafka/api/62-broker-registration.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
+import type { NodeDelays } from '../../kafka/metadata/brokers/slowness.ts'
 import type { Controller } from '../../kafka/metadata/controller/controller.ts'
 import { type MetadataQuorum, NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
 import { ProtocolError, sessionRequest, sessionResponse } from '../../proto/codecs.ts'
@@ -35,7 +37,7 @@ import { ForwardFailure } from './controller-client.ts'
 import type { SelfIdentity } from './hello.ts'
 import { Lease } from './lease.ts'
 import type { Peers } from './peers.ts'
-import { heartbeatRequest, heartbeatResponseOf } from './session-service.ts'
+import { delaysMessage, heartbeatRequest, heartbeatResponseOf } from './session-service.ts'
 import { ThrottledWarnings } from './throttled-warnings.ts'
 
 export interface BrokerSessionDeps {
@@ -52,6 +54,8 @@ export interface BrokerSessionDeps {
   registration(): BrokerRegistrationRequest
   /** IDs of unusable log directories. */
   offlineDirectoryIds(): readonly string[]
+  /** Returns the delays that this node has measured. */
+  delays?(): NodeDelays | undefined
   readonly time: ClusterTime
   readonly heartbeatMs: number
   /** `broker.session.timeout.ms`: a broker that is silent for this long is fenced. */
@@ -242,7 +246,7 @@ export class BrokerSession {
   #sendLocally(): boolean {
     this.#dropConnection()
     const { self, local } = this.#deps
-    const heartbeat = this.#heartbeat()
+    const heartbeat = this.#heartbeat(undefined) // The controller reads its own node's delays.
     const request = heartbeatRequest(self.nodeId, heartbeat)
     local.heartbeat(request, heartbeat.loopProgress).then(
       (response) => {
@@ -267,11 +271,13 @@ export class BrokerSession {
       return false
     }
     connection.unanswered++
-    connection.stream.send(sessionRequest.encode({ heartbeat: this.#heartbeat() }))
+    connection.stream.send(
+      sessionRequest.encode({ heartbeat: this.#heartbeat(this.#deps.delays?.()) }),
+    )
     return true
   }
 
-  #heartbeat(): Heartbeat {
+  #heartbeat(delays: NodeDelays | undefined): Heartbeat {
     const sequence = ++this.#progress
     this.lease.sent(sequence, this.#deps.clock.monotonicMs())
     return {
@@ -283,6 +289,7 @@ export class BrokerSession {
       offlineDirectoryIds: this.#deps.offlineDirectoryIds(),
       loopProgress: sequence,
       wallClockMs: this.#deps.clock.nowMs(),
+      delays: delays === undefined ? null : delaysMessage(delays),
     }
   }
 

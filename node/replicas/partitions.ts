@@ -16,6 +16,7 @@ import { replicationFactorOf } from '../../base/wire/replication-factor.ts'
 import type { DataPort, LeaderHint, NodeEndpoint, TopicPort } from '../../kafka/broker.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
 import type { MetadataDelta } from '../../kafka/metadata/image/apply.ts'
+import { demotedNodes } from '../../kafka/metadata/image/demoted-nodes.ts'
 import {
   endpointOf,
   type MetadataImage,
@@ -170,10 +171,8 @@ export class Partitions implements DataPort {
       check: (partition, nowMs) => partition.watch(nowMs),
     })
     this.#disowned = new DisownedLogs({
-      nodeId,
+      ...{ nodeId, clock, logger },
       store: deps.store,
-      clock,
-      logger,
       image: () => this.#image,
       isHosted: (topicId, index) => this.#byId.get(topicId)?.partitions[index] !== undefined,
       isClosed: () => this.#isClosed,
@@ -201,6 +200,7 @@ export class Partitions implements DataPort {
       isServing: (nodeId) => this.#image.brokers.get(nodeId)?.isFenced === false,
       rackOf: (nodeId) => this.#rackOf(nodeId),
       isEligible: (nodeId) => isEligible(this.#image, nodeId),
+      isDemoted: (nodeId) => demotedNodes(this.#image).has(nodeId),
       onFailure: (partition) => this.#onFailure(partition),
       onImpairment: (partition, reason) => this.#reportFailure(partition, reason),
       onLeaderLacks: (partition) => this.#objections.object(partition),

@@ -162,6 +162,23 @@ export interface Heartbeat {
   readonly offlineDirectoryIds: readonly string[]
   readonly loopProgress: number
   readonly wallClockMs: number
+  readonly delays: Delays | null
+}
+
+export interface Delays {
+  readonly loop: MeasuredDelay | null
+  readonly cpuPercent: number
+  readonly disks: readonly MeasuredDelay[]
+  readonly links: readonly MeasuredDelay[]
+}
+
+export interface MeasuredDelay {
+  readonly typicalMs: number
+  readonly recurringMs: number
+  readonly worstMs: number
+  readonly pendingMs: number
+  readonly directory: string
+  readonly nodeId: number
 }
 
 export interface HeartbeatResult {

@@ -38,6 +38,8 @@ export interface LeaderDeps {
   readonly lagMaxMs: () => number
   /** Whether the node may join an ISR: it is registered, not fenced and not shutting down. */
   isEligible(nodeId: number): boolean
+  /** Whether the controller has demoted the node because it is slow. */
+  isDemoted?(nodeId: number): boolean
 }
 
 /** The partition that this leader belongs to. */
@@ -264,8 +266,14 @@ export class Leader {
       remote.position >= this.#led.highWatermark &&
       // Deleted records must not reappear if this replica becomes the leader.
       remote.logStartOffset >= this.#led.logStartOffset &&
-      this.#deps.isEligible(remote.nodeId)
+      this.#deps.isEligible(remote.nodeId) &&
+      (this.#deps.isDemoted?.(remote.nodeId) !== true || this.#needsDemoted())
     )
+  }
+
+  /** Whether acks=all needs another member, now or once the nodes that are shutting down stop. */
+  #needsDemoted(): boolean {
+    return this.isr.committed.filter((id) => this.#deps.isEligible(id)).length < this.#led.minIsr
   }
 
   #watchIfNeeded(): void {

@@ -12,6 +12,7 @@ import { DESTRUCTIVE_FAULTS, type FaultName, type FaultStep, type Target } from 
 import { fetchWithoutReading } from '../workloads/stalled-clients.ts'
 import { breakSector, corruptStore, cutFile, flipBits, makeStale, misdirect } from './corruption.ts'
 import { type CapturedFrames, replay } from './replays.ts'
+import { SLOWNESSES, slowDown, starve } from './slowness.ts'
 import { breakEnds } from './unreadable-ends.ts'
 
 /** The interface through which faults act on clients. */
@@ -222,24 +223,9 @@ const ACTIONS: Readonly<Record<FaultName, Action>> = {
     cluster.wipe(node)
     return () => cluster.start(node)
   },
-  'slow-node': ({ cluster, node }) => {
-    const { scheduler } = cluster.sim
-    let isOver = false
-    const suspend = () => {
-      if (isOver) return
-      node.host.freeze()
-      scheduler.after(SUSPENDED_US, 'slow node', run)
-    }
-    const run = () => {
-      node.host.thaw()
-      scheduler.after(RUNS_US, 'slow node', suspend)
-    }
-    suspend()
-    return () => {
-      isOver = true
-      node.host.thaw()
-    }
-  },
+  'slow-node': ({ cluster, node }) => starve(cluster, node, SUSPENDED_US, RUNS_US),
+  'sick-node': ({ cluster, node, step }) =>
+    slowDown(cluster, node, SLOWNESSES[Math.floor(step.draw * SLOWNESSES.length)]!),
   // A node that runs out of a resource is not restarted afterwards: it must recover by itself.
   'no-descriptors': (act) =>
     sometimes(act, (operation) => (NEEDS_DESCRIPTOR.has(operation) ? 'EMFILE' : undefined)),

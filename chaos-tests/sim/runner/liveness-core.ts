@@ -1,11 +1,13 @@
 /**
  * Tests liveness under permanent faults. A connected core of healthy nodes must keep serving while
- * the other nodes stay down, suspended or partitioned.
+ * the other nodes stay down, suspended, partitioned or slow.
  */
+
 import type { SimRandom } from '../../../base/sim/random.ts'
+import { SLOWNESSES, slowDown } from '../faults/slowness.ts'
 import type { SimCluster, SimNode } from './cluster.ts'
 
-const WAYS = ['down', 'stopped', 'cut off'] as const
+const WAYS = ['down', 'stopped', 'cut off', ...SLOWNESSES] as const
 
 export type Way = (typeof WAYS)[number]
 
@@ -60,5 +62,7 @@ export function breakOff(cluster: SimCluster, { node, way }: Broken, clients: re
         for (const other of others) links.heal(name, other)
       }
     }
+    default:
+      return slowDown(cluster, node, way)
   }
 }

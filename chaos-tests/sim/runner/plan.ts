@@ -34,6 +34,7 @@ export const FAULT_NAMES = [
   'pause',
   'stall',
   'slow-node',
+  'sick-node',
   'no-descriptors',
   'low-memory',
   'upgrade',

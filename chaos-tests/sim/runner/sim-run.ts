@@ -3,6 +3,7 @@
  * must serve clients. Then all faults are healed, everything is read back, and the checkers run.
  * The same plan always produces exactly the same events.
  */
+
 import { isShortage, stackOf } from '../../../base/errors.ts'
 import { hashText, SimRandom } from '../../../base/sim/random.ts'
 import type { SimHost } from '../../../base/sim/world.ts'
@@ -19,6 +20,7 @@ import { withoutLost } from '../faults/disaster.ts'
 import { Faults } from '../faults/faults.ts'
 import { Operator } from '../faults/operator.ts'
 import { CapturedFrames, TappedNetwork } from '../faults/replays.ts'
+import { SLOW_BY_MS, SLOWNESSES } from '../faults/slowness.ts'
 import { SurvivingCopies } from '../faults/surviving-copies.ts'
 import { noteReplicas } from '../observers/copies.ts'
 import { undurableAck } from '../observers/disk-contents.ts'
@@ -53,6 +55,8 @@ import { DISKS, LATENCIES } from './shapes.ts'
 
 /** Time after the last fault by which all writes must succeed again. */
 const RECOVERY_MS = 10_000
+/** The same after a node has become slow for good. */
+const SLOW_RECOVERY_MS = 15_000
 const DISK_CHECK_CHANCE = 0.01
 const RACK_AWARE = 'org.apache.kafka.common.replica.RackAwareReplicaSelector'
 /** A node with a corrupt disk gets an empty one if it has not started within this time. */
@@ -113,6 +117,7 @@ class SimRun {
   readonly #diskCheckRandom: SimRandom
   readonly #kept = new CapturedFrames()
   readonly #operator: Operator | undefined
+  #recoveryMs = RECOVERY_MS
   #isLoadOver = false
   #isHealed = false
   #isCalm = false
@@ -220,7 +225,7 @@ class SimRun {
     this.#scheduleAll()
     await sim.run(beganMs + plan.safetyMs)
     await this.#heal()
-    await sim.runFor(RECOVERY_MS)
+    await sim.runFor(this.#recoveryMs)
     // Detect dead connections now, or a client that does not retry would fail its next write.
     sim.keepAlive()
     this.#isCalm = true
@@ -331,7 +336,7 @@ class SimRun {
     }
     while (this.#cluster.nodes.some(({ isInRepair }) => isInRepair)) await sim.runFor(100)
     const gathersMs = Math.max(0, (this.#operator?.gathersUntilMs ?? 0) - this.#cluster.nowMs)
-    this.#recorder.add(this.#marker('healed', Math.ceil(gathersMs) + RECOVERY_MS))
+    this.#recorder.add(this.#marker('healed', Math.ceil(gathersMs) + this.#recoveryMs))
   }
 
   #breakSome(): void {
@@ -341,6 +346,9 @@ class SimRun {
       this.#faults.untilHealed(breakOff(this.#cluster, broken, clients))
       const { node, way } = broken
       this.#recorder.add({ ...this.#marker(`${way} for good`, 0), target: node.name })
+      if (!SLOWNESSES.some((slowness) => slowness === way)) continue
+      this.#recoveryMs = SLOW_RECOVERY_MS
+      this.#recorder.add({ ...this.#marker('slow by', SLOW_BY_MS), target: node.name })
     }
   }
 

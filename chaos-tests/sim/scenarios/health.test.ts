@@ -29,6 +29,8 @@ const RECORD = { value: Buffer.from('v'), partition: 0 }
 
 type Scenario = (all: Operated) => Promise<void>
 
+const NO_DEMOTION = { 'broker.slow.threshold.ms': '0' }
+
 function scenario(name: string, play: Scenario, settings: Record<string, string> = {}): void {
   it(name, async () => {
     const begin: Scenario = async (all) => {
@@ -169,24 +171,32 @@ describe('chaos-tests/sim: health findings', () => {
       },
     )
 
-    scenario('reports a high watermark that stalls while the ISR is full', async (all) => {
-      slowSyncs(all, 4, 15 * SECOND_US)
-      new Producer(all.connect()).send('orders', [RECORD]).catch(() => {})
-      await expectFinding(all, 'partition-not-writable', 'orders-0', 4)
-      assert.equal(all.partition('orders')?.isr.length, 3)
-      slowSyncs(all, 4, 100)
-      await expectRecovery(all)
-    })
+    scenario(
+      'reports a high watermark that stalls while the ISR is full',
+      async (all) => {
+        slowSyncs(all, 4, 15 * SECOND_US)
+        new Producer(all.connect()).send('orders', [RECORD]).catch(() => {})
+        await expectFinding(all, 'partition-not-writable', 'orders-0', 4)
+        assert.equal(all.partition('orders')?.isr.length, 3)
+        slowSyncs(all, 4, 100)
+        await expectRecovery(all)
+      },
+      NO_DEMOTION,
+    )
 
-    scenario('stays quiet while a slow disk always has writes in flight', async (all) => {
-      slowSyncs(all, 4, SECOND_US)
-      const producer = new Producer(all.connect(), { acks: 1 })
-      const replica = all.node(4).running!.partitions.find('orders', 0)!
-      await expectQuiet(all, 12, async () => {
-        await all.ask(producer.send('orders', [RECORD]))
-        assert.ok(replica.highWatermark < replica.logEndOffset)
-      })
-    })
+    scenario(
+      'stays quiet while a slow disk always has writes in flight',
+      async (all) => {
+        slowSyncs(all, 4, SECOND_US)
+        const producer = new Producer(all.connect(), { acks: 1 })
+        const replica = all.node(4).running!.partitions.find('orders', 0)!
+        await expectQuiet(all, 12, async () => {
+          await all.ask(producer.send('orders', [RECORD]))
+          assert.ok(replica.highWatermark < replica.logEndOffset)
+        })
+      },
+      NO_DEMOTION,
+    )
   })
 
   describe('coordinator-unavailable', () => {

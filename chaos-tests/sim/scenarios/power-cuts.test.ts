@@ -26,13 +26,14 @@ describe('chaos-tests/sim: a power cut of all nodes', () => {
   for (let seed = 1; seed <= 3; seed++) {
     it(`causes no unclean election, although every log is torn (seed ${seed})`, async () => {
       await ScenarioCluster.play(`power cut ${seed}`, async (day) => {
-        for (let cut = 0; cut < 2; cut++) await cutPower(day)
-        const lines = day.cluster.nodes.flatMap((node) => day.lines(node))
-        assert.ok(lines.some((line) => line.includes('log.torn_write')))
-        assert.deepEqual(
-          lines.filter((line) => line.includes('controller.unclean_election')),
-          [],
-        )
+        const logged = (event: string) =>
+          day.cluster.nodes.flatMap((node) => day.lines(node)).filter((one) => one.includes(event))
+        // The replay of the journal overwrites some torn writes.
+        for (let cut = 0; cut < 2 || logged('log.torn_write').length === 0; cut++) {
+          assert.ok(cut < 10, 'a write is torn')
+          await cutPower(day)
+        }
+        assert.deepEqual(logged('controller.unclean_election'), [])
       })
     })
   }

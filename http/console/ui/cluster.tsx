@@ -24,11 +24,14 @@ const NODE_STATES: Readonly<Record<NodeSummary['state'], readonly [Tone, string]
   down: ['bad', 'Down'],
 }
 
+const SLOW_CAUSES = { disk: 'Slow disk', link: 'Slow network', cpu: 'Slow CPU' } as const
+
 export function NodeBadges({ node }: { node: NodeSummary }) {
   const [tone, label] = NODE_STATES[node.state]
   return (
     <>
       <Badge tone={tone}>{label}</Badge>
+      {node.slowCause && <Badge tone="warn">{SLOW_CAUSES[node.slowCause]}</Badge>}
       {node.isController && <Badge>Controller</Badge>}
     </>
   )

@@ -14,6 +14,10 @@ import {
 import { atLeast, hostAndPort, hostAndPortOrAuto, httpUrl, oneOf } from '../validators.ts'
 
 export const OWN_SETTINGS: readonly Setting[] = [
+  int('broker.slow.threshold.ms', 100, atLeast(0), MEDIUM, CLUSTER).is(
+    'The delay of a disk, a link or the CPU from which a node that is much slower than its ' +
+      'peers is [demoted](../operate/slow-nodes.md). 0 disables demotion.',
+  ),
   text('cluster.id', null, null, MEDIUM, FIXED).is(
     'The ID of a new cluster, as 22 base64url characters. If not set, the first controller ' +
       'generates one.',

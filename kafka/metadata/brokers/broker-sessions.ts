@@ -3,6 +3,7 @@
  * evidence that a process has exited. The state that is not in the metadata log (last heartbeats
  * and the progress of controlled shutdowns) is kept in memory until the controller changes.
  */
+
 import { type Clock, delay } from '../../../base/clock.ts'
 import type { Logger } from '../../../base/logger.ts'
 import { BROKER_ID_NOT_REGISTERED, NONE } from '../../../base/wire/errors.ts'
@@ -20,6 +21,7 @@ import type {
 } from '../../../base/wire/messages/64-unregister-broker.ts'
 import type { Settings } from '../../config/settings.ts'
 import type { Decisions } from '../controller/decision.ts'
+import { demotedNodes } from '../image/demoted-nodes.ts'
 import { type BrokerImage, isActive, type MetadataImage } from '../image/image.ts'
 import { ClusterRules } from '../partitions/cluster-rules.ts'
 import { offlineRecords } from '../partitions/failed-replicas.ts'
@@ -48,6 +50,8 @@ export interface BrokerSessionsDeps {
   image(): MetadataImage
   /** Returns the incarnation ID of the process running at the node's address, if known. */
   runningAs?(nodeId: number): string | undefined
+  /** See `SlowNodes.commonStallMs`. */
+  commonStallMs(): number
   /** Called when a step fails for any reason other than loss of leadership. */
   onError(error: unknown): void
   /** Fault injection hook for simulations; see `World`. */
@@ -120,6 +124,10 @@ export class BrokerSessions {
     if (broker === undefined) return
     this.#liveness.died(broker, this.#nowMs())
     if (this.#deps.decisions.leads && !broker.isFenced) this.#fenceExpired()
+  }
+
+  isKnownDead(broker: BrokerImage): boolean {
+    return this.#liveness.isKnownDead(broker)
   }
 
   /**
@@ -264,6 +272,7 @@ export class BrokerSessions {
   }
 
   #fenceExpired(): void {
+    this.#liveness.allowFor(this.#deps.commonStallMs())
     const unfenced = [...this.#image.brokers.values()].filter((broker) => {
       const isOwn = broker.id === this.#deps.nodeId && broker.epoch === this.#ownEpoch
       return !broker.isFenced && (!isOwn || this.#liveness.isKnownDead(broker))
@@ -394,7 +403,7 @@ export class BrokerSessions {
     }
     let slowestOffset = Number.MAX_SAFE_INTEGER
     for (const { id } of image.brokers.values()) {
-      if (id === broker.id || !isActive(image, id)) continue
+      if (id === broker.id || !isActive(image, id) || demotedNodes(image).has(id)) continue
       slowestOffset = Math.min(slowestOffset, this.#liveness.metadataOffset(id))
     }
     return { slowestOffset, departedOffset: departure?.offset }

@@ -102,7 +102,8 @@ export function fenceRecords(view: View, brokers: readonly BrokerImage[]): Metad
   )
 }
 
-function withRepairs(view: View, records: MetadataRecord[]): MetadataRecord[] {
+/** Adds the first batch of the leader and ISR changes that result from the records. */
+export function withRepairs(view: View, records: MetadataRecord[]): MetadataRecord[] {
   if (records.length === 0) return records
   const { image, nextOffset } = view
   const after = replay(image, records, nextOffset, Math.max(image.epoch, 0)).image

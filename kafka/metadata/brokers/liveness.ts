@@ -30,15 +30,30 @@ interface Death {
   readonly knownAtMs: number
 }
 
+/** A session lasts for this many of the stalls that most nodes have, up to Kafka's default. */
+const STALLS_PER_SESSION = 6
+const STRETCHED_SESSION_MS_MAX = 9000
+
 export class Liveness {
-  readonly #sessionTimeoutMs: number
+  readonly #configuredMs: number
+  #sessionTimeoutMs: number
   readonly #contacts = new Map<number, Contact>()
   /** Processes known to have exited, by broker ID. */
   readonly #dead = new Map<number, Death>()
 
   constructor(options: { readonly sessionTimeoutMs: number }) {
     assert(options.sessionTimeoutMs > 0, 'the session timeout must be positive')
+    this.#configuredMs = options.sessionTimeoutMs
     this.#sessionTimeoutMs = options.sessionTimeoutMs
+  }
+
+  /**
+   * Lengthens all sessions while most nodes stall, because silence then does not single out a node.
+   * Leases keep the configured length, so they still end before their sessions do.
+   */
+  allowFor(commonStallMs: number): void {
+    const stretchedMs = Math.min(STALLS_PER_SESSION * commonStallMs, STRETCHED_SESSION_MS_MAX)
+    this.#sessionTimeoutMs = Math.max(this.#configuredMs, stretchedMs)
   }
 
   /**

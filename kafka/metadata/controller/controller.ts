@@ -68,6 +68,8 @@ import { pass } from '../../gate.ts'
 import { Unavailable } from '../../unavailable.ts'
 import { BrokerSessions } from '../brokers/broker-sessions.ts'
 import { decideDiskGeneration } from '../brokers/broker-states.ts'
+import { SlowNodes } from '../brokers/slow-nodes.ts'
+import type { NodeDelays } from '../brokers/slowness.ts'
 import type { MetadataRecord } from '../image/records.ts'
 import { ElectionCounts } from '../partitions/election-counts.ts'
 import { BALANCE_MAX, balanceRecords, decideElectLeaders } from '../partitions/elections.ts'
@@ -155,6 +157,8 @@ export interface ControllerDeps {
   silentFor?(): ReadonlyMap<number, number>
   /** See `BrokerSessionsDeps.runningAs`. */
   runningAs?(nodeId: number): string | undefined
+  /** Returns the delays that this node has measured. */
+  ownDelays?(): NodeDelays | undefined
   /** True if this node's file system is case-insensitive. */
   readonly ignoresCase?: boolean
   /** Fault injection hook for simulations; see `World`. */
@@ -189,6 +193,7 @@ export class Controller implements ControllerPort {
   readonly #deps: ControllerDeps
   readonly #decisions: Decisions
   readonly #sessions: BrokerSessions
+  readonly #slowNodes: SlowNodes
   readonly #recovered: RecoveredPartitions
   readonly #rebalancer: Rebalancer
   readonly #audit: Audit
@@ -227,9 +232,17 @@ export class Controller implements ControllerPort {
       sessionTimeoutMs: deps.settings().number('broker.session.timeout.ms'),
       image: () => quorum.image,
       settings: () => deps.settings(),
+      commonStallMs: () => this.#slowNodes.commonStallMs,
       onError: (error) => this.#onError(error),
       ...(deps.maybe && { maybe: deps.maybe }),
       ...(deps.runningAs && { runningAs: (id: number) => deps.runningAs!(id) }),
+    })
+    this.#slowNodes = new SlowNodes({
+      ...{ nodeId: deps.nodeId, clock, logger, quorum },
+      decisions: this.#decisions,
+      sessions: this.#sessions,
+      settings: () => deps.settings(),
+      ownDelays: () => deps.ownDelays?.(),
     })
     this.#recovered = new RecoveredPartitions({
       clock,
@@ -554,7 +567,10 @@ export class Controller implements ControllerPort {
   heartbeat(
     request: BrokerHeartbeatRequest,
     loopProgress: number,
+    delays?: NodeDelays,
   ): Promise<BrokerHeartbeatResponse> {
+    if (delays !== undefined)
+      this.#slowNodes.onReport(request.brokerId, request.brokerEpoch, delays)
     return this.#sessions.heartbeat(request, loopProgress)
   }
 
@@ -568,6 +584,7 @@ export class Controller implements ControllerPort {
     void this.#createFirstUsers()
     this.#checkedAtMs = clock.monotonicMs()
     this.#balancedAtMs = this.#checkedAtMs
+    this.#slowNodes.begin()
     this.#sessions.begin(this.#deps.silentFor?.() ?? NOBODY)
     this.#recovered.begin()
     this.#schedule()
@@ -622,6 +639,7 @@ export class Controller implements ControllerPort {
     // Bootstrap the cluster again if the first attempt failed, for example on a full disk.
     if (this.#deps.quorum.image.clusterId === undefined) this.#bootstrap()
     this.#sessions.check()
+    this.#slowNodes.check().catch((error: unknown) => this.#onError(error))
     this.#recovered.check().catch((error: unknown) => this.#onError(error))
     this.#rebalancer.check().catch((error: unknown) => this.#onError(error))
     this.#balance(nowMs)

@@ -64,7 +64,10 @@ const SCHEMAS_LEVEL = 4
 const SCHEMA_VALIDATION = /^confluent\.(key|value)\.schema\.validation$/
 /** The level required for the pauses and rate limits of queues. */
 const QUEUE_LEVEL = 4
+/** The level of the nodes that honour and end the demotion of a slow node. */
+const DEMOTION_LEVEL = 5
 const RECORDS_VERSION = Math.max(
+  DEMOTION_LEVEL,
   QUEUE_LEVEL,
   SCHEMAS_LEVEL,
   SEALED_LEVEL,
@@ -164,6 +167,9 @@ function whyUnsupported(
 function levelNeededBy(records: readonly MetadataRecord[]): number {
   return records.reduce((level, record) => Math.max(level, levelOfRecord(record)), 0)
 }
+
+export const supportsDemotion = (broker: Pick<BrokerImage, 'features'>): boolean =>
+  rangeOf(broker, RECORDS_FEATURE)[1] >= DEMOTION_LEVEL
 
 function levelOfRecord(record: MetadataRecord): number {
   if (record.type === 'TopicRecord' && record.name === SCHEMA_REGISTRY_TOPIC) return SCHEMAS_LEVEL

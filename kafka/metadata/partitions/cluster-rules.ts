@@ -3,6 +3,7 @@
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import type { Settings } from '../../config/settings.ts'
 import { effectiveValue, topicSetting } from '../../config/topic-log-config.ts'
+import { demotedNodes } from '../image/demoted-nodes.ts'
 import { ELR_FEATURE } from '../image/features.ts'
 import {
   type BrokerImage,
@@ -77,6 +78,7 @@ export class ClusterRules {
 
   #rules(overrides: ReadonlyMap<string, string>): PartitionRules {
     const { image } = this
+    const demoted = demotedNodes(image)
     const isHere = (partition: PartitionImage, id: number) => {
       const directory = partition.directories[partition.replicas.indexOf(id)]
       return hasDirectory(image.brokers.get(id), directory)
@@ -85,6 +87,7 @@ export class ClusterRules {
       isActive: (partition, id) => this.isActive(id) && isHere(partition, id),
       isServing: (partition, id) =>
         image.brokers.get(id)?.isFenced === false && isHere(partition, id),
+      isDemoted: (id) => demoted.has(id),
       directoryOf: (id) => directoryOn(image.brokers.get(id)),
       isElrEnabled: (image.features.get(ELR_FEATURE) ?? 0) >= 1,
       minInsyncReplicas: Number(this.#text('min.insync.replicas', overrides)),

@@ -127,7 +127,11 @@ function accept(
   }
   const target = { isr, directories, leaderRecoveryState: proposal.leaderRecoveryState }
   const record = changePartition(topicId, before, target, rules)
-  if (record === undefined) return described(before, NONE)
+  if (record === undefined) {
+    // The only new member is demoted, and the ISR does not need it.
+    const isExpansion = isr.some((id) => !before.isr.includes(id) && rules.isDemoted(id))
+    return isExpansion ? rejected(before.index, INELIGIBLE_REPLICA) : described(before, NONE)
+  }
   records.push(record)
   const after = changedPartition(before, record)
   if (after.leader === before.leader && after.leaderEpoch === before.leaderEpoch) {

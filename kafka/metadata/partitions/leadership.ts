@@ -45,6 +45,7 @@ function isHealthy(partition: PartitionImage, rules: PartitionRules): boolean {
     return partition.addingReplicas.length === 0 && partition.removingReplicas.length === 0
   }
   if (leader === NO_LEADER || !isr.every((id) => rules.isActive(partition, id))) return false
+  if (isr.some((id) => rules.isDemoted(id))) return false
   if (partition.addingReplicas.length > 0 || partition.removingReplicas.length > 0) return false
   const minIsr = requiredIsr(rules.minInsyncReplicas, partition)
   const hasNoElr = eligibleLeaderReplicas.length === 0 && lastKnownElr.length === 0

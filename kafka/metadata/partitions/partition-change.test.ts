@@ -34,6 +34,7 @@ const after = (before: PartitionImage, target: PartitionTarget, more: Rules = {}
   const record = changePartition('id', before, target, {
     isActive: (_partition, id) => active.includes(id),
     isServing: (_partition, id) => active.includes(id) || leaving.includes(id),
+    isDemoted: () => false,
     directoryOf: (id) => `d${id}`,
     isElrEnabled: true,
     minInsyncReplicas: 2,
@@ -224,6 +225,17 @@ describe('kafka/metadata/partitions/partition-change', () => {
     assert.equal(brief(done), 'leader 4.6 isr 4,5 elr  last ')
     assert.deepEqual([done.replicas, done.addingReplicas, done.removingReplicas], [[4, 5], [], []])
     assert.deepEqual(done.directories, ['d4', 'd5'])
+  })
+
+  it('uses a demoted replica only as far as the partition needs it', () => {
+    const isDemoted = (id: number) => id === 1
+    const briefly = (before: PartitionImage, more: Rules = {}) =>
+      brief(after(before, { election: 'preferred' }, { isDemoted, ...more }))
+    assert.equal(briefly(partition()), 'leader 2.6 isr 2,3 elr  last ')
+    assert.equal(briefly(partition({ isr: [1, 3] })), 'leader 3.6 isr 1,3 elr  last ')
+    assert.equal(briefly(partition({ isr: [1] })), 'leader 1.5 isr 1 elr  last ')
+    assert.equal(briefly(partition(), { active: [1, 3] }), 'leader 3.6 isr 1,3 elr  last ')
+    assert.equal(briefly(partition(), { minInsyncReplicas: 3 }), 'leader 2.6 isr 1,2,3 elr  last ')
   })
 
   it('gives a new epoch when a replica is removed, though the leader stays', () => {

@@ -9,6 +9,8 @@
  *   without them.
  * - An inactive replica leaves the ISR, unless it is the partition's only replica, or it is in
  *   controlled shutdown and producers would be rejected without it.
+ * - A demoted replica leaves the ISR if enough active replicas remain, and leads only if no other
+ *   active member of the ISR can.
  * - A replica that leaves the ISR while the ISR is, or falls, below `min.insync.replicas` joins the
  *   ELR (KIP-966), because it has every record acknowledged with acks=all.
  * - Leaders are elected from the ISR, then the ELR, then the last known ELR. Any other replica
@@ -49,6 +51,8 @@ export interface PartitionRules {
   isActive(partition: PartitionImage, brokerId: number): boolean
   /** Like `isActive`, but also true in controlled shutdown, when a leader may keep leading. */
   isServing(partition: PartitionImage, brokerId: number): boolean
+  /** Returns true if the broker is demoted because it is slow. */
+  isDemoted(brokerId: number): boolean
   /** Returns the directory ID for a new replica on the broker. */
   directoryOf(brokerId: number): string
   readonly isElrEnabled: boolean
@@ -333,14 +337,24 @@ class PartitionChange {
     this.#removing = []
   }
 
-  /** Removes inactive replicas from the ISR, as far as the invariants allow. */
+  /** Removes inactive and demoted replicas from the ISR, as far as the invariants allow. */
   #shrink(): void {
     if (this.#isSole() || this.#isr.length === 0) return
     const active = this.#isr.filter((id) => this.#isActive(id))
     const serving = this.#isr.filter((id) => this.#isServing(id))
-    if (active.length >= this.#minIsr()) this.#isr = active
+    if (active.length >= this.#minIsr()) this.#isr = this.#withoutDemoted(active)
     else if (serving.length > 0) this.#isr = serving
     else if (this.#rules.isElrEnabled) this.#isr = []
+  }
+
+  /** Keeps as many demoted members as acks=all needs, and the leader before any other. */
+  #withoutDemoted(active: readonly number[]): readonly number[] {
+    const isLeader = (id: number) => Number(id === this.#before.leader)
+    const leaving = active
+      .filter((id) => this.#rules.isDemoted(id))
+      .sort((a, b) => isLeader(a) - isLeader(b))
+      .slice(0, active.length - Math.max(1, this.#minIsr()))
+    return active.filter((id) => !leaving.includes(id))
   }
 
   /**
@@ -431,7 +445,9 @@ class PartitionChange {
   #cleanLeader(): number | undefined {
     const { leader } = this.#before
     const inSync = this.#replicas.filter((id) => this.#isr.includes(id))
-    const active = inSync.filter((id) => this.#isActive(id))
+    const able = inSync.filter((id) => this.#isActive(id))
+    const quick = able.filter((id) => !this.#rules.isDemoted(id))
+    const active = quick.length > 0 ? quick : able
     const [first] = this.#replicas
     if (this.#target.election === 'preferred' && active.includes(first!)) return first
     if (this.#target.election === 'staying' && this.#removing.includes(leader)) {

@@ -1,5 +1,7 @@
 /** Describes a metadata image to the planner. */
+
 import type { Settings } from '../../config/settings.ts'
+import { demotedNodes } from '../image/demoted-nodes.ts'
 import { type BrokerImage, isActive, type MetadataImage } from '../image/image.ts'
 import { wantedReplicas } from '../partitions/partition-change.ts'
 import { leavingNodes } from '../rebalance/stored-plan.ts'
@@ -11,14 +13,13 @@ export function placementNodes(
   settings: Settings,
   leaving: readonly number[] = leavingNodes(image),
 ): PlacementNode[] {
-  const controllerListeners = settings.list('controller.listener.names')
+  const demoted = demotedNodes(image)
   const stateOf = (broker: BrokerImage): NodeState => {
-    const { id, endpoints } = broker
+    const { id } = broker
     if (leaving.includes(id)) return 'leaving'
     if (isCordoned(broker)) return 'cordoned'
-    const isDedicated = endpoints.every(({ name }) => controllerListeners.includes(name))
-    if (endpoints.length > 0 && isDedicated) return 'dedicated'
-    return isActive(image, id) ? 'available' : 'down'
+    if (isDedicated(broker, settings)) return 'dedicated'
+    return isActive(image, id) && !demoted.has(id) ? 'available' : 'down'
   }
   return [...image.brokers.values()]
     .sort((one, other) => one.id - other.id)
@@ -46,6 +47,12 @@ function currentLayout(image: MetadataImage, settings: Settings): Layout {
     }
   }
   return layout
+}
+
+/** Returns true for a controller that serves no clients. */
+export function isDedicated({ endpoints }: BrokerImage, settings: Settings): boolean {
+  const controllerListeners = settings.list('controller.listener.names')
+  return endpoints.length > 0 && endpoints.every(({ name }) => controllerListeners.includes(name))
 }
 
 /** Returns true if all of the broker's directories are closed to new replicas (KIP-1066). */

@@ -9,8 +9,8 @@ import { assert } from '../../../base/assert.ts'
 
 /**
  * - `available`: receives replicas and leaders.
- * - `down`, `dedicated` (a controller that serves no clients): keep their replicas, and receive
- *   those of a new partition only if there are too few other nodes.
+ * - `down` (or demoted), `dedicated` (a controller that serves no clients): keep their replicas,
+ *   and receive those of a new partition only if there are too few other nodes.
  * - `cordoned`: keeps its replicas, and receives none.
  * - `leaving`: gives up its replicas.
  */

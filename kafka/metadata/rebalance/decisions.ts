@@ -7,6 +7,7 @@ import { NONE } from '../../../base/wire/errors.ts'
 import type { AlterPartitionReassignmentsResponse } from '../../../base/wire/messages/45-alter-partition-reassignments.ts'
 import type { RebalanceChange, RebalanceStatus } from '../../../base/wire/messages/rebalance.ts'
 import type { Decision, View } from '../controller/decision.ts'
+import { demotedNodes } from '../image/demoted-nodes.ts'
 import { isActive, leaderOf, type MetadataImage, type PartitionImage } from '../image/image.ts'
 import { ClusterRules } from '../partitions/cluster-rules.ts'
 import { changePartition, type PartitionTarget } from '../partitions/partition-change.ts'
@@ -114,7 +115,8 @@ function unfinishedMoves(image: MetadataImage): UnfinishedMove[] {
     if (partition === undefined || state === 'obsolete') continue
     if (state === 'queued' && !move.to.every((id) => image.brokers.has(id))) continue
     const leader = move.to[0]!
-    const canLead = partition.isr.includes(leader) && isActive(image, leader)
+    const canLead =
+      partition.isr.includes(leader) && isActive(image, leader) && !demotedNodes(image).has(leader)
     if (state === 'copied' && (partition.leader === leader || !canLead)) continue
     unfinished.push({ move, partition, state })
   }

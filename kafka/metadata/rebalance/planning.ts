@@ -2,6 +2,7 @@
 
 import type { RebalancePlan, RebalancePlanRequest } from '../../../base/wire/messages/rebalance.ts'
 import type { Settings } from '../../config/settings.ts'
+import { demotedNodes } from '../image/demoted-nodes.ts'
 import { leaderOf, type MetadataImage, type PartitionImage } from '../image/image.ts'
 import { settledReplicas, wantedReplicas } from '../partitions/partition-change.ts'
 import { placementNodes } from '../placement/cluster-layout.ts'
@@ -55,7 +56,7 @@ export function* planCluster(
     (id) => !request.joiningNodes.includes(id),
   )
   const registered = placementNodes(image, settings, leaving)
-  const obstacle = obstacleOf(registered, request)
+  const obstacle = obstacleOf(image, registered, request)
   if (obstacle !== undefined) return { ...NO_PLAN, obstacle }
   const topics = yield* existingTopics(context, request)
   const nodes = withEmptiedNodes(registered, image, topics, request.joiningNodes)
@@ -89,12 +90,19 @@ export function* planCluster(
 }
 
 function obstacleOf(
+  image: MetadataImage,
   nodes: readonly PlacementNode[],
   request: RebalancePlanRequest,
 ): string | undefined {
   if (request.goal === 'empty') return undefined
   if (request.goal !== 'rebalance') return `'${request.goal.slice(0, 50)}' is not a known goal`
   const down = nodes.find(({ state }) => state === 'down')?.id
+  if (down !== undefined && demotedNodes(image).has(down)) {
+    return (
+      `node ${down} is demoted because it is slow, so the result would not be even; see ` +
+      `\`odradek cluster health\`, or run \`odradek node remove ${down}\``
+    )
+  }
   if (down !== undefined) {
     return (
       `node ${down} is down or shutting down, so the result would not be even; start it, or ` +

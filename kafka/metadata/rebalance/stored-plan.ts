@@ -2,21 +2,17 @@
  * The rebalance in progress, as the metadata stores it. The plan is written once, and the state of
  * each move is derived from its partition, so a new controller continues where the last one
  * stopped.
- *
- * The plan is a config resource of a type that no client can name. A release that does not know
- * the type keeps and ignores it, so a rebalance does not prevent a rollback.
  */
+import { stateRecords, storedState } from '../image/cluster-state.ts'
 import {
   type ConfigOverrides,
   type MetadataImage,
-  overridesOf,
   type PartitionImage,
   topicById,
 } from '../image/image.ts'
 import type { MetadataRecord } from '../image/records.ts'
 import { wantedReplicas } from '../partitions/partition-change.ts'
 
-const RESOURCE_TYPE = 100
 const PLAN = 'plan'
 /** Lists the nodes that are being removed. It outlives the plan that empties them. */
 const NODES = 'nodes'
@@ -45,7 +41,7 @@ const parsed = new WeakMap<ConfigOverrides, StoredPlan>()
 
 /** Returns undefined if no rebalance is in progress. */
 export function storedPlan(image: MetadataImage): StoredPlan | undefined {
-  const values = overridesOf(image, RESOURCE_TYPE, PLAN)
+  const values = storedState(image, PLAN)
   if (!values.has('throttle')) return undefined
   let plan = parsed.get(values)
   if (plan === undefined) {
@@ -78,29 +74,15 @@ export function planRecords(
   }
   const values = new Map(chunks.map((text, chunk) => [`moves.${chunk}`, text]))
   if (chunks.length > 0) values.set('throttle', String(throttleBytesPerSecond))
-  return replacement(image, PLAN, values)
+  return stateRecords(image, PLAN, values)
 }
 
 export function leavingNodes(image: MetadataImage): number[] {
-  return idsIn(overridesOf(image, RESOURCE_TYPE, NODES).get('leaving'))
+  return idsIn(storedState(image, NODES).get('leaving'))
 }
 
 export function leavingRecords(image: MetadataImage, ids: readonly number[]): MetadataRecord[] {
-  return replacement(image, NODES, new Map(ids.length === 0 ? [] : [['leaving', ids.join()]]))
-}
-
-function replacement(
-  image: MetadataImage,
-  resourceName: string,
-  values: ConfigOverrides,
-): MetadataRecord[] {
-  const before = overridesOf(image, RESOURCE_TYPE, resourceName)
-  return [...new Set([...before.keys(), ...values.keys()])]
-    .filter((name) => before.get(name) !== values.get(name))
-    .map((name) => {
-      const value = values.get(name) ?? null
-      return { type: 'ConfigRecord', resourceType: RESOURCE_TYPE, resourceName, name, value }
-    })
+  return stateRecords(image, NODES, new Map(ids.length === 0 ? [] : [['leaving', ids.join()]]))
 }
 
 const idsIn = (text = ''): number[] => (text === '' ? [] : text.split(',').map(Number))

@@ -1,0 +1,54 @@
+/**
+ * The nodes that the controller has demoted because they are slow. A demoted node leads a partition
+ * only if no other in-sync replica can, and is in an ISR only if `min.insync.replicas` needs it.
+ */
+import { stateRecords, storedState } from './cluster-state.ts'
+import { supportsDemotion } from './features.ts'
+import type { MetadataImage } from './image.ts'
+import type { MetadataRecord } from './records.ts'
+
+/** These names are an interface: they appear in JSON and in metric labels. */
+export type SlowCause = 'disk' | 'link' | 'cpu'
+
+export interface Demotion {
+  /** A demotion ends with the registration that it names, so a restart ends it. */
+  readonly brokerEpoch: number
+  readonly cause: SlowCause
+  /** The directory of a slow disk, or the node at the other end of a slow link. */
+  readonly where: string
+  readonly delayMs: number
+  /** The same delay on the other nodes. */
+  readonly peerMs: number
+  /** How long the node must be well before it returns. */
+  readonly probationMs: number
+}
+
+export type Demotions = ReadonlyMap<number, Demotion>
+
+const RESOURCE = 'demoted'
+const NOBODY: Demotions = new Map()
+const parsed = new WeakMap<MetadataImage, Demotions>()
+
+/** Demotions apply only while every node could end them as the controller. */
+export const allowsDemotions = ({ brokers }: MetadataImage): boolean =>
+  [...brokers.values()].every(supportsDemotion)
+
+/** Returns the demotions that are in effect, by node ID. */
+export function demotedNodes(image: MetadataImage): Demotions {
+  const stored = storedState(image, RESOURCE)
+  if (stored.size === 0) return NOBODY
+  let demotions = parsed.get(image)
+  if (demotions === undefined) {
+    const all = [...stored].map(([id, text]) => [Number(id), JSON.parse(text) as Demotion] as const)
+    const current = all.filter(([id, one]) => image.brokers.get(id)?.epoch === one.brokerEpoch)
+    demotions = allowsDemotions(image) ? new Map(current) : NOBODY
+    parsed.set(image, demotions)
+  }
+  return demotions
+}
+
+/** Returns the records that replace all demotions. */
+export function demotionRecords(image: MetadataImage, demotions: Demotions): MetadataRecord[] {
+  const values = [...demotions].map(([id, one]) => [String(id), JSON.stringify(one)] as const)
+  return stateRecords(image, RESOURCE, new Map(values))
+}
