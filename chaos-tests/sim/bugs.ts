@@ -14,6 +14,7 @@
  */
 import { always, type Mutation, never, omit, replaceWith, rewrite, value } from './mutations.ts'
 import type { FaultName } from './runner/plan.ts'
+import { STREAMS_BUGS } from './streams-bugs.ts'
 
 export interface Bug {
   /** The ID in the `// Mutation test:` comment above the statement. */
@@ -40,8 +41,6 @@ const DIRECTORIES = 'chaos-tests/sim/scenarios/directories.test.js'
 const CLOCKS = 'chaos-tests/sim/scenarios/clocks.test.js'
 const SHARE_GROUPS = 'chaos-tests/sim/share/simulation.suite.js'
 const TOMBSTONES = 'replication/tombstones.test.js'
-const STREAMS = 'chaos-tests/streams/model.test.js'
-const OUTLIERS = 'libraries/streams/tasks/outliers.test.js'
 const MODEL = 'kafka/metadata/controller/controller-model.test.js'
 const CORRUPTION = 'chaos-tests/sim/scenarios/corruption.test.js'
 const JOURNAL = 'storage/log/journal/journal.test.js'
@@ -51,6 +50,7 @@ const TIER = 'chaos-tests/sim/scenarios/tier.test.js'
 const BACKUP = 'chaos-tests/sim/scenarios/backup.test.js'
 
 export const BUGS: readonly Bug[] = [
+  ...STREAMS_BUGS,
   {
     id: 'sweep-backup-object',
     name: 'the sweep deletes objects that a backup needs',
@@ -820,61 +820,5 @@ export const BUGS: readonly Bug[] = [
     file: 'storage/log/store/log-directory.js',
     mutation: omit,
     test: JOURNAL,
-  },
-  {
-    id: 'streams-follow-outlier',
-    name: 'an outlier moves the clock of its partition',
-    file: 'libraries/streams/time/partition-clock.js',
-    mutation: never,
-    test: STREAMS,
-  },
-  {
-    id: 'streams-past-witness',
-    name: 'a record from 1970 disproves a real gap',
-    file: 'libraries/streams/time/partition-clock.js',
-    mutation: never,
-    test: OUTLIERS,
-  },
-  {
-    id: 'streams-repeat-timer',
-    name: 'a timer repeats since 1970',
-    file: 'libraries/streams/flow/calls/each.js',
-    mutation: omit,
-    test: OUTLIERS,
-  },
-  {
-    id: 'streams-reopen-session',
-    name: 'a record reopens a closed session',
-    file: 'libraries/streams/flow/windows/session-windows.js',
-    mutation: value('0'),
-    test: STREAMS,
-  },
-  {
-    id: 'streams-expire-early',
-    name: 'an old timestamp expires a live row',
-    file: 'libraries/streams/flow/tables/deadlines.js',
-    mutation: value('timestampMs'),
-    test: OUTLIERS,
-  },
-  {
-    id: 'streams-skip-merge',
-    name: 'a record does not wait for earlier ones of other inputs',
-    file: 'libraries/streams/tasks/lane.js',
-    mutation: always,
-    test: STREAMS,
-  },
-  {
-    id: 'streams-skip-sort',
-    name: 'a repartitioned record does not wait for upstream tasks',
-    file: 'libraries/streams/tasks/sort-buffer.js',
-    mutation: value('true'),
-    test: STREAMS,
-  },
-  {
-    id: 'streams-keep-failed',
-    name: 'a step that fails keeps its changes',
-    file: 'libraries/streams/tasks/steps.js',
-    mutation: omit,
-    test: STREAMS,
   },
 ]

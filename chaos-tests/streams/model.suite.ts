@@ -3,6 +3,7 @@
  * every pair of operators. MODEL_SEEDS=2000-3999 runs others.
  */
 import assert from 'node:assert/strict'
+import { playForeign } from './model/foreign.ts'
 import { playModel } from './model/play.ts'
 import { OPERATORS } from './model/programs.ts'
 
@@ -27,6 +28,10 @@ describe('random stream programs', () => {
       }
     })
   }
+
+  it('match the keys and keep the rows that other programs have written', async () => {
+    for (let seed = first; seed <= Math.min(last, first + 500); seed++) await playForeign(seed)
+  })
 
   if (last - first + 1 < PAIRS) return
   it('have had each operator after each other one', () => {

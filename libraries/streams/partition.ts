@@ -31,6 +31,8 @@ export type SampleNote = readonly [count: number, rows: number, results: number]
 export interface Notes {
   /** The name of the table whose changelog has the topic's rows as of the offset. */
   readonly loggedAs?: string
+  /** Whether that changelog has the rows as they were written, which version 0.2 did not keep. */
+  readonly hasWholeRows?: true
   /** The handlers that are known to write to input topics, as `HANDLER TOPIC`. */
   readonly loops?: readonly string[]
   /** The operators that releases have added to tables, and that the committer's program has. */

@@ -37,7 +37,7 @@ import { StateDirectories } from './state/state-directories.ts'
 import { StoreCopies } from './state/store-copies.ts'
 import { StoreOpener } from './state/store-opener.ts'
 import { StoredTopology } from './stored-topology.ts'
-import { rewriterOf } from './stores/schema-codecs.ts'
+import { topicSourceOf } from './stores/foreign-records.ts'
 import { sourceOf } from './stores/store-form.ts'
 import { loadStores, type StoreAccess } from './task-stores.ts'
 import type { Queries, Remote } from './tasks/queries.ts'
@@ -267,8 +267,8 @@ export class Run implements Holder {
     const changelog = store.isCopy ? this.#topics.facts.backupOf(store) : undefined
     if (changelog !== undefined)
       return this.#copies.rowsOf({ name: store.name, changelog }, partition)
-    const rewrite = store.isCopy ? rewriterOf(store, this.#tasks.waiter) : undefined
-    const rows = await this.#copies.rowsOf({ ...sourceOf(store), rewrite }, partition)
+    const source = store.isCopy ? topicSourceOf(store, this.#tasks.waiter) : sourceOf(store)
+    const rows = await this.#copies.rowsOf(source, partition)
     expireCopy(store, rows)
     return rows
   }

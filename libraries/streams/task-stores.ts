@@ -5,15 +5,17 @@ import type { Definition } from './graph/definition.ts'
 import type { Backfill, LoadedStore, Node } from './graph/graph.ts'
 import type { Position } from './partition.ts'
 import type { CommittedStore, StoredValue, StoreSource } from './state/committed-store.ts'
+import { isRowCodec, topicSourceOf } from './stores/foreign-records.ts'
 import { RowSample, type Verdict } from './stores/row-sample.ts'
-import { rewriterOf, type SchemaWaiter } from './stores/schema-codecs.ts'
-import type { Store } from './stores/store.ts'
+import type { SchemaWaiter } from './stores/schema-codecs.ts'
+import { hasPlainKeys, type Store } from './stores/store.ts'
 import { sourceOf } from './stores/store-form.ts'
 import { loadStore } from './tasks/load.ts'
 import { builtKeyOf, followerIn, type Topology, topologyTopicOf } from './topology.ts'
 
 /** The samples are noted in the metadata of an offset, which is limited to 4 KiB. */
 const SAMPLES_MAX = 12
+const FIRST_KEYS = 200
 
 export interface StoreAccess {
   /** Restores a store up to the changelog offset `end`, or to the end of the changelog. */
@@ -53,7 +55,11 @@ export async function loadStores(
       }
       samples.push(sample)
     }
-    return [store!.name, { ...own, samples, ...(backfill && { backfill }) }] as const
+    const firstKeys: string[] = []
+    for await (const [key] of hasPlainKeys(store!) ? own.committed.entries() : []) {
+      if (firstKeys.push(key) === FIRST_KEYS) break
+    }
+    return [store!.name, { ...own, samples, firstKeys, ...(backfill && { backfill }) }] as const
   })
   return new Map<string, LoadedStore>(await Promise.all(loaded))
 }
@@ -127,7 +133,7 @@ async function backfillOf(
 async function loadTable(access: StoreAccess, app: Definition, store: Store, position: Position) {
   const { topic, partition, offset, loggedAs } = position
   const changelog = access.backupOf(store)
-  const source = { ...sourceOf(store), rewrite: rewriterOf(store, access.waiter) }
+  const source = topicSourceOf(store, access.waiter)
   if (changelog === undefined) return { committed: await access.open(source, partition, offset) }
   const backup = { name: store.name, changelog }
   // Every release keeps the changelog of a table whose topic is not compacted up to date.
@@ -137,19 +143,59 @@ async function loadTable(access: StoreAccess, app: Definition, store: Store, pos
     (loggedAs === undefined &&
       !access.isCompacted(topic) &&
       !(await access.isEmpty(backup, partition)))
-  if (isCurrent) return { committed: await access.open(backup, partition) }
+  const isWhole = offset === 0 || position.hasWholeRows === true || !isRowCodec(store.value)
+  if (isCurrent && isWhole) return { committed: await access.open(backup, partition) }
   const rows = new Map<string, StoredValue | null>()
-  const onGap = () => warnOfLostRows(access, app, store, position)
+  const onGap = () => isCurrent || warnOfLostRows(access, app, store, position)
   const copy = await access.open({ ...source, onGap }, partition, offset)
   for await (const [key, kept] of copy.entries()) rows.set(key, kept)
   await copy.close()
   const committed = await access.open(backup, partition)
-  for await (const [key] of committed.entries()) if (!rows.has(key)) rows.set(key, null)
-  committed.write(rows, 0)
-  const seed = Array.from(rows, ([storeKey, kept]) => {
+  const changes = isCurrent ? await wholeRowsOf(access, app, store, committed, rows) : rows
+  if (!isCurrent) {
+    for await (const [key] of committed.entries()) if (!rows.has(key)) rows.set(key, null)
+  }
+  committed.write(changes, 0)
+  const seed = Array.from(changes, ([storeKey, kept]) => {
     return { storeKey, kept, timestampMs: kept?.timestampMs ?? 0 }
   })
   return { committed, seed }
+}
+
+/**
+ * Version 0.2 stored only what its codec had decoded. Returns the rows of the topic that replace
+ * such rows. The operators that follow the table keep what they have received.
+ */
+async function wholeRowsOf(
+  access: StoreAccess,
+  app: Definition,
+  store: Store,
+  committed: CommittedStore,
+  inTopic: ReadonlyMap<string, StoredValue | null>,
+): Promise<Map<string, StoredValue>> {
+  const nodes = app.parts.flatMap((part) => part.nodes)
+  const hasTime = nodes.some((node) => node.store === store && node.source?.time !== undefined)
+  const whole = new Map<string, StoredValue>()
+  for await (const [key, { value, timestampMs }] of committed.entries()) {
+    const row = inTopic.get(key)
+    // A row with another timestamp has been dead-lettered.
+    if (!row || row.value === value || !(hasTime || row.timestampMs === timestampMs)) continue
+    whole.set(key, { value: row.value, timestampMs })
+  }
+  const followers = nodes.filter(({ follows, inputs }) => {
+    return follows !== undefined && inputs.some((edge) => edge.node.store === store)
+  })
+  for (const { follows } of whole.size === 0 ? [] : followers) {
+    access.log(
+      `${follows!.name} has the rows of ${store.name} without the fields that their schema ` +
+        'lacked; give both new names when the program needs those fields',
+      { event: 'streams.state_reused', operator: follows!.name },
+    )
+  }
+  // These operators refer to each row by a hash of its stored bytes.
+  return followers.some(({ kind }) => kind === 'subscribe' || kind === 'groupBy')
+    ? new Map()
+    : whole
 }
 
 /**

@@ -6,8 +6,9 @@ import { topicExists } from '../client/admin/setup.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { Fetcher } from '../client/fetcher.ts'
 import { changelogOf, type Definition, hasDependents } from './graph/definition.ts'
-import { type Part, topicsOf } from './graph/graph.ts'
+import { type Part, type Source, topicsOf } from './graph/graph.ts'
 import { CLOCK_KEY, PREFIX, storeKey } from './state/layout.ts'
+import { ownKeyOf } from './stores/foreign-records.ts'
 import type { Store } from './stores/store.ts'
 import { KeyRules, type Partitioner } from './tasks/key-rules.ts'
 import type { TopicFacts } from './tasks/task-manager.ts'
@@ -28,6 +29,8 @@ export class ClusterTopics implements TopicFacts {
   /** The topics of tables that lose no rows to retention. */
   readonly #compacted = new Set<string>()
   readonly #partitioners = new Map<string, Partitioner>()
+  /** The changelogs of the sub-topologies whose keys follow no known partitioner. */
+  readonly #unplaced = new Set<string>()
   /** The sub-topologies whose partitioner matters but has not been determined yet. */
   #undecided: readonly Part[]
 
@@ -63,6 +66,10 @@ export class ClusterTopics implements TopicFacts {
 
   partitionerOf(topic: string): Partitioner | undefined {
     return this.#partitioners.get(topic)
+  }
+
+  hasUnknownPlacement(topic: string): boolean {
+    return this.#unplaced.has(topic)
   }
 
   backupOf(store: Store): string | undefined {
@@ -127,7 +134,7 @@ export class ClusterTopics implements TopicFacts {
   async readPartitioners(): Promise<void> {
     for (const part of this.#undecided) {
       for (const { source } of part.sources) {
-        if (source!.isOwn || !(await this.#readPartitioner(part, source!.topic.name))) continue
+        if (source!.isOwn || !(await this.#readPartitioner(part, source!.topic))) continue
         this.#undecided = this.#undecided.filter((one) => one !== part)
         break
       }
@@ -135,11 +142,15 @@ export class ClusterTopics implements TopicFacts {
   }
 
   /** Returns false if the keys in the external topic do not tell yet. */
-  async #readPartitioner(part: Part, name: string): Promise<boolean> {
-    const { isDecided, other } = await this.#sample(name, (key) => key)
+  async #readPartitioner(part: Part, { name, key: codec }: Source['topic']): Promise<boolean> {
+    // A schema may not be loaded yet, so such keys are taken as they were written.
+    const isPlain = codec !== undefined && codec.framing === undefined
+    const rules = await this.#sample(name, (key) => (isPlain ? ownKeyOf(codec, key, []) : key))
+    const { isDecided, other } = rules
+    const changelogs = part.stores.map(({ store }) => store!.changelog)
+    if (rules.name === undefined) for (const topic of changelogs) this.#unplaced.add(topic)
     if (other === undefined) return isDecided || this.partitionCount(name) < 2
     if (part.sources.some((node) => node.source!.isOwn)) await this.#checkState(part, name)
-    const changelogs = part.stores.map(({ store }) => store!.changelog)
     for (const topic of [...topicsOf(part), ...changelogs]) this.#partitioners.set(topic, other)
     return true
   }

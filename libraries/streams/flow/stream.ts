@@ -19,6 +19,7 @@ import { type Edge, type Node, type Part, partsOf, type RecordInfo } from '../gr
 import { withPendingStores } from '../graph/stages.ts'
 import { ValueGuard } from '../graph/value-guard.ts'
 import type { StoreKind } from '../state/layout.ts'
+import { rowCodecOf, withSortedProperties } from '../stores/foreign-records.ts'
 import { entryCodec } from '../stores/pending.ts'
 import { type Store, windowedKeys } from '../stores/store.ts'
 import type { Fold } from '../stores/store-cache.ts'
@@ -517,7 +518,7 @@ export class Flow {
   table<K, V>(name: string, topic: Topic<K, V>, options: TableOptions): Table<K, V> {
     noteOptions(name, options, TABLE_OPTIONS)
     const { key } = topic as AnyTopic
-    const value = keptValueOf(topic as AnyTopic)
+    const value = rowCodecOf(keptValueOf(topic as AnyTopic))
     if (key === undefined)
       throw new UserError(`cannot read ${topic.name} as a table: it has no key codec`)
     if (options.global === true) return this.#global(name, topic as AnyTopic, options) as never
@@ -549,7 +550,7 @@ export class Flow {
   #global(name: string, topic: AnyTopic, options: TableOptions): GlobalTable<unknown, unknown> {
     const other = Object.keys(options).find((option) => option !== 'global')
     if (other !== undefined) throw new UserError(`${other} does not apply to global table ${name}`)
-    const own = this.#store('table', name, topic.key!, topic.value)
+    const own = this.#store('table', name, withSortedProperties(topic.key!), topic.value)
     const store = { ...own, changelog: topic.name, isCopy: true, isPlaced: false, isGlobal: true }
     const table = { name, isGlobal: true } as const
     this.globals.push(store)

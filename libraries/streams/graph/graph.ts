@@ -166,6 +166,8 @@ export interface LoadedStore {
   readonly backfill?: Backfill
   /** The rows that the changelog of a table lacks. The task writes them and empties the list. */
   readonly seed?: Omit<Change, 'key' | 'value'>[]
+  /** Some of the keys, by which to check how they were partitioned. */
+  readonly firstKeys?: readonly string[]
   /** For a table, a sample of its rows for each function that other state depends on. */
   readonly samples?: readonly RowSample[]
 }

@@ -8,7 +8,7 @@
  */
 import { UserError } from '../../../base/errors.ts'
 import type { RecordHeader } from '../../../base/wire/batch/records.ts'
-import type { BatchReader, ConsumedRecord } from '../../client/fetched-batches.ts'
+import type { BatchReader } from '../../client/fetched-batches.ts'
 import type { Log } from '../../client/observe/log.ts'
 import { type Codec, NotReadyError, whenReady } from '../../client/topics/codec.ts'
 
@@ -84,34 +84,4 @@ export class SchemaWaiter {
   close(): void {
     this.#isClosed = true
   }
-}
-
-/** Returns a function that encodes the records of a table's topic as its store would. */
-export function rewriterOf(store: Codecs, waiter: SchemaWaiter) {
-  if (!hasSchemas(store)) return undefined
-  return (record: ConsumedRecord): Promise<ConsumedRecord> =>
-    waiter.run(() => ({
-      ...record,
-      key: record.key && rewritten(store.key!, record.key, record.headers),
-      value: record.value && rewritten(store.value, record.value, record.headers),
-    }))
-}
-
-/**
- * Encodes a key or value with the codec's own schema, unless it is invalid. Throws NotReadyError.
- */
-export function rewritten(
-  codec: Codec<unknown>,
-  bytes: Buffer,
-  headers: readonly RecordHeader[],
-): Buffer {
-  if (codec.decodeWithHeaders === undefined) return bytes
-  let value: unknown
-  try {
-    value = codec.decodeWithHeaders(bytes, headers)
-  } catch (error) {
-    if (error instanceof NotReadyError) throw error
-    return bytes
-  }
-  return Buffer.from(codec.encode(value))
 }

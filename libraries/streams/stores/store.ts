@@ -41,6 +41,11 @@ export interface Store {
   readonly accepts?: (key: Buffer, value: Buffer | null) => boolean
 }
 
+/** Whether the keys of a store are those by which its entries were partitioned. */
+export function hasPlainKeys({ kind, isPlaced }: Store): boolean {
+  return kind === 'table' && isPlaced
+}
+
 /** The codec of keys that have a window. They stay in the partition of their inner key. */
 interface WindowedKeys extends Codec<unknown> {
   readonly inner: Codec<unknown>

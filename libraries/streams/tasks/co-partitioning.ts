@@ -1,29 +1,266 @@
-/** Checks that the topics of a task put equal keys in the same partition. */
+/**
+ * Checks that keys which decode to equal values meet in one task, whoever has written them.
+ *
+ * A key that cannot meet its equals is a stray, and is logged. If strays are common, the cause is a
+ * producer's partitioner or encoding, and the application stops.
+ */
+import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import { UserError } from '../../../base/errors.ts'
+import { partitionForKey } from '../../client/partitioner.ts'
 import { encodeText } from '../../client/topics/codec.ts'
+import type { TaskContext } from '../graph/graph.ts'
+import { ownKeyOf } from '../stores/foreign-records.ts'
+import type { Store } from '../stores/store.ts'
 import type { Input } from './input.ts'
+import { isPlacedByRule, KeyRules, type Partitioner } from './key-rules.ts'
 
-/** Samples an input's current record. Throws UserError if its key belongs elsewhere in a topic. */
-export function checkCoPartitioning(input: Input, all: readonly Input[], count: number): void {
-  const key = input.record.keyBytes
-  if (key === null) return
-  if (count > 1) checkWindows(input)
-  if (count > 1 || input.nodes[0]!.source!.handler !== undefined) checkCodecs(input, key)
-  input.rules.sample(key, input.index, count)
-  if (input.isOwn) return
-  const other = all.find((one) => !one.isOwn && !one.rules.agreesWith(input.rules))
-  if (other === undefined) return
-  const [one, two] = [other, input].map(({ topic, rules }) => {
-    return `${topic} (${rules.name ?? 'custom'})`
-  })
-  throw new UserError(
-    `topics ${one} and ${two} use different partitioners, so they are not co-partitioned; ` +
-      'repartition one with keyBy, or set partitioner=murmur2_random in its producer',
+/** The rows of a table are all checked. Of a stream, the first ones are, and then a sample. */
+const FIRST_RECORDS = 2000
+const RECORDS_PER_SAMPLE = 17
+/** The limits on the keys and on the sets of property names that are remembered for each topic. */
+const HOMES_MAX = 5000
+const HOME_KEY_BYTES_MAX = 256
+const ORDERS_MAX = 100
+/** The application stops if this fraction of the recent keys are strays, and more than one. */
+const STRAY_FRACTION = 1 / 4
+const RECENT_KEYS = 1000
+const KEY_CHARACTERS_MAX = 200
+
+export interface PlacementFacts {
+  partitionCount(topic: string): number
+  /** Returns the partitioner of a topic, if it is known not to be the default one. */
+  partitionerOf(topic: string): Partitioner | undefined
+  /** Whether a topic has had too few keys to tell which partitioner its sub-topology must use. */
+  isUndecidedFor?(topic: string): boolean
+}
+
+/** Counts the strays among the keys that could be compared with others. */
+class Strays {
+  #checkedCount = 0
+  #strayCount = 0
+  readonly #strays = new Set<string>()
+
+  /** Returns true if the key is a stray, and strays are common. */
+  add(key: Buffer, isStray: boolean): boolean {
+    if (++this.#checkedCount >= RECENT_KEYS) this.#forget()
+    if (!isStray) return false
+    if (!this.#strays.has(textOf(key))) this.#strayCount++
+    this.#strays.add(textOf(key))
+    return this.#strayCount >= Math.max(2, STRAY_FRACTION * this.#checkedCount)
+  }
+
+  #forget(): void {
+    this.#checkedCount /= 2
+    this.#strayCount /= 2
+    this.#strays.clear()
+  }
+}
+
+/** What this process has seen of the keys of one topic. */
+class TopicKeys {
+  readonly rules = new KeyRules()
+  /** The partition in which each key was last seen. */
+  readonly homes = new Map<string, number>()
+  /** The first order in which each set of property names was seen. */
+  readonly #orders = new Map<string, string>()
+  readonly ordering = new Strays()
+  readonly placement = new Strays()
+  recordCount = 0
+
+  /** Notes where a key is, and returns the partition in which it was before. */
+  onHome(key: Buffer, partition: number, count: number): number {
+    const text = textOf(key)
+    const before = this.homes.get(text)
+    const hasRoom = this.homes.size < HOMES_MAX && key.length <= HOME_KEY_BYTES_MAX
+    if (before !== undefined || hasRoom) this.homes.set(text, partition)
+    this.rules.sample(key, partition, count)
+    return before ?? partition
+  }
+
+  onOrders(objects: readonly string[][]): void {
+    for (const names of objects) {
+      const set = String(names.toSorted())
+      if (!this.#orders.has(set) && this.#orders.size < ORDERS_MAX)
+        this.#orders.set(set, `${names}`)
+    }
+  }
+
+  hasOtherOrder(objects: readonly string[][]): boolean {
+    return objects.some((names) => {
+      return (this.#orders.get(String(names.toSorted())) ?? String(names)) !== String(names)
+    })
+  }
+}
+
+/** A key as the input's codec encodes it. Its offset is -1 if it comes from a store. */
+interface Found {
+  readonly input: Input
+  readonly key: Buffer
+  readonly offset: number
+}
+
+export class CoPartitioning {
+  readonly #facts: PlacementFacts
+  readonly #warn: TaskContext['warn']
+  readonly #topics = new Map<string, TopicKeys>()
+
+  constructor(facts: PlacementFacts, warn: TaskContext['warn']) {
+    this.#facts = facts
+    this.#warn = warn
+  }
+
+  /** Checks the key of an input's current record. Throws UserError. */
+  check(input: Input): void {
+    const { topic, plan, record } = input
+    const keys = this.#keysOf(topic)
+    const isDue = ++keys.recordCount <= FIRST_RECORDS || keys.recordCount % RECORDS_PER_SAMPLE === 0
+    const written = isDue || plan.isTable ? record.keyBytes : null
+    const codec = plan.nodes[0]!.source!.topic.key
+    if (written === null || codec === undefined) return
+    const count = this.#facts.partitionCount(topic)
+    if (count > 1) checkWindows(input)
+    const isHandled = plan.nodes[0]!.source!.handler !== undefined
+    if (keys.recordCount <= FIRST_RECORDS && (count > 1 || isHandled)) checkCodecs(input, written)
+    this.#compare({
+      input,
+      key: ownKeyOf(codec, written, record.rawHeaders),
+      offset: record.offset,
+    })
+  }
+
+  /** Checks keys that a store of a task has had since before its start. Throws UserError. */
+  checkStored(inputs: readonly Input[], { changelog }: Store, keys: readonly string[]): void {
+    const input = inputs.find(({ topic, plan }) => topic === changelog && plan.meets !== undefined)
+    const count = this.#facts.partitionCount(inputs[0]!.topic)
+    for (const key of keys.map(bytesOf)) {
+      if (input !== undefined) this.#compare({ input, key, offset: -1 })
+      else {
+        this.#keysOf(changelog).onOrders(propertyNamesIn(key))
+        this.#keysOf(changelog).onHome(key, inputs[0]!.index, count)
+      }
+    }
+  }
+
+  #compare(found: Found): void {
+    const { topic, plan, isOwn } = found.input
+    if (plan.nodes[0]!.source!.topic.key!.name === 'json') this.#compareOrders(found)
+    const count = this.#facts.partitionCount(topic)
+    if (count < 2 || (isOwn && plan.meets!.length === 0)) return
+    const own = isOwn ? topic : plan.meets!.find((one) => one.isOwn)?.name
+    if (own === undefined) this.#compareHomes(found, count)
+    else this.#compareWithOwn(found, own, count)
+  }
+
+  /** Stores compare JSON keys as text, in which the order of the properties matters. */
+  #compareOrders(found: Found): void {
+    const { topic, plan } = found.input
+    const keys = this.#keysOf(topic)
+    const objects = propertyNamesIn(found.key)
+    keys.onOrders(objects)
+    const other = [topic, ...plan.meets!.map(({ name }) => name)].find((name) => {
+      return this.#keysOf(name).hasOtherOrder(objects)
+    })
+    const problem = other && `has its properties in another order than keys of ${other} have`
+    this.#judge(found, keys.ordering, problem)
+  }
+
+  /** A key that meets repartitioned ones must be where the application itself would put it. */
+  #compareWithOwn(found: Found, own: string, count: number): void {
+    const { key, input } = found
+    const expected = (this.#facts.partitionerOf(own) ?? partitionForKey)(key, count)
+    const isPlaced =
+      expected === input.index ||
+      (this.#facts.isUndecidedFor?.(own) === true && isPlacedByRule(key, input.index, count))
+    const other = input.isOwn ? input.plan.meets![0]!.name : own
+    const problem = isPlaced ? undefined : elsewhere(other, expected)
+    this.#judge(found, this.#keysOf(input.topic).placement, problem)
+  }
+
+  /** Topics of other programs may have any partitioner, as long as it is the same. */
+  #compareHomes(found: Found, count: number): void {
+    const { key, input } = found
+    const keys = this.#keysOf(input.topic)
+    const { rules } = keys
+    const isSampled = !rules.isKnown
+    const before = keys.onHome(key, input.index, count)
+    // Adding partitions to a topic has this effect too, so the application continues.
+    if (before !== input.index) {
+      this.#report(found, `has also been in partition ${before}; repartition the topic with keyBy`)
+    }
+    for (const { name } of input.plan.meets!) {
+      const other = this.#keysOf(name)
+      if (isSampled && (rules.excludes(other.rules, count) || other.rules.excludes(rules, count))) {
+        throw new UserError(
+          `topics ${name} (${other.rules.name ?? 'custom'}) and ${input.topic} ` +
+            `(${rules.name ?? 'custom'}) are not co-partitioned, because their producers use ` +
+            `different partitioners or encode keys differently; ${remedyFor(input)}`,
+        )
+      }
+      const home = other.homes.get(textOf(key))
+      if (home === undefined) continue
+      this.#judge(found, keys.placement, home === input.index ? undefined : elsewhere(name, home))
+    }
+  }
+
+  #judge(found: Found, strays: Strays, problem: string | undefined): void {
+    const isCommon = strays.add(found.key, problem !== undefined)
+    // Mutation test: streams-ignore-stray
+    if (isCommon) throw new UserError(`${describe(found)} ${problem}; ${remedyFor(found.input)}`)
+    if (problem !== undefined) this.#report(found, problem)
+  }
+
+  #report(found: Found, problem: string): void {
+    const { topic, index: partition } = found.input
+    const fields = { event: 'streams.key_misplaced', topic, partition, offset: found.offset }
+    this.#warn(`${describe(found)} ${problem}`, fields)
+  }
+
+  #keysOf(topic: string): TopicKeys {
+    if (!this.#topics.has(topic)) this.#topics.set(topic, new TopicKeys())
+    return this.#topics.get(topic)!
+  }
+}
+
+function describe({ input, key, offset }: Found): string {
+  const text = key.toString('utf8', 0, KEY_CHARACTERS_MAX)
+  return `the key ${text} in ${input.topic}-${input.index}${offset < 0 ? '' : ` offset ${offset}`}`
+}
+
+function elsewhere(topic: string, partition: number): string {
+  return (
+    `is not co-partitioned with ${topic}, which has it in partition ${partition}, because a ` +
+    'producer uses another partitioner or encodes keys differently'
   )
 }
 
+function remedyFor({ topic, plan }: Input): string {
+  const isJson = plan.nodes[0]!.source!.topic.key!.name === 'json'
+  const order = isJson ? ', each time with a function that lists the properties in one order' : ''
+  return (
+    `repartition ${topic} and the topics that it meets: a stream with keyBy, and a table by ` +
+    `copying it with updates().to(copy) and reading the copy${order}. A table that is only ` +
+    'looked up can instead have { global: true }'
+  )
+}
+
+/** Returns the property names of each object in a JSON key that has more than one. */
+function propertyNamesIn(key: Buffer): string[][] {
+  const found: string[][] = []
+  if (!key.includes('{')) return found
+  try {
+    JSON.parse(key.toString(), (_, value: unknown) => {
+      const isObject = typeof value === 'object' && value !== null && !Array.isArray(value)
+      if (isObject && Object.keys(value).length > 1) found.push(Object.keys(value))
+      return value
+    })
+  } catch {
+    // The record fails when it is decoded.
+  }
+  return found
+}
+
 function checkWindows({ plan, topic }: Input): void {
-  const other = plan.sameKeys.find(({ hasOtherWindows }) => hasOtherWindows)
+  const other = plan.meets!.find(({ hasOtherWindows }) => hasOtherWindows)
   if (other === undefined) return
   throw new UserError(
     `topics ${topic} and ${other.name} are not co-partitioned, because the results of a window ` +
@@ -33,8 +270,8 @@ function checkWindows({ plan, topic }: Input): void {
 
 function checkCodecs({ plan, topic }: Input, bytes: Buffer): void {
   const own = plan.nodes[0]!.source!.topic.key!
-  const other = plan.sameKeys.find(({ key: codec, hasOtherWindows }) => {
-    if (hasOtherWindows) return false
+  const other = plan.meets!.find(({ key: codec, hasOtherWindows }) => {
+    if (hasOtherWindows || codec === own) return false
     try {
       const key = own.decode(bytes)
       return encodeText(codec, key) !== encodeText(own, key)

@@ -3,7 +3,8 @@
 import { textOf } from '../../../base/byte-text.ts'
 import type { ConsumedRecord } from '../../client/fetched-batches.ts'
 import { MemoryStore } from '../state/memory-store.ts'
-import { rewriterOf, type SchemaWaiter } from '../stores/schema-codecs.ts'
+import { rewriterOf } from '../stores/foreign-records.ts'
+import type { SchemaWaiter } from '../stores/schema-codecs.ts'
 import type { Store } from '../stores/store.ts'
 import { type Change, decoded } from '../stores/store-cache.ts'
 import type { Drops } from './drops.ts'
@@ -29,7 +30,7 @@ export class GlobalTables {
     return this.#rows.get(store)
   }
 
-  /** Applies records in order. Without schema codecs, it has done so when it returns. */
+  /** Applies records in order. */
   async apply(records: readonly ConsumedRecord[]): Promise<void> {
     for (const store of this.#rows.keys()) {
       const rewrite = rewriterOf(store, this.#waiter)

@@ -38,7 +38,6 @@ import {
 import { loopStampOf, stampOf } from '../time/stamp-headers.ts'
 import type { WallClock } from '../time/wall-clock.ts'
 import { InputRecord } from './input-record.ts'
-import { KeyRules } from './key-rules.ts'
 import type { InputPlan } from './plan.ts'
 import { RecordQueue } from './record-queue.ts'
 import { SortBuffer } from './sort-buffer.ts'
@@ -87,7 +86,6 @@ export class Input {
   /** The current record. */
   readonly record: InputRecord
   readonly fetches = new FetchProgress()
-  readonly rules = new KeyRules()
   /** Set if the application writes the topic, whose records are then sorted by their stamps. */
   readonly buffer: SortBuffer | undefined
   /** When the current or last record arrived, or the input was opened. */
@@ -271,7 +269,7 @@ export class Input {
     for (const [at, one] of tail.entries()) {
       const clockMs = Number(last?.timeMs ?? this.moment!.ms)
       if (one.timeMs < clockMs) continue
-      let verdict = this.plan.hasOutliers
+      let verdict = this.#mayBeOutlier(one.timeMs)
         ? verdictOf(clockMs, one.timeMs, (index) => tail[at + 1 + index])
         : 'real'
       if (verdict === 'undecided') verdict = this.#settle(one.timeMs, one.arrivedMs)
@@ -399,7 +397,8 @@ export class Input {
     if (this.buffer?.moment === undefined && !(hasFailed && this.#deps.hasKafkaTime)) {
       assert(this.moment.ms >= this.#clock.reachedMs, "a partition's clock never goes back")
       const { ms } = this.moment
-      const timeMs = this.plan.hasOutliers && !hasFailed ? this.#validMs : -1
+      const validMs = this.plan.isUnordered ? Math.max(this.#validMs, ms) : this.#validMs
+      const timeMs = this.plan.hasOutliers && !hasFailed ? validMs : -1
       const finding = this.#clock.pass(this.record.offset, timeMs, ms, this.arrivedMs)
       if (finding) this.#deps.onTimeFinding({ topic: this.topic, partition: this.index }, finding)
       this.#feed!.onActive(ms)
@@ -433,7 +432,7 @@ export class Input {
     if (this.plan.mayLoop) this.#checkLoop(reader)
     this.#feed ??= new Feed(-1)
     const clockMs = Math.max(0, this.#clock.reachedMs)
-    const isJump = this.plan.hasOutliers && this.#validMs > clockMs + JUMP_MS
+    const isJump = this.#validMs > clockMs + JUMP_MS && this.#mayBeOutlier(this.#validMs)
     const verdict = isJump ? this.#judge(isEndKnown) : 'real'
     if (verdict === 'undecided') {
       this.#state = 'undecided'
@@ -449,6 +448,16 @@ export class Input {
     const isValid = this.isOwn || record.findTime(this.#clock.reachedMs)
     const { timestampMs } = record
     return isValid && this.aheadMs(timestampMs, this.plan.maxAheadMs) === 0 ? timestampMs : -1
+  }
+
+  /** The rows of a table with `time` can be in any order, so only the wall clock can doubt one. */
+  #mayBeOutlier(timeMs: EventMs): boolean {
+    return this.plan.hasOutliers && (!this.plan.isUnordered || this.isFuture(timeMs))
+  }
+
+  /** Whether a time is clearly ahead of the wall clock. */
+  isFuture(timeMs: number): boolean {
+    return this.#deps.isClockStopped?.() !== true && this.aheadMs(timeMs, JUMP_MS) > 0
   }
 
   /** Judges the jump of the current record. */
@@ -468,10 +477,9 @@ export class Input {
   /** Judges a jump for which the fetched records are too few. */
   #settle(timeMs: EventMs, arrivedMs: WallMs): Verdict {
     if (!this.fetches.isAtEnd(this.readTo)) return 'undecided'
-    const isFuture = this.#deps.isClockStopped?.() !== true && this.aheadMs(timeMs, JUMP_MS) > 0
     // The wait ends with a fetch, so that an outage does not count as silence.
     const nowMs = Math.max(arrivedMs, this.fetches.atEndMs)
-    return this.#clock.settle(timeMs, arrivedMs, nowMs, isFuture)
+    return this.#clock.settle(timeMs, arrivedMs, nowMs, this.isFuture(timeMs))
   }
 
   #witnessOf(reader: BatchReader): Witness {

@@ -4,7 +4,7 @@
  * otherwise joins would silently miss matches.
  */
 
-import { textOf } from '../../../base/byte-text.ts'
+import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import { partitionForKey } from '../../client/partitioner.ts'
 
 export type Partitioner = (key: Uint8Array, partitionCount: number) => number
@@ -17,13 +17,14 @@ const RULES = [
 ]
 
 export class KeyRules {
-  readonly #keys = new Set<string>()
+  /** The partition of each sampled key. */
+  readonly #keys = new Map<string, number>()
   /** The partitioners that are consistent with every key seen so far. */
   #rules = RULES
 
   sample(key: Uint8Array, partition: number, count: number): void {
     if (this.isKnown || count < 2) return
-    this.#keys.add(textOf(key))
+    this.#keys.set(textOf(key), partition)
     this.#rules = this.#rules.filter(({ partitionOf }) => partitionOf(key, count) === partition)
   }
 
@@ -47,12 +48,21 @@ export class KeyRules {
     return this.#rules[0]?.name
   }
 
-  /** Whether the two topics may use the same partitioner. */
-  agreesWith(other: KeyRules): boolean {
-    if (!this.isKnown || !other.isKnown) return true
-    if (this.#rules.length === 0 && other.#rules.length === 0) return true
-    return this.#rules.some((rule) => other.#rules.includes(rule))
+  /** Whether this topic follows a known partitioner, and more than one key of another does not. */
+  excludes(other: KeyRules, count: number): boolean {
+    if (!this.isKnown || this.#rules.length === 0) return false
+    return this.#rules.every(({ partitionOf }) => {
+      const misplaced = [...other.#keys].filter(
+        ([key, at]) => partitionOf(bytesOf(key), count) !== at,
+      )
+      return misplaced.length > 1
+    })
   }
+}
+
+/** Whether a known partitioner puts a key in a partition. */
+export function isPlacedByRule(key: Uint8Array, partition: number, count: number): boolean {
+  return RULES.some(({ partitionOf }) => partitionOf(key, count) === partition)
 }
 
 const CRC32_POLYNOMIAL = 0xedb88320

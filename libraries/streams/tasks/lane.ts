@@ -154,6 +154,7 @@ export class Lane {
     if (input?.plan.isReadAhead === true) return this.#worker.process(input)
     const moment = source.moment!
     if (moment.ms > this.#worker.untilMs && input?.isOwn === false) return false
+    if ('deliver' in source && source.isEarly(moment) && !this.inputs.some(hasRecord)) return false
     if (!this.#worker.mayStart(moment.ms)) return false
     if (this.#settledAt === undefined) {
       const due = this.#dueBefore(moment)
@@ -343,4 +344,5 @@ export class Lane {
   }
 }
 
+const hasRecord = (input: Input): boolean => input.moment !== undefined
 const isWaiting = (input: Input): boolean => input.isWaiting

@@ -103,6 +103,26 @@ describe('a record that is ahead of its partition', () => {
       assert.deepEqual(d.read(dead), [{ key: 'a', value: rows[5]![2] }])
   })
 
+  for (const hasTime of [false, true]) {
+    it(`expires no other rows of a table ${hasTime ? 'with' : 'without'} time`, async () => {
+      const shop = app('shop', (t) => {
+        const live = t
+          .table('rows', events, hasTime ? { time: (ms) => ms } : {})
+          .expire('live', '10m')
+        return { counts: live.groupBy('all', () => 'all', string).count('counts') }
+      })
+      const d = driver(shop, { partitions: 1, startMs: NOW_MS })
+      const send = (key: string, ms: number) => d.send(events, key, ms, { timestampMs: ms })
+      await d.advance('1s')
+      await send('wrong', NOW_MS + 30 * MINUTE)
+      for (const key of ['a', 'b']) await send(key, NOW_MS + SECOND)
+      await send('wrong too', NOW_MS + 31 * MINUTE)
+      await send('c', NOW_MS + SECOND)
+      assert.equal(await d.stores.counts.get('all'), hasTime ? 3 : 5)
+      assert.equal(logged(d, 'streams.time_outlier').length, 2)
+    })
+  }
+
   it('closes windows at the pace of the wall clock if nothing follows it', async () => {
     const d = driver(app('shop', counting()), { startMs: NOW_MS })
     await d.advance('1s')
@@ -137,6 +157,7 @@ describe('a record that is far behind its partition', () => {
       assert.equal(ticks.filter(({ value }) => value < NOW_MS).length, 10)
       assert.equal(ticks.findLast(({ key }) => key === 'old')!.value, NOW_MS + 10 * MINUTE)
       assert.equal(logged(d, 'streams.timer_skipped').length, 1)
+      assert.equal(logged(d, 'streams.time_outlier')[0]!['offset'], at)
     })
   }
 

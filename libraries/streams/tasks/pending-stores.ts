@@ -72,6 +72,8 @@ export class Waiting extends PendingStore {
   readonly waitMs = 0
   /** Receives each record when its turn has come. */
   onRecord: (entry: Entry) => void = () => {}
+  /** Whether a stamp comes from an outlier, whose time has not come yet. */
+  isEarly: (stamp: Stamp) => boolean = () => false
   #first: { readonly storeKey: string; readonly moment: Moment } | undefined
 
   /** The stamp of the earliest record. */

@@ -4,11 +4,12 @@
  */
 import { UserError } from '../../../base/errors.ts'
 import type { Codec } from '../../client/topics/codec.ts'
-import type { Topic } from '../../client/topics/topic.ts'
 import { MAX_AHEAD_MS } from '../flow/source-options.ts'
 import { Dataflow, deadLetterOf, memoized, reachable, tablesOf } from '../graph/dataflow.ts'
-import { type Node, type Part, topicsOf } from '../graph/graph.ts'
+import { type Node, type Part, type Source, topicsOf } from '../graph/graph.ts'
 import { isUnordered, type Stage, stagesOf } from '../graph/stages.ts'
+import { isExact } from '../stores/foreign-records.ts'
+import { hasPlainKeys } from '../stores/store.ts'
 import { type EventMs, PHASES_MAX, type ProgressMs } from '../time/stamp.ts'
 
 /** Returns the event time that an operator has reached at a position of the clock. */
@@ -46,7 +47,7 @@ export interface InputPlan {
   readonly isTimed: boolean
   /** Whether the quiet partitions of some operator with windows or timers follow its time. */
   readonly isFollowed: boolean
-  /** Whether its records are in the order of time, and some operator depends on that order. */
+  /** Whether some operator depends on its clock, so that a jump in time has to be judged. */
   readonly hasOutliers: boolean
   /** The disorder that all the windows which it reaches first accept. */
   readonly graceMs: number
@@ -54,8 +55,11 @@ export interface InputPlan {
   /** The lowest `maxAhead` among the nodes, and that of a handler which does not set one. */
   readonly maxAheadMs: number
   readonly lenientAheadMs: number
-  /** The topics whose keys must meet those of this one, and may be placed differently. */
-  readonly sameKeys: readonly KeyedTopic[]
+  /**
+   * The other topics and changelogs whose keys must meet those of this one. Undefined if no state
+   * depends on where its keys are, or if the application has placed them all.
+   */
+  readonly meets: readonly KeyedTopic[] | undefined
   readonly idleMs: number | undefined
   readonly quietMs: number | undefined
   /** Whether the records of other partitions wait for a quiet partition, as time does. */
@@ -86,6 +90,7 @@ export interface Plan {
 export interface KeyedTopic {
   readonly name: string
   readonly key: Codec<unknown>
+  readonly isOwn: boolean
   /** Whether only one side has windows in its keys, which do not determine their partition. */
   readonly hasOtherWindows: boolean
 }
@@ -220,7 +225,8 @@ function inputPlanner(
     const isFollowed = followed.includes(topic)
     const lenientAheadMs = isTimed || isFollowed ? MAX_AHEAD_MS : Infinity
     const mayLoop = !isSorted && flow.nodes.some((node) => flow.canLoop(node, topic))
-    const hasOrder = !options.hasKafkaTime && !first.source!.isOwn && !isUnordered(first)
+    const hasOrder =
+      !options.hasKafkaTime && !first.source!.isOwn && (!isUnordered(first) || isTimed)
     return {
       nodes,
       lane: stageOf(first).lane,
@@ -242,7 +248,7 @@ function inputPlanner(
       eventMsAt: timeOf(first),
       maxAheadMs: Math.min(...sources.map(({ maxAheadMs = lenientAheadMs }) => maxAheadMs)),
       lenientAheadMs,
-      sameKeys: sameKeysOf(flow.partOf(first), first.source!.topic),
+      meets: meetingTopicsOf(flow.partOf(first), first.source!),
       idleMs: sources.find(({ idleMs }) => idleMs !== undefined)?.idleMs,
       quietMs,
       isStrict:
@@ -294,7 +300,7 @@ function peersOf(flow: Dataflow, part: Part, all: readonly ClockPlan[]): string[
   return [...nodes].flatMap(({ source }) => (source?.isOwn === false ? [source.topic.name] : []))
 }
 
-function sameKeysOf({ nodes }: Part, own: Topic<unknown, unknown>): KeyedTopic[] {
+function meetingTopicsOf({ nodes }: Part, { topic: own, isOwn }: Source): KeyedTopic[] | undefined {
   /** Returns the topics that have placed a node's records, and the windows added to their keys. */
   const placesOf: (node: Node) => Placement[] = memoized((node) => {
     const { name, key } = node.source?.topic ?? {}
@@ -303,19 +309,29 @@ function sameKeysOf({ nodes }: Part, own: Topic<unknown, unknown>): KeyedTopic[]
       const added = from.windowsInKeys?.(port) ?? 0
       return placesOf(from).map((one) => ({ ...one, windowCount: one.windowCount + added }))
     })
-    if (isPlacing) places.push({ name: name!, key, windowCount: 0 })
+    if (isPlacing) places.push({ name: name!, key, isOwn: node.source!.isOwn, windowCount: 0 })
     return [...new Map(places.map((one) => [`${one.name} ${one.windowCount}`, one])).values()]
   })
-  return nodes.flatMap((node) => {
+  const found = nodes.flatMap((node) => {
     if (node.store === undefined && (node.reads ?? []).length === 0) return []
     const places = [node, ...tablesOf(node)].flatMap(placesOf)
     const counts = places.flatMap((one) => (one.name === own.name ? [one.windowCount] : []))
-    return places.flatMap(({ name, key, windowCount }) => {
-      const hasOtherWindows = !counts.includes(windowCount)
-      const isOther = counts.length > 0 && name !== own.name && (hasOtherWindows || key !== own.key)
-      return isOther ? [{ name, key, hasOtherWindows }] : []
+    if (counts.length === 0) return []
+    const topics = places.map((one) => {
+      return { ...one, hasOtherWindows: !counts.includes(one.windowCount) }
     })
+    if (topics.every((one) => one.isOwn || one.name === own.name)) return topics
+    // After a restart, only the state shows where the keys of another topic have been.
+    const stores = [node, ...tablesOf(node)].flatMap(({ store }) => {
+      if (store === undefined || store.isCopy || !hasPlainKeys(store)) return []
+      return [{ name: store.changelog, key: own.key!, isOwn: false, hasOtherWindows: false }]
+    })
+    return [...topics, ...stores]
   })
+  const isSafe = (one: KeyedTopic) => {
+    return isOwn && one.isOwn && one.key === own.key && isExact(one.key) && !one.hasOtherWindows
+  }
+  return found.every(isSafe) ? undefined : found.filter(({ name }) => name !== own.name)
 }
 
 type Placement = Omit<KeyedTopic, 'hasOtherWindows'> & { readonly windowCount: number }

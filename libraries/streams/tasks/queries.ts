@@ -82,6 +82,7 @@ export interface StoreLocator {
   partitionCount(store: Store): number
   /** Returns the partitioner of the store's keys, if it is known not to be the default one. */
   partitionerOf(store: Store): Partitioner | undefined
+  hasUnknownPlacement(store: Store): boolean
 }
 
 /** Returns the committed state of a partition that another instance owns. */
@@ -177,6 +178,13 @@ export class Queries {
     const count = this.#places.partitionCount(store)
     // With every partition at hand, it does not matter which partitioner placed the key.
     if (store.isGlobal || here.length === count) return this.#all(store, remote)
+    if (this.#places.hasUnknownPlacement(store)) {
+      if (remote !== undefined) return this.#all(store, remote)
+      throw new UserError(
+        `the keys of ${store.name} follow no known partitioner, so another instance may have ` +
+          'this one; query it through allStores',
+      )
+    }
     const partitioner = this.#places.partitionerOf(store) ?? partitionForKey
     const partition = partitioner(placingBytes(store.key, key), count)
     const home = here.find((one) => one.partition === partition)

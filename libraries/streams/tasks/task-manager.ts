@@ -25,10 +25,10 @@ import type { ProgressMs, WallMs } from '../time/stamp.ts'
 import { withoutStamp } from '../time/stamp-headers.ts'
 import { type WallClock, wallClockOf } from '../time/wall-clock.ts'
 import { Activity } from '../watchdog/activity.ts'
+import { CoPartitioning, type PlacementFacts } from './co-partitioning.ts'
 import { Drops } from './drops.ts'
 import { GlobalTables } from './global-tables.ts'
 import { Input, type InputDeps, QUIET_MS } from './input.ts'
-import type { Partitioner } from './key-rules.ts'
 import { type Plan, plansOf } from './plan.ts'
 import { Queries } from './queries.ts'
 import { type TakenStore, Task, type TaskDeps } from './task.ts'
@@ -37,12 +37,11 @@ import { logUnordered } from './unordered.ts'
 import { Warnings } from './warnings.ts'
 
 /** What the tasks need to know about the topics of a cluster. */
-export interface TopicFacts {
-  partitionCount(topic: string): number
+export interface TopicFacts extends PlacementFacts {
   /** Returns the largest size of a record's key, value and headers that a topic accepts. */
   maxBytes(topic: string): number
-  /** Returns the partitioner of a topic, if it is known not to be the default one. */
-  partitionerOf(topic: string): Partitioner | undefined
+  /** Whether the keys of a topic follow no known partitioner. */
+  hasUnknownPlacement?(topic: string): boolean
   /** Returns the changelog of a table that cannot be restored from its own topic. */
   backupOf(store: Store): string | undefined
 }
@@ -164,12 +163,14 @@ export class Tasks {
       committed: (store) => this.committed(store),
       partitionCount: (store) => topics.partitionCount(store.changelog),
       partitionerOf: (store) => topics.partitionerOf(store.changelog),
+      hasUnknownPlacement: (store) => topics.hasUnknownPlacement?.(store.changelog) === true,
     })
     this.globals = new GlobalTables(app.globals, this.queries, this.drops, this.waiter)
     const { warn, onTimeFinding } = new Warnings(clock, log)
     this.#taskDeps = {
       ...deps,
       warn,
+      coPartitioning: new CoPartitioning(topics, warn),
       onTimeFinding,
       app: app.name,
       spill: deps.spill ?? new Spill(),
@@ -344,6 +345,12 @@ export class Tasks {
     if (slot.inputs.length < topics.length) return
     slot.task = new Task(slot.plan, slot, this.#openedCount++, this.#taskDeps)
     this.#onSlotsChanged()
+    this.#guarded(slot.task, () => {
+      for (const { store } of part.stores) {
+        const { firstKeys = [] } = slot.loaded.get(store!.name)!
+        this.#taskDeps.coPartitioning.checkStored(slot.inputs, store!, firstKeys)
+      }
+    })
   }
 
   #onSlotsChanged(): void {

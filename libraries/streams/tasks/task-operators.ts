@@ -10,6 +10,7 @@ import { MemoryStore } from '../state/memory-store.ts'
 import { type Entry, entryCodec } from '../stores/pending.ts'
 import { SortedKeys } from '../stores/sorted-keys.ts'
 import type { Store } from '../stores/store.ts'
+import { JUMP_MS } from '../time/partition-clock.ts'
 import { beforePhases, END, earlier, Moment, type ProgressMs, type WallMs } from '../time/stamp.ts'
 import { withLoopStamp, withStamp } from '../time/stamp-headers.ts'
 import type { WallClock } from '../time/wall-clock.ts'
@@ -19,6 +20,7 @@ import type { Lane } from './lane.ts'
 import { History, Waiting } from './pending-stores.ts'
 import type { Plan } from './plan.ts'
 import type { Steps } from './steps.ts'
+import { durationText } from './warnings.ts'
 
 export interface OperatorsDeps {
   readonly app: string
@@ -211,6 +213,10 @@ export class Operators {
     lanes.get(lane)!.waiting.push(waiting)
     // The output 'results' has the updates that a commit causes.
     const hasOwnTime = isUnordered(from) && port !== 'results'
+    const input = lanes.get(plan.stageOf(from).lane)!.inputs.find((one) => one.nodes.includes(from))
+    if (hasOwnTime && input!.plan.hasOutliers) {
+      waiting.isEarly = ({ ms }) => ms > input!.highestMs && input!.isFuture(ms)
+    }
     return (key, value, timestampMs) => {
       const moment = steps.moment.continued()
       waiting.add(
@@ -272,12 +278,31 @@ export class Operators {
         ((key, row, timestampMs) => {
           const { ms, tie, seenMs } = steps.moment
           if (!isUnordered(node)) history.add({ ms, tie }, seenMs, key, row)
-          else this.#changeMs = history.add({ ms: Number(timestampMs), tie }, seenMs, key, row)
+          else
+            this.#onRow(
+              timestampMs,
+              history.add({ ms: Number(timestampMs), tie }, seenMs, key, row),
+            )
         }),
       drop: (owner, reason) => steps.drop(owner, reason),
       awaitRow: (waitMs) => this.#host.awaitRow(waitMs),
       ifFailed: (...recoveries) => steps.ifFailed(recoveries),
     }
+  }
+
+  /** Notes when the current row of a table with `time` takes effect, and logs a long delay. */
+  #onRow(timestampMs: number, clockMs: ProgressMs): void {
+    this.#changeMs = clockMs
+    const { input } = this.#host.steps
+    if (input === undefined || clockMs - timestampMs <= JUMP_MS) return
+    const { topic, index: partition, record } = input
+    const { offset } = record
+    const delay = durationText(clockMs - timestampMs)
+    this.#deps.warn(
+      `the row at ${topic}-${partition} offset ${offset} is ${delay} ` +
+        'behind the previous row of its key, and takes effect only after it',
+      { event: 'streams.time_outlier', topic, partition, offset, timestampMs, clockMs },
+    )
   }
 
   #onWriter(node: Node, topic: string): void {

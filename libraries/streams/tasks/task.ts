@@ -13,6 +13,7 @@ import type { Backfill, Forward, Keeper, LoadedStore, Node } from '../graph/grap
 import { isSamePosition, type Notes, type Output, type Position } from '../partition.ts'
 import { BadTime, failedRecord } from '../record-error.ts'
 import { changelogKey, uint32Text } from '../state/layout.ts'
+import { isRowCodec } from '../stores/foreign-records.ts'
 import { lostPartOf } from '../stores/lossy-state.ts'
 import type { RowSample } from '../stores/row-sample.ts'
 import { notReadyIn } from '../stores/schema-codecs.ts'
@@ -21,7 +22,7 @@ import { type Change, decoded, keyTextOf } from '../stores/store-cache.ts'
 import { formHeaders } from '../stores/store-form.ts'
 import { Moment, type ProgressMs, type WallMs } from '../time/stamp.ts'
 import type { Activity } from '../watchdog/activity.ts'
-import { checkCoPartitioning } from './co-partitioning.ts'
+import type { CoPartitioning } from './co-partitioning.ts'
 import type { Input } from './input.ts'
 import type { Worker } from './lane.ts'
 import type { Plan } from './plan.ts'
@@ -45,6 +46,7 @@ const LOGGED_BEHIND_MS = 1000
 export interface TaskDeps extends StepsDeps, TimeDeps, OperatorsDeps {
   readonly clock: Clock
   readonly activity: Activity
+  readonly coPartitioning: CoPartitioning
   readonly mayCommitInPart?: boolean
   readonly onBehind: (topic: string, behindMs: number) => void
   /** Called when a store has a value with a part that its codec does not preserve. */
@@ -414,6 +416,7 @@ export class Task implements StepsOwner, Worker {
     if (input.ahead !== undefined) notes = { ...notes, ahead: input.ahead }
     if (table !== undefined && this.#deps.backupOf(table) !== undefined) {
       notes = { ...notes, loggedAs: table.name }
+      if (isRowCodec(table.value)) notes = { ...notes, hasWholeRows: true }
     }
     for (const one of this.#samples.values()) {
       if (one.input !== input) continue
@@ -491,9 +494,7 @@ export class Task implements StepsOwner, Worker {
   #enter(input: Input, node: Node, forward: Forward): void {
     const { timestampMs } = input.record
     const { topic, maxAheadMs = input.plan.lenientAheadMs, handler, dead } = node.source!
-    if (this.inputs.length > 1 && !input.rules.isKnown) {
-      checkCoPartitioning(input, this.inputs, this.#deps.partitionCount(input.topic))
-    }
+    if (input.plan.meets !== undefined) this.#deps.coPartitioning.check(input)
     input.record.checkTime()
     if (handler !== undefined) {
       if (maxAheadMs !== Infinity) checkTimestamp(input, maxAheadMs, dead)
@@ -504,6 +505,10 @@ export class Task implements StepsOwner, Worker {
       const key = input.record.key(topic)
       const value = input.record.value(topic)
       checkTimestamp(input, maxAheadMs, dead)
+      const rows = node.store?.value
+      if (rows !== undefined && value !== null && isRowCodec(rows)) {
+        rows.remember(value, input.record.valueBytes!, input.record.rawHeaders)
+      }
       forward(key, value, timestampMs)
     }
   }

@@ -34,7 +34,7 @@ export class Warnings {
     const distance = `${durationText(Math.abs(timestampMs - clockMs))} `
     const side = timestampMs > clockMs ? 'ahead of' : 'behind'
     const where =
-      clockMs > 0 ? `${distance}${side} the records before it` : 'ahead of later records'
+      clockMs > 0 ? `${distance}${side} the rest of its partition` : 'ahead of later records'
     const what = `the time of ${topic}-${partition} offset ${offset} is ${where}`
     const outcome =
       kind === 'outlier'

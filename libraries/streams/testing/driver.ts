@@ -319,7 +319,9 @@ export class Driver<R = unknown> {
     const tasks = this.#tasks
     const access = {
       open: async (source: StoreSource, partition: number, end?: number) => {
-        return this.#rowsOf(source, partition, end)
+        const { changelog, rewrite } = source
+        const written = this.#written(changelog, partition).slice(0, end)
+        return rowsIn(source, rewrite ? await Promise.all(written.map(rewrite)) : written)
       },
       backupOf: (store: Store) => this.#backupOf(store),
       isCompacted: () => true,
@@ -360,19 +362,8 @@ export class Driver<R = unknown> {
     }
   }
 
-  #rowsOf(source: StoreSource, partition: number, end = Number.POSITIVE_INFINITY): MemoryStore {
-    const { changelog, storeKey = (key: string) => key, accepts } = source
-    const rows = new MemoryStore()
-    for (const { key, value, timestampMs, headers, offset } of this.#written(
-      changelog,
-      partition,
-    )) {
-      if (offset >= end) break
-      if (key === null || accepts?.(key, value) === false) continue
-      const kept = value === null ? null : { value: textOf(value), timestampMs }
-      rows.write(new Map([[storeKey(textOf(key), headers), kept]]))
-    }
-    return rows
+  #rowsOf(source: StoreSource, partition: number): MemoryStore {
+    return rowsIn(source, this.#written(source.changelog, partition))
   }
 
   #written(topic: string, partition: number): ConsumedRecord[] {
@@ -441,6 +432,17 @@ export class Driver<R = unknown> {
       batch.committed(({ topic, partition }) => this.#ends.get(topic, partition))
     }
   }
+}
+
+function rowsIn(source: StoreSource, records: readonly ConsumedRecord[]): MemoryStore {
+  const { storeKey = (key: string) => key, accepts } = source
+  const rows = new MemoryStore()
+  for (const { key, value, timestampMs, headers } of records) {
+    if (key === null || accepts?.(key, value) === false) continue
+    const kept = value === null ? null : { value: textOf(value), timestampMs }
+    rows.write(new Map([[storeKey(textOf(key), headers), kept]]))
+  }
+  return rows
 }
 
 function bufferOf(bytes: Uint8Array | null): Buffer | null {

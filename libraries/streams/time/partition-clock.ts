@@ -17,6 +17,8 @@ export const WITNESSES_MAX = 256
 const WITNESS_BYTES_MAX = 4 * 1024 * 1024
 /** A record that is this far behind the clock is reported, even if no window misses it. */
 const FAR_BEHIND_MS = 86_400_000
+/** No traffic pauses for 20 years, so the earlier side of such a jump comes from a wrong clock. */
+export const GAP_MS_MAX = 20 * 365 * 86_400_000
 /** This many records in a row before a jump show that the clock should not have followed it. */
 const RETURNS = 3
 
@@ -74,6 +76,8 @@ export class PartitionClock {
   #reachedMs: ProgressMs
   /** How long after its time the record that last moved the clock has arrived. */
   #lagMs: number
+  /** The offset of that record, or -1 if an earlier owner has processed it. */
+  #movedAt = -1
   /** The outliers since the clock last moved, and the time of the last one. */
   #outlierCount = 0
   #outlierMs: EventMs = -1
@@ -118,10 +122,14 @@ export class PartitionClock {
     arrivedMs: WallMs,
   ): TimeFinding | undefined {
     const clockMs = this.#reachedMs
+    const movedAt = this.#movedAt
     this.#reachedMs = placeMs
     if (timeMs < 0) return undefined
     if (timeMs <= placeMs) this.#outlierCount = 0
-    if (timeMs === Number(placeMs)) this.#lagMs = arrivedMs - timeMs
+    if (timeMs === Number(placeMs)) {
+      this.#lagMs = arrivedMs - timeMs
+      this.#movedAt = offset
+    }
     if (timeMs > placeMs) {
       this.#outlierCount++
       this.#outlierMs = timeMs
@@ -136,7 +144,8 @@ export class PartitionClock {
     if (timeMs < placeMs) return this.#onBehind(finding, usualMs)
     this.#jump = { ...finding, kind: 'followed' }
     this.#returnCount = 0
-    return undefined
+    if (movedAt === -1 || timeMs - clockMs <= GAP_MS_MAX) return undefined
+    return { kind: 'outlier', offset: movedAt, timestampMs: Number(clockMs), clockMs: placeMs }
   }
 
   #onBehind(finding: TimeFinding, usualMs: number): TimeFinding | undefined {

@@ -4,6 +4,7 @@
  *
  *     node dist/tools/bench/streams/compare-builds.js DIRECTORY [--runs N] [--cases json,fill]
  *
+ * The cases q0 to q22 are the Nexmark queries, which run only if they are named.
  * DIRECTORY is a checkout in which `npm run build` has run. A ratio above 1 means that this build
  * is faster. The exit code is 1 if any ratio is below 0.9.
  */
@@ -14,6 +15,8 @@ import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs, promisify } from 'node:util'
 import { spread } from '../harness/measure.ts'
+import { QUERIES, type Query } from './nexmark-queries.ts'
+import { measureNexmark } from './streams.ts'
 import { fillCpuSeconds } from './streams-state.ts'
 
 interface Case {
@@ -27,6 +30,8 @@ interface Case {
 const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))
 const RATIO_MIN = 0.9
 const KEYS = 1_000_000
+const NEXMARK_SECONDS = 6
+const DEFAULT_CASES = 'import,json,count,each,fill'
 /** Import by package name, as an application would. */
 const PACKAGE = 'odradek/streams'
 /** A small module of every build. It starts Node's loader, as an application's own code would. */
@@ -54,6 +59,15 @@ function driverCase(work: string): Case {
   return { unit: 'µs/record', repeats: 1, measure }
 }
 
+function nexmarkCase(query: Query): Case {
+  const measure = async (root: string) => {
+    const command = [process.execPath, programIn(root, 'nexmark-work.js')]
+    const results = await measureNexmark(command, query, NEXMARK_SECONDS)
+    return 1e6 / Number(results['records/CPU-s'])
+  }
+  return { unit: 'µs/record', repeats: 1, measure }
+}
+
 const CASES: Readonly<Record<string, Case>> = {
   import: {
     unit: 'ms',
@@ -68,6 +82,7 @@ const CASES: Readonly<Record<string, Case>> = {
     repeats: 1,
     measure: (root) => fillCpuSeconds(programIn(root, 'streams-program.js'), KEYS),
   },
+  ...Object.fromEntries(Object.keys(QUERIES).map((query) => [query, nexmarkCase(query as Query)])),
 }
 
 function textOf(times: readonly number[], unit: string): string {
@@ -80,7 +95,7 @@ const { values, positionals } = parseArgs({
   options: { runs: { type: 'string', default: '5' }, cases: { type: 'string' } },
 })
 const runs = Number(values.runs)
-const names = values.cases?.split(',') ?? Object.keys(CASES)
+const names = (values.cases ?? DEFAULT_CASES).split(',')
 const isValid = Number.isInteger(runs) && runs > 0 && names.every((n) => Object.hasOwn(CASES, n))
 if (positionals.length !== 1 || !isValid) {
   const cases = Object.keys(CASES).join(',')

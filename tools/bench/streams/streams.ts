@@ -84,6 +84,15 @@ export async function nexmarkBenchmark(context: BenchmarkContext, query: Query):
   const isPeer = context.target.options.peer === 'kafka'
   if (isPeer && !['q0', 'q12', 'q17', 'q19', 'q20'].includes(query)) return {}
   const command = isPeer ? await javaCommand('NexmarkLoad') : ourCommand('nexmark-work.js')
+  return measureNexmark(command, query, context.seconds)
+}
+
+/** Measures a program that runs a Nexmark query, on the events of about this many seconds. */
+export function measureNexmark(
+  command: readonly string[],
+  query: Query,
+  seconds: number,
+): Promise<Results> {
   return measureProgram(async (server, cluster, state) => {
     const names = ['people', 'auctions', 'bids', 'labels', 'results']
     await createTopics(
@@ -91,7 +100,7 @@ export async function nexmarkBenchmark(context: BenchmarkContext, query: Query):
       names.map((name) => ({ name, partitions: PARTITIONS })),
     )
     const read = inputsOf(app(GROUP, (t) => void QUERIES[query](t)))
-    const count = context.seconds * NEXMARK_EVENTS_A_SECOND
+    const count = seconds * NEXMARK_EVENTS_A_SECOND
     const producer = new Producer(cluster)
     let sending: Promise<unknown>[] = []
     let total = 0

@@ -14,9 +14,10 @@ import type { Edge, Forward, Keeper, Node, TaskContext } from '../../graph/graph
 import type { Output } from '../../partition.ts'
 import { type Failed, failedRecord, failedResult, unreadable } from '../../record-error.ts'
 import { dueText } from '../../state/layout.ts'
-import { rewritten } from '../../stores/schema-codecs.ts'
+import { ownKeyOf } from '../../stores/foreign-records.ts'
 import type { Store } from '../../stores/store.ts'
 import type { Change } from '../../stores/store-cache.ts'
+import { GAP_MS_MAX } from '../../time/partition-clock.ts'
 import { isBefore, type Moment } from '../../time/stamp.ts'
 import { RESULTS_PER_STEP } from '../windows/window-clock.ts'
 import { Attempt, type Handler } from './attempt.ts'
@@ -55,8 +56,6 @@ interface Arrival {
 /** A timer that is behind fires this often before it can skip, and at most this often otherwise. */
 const REPEATS_MIN = 10
 const REPEATS_MAX = 1000
-/** No traffic pauses for 20 years, so a timer that is this far behind comes from a wrong clock. */
-const GAP_MS_MAX = 20 * 365 * 86_400_000
 
 /** The state and timers of one handler in one task. */
 class Keys implements Handler, Keeper {
@@ -110,6 +109,16 @@ class Keys implements Handler, Keeper {
 
   onCommitted(): void {
     this.#state?.onCommitted()
+  }
+
+  /** Returns the key under which the state of a record's key is stored. */
+  idOf({ record: { key, headers }, topic }: Undecoded): string | undefined {
+    if (key === null) return undefined
+    const own = topic.key === undefined ? key : ownKeyOf(topic.key, key, headers)
+    const written = textOf(key)
+    if (own === key || own.equals(key)) return written
+    // Version 0.2 has stored state under the bytes of the record's key.
+    return (this.stateOf(written) ?? this.dueMsOf(written)) === undefined ? textOf(own) : written
   }
 
   stateOf(id: string): string | undefined {
@@ -366,10 +375,6 @@ function senderOf(attempt: Attempt): TimerContext<unknown, unknown>['send'] {
   }
 }
 
-function keyBytesOf({ record: { key, headers }, topic }: Undecoded): Buffer | null {
-  return key === null || topic.key === undefined ? key : rewritten(topic.key, key, headers)
-}
-
 function decodedRecord({ record, topic, from }: Undecoded): { key: unknown; value: unknown } {
   const key =
     topic.key === undefined ? null : decodedPart(record.key, topic.key, 'key', record.headers)
@@ -418,8 +423,7 @@ export function each(inputs: readonly Edge[], spec: EachSpec): Node {
         if ((record === undefined ? value : record.value) === null) {
           return task.drop(node, 'null_value')
         }
-        const bytes = record === undefined ? spec.key?.encode(key) : keyBytesOf(value as Undecoded)
-        const id = bytes === undefined || bytes === null ? undefined : textOf(bytes)
+        const id = record ? keys.idOf(value as Undecoded) : spec.key && textOf(spec.key.encode(key))
         const timeMs = keys.isTimed ? Math.max(keys.timeMs, task.eventMs()) : -1
         const arrival = { key, value, timestampMs }
         task.calls.defer((ticket) => ticket.call(new KeyJob(keys, id, timeMs, arrival, ticket)))

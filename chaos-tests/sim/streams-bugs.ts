@@ -1,0 +1,86 @@
+/** The deliberate bugs of the streams library. See bugs.ts. */
+import { always, never, omit, value } from './mutations.ts'
+
+const STREAMS = 'chaos-tests/streams/model.test.js'
+const FOREIGN = 'chaos-tests/streams/foreign.test.js'
+const OUTLIERS = 'libraries/streams/tasks/outliers.test.js'
+
+export const STREAMS_BUGS = [
+  {
+    id: 'streams-follow-outlier',
+    name: 'an outlier moves the clock of its partition',
+    file: 'libraries/streams/time/partition-clock.js',
+    mutation: never,
+    test: STREAMS,
+  },
+  {
+    id: 'streams-past-witness',
+    name: 'a record from 1970 disproves a real gap',
+    file: 'libraries/streams/time/partition-clock.js',
+    mutation: never,
+    test: OUTLIERS,
+  },
+  {
+    id: 'streams-repeat-timer',
+    name: 'a timer repeats since 1970',
+    file: 'libraries/streams/flow/calls/each.js',
+    mutation: omit,
+    test: OUTLIERS,
+  },
+  {
+    id: 'streams-reopen-session',
+    name: 'a record reopens a closed session',
+    file: 'libraries/streams/flow/windows/session-windows.js',
+    mutation: value('0'),
+    test: STREAMS,
+  },
+  {
+    id: 'streams-expire-early',
+    name: 'an old timestamp expires a live row',
+    file: 'libraries/streams/flow/tables/deadlines.js',
+    mutation: value('timestampMs'),
+    test: OUTLIERS,
+  },
+  {
+    id: 'streams-raw-keys',
+    name: 'keys are compared as they were written',
+    file: 'libraries/streams/stores/foreign-records.js',
+    mutation: always,
+    test: FOREIGN,
+  },
+  {
+    id: 'streams-strip-rows',
+    name: 'a table stores only what its schema has decoded',
+    file: 'libraries/streams/stores/foreign-records.js',
+    mutation: value('undefined'),
+    test: FOREIGN,
+  },
+  {
+    id: 'streams-ignore-stray',
+    name: 'keys in the wrong partition go unnoticed',
+    file: 'libraries/streams/tasks/co-partitioning.js',
+    mutation: never,
+    test: FOREIGN,
+  },
+  {
+    id: 'streams-skip-merge',
+    name: 'a record does not wait for earlier ones of other inputs',
+    file: 'libraries/streams/tasks/lane.js',
+    mutation: always,
+    test: STREAMS,
+  },
+  {
+    id: 'streams-skip-sort',
+    name: 'a repartitioned record does not wait for upstream tasks',
+    file: 'libraries/streams/tasks/sort-buffer.js',
+    mutation: value('true'),
+    test: STREAMS,
+  },
+  {
+    id: 'streams-keep-failed',
+    name: 'a step that fails keeps its changes',
+    file: 'libraries/streams/tasks/steps.js',
+    mutation: omit,
+    test: STREAMS,
+  },
+]

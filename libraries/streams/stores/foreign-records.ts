@@ -1,0 +1,115 @@
+/**
+ * How the keys and rows that other programs have written are stored.
+ *
+ * A key is encoded again, so that keys which decode to equal values have equal bytes. A row keeps
+ * its bytes, because its codec can leave out fields that a later release reads.
+ */
+import { bytesOf, textOf } from '../../../base/byte-text.ts'
+import type { RecordHeader } from '../../../base/wire/batch/records.ts'
+import type { ConsumedRecord } from '../../client/fetched-batches.ts'
+import { bytes, type Codec, NotReadyError, storedJson, string } from '../../client/topics/codec.ts'
+import type { StoreSource } from '../state/committed-store.ts'
+import { hasSchemas, type SchemaWaiter } from './schema-codecs.ts'
+import type { Store } from './store.ts'
+import { sourceOf } from './store-form.ts'
+
+type AnyCodec = Codec<unknown>
+type Headers = readonly RecordHeader[]
+
+/** Whether each value of a codec has only one encoding. */
+export const isExact = (codec: AnyCodec): boolean => codec === string || codec === bytes
+
+const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null
+
+/** Returns a key as the codec itself encodes it, unless it is invalid. Throws NotReadyError. */
+export function ownKeyOf(codec: AnyCodec, key: Buffer, headers: Headers): Buffer {
+  // Mutation test: streams-raw-keys
+  if (isExact(codec)) return key
+  try {
+    const value = codec.decodeWithHeaders
+      ? codec.decodeWithHeaders(key, headers)
+      : codec.decode(key)
+    return Buffer.from(codec.encode(value))
+  } catch (error) {
+    if (error instanceof NotReadyError) throw error
+    return key
+  }
+}
+
+/** Returns a variant of a JSON codec that writes properties in the order of their names. */
+export function withSortedProperties(codec: AnyCodec): AnyCodec {
+  if (codec.name !== 'json') return codec
+  const sorted = (_: string, value: unknown) => {
+    if (!isObject(value) || Array.isArray(value)) return value
+    return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)))
+  }
+  const encode = (key: unknown) => {
+    const own = codec.encode(key)
+    return isObject(key)
+      ? Buffer.from(JSON.stringify(JSON.parse(`${Buffer.from(own)}`), sorted))
+      : own
+  }
+  return { ...codec, encode }
+}
+
+/** The codec of a table's rows, if decoding them can lose something. */
+interface RowCodec extends AnyCodec {
+  /** Notes the record from which a row was decoded. */
+  remember(row: unknown, value: Buffer, headers: Headers): void
+}
+
+export const isRowCodec = (codec: AnyCodec): codec is RowCodec => 'remember' in codec
+
+/**
+ * Returns a codec that encodes each row as the bytes from which it was decoded. Every store and
+ * topic that passes a row on unchanged uses the table's codec, and therefore keeps it whole.
+ */
+export function rowCodecOf(codec: AnyCodec): AnyCodec | RowCodec {
+  if (isExact(codec) || codec === storedJson) return codec
+  const texts = new WeakMap<object, string>()
+  const remember: RowCodec['remember'] = (row, value, headers) => {
+    if (isObject(row)) texts.set(row, textOf(withFrame(codec, value, headers)))
+  }
+  return {
+    ...codec,
+    remember,
+    encode: (row) => {
+      // Mutation test: streams-strip-rows
+      const text = isObject(row) ? texts.get(row) : undefined
+      return text === undefined ? codec.encode(row) : bytesOf(text)
+    },
+    decode: (value) => {
+      const row = codec.decode(value)
+      remember(row, value, [])
+      return row
+    },
+  }
+}
+
+/** Moves a schema ID from its header to the front of the value, because a store has no headers. */
+function withFrame({ framing }: AnyCodec, value: Buffer, headers: Headers): Buffer {
+  const frame = framing && headers.findLast(({ key }) => key === framing.header)?.value
+  return frame ? Buffer.concat([frame, value]) : value
+}
+
+/** Returns a function that converts a record of a table's topic to its entry in the store. */
+export function rewriterOf(store: Store, waiter: SchemaWaiter): StoreSource['rewrite'] {
+  if (isExact(store.key) && !hasSchemas(store)) return undefined
+  const rewrite = (record: ConsumedRecord): ConsumedRecord => {
+    const { key, value, headers } = record
+    if (value !== null) store.value.framing?.prepare(value, headers)
+    return {
+      ...record,
+      key: key && ownKeyOf(store.key, key, headers),
+      value: value && withFrame(store.value, value, headers),
+    }
+  }
+  return (record) => waiter.run(() => rewrite(record))
+}
+
+/** Describes a table's own topic as the changelog of its store. */
+export function topicSourceOf(store: Store, waiter: SchemaWaiter): StoreSource {
+  // Version 0.2 has left local state with the keys of the topic and with rows that it had decoded.
+  const form = isExact(store.key) && !isRowCodec(store.value) ? '' : 'whole rows'
+  return { ...sourceOf(store), form, rewrite: rewriterOf(store, waiter) }
+}
