@@ -44,7 +44,7 @@ import { storyHandler } from './records/story.ts'
 import { tailHandler } from './records/tail.ts'
 import { registryApiOf } from './registry/access.ts'
 import type { RegistryApi } from './registry/site.ts'
-import { describeSubject, listSubjects } from './registry/subjects.ts'
+import { describeSubject, listSubjects, listTemplates } from './registry/subjects.ts'
 import { scrapeHandlers } from './scrapes.ts'
 import { Authenticator } from './server/authenticator.ts'
 import type { DrainToken } from './server/drain-token.ts'
@@ -103,6 +103,7 @@ export function clusterApi(
     ...ACCESS_HANDLERS,
     subjects: listSubjects,
     subject: describeSubject,
+    templates: (request, context) => listTemplates(request, context, decoder),
     groups: listGroups,
     group: describeGroup,
     resetOffsets,

@@ -96,6 +96,38 @@ describe('http/registry: the REST API', function () {
     assert.deepEqual(await client.versions('undone', true), [1])
   })
 
+  it('applies each setting that it accepts', async () => {
+    const client = clients[0]!
+    const put = (subject: string, body: object) => client.call('PUT', `/config/${subject}`, body)
+    assert.deepEqual(
+      await client.call('GET', '/config/%3A.%3A'),
+      await client.call('GET', '/config'),
+    )
+    await assert.rejects(put(':.:', { validateNewSchemas: false }), { code: 422 })
+    await assert.rejects(put(':.:', { compatibilityPolicy: 'LOGICAL' }), { code: 42203 })
+    const json = (properties: object) =>
+      ({ schemaType: 'JSON', schema: JSON.stringify({ properties }) }) as const
+    await client.register('open', json({}))
+    for (const [compatibilityPolicy, expected] of [
+      ['STRICT', false],
+      ['LENIENT', true],
+    ]) {
+      await put('open', { compatibilityPolicy })
+      assert.equal(
+        (await client.check('open', json({ a: { type: 'string' } }))).is_compatible,
+        expected,
+      )
+    }
+    await put('grouped', { compatibilityGroup: 'major' })
+    await client.register('grouped', { schema: '"int"', metadata: { properties: { major: '1' } } })
+    await assert.rejects(client.register('grouped', { schema: '"string"' }), { code: 409 })
+    assert.match((await client.check('open', { schema: '{' })).messages![0]!, /^Invalid schema/)
+    await assert.rejects(
+      client.call('POST', '/compatibility/subjects/open/versions', { schema: '{' }),
+      { code: 42201 },
+    )
+  })
+
   it('validates the schema IDs of produced records', async () => {
     const client = await connect({ brokers: cluster.brokers, log() {} })
     try {
@@ -162,6 +194,37 @@ describe('http/registry: a real node', function () {
     const headers = { origin: 'http://example.test', ...CLOSE }
     const response = await fetch(`${registryUrl}/subjects`, { headers })
     assert.equal(((await response.json()) as { error_code: number }).error_code, 403)
+  })
+
+  it('has templates, names the type of a record, and takes no Long for a schema ID', async () => {
+    const { api, registryUrl } = cluster.nodes[0]!
+    const topic = 'typed'
+    await api.call('createTopic', { topic, partitionCount: 1 })
+    const schema =
+      'syntax = "proto3"; message Created { int32 id = 1; } message Deleted { int32 id = 1; }'
+    await clientOf(registryUrl).register('typed-value', { schemaType: 'PROTOBUF', schema })
+    const { id } = await clientOf(registryUrl).register('typed-Moved', record('Moved', DAY))
+    const templates = (await api.call('templates', { topic })).items.map(({ json }) => json)
+    assert.deepEqual(templates, [
+      '{"@type":"Created","id":0}',
+      '{"@type":"Deleted","id":0}',
+      '{"@type":"Moved","day":"1970-01-01"}',
+    ])
+    const long = Buffer.concat([idFrame(id), Buffer.of(0x80, 0x80, 1)])
+    for (const data of templates) {
+      const key = { encoding: 'hex', data: long.toString('hex') } as const
+      await api.call('produce', { topic, record: { key, value: { encoding: 'schema', data } } })
+    }
+    const { records } = await api.call('records', { topic, from: 'oldest', times: 'iso' })
+    assert.deepEqual(
+      records.map(({ value }) => value?.text),
+      templates,
+    )
+    const { key, value } = records[2]!
+    assert.deepEqual(
+      [key?.reading?.text, value?.subject, value?.version],
+      [`${long.readBigInt64BE()}`, 'typed-Moved', 1],
+    )
   })
 
   it('shows the branch of an ambiguous union, and filters with or without it', async () => {

@@ -4,7 +4,7 @@ import { UserError } from '../../base/errors.ts'
 import { httpTransport, isHttpUrl } from '../../libraries/schemas/http-transport.ts'
 import { RestClient } from '../../libraries/schemas/rest-client.ts'
 import { RegistryError, UNAVAILABLE } from '../../libraries/schemas/rest-types.ts'
-import { InvalidSchemaError } from '../../libraries/schemas/schema.ts'
+import { InvalidSchemaError, MAP_ENTRIES } from '../../libraries/schemas/schema.ts'
 import { EXIT } from './session.ts'
 
 /** The three nodes of `odradek dev`. */
@@ -21,6 +21,12 @@ export function registryOption(): Option {
   return option.default(DEFAULT_URLS, 'those of odradek dev')
 }
 
+export function mapEntriesOption(): Option {
+  const help =
+    "How the topic's serializers number nested Protobuf messages after a map field (implies --schema)"
+  return new Option('--map-entries <rule>', help).choices(MAP_ENTRIES).implies({ schema: true })
+}
+
 /** Its errors are UserErrors. */
 export async function withRegistry<T>(list: string, work: (client: RestClient) => Promise<T>) {
   const urls = list.split(',')
@@ -30,14 +36,19 @@ export async function withRegistry<T>(list: string, work: (client: RestClient) =
   try {
     return await work(new RestClient(httpTransport({ urls, timeoutMs: TIMEOUT_MS })))
   } catch (cause) {
-    if (cause instanceof InvalidSchemaError) throw new UserError(`invalid schema: ${cause.message}`)
-    if (!(cause instanceof RegistryError)) throw cause
-    const byStatus: Record<number, number> = {
-      401: EXIT.denied,
-      403: EXIT.denied,
-      404: EXIT.notFound,
-    }
-    const code = cause.code === UNAVAILABLE ? EXIT.unreachable : byStatus[cause.status]
-    throw new UserError(cause.message, code, { cause })
+    throw userErrorOf(cause)
   }
+}
+
+/** Returns any error that does not come from a registry or a schema as it is. */
+export function userErrorOf(cause: unknown): unknown {
+  if (cause instanceof InvalidSchemaError) return new UserError(`invalid schema: ${cause.message}`)
+  if (!(cause instanceof RegistryError)) return cause
+  const byStatus: Record<number, number> = {
+    401: EXIT.denied,
+    403: EXIT.denied,
+    404: EXIT.notFound,
+  }
+  const code = cause.code === UNAVAILABLE ? EXIT.unreachable : byStatus[cause.status]
+  return new UserError(cause.message, code, { cause })
 }

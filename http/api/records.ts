@@ -46,6 +46,9 @@ export const Payload = named('Payload', {
   isTruncated: bool('Lists have the first 2 KB of the text.'),
   reading: optional(Reading),
   schema: optional(text('The schema that decoded the bytes.')),
+  type: optional(text('The name of the Avro type, the Protobuf message or the JSON Schema.')),
+  subject: optional(text('A subject that has the schema, preferably one of this topic.')),
+  version: optional(int('The version of the schema in `subject`.')),
   error: optional(text('Why the chosen decoder or the configured schema failed.')),
   bytes: optional(base64('The original bytes. Present only when a single record is requested.')),
 })
@@ -66,8 +69,8 @@ export type TopicRecord = Infer<typeof TopicRecord>
 export const times = optional(
   oneOf(
     ['stored', 'iso'],
-    'The form of Avro and Protobuf times. The default is stored numbers. With `iso`, an ' +
-      'ambiguous Avro union also names its branch.',
+    'The notation of Avro and Protobuf data. The default has times as stored numbers. `iso` is the ' +
+      'JSON that the encoding `schema` takes, with times in ISO 8601.',
   ),
 )
 
@@ -138,7 +141,7 @@ export const NewPayload = named('NewPayload', {
   encoding: oneOf(
     ['text', 'json', 'base64', 'hex', 'schema'],
     '`json` is text that must be valid JSON. `schema` is JSON that is encoded with the ' +
-      'latest schema of the subject `TOPIC-key` or `TOPIC-value`.',
+      "topic's schema, or with the one that its `@type` names.",
   ),
   data: text(),
 })

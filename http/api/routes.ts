@@ -87,7 +87,7 @@ import {
   text,
 } from './schema.ts'
 import { Session } from './session.ts'
-import { SubjectDetail, SubjectSummary } from './subjects.ts'
+import { SubjectDetail, SubjectSummary, Template } from './subjects.ts'
 
 export const API_PREFIX = '/api/v1/'
 
@@ -583,6 +583,13 @@ const SCHEMA_ROUTES = {
       base: optional(between(1, 2 ** 31 - 1, 'The default is the version before `version`.')),
     }),
     response: SubjectDetail,
+  },
+  templates: {
+    method: 'GET',
+    path: 'cluster/topics/{topic}/templates',
+    summary: 'List a JSON template for each type of key and value that has a schema',
+    request: object({ topic: topicName }),
+    response: object({ items: list(Template) }),
   },
 } as const
 

@@ -1,5 +1,5 @@
 /** The subjects and versions of the schema registry, as the console shows them. */
-import { type Infer, int, list, named, nullable, object, text } from './schema.ts'
+import { type Infer, int, list, named, nullable, object, oneOf, text } from './schema.ts'
 
 export const SubjectSummary = named('SubjectSummary', {
   subject: text(),
@@ -20,6 +20,13 @@ export const SchemaVersion = named('SchemaVersion', {
   registeredAtMs: nullable(int()),
 })
 export type SchemaVersion = Infer<typeof SchemaVersion>
+
+export const Template = named('Template', {
+  part: oneOf(['key', 'value']),
+  name: text('The record name, or else the subject.'),
+  json: text('Data for the encoding `schema`, with zeros and defaults to replace.'),
+})
+export type Template = Infer<typeof Template>
 
 export const SubjectDetail = named('SubjectDetail', {
   subject: text(),

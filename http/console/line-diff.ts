@@ -8,6 +8,24 @@ export interface DiffLine {
 /** Beyond this many pairs of lines, the part that differs is shown as replaced entirely. */
 const PAIRS_MAX = 16_000_000
 
+/** The unchanged lines that stay visible next to a change. */
+const CONTEXT_LINES = 3
+
+/** Splits a diff into sections, of which those that are far from any change are folded. */
+export function sectionsOf(lines: readonly DiffLine[]): { isFolded: boolean; lines: DiffLine[] }[] {
+  const sections: { isFolded: boolean; lines: DiffLine[] }[] = []
+  for (const [at, line] of lines.entries()) {
+    const near = lines.slice(Math.max(0, at - CONTEXT_LINES), at + CONTEXT_LINES + 1)
+    const isFolded = near.every(({ change }) => change === 'same')
+    if (sections.at(-1)?.isFolded === isFolded) sections.at(-1)!.lines.push(line)
+    else sections.push({ isFolded, lines: [line] })
+  }
+  // A fold takes a line itself.
+  return sections.map((one) =>
+    one.lines.length > CONTEXT_LINES ? one : { ...one, isFolded: false },
+  )
+}
+
 /** A line of JSON gains a comma when another follows it, which is not a change. */
 const keyOf = (line: string) => line.replace(/,$/, '')
 

@@ -19,7 +19,12 @@ describe('console: schemas', () => {
       const day = { name: 'day', type: { type: 'int', logicalType: 'date' } }
       const note = { name: 'note', type: 'string', default: '<img src=x onerror=alert(1)>' }
       for (const fields of [[day, { name: 'van', type: 'int' }], [day], [day, note]]) {
-        const schema = JSON.stringify({ type: 'record', name: 'Delivery', fields })
+        const kept = [0, 1, 2].map((at) => ({ name: `kept${at}`, type: 'int', default: 0 }))
+        const schema = JSON.stringify({
+          type: 'record',
+          name: 'Delivery',
+          fields: [...kept, ...fields],
+        })
         const headers = { 'content-type': 'application/json', connection: 'close' }
         const request = { method: 'POST', headers, body: JSON.stringify({ schema }) }
         assert.match(
@@ -38,6 +43,12 @@ describe('console: schemas', () => {
       await tab.assertAccessible()
       await tab.page.getByRole('link', { name: 'deliveries', exact: true }).click()
       await tab.press('Produce')
+      await tab.sees(/Produce a value of/)
+      assert.match(
+        await tab.page.getByRole('textbox', { name: 'Value' }).inputValue(),
+        /"day": "1970-01-01"/,
+      )
+      await tab.assertAccessible()
       await tab.page.getByRole('textbox', { name: 'Value' }).fill('{"day":"2026-02-30"}')
       tab.expect(/status of 400/)
       await tab.sees(/day must be a date/)
@@ -45,6 +56,11 @@ describe('console: schemas', () => {
       await tab.sees(/Produce a value of/)
       await tab.press('Produce')
       await tab.seesRow('"day"', '2026-01-31', 'note')
+      await tab.visit('topics/deliveries/records/0/0')
+      await tab.follow('deliveries-value, version 3')
+      await tab.sees('Changes from version 2 to version 3')
+      await tab.press('Show 5 unchanged lines')
+      await tab.sees(/"name": "kept0"/)
       await tab.close()
     } finally {
       await browser.close()

@@ -1,8 +1,10 @@
 /** Decodes one key, value or header value, as far as a filter or the display needs it. */
 import { isUtf8 } from 'node:buffer'
-import { parse, stringify } from 'lossless-json'
+import { parse } from 'lossless-json'
+import { printJson } from '../../libraries/schemas/json-text.ts'
 import { fieldsOf } from '../../libraries/schemas/protobuf/decode.ts'
-import type { Style } from '../../libraries/schemas/schema.ts'
+import type { Decoded } from '../../libraries/schemas/topic-json.ts'
+import type { Notation } from '../../libraries/schemas/typed.ts'
 import type { Decoder, Payload, Reading } from '../api/records.ts'
 import { exactNumber } from './filter-syntax.ts'
 import type { View } from './jobs.ts'
@@ -43,7 +45,7 @@ function readingOf(bytes: Buffer): Reading | undefined {
 
 const isControl = (byte: number) => byte < 0x20 && byte !== 0x09 && byte !== 0x0a && byte !== 0x0d
 
-interface Structured {
+interface Structured extends Partial<Decoded> {
   readonly format: 'json' | 'avro' | 'protobuf' | 'integer' | 'uuid'
   readonly data: unknown
   readonly schema?: string
@@ -53,7 +55,7 @@ export class Content {
   readonly #bytes: Buffer
   readonly #decoder: Decoder
   readonly #schema: Schema | undefined
-  readonly #style: Style
+  readonly notation: Notation
   /** Null if no schema applies or decoding failed. */
   #structured: Structured | null | undefined
   #json: { readonly data: unknown } | undefined
@@ -66,7 +68,7 @@ export class Content {
     this.#bytes = bytes
     this.#decoder = decoder
     this.#schema = schema
-    this.#style = times === 'iso' ? 'dated' : 'stored'
+    this.notation = times === 'iso' ? 'json' : 'stored'
   }
 
   /** The decoded data, or undefined if the bytes have no structure. */
@@ -77,11 +79,10 @@ export class Content {
     return this.#json.data
   }
 
-  /** The data with times and unions as stored, or undefined if that is the same as `data`. */
-  get storedData(): unknown {
+  /** Whether a schema says which fields are numbers. */
+  get hasTypes(): boolean {
     const { format, schema } = this.#decode() ?? {}
-    if (schema === undefined || format === 'json' || this.#style === 'stored') return undefined
-    return this.#schema!.decode(this.#bytes, 'stored')
+    return schema !== undefined && format !== 'json'
   }
 
   /** The text in which filters search. It includes any text that is embedded in binary data. */
@@ -91,7 +92,7 @@ export class Content {
       const encoding = this.#decoder === 'hex' ? 'hex' : 'utf8'
       if (structured === null) this.#text = this.#bytes.toString(encoding)
       else if (structured.format === 'uuid') this.#text = String(structured.data)
-      else this.#text = stringify(structured.data)!
+      else this.#text = printJson(structured.data, false, this.notation)
     }
     return this.#text
   }
@@ -158,6 +159,9 @@ export class Content {
       isTruncated,
       reading: this.reading,
       schema: structured?.schema,
+      type: structured?.type,
+      subject: structured?.place?.subject,
+      version: structured?.place?.version,
       error: this.#failure ?? this.#error,
       bytes: isFull ? bytes.toString('base64') : undefined,
     }
@@ -183,7 +187,7 @@ export class Content {
       this.#expectSmall()
       // .NET writes a byte order mark. Filters skip it, but the display shows it.
       const text = this.searchText.slice(!isStrict && this.searchText[0] === '\ufeff' ? 1 : 0)
-      return isStrict || LONG_NUMBER.test(text) ? parse(text, null, exactNumber) : JSON.parse(text)
+      return isStrict || LONG_NUMBER.test(text) ? parse(text) : JSON.parse(text)
     } catch (error) {
       this.#parseFailure ??= `Not parsed as JSON: ${messageOf(error)}`
       if (decoder === 'json') this.#error ??= `Not valid JSON: ${messageOf(error)}`
@@ -200,8 +204,7 @@ export class Content {
     try {
       if (fits) {
         this.#expectSmall()
-        const data = schema.decode(this.#bytes, this.#style)
-        this.#structured = { format: schema.format, data, schema: schema.name }
+        this.#structured = { format: schema.format, schema: schema.name, ...schema.decode() }
       } else if (decoder === 'protobuf') {
         this.#expectSmall()
         this.#structured = { format: 'protobuf', data: fieldsOf(unframed(this.#bytes)) }

@@ -8,9 +8,10 @@
 import type { Timer } from '../../base/clock.ts'
 import type { Analysis, AnalysisResult } from '../../kafka/registry/analysis-types.ts'
 import type { Transport } from '../../libraries/schemas/rest-types.ts'
+import type { Template } from '../api/subjects.ts'
 import { tooMany } from '../server/fair-shares.ts'
 import { DecoderProcess, type DecoderProcessDeps, decodingFailed } from './decoder-process.ts'
-import type { Encoded, Job, JobResult, SchemaJob } from './jobs.ts'
+import type { Encoding, Job, JobResult, SchemaJob, Templating } from './jobs.ts'
 
 const PROCESSES_MAX = 4
 const SLOW_JOBS_MAX = 2
@@ -22,13 +23,15 @@ const QUEUED_PER_LANE_MAX = 256
 
 export type Work = Omit<Job, 'sources'>
 
-type AnyWork = Work | { analysis: Analysis } | { subject: string; json: string }
+type AnyWork = Work | { analysis: Analysis } | Encoding | Templating
 
 type ResultOf<W> = W extends Work
   ? JobResult
-  : W extends { json: string }
-    ? Encoded | null
-    : AnalysisResult
+  : W extends Encoding
+    ? Buffer | null
+    : W extends Templating
+      ? Template[]
+      : AnalysisResult
 
 /** Only the size limit of a batch bounds a page. Any other job may be slow. */
 function kindOf(work: AnyWork): 'page' | 'search' | 'schema' {

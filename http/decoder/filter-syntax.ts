@@ -7,6 +7,7 @@
  *          | path operator literal
  *     path = root { "." name | "[" ( string | index ) "]" }
  */
+import { LosslessNumber } from 'lossless-json'
 import { parseIsoTime } from './iso-time.ts'
 
 const NESTING_MAX = 16
@@ -31,7 +32,7 @@ export interface Path {
   readonly steps: readonly string[]
 }
 
-export type Literal = string | number | bigint | boolean | null
+export type Literal = string | number | bigint | LosslessNumber | boolean | null
 export type Operator = '=' | '!=' | '<' | '<=' | '>' | '>=' | 'contains'
 
 export type Filter =
@@ -195,6 +196,10 @@ class Parser {
     const text = this.#string()
     if (text !== undefined) return text
     const number = this.#token(NUMBER)
+    // A decimal may have more digits than a double.
+    if (number !== undefined && /^-?(0|[1-9]\d*)\.\d+$/.test(number) && number.length > 16) {
+      return new LosslessNumber(number)
+    }
     if (number !== undefined) return exactNumber(number)
     for (const value of [true, false, null]) if (this.#word(String(value))) return value
     throw this.#expected('text in quotes, a number, true, false or null')

@@ -1,17 +1,13 @@
 /** Interprets a parsed filter. No part of a filter is ever compiled to JavaScript. */
-import { isLosslessNumber, stringify } from 'lossless-json'
+import { LosslessNumber } from 'lossless-json'
 import { searchPatternOf } from '../../base/pattern.ts'
 import type { LogRecord } from '../../base/wire/batch/records.ts'
+import { printJson } from '../../libraries/schemas/json-text.ts'
+import { type Notation, Typed, written } from '../../libraries/schemas/typed.ts'
 import type { Excerpt } from '../api/records.ts'
+import { comparisonWith, NUMERIC, UUID } from './comparison.ts'
 import { Content, unescaped } from './content.ts'
-import {
-  exactNumber,
-  type Filter,
-  FilterError,
-  type Literal,
-  type Operator,
-  type Path,
-} from './filter-syntax.ts'
+import { type Filter, FilterError, type Literal, type Path } from './filter-syntax.ts'
 import { type Span, TextSearch } from './text-search.ts'
 
 /** A record whose key and value are decoded only if the filter needs them. */
@@ -33,8 +29,6 @@ export type Predicate = (candidate: Candidate) => Verdict
 const MISS: Verdict = { kind: 'miss' }
 const MATCH: Verdict = { kind: 'match' }
 const SHOWN_KEY_LENGTH_MAX = 16
-const NUMERIC = /^-?\d+(\.\d+)?([eE][+-]?\d+)?$/
-const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/
 /** The characters of an excerpt. Few come before the match, so that a phone shows it. */
 const EXCERPT = { before: 24, match: 160, after: 80 }
 
@@ -65,7 +59,7 @@ export async function predicateOf(filter: Filter): Promise<Predicate> {
         throw new FilterError('the regular expression is not valid RE2 syntax', filter.column)
       }
       return onField(filter.path, filter.source, (values) => {
-        for (const text of values.filter(isScalar).map(String)) {
+        for (const text of values.flatMap(notationsOf).filter(isScalar).map(String)) {
           const found = find(text)
           if (found !== undefined) return () => ({ text, ...found })
         }
@@ -77,11 +71,13 @@ export async function predicateOf(filter: Filter): Promise<Predicate> {
       const part = operator === 'contains' ? String(literal) : undefined
       // The bytes of a binary integer can happen to be printable, and are then shown as text.
       const mayBeBinary = path.steps.length === 0 && (operator === '=' || operator === '!=')
+      const holds = comparisonWith(operator, literal)
       return onField(path, literal, (found, content) => {
+        const hasTypes = content?.hasTypes === true
         const integer = mayBeBinary ? content?.integer : undefined
         const values = integer === undefined ? found : [integer, ...found]
-        if (!holds(values, operator, literal)) return undefined
-        const matching = () => values.find((value) => holds([value], operator, literal))
+        if (!holds(values, hasTypes)) return undefined
+        const matching = () => values.find((value) => holds([value], hasTypes))
         return () => spanOf(operator === '!=' ? values.at(-1) : matching(), part)
       })
     }
@@ -139,8 +135,14 @@ function onField(
   }
 }
 
-function spanOf(value: unknown, part?: string): Span {
-  const text = typeof value === 'string' ? value : (stringify(value) ?? '')
+const notationsOf = (value: unknown): unknown[] =>
+  value instanceof Typed
+    ? [written(value, 'json'), written(value, 'stored')].filter((one) => one !== undefined)
+    : [value]
+
+function spanOf(found: unknown, part?: string): Span {
+  const [value] = notationsOf(found)
+  const text = typeof value === 'string' ? value : printJson(value)
   const start = part === undefined ? -1 : text.indexOf(part)
   return start < 0
     ? { text, start: 0, end: text.length }
@@ -211,54 +213,27 @@ function valuesAt({ root, steps }: Path, candidate: Candidate): unknown[] {
   }
   const content = candidate[root]
   if (content === null) return steps.length === 0 ? [null] : []
-  const value = fieldAt(content.data, steps)
-  // A displayed time also matches its stored number, and a union the value of its branch.
-  const mayDiffer =
-    typeof value === 'string'
-      ? /^\d+[-:]\d/.test(value)
-      : value === undefined || typeof value === 'object'
-  const stored = mayDiffer ? fieldAt(content.storedData, steps) : undefined
-  const others = stored === undefined || stored === value ? [] : [stored]
-  if (steps.length > 0) return value === undefined ? others : [value, ...others]
-  if (value === undefined || value === null) return textsOf(content, content.searchText)
-  return [...spellingsOf(content.searchText), value, ...others]
+  // A field matches in either notation, such as a union with or without the name of its branch.
+  const notations = [content.notation, content.notation === 'json' ? 'stored' : 'json'] as const
+  const found = new Set(notations.map((one) => fieldAt(content.data, steps, one)))
+  const values = [...found].filter((one) => one !== undefined)
+  if (steps.length > 0) return values
+  if ((values[0] ?? null) === null) return textsOf(content, content.searchText)
+  return [...spellingsOf(content.searchText), ...values]
 }
 
-function fieldAt(data: unknown, steps: Path['steps']): unknown {
+/** A value that has an order keeps it, along with both of its notations. */
+function fieldAt(data: unknown, steps: Path['steps'], notation: Notation): unknown {
   let value = data
   for (const step of steps) {
-    const isContainer = typeof value === 'object' && value !== null && !isLosslessNumber(value)
-    if (!isContainer || !Object.prototype.propertyIsEnumerable.call(value, step)) return undefined
-    value = (value as Record<string, unknown>)[step]
+    const container = written(value, notation)
+    if (container === null || isScalar(container)) return undefined
+    if (!Object.prototype.propertyIsEnumerable.call(container, step)) return undefined
+    value = (container as Record<string, unknown>)[step]
   }
-  return isLosslessNumber(value) ? exactNumber(value.value) : value
+  while (value instanceof Typed && value.order === undefined) value = value[notation]
+  return value
 }
 
-const isScalar = (value: unknown): boolean => typeof value !== 'object'
-
-function holds(values: readonly unknown[], operator: Operator, literal: Literal): boolean {
-  if (operator === '!=') return values.length > 0 && !holds(values, '=', literal)
-  return values.some((value) => {
-    if (operator === 'contains') {
-      if (Array.isArray(value)) return holds(value, '=', literal)
-      return typeof value === 'string' && value.includes(String(literal))
-    }
-    const order = orderOf(value, literal)
-    return operator.includes(order === 0 ? '=' : order < 0 ? '<' : '>') && !Number.isNaN(order)
-  })
-}
-
-/** Returns NaN if the two cannot be compared. Text is compared with a number if it spells one. */
-function orderOf(value: unknown, literal: Literal): number {
-  if (literal === null || typeof literal === 'boolean') return value === literal ? 0 : Number.NaN
-  let own = value
-  if (typeof literal === 'string') {
-    if (typeof own !== 'string') return Number.NaN
-    if (own.length === 36 && UUID.test(own) && own === literal.toLowerCase()) return 0
-  } else {
-    if (typeof own === 'string' && NUMERIC.test(own)) own = exactNumber(own)
-    if (typeof own !== 'number' && typeof own !== 'bigint') return Number.NaN
-  }
-  const comparable = own as string | number | bigint
-  return comparable < literal ? -1 : Number(comparable > literal)
-}
+const isScalar = (value: unknown): boolean =>
+  typeof value !== 'object' || value instanceof LosslessNumber

@@ -3,6 +3,7 @@
 import type { LogRecord } from '../../base/wire/batch/records.ts'
 import type { Analysis } from '../../kafka/registry/analysis-types.ts'
 import type { AbortedTransaction } from '../../libraries/client/aborted-batches.ts'
+import type { Part } from '../../libraries/schemas/framing.ts'
 import type { Decoder, TopicRecord } from '../api/records.ts'
 
 /** Where schemas come from. */
@@ -14,13 +15,21 @@ export interface SchemaSources {
 
 export type SchemaJob = { readonly sources: SchemaSources } & (
   | { readonly analysis: Analysis }
-  /** Encodes JSON with the latest schema of a subject. The result is null if there is none. */
-  | { readonly subject: string; readonly json: string }
+  | Encoding
+  | Templating
 )
 
-export interface Encoded {
-  readonly bytes: Buffer
-  readonly id: number
+/** Encodes JSON with a topic's schema. The result is null if there is none. */
+export interface Encoding {
+  readonly topic: string
+  readonly part: Part
+  readonly json: string
+}
+
+/** Builds the templates of a topic's schema, and of these subjects if they are named after a record. */
+export interface Templating {
+  readonly topic: string
+  readonly templates: Readonly<Record<Part, readonly string[]>>
 }
 
 /** The process reads the registry through its node, which knows the user of the job. */

@@ -18,13 +18,18 @@ try {
 } catch {
   // A sandbox may forbid it, as systemd's SystemCallFilter does. Decoding works regardless.
 }
-/** A job waits for each reply before it sends another request. */
 let onReply: (reply: RegistryReply) => void
+/** Replies have no IDs, so each request waits for the reply to the one before it. */
+let lastReply: Promise<unknown> = Promise.resolve()
 const schemas = new Schemas(async ({ path }) => {
-  process.send?.({ registryPath: path } satisfies RegistryRequest)
-  const reply = await new Promise<RegistryReply>((resolve) => {
-    onReply = resolve
+  const replied = lastReply.then(() => {
+    process.send?.({ registryPath: path } satisfies RegistryRequest)
+    return new Promise<RegistryReply>((resolve) => {
+      onReply = resolve
+    })
   })
+  lastReply = replied
+  const reply = await replied
   if ('registryError' in reply) throw new RegistryError(...reply.registryError)
   return reply.registryBody
 })
@@ -33,7 +38,8 @@ const schemas = new Schemas(async ({ path }) => {
 process.on('message', (message: Job | SchemaJob | RegistryReply) => {
   if (!('sources' in message)) return onReply(message)
   const running = 'fetched' in message ? runJob(message, schemas) : runSchemaJob(message, schemas)
-  void running.then((reply) => process.send?.(reply))
+  // A job that failed may have left requests, which must not be made as the next user.
+  void running.then((reply) => lastReply.then(() => process.send?.(reply)))
 })
 process.send?.('ready')
 process.on('disconnect', () => process.exit(0))

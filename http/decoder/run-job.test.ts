@@ -12,6 +12,7 @@ import { jsonTokens } from '../api/display.ts'
 import { parseFilter } from './filter-syntax.ts'
 import type { Job } from './jobs.ts'
 import { runJob } from './run-job.ts'
+import { runSchemaJob } from './schema-jobs.ts'
 import { Schemas } from './schemas.ts'
 
 const hex = (text: string) => Buffer.from(text.replaceAll(' ', ''), 'hex')
@@ -275,6 +276,83 @@ describe('http/decoder: formats', () => {
       }
       const huge = await shown(hex('fe ff ff ff 0f 00'), { sources, topic: 'nulls' })
       assert.deepEqual([huge?.format, typeof huge?.error], ['hex', 'string'])
+    } finally {
+      rmSync(directory, { recursive: true })
+    }
+  })
+
+  it('reads what it writes with a file, and compares each value by its type', async () => {
+    const directory = mkdtempSync(join(tmpdir(), 'odradek-schemas-'))
+    const sources = { directory, registryScope: null }
+    const long = (logicalType: string) => ({ type: 'long', logicalType })
+    const avro = (type: unknown) => [
+      'avsc',
+      JSON.stringify({ type: 'record', name: 'R', fields: [{ name: 'a', type }] }),
+    ]
+    const proto = (type: string, file = 'duration') => [
+      'proto',
+      `import "google/protobuf/${file}.proto"; message M { optional ${type} a = 1; } enum E { Z = 1; }`,
+    ]
+    const money = { type: 'bytes', logicalType: 'decimal', precision: 30, scale: 2 }
+    /** A field's type and value, then a smaller, an equal and a greater literal. */
+    const cases = [
+      [
+        avro(long('timestamp-micros')),
+        '"2026-01-31T12:00:00Z"',
+        '"2026-01-31T12:30+01:00"',
+        '"2026-01-31T13:00+01:00"',
+        '"2026-01-31T11:30-01:00"',
+      ],
+      [
+        avro(['null', long('timestamp-millis')]),
+        '1000',
+        '"1970-01-01"',
+        '"1970-01-01T00:00:01Z"',
+        '1001',
+      ],
+      [avro(long('time-micros')), '"12:00:00"', '"11:59"', '"12:00"', '"12:00:00.1"'],
+      [
+        avro(money),
+        '"12345678901234567890.12"',
+        '12345678901234567890.11',
+        '12345678901234567890.120',
+        '"12345678901234567890.13"',
+      ],
+      [avro('long'), '20', '"3"', '"20"', '"100"'],
+      [avro('double'), '"Infinity"', '1e308', '"Infinity"', undefined],
+      [proto('google.protobuf.Duration'), '"10s"', '"9.5s"', '"10.000s"', '"100s"'],
+      [
+        proto('google.protobuf.Timestamp', 'timestamp'),
+        '"2026-01-31T12:00:00.5Z"',
+        '"2026-01-31T12:00:00Z"',
+        '"2026-01-31T12:00:00.5Z"',
+        '"2026-02-01"',
+      ],
+      [proto('google.protobuf.Int64Value', 'wrappers'), '"20"', '3', '20', '100'],
+      [proto('E'), '"Z"', '0', '"Z"', '2'],
+    ] as const
+    try {
+      for (const [at, [[extension, text], json, ...literals]] of cases.entries()) {
+        const topic = `t${at}`
+        writeFileSync(
+          join(directory, `${topic}-value.${extension}`),
+          `\ufeff// note\n${text}`,
+          'utf16le',
+        )
+        const job = { sources, topic, part: 'value', json: `{"a":${json}}` } as const
+        const { result } = (await runSchemaJob(job, new Schemas(() => assert.fail()))) as {
+          result: Buffer
+        }
+        for (const times of ['stored', 'iso'] as const) {
+          for (const [position, literal] of literals.entries()) {
+            for (const operator of literal === undefined ? '' : '>=<') {
+              const filter = `value.a ${operator} ${literal}`
+              const isFound = (await shown(result, { sources, topic, times, filter })) !== undefined
+              assert.equal(isFound, operator === '>=<'[position], `${json}: ${filter}`)
+            }
+          }
+        }
+      }
     } finally {
       rmSync(directory, { recursive: true })
     }

@@ -1,46 +1,31 @@
 /**
- * Finds the schema of a key or value: in the registry if the record names one, and otherwise in the
- * operator's directory. A schema that cannot be loaded fails to decode, so that the reason is shown
- * with each record.
+ * Finds the schema of a key or value, in the registry or in the operator's directory. A schema that
+ * cannot be loaded fails to decode, so that the reason is shown with each record.
  */
-import { existsSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { decodeAvro } from '../../libraries/schemas/avro/decode.ts'
-import { parseAvro } from '../../libraries/schemas/avro/parse.ts'
 import { Catalog } from '../../libraries/schemas/catalog.ts'
-import {
-  type Framed,
-  type Header,
-  type Part,
-  type SchemaKey,
-  subjectOf,
-  unframe,
-} from '../../libraries/schemas/framing.ts'
-import { decodeProtobuf } from '../../libraries/schemas/protobuf/decode.ts'
-import { loadProtobuf } from '../../libraries/schemas/protobuf/load.ts'
-import { messageAt, splitIndexes } from '../../libraries/schemas/protobuf/message-indexes.ts'
+import { type Header, type Part, type SchemaKey, unframe } from '../../libraries/schemas/framing.ts'
+import { splitIndexes } from '../../libraries/schemas/protobuf/message-indexes.ts'
 import { RestClient } from '../../libraries/schemas/rest-client.ts'
 import { RegistryError, type Transport } from '../../libraries/schemas/rest-types.ts'
-import type { Style } from '../../libraries/schemas/schema.ts'
+import { subjectOf } from '../../libraries/schemas/subjects.ts'
+import { type Decoded, type Found, TopicJson } from '../../libraries/schemas/topic-json.ts'
 import type { SchemaSources } from './jobs.ts'
+import { SchemaFile } from './schema-files.ts'
 
+/** A schema together with the data that it applies to. */
 export interface Schema {
   readonly name: string
   readonly format: 'json' | 'avro' | 'protobuf'
-  /** Throws if the bytes do not fit the schema. */
-  decode(bytes: Buffer, style: Style): unknown
+  /** Throws if the data does not fit the schema. */
+  decode(): Decoded
 }
 
-/** How long files and failed lookups are cached. */
+/** How long files, subjects and failed lookups are cached. */
 const CACHE_MS = 5000
 /** How long the user may go on using a schema after losing the permission to read it. */
 const CATALOG_MS = 60_000
 /** Binary data can look framed, with a different ID in each record. */
 const MISSES_PER_PERIOD_MAX = 20
-const FIRST_MESSAGE = Buffer.of(0)
-
-type Decode = (payload: Buffer, style: Style) => unknown
-type Loaded = Omit<Schema, 'decode'> & { readonly decode: Decode }
 
 /** Removes any framing from Protobuf. A message itself never starts with a zero byte. */
 export function unframed(bytes: Buffer): Buffer {
@@ -48,25 +33,51 @@ export function unframed(bytes: Buffer): Buffer {
   return framed === undefined ? bytes : splitIndexes(framed.payload).bytes
 }
 
-const withPayload = (loaded: Loaded, payload: Buffer): Schema => ({
-  ...loaded,
-  decode: (_, style) => loaded.decode(payload, style),
-})
-
-/** Applies a file's schema. Protobuf without framing is the first message of the file. */
-function boundTo(file: Loaded, bytes: Buffer, framed: Framed | undefined): Schema {
-  if (file.format !== 'protobuf') return file
-  return withPayload(file, framed?.payload ?? Buffer.concat([FIRST_MESSAGE, bytes]))
-}
-
-function unusable(name: string, format: Schema['format'], error: unknown): Schema {
+function unusable(name: string, error: unknown): Schema {
   return {
     name,
-    format,
+    format: 'avro',
     decode() {
       throw error
     },
   }
+}
+
+function registered({ key, schema, decode }: Found): Schema | undefined {
+  return (
+    schema && {
+      name: `schema ${key}`,
+      format: schema.format.toLowerCase() as Schema['format'],
+      decode,
+    }
+  )
+}
+
+/** Unframed Avro can start like a frame, so a file that fits the whole data takes precedence. */
+function fromFile(
+  file: SchemaFile,
+  bytes: Buffer,
+  framed: ReturnType<typeof unframe>,
+  other?: Schema,
+): Schema {
+  const { name, format } = file
+  if (framed === undefined) return { name, format, decode: () => file.decode(bytes) }
+  try {
+    const whole = format === 'avro' && !framed.isInHeader && file.decode(bytes)
+    if (whole) return { name, format, decode: () => whole }
+  } catch {
+    // The data has a frame after all.
+  }
+  return other ?? { name, format, decode: () => file.decode(bytes, framed) }
+}
+
+/** What is known about the keys or the values of one topic. */
+interface Source {
+  readonly file: SchemaFile | undefined
+  readonly registry: TopicJson | undefined
+  readonly failures: Map<SchemaKey, Schema>
+  /** The IDs that were looked up in vain. */
+  readonly misses: Set<SchemaKey>
 }
 
 export class Schemas {
@@ -74,10 +85,8 @@ export class Schemas {
   #catalog:
     | { readonly catalog: Catalog; readonly scope: string; readonly endsMs: number }
     | undefined
-  /** The lookups of the current period. Undefined stands for a missing file or ID. */
-  readonly #files = new Map<string, Loaded | undefined>()
-  readonly #registered = new Map<SchemaKey, Loaded | undefined>()
-  #misses = 0
+  /** The sources of the current period, by subject. */
+  readonly #sources = new Map<string, Source>()
   #outage: Schema | undefined
   #periodEndsMs = 0
 
@@ -87,7 +96,8 @@ export class Schemas {
   }
 
   /** Schemas are cached for one scope at a time, because users have different permissions. */
-  catalogFor(scope: string): Catalog {
+  catalogFor(scope: string | null): Catalog | undefined {
+    if (scope === null) return undefined
     const nowMs = performance.now()
     if (this.#catalog?.scope !== scope || nowMs > this.#catalog.endsMs) {
       this.#catalog = { catalog: new Catalog(this.#client), scope, endsMs: nowMs + CATALOG_MS }
@@ -96,81 +106,65 @@ export class Schemas {
     return this.#catalog.catalog
   }
 
-  /** Returns a function that finds the schema for the keys or values of a topic. */
-  finderOf({ directory, registryScope }: SchemaSources, topic: string, part: Part) {
-    const catalog = registryScope === null ? undefined : this.catalogFor(registryScope)
+  /** Makes the next record see a schema that has just been registered or saved. */
+  refresh(): void {
+    this.#periodEndsMs = 0
+  }
+
+  #sourceOf({ directory, registryScope }: SchemaSources, topic: string, part: Part): Source {
+    const catalog = this.catalogFor(registryScope)
     if (performance.now() > this.#periodEndsMs) {
-      this.#files.clear()
-      this.#registered.clear()
-      this.#misses = 0
+      this.#sources.clear()
       this.#outage = undefined
       this.#periodEndsMs = performance.now() + CACHE_MS
     }
     const subject = subjectOf(topic, part)
-    if (directory !== null && !this.#files.has(subject)) {
-      this.#files.set(subject, fromDirectory(directory, subject))
+    const known = this.#sources.get(subject)
+    if (known !== undefined && !known.registry === !catalog) return known
+    const registry = catalog && new TopicJson(catalog, topic, part)
+    const source = {
+      file: SchemaFile.of(directory, subject),
+      registry,
+      failures: new Map(),
+      misses: new Set<SchemaKey>(),
     }
-    const inDirectory = this.#files.get(subject)
-    type Found = Schema | undefined
-    return (bytes: Buffer, headers: readonly Header[]): Found | Promise<Found> => {
+    this.#sources.set(subject, source)
+    return source
+  }
+
+  /** Returns a function that finds the schema for the keys or values of a topic. */
+  finderOf(sources: SchemaSources, topic: string, part: Part) {
+    const { file, registry, failures, misses } = this.#sourceOf(sources, topic, part)
+    type Result = Schema | undefined
+    return (bytes: Buffer, headers: readonly Header[]): Result | Promise<Result> => {
       const framed = unframe(bytes, part, headers)
-      const file = inDirectory && boundTo(inDirectory, bytes, framed)
-      if (catalog === undefined || framed === undefined || Number(framed.key) <= 0) return file
-      const { key, payload } = framed
-      const bound = (found: Loaded | undefined): Found =>
-        found === undefined ? file : withPayload(found, payload)
-      if (this.#registered.has(key)) return bound(this.#registered.get(key))
-      if (this.#outage !== undefined || this.#misses >= MISSES_PER_PERIOD_MAX)
-        return this.#outage ?? file
-      return this.#lookUp(catalog, key).then(bound)
-    }
-  }
-
-  async #lookUp(catalog: Catalog, key: SchemaKey): Promise<Loaded | undefined> {
-    const name = `schema ${key}`
-    let found: Loaded | undefined
-    try {
-      const schema = await catalog.schema(key)
-      if (schema === undefined) this.#misses++
-      else {
-        const format = schema.format.toLowerCase() as Schema['format']
-        found = {
-          name,
-          format,
-          decode: (payload, style) => schema.decode(payload, schema, { style }),
+      const orFile = (other?: Schema) => (file ? fromFile(file, bytes, framed, other) : other)
+      if (registry === undefined || framed === undefined || !registry.mayBeFramed(bytes, framed))
+        return orFile()
+      const { key } = framed
+      const chosen = (found: Found | undefined): Result => {
+        const schema = found && registered(found)
+        return schema && found.isExpected ? schema : orFile(schema)
+      }
+      if (!registry.has(key)) {
+        const failure = failures.get(key) ?? this.#outage
+        if (failure !== undefined || misses.size >= MISSES_PER_PERIOD_MAX) return orFile(failure)
+      }
+      const found = registry.find(bytes, headers)
+      if (!(found instanceof Promise)) return chosen(found)
+      const onFound = (one: Found | undefined) => {
+        if (one?.schema === undefined) misses.add(key)
+        return chosen(one)
+      }
+      return found.then(onFound, (error: unknown) => {
+        misses.add(key)
+        failures.set(key, unusable(`schema ${key}`, error))
+        if (error instanceof RegistryError && error.status !== 403) {
+          this.#outage = unusable('the schema registry', error)
+          this.#periodEndsMs = performance.now() + CACHE_MS
         }
-      }
-    } catch (error) {
-      this.#misses++
-      found = unusable(name, 'avro', error)
-      if (error instanceof RegistryError && error.status !== 403) {
-        this.#outage = unusable('the schema registry', 'avro', error)
-        this.#periodEndsMs = performance.now() + CACHE_MS
-      }
+        return orFile(failures.get(key))
+      })
     }
-    this.#registered.set(key, found)
-    return found
-  }
-}
-
-function fromDirectory(directory: string, subject: string): Loaded | undefined {
-  const exists = (file: string) => existsSync(join(directory, file))
-  const name = [`${subject}.avsc`, `${subject}.proto`].find(exists)
-  if (name === undefined) return undefined
-  const read = (file: string) => readFileSync(join(directory, file), 'utf8')
-  const format = name.endsWith('.avsc') ? 'avro' : 'protobuf'
-  try {
-    if (format === 'avro') {
-      const { type } = parseAvro(read(name))
-      return { name, format, decode: (bytes, style) => decodeAvro(bytes, type, type, style) }
-    }
-    const { file } = loadProtobuf(read(name), (path) => (exists(path) ? read(path) : undefined))
-    const decode: Decode = (payload, style) => {
-      const { indexes, bytes } = splitIndexes(payload)
-      return decodeProtobuf(bytes, messageAt(file, indexes, undefined), style)
-    }
-    return { name, format, decode }
-  } catch (error) {
-    return unusable(name, format, error)
   }
 }

@@ -6,9 +6,10 @@ import { isInternalTopic } from '../../base/wire/topic-names.ts'
 import { produce } from '../../kafka/api/00-produce.ts'
 import { leaderOf, type TopicImage } from '../../kafka/metadata/image/image.ts'
 import { partitionForKey } from '../../libraries/client/partitioner.ts'
-import { type Part, subjectOf, unframe } from '../../libraries/schemas/framing.ts'
+import { type Part, unframe } from '../../libraries/schemas/framing.ts'
 import { RestClient } from '../../libraries/schemas/rest-client.ts'
 import { RegistryError, type Transport } from '../../libraries/schemas/rest-types.ts'
+import { subjectOf } from '../../libraries/schemas/subjects.ts'
 import { counted } from '../../node/diagnosis/units.ts'
 import type { NewPayload, NewRecord } from '../api/records.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'
@@ -59,10 +60,15 @@ export async function produceHandler(
   const registry = registryFor(cluster.node, cluster.permissions)
   const encode = async (part: Part, payload: NewPayload | null) => {
     if (payload?.encoding !== 'schema') return bytesOf(payload, `record.${part}`)
-    const work = { subject: subjectOf(name, part), json: payload.data }
-    const encoded = registry && (await decoder.run(work, account, signal, registry))
-    if (encoded) return encoded.bytes
-    throw invalidRequest(`Subject ${work.subject} has no schema; choose another encoding`)
+    const encoded = await decoder.run(
+      { topic: name, part, json: payload.data },
+      account,
+      signal,
+      registry,
+    )
+    if (encoded) return encoded
+    const advice = 'name the type of the record in "@type", or choose another encoding'
+    throw invalidRequest(`Subject ${subjectOf(name, part)} has no schema; ${advice}`)
   }
   const content: RecordContent = {
     key: await encode('key', record.key ?? null),

@@ -1,11 +1,14 @@
 /** Lists and describes subjects for the console, from the built-in or an external registry. */
-import { topicOf } from '../../libraries/schemas/framing.ts'
+
+import type { Part } from '../../libraries/schemas/framing.ts'
 import { RestClient } from '../../libraries/schemas/rest-client.ts'
 import { RegistryError, type VersionBody } from '../../libraries/schemas/rest-types.ts'
+import { topicOf } from '../../libraries/schemas/subjects.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'
 import type { SchemaVersion } from '../api/subjects.ts'
 import { pageOf, searchFor } from '../cluster/lists.ts'
 import type { UserCluster } from '../cluster/user-cluster.ts'
+import type { DecoderPool } from '../decoder/decoder-pool.ts'
 import { expectPermission, HttpError } from '../server/errors.ts'
 import type { ApiContext } from '../server/handlers.ts'
 import { registryFor } from './access.ts'
@@ -20,7 +23,9 @@ export async function listSubjects(
   const matches = searchFor(request)
   // An external registry does not know the user, so the ACLs are applied here.
   const names = (await client.subjects().catch(rethrow)).filter(
-    (name) => matches(name) && cluster.permissions.allows('describe', 'topic', topicOf(name)),
+    (name) =>
+      matches(name) &&
+      cluster.permissions.allows('describe', 'topic', cluster.node.schemas.topicOf(name)),
   )
   const { items: page, total } = pageOf(names, request, (name) => name)
   const latest = await Promise.all(page.map((one) => client.version(one, 'latest'))).catch(rethrow)
@@ -37,7 +42,7 @@ export async function describeSubject(
   { cluster }: ApiContext,
 ): Promise<ResponseOf<'subject'>> {
   const { subject } = request
-  expectPermission(cluster.permissions, 'describe', 'topic', topicOf(subject))
+  expectPermission(cluster.permissions, 'describe', 'topic', cluster.node.schemas.topicOf(subject))
   const missing = (what: string) => new HttpError(404, 'SCHEMA_NOT_FOUND', `${what} does not exist`)
   const transport = registryFor(cluster.node, cluster.permissions)
   const client = transport && new RestClient(transport)
@@ -59,8 +64,32 @@ export async function describeSubject(
   return { subject, topic, compatibility, versions, selected, base: compared }
 }
 
-function existingTopic({ image }: UserCluster, subject: string): string | null {
-  const topic = topicOf(subject)
+export async function listTemplates(
+  { topic }: RequestOf<'templates'>,
+  { cluster, account, signal }: ApiContext,
+  decoder: DecoderPool,
+): Promise<ResponseOf<'templates'>> {
+  cluster.topic(topic, 'describe')
+  const { node, permissions } = cluster
+  const registry = registryFor(node, permissions)
+  const all = registry ? await new RestClient(registry).subjects().catch(rethrow) : []
+  const subjectsOf = (part: Part) => {
+    const isShared = node.schemas.strategyOf(topic, part) === 'RecordNameStrategy'
+    // Subjects of the form TOPIC-NAME are usually for values, even without the setting.
+    const isOwn =
+      part === 'value' || node.schemas.strategyOf(topic, part) === 'TopicRecordNameStrategy'
+    return all.filter((subject) => {
+      const owner = topicOf(subject, () => true)
+      const isCandidate = owner === subject ? isShared : owner === topic && isOwn
+      return isCandidate && permissions.allows('describe', 'topic', node.schemas.topicOf(subject))
+    })
+  }
+  const templates = { key: subjectsOf('key'), value: subjectsOf('value') }
+  return { items: await decoder.run({ topic, templates }, account, signal, registry) }
+}
+
+function existingTopic({ image, node }: UserCluster, subject: string): string | null {
+  const topic = node.schemas.topicOf(subject)
   return topic !== subject && image.topics.has(topic) ? topic : null
 }
 

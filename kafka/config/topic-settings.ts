@@ -192,13 +192,30 @@ const KAFKA_TOPIC_SETTINGS: readonly Setting[] = [
   ),
 ]
 
+/** Confluent's broker takes the names of its serializers' classes. */
+const STRATEGIES = ['', 'io.confluent.kafka.serializers.subject.'].flatMap((prefix) =>
+  ['TopicName', 'RecordName', 'TopicRecordName'].map((name) => `${prefix}${name}Strategy`),
+)
+
 /** All topic settings: Kafka's and Odradek's own. */
 export const TOPIC_SETTINGS: readonly Setting[] = [
   ...KAFKA_TOPIC_SETTINGS,
   ...['key', 'value'].map((part) =>
     bool(`confluent.${part}.schema.validation`, false, null, MEDIUM, CLUSTER).is(
       `Whether the leader rejects a record unless its ${part} is null or has the ID of a schema ` +
-        `in the subject \`TOPIC-${part}\`.`,
+        `in a subject that \`confluent.${part}.subject.name.strategy\` names.`,
+    ),
+  ),
+  ...['key', 'value'].map((part) =>
+    text(
+      `confluent.${part}.subject.name.strategy`,
+      STRATEGIES[0]!,
+      oneOf(...STRATEGIES),
+      MEDIUM,
+      CLUSTER,
+    ).is(
+      `How the subjects of the topic's ${part}s are named: \`TOPIC-${part}\`, the name of the record, ` +
+        'or `TOPIC-` and that name. With the last, the subjects have the ACLs of the topic.',
     ),
   ),
   bool('errors.deadletterqueue.group.enable', false, null, MEDIUM, CLUSTER).is(

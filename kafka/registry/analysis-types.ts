@@ -5,12 +5,14 @@ import type { Level } from './records.ts'
 export interface Comparison {
   readonly type: 'compare'
   readonly level: Level
+  readonly isLenient: boolean
   readonly earlier: readonly { readonly version: number; readonly source: SchemaSource }[]
 }
 
 export type Analysis = { readonly source: SchemaSource } & (
   | { readonly type: 'identify' }
   | { readonly type: 'serialize' }
+  | { readonly type: 'match'; readonly earlier: Comparison['earlier'] }
   | Comparison
 )
 
@@ -19,6 +21,8 @@ export interface Results {
   readonly identify: { text: string; normalText: string; isBinary: boolean }
   /** The result of `ParsedSchema.serialize`. */
   readonly serialize: { text: string }
+  /** The first of the versions that is the same schema after normalization. */
+  readonly match: { version: number | undefined }
   /** Why the schema is incompatible. */
   readonly compare: { messages: string[] }
 }

@@ -19,6 +19,11 @@ export function analyze(job: Analysis): AnalysisResult {
     if (job.type === 'compare') return { messages: compare(source, job) }
     const schema = parseSchema(source)
     if (job.type === 'serialize') return { text: schema.serialize() }
+    if (job.type === 'match') {
+      const wanted = schema.print(true)
+      const found = job.earlier.find((one) => normalTextOf(one.source) === wanted)
+      return { version: found?.version }
+    }
     const [text, normalText] = [schema.print(false), schema.print(true)]
     if ([text, normalText].some((one) => Buffer.byteLength(one) > SCHEMA_BYTES_MAX)) {
       throw new InvalidSchemaError(`its canonical text is larger than ${SCHEMA_BYTES_MAX} bytes`)
@@ -32,7 +37,12 @@ export function analyze(job: Analysis): AnalysisResult {
   }
 }
 
-function compare(source: SchemaSource, { level, earlier }: Comparison): string[] {
+function normalTextOf(source: SchemaSource): string | undefined {
+  const result = analyze({ type: 'identify', source })
+  return 'normalText' in result ? result.normalText : undefined
+}
+
+function compare(source: SchemaSource, { level, isLenient, earlier }: Comparison): string[] {
   const schema = parseSchema(source)
   schema.checkStrictly()
   const messages: string[] = []
@@ -48,10 +58,20 @@ function compare(source: SchemaSource, { level, earlier }: Comparison): string[]
     const problems = [
       ...(level.startsWith('FORWARD')
         ? []
-        : schema.problemsReading(old, { reader: ours, writer: theirs, isReaderNew: true })),
+        : schema.problemsReading(old, {
+            reader: ours,
+            writer: theirs,
+            isReaderNew: true,
+            isLenient,
+          })),
       ...(level.startsWith('BACKWARD')
         ? []
-        : old.problemsReading(schema, { reader: theirs, writer: ours, isReaderNew: false })),
+        : old.problemsReading(schema, {
+            reader: theirs,
+            writer: ours,
+            isReaderNew: false,
+            isLenient,
+          })),
     ]
     for (const { rule, path, problem, advice } of problems) {
       messages.push(`${rule} at ${path}: ${problem}. To fix this, ${advice}.`)

@@ -41,7 +41,10 @@ export type Level = (typeof LEVELS)[number]
 export const MODES = ['READWRITE', 'READONLY', 'READONLY_OVERRIDE', 'IMPORT'] as const
 export type Mode = (typeof MODES)[number]
 
+export const POLICIES = ['STRICT', 'LENIENT'] as const
+
 export interface Config {
+  readonly compatibilityPolicy?: (typeof POLICIES)[number]
   readonly compatibilityLevel?: Level
   readonly normalize?: boolean
   /** A metadata property. Only versions with the same value for it must be compatible. */

@@ -1,6 +1,8 @@
 /** The schema registry of one node: the writer, the copy, and the calls between them. */
 import type { Clock, Timer } from '../../base/clock.ts'
+import { PARTS, type Part } from '../../libraries/schemas/framing.ts'
 import { RegistryError, TIMED_OUT, UNAVAILABLE } from '../../libraries/schemas/rest-types.ts'
+import { STRATEGIES, type Strategy, topicOf } from '../../libraries/schemas/subjects.ts'
 import type { Command, Outcome } from './commands.ts'
 import { RegistryCopy } from './copy.ts'
 import { RegistryProbe } from './probe.ts'
@@ -32,6 +34,8 @@ export interface RegistryDeps extends WriterDeps {
   call(nodeId: number, request: Buffer, timeoutMs: number): Promise<Buffer | undefined>
   /** Resolves to true once this node has the current metadata, and to false if it cannot tell. */
   refreshMetadata(): Promise<boolean>
+  /** Returns a topic's own value for a setting. */
+  topicSetting(topic: string, name: string): string | undefined
   /** Resolves to the reason if the topic could not be created. */
   createTopic(): Promise<string | undefined>
 }
@@ -72,6 +76,18 @@ export class SchemaRegistry {
   /** The local copy, which may lack the latest changes. */
   get state(): RegistryState {
     return this.#copy.state
+  }
+
+  strategyOf(topic: string, part: Part): Strategy {
+    const name = this.#deps.topicSetting(topic, `confluent.${part}.subject.name.strategy`)
+    return STRATEGIES.find((one) => one === name?.trim().split('.').at(-1)) ?? 'TopicNameStrategy'
+  }
+
+  /** Returns the topic whose ACLs apply to a subject. */
+  topicOf(subject: string): string {
+    return topicOf(subject, (topic) =>
+      PARTS.some((part) => this.strategyOf(topic, part) === 'TopicRecordNameStrategy'),
+    )
   }
 
   /** Keeps the copy up to date from now on. A node that never uses the registry has no copy. */

@@ -245,10 +245,16 @@ export class RegistryState {
   /** The versions that a new schema with this metadata must be compatible with, newest first. */
   predecessors(subject: string, metadata: Metadata | undefined): Version[] {
     const { compatibilityLevel: level, compatibilityGroup: group } = this.configOf(subject)
-    const groupOf = (one: Metadata | undefined) => group && one?.properties?.[group]
-    const versions = this.versions(subject)
-      .filter(({ id }) => groupOf(this.schema(id)?.metadata) === groupOf(metadata))
-      .reverse()
+    // As in Confluent's registry, a version without metadata is in the group of the one before it.
+    let current: string | undefined
+    const groupOf = (one: Metadata | undefined) => {
+      if (group && one !== undefined) current = one.properties?.[group]
+      return current
+    }
+    const all = this.versions(subject)
+    const groups = all.map(({ id }) => groupOf(this.schema(id)?.metadata))
+    const wanted = groupOf(metadata)
+    const versions = all.filter((_, at) => groups[at] === wanted).reverse()
     return level.endsWith('_TRANSITIVE') ? versions : versions.slice(0, level === 'NONE' ? 0 : 1)
   }
 

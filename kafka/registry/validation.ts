@@ -1,5 +1,5 @@
 /**
- * Checks that the schema ID or GUID of each produced key or value belongs to the topic's subject.
+ * Checks that the schema ID or GUID of each produced key or value is in a subject of its topic.
  * The data itself is not decoded.
  *
  * Invariant: a schema is rejected only after the copy has caught up since that schema was first
@@ -17,15 +17,16 @@ import {
   type Part,
   type SchemaKey,
   schemaKeyAt,
-  subjectOf,
 } from '../../libraries/schemas/framing.ts'
+import { type Strategy, subjectBy } from '../../libraries/schemas/subjects.ts'
+import { recordNamesOf } from './record-names.ts'
 import type { SchemaRegistry } from './registry.ts'
 
 /** How long a producer may take to retry. */
 const CONFIRMED_MS = 60_000
 const MISSES_MAX = 1000
 
-type Registry = Pick<SchemaRegistry, 'state' | 'catchUp' | 'clock' | 'probe'>
+type Registry = Pick<SchemaRegistry, 'state' | 'catchUp' | 'clock' | 'probe' | 'strategyOf'>
 
 /** Returns undefined if no part of a record is validated. */
 export function schemaFilter(
@@ -46,7 +47,7 @@ export function schemaFilter(
 
 class PartFilter implements RecordFilter {
   readonly #registry: Registry
-  readonly #subject: string
+  readonly #topic: string
   readonly #part: Part
   readonly #isKey: boolean
   readonly #header: Buffer
@@ -57,7 +58,7 @@ class PartFilter implements RecordFilter {
 
   constructor(registry: Registry, topic: string, part: Part) {
     this.#registry = registry
-    this.#subject = subjectOf(topic, part)
+    this.#topic = topic
     this.#part = part
     this.#isKey = part === 'key'
     this.#header = Buffer.from(HEADER_NAMES[part])
@@ -96,14 +97,15 @@ class PartFilter implements RecordFilter {
   }
 
   #judge(key: SchemaKey | undefined): RecordRejection | undefined {
-    const subject = this.#subject
+    const strategy = this.#registry.strategyOf(this.#topic, this.#part)
+    const subject = subjectBy(strategy, this.#topic, this.#part, '<record name>')
     if (key === undefined) {
       const message = `The ${this.#part} has no schema ID; serialize it with a schema of ${subject}`
       return this.#reject(message)
     }
     const { state, clock } = this.#registry
     const ids = typeof key === 'number' ? [key] : state.idsWithGuid(key)
-    if (ids.some((id) => state.usersOf(id).some((user) => user.subject === subject))) {
+    if (ids.some((id) => this.#isInSubject(id, strategy))) {
       this.#accepted = key
       this.#misses.delete(key)
       return undefined
@@ -118,6 +120,16 @@ class PartFilter implements RecordFilter {
     if (untilMs !== 0) void this.#confirm(key)
     const message = `Schema ${key} is being looked up in subject ${subject}; try again`
     return { error: NOT_ENOUGH_REPLICAS, message }
+  }
+
+  #isInSubject(id: number, strategy: Strategy): boolean {
+    const { state } = this.#registry
+    const schema = state.schema(id)
+    const names = strategy === 'TopicNameStrategy' || !schema ? [''] : recordNamesOf(schema)
+    return names.some((name) => {
+      const subject = subjectBy(strategy, this.#topic, this.#part, name)
+      return state.usersOf(id).some((user) => user.subject === subject)
+    })
   }
 
   #reject(message: string): RecordRejection {

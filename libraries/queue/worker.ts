@@ -368,14 +368,20 @@ export class QueueWorker<T> {
     }
     this.#codecWaits++
     // The next attempt reports a job that turns out to be undecodable.
-    const waited = whenReady(
-      () => this.#decode(delivery),
-      () => !this.#isAbandoned,
-      report,
-    ).then(resume, resume)
+    const decode = () => {
+      try {
+        this.#decode(delivery)
+      } catch (error) {
+        if (error instanceof NotReadyError) throw error
+      }
+    }
+    const waited = whenReady(decode, () => !this.#isAbandoned, report).then(resume, (error) =>
+      this.#fail(error),
+    )
     if (delivery.lock.isKept) return { isCompleted: false, outcome: 'release', release: UNSTARTED }
     await waited
-    return delivery.lock.isLost || this.#isAbandoned ? UNSETTLED : this.#attempt(delivery, context)
+    const hasEnded = delivery.lock.isLost || this.#isAbandoned || this.#failure !== undefined
+    return hasEnded ? UNSETTLED : this.#attempt(delivery, context)
   }
 
   /**

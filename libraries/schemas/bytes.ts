@@ -1,6 +1,7 @@
 /** The primitives that the binary encodings of Avro and Protobuf share. */
-import { integerOf, numberOf } from './json-text.ts'
-import { mismatch, type Style } from './schema.ts'
+import { integerOf, numberOf, scaledBy } from './json-text.ts'
+import { InvalidValueError, mismatch, type Style } from './schema.ts'
+import { Typed } from './typed.ts'
 
 const VARINT_BYTES_MAX = 10
 /** A varint of this many bytes has 49 bits, which a double holds exactly. */
@@ -13,8 +14,10 @@ export const narrowed = (value: bigint): number | bigint =>
   Number.isSafeInteger(Number(value)) ? Number(value) : value
 
 /** JSON has no NaN or infinity, so these become text. */
-export const floatIn = (style: Style, value: number): number | string =>
-  style === 'native' || Number.isFinite(value) ? value : String(value)
+export function floatIn(style: Style, value: number): unknown {
+  if (style === 'native' || Number.isFinite(value)) return value
+  return new Typed(String(value), String(value), { kind: 'number', value })
+}
 
 export const bytesIn = (style: Style, bytes: Buffer): Buffer | string =>
   style === 'native' ? Buffer.from(bytes) : bytes.toString('base64')
@@ -38,17 +41,37 @@ export function expectInteger(value: unknown, bits: 32 | 64, isSigned = true): n
   const integer = integerOf(value)
   const limit = 2 ** (isSigned ? bits - 1 : bits)
   if (integer !== undefined && integer >= (isSigned ? -limit : 0) && integer < limit) return integer
+  if (bits === 64 && integer === undefined && Number.isInteger(value)) {
+    throw mismatch('a bigint, because a number of this size may have been rounded', value)
+  }
   throw mismatch(`${isSigned ? 'an' : 'an unsigned'} integer of ${bits} bits`, value)
 }
 
+/** A fraction becomes the nearest value of the type, but an integer must keep all its digits. */
 export function expectFloat(value: unknown, type: 'float' | 'double', style: Style): number {
   const isWord = style === 'json' && ['NaN', 'Infinity', '-Infinity'].includes(value as string)
   const number = isWord ? Number(value) : numberOf(value)
   if (number === undefined) throw mismatch('a number', value)
-  const fits = Number.isFinite(type === 'float' ? Math.fround(number) : number)
-  const isSpecial = isWord || (typeof value === 'number' && !Number.isFinite(value))
-  if (!fits && !isSpecial) throw mismatch(`within the range of a ${type}`, value)
-  return number
+  if (isWord || (typeof value === 'number' && !Number.isFinite(value))) return number
+  const kept = type === 'float' ? Math.fround(number) : number
+  if (!Number.isFinite(kept) || (kept === 0 && /^[^e]*[1-9]/i.test(String(value)))) {
+    throw mismatch(`within the range of a ${type}`, value)
+  }
+  if (kept === value || !Number.isInteger(kept)) return number
+  const integer = integerOf(value)
+  if (integer === undefined || BigInt(integer) === BigInt(kept)) return number
+  // A decoder prints a large value with as few digits as identify it.
+  const printed = String(type === 'float' ? shortestFloat(kept) : kept)
+  if (scaledBy(printed, 0) === BigInt(integer)) return number
+  throw new InvalidValueError(`would be rounded from ${integer} to ${BigInt(kept)} as a ${type}`)
+}
+
+/** Returns the size of a string in UTF-8. */
+export function expectText(value: unknown): number {
+  if (typeof value !== 'string') throw mismatch('a string', value)
+  const sizeBytes = Buffer.byteLength(value)
+  if (sizeBytes === value.length || !/\p{Cs}/u.test(value)) return sizeBytes
+  throw new InvalidValueError('has half of a surrogate pair, which UTF-8 cannot represent')
 }
 
 export function expectBytes(value: unknown, style: Style): Uint8Array {

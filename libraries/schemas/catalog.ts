@@ -1,28 +1,16 @@
-/** Loads and caches the schemas of a registry, and encodes values with them. */
-import { ByteWriter } from './bytes.ts'
-import { type ParsedSchema, parseSchema, type ValueOptions } from './formats.ts'
-import { idFrame, type SchemaKey } from './framing.ts'
-import type { RestClient } from './rest-client.ts'
-import { hasRules, type SchemaBody } from './rest-types.ts'
+/** Loads and caches the schemas of a registry. */
+import { type ParsedSchema, parseSchema } from './formats.ts'
+import type { SchemaKey } from './framing.ts'
+import { areCompatible, type WriterSchema } from './history.ts'
+import type { FetchedVersions, RestClient } from './rest-client.ts'
+import { hasRules, isPermanent, type SchemaBody, type VersionBody } from './rest-types.ts'
 import { InvalidSchemaError } from './schema.ts'
 
 const CACHED_BYTES_MAX = 16 * 1024 * 1024
 /** The approximate memory of a small parsed schema. */
 const OVERHEAD_BYTES = 2048
-
-/** A schema with which records are written. */
-export interface WriterSchema {
-  readonly id: number
-  readonly schema: ParsedSchema
-}
-
-/** Returns a key or value in Confluent's wire format. Throws InvalidValueError. */
-export function serialize({ id, schema }: WriterSchema, value: unknown, options: ValueOptions) {
-  const output = new ByteWriter()
-  output.raw(idFrame(id))
-  schema.encode(output, value, options)
-  return output.finish()
-}
+/** How many versions of a subject are requested concurrently. */
+const REQUESTS_MAX = 8
 
 /** A cache of parsed schemas. Its methods reject with RegistryError or InvalidSchemaError. */
 export class Catalog {
@@ -57,17 +45,36 @@ export class Catalog {
     return this.parse(body)
   }
 
-  async parse(body: SchemaBody): Promise<ParsedSchema> {
-    return parseSchema(await this.client.sourceOf(body))
+  async parse(body: SchemaBody, fetched?: FetchedVersions): Promise<ParsedSchema> {
+    return parseSchema(await this.client.sourceOf(body, fetched))
   }
 
-  /** Resolves to undefined if the subject has no versions. */
-  async latest(subject: string): Promise<WriterSchema | undefined> {
-    const body = await this.client.version(subject, 'latest')
-    if (body === undefined) return undefined
+  async writer(body: VersionBody, fetched?: FetchedVersions): Promise<WriterSchema> {
     // Ignoring an encryption rule would expose the data.
-    if (hasRules(body.ruleSet))
-      throw new InvalidSchemaError(`${subject} has rules, which are not supported`)
-    return { id: body.id, schema: await this.parse(body) }
+    if (!hasRules(body.ruleSet)) return { id: body.id, schema: await this.parse(body, fetched) }
+    throw new InvalidSchemaError(`${body.subject} has rules, which are not supported`)
+  }
+
+  /**
+   * Returns the versions of a subject since its last incompatible change, oldest first. With
+   * `isLast`, the history ends at the newest version that passes this test.
+   */
+  async history(subject: string, isLast = (_: WriterSchema) => true): Promise<WriterSchema[]> {
+    const numbers = (await this.client.versions(subject)).toSorted((a, b) => b - a)
+    const fetched: FetchedVersions = new Map()
+    const history: WriterSchema[] = []
+    while (numbers.length > 0) {
+      const next = numbers.splice(0, REQUESTS_MAX).map((one) => this.client.version(subject, one))
+      for (const body of (await Promise.all(next)).filter((one) => one !== undefined)) {
+        const later = history[0]
+        const version = await this.writer(body, fetched).catch((error: unknown) => {
+          if (later && (error instanceof InvalidSchemaError || isPermanent(error))) return undefined
+          throw error
+        })
+        if (!version || (later && !areCompatible(later.schema, version.schema))) return history
+        if (later || isLast(version)) history.unshift(version)
+      }
+    }
+    return history
   }
 }

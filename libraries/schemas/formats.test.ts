@@ -5,7 +5,7 @@ import { ByteWriter } from './bytes.ts'
 import { parseSchema, type ValueOptions } from './formats.ts'
 import { jsonProblems } from './json/compatibility.ts'
 import { JsonSchema } from './json/load.ts'
-import type { JsonObject } from './json-text.ts'
+import { type JsonObject, parseJson, printJson } from './json-text.ts'
 import type { Format } from './schema.ts'
 import { dateOf } from './times.ts'
 
@@ -62,7 +62,8 @@ describe('libraries/schemas/formats: values keep their meaning', () => {
         for (const style of ['native', 'json'] as const) {
           for (const writer of [schema, parse('AVRO', text)]) {
             const output = new ByteWriter()
-            schema.encode(output, schema.decode(bytes, writer, { style }), { style })
+            const read = schema.decode(bytes, writer, { style })
+            schema.encode(output, style === 'json' ? parseJson(printJson(read)) : read, { style })
             assert.deepEqual(output.finish(), bytes, `${style} ${text}`)
           }
         }
@@ -77,7 +78,7 @@ describe('libraries/schemas/formats: values keep their meaning', () => {
     const fields = [{ name: 'event', type: union, default: { id: 1 } }]
     assert.deepEqual(encoded('AVRO', { type: 'record', name: 'R', fields }, {}), Buffer.of(0, 2))
     const times = [logical('int', 'date'), logical('long', 'timestamp-millis')]
-    assert.throws(() => encoded('AVRO', times, dateOf(5)), /fits both int and long/)
+    assert.throws(() => encoded('AVRO', times, dateOf(0)), /fits both int and long/)
     assert.deepEqual(decoded('AVRO', ['null', 'string', 'int', 'long'], Buffer.of(6, 2)), 1)
   })
 

@@ -2,19 +2,39 @@
 import { avroProblems } from './avro/compatibility.ts'
 import { decodeAvro } from './avro/decode.ts'
 import { encodeAvro } from './avro/encode.ts'
+import { avroInFormOf } from './avro/history.ts'
 import { type AvroSchema, checkDefaults, parseAvro } from './avro/parse.ts'
 import { printAvro } from './avro/print.ts'
+import { avroTemplate } from './avro/template.ts'
+import type { AvroType } from './avro/types.ts'
 import { ByteReader, ByteWriter } from './bytes.ts'
 import { jsonProblems } from './json/compatibility.ts'
 import { JsonSchema } from './json/load.ts'
-import { expectJson, parseJson, parseNative, printJson, printNative } from './json-text.ts'
+import { jsonTemplate } from './json/template.ts'
+import {
+  expectJson,
+  type JsonObject,
+  parseJson,
+  parseNative,
+  printJson,
+  printNative,
+} from './json-text.ts'
 import { protobufProblems } from './protobuf/compatibility.ts'
 import { decodeProtobuf } from './protobuf/decode.ts'
 import { descriptorOf } from './protobuf/descriptor.ts'
 import { encodeProtobuf } from './protobuf/encode.ts'
+import { MessageMerger } from './protobuf/history.ts'
+import { scopesOf } from './protobuf/link.ts'
 import { loadProtobuf, type ProtobufSchema, withOptionTypes } from './protobuf/load.ts'
-import { messageAt, messageNamed, splitIndexes, writeIndexes } from './protobuf/message-indexes.ts'
+import {
+  isEntry,
+  messageAt,
+  messageNamed,
+  splitIndexes,
+  writeIndexes,
+} from './protobuf/message-indexes.ts'
 import { printProto } from './protobuf/print.ts'
+import { protobufTemplate } from './protobuf/template.ts'
 import type { Message } from './protobuf/types.ts'
 import {
   type Format,
@@ -31,15 +51,31 @@ import {
 export interface ValueOptions {
   readonly style: Style
   /**
-   * The name of a Protobuf message. The default is the first in the file. Only the styles for
-   * display read any message, because a program could not tell it from the one that it expects.
+   * The name of a Protobuf message. The default is the first in the file. Only the `json` style
+   * reads any message, because a program could not tell it from the one that it expects.
    */
   readonly message?: string | undefined
   readonly mapEntries?: MapEntries | undefined
+  /** The data does not come from one of Confluent's serializers. */
+  readonly isUnframed?: boolean
 }
 
 export interface ParsedSchema {
   readonly format: Format
+  /**
+   * The record names of Confluent's subject name strategies: the full name of an Avro type, the
+   * title of a JSON Schema, or the full names of the Protobuf messages, starting with the first.
+   */
+  readonly types: readonly string[]
+  /** Returns the record name of what follows the schema ID. Throws InvalidSchemaError. */
+  typeIn(payload: Buffer, mapEntries?: MapEntries): string | undefined
+  /** Returns a value in the `json` style for a person to fill in. */
+  template(type: string | undefined): unknown
+  /**
+   * Returns a schema that writes the bytes of this one, and whose values have the names and forms
+   * of `earlier` wherever that has them. It also reads the records of both.
+   */
+  inFormOf(earlier: ParsedSchema): ParsedSchema
   /** Returns the canonical text, which is the same for schemas that differ only in layout. */
   print(isNormalized: boolean): string
   /** Returns a Protobuf descriptor in base64, or an Avro schema with its references inlined. */
@@ -62,18 +98,48 @@ export function parseSchema(source: SchemaSource): ParsedSchema {
     throw new InvalidSchemaError(`it is larger than ${SCHEMA_BYTES_MAX} bytes`)
   }
   if (source.text.trim() === '') throw new InvalidSchemaError('it is empty')
-  if (source.format === 'AVRO') return new Avro(source)
-  return source.format === 'JSON' ? new Json(source) : new Protobuf(source)
+  const { format, text, imports, shadowed = [] } = source
+  if (format === 'AVRO') return new Avro(parseAvro(text, imports), shadowed)
+  if (format === 'JSON') return new Json(new JsonSchema(text, imports))
+  return new Protobuf(loadProtobuf(text, (path) => imports.find(({ name }) => name === path)?.text))
+}
+
+/** Parses a file whose Protobuf imports are other files. Throws InvalidSchemaError. */
+export function parseFile(
+  format: Format,
+  text: string,
+  readImport: (path: string) => string | undefined,
+): ParsedSchema {
+  return format === 'PROTOBUF'
+    ? new Protobuf(loadProtobuf(text, readImport))
+    : parseSchema({ format, text, imports: [] })
 }
 
 class Avro implements ParsedSchema {
   readonly format = 'AVRO'
+  readonly types: readonly string[]
   readonly #schema: AvroSchema
   readonly #shadowed: readonly string[]
+  /** The type of the values. */
+  readonly #form: AvroType
 
-  constructor({ text, imports, shadowed = [] }: SchemaSource) {
-    this.#schema = parseAvro(text, imports)
+  constructor(schema: AvroSchema, shadowed: readonly string[], form = schema.type) {
+    this.#schema = schema
     this.#shadowed = shadowed
+    this.#form = form
+    this.types = 'name' in schema.type ? [schema.type.name] : []
+  }
+
+  typeIn(): string | undefined {
+    return this.types[0]
+  }
+
+  template(): unknown {
+    return avroTemplate(this.#schema.type)
+  }
+
+  inFormOf(earlier: Avro): Avro {
+    return new Avro(this.#schema, this.#shadowed, avroInFormOf(this.#schema.type, earlier.#form))
   }
 
   print(isNormalized: boolean): string {
@@ -98,21 +164,21 @@ class Avro implements ParsedSchema {
     return avroProblems(this.#schema.type, writer.#schema.type, roles)
   }
 
-  encode(output: ByteWriter, value: unknown, { style }: ValueOptions): void {
+  encode(output: ByteWriter, value: unknown, { style, isUnframed }: ValueOptions): void {
     const start = output.length
-    encodeAvro(output, this.#schema.type, value, style)
-    if (this.#schema.type.kind !== 'bytes') return
+    encodeAvro(output, this.#form, value, style)
+    if (this.#schema.type.kind !== 'bytes' || isUnframed) return
     const sized = new ByteReader(Buffer.from(output.finish().subarray(start)))
     output.length = start
     output.raw(sized.take(Number(sized.zigzag())))
   }
 
-  decode(payload: Buffer, writer: Avro, { style }: ValueOptions): unknown {
+  decode(payload: Buffer, writer: Avro, { style, isUnframed }: ValueOptions): unknown {
     const { type } = writer.#schema
     return decodeAvro(
-      type.kind === 'bytes' ? withSize(payload) : payload,
+      type.kind === 'bytes' && !isUnframed ? withSize(payload) : payload,
       type,
-      this.#schema.type,
+      this.#form,
       style,
     )
   }
@@ -128,10 +194,28 @@ function withSize(payload: Buffer): Buffer {
 
 class Json implements ParsedSchema {
   readonly format = 'JSON'
+  readonly types: readonly string[]
   readonly #schema: JsonSchema
+  /** A document has one form in all versions, but need not be valid in each of them. */
+  readonly #readsAnyVersion: boolean
 
-  constructor({ text, imports }: SchemaSource) {
-    this.#schema = new JsonSchema(text, imports)
+  constructor(schema: JsonSchema, readsAnyVersion = false) {
+    const { title } = schema.root as JsonObject
+    this.types = typeof title === 'string' ? [title] : []
+    this.#schema = schema
+    this.#readsAnyVersion = readsAnyVersion
+  }
+
+  typeIn(): string | undefined {
+    return this.types[0]
+  }
+
+  template(): unknown {
+    return jsonTemplate(this.#schema, this.#schema.root) ?? {}
+  }
+
+  inFormOf(): Json {
+    return new Json(this.#schema, true)
   }
 
   print(isNormalized: boolean): string {
@@ -161,10 +245,11 @@ class Json implements ParsedSchema {
   }
 
   /** A value for display is not validated, because it should be visible even if it is wrong. */
-  decode(payload: Buffer, _writer: ParsedSchema, { style }: ValueOptions): unknown {
+  decode(payload: Buffer, writer: Json, { style }: ValueOptions): unknown {
     const text = UTF8.decode(payload)
     if (style !== 'native') return parseJson(text)
-    this.#schema.check(JSON.parse(text))
+    const schema = this.#readsAnyVersion ? writer.#schema : this.#schema
+    schema.check(JSON.parse(text))
     return parseNative(text)
   }
 }
@@ -173,14 +258,39 @@ const UTF8 = new TextDecoder('utf-8', { fatal: true })
 
 class Protobuf implements ParsedSchema {
   readonly format = 'PROTOBUF'
+  readonly types: readonly string[]
   readonly #schema: ProtobufSchema
+  /** The type of the values of each message, by its full name. */
+  readonly #forms: ReadonlyMap<string, Message>
 
-  constructor({ text, imports }: SchemaSource) {
-    this.#schema = loadProtobuf(text, (path) => imports.find(({ name }) => name === path)?.text)
+  constructor(schema: ProtobufSchema, forms?: ReadonlyMap<string, Message>) {
+    const [, ...scopes] = scopesOf(schema.file, '')
+    const messages = scopes.map(([one]) => one as Message).filter((one) => !isEntry(one))
+    this.types = messages.map(({ fullName }) => fullName)
+    this.#schema = schema
+    this.#forms = forms ?? new Map(messages.map((one) => [one.fullName, one]))
+  }
+
+  typeIn(payload: Buffer, mapEntries?: MapEntries): string {
+    return messageAt(this.#schema.file, splitIndexes(payload).indexes, mapEntries).fullName
+  }
+
+  template(type: string | undefined): unknown {
+    return protobufTemplate(messageNamed(this.#schema.file, type))
+  }
+
+  inFormOf(earlier: Protobuf): Protobuf {
+    const merger = new MessageMerger()
+    const forms = new Map(earlier.#forms)
+    for (const name of this.types) {
+      const [own, old] = [this.#schema.symbols.types.get(name) as Message, forms.get(name)]
+      forms.set(name, old === undefined ? own : merger.merge(own, old))
+    }
+    return new Protobuf(this.#schema, forms)
   }
 
   print(isNormalized: boolean): string {
-    return printProto(this.#schema.file, isNormalized ? this.#schema.symbols : undefined)
+    return printProto(this.#schema.file, isNormalized ? withOptionTypes(this.#schema) : undefined)
   }
 
   serialize(): string {
@@ -201,18 +311,20 @@ class Protobuf implements ParsedSchema {
   encode(output: ByteWriter, value: unknown, { style, message, mapEntries }: ValueOptions): void {
     const { file } = this.#schema
     writeIndexes(output, file, message, mapEntries)
-    encodeProtobuf(output, messageNamed(file, message), value, style)
+    encodeProtobuf(output, this.#forms.get(messageNamed(file, message).fullName)!, value, style)
   }
 
   decode(payload: Buffer, writer: Protobuf, { style, message, mapEntries }: ValueOptions): unknown {
     const { indexes, bytes } = splitIndexes(payload)
-    const { file, symbols } = this.#schema
     const written = messageAt(writer.#schema.file, indexes, mapEntries)
     const { fullName } = written
-    const type = symbols.types.get(fullName) as Message | undefined
+    const type = this.#forms.get(fullName)
     const isAny = message === undefined && style !== 'native'
-    const wanted = isAny ? type : messageNamed(file, message)
-    if (type?.kind !== 'message' || type !== wanted) {
+    const isWanted =
+      isAny ||
+      fullName === message ||
+      fullName === messageNamed(this.#schema.file, message).fullName
+    if (type === undefined || !isWanted) {
       throw new Error(
         `it is a message ${fullName}, which the codec reads only if its schema has that message ` +
           'and the option "message" names it',

@@ -2,7 +2,8 @@
  * How a record names its schema, in Confluent's wire format. A zero byte is followed by an ID of
  * four bytes, and the byte 1 by a GUID. This is in front of the key or value, or else in a header.
  */
-export type Part = 'key' | 'value'
+export const PARTS = ['key', 'value'] as const
+export type Part = (typeof PARTS)[number]
 
 /** An ID or a GUID. */
 export type SchemaKey = number | string
@@ -23,12 +24,8 @@ export interface Framed {
   readonly key: SchemaKey
   /** For Protobuf, this starts with the indexes of the message. */
   readonly payload: Buffer
+  readonly isInHeader: boolean
 }
-
-export const subjectOf = (topic: string, part: Part): string => `${topic}-${part}`
-
-/** `T-key` and `T-value` have the ACLs of topic `T`, and any other subject those of its name. */
-export const topicOf = (subject: string): string => subject.replace(/(?<=.)-(key|value)$/, '')
 
 export const guidText = (bytes: Buffer): string =>
   bytes.toString('hex', 0, 16).replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
@@ -47,8 +44,12 @@ export function unframe(bytes: Buffer, part: Part, headers: readonly Header[]): 
   const key = schemaKeyAt(source, 0, source.length)
   if (key === undefined) return undefined
   const rest = source.subarray(typeof key === 'number' ? ID_FRAME_BYTES : GUID_FRAME_BYTES)
-  if (header === undefined) return { key, payload: rest }
-  return { key, payload: rest.length === 0 ? bytes : Buffer.concat([rest, bytes]) }
+  if (header === undefined) return { key, payload: rest, isInHeader: false }
+  return {
+    key,
+    payload: rest.length === 0 ? bytes : Buffer.concat([rest, bytes]),
+    isInHeader: true,
+  }
 }
 
 export function idFrame(id: number): Buffer {

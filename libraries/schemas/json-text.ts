@@ -1,10 +1,12 @@
 /** Parses and prints JSON without rounding its numbers. */
-import { LosslessNumber } from 'lossless-json'
+import { LosslessNumber, parse } from 'lossless-json'
 import { classOf, InvalidValueError, mismatch, NESTING_MAX } from './schema.ts'
+import { type Notation, written } from './typed.ts'
 
 export type JsonObject = Readonly<Record<string, unknown>>
 
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*|[[\]{}]/g
+const STRING_OR_COMMENT = /"[^"\\]*(?:\\.[^"\\]*)*"?|\/\/.*|\/\*[\s\S]*?(?:\*\/|$)/g
 
 export const isObject = (value: unknown): value is JsonObject =>
   typeof value === 'object' &&
@@ -34,7 +36,35 @@ export function expectJson(value: unknown): void {
   }
 }
 
-/** `exact` converts each number that JavaScript would print differently. */
+/**
+ * Returns the JSON of a schema without its comments, which Avro's own parser allows. Throws
+ * SyntaxError with the line of a mistake.
+ */
+export function schemaJson(text: string): string {
+  const blank = (token: string) => (token[0] === '"' ? token : token.replace(/./g, ' '))
+  const json = text.replace(/^\ufeff/, ' ').replace(STRING_OR_COMMENT, blank)
+  try {
+    JSON.parse(json)
+    return json
+  } catch (error) {
+    // Only this parser reports the position of every mistake.
+    const at = Number(/position (\d+)/.exec(mistakeIn(json))?.[1] ?? json.trimEnd().length)
+    const lines = json.slice(0, at).split('\n')
+    const problem = mistakeIn(json).replace(/ at position \d+/, '') || (error as Error).message
+    throw new SyntaxError(`line ${lines.length}, column ${lines.at(-1)!.length + 1}: ${problem}`)
+  }
+}
+
+function mistakeIn(json: string): string {
+  try {
+    parse(json)
+    return ''
+  } catch (error) {
+    return (error as Error).message
+  }
+}
+
+/** `exact` converts each number that JavaScript would round or print differently. */
 export function parseJson(text: string, exact = exactNumber): unknown {
   const plain: unknown = JSON.parse(text)
   let depth = 0
@@ -47,7 +77,8 @@ export function parseJson(text: string, exact = exactNumber): unknown {
       if (++depth > NESTING_MAX) throw new SyntaxError(`it has more than ${NESTING_MAX} levels`)
     } else if (first === ']' || first === '}') depth--
     else if (first !== '"') {
-      const isPlain = String(Number(token)) === token
+      const isLarge = /^-?\d{16,}$/.test(token) && !Number.isSafeInteger(Number(token))
+      const isPlain = !isLarge && String(Number(token)) === token
       hasExact ||= !isPlain
       return String(numbers.push(isPlain ? Number(token) : exact(token)) - 1)
     }
@@ -74,15 +105,16 @@ export function printNative(value: unknown): string | undefined {
 }
 
 /** Prints compact JSON. Properties that are undefined are left out. */
-export function printJson(value: unknown, isSorted = false): string {
+export function printJson(given: unknown, isSorted = false, notation: Notation = 'json'): string {
+  const value = written(given, notation)
+  const inner = (one: unknown) => printJson(one, isSorted, notation)
   if (value instanceof LosslessNumber || typeof value === 'bigint') return value.toString()
-  if (Array.isArray(value)) return `[${value.map((one) => printJson(one, isSorted)).join(',')}]`
-  if (!isObject(value)) return JSON.stringify(value) ?? 'null'
+  if (Array.isArray(value)) return `[${value.map(inner).join(',')}]`
+  if (!isObject(value)) return Object.is(value, -0) ? '-0.0' : (JSON.stringify(value) ?? 'null')
   if (typeof value['toJSON'] === 'function') return JSON.stringify(value)
-  const names = Object.keys(value).filter((name) => value[name] !== undefined)
+  const names = Object.keys(value).filter((name) => written(value[name], notation) !== undefined)
   if (isSorted) names.sort()
-  const members = names.map((name) => `${JSON.stringify(name)}:${printJson(value[name], isSorted)}`)
-  return `{${members.join(',')}}`
+  return `{${names.map((name) => `${JSON.stringify(name)}:${inner(value[name])}`).join(',')}}`
 }
 
 export const exactNumber = (text: string): unknown => new LosslessNumber(text)
@@ -94,14 +126,20 @@ export function numberOf(value: unknown): number | undefined {
   return value instanceof LosslessNumber ? Number(value.value) : undefined
 }
 
-/** Returns undefined for any value that is not exactly an integer. */
+/** Returns undefined unless the value is exactly an integer, and cannot have been rounded. */
 export function integerOf(value: unknown): number | bigint | undefined {
-  if (typeof value === 'bigint') return value
-  if (value instanceof LosslessNumber && /^-?\d{1,40}$/.test(value.value)) {
-    return BigInt(value.value)
-  }
-  const number = numberOf(value)
-  if (Number.isSafeInteger(number)) return number
-  // JSON such as 9007199254740994 happens to survive as a double.
-  return Number.isInteger(number) && Math.abs(number!) < 1e21 ? BigInt(String(number)) : undefined
+  if (typeof value === 'bigint' || Number.isSafeInteger(value)) return value as number | bigint
+  return value instanceof LosslessNumber ? scaledBy(value.value, 0) : undefined
+}
+
+/** Multiplies a decimal by 10^`scale`. Returns undefined unless that gives an integer. */
+export function scaledBy(text: string, scale: number): bigint | undefined {
+  const found = /^(-?\d{1,1100})(?:\.(\d{1,1100}))?(?:e([+-]?\d{1,3}))?$/i.exec(text)
+  if (found === null) return undefined
+  const [, whole, fraction = '', exponent = '0'] = found
+  const shift = scale + Number(exponent) - fraction.length
+  const digits = BigInt(whole + fraction)
+  const factor = 10n ** BigInt(Math.abs(shift))
+  if (shift >= 0) return digits * factor
+  return digits % factor === 0n ? digits / factor : undefined
 }

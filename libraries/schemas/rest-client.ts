@@ -5,6 +5,7 @@
 import type { SchemaKey } from './framing.ts'
 import {
   CONFIG_NOT_FOUND,
+  MODE_NOT_FOUND,
   RegistryError,
   SCHEMA_NOT_FOUND,
   type SchemaBody,
@@ -16,7 +17,13 @@ import {
 import { IMPORTS_MAX, type Import, InvalidSchemaError, type SchemaSource } from './schema.ts'
 
 /** A plain 404 is not among these, because it comes from a wrong URL or from a proxy. */
-const NOT_FOUND = [SUBJECT_NOT_FOUND, VERSION_NOT_FOUND, SCHEMA_NOT_FOUND, CONFIG_NOT_FOUND]
+const NOT_FOUND = [
+  SUBJECT_NOT_FOUND,
+  VERSION_NOT_FOUND,
+  SCHEMA_NOT_FOUND,
+  CONFIG_NOT_FOUND,
+  MODE_NOT_FOUND,
+]
 
 export const subjectPath = (subject: string, root = 'subjects'): string =>
   `/${root}/${encodeURIComponent(subject)}`
@@ -25,6 +32,9 @@ export interface Verdict {
   readonly is_compatible: boolean
   readonly messages?: readonly string[]
 }
+
+/** Versions by their number, a space and their subject. */
+export type FetchedVersions = Map<string, VersionBody | undefined>
 
 export class RestClient {
   readonly #transport: Transport
@@ -51,6 +61,18 @@ export class RestClient {
     return this.find(`/schemas/${typeof key === 'number' ? 'ids' : 'guids'}/${key}`)
   }
 
+  /** The versions that have a schema, as far as the user may see them. */
+  async usersOf(key: SchemaKey): Promise<Pick<VersionBody, 'subject' | 'version'>[]> {
+    const ids =
+      typeof key === 'number'
+        ? [{ id: key }]
+        : await this.find<{ id: number }[]>(`/schemas/guids/${key}/ids`)
+    const id = ids?.[0]?.id
+    return (
+      (id && (await this.find<VersionBody[]>(`/schemas/ids/${id}/versions?deleted=true`))) || []
+    )
+  }
+
   subjects(withDeleted = false): Promise<string[]> {
     return this.call('GET', withDeleted ? '/subjects?deleted=true' : '/subjects')
   }
@@ -66,10 +88,11 @@ export class RestClient {
     return this.find(`${subjectPath(subject)}/versions/${last}`)
   }
 
-  /** The compatibility level that applies to a subject. */
-  async level(subject: string): Promise<string> {
+  /** The compatibility level that applies to a subject, or else the default. */
+  async level(subject: string | undefined): Promise<string> {
     type Config = { compatibilityLevel: string }
-    const own = await this.find<Config>(`${subjectPath(subject, 'config')}?defaultToGlobal=true`)
+    const path = subject && `${subjectPath(subject, 'config')}?defaultToGlobal=true`
+    const own = path ? await this.find<Config>(path) : undefined
     return (own ?? (await this.call<Config>('GET', '/config'))).compatibilityLevel
   }
 
@@ -87,8 +110,11 @@ export class RestClient {
     return (await this.find<Verdict>(path, schema)) ?? { is_compatible: true }
   }
 
-  /** Fetches a schema's references. Also rejects with InvalidSchemaError. */
-  async sourceOf(root: SchemaBody): Promise<SchemaSource> {
+  /**
+   * Fetches a schema's references, unless `fetched` has them from an earlier call. Also rejects with
+   * InvalidSchemaError.
+   */
+  async sourceOf(root: SchemaBody, fetched: FetchedVersions = new Map()): Promise<SchemaSource> {
     const imports: Import[] = []
     const seen = new Set<string>()
     const addReferences = async ({ references }: SchemaBody): Promise<void> => {
@@ -96,7 +122,10 @@ export class RestClient {
         if (seen.has(name)) continue
         if (seen.add(name).size > IMPORTS_MAX)
           throw new InvalidSchemaError('it has too many references')
-        const found = await this.version(subject, version === -1 ? 'latest' : version)
+        const key = `${version} ${subject}`
+        const found =
+          fetched.get(key) ?? (await this.version(subject, version === -1 ? 'latest' : version))
+        fetched.set(key, found)
         if (found === undefined) {
           throw new InvalidSchemaError(
             `it refers to version ${version} of ${subject}, which is missing`,

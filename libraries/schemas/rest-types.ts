@@ -85,3 +85,7 @@ export class RegistryError extends Error {
     return Number(String(this.code).slice(0, 3))
   }
 }
+
+/** Whether sending the request again cannot help. A plain 404 comes from a proxy, as in a deploy. */
+export const isPermanent = (error: unknown): error is RegistryError =>
+  error instanceof RegistryError && error.status < 500 && ![404, 408, 429].includes(error.code)

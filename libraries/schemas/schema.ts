@@ -75,21 +75,16 @@ export interface Roles {
   readonly reader: string
   readonly writer: string
   readonly isReaderNew: boolean
+  /** Confluent's policy LENIENT, which lets any JSON Schema object gain and lose properties. */
+  readonly isLenient?: boolean | undefined
 }
 
 /**
- * How values are represented. `native` uses Buffer, Date and bigint. `json` is for people and
- * command lines: bytes are in base64, times in ISO 8601, and numbers are exact.
- *
- * `stored` and `dated` are the forms of the HTTP API, on which programs rely, and are only for
- * decoding. They add to `json` whatever a filter may look for, such as the defaults of proto2. In
- * `stored`, times stay numbers, and a union never names its branch.
+ * How values are represented. `native` is for programs, and uses Buffer, Date and bigint. `json` is
+ * for people and other tools: bytes are in base64, times in ISO 8601, numbers are exact, and
+ * Protobuf follows its standard JSON mapping. A decoded `json` value may contain `Typed` values.
  */
-export type Style = 'native' | 'json' | 'stored' | 'dated'
-
-export const hasIsoTimes = (style: Style): boolean => style === 'json' || style === 'dated'
-
-export const isForApi = (style: Style): boolean => style === 'stored' || style === 'dated'
+export type Style = 'native' | 'json'
 
 /** Returns the built-in class of an object, also if that is from another realm. */
 export const classOf = (value: object): string =>
@@ -101,6 +96,7 @@ export function shown(value: unknown): string {
   if (Array.isArray(value)) return 'an array'
   const isScalar = typeof value !== 'object' || value === null || 'isLosslessNumber' in value
   if (isScalar) return String(value).slice(0, 40)
+  if (classOf(value) === 'Date') return `the Date ${(value as Date).toJSON()}`
   return classOf(value) === 'Object' ? 'an object' : `an object of class ${classOf(value)}`
 }
 
@@ -108,13 +104,3 @@ export const mismatch = (expected: string, value: unknown): InvalidValueError =>
   new InvalidValueError(
     value === undefined ? 'is missing' : `must be ${expected}, not ${shown(value)}`,
   )
-
-/** Sets a property whose name comes from data, and may therefore be `__proto__`. */
-export function put(target: Record<string, unknown>, name: string, value: unknown): void {
-  if (name !== '__proto__') target[name] = value
-  else Object.defineProperty(target, name, { value, enumerable: true, writable: true })
-}
-
-/** Reads a property whose name comes from a schema, and may therefore be `constructor`. */
-export const own = (source: Readonly<Record<string, unknown>>, name: string): unknown =>
-  name in Object.prototype && !Object.hasOwn(source, name) ? undefined : source[name]

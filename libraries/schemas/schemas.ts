@@ -5,18 +5,14 @@
  *     const value = await avro<Order>(registry, { subject: 'orders-value' })
  *     const orders = topic('orders', { value })
  */
-import { delay } from '../../base/clock.ts'
-import { messageOf, UserError } from '../../base/errors.ts'
+import { UserError } from '../../base/errors.ts'
 import { checkOptionNames } from '../../base/option-names.ts'
-import { realClock } from '../../base/real/clock.ts'
-import { type Codec, NotReadyError } from '../client/topics/codec.ts'
-import { Catalog, serialize } from './catalog.ts'
-import type { ParsedSchema } from './formats.ts'
-import { HEADER_NAMES, type Header, type SchemaKey, unframe } from './framing.ts'
+import type { Codec } from '../client/topics/codec.ts'
+import { Catalog } from './catalog.ts'
+import { anyOfCodecs, codecOf, type Member } from './codecs.ts'
 import { httpTransport } from './http-transport.ts'
 import { RestClient } from './rest-client.ts'
-import { hasRules } from './rest-types.ts'
-import { type Format, InvalidSchemaError, MAP_ENTRIES, type Reference, shown } from './schema.ts'
+import { type Format, MAP_ENTRIES, type Reference, shown } from './schema.ts'
 
 export { RegistryError } from './rest-types.ts'
 
@@ -34,17 +30,27 @@ export interface SchemaRegistry {
 }
 
 export interface CodecOptions {
-  /** Usually `TOPIC-value` or `TOPIC-key`. */
-  readonly subject: string
-  /** The schema of the program's values. Default: the subject's latest version at this time. */
+  /** The name of the subject, such as `orders-value`. Without it, `topic` or `strategy` is needed. */
+  readonly subject?: string
+  readonly topic?: string
+  /** How the subject is named. The record name comes from `schema`, or from `message`. */
+  readonly strategy?: 'TopicNameStrategy' | 'RecordNameStrategy' | 'TopicRecordNameStrategy'
+  /** Whether the codec is for keys. The default is true if the subject ends in `-key`. */
+  readonly isKey?: boolean
+  /**
+   * The schema of the program's values. Without it or `version`, the values have every field of the
+   * subject's versions, in the form in which the field first appeared.
+   */
   readonly schema?: string | object
+  /** The version of the subject to use as `schema`. */
+  readonly version?: number
   readonly references?: readonly Reference[]
   /** Whether to register `schema`. A codec with an unregistered schema can only decode. */
   readonly register?: boolean
 }
 
 export interface ProtobufOptions extends CodecOptions {
-  /** The type of the values. The default is the first message of the schema. */
+  /** The type of the values. The default is the first message of the schema, or of the oldest version. */
   readonly message?: string
   /**
    * How the topic's serializers number a nested message that follows a map field. Confluent's
@@ -55,14 +61,14 @@ export interface ProtobufOptions extends CodecOptions {
 }
 
 const TIMEOUT_MS = 10_000
-const RETRY_MS = 1000
-/** How long an ID counts as unknown, and how many lookups a codec remembers. */
-const MISSING_MS = 10_000
-const KNOWN_MAX = 1000
-const CODEC_OPTIONS = { subject: true, schema: true, references: true, register: true } as const
+const CODEC_OPTIONS = {
+  ...{ subject: true, topic: true, strategy: true, isKey: true },
+  ...{ schema: true, version: true, references: true, register: true },
+} as const
 const PROTOBUF_OPTIONS = { ...CODEC_OPTIONS, message: true, mapEntries: true } as const
 
 const catalogs = new WeakMap<SchemaRegistry, Catalog>()
+const members = new WeakMap<object, Member>()
 
 /** Declares a registry. It sends no request until a codec needs one. */
 export function schemaRegistry(options: RegistryOptions): SchemaRegistry {
@@ -82,16 +88,35 @@ export function schemaRegistry(options: RegistryOptions): SchemaRegistry {
 // These three functions reject with RegistryError if the registry is down or rejects the schema.
 
 export const avro = <T>(registry: SchemaRegistry, options: CodecOptions): Promise<Codec<T>> =>
-  codecOf('AVRO', registry, options)
+  create('AVRO', registry, options)
 
 export const jsonSchema = <T>(registry: SchemaRegistry, options: CodecOptions): Promise<Codec<T>> =>
-  codecOf('JSON', registry, options)
+  create('JSON', registry, options)
 
 export function protobuf<T>(registry: SchemaRegistry, options: ProtobufOptions): Promise<Codec<T>> {
-  return codecOf('PROTOBUF', registry, options)
+  return create('PROTOBUF', registry, options)
 }
 
-async function codecOf<T>(
+/** One of several types of record, as in `{ type: 'created', value: { id: 1 } }`. */
+export type AnyOf<C> = {
+  [N in keyof C]: { type: N; value: C[N] extends Codec<infer T> ? T : never }
+}[keyof C]
+
+/** Combines the codecs of this module into one for a topic that has several types of record. */
+export function anyOf<C extends Readonly<Record<string, Codec<unknown>>>>(
+  codecs: C,
+): Codec<AnyOf<C>> {
+  const named = Object.entries(codecs).map(([name, codec]) => {
+    const member = members.get(codec)
+    if (member !== undefined) return [name, member] as const
+    throw new UserError(
+      `anyOf() needs the result of avro(), protobuf() or jsonSchema() for ${name}`,
+    )
+  })
+  return anyOfCodecs(new Map(named)) as Codec<AnyOf<C>>
+}
+
+async function create<T>(
   format: Format,
   registry: SchemaRegistry,
   options: ProtobufOptions,
@@ -102,122 +127,13 @@ async function codecOf<T>(
     format === 'PROTOBUF' ? PROTOBUF_OPTIONS : CODEC_OPTIONS,
   )
   const catalog = catalogs.get(registry)
-  const { subject, message, mapEntries } = options
+  const { mapEntries } = options
   if (mapEntries !== undefined && !MAP_ENTRIES.includes(mapEntries)) {
     throw new UserError(`mapEntries must be "counted" or "skipped", not ${shown(mapEntries)}`)
   }
-  if (catalog === undefined || typeof subject !== 'string') {
-    throw new UserError(
-      "a schema codec needs schemaRegistry() and a subject such as 'orders-value'",
-    )
-  }
-  const { id, schema } = await ownSchema(format, catalog, options)
-  if (schema.format !== format) throw new UserError(`${subject} has a ${schema.format} schema`)
-  const writers = new Writers(catalog)
-  const part = subject.endsWith('-key') ? 'key' : 'value'
-  const values = { style: 'native', message, mapEntries } as const
-  // Otherwise each record would fail, and be taken for undecodable.
-  schema.checkUsable(values)
-  const decodeWithHeaders = (bytes: Buffer, headers: readonly Header[]): T => {
-    const framed = unframe(bytes, part, headers)
-    if (framed === undefined) throw new Error('it has no schema ID')
-    const writer = framed.key === id ? schema : writers.get(framed.key)
-    if (writer.format !== format) throw new Error(`schema ${framed.key} is ${writer.format}`)
-    return schema.decode(framed.payload, writer, values) as T
-  }
-  const prepare = (bytes: Buffer, headers: readonly Header[]): void => {
-    const key = unframe(bytes, part, headers)?.key
-    if (key !== undefined && key !== id) writers.load(key)
-  }
-  return {
-    name: format === 'JSON' ? 'jsonSchema' : format.toLowerCase(),
-    encode: (value) => {
-      if (id !== undefined) return serialize({ id, schema }, value, values)
-      throw new UserError(`the schema is not a version of ${subject}; pass { register: true }`)
-    },
-    decode: (bytes) => decodeWithHeaders(bytes, []),
-    decodeWithHeaders,
-    framing: { id, header: HEADER_NAMES[part], prepare },
-  }
-}
-
-async function ownSchema(schemaType: Format, catalog: Catalog, options: CodecOptions) {
-  const { subject, schema: given, references, register } = options
-  if (given === undefined) {
-    const latest = await catalog.latest(subject)
-    if (latest !== undefined) return latest
-    throw new UserError(`subject ${subject} has no versions; register one, or pass { schema }`)
-  }
-  const text = typeof given === 'string' ? given : JSON.stringify(given)
-  const body = { schemaType, schema: text, references }
-  const schema = await catalog.parse(body)
-  const { client } = catalog
-  const found = await (register ? client.register(subject, body) : client.lookUp(subject, body))
-  // Ignoring an encryption rule would expose the data.
-  if (hasRules((found as { ruleSet?: unknown } | undefined)?.ruleSet)) {
-    throw new UserError(`subject ${subject} has rules, which are not supported`)
-  }
-  return { id: found?.id, schema }
-}
-
-type Lookup =
-  | { readonly schema: ParsedSchema }
-  /** A record with this schema cannot be decoded. */
-  | { readonly problem: string; readonly untilMs: number }
-  | { readonly notReady: NotReadyError }
-
-/** The schemas with which records were written. */
-class Writers {
-  readonly #catalog: Catalog
-  readonly #lookups = new Map<SchemaKey, Lookup>()
-
-  constructor(catalog: Catalog) {
-    this.#catalog = catalog
-  }
-
-  /** Throws NotReadyError until the registry has returned the schema or reported it missing. */
-  get(key: SchemaKey): ParsedSchema {
-    const lookup = this.#lookups.get(key)
-    if (lookup !== undefined && 'schema' in lookup) return lookup.schema
-    if (lookup !== undefined && 'notReady' in lookup) throw lookup.notReady
-    if (lookup !== undefined && realClock.monotonicMs() < lookup.untilMs) {
-      throw new Error(lookup.problem)
-    }
-    if (this.#lookups.size >= KNOWN_MAX) this.#lookups.delete(this.#lookups.keys().next().value!)
-    const notReady = new NotReadyError(`schema ${key} is being loaded`, this.#load(key), () =>
-      this.load(key),
-    )
-    this.#lookups.set(key, { notReady })
-    throw notReady
-  }
-
-  /** Works like `get`, but does not throw for a schema that cannot be used. */
-  load(key: SchemaKey): void {
-    try {
-      this.get(key)
-    } catch (error) {
-      if (error instanceof NotReadyError) throw error
-    }
-  }
-
-  /** Resolves with the reason if the registry gave no definite response. */
-  async #load(key: SchemaKey): Promise<string | undefined> {
-    const unusable = (problem: string) => ({
-      problem,
-      untilMs: realClock.monotonicMs() + MISSING_MS,
-    })
-    try {
-      const schema = await this.#catalog.schema(key)
-      this.#lookups.set(key, schema ? { schema } : unusable(`the registry has no schema ${key}`))
-    } catch (error) {
-      if (error instanceof InvalidSchemaError) {
-        this.#lookups.set(key, unusable(`schema ${key} is invalid: ${error.message}`))
-        return undefined
-      }
-      await delay(realClock, RETRY_MS)
-      this.#lookups.delete(key)
-      return `cannot load schema ${key}: ${messageOf(error)}`
-    }
-    return undefined
-  }
+  if (catalog === undefined)
+    throw new UserError('a schema codec needs the result of schemaRegistry()')
+  const member = await codecOf(format, catalog, options)
+  members.set(member.codec, member)
+  return member.codec as Codec<T>
 }

@@ -1,7 +1,8 @@
 /** Converts between ISO 8601 text and counts of time units, without losing digits. */
 
 const TIMESTAMP =
-  /^((?:[+-]\d\d)?\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d)(:\d\d)?(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d)?)?$/
+  /^((?:[+-]\d\d)?\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d)(:\d\d)?(?:\.(\d{1,9}))?(Z|[+-]\d\d:?\d\d)?)?$/
+const DURATION = /^(-?)(\d{1,12})(?:\.(\d{1,9}))?s$/
 
 /** `count` is in units of 10^-`digits` seconds. Returns undefined beyond the range of a Date. */
 export function isoTime(count: number | bigint, digits: number): string | undefined {
@@ -26,6 +27,12 @@ export function timeCount(time: unknown, digits: number): bigint | undefined {
   if (Number.isNaN(timeMs) || !exists || /[1-9]/.test(fraction.slice(digits))) return undefined
   const units = BigInt(fraction.slice(0, digits).padEnd(digits, '0'))
   return BigInt(timeMs / 1000) * 10n ** BigInt(digits) + units
+}
+
+/** Returns the nanoseconds of a Protobuf duration such as `1.5s`. */
+export function durationNanos(text: string): bigint | undefined {
+  const [, sign, seconds, fraction = ''] = DURATION.exec(text) ?? []
+  return seconds === undefined ? undefined : BigInt(sign + seconds + fraction.padEnd(9, '0'))
 }
 
 /** Unlike `instanceof`, this also holds for a Date from another realm, as under Jest. */

@@ -5,7 +5,7 @@ import { errorName, INVALID_CONFIG, NONE, UNSUPPORTED_VERSION } from '../../base
 import type { World } from '../../base/world.ts'
 import { ANONYMOUS } from '../../kafka/client-permissions.ts'
 import type { TopicValues } from '../../kafka/config/topic-log-config.ts'
-import { leaderOf } from '../../kafka/metadata/image/image.ts'
+import { leaderOf, overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
 import { REGISTRY_TOPIC } from '../../kafka/registry/records.ts'
 import { SchemaRegistry } from '../../kafka/registry/registry.ts'
 import { schemaFilter } from '../../kafka/registry/validation.ts'
@@ -34,6 +34,8 @@ export function schemaRegistryOf(deps: {
     ...{ clock: member.mesh.time.asClock(), turn, logger, maybe: world.maybe, refreshMetadata },
     bytesMax: () => member.settings().number('schema.registry.max.bytes'),
     topicId: () => topic()?.id,
+    topicSetting: (of, setting) =>
+      overridesOf(member.quorum.image, RESOURCE.topic, of).get(setting),
     leader: () => {
       const partition = topic()?.partitions[0]
       return partition === undefined ? -1 : leaderOf(member.quorum.image, partition)

@@ -261,7 +261,7 @@ const GRAPH: Readonly<Record<string, string>> = {
     'client schemas kafka config metadata coordinator registry node',
   'http/console': 'base wire http',
   testing: 'base wire security proto client kafka config metadata registry node http',
-  cli: 'base wire security proto tier client schemas kafka config metadata node http testing',
+  cli: 'base wire security proto tier client schemas kafka config metadata registry node http testing',
   'tools/rig': 'base wire client',
 }
 

@@ -9,8 +9,8 @@ import { type GroupPlan, Subscription } from '../../../libraries/client/consume/
 import type { ConsumedRecord } from '../../../libraries/client/fetcher.ts'
 import { ClassicMembership } from '../../../libraries/client/group/classic-membership.ts'
 import { jsonOf } from '../../../libraries/client/record-json.ts'
-import { MAP_ENTRIES, type MapEntries } from '../../../libraries/schemas/schema.ts'
-import { type RegistryOptions, registryOption } from '../../client/registry.ts'
+import type { MapEntries } from '../../../libraries/schemas/schema.ts'
+import { mapEntriesOption, type RegistryOptions, registryOption } from '../../client/registry.ts'
 import {
   EXIT,
   int32,
@@ -83,14 +83,7 @@ export function addConsumeCommand(program: Command): void {
       'Rack of this client (client.rack), for fetching from a follower in that rack',
     )
     .option('--schema', 'Print keys and values that have a registered schema as JSON')
-    .addOption(
-      new Option(
-        '--map-entries <rule>',
-        'How the producer numbers nested Protobuf messages after a map field (implies --schema)',
-      )
-        .choices(MAP_ENTRIES)
-        .implies({ schema: true }),
-    )
+    .addOption(mapEntriesOption())
     .addOption(registryOption())
     .action((topic: string, options: ConsumeOptions) =>
       withCluster(options, (cluster, format) => consume(cluster, topic, options, format)),
@@ -111,6 +104,7 @@ async function consume(
   const decode = options.schema
     ? (await import('../../records/schema-json.ts')).jsonDecoder(
         options.registry,
+        topic,
         options.mapEntries,
       )
     : undefined

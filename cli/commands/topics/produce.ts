@@ -5,7 +5,8 @@ import { UserError } from '../../../base/errors.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { KafkaError } from '../../../libraries/client/errors.ts'
 import { Producer, type ProducerRecord } from '../../../libraries/client/producer.ts'
-import { type RegistryOptions, registryOption } from '../../client/registry.ts'
+import type { MapEntries } from '../../../libraries/schemas/schema.ts'
+import { mapEntriesOption, type RegistryOptions, registryOption } from '../../client/registry.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
 import { printStatus } from '../../output.ts'
 import { checkCharset, linesOf, RECORD_BYTES_MAX } from '../../records/input-lines.ts'
@@ -14,6 +15,8 @@ import { type Line, LineSender } from '../../records/line-sender.ts'
 
 interface ProduceOptions extends SharedOptions, RecordOptions, RegistryOptions {
   readonly schema?: boolean
+  readonly type?: string
+  readonly mapEntries?: MapEntries
   readonly compression: (typeof CODECS)[number]
   readonly file?: string
   readonly tombstone?: boolean
@@ -69,7 +72,14 @@ export function addProduceCommand(program: Command): void {
         'file',
       ]),
     )
-    .option('--schema', "Encode JSON with the latest schema of the topic's subject")
+    .option('--schema', "Encode JSON with the topic's schema")
+    .addOption(
+      new Option(
+        '--type <name>',
+        'Record name of the values that have no "@type" (implies --schema)',
+      ).implies({ schema: true }),
+    )
+    .addOption(mapEntriesOption())
     .addOption(registryOption())
     .action(produce)
 }
@@ -80,10 +90,10 @@ async function produce(topic: string, named: string | undefined, given: ProduceO
   const parser = new LineParser(options, printStatus)
   if (options.charset !== undefined) checkCharset(options.charset)
   const plain = await singleRecord(value, options, parser)
-  const encode: Sending['encode'] = options.schema
-    ? await (await import('../../records/schema-json.ts')).jsonEncoder(options.registry, topic)
-    : (record) => record
-  const single = plain && encode(plain)
+  const encode = options.schema
+    ? await (await import('../../records/schema-json.ts')).jsonEncoder(topic, options)
+    : undefined
+  const single = plain && encode ? await encode(plain) : plain
   await withCluster(options, async (cluster) => {
     const deliveryTimeoutMs = cluster.options.timeoutMs
     const producer = new Producer(cluster, { compression: options.compression, deliveryTimeoutMs })
@@ -179,7 +189,7 @@ interface Sending {
   readonly topic: string
   readonly sender: LineSender
   readonly parser: LineParser
-  encode(record: ProducerRecord): ProducerRecord
+  readonly encode: ((record: ProducerRecord) => Promise<ProducerRecord>) | undefined
 }
 
 /**
@@ -188,7 +198,7 @@ interface Sending {
  * all lines before it have been sent.
  */
 async function sendInput(sending: Sending, charset: string | undefined): Promise<void> {
-  const { sender, parser } = sending
+  const { sender, parser, encode } = sending
   const input = linesOf(standardInput(), { charset, notify: printStatus })
   let number = 1
   let parsed: Line[] = []
@@ -201,7 +211,8 @@ async function sendInput(sending: Sending, charset: string | undefined): Promise
         if (record?.partition !== undefined && record.partition >= partitionCount) {
           partitionCount = await expectPartition(sending, record.partition)
         }
-        if (record !== undefined) parsed.push({ number, record: sending.encode(record) })
+        if (record !== undefined)
+          parsed.push({ number, record: encode ? await encode(record) : record })
         number++
       }
       isSending = true

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { PROGRAM } from '../../../node/version.ts'
 import { startCluster } from '../../../testing/start-cluster.ts'
+import { EXIT } from '../../client/session.ts'
 
 describe('cli/commands/topics/schema', () => {
   it('registers, checks and imports a schema, and converts records with it', async () => {
@@ -49,11 +50,28 @@ describe('cli/commands/topics/schema', () => {
       const consume = (...words: string[]) =>
         run(to, 'consume', 'p', '-b', cluster.bootstrap, '--from-beginning', '-e', ...words)
       assert.match((await consume('--schema'))[1], /ambiguous.*--map-entries/)
-      assert.deepEqual(await consume('--map-entries', 'counted'), [0, '{"a1":7}\n'])
-      assert.deepEqual(await consume('--map-entries', 'skipped'), [0, '{"b1":7}\n'])
+      assert.deepEqual(await consume('--map-entries', 'counted'), [0, '{"@type":"O.a","a1":7}\n'])
+      assert.deepEqual(await consume('--map-entries', 'skipped'), [0, '{"@type":"O.b","b1":7}\n'])
+      await run(
+        to,
+        'produce',
+        'p',
+        '-b',
+        cluster.bootstrap,
+        '--map-entries',
+        'skipped',
+        '{"@type":"O.b","b1":7}',
+      )
+      assert.deepEqual(await consume('--base64'), [0, `${record}\n${record}\n`])
+      assert.deepEqual(await run(to, 'schema', 'compatibility', 'p-value', '--set', 'full'), [
+        0,
+        'FULL\n',
+      ])
+      await run(to, 'schema', 'delete', 'p-value', '1', '--permanent', '--yes')
+      assert.equal((await run(to, 'schema', 'get', 'p-value'))[0], EXIT.notFound)
     } finally {
       await Promise.all([old.stop(), cluster.stop()])
       rmSync(directory, { recursive: true })
     }
-  }).timeout(30_000)
+  }).timeout(60_000)
 })

@@ -1,17 +1,16 @@
-/** odradek schema: lists, shows, registers, checks and imports schemas. */
+/** odradek schema: lists, shows, registers, checks, deletes and imports schemas. */
 import { readFileSync } from 'node:fs'
 import { extname } from 'node:path'
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { messageOf, UserError } from '../../../base/errors.ts'
-import { type RestClient, subjectPath } from '../../../libraries/schemas/rest-client.ts'
-import {
-  hasRules,
-  type SchemaBody,
-  type VersionBody,
-} from '../../../libraries/schemas/rest-types.ts'
+import { LEVELS } from '../../../kafka/registry/records.ts'
+import { schemaFileText } from '../../../libraries/schemas/file-text.ts'
+import { subjectPath } from '../../../libraries/schemas/rest-client.ts'
+import type { SchemaBody, VersionBody } from '../../../libraries/schemas/rest-types.ts'
 import type { Format, Reference } from '../../../libraries/schemas/schema.ts'
 import { type RegistryOptions, registryOption, withRegistry } from '../../client/registry.ts'
 import { EXIT, int32 } from '../../client/session.ts'
+import { ask } from '../../confirm.ts'
 import { formatOf, print, printRows, printStatus } from '../../output.ts'
 
 interface FileOptions extends RegistryOptions {
@@ -26,7 +25,9 @@ const EXTENSIONS: Record<string, Format> = {
 }
 
 export function addSchemaCommands(program: Command): void {
-  const group = program.command('schema').description('List, register, check or import schemas')
+  const group = program
+    .command('schema')
+    .description('List, register, check, delete or import schemas')
   const add = (usage: string, help: string) =>
     group.command(usage).description(help).addOption(registryOption())
   const addForFile = (name: string, help: string) =>
@@ -39,9 +40,26 @@ export function addSchemaCommands(program: Command): void {
   add('get <subject> [version]', 'Print a schema, by default the latest').action(get)
   addForFile('register', 'Register the schema').action(register)
   addForFile('check', 'Test the compatibility of the schema').action(check)
+  add('delete <subject> [version]', 'Delete a version, or all versions of a subject')
+    .option('--permanent', 'Also free the schema, which makes records with its ID undecodable')
+    .option('--yes', 'Do not ask for confirmation')
+    .action(remove)
+  add(
+    'compatibility [subject]',
+    'Print or set the compatibility level of a subject, or the default',
+  )
+    .option('--set <level>', `One of ${LEVELS.join(', ')}`)
+    .addOption(
+      new Option('--reset', 'Remove its settings, so that the defaults apply').conflicts('set'),
+    )
+    .action(compatibility)
   add('import <url>', "Copy another registry's schemas, with their IDs and versions").action(
-    (url: string, { registry }: RegistryOptions) =>
-      withRegistry(url, (source) => withRegistry(registry, (target) => copy(source, target))),
+    async (url: string, { registry }: RegistryOptions) => {
+      const { importRegistry } = await import('./schema-import.ts')
+      print(
+        await withRegistry(url, (from) => withRegistry(registry, (to) => importRegistry(from, to))),
+      )
+    },
   )
 }
 
@@ -90,9 +108,7 @@ function schemaIn(file: string, { reference = [] }: FileOptions): SchemaBody {
   }
   const references = reference.map(referenceOf)
   try {
-    // Unlike toString, the decoder removes a byte order mark.
-    const schema = new TextDecoder('utf-8', { fatal: true }).decode(readFileSync(file))
-    return { schemaType, references, schema }
+    return { schemaType, references, schema: schemaFileText(readFileSync(file)) }
   } catch (error) {
     throw new UserError(`cannot read ${file}: ${messageOf(error)}`)
   }
@@ -118,61 +134,40 @@ function check(subject: string, file: string, options: FileOptions): Promise<voi
   })
 }
 
-/** Reads every version, each after those that it refers to. */
-async function readAll(source: RestClient): Promise<VersionBody[]> {
-  const all = new Map<string, VersionBody>()
-  const seen = new Set<string>()
-  const read = async ({ subject, version }: Omit<Reference, 'name'>): Promise<void> => {
-    const name = `version ${version} of subject ${subject}`
-    if (seen.has(name)) return
-    seen.add(name)
-    const body = await source.version(subject, version)
-    if (body === undefined) throw new UserError(`the other registry has no ${name}`)
-    if (hasRules(body.ruleSet) || subject.startsWith(':.')) {
-      throw new UserError(`nothing was imported, because ${name} has rules or is in a context`)
-    }
-    for (const reference of body.references ?? []) await read(reference)
-    all.set(name, body)
-  }
-  for (const subject of await source.subjects(true)) {
-    for (const version of await source.versions(subject, true)) await read({ subject, version })
-  }
-  return [...all.values()]
+async function remove(
+  subject: string,
+  text: string | undefined,
+  { registry, permanent, yes }: RegistryOptions & { permanent?: boolean; yes?: boolean },
+): Promise<void> {
+  const given = text === undefined || text === 'latest' ? text : int32(text, 'the version')
+  await withRegistry(registry, async (client) => {
+    const live = await client.versions(subject)
+    const version = given === 'latest' ? (live.at(-1) ?? given) : given
+    const path = subjectPath(subject) + (version === undefined ? '' : `/versions/${version}`)
+    const what = `${version === undefined ? 'all versions' : `version ${version}`} of subject ${subject}`
+    await ask(`${permanent ? 'permanently ' : ''}delete ${what}?`, yes === true)
+    // The API deletes permanently only what has been soft-deleted.
+    const isLive = live.some((one) => one === (version ?? one))
+    if (isLive || !permanent) await client.call('DELETE', path)
+    if (permanent) await client.call('DELETE', `${path}?permanent=true`)
+    printStatus(`${permanent ? 'permanently ' : ''}deleted ${what}`)
+  })
 }
 
-/** An interrupted import leaves the registry in import mode, and can be run again. */
-async function copy(source: RestClient, target: RestClient): Promise<void> {
-  const all = await readAll(source)
-  const subjects = new Set(all.map(({ subject }) => subject))
-  const live = new Map<string, number[]>()
-  const configs = new Map([['/config', await source.find<object>('/config')]])
-  for (const subject of subjects) {
-    live.set(subject, await source.versions(subject))
-    const path = subjectPath(subject, 'config')
-    configs.set(path, await source.find<object>(path))
+function compatibility(
+  subject: string | undefined,
+  { registry, set, reset }: RegistryOptions & { set?: string; reset?: boolean },
+): Promise<void> {
+  if (LEVELS.some((one) => one === subject) && set === undefined) {
+    throw new UserError(`${subject} is a level, not a subject; use --set ${subject}`, EXIT.usage)
   }
-  await target.call('PUT', '/mode?force=true', { mode: 'IMPORT' })
-  printStatus('the registry accepts no new schemas until this import has run to its end')
-  for (const { subject, version, id, schema, schemaType, references, metadata } of all) {
-    const body = { id, version, schema, schemaType, references, metadata }
-    await target.call('POST', `${subjectPath(subject)}/versions`, body)
-  }
-  for (const { subject, version } of all.toReversed()) {
-    if (live.get(subject)!.includes(version)) continue
-    await target.call('DELETE', `${subjectPath(subject)}/versions/${version}`)
-  }
-  for (const [path, config] of configs) {
-    const { compatibilityLevel, normalize, compatibilityGroup } = (config ?? {}) as Record<
-      string,
-      unknown
-    >
-    if (config === undefined) continue
-    await target.call('PUT', path, {
-      compatibility: compatibilityLevel,
-      normalize,
-      compatibilityGroup,
-    })
-  }
-  await target.call('DELETE', '/mode')
-  print(`imported ${all.length} versions of ${subjects.size} subjects`)
+  const path = subject === undefined ? '/config' : subjectPath(subject, 'config')
+  return withRegistry(registry, async (client) => {
+    if (set !== undefined) await client.call('PUT', path, { compatibility: set })
+    if (reset && (await client.find(path)) !== undefined) await client.call('DELETE', path)
+    print(await client.level(subject))
+    // A misspelt subject would otherwise pass without a sign.
+    const isNew = subject !== undefined && (await client.versions(subject)).length === 0
+    if (isNew) printStatus(`subject ${subject} has no versions yet`)
+  })
 }

@@ -1,12 +1,14 @@
 /** The dialogs that produce a new record, or resend the original bytes of an existing one. */
 import { type Signal, signal, useSignal } from '@preact/signals'
 import { useEffect } from 'preact/hooks'
+import { jsonTokens } from '../../api/display.ts'
 import type { NewPayload, Payload, TopicRecord } from '../../api/records.ts'
 import type { ResponseOf } from '../../api/routes.ts'
+import type { Template } from '../../api/subjects.ts'
 import { useResource } from '../api/hooks.ts'
 import { ChangeDialog } from '../ui/change.tsx'
 import { toast } from '../ui/dialog.tsx'
-import { Choice, Field, type Options, pairsOf } from '../ui/form.tsx'
+import { Choice, Field, type Options, pairsOf, Select } from '../ui/form.tsx'
 import { recordHref } from '../ui/text.tsx'
 
 type Encoding = NewPayload['encoding'] | 'null'
@@ -32,22 +34,35 @@ function payloadOf({ value: encoding }: Signal<Encoding>, data: string): NewPayl
   return encoding === 'null' ? null : { encoding, data }
 }
 
-/** Starts with the schema of the subject if it has one, until the user chooses another encoding. */
-function useEncoding(subject: string): Signal<Encoding> {
+/** Starts with the topic's schema if it has one, until the user chooses another encoding. */
+function useEncoding(hasSchema: boolean): Signal<Encoding> {
   const encoding = useSignal<Encoding>('text')
-  const found = useResource('subjects', { search: subject }, 0).data?.items
-  const hasSchema = found?.some((one) => one.subject === subject)
   useEffect(() => {
     if (hasSchema && encoding.value === 'text') encoding.value = 'schema'
   }, [hasSchema])
   return encoding
 }
 
+const textOf = ({ json, part }: Template): string =>
+  jsonTokens(json, part === 'value')
+    .map(({ text }) => text)
+    .join('')
+
 export function ProduceDialog({ topic }: { topic: string }) {
+  const templates = useResource('templates', { topic }, 0).data?.items ?? []
+  const first = templates.find(({ part }) => part === 'value')
   const key = useSignal('')
-  const keyEncoding = useEncoding(`${topic}-key`)
+  const keyEncoding = useEncoding(templates.some(({ part }) => part === 'key'))
   const value = useSignal('')
-  const valueEncoding = useEncoding(`${topic}-value`)
+  const valueEncoding = useEncoding(first !== undefined)
+  const fill = (template: Template) => {
+    const [text, encoding] = template.part === 'key' ? [key, keyEncoding] : [value, valueEncoding]
+    text.value = textOf(template)
+    encoding.value = 'schema'
+  }
+  useEffect(() => {
+    if (first !== undefined && value.value === '') fill(first)
+  }, [first !== undefined])
   const headers = useSignal('')
   const partition = useSignal('')
   const record = {
@@ -66,6 +81,17 @@ export function ProduceDialog({ topic }: { topic: string }) {
       request={{ topic, record }}
       onDone={(result) => announce(topic, result)}
     >
+      {templates.length > 0 && (
+        <Select
+          label="Template"
+          value=""
+          options={[
+            ['', 'Fill in a template'],
+            ...templates.map(({ part, name }, at) => [String(at), `${part}: ${name}`] as const),
+          ]}
+          onChange={(at) => at !== '' && fill(templates[Number(at)]!)}
+        />
+      )}
       <Field label="Key" value={key} placeholder="No key" />
       <Field label="Value" type="lines" rows={6} value={value} isDisabled={record.value === null} />
       <div class="fields">

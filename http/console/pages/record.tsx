@@ -115,6 +115,14 @@ function PayloadSection({ title, payload }: { title: string; payload: Payload | 
             <Badge>{payload.reading?.type ?? payload.format}</Badge>
             <small>
               {bytes(payload.sizeBytes)} {payload.schema && <Text value={`· ${payload.schema}`} />}
+              {payload.subject && (
+                <>
+                  {' · '}
+                  <a href={href(['schemas', payload.subject], { version: payload.version })}>
+                    <Text value={`${payload.subject}, version ${payload.version}`} />
+                  </a>
+                </>
+              )}
             </small>
             {!payload.isTruncated && (
               <CopyButton

@@ -1,9 +1,9 @@
 /** What is the schema of this topic, and what has changed in it? */
-import { useMemo } from 'preact/hooks'
+import { useMemo, useState } from 'preact/hooks'
 import type { SchemaVersion, SubjectDetail, SubjectSummary } from '../../api/subjects.ts'
 import { useResource } from '../api/hooks.ts'
 import { count, UNKNOWN } from '../format.ts'
-import { diffLines } from '../line-diff.ts'
+import { type DiffLine, diffLines, sectionsOf } from '../line-diff.ts'
 import { route, setQuery } from '../location.ts'
 import { href } from '../route.ts'
 import { schemaLines } from '../schema-lines.ts'
@@ -161,13 +161,34 @@ function Differences({ selected, base }: { selected: SchemaVersion; base: Schema
   return (
     <Card title={title} aside={aside}>
       <pre class="payload diff">
-        {lines.map(({ change, text }, at) => (
-          <span key={at} class={change}>
-            {base && `${SIGNS[change]} `}
-            <Text value={text} isMultiline />
-          </span>
+        {(base ? sectionsOf(lines) : [{ isFolded: false, lines }]).map((section, at) => (
+          <Section key={`${selected.id} ${base?.id} ${at}`} {...section} hasSigns={base !== null} />
         ))}
       </pre>
     </Card>
+  )
+}
+
+function Section(props: { lines: readonly DiffLine[]; isFolded: boolean; hasSigns: boolean }) {
+  const { lines, hasSigns } = props
+  const [isFolded, setFolded] = useState(props.isFolded)
+  if (isFolded) {
+    return (
+      <span>
+        <button type="button" onClick={() => setFolded(false)}>
+          Show {count(lines.length)} unchanged lines
+        </button>
+      </span>
+    )
+  }
+  return (
+    <>
+      {lines.map(({ change, text }, at) => (
+        <span key={at} class={change}>
+          {hasSigns && `${SIGNS[change]} `}
+          <Text value={text} isMultiline />
+        </span>
+      ))}
+    </>
   )
 }

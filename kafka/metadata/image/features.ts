@@ -62,6 +62,9 @@ const SUCCESSOR_LEVEL = 3
 /** Earlier releases would let clients write to the registry's topic, and not validate records. */
 const SCHEMAS_LEVEL = 4
 const SCHEMA_VALIDATION = /^confluent\.(key|value)\.schema\.validation$/
+/** Earlier releases would validate and authorize a topic's subjects by the default strategy. */
+const STRATEGY_LEVEL = 5
+const SUBJECT_STRATEGY = /^confluent\.(key|value)\.subject\.name\.strategy$/
 /** The level required for the pauses and rate limits of queues. */
 const QUEUE_LEVEL = 4
 /** The level of the nodes that honour and end the demotion of a slow node. */
@@ -70,6 +73,7 @@ const RECORDS_VERSION = Math.max(
   DEMOTION_LEVEL,
   QUEUE_LEVEL,
   SCHEMAS_LEVEL,
+  STRATEGY_LEVEL,
   SEALED_LEVEL,
   SUCCESSOR_LEVEL,
   ...Object.values(RECORD_LEVELS),
@@ -175,6 +179,9 @@ function levelOfRecord(record: MetadataRecord): number {
   if (record.type === 'TopicRecord' && record.name === SCHEMA_REGISTRY_TOPIC) return SCHEMAS_LEVEL
   if (record.type === 'ConfigRecord' && SCHEMA_VALIDATION.test(record.name)) {
     if (record.value?.trim().toLowerCase() === 'true') return SCHEMAS_LEVEL
+  }
+  if (record.type === 'ConfigRecord' && SUBJECT_STRATEGY.test(record.name) && record.value) {
+    return STRATEGY_LEVEL
   }
   if (record.type === 'UserScramCredentialRecord' && record.successorStoredKey !== null) {
     return SUCCESSOR_LEVEL

@@ -14,7 +14,7 @@ import {
 import { FORMATS, SCHEMA_BYTES_MAX, shown } from '../../../libraries/schemas/schema.ts'
 import { NUMBER_MAX } from '../commands.ts'
 import { LATEST } from '../lookups.ts'
-import { type Config, LEVELS, MODES, type Mode, type Schema } from '../records.ts'
+import { type Config, LEVELS, MODES, type Mode, POLICIES, type Schema } from '../records.ts'
 import { invalidSchema } from './session.ts'
 
 const NAME_LENGTH_MAX = 600
@@ -129,11 +129,16 @@ function metadataIn(json: unknown): Metadata | undefined {
 
 export function configIn(body: unknown): Config {
   const fields = fieldsOf(body)
-  const { compatibility, compatibilityLevel, normalize, compatibilityGroup, ...others } = fields
+  const { compatibility, compatibilityLevel, normalize, compatibilityGroup, ...rest } = fields
+  const { compatibilityPolicy, validateNewSchemas = true, ...others } = rest
   expectNoRules(fields, 'defaultRuleSet', 'overrideRuleSet')
   const isUnset = (value: unknown): boolean =>
     !value || (typeof value === 'object' && Object.values(value).every(isUnset))
-  const unsupported = Object.keys(others).find((name) => !isUnset(others[name]))
+  // Each of the other settings is accepted with the value that describes this registry.
+  const unsupported =
+    validateNewSchemas === true
+      ? Object.keys(others).find((name) => !isUnset(others[name]))
+      : 'validateNewSchemas'
   if (unsupported !== undefined) {
     throw new RegistryError(UNPROCESSABLE, `The setting ${shown(unsupported)} is not supported`)
   }
@@ -141,6 +146,13 @@ export function configIn(body: unknown): Config {
   const level = LEVELS.find((one) => one === String(given).toUpperCase())
   if (given !== undefined && level === undefined) {
     throw new RegistryError(INVALID_LEVEL, `Invalid compatibility level; use ${LEVELS.join(', ')}`)
+  }
+  const policy = POLICIES.find((one) => one === String(compatibilityPolicy).toUpperCase())
+  if (compatibilityPolicy !== undefined && policy === undefined) {
+    throw new RegistryError(
+      INVALID_LEVEL,
+      `Invalid compatibility policy; use ${POLICIES.join(' or ')}`,
+    )
   }
   const group = compatibilityGroup ?? ''
   const isGroup = typeof group === 'string' && group.length <= NAME_LENGTH_MAX
@@ -150,6 +162,7 @@ export function configIn(body: unknown): Config {
   }
   return {
     ...(level !== undefined && { compatibilityLevel: level }),
+    ...(policy !== undefined && { compatibilityPolicy: policy }),
     ...(normalize !== undefined && { normalize: normalize as boolean }),
     ...(compatibilityGroup !== undefined && { compatibilityGroup: group }),
   }

@@ -1,5 +1,4 @@
 /** The requests that read schemas, subjects and versions. */
-import { topicOf } from '../../../libraries/schemas/framing.ts'
 import {
   FORBIDDEN,
   RegistryError,
@@ -8,6 +7,7 @@ import {
   type VersionBody,
 } from '../../../libraries/schemas/rest-types.ts'
 import { LATEST, versionIn, versionsIn } from '../lookups.ts'
+import { GLOBAL } from '../records.ts'
 import type { RegistryState, StoredSchema, Version } from '../state.ts'
 import { type Input, subjectIn } from './input.ts'
 import { authorize, formatted, maySee, type Session, schemaBody, versionBody } from './session.ts'
@@ -36,7 +36,7 @@ async function schemasOf(session: Session, input: Input): Promise<StoredSchema[]
   if (first === undefined)
     throw new RegistryError(SCHEMA_NOT_FOUND, `Schema ${text.slice(0, 40)} not found`)
   if (visible(state).length > 0) return visible(state)
-  permissions.check('describe', 'topic', topicOf(state.usersOf(first.id)[0]!.subject))
+  permissions.check('describe', 'topic', registry.topicOf(state.usersOf(first.id)[0]!.subject))
   const needed = 'the Describe permission on the topic of one of its subjects'
   throw new RegistryError(FORBIDDEN, `Schema ${text} needs ${needed}`)
 }
@@ -46,6 +46,14 @@ export async function schemaById(session: Session, input: Input) {
   const body = await formatted(session, schemaBody(schema!), input.text('format'))
   if (!input.flag('fetchMaxId')) return body
   return { ...body, maxId: (await session.registry.current()).highestId }
+}
+
+/** Lets an import check that it would give a permanently deleted ID to the same schema. */
+export async function hashOfId(session: Session, input: Input) {
+  authorize(session, 'alterConfigs', GLOBAL)
+  const hash = (await session.registry.current()).hashOf(Number(input.field('id')))
+  if (hash === undefined) throw new RegistryError(SCHEMA_NOT_FOUND, 'Schema not found')
+  return { hash }
 }
 
 export async function idsOfGuid(session: Session, input: Input) {

@@ -27,6 +27,7 @@ const MODE = { GET: changes.getMode, PUT: changes.setMode, DELETE: changes.delet
 const ROUTES: Readonly<Record<string, Readonly<Record<string, Handler>>>> = {
   '/schemas/ids/{id}': { GET: reads.schemaById },
   '/schemas/ids/{id}/schema': { GET: textOf(reads.schemaById) },
+  '/schemas/ids/{id}/hash': { GET: reads.hashOfId },
   '/schemas/ids/{id}/subjects': {
     GET: async (session, input) => {
       const users = await reads.usersOfSchema(session, input)
@@ -55,9 +56,10 @@ const ROUTES: Readonly<Record<string, Readonly<Record<string, Handler>>>> = {
   '/subjects/{subject}/versions/{version}/referencedby': { GET: reads.referrers },
   '/compatibility/subjects/{subject}/versions': { POST: testCompatibility },
   '/compatibility/subjects/{subject}/versions/{version}': { POST: testCompatibility },
-  '/config': CONFIG,
+  // `:.:` is the default context, which is the only one.
+  '/config(?:/(?::|%3[Aa])\\.(?::|%3[Aa]))?': CONFIG,
   '/config/{subject}': CONFIG,
-  '/mode': MODE,
+  '/mode(?:/(?::|%3[Aa])\\.(?::|%3[Aa]))?': MODE,
   '/mode/{subject}': MODE,
   '/contexts': { GET: () => ['.'] },
   '/v1/metadata/id': {

@@ -1,6 +1,5 @@
 /** The context of one request: the registry, the user's permissions and the analyzer. */
 
-import { topicOf } from '../../../libraries/schemas/framing.ts'
 import {
   FORBIDDEN,
   INVALID_SCHEMA,
@@ -14,6 +13,7 @@ import {
   type Import,
   type SchemaSource,
 } from '../../../libraries/schemas/schema.ts'
+import { topicOf } from '../../../libraries/schemas/subjects.ts'
 import type { ClientPermissions } from '../../client-permissions.ts'
 import type { Analysis, Analyzer, Results } from '../analysis-types.ts'
 import type { Command, Outcome } from '../commands.ts'
@@ -30,12 +30,12 @@ export interface Session {
   readonly version: string
 }
 
-export const maySee = ({ permissions }: Pick<Session, 'permissions'>, subject: string): boolean =>
-  permissions.allows('describe', 'topic', topicOf(subject))
+export const maySee = ({ permissions, registry }: Session, subject: string): boolean =>
+  permissions.allows('describe', 'topic', registry.topicOf(subject))
 
 /** Anybody may read the global settings, and changing them needs Alter on the cluster. */
 export function authorize(
-  { permissions }: Pick<Session, 'permissions'>,
+  { permissions, registry }: Session,
   operation: 'describe' | 'write' | 'alterConfigs',
   subject: string,
 ): void {
@@ -43,10 +43,16 @@ export function authorize(
     if (operation === 'describe' || permissions.check('alter', 'cluster')) return
     throw new RegistryError(FORBIDDEN, 'This request needs the Alter permission on the cluster')
   }
-  if (permissions.check(operation, 'topic', topicOf(subject))) return
+  const topic = registry.topicOf(subject)
+  if (permissions.check(operation, 'topic', topic)) return
   const name = operation[0]!.toUpperCase() + operation.slice(1)
-  const needed = `the ${name} permission on topic ${topicOf(subject)}`
-  throw new RegistryError(FORBIDDEN, `Subject ${subject} needs ${needed}`)
+  const owner = topicOf(subject, () => true)
+  const setting = `confluent.value.subject.name.strategy=TopicRecordNameStrategy`
+  const other = owner === topic ? '' : `, or on topic ${owner} once that has ${setting}`
+  throw new RegistryError(
+    FORBIDDEN,
+    `Subject ${subject} needs the ${name} permission on topic ${topic}${other}`,
+  )
 }
 
 /** Makes a change, and records it in the audit log under the name `request`. */

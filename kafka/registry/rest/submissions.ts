@@ -1,6 +1,7 @@
 /** The requests that submit a schema: to register it, to look it up, or to test it. */
 import {
   INCOMPATIBLE,
+  INVALID_SCHEMA,
   RegistryError,
   SCHEMA_NOT_FOUND,
   UNAVAILABLE,
@@ -11,7 +12,7 @@ import { IMPORTED_BYTES_MAX, type SchemaSource } from '../../../libraries/schema
 import { basisOf, expectModeFor } from '../commands.ts'
 import { guidOf, hashOf } from '../identity.ts'
 import { expectWritable, LATEST, versionsIn } from '../lookups.ts'
-import { GLOBAL, type Level, type Schema } from '../records.ts'
+import { GLOBAL, type Schema } from '../records.ts'
 import type { RegistryState, Version } from '../state.ts'
 import { type Input, type Submission, submissionIn } from './input.ts'
 import {
@@ -80,30 +81,79 @@ async function identify(
     normalHash: hashOf(format, normalText, sorted),
   }
   // A descriptor does not show how the names in its file were written.
-  return { schema, source, isNormalized: normalizes || isBinary }
+  const isNormalized = normalizes || isBinary
+  const mayHaveOldHash = format === 'PROTOBUF' && isNormalized && !isImport
+  const isMissing = mayHaveOldHash && !state.find(input.subject, { ...schema, isNormalized })
+  const same = isMissing
+    ? await sameAfterNormalizing(session, state, input.subject, schema, source)
+    : undefined
+  return {
+    schema: same ? { ...same, metadata, guid: guidOf({ ...same, metadata }) } : schema,
+    source,
+    isNormalized,
+  }
 }
 
-/** Returns why a schema is incompatible with earlier versions. Throws if it is invalid. */
-async function problemsOf(
+/** A stored hash is that of the release which stored it, and normalization improves over time. */
+async function sameAfterNormalizing(
   session: Session,
+  state: RegistryState,
+  subject: string,
+  { format, references }: Schema,
   source: SchemaSource,
-  { state, level, versions }: { state: RegistryState; level: Level; versions: readonly Version[] },
-): Promise<string[]> {
+): Promise<Schema | undefined> {
+  const listOf = (all: Schema['references']) => `${all.map((one) => JSON.stringify(one)).sort()}`
+  const versions = state.versions(subject).filter(({ id }) => {
+    const stored = state.schema(id)!
+    return stored.format === format && listOf(stored.references) === listOf(references)
+  })
+  for (const earlier of batchesOf(state, versions.toReversed())) {
+    const { version } = await analyzed(session, { type: 'match', source, earlier })
+    const stored = state.schema(versions.find((one) => one.version === version)?.id ?? 0)
+    if (stored === undefined) continue
+    const { id: _, sizeBytes: __, ...schema } = stored
+    return schema
+  }
+  return undefined
+}
+
+/** Gives each job a bounded part of a long history. It yields at least one batch. */
+function* batchesOf(state: RegistryState, versions: readonly Version[]) {
   const left = versions.map(({ version, id }) => {
     return { version, source: sourceOf(state, state.schema(id)!) }
   })
   do {
-    // Each job gets a bounded part of a long history.
     let sizeBytes = 0
     const count = left.findIndex(({ source: { text, imports } }) => {
       const isFull = sizeBytes > IMPORTED_BYTES_MAX
       sizeBytes += imports.reduce((sum, one) => sum + one.text.length, text.length)
       return isFull
     })
-    const earlier = left.splice(0, count < 0 ? left.length : count)
-    const { messages } = await analyzed(session, { type: 'compare', source, level, earlier })
-    if (messages.length > 0) return messages
+    yield left.splice(0, count < 0 ? left.length : count)
   } while (left.length > 0)
+}
+
+/** Returns why a schema is incompatible with earlier versions. Throws if it is invalid. */
+async function problemsOf(
+  session: Session,
+  source: SchemaSource,
+  {
+    state,
+    subject,
+    versions,
+  }: { state: RegistryState; subject: string; versions: readonly Version[] },
+): Promise<string[]> {
+  const { compatibilityLevel: level, compatibilityPolicy } = state.configOf(subject)
+  const job = {
+    type: 'compare',
+    source,
+    level,
+    isLenient: compatibilityPolicy === 'LENIENT',
+  } as const
+  for (const earlier of batchesOf(state, versions)) {
+    const { messages } = await analyzed(session, { ...job, earlier })
+    if (messages.length > 0) return messages
+  }
   return []
 }
 
@@ -146,7 +196,7 @@ async function expectCompatible(
 ): Promise<void> {
   const level = state.configOf(subject).compatibilityLevel
   const versions = state.predecessors(subject, schema.metadata)
-  const messages = await problemsOf(session, source, { state, level, versions })
+  const messages = await problemsOf(session, source, { state, subject, versions })
   if (messages.length === 0) return
   const start = 'Schema being registered is incompatible with an earlier schema for subject'
   throw new RegistryError(INCOMPATIBLE, `${start} "${subject}" (${level}): ${messages.join(' ')}`)
@@ -166,7 +216,16 @@ export async function lookUp(session: Session, input: Input): Promise<VersionBod
 }
 
 /** Without a version, this gives the verdict that a registration would get. */
-export async function testCompatibility(session: Session, input: Input): Promise<object> {
+export function testCompatibility(session: Session, input: Input): Promise<object> {
+  return verdictFor(session, input).catch((error: unknown) => {
+    // As in Confluent's registry, only a verbose verdict has room for the reason.
+    const isInvalid = error instanceof RegistryError && error.code === INVALID_SCHEMA
+    if (isInvalid && input.flag('verbose')) return verdictOf(input, [error.message])
+    throw error
+  })
+}
+
+async function verdictFor(session: Session, input: Input): Promise<object> {
   const { subject, version } = input
   authorize(session, 'describe', subject)
   const submission = { ...submissionIn(input.body), id: undefined }
@@ -179,9 +238,8 @@ export async function testCompatibility(session: Session, input: Input): Promise
   if (version !== undefined && version !== LATEST && named.length === 0) {
     throw new RegistryError(VERSION_NOT_FOUND, `Version ${version} not found.`)
   }
-  const level = state.configOf(subject).compatibilityLevel
   const versions = version === undefined ? state.predecessors(subject, schema.metadata) : named
-  return verdictOf(input, await problemsOf(session, source, { state, level, versions }))
+  return verdictOf(input, await problemsOf(session, source, { state, subject, versions }))
 }
 
 const verdictOf = (input: Input, messages: readonly string[]) => ({

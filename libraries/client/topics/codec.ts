@@ -30,7 +30,10 @@ type CodecHeader = { readonly key: string; readonly value: Buffer | null }
 /** A codec must load something first. The record is not at fault, and must be decoded again. */
 export class NotReadyError extends Error {
   override readonly name = 'NotReadyError'
-  /** Resolves when it is time to try again, with the reason if the loading failed. */
+  /**
+   * Resolves when it is time to try again, with the reason if the loading failed. Rejects if trying
+   * again cannot help, which stops the consumer.
+   */
   readonly attempt: Promise<string | undefined>
   /** Throws again unless the loading has finished. */
   readonly retry: () => void

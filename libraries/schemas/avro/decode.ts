@@ -1,15 +1,18 @@
 /** Decodes Avro's binary encoding, and resolves the writer's schema to the reader's. */
-import { ByteReader, bytesIn, floatIn, narrowed } from '../bytes.ts'
+import { isUtf8 } from 'node:buffer'
+import { ByteReader, floatIn, narrowed } from '../bytes.ts'
 import { integerOf, type JsonObject, numberOf } from '../json-text.ts'
-import { NESTING_MAX, own, put, type Style } from '../schema.ts'
+import { addNames, hide, own, put } from '../properties.ts'
+import { NESTING_MAX, type Style } from '../schema.ts'
 import { avroProblems } from './compatibility.ts'
-import { inUnitOf, logicalTypeOf } from './logical-types.ts'
+import { inScaleOf, inUnitOf, logicalTypeOf, shownBytes } from './logical-types.ts'
 import { isDefaultOf } from './parse.ts'
 import {
   type AvroEnum,
   type AvroField,
   type AvroRecord,
   type AvroType,
+  branchesOf,
   describe,
   isPromotable,
   type NamedType,
@@ -26,6 +29,7 @@ const EMPTY_ITEMS_MAX = 1_000_000
 interface Plan {
   readonly read: readonly { readonly from: AvroType; readonly to: readonly AvroField[] }[]
   readonly defaulted: readonly AvroField[]
+  readonly renamed: readonly AvroField[]
 }
 
 const plans = new WeakMap<AvroRecord, WeakMap<AvroRecord, Plan>>()
@@ -48,12 +52,12 @@ function planOf(writer: AvroRecord, reader: AvroRecord): Plan {
   )
   for (const field of fields) {
     // An alias renames the writer's field, so a field that reuses the old name gets its default.
-    const isNew = renamed.has(field.name) && field.default !== undefined
+    const isNew = renamed.has(field.name) && field.default !== undefined && !field.history
     const source = isNew ? undefined : writerFieldOf(field, writer)
     if (targets.get(source)?.push(field) === undefined) targets.set(source, [field])
   }
   const defaulted = targets.get(undefined) ?? []
-  const missing = defaulted.find((field) => field.default === undefined)
+  const missing = defaulted.find((field) => !defaultedOf(field) && !field.history?.isPartial)
   if (missing !== undefined) {
     throw new Error(`the field ${reader.name}.${missing.name} is missing and has no default`)
   }
@@ -61,10 +65,14 @@ function planOf(writer: AvroRecord, reader: AvroRecord): Plan {
     from: one.type,
     to: targets.get(one) ?? [],
   }))
-  const plan = { read, defaulted }
+  const plan = { read, defaulted, renamed: fields.filter((one) => one.history?.laterNames.length) }
   plans.set(writer, (plans.get(writer) ?? new WeakMap()).set(reader, plan))
   return plan
 }
+
+/** Returns the declaration whose default applies to a record that lacks the field. */
+export const defaultedOf = (field: AvroField): AvroField | undefined =>
+  field.history ? field.history.defaulted : field.default === undefined ? undefined : field
 
 const isSameKind = (reader: AvroType, writer: AvroType) =>
   reader.kind === writer.kind && (!('name' in reader) || namesMatch(reader, writer as NamedType))
@@ -80,7 +88,7 @@ function matchingBranchOf(choices: readonly AvroType[], writer: AvroType): AvroT
 
 /** Returns the reader's type, or the branch of its union, that takes a value of `writer`. */
 function targetOf(reader: AvroType, writer: AvroType): AvroType {
-  const choices = reader.kind === 'union' ? reader.branches : [reader]
+  const choices = branchesOf(reader)
   const found =
     choices.find((one) => one.kind === writer.kind && nameOf(one) === nameOf(writer)) ??
     matchingBranchOf(choices, writer) ??
@@ -96,18 +104,17 @@ function choose<T>(choices: readonly T[], index: number | bigint): T {
 }
 
 /** Represents an underlying value as its type requires. */
-function presented(
-  type: AvroType,
-  value: unknown,
-  style: Style,
-  logical = logicalTypeOf(type, style),
-) {
+function presented(type: AvroType, value: unknown, style: Style, logical = logicalTypeOf(type)) {
   const converted = logical?.decode(value as never, style)
   if (converted !== undefined) return converted
   if (type.kind === 'float' || type.kind === 'double') return floatIn(style, Number(value))
-  if (type.kind === 'string') return String(value)
+  if (type.kind === 'string') {
+    if (typeof value === 'string' || isUtf8(value as Buffer)) return String(value)
+    throw new Error('bytes that are not UTF-8 cannot be read as a string')
+  }
   if (type.kind !== 'bytes' && type.kind !== 'fixed') return value
-  return bytesIn(style, typeof value === 'string' ? Buffer.from(value) : (value as Buffer))
+  const bytes = Buffer.from(value as Buffer)
+  return style === 'native' ? bytes : shownBytes(type, bytes)
 }
 
 /** Converts a default from its JSON form. Each call returns a new object. */
@@ -161,7 +168,7 @@ class Decoder {
     if (depth > NESTING_MAX) throw new Error(`the data has more than ${NESTING_MAX} levels`)
     const from = writer.kind === 'union' ? choose(writer.branches, this.#input.zigzag()) : writer
     const to = writer === wanted ? from : isSameKind(wanted, from) ? wanted : targetOf(wanted, from)
-    const value = this.#resolved(from, to, depth)
+    const value = this.#resolved(from, to.form ?? to, depth)
     return wanted.kind === 'union' ? unionValue(wanted, to, value, this.#style) : value
   }
 
@@ -185,7 +192,10 @@ class Decoder {
           throw new Error('a decimal and a string cannot be read as each other')
         }
         const value = this.#scalar(writer)
-        if (ours?.unitNanos === undefined) return presented(reader, value, this.#style, theirs)
+        if (ours?.unitNanos === undefined) {
+          const found = presented(reader, value, this.#style, theirs)
+          return ours?.scale === theirs?.scale ? found : inScaleOf(ours!, found)
+        }
         return presented(reader, inUnitOf(ours, theirs!, value as number | bigint), this.#style)
       }
     }
@@ -214,7 +224,7 @@ class Decoder {
     }
   }
 
-  #record({ read, defaulted }: Plan, depth: number): object {
+  #record({ read, defaulted, renamed }: Plan, depth: number): object {
     const record: Record<string, unknown> = {}
     for (const { from, to } of read) {
       const start = this.#input.offset
@@ -225,8 +235,11 @@ class Decoder {
       }
     }
     for (const field of defaulted) {
-      put(record, field.name, defaultValue(field.type, field.default, this.#style))
+      const source = defaultedOf(field)
+      if (source === undefined) hide(record, field.name, () => lack(field))
+      else put(record, field.name, defaultValue(source.type, source.default, this.#style))
     }
+    for (const { name, history } of renamed) addNames(record, name, history!.laterNames)
     return record
   }
 
@@ -247,8 +260,13 @@ class Decoder {
   }
 }
 
+/** Only a program that reads the field depends on it, so the record itself is not rejected. */
+function lack({ name }: AvroField): never {
+  throw new Error(`the schema of this record has no field ${name}, and the field has no default`)
+}
+
 function symbolOf(symbol: string, reader: AvroEnum): string {
-  const found = reader.indexes.has(symbol) ? symbol : reader.default
+  const found = (reader.readable ?? reader.indexes).has(symbol) ? symbol : reader.default
   if (found === undefined) throw new Error(`the enum ${reader.name} has no symbol ${symbol}`)
   return found
 }

@@ -1,17 +1,29 @@
 /** Encodes a value in Avro's binary encoding. */
+import { isUtf8 } from 'node:buffer'
+import { isDeepStrictEqual } from 'node:util'
 import {
   type ByteWriter,
   expectBytes,
   expectFloat,
   expectInteger,
+  expectText,
   shortestFloat,
 } from '../bytes.ts'
-import { isMap, isRecord, type JsonObject } from '../json-text.ts'
-import { InvalidValueError, mismatch, NESTING_MAX, own, type Style } from '../schema.ts'
-import { defaultValue } from './decode.ts'
-import { logicalTypeOf } from './logical-types.ts'
-import { type AvroRecord, type AvroType, type AvroUnion, describe, nameOf } from './types.ts'
-import { areConfusable, isAmbiguous } from './unions.ts'
+import { isMap, isRecord, type JsonObject, parseJson, printJson } from '../json-text.ts'
+import { fieldValue, notAField, own } from '../properties.ts'
+import { InvalidValueError, mismatch, NESTING_MAX, type Style } from '../schema.ts'
+import { defaultedOf, defaultValue } from './decode.ts'
+import { inUnitOf, isCount, logicalTypeOf } from './logical-types.ts'
+import {
+  type AvroField,
+  type AvroRecord,
+  type AvroType,
+  type AvroUnion,
+  branchesOf,
+  describe,
+  nameOf,
+} from './types.ts'
+import { areConfusable, wrapperOf } from './unions.ts'
 
 /** Throws InvalidValueError. */
 export function encodeAvro(output: ByteWriter, type: AvroType, value: unknown, style: Style): void {
@@ -21,6 +33,7 @@ export function encodeAvro(output: ByteWriter, type: AvroType, value: unknown, s
 /** A quick test that spares most unions the cost of a failed attempt. */
 function mayHold(type: AvroType, value: unknown, style: Style): boolean {
   if (value === null || type.kind === 'null') return value === null && type.kind === 'null'
+  if (type.form !== undefined && mayHold(type.form, value, style)) return true
   if (type.kind === 'record') return isRecord(value)
   if (type.kind === 'map') return isRecord(value) || isMap(value)
   if (type.kind === 'array') return Array.isArray(value)
@@ -40,6 +53,22 @@ function costOf(type: AvroType, value: unknown): number {
   return Math.fround(value) === value && shortestFloat(value) === value ? 0 : 1
 }
 
+/** Converts a value in the form of an earlier version to what this version's type takes. */
+function fromForm(type: AvroType, form: AvroType, value: unknown): unknown {
+  if (form.kind === 'string' && typeof value === 'string' && type.kind === 'bytes') {
+    expectText(value)
+    return Buffer.from(value)
+  }
+  if (type.kind === 'string' && Buffer.isBuffer(value) && isUtf8(value)) return value.toString()
+  const [ours, theirs] = [logicalTypeOf(type), logicalTypeOf(form)]
+  if (ours === undefined || theirs === undefined) return theirs?.encode(value) ?? value
+  if (theirs.unitNanos === undefined || !isCount(value)) return value
+  const count = expectInteger(value, 64)
+  const converted = inUnitOf(ours, theirs, count)
+  if (BigInt(inUnitOf(theirs, ours, converted)) === BigInt(count)) return converted
+  throw new InvalidValueError(`is more precise than ${type.properties['logicalType']}`)
+}
+
 class Encoder {
   readonly #output: ByteWriter
   readonly #style: Style
@@ -55,7 +84,10 @@ class Encoder {
     else if (type.kind === 'record') this.#record(type, value, depth + 1)
     else if (type.kind === 'array') this.#array(type.items, value, depth + 1)
     else if (type.kind === 'map') this.#map(type.items, value, depth + 1)
-    else this.#scalar(type, logicalTypeOf(type)?.encode(value) ?? value)
+    else {
+      const own = type.form === undefined ? value : fromForm(type, type.form, value)
+      this.#scalar(type, logicalTypeOf(type)?.encode(own) ?? own)
+    }
   }
 
   #scalar(type: AvroType, value: unknown): void {
@@ -97,10 +129,9 @@ class Encoder {
   }
 
   #text(value: unknown): void {
-    if (typeof value !== 'string') throw mismatch('a string', value)
-    const sizeBytes = Buffer.byteLength(value)
+    const sizeBytes = expectText(value)
     this.#output.zigzag(sizeBytes)
-    this.#output.text(value, sizeBytes)
+    this.#output.text(value as string, sizeBytes)
   }
 
   #within(step: string | number, type: AvroType, value: unknown, depth: number): void {
@@ -115,15 +146,28 @@ class Encoder {
     if (!isRecord(value)) throw mismatch(`a record ${type.name}`, value)
     for (const name of Object.keys(value)) {
       if (type.fields.has(name) || value[name] === undefined) continue
-      throw InvalidValueError.within(name, new InvalidValueError(`is not a field of ${type.name}`))
+      const isLater = ({ history }: AvroField) => history?.laterNames.includes(name)
+      if (![...type.fields.values()].some(isLater)) throw notAField(name, type.name)
     }
     for (const field of type.fields.values()) {
-      let given = own(value, field.name)
-      if (given === undefined && field.default !== undefined) {
-        given = defaultValue(field.type, field.default, this.#style)
+      const { name, history } = field
+      const given = history ? fieldValue(value, name, history.laterNames) : own(value, name)
+      const declared = history ? history.declared : field
+      if (declared === undefined) {
+        // A reader restores the default of a field that this version lacks.
+        if (given === undefined || isDeepStrictEqual(given, this.#default(defaultedOf(field))))
+          continue
+        throw notAField(name, type.name)
       }
-      this.#within(field.name, field.type, given, depth)
+      if (given === undefined && declared.default !== undefined) {
+        this.#within(name, declared.type, this.#default(declared), depth)
+      } else this.#within(name, field.type, given, depth)
     }
+  }
+
+  #default(field: AvroField | undefined): unknown {
+    const value = field && defaultValue(field.type, field.default, this.#style)
+    return this.#style === 'native' ? value : parseJson(printJson(value))
   }
 
   #array(items: AvroType, value: unknown, depth: number): void {
@@ -147,15 +191,23 @@ class Encoder {
   /** A value selects its branch by its shape, or by name as in Avro's JSON: `{"long": 1}`. */
   #union(union: AvroUnion, given: unknown, depth: number): void {
     const { branches } = union
+    const declared = union.history?.declared ?? union
+    const ownCount = branchesOf(declared).length
     const value = given ?? null
+    // A bare value belongs to a branch whose values are bare, even if a later branch could hold it.
+    const rankOf = (branch: AvroType) =>
+      wrapperOf(union, branch) !== undefined ? 2 : Number(branches.indexOf(branch) >= ownCount)
     const choices = branches
       .filter((branch) => mayHold(branch, value, this.#style))
-      .sort((a, b) => costOf(a, value) - costOf(b, value))
+      .sort((a, b) => rankOf(a) - rankOf(b) || costOf(a, value) - costOf(b, value))
       .map((branch): [AvroType, unknown] => [branch, value])
     const names = isRecord(value) ? Object.keys(value) : []
-    const named = names.length === 1 && branches.find((branch) => nameOf(branch) === names[0])
-    const mayConfuse = isAmbiguous(union)
-    if (named) choices[mayConfuse ? 'unshift' : 'push']([named, (value as JsonObject)[names[0]!]])
+    const isNamed = (one: AvroType) => [wrapperOf(union, one), nameOf(one)].includes(names[0])
+    const named = names.length === 1 && branches.find(isNamed)
+    if (named) {
+      const choice: [AvroType, unknown] = [named, (value as JsonObject)[names[0]!]]
+      choices[wrapperOf(union, named) === undefined ? 'push' : 'unshift'](choice)
+    }
     const output = this.#output
     let failure: unknown
     let chosen: AvroType | undefined
@@ -163,7 +215,7 @@ class Encoder {
       if (chosen !== undefined && !areConfusable(chosen, branch)) continue
       const end = output.length
       try {
-        output.zigzag(branches.indexOf(branch))
+        if (declared.kind === 'union') output.zigzag(branches.indexOf(branch))
         this.write(branch, one, depth)
       } catch (error) {
         if (!(error instanceof InvalidValueError)) throw error
@@ -171,7 +223,8 @@ class Encoder {
         output.length = end
         continue
       }
-      if (!mayConfuse || !Object.is(one, value)) return
+      if (branches.indexOf(branch) >= ownCount) throw mismatch(`of type ${describe(declared)}`, one)
+      if (wrapperOf(union, branch) === undefined || !Object.is(one, value)) return
       if (chosen !== undefined) {
         const [first, second] = [nameOf(chosen), nameOf(branch)]
         const advice = `name its branch, as in {"${second}": VALUE}`

@@ -1,13 +1,16 @@
 /** Converts between Avro's logical types and the types that they annotate. */
 import { narrowed } from '../bytes.ts'
-import { exactNumber, integerOf, numberOf } from '../json-text.ts'
-import { hasIsoTimes, isForApi, mismatch, type Style } from '../schema.ts'
+import { exactNumber, integerOf, numberOf, scaledBy } from '../json-text.ts'
+import { mismatch, type Style } from '../schema.ts'
 import { dateOf, isDate, isoTime, timeCount } from '../times.ts'
+import { type Order, Typed } from '../typed.ts'
 import type { AvroType } from './types.ts'
 
 export interface LogicalType {
   /** The unit of a date or time. */
   readonly unitNanos?: bigint
+  /** The digits of a decimal after its point. */
+  readonly scale?: number
   /** Returns undefined if the underlying value should be used. */
   decode(underlying: never, style: Style): unknown
   /** Returns the underlying value. Throws InvalidValueError. */
@@ -21,16 +24,19 @@ const DECIMAL_DIGITS_MAX = 2 * DECIMAL_BYTES_MAX
 const DIGITS: Readonly<Record<string, number>> = { millis: 3, micros: 6, nanos: 9 }
 const known = new WeakMap<AvroType, LogicalType | undefined>()
 
-/**
- * As the specification requires, an unknown or invalid logical type is ignored. The HTTP API shows
- * a decimal as a number even if its precision is missing or too small.
- */
-export function logicalTypeOf(type: AvroType, style: Style = 'native'): LogicalType | undefined {
+/** As the specification requires, an unknown or invalid logical type is ignored. */
+export function logicalTypeOf(type: AvroType): LogicalType | undefined {
   const name = type.properties['logicalType']
   if (name === undefined) return undefined
   if (!known.has(type)) known.set(type, create(type, String(name)))
-  const isShown = name === 'decimal' && isForApi(style)
-  return known.get(type) ?? (isShown ? decimal(type, DECIMAL_DIGITS_MAX) : undefined)
+  return known.get(type)
+}
+
+/** The `stored` notation shows a decimal as a number even if its precision is not valid. */
+export function shownBytes(type: AvroType, bytes: Buffer): unknown {
+  const isDecimal = type.properties['logicalType'] === 'decimal'
+  const number = isDecimal && decimal(type, DECIMAL_DIGITS_MAX)?.decode(bytes as never, 'json')
+  return number ? new Typed(bytes.toString('base64'), number) : bytes.toString('base64')
 }
 
 function create(type: AvroType, name: string): LogicalType | undefined {
@@ -50,51 +56,87 @@ export function inUnitOf(reader: LogicalType, writer: LogicalType, count: number
   return narrowed(nanos / to - (nanos % to < 0n ? 1n : 0n))
 }
 
+/** Adds or removes trailing zeros, so that a decimal is spelled as the reader would write it. */
+export function inScaleOf({ scale = 0 }: LogicalType, decimal: unknown): unknown {
+  if (typeof decimal !== 'string') return decimal
+  const [whole, fraction = ''] = decimal.split('.')
+  const digits = fraction.replace(/0+$/, '').padEnd(scale, '0')
+  return digits === '' ? whole : `${whole}.${digits}`
+}
+
 const nanosOf = (digits: number) => 10n ** BigInt(9 - digits)
 
-const isCount = (value: unknown) => integerOf(value) !== undefined
+/** Each encoder leaves a count as it is. The range of its type is checked when it is written. */
+export const isCount = (value: unknown): boolean =>
+  integerOf(value) !== undefined || Number.isInteger(value)
+
+function shownTime(
+  text: string | undefined,
+  count: number | bigint,
+  unitNanos: bigint,
+  kind: Exclude<Order['kind'], 'number'> = 'instant',
+): Typed {
+  return new Typed(text ?? count, count, { kind, nanos: BigInt(count) * unitNanos })
+}
+
+const DAY_NANOS = DAY_SECONDS * nanosOf(0)
 
 const DATE: LogicalType = {
-  unitNanos: DAY_SECONDS * nanosOf(0),
+  unitNanos: DAY_NANOS,
   decode: (days: number, style) => {
-    const text = style === 'stored' ? undefined : isoTime(BigInt(days) * DAY_SECONDS, 0)
-    return (
-      text && (hasIsoTimes(style) ? text.split('T')[0] : dateOf(Number(DAY_SECONDS) * 1000 * days))
-    )
+    const text = isoTime(BigInt(days) * DAY_SECONDS, 0)
+    if (style === 'json') return shownTime(text?.split('T')[0], days, DAY_NANOS)
+    return text && dateOf(Number(DAY_SECONDS) * 1000 * days)
   },
   encode: (value) => {
     if (isCount(value)) return value
-    const seconds = isDate(value) ? Math.floor(value.getTime() / 1000) : timeCount(value, 0)
-    if (Number.isNaN(Number(seconds))) throw mismatch('a date such as 2026-01-31', value)
-    return Math.floor(Number(seconds) / Number(DAY_SECONDS))
+    const seconds = timeCount(value, 0)
+    if (seconds !== undefined && seconds % DAY_SECONDS === 0n) return Number(seconds / DAY_SECONDS)
+    throw mismatch('a date such as "2026-01-31", or a Date at midnight in UTC', value)
   },
+}
+
+/** Whether the clock in a time's own zone, which for a Date is the program's, differs from UTC. */
+function hasOffset(time: unknown): boolean {
+  if (isDate(time)) return time.getTimezoneOffset() !== 0
+  return /:\d\d(\.\d+)?[+-](?!00:?00)/.test(String(time))
 }
 
 function timestamp(digits: number, name: string): LogicalType {
   const isLocal = name === 'local-timestamp'
+  const unitNanos = nanosOf(digits)
   return {
-    unitNanos: nanosOf(digits),
+    unitNanos,
     decode: (count: number | bigint, style) => {
-      if (hasIsoTimes(style)) return isoTime(count, digits)?.slice(0, isLocal ? -1 : undefined)
+      if (style === 'json') {
+        return shownTime(
+          isoTime(count, digits)?.slice(0, isLocal ? -1 : undefined),
+          count,
+          unitNanos,
+        )
+      }
       // A Date is an instant, and has only milliseconds.
-      const fits =
-        style === 'native' && digits === 3 && !isLocal && Math.abs(Number(count)) <= DATE_MS_MAX
+      const fits = digits === 3 && !isLocal && Math.abs(Number(count)) <= DATE_MS_MAX
       return fits ? dateOf(Number(count)) : undefined
     },
     encode: (value) => {
-      const count = isCount(value) ? value : timeCount(value, digits)
-      if (count === undefined) throw mismatch('a time such as 2026-01-31T12:00:00Z', value)
-      return typeof count === 'bigint' ? narrowed(count) : count
+      if (isCount(value)) return value
+      const count = isLocal && hasOffset(value) ? undefined : timeCount(value, digits)
+      if (count !== undefined) return narrowed(count)
+      const example = `"2026-01-31T12:00:00.${'0'.repeat(digits)}${isLocal ? '' : 'Z'}"`
+      throw mismatch(`a time ${isLocal ? 'without a zone, ' : ''}such as ${example}`, value)
     },
   }
 }
 
 function timeOfDay(digits: number): LogicalType {
+  const unitNanos = nanosOf(digits)
   return {
-    unitNanos: nanosOf(digits),
+    unitNanos,
     decode: (count: number | bigint, style) => {
-      const text = hasIsoTimes(style) ? isoTime(count, digits) : undefined
-      return text?.startsWith('1970-01-01T') ? text.slice('1970-01-01T'.length, -1) : undefined
+      if (style === 'native') return undefined
+      const text = /^1970-01-01T(.*)Z$/.exec(isoTime(count, digits) ?? '')?.[1]
+      return shownTime(text, count, unitNanos, 'time of day')
     },
     encode: (value) => {
       const count = isCount(value) ? value : timeCount(`1970-01-01T${String(value)}Z`, digits)
@@ -110,6 +152,7 @@ function decimal(type: AvroType, precision: number): LogicalType | undefined {
   const isValid = Number.isInteger(scale) && scale >= 0 && scale <= precision
   if (!isValid || precision < 1 || precision > DECIMAL_DIGITS_MAX) return undefined
   return {
+    scale,
     decode: (bytes: Buffer, style) => {
       if (bytes.length > DECIMAL_BYTES_MAX) return undefined
       const unscaled = BigInt.asIntN(8 * bytes.length, BigInt(`0x0${bytes.toString('hex')}`))
@@ -120,7 +163,9 @@ function decimal(type: AvroType, precision: number): LogicalType | undefined {
     },
     encode: (value) => {
       if (ArrayBuffer.isView(value)) return value
-      const unscaled = unscaledOf(value, scale)
+      const isNumeric = typeof value === 'string' || numberOf(value) !== undefined
+      const isRounded = Number.isInteger(value) && !Number.isSafeInteger(value)
+      const unscaled = isNumeric && !isRounded ? scaledBy(String(value), scale) : undefined
       if (unscaled === undefined || String(unscaled).replace('-', '').length > precision) {
         throw mismatch(`a decimal of up to ${precision} digits, ${scale} after the point`, value)
       }
@@ -130,17 +175,4 @@ function decimal(type: AvroType, precision: number): LogicalType | undefined {
       return Buffer.from(hex.padStart(2 * sizeBytes, '0'), 'hex')
     },
   }
-}
-
-/** Returns undefined if the value is not a number, or would have to be rounded. */
-function unscaledOf(value: unknown, scale: number): bigint | undefined {
-  if (typeof value !== 'string' && numberOf(value) === undefined) return undefined
-  const found = /^(-?\d{1,1100})(?:\.(\d{1,1100}))?(?:e([+-]?\d{1,3}))?$/i.exec(String(value))
-  if (found === null) return undefined
-  const [, whole, fraction = '', exponent = '0'] = found
-  const shift = scale + Number(exponent) - fraction.length
-  const digits = BigInt(whole + fraction)
-  const factor = 10n ** BigInt(Math.abs(shift))
-  if (shift >= 0) return digits * factor
-  return digits % factor === 0n ? digits / factor : undefined
 }

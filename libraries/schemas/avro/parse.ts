@@ -1,7 +1,15 @@
 /** Parses an Avro schema by the rules of specification 1.12. */
 import { messageOf } from '../../../base/errors.ts'
-import { integerOf, isObject, type JsonObject, numberOf, parseJson } from '../json-text.ts'
-import { type Import, InvalidSchemaError, own, shown } from '../schema.ts'
+import {
+  integerOf,
+  isObject,
+  type JsonObject,
+  numberOf,
+  parseJson,
+  schemaJson,
+} from '../json-text.ts'
+import { own } from '../properties.ts'
+import { type Import, InvalidSchemaError, shown } from '../schema.ts'
 import {
   type AvroField,
   type AvroRecord,
@@ -87,7 +95,7 @@ class Parser {
   parse(text: string): AvroType {
     let json: unknown
     try {
-      json = parseJson(text)
+      json = parseJson(schemaJson(text))
     } catch (error) {
       throw invalid('', `the schema cannot be read as JSON: ${messageOf(error)}`)
     }

@@ -15,6 +15,8 @@ export const PRIMITIVES = [
 interface Attributes {
   /** The attributes that have no meaning of their own here, including `logicalType`. */
   readonly properties: JsonObject
+  /** The earlier version of a scalar type, which decides how its values are represented. */
+  readonly form?: AvroType
 }
 
 interface Named extends Attributes {
@@ -33,6 +35,18 @@ export interface AvroField extends Attributes {
   readonly default: unknown
   readonly order: string | undefined
   readonly aliases: readonly string[]
+  /** Set in the result of `inFormOf`, where `name` and `type` are those of the values. */
+  readonly history?: FieldHistory
+}
+
+export interface FieldHistory {
+  /** The field as this version declares it, or undefined if only other versions have it. */
+  readonly declared: AvroField | undefined
+  /** The first declaration that has a default. */
+  readonly defaulted: AvroField | undefined
+  readonly laterNames: readonly string[]
+  /** Whether some version lacks the field. */
+  readonly isPartial: boolean
 }
 
 export interface AvroRecord extends Named {
@@ -47,6 +61,8 @@ export interface AvroEnum extends Named {
   readonly indexes: ReadonlyMap<string, number>
   readonly symbols: readonly string[]
   readonly default: string | undefined
+  /** The symbols of all versions, which can be read even if they cannot be written. */
+  readonly readable?: ReadonlySet<string>
 }
 
 export type NamedType =
@@ -54,7 +70,19 @@ export type NamedType =
   | AvroEnum
   | (Named & { readonly kind: 'fixed'; readonly size: number })
 
-export type AvroUnion = Attributes & { readonly kind: 'union'; readonly branches: AvroType[] }
+export interface AvroUnion extends Attributes {
+  readonly kind: 'union'
+  readonly branches: AvroType[]
+  /** Set in the result of `inFormOf`, where the branches of other versions follow the own ones. */
+  readonly history?: {
+    /** The type as this version declares it, which need not be a union. */
+    readonly declared: AvroType
+    readonly wrappers: ReadonlyMap<AvroType, string | undefined>
+  }
+}
+
+export const branchesOf = (type: AvroType): readonly AvroType[] =>
+  type.kind === 'union' ? type.branches : [type]
 
 export type AvroType =
   | (Attributes & { readonly kind: (typeof PRIMITIVES)[number] })

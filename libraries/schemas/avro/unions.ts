@@ -1,5 +1,6 @@
 /** Decides when the value of a union must name its branch. */
 import type { Style } from '../schema.ts'
+import { Typed } from '../typed.ts'
 import { logicalTypeOf } from './logical-types.ts'
 import { type AvroType, type AvroUnion, nameOf } from './types.ts'
 
@@ -7,6 +8,7 @@ type Shape = 'object' | 'number' | 'text' | 'converted'
 
 /** A `converted` value, which has bytes or a logical type, may be written as a number or text. */
 function shapeOf(type: AvroType): Shape | undefined {
+  if (type.form !== undefined) return shapeOf(type.form)
   const { kind } = type
   if (kind === 'record' || kind === 'map') return 'object'
   if (kind === 'null' || kind === 'boolean' || kind === 'array') return undefined
@@ -24,7 +26,7 @@ export function areConfusable(a: AvroType, b: AvroType): boolean {
 
 const ambiguous = new WeakMap<AvroUnion, boolean>()
 
-export function isAmbiguous(union: AvroUnion): boolean {
+function isAmbiguous(union: AvroUnion): boolean {
   let result = ambiguous.get(union)
   if (result === undefined) {
     const { branches } = union
@@ -34,8 +36,16 @@ export function isAmbiguous(union: AvroUnion): boolean {
   return result
 }
 
+/** Returns the name in which the values of a branch are wrapped, or undefined if they are bare. */
+export function wrapperOf(type: AvroType, branch: AvroType): string | undefined {
+  if (type.kind !== 'union' || branch.kind === 'null') return undefined
+  if (type.history !== undefined) return type.history.wrappers.get(branch)
+  return isAmbiguous(type) ? nameOf(branch) : undefined
+}
+
 /** Wraps the value of an ambiguous union as Avro's JSON does: `{"shop.Created": value}`. */
 export function unionValue(union: AvroUnion, branch: AvroType, value: unknown, style: Style) {
-  const isWrapped = value !== null && style !== 'stored' && isAmbiguous(union)
-  return isWrapped ? { [nameOf(branch)]: value } : value
+  const name = wrapperOf(union, branch)
+  if (name === undefined) return value
+  return style === 'native' ? { [name]: value } : new Typed({ [name]: value }, value)
 }

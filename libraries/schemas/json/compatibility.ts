@@ -4,7 +4,8 @@
  */
 import { type JsonObject, printJson } from '../json-text.ts'
 import { PairMemo } from '../pair-memo.ts'
-import { type Incompatibility, own, type Roles } from '../schema.ts'
+import { own } from '../properties.ts'
+import type { Incompatibility, Roles } from '../schema.ts'
 import type { JsonSchema } from './load.ts'
 import { overlapOf } from './overlaps.ts'
 import { ANYTHING, allOf, merged, NOTHING, type Term, Terms } from './terms.ts'
@@ -196,6 +197,7 @@ class Checker {
     const changed = INVARIANT.filter((keyword) => {
       const [ours, theirs] = [reader[keyword], writer[keyword]]
       if (ours === undefined) return false
+      if (keyword === 'unevaluatedProperties' && this.#roles.isLenient) return false
       if (this.#sub(ours, theirs, path).length > 0) return true
       if (keyword === 'contains' && theirs === undefined) return true
       return (keyword === 'if' || keyword === 'contains') && !this.#isWider(ours, theirs)
@@ -246,11 +248,13 @@ class Checker {
     const theirs = propertyOf(this.#writer, writer, name)
     const found = this.value(ours, theirs, path)
     if (found.length === 0) return found
-    if (theirs === ANYTHING && own(mapIn(writer, 'properties'), name) === undefined) {
+    const isNamed = (json: JsonObject) => own(mapIn(json, 'properties'), name) !== undefined
+    if (roles.isLenient && isNamed(reader) !== isNamed(writer)) return []
+    if (theirs === ANYTHING && !isNamed(writer)) {
       const problem = `${roles.writer} allows any value for ${name}, but ${roles.reader} does not`
       const advice = roles.isReaderNew
         ? 'properties can be added only to an object that has had "additionalProperties": false ' +
-          'from its first version; set that, or use the level FORWARD'
+          'from its first version; set that, or use the level FORWARD or the policy LENIENT'
         : 'keep the property, or set "additionalProperties": false'
       return this.#narrowed('PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL', path, problem, advice)
     }
@@ -271,7 +275,7 @@ class Checker {
       const at = `${path}/patternProperties/${pattern}`
       return sources.flatMap((one) => this.#sub(own(ours, pattern) ?? ourRest, one, at))
     })
-    if (this.#sub(ourRest, theirRest, path).length === 0) return found
+    if (this.#roles.isLenient || this.#sub(ourRest, theirRest, path).length === 0) return found
     const rule = `ADDITIONAL_PROPERTIES_${ourRest === false ? 'REMOVED' : 'NARROWED'}`
     return [...found, ...this.#differs(rule, 'additionalProperties', [reader, writer], path)]
   }

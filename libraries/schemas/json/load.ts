@@ -1,11 +1,10 @@
 /** Parses a JSON Schema of draft 4 to 2020-12, and validates documents. It fetches nothing. */
-import { dereference, type Schema, type SchemaDraft, validate } from '@cfworker/json-schema'
+import { type Schema, type SchemaDraft, validate } from '@cfworker/json-schema'
 import { messageOf } from '../../../base/errors.ts'
-import { isObject, type JsonObject, parseJson } from '../json-text.ts'
+import { isObject, type JsonObject, parseJson, schemaJson } from '../json-text.ts'
 import { type Import, InvalidSchemaError, InvalidValueError, shown } from '../schema.ts'
 import { portable } from './patterns.ts'
-
-export type JsonNode = boolean | JsonObject
+import { type JsonNode, References } from './references.ts'
 
 export const TYPES = ['null', 'boolean', 'integer', 'number', 'string', 'array', 'object']
 /** The keywords whose value is a schema or a list of schemas, and those that have one per name. */
@@ -22,8 +21,6 @@ const BOUNDS = [
   ['maximum', 'exclusiveMaximum'],
 ] as const
 const NUMBERS = /^(m(in|ax)(imum|Length|Items|Properties|Contains)|multipleOf)$/
-/** Relative references are resolved against this address, which belongs to no host. */
-const BASE = 'schema://registry/'
 
 const isNode = (json: unknown): json is JsonNode => typeof json === 'boolean' || isObject(json)
 
@@ -32,27 +29,21 @@ export class JsonSchema {
   /** The schema with its exact numbers, for printing. */
   readonly exact: unknown
   readonly draft: SchemaDraft
-  readonly #lookup: Record<string, Schema | boolean> = Object.create(null)
+  readonly #lookup: Record<string, Schema | boolean>
   /** Why documents cannot be validated. */
   readonly #obstacle: string | undefined
 
   /** Throws InvalidSchemaError. */
   constructor(text: string, imports: readonly Import[]) {
     try {
-      this.exact = parseJson(text)
-      this.root = JSON.parse(text)
-      const documents = [this.root, ...imports.map((one): JsonNode => JSON.parse(one.text))]
-      const nodes = documents.flatMap((document) => [...nodesOf(document, '#')])
-      this.#register(this.root, new URL('root', BASE))
-      // The name of a reference is the text of a `$ref`, which may be relative to an `$id`.
-      const bases = [(this.root as Schema).__absolute_uri__ ?? BASE]
-      for (let at = imports.length; at > 0; at--) {
-        const addresses = bases.map((base) => new URL(imports[at - 1]!.name, base))
-        bases.push(this.#register(documents[at]!, ...addresses))
-      }
-      for (const node of nodes) this.targetOf(node)
-      const all = [...new Set(Object.values(this.#lookup))]
-      this.#obstacle = all.flatMap(adapt)[0] ?? this.#loopIn(nodes)
+      const json = schemaJson(text)
+      this.exact = parseJson(json)
+      this.root = documentOf(json)
+      const documents = imports.map((one) => [one.name, documentOf(schemaJson(one.text))] as const)
+      const references = new References(this.root, documents, childrenOf)
+      const nodes = [...references.nodes.keys()]
+      this.#lookup = references.lookup as Record<string, Schema | boolean>
+      this.#obstacle = (nodes as Schema[]).flatMap(adapt)[0] ?? this.#loopIn(nodes)
     } catch (cause) {
       if (cause instanceof InvalidSchemaError) throw cause
       throw new InvalidSchemaError(`it cannot be read as a JSON Schema: ${messageOf(cause)}`)
@@ -62,27 +53,10 @@ export class JsonSchema {
     this.draft = /draft-0/.test(version) ? '7' : '2020-12'
   }
 
-  /** Makes a document known under each address. Returns the base of its own references. */
-  #register(document: JsonNode, ...addresses: URL[]): string {
-    for (const address of addresses) address.hash = ''
-    const found = dereference(document as Schema, Object.create(null), addresses[0])
-    const base = (document as Schema).__absolute_uri__ ?? addresses[0]!.href
-    for (const [uri, node] of Object.entries(found)) {
-      this.#lookup[uri] ??= node
-      if (uri.split('#')[0] !== base) continue
-      for (const { href } of addresses) this.#lookup[href + uri.slice(base.length)] ??= node
-    }
-    return base
-  }
-
   /** Returns what the `$ref` of a node points to, or undefined if it has none. */
   targetOf(node: JsonObject): JsonNode | undefined {
     const uri = (node as Schema).__absolute_ref__
-    if (uri === undefined) return undefined
-    const target = this.#lookup[uri]
-    if (target !== undefined) return target
-    const problem = `the $ref ${shown(node['$ref'])} cannot be resolved`
-    throw new InvalidSchemaError(`${problem}; another document needs a reference with that name`)
+    return uri === undefined ? undefined : this.#lookup[uri]
   }
 
   /** Throws InvalidSchemaError if documents cannot be validated. */
@@ -141,8 +115,7 @@ export class JsonSchema {
  * is only an annotation, as in the compatibility check, so a compatible change never makes old
  * documents invalid.
  */
-function adapt(node: Schema | boolean): string[] {
-  if (typeof node === 'boolean') return []
+function adapt(node: Schema): string[] {
   const unsupported: string[] = []
   const translated = (pattern: string) => {
     const result = portable(pattern)
@@ -169,14 +142,19 @@ function adapt(node: Schema | boolean): string[] {
   return unsupported
 }
 
-/** Yields a schema and its subschemas, after checking the types of their keywords. */
-function* nodesOf(json: unknown, path: string): Generator<JsonObject> {
-  const expect = (isValid: boolean, at: string, what: string) => {
-    if (!isValid) throw new InvalidSchemaError(`${at}: must be ${what}`)
-  }
+function expect(isValid: boolean, path: string, what: string): void {
+  if (!isValid) throw new InvalidSchemaError(`${path}: must be ${what}`)
+}
+
+function nodeAt(json: unknown, path: string): readonly [JsonNode, string] {
   expect(isNode(json), path, 'a schema, which is an object or a boolean')
-  if (!isObject(json)) return
-  yield json
+  return [json as JsonNode, path]
+}
+
+const documentOf = (json: string): JsonNode => nodeAt(JSON.parse(json), '#')[0]
+
+/** Yields the direct subschemas of a schema, and checks the types of its keywords. */
+function* childrenOf(json: JsonObject, path: string): Generator<readonly [JsonNode, string]> {
   for (const [keyword, value] of Object.entries(json)) {
     const at = `${path}/${keyword}`
     if (NUMBERS.test(keyword)) expect(typeof value === 'number', at, 'a number')
@@ -193,13 +171,13 @@ function* nodesOf(json: unknown, path: string): Generator<JsonObject> {
     }
     if (APPLICATORS.includes(keyword)) {
       const isList = Array.isArray(value) && (keyword === 'items' || LISTS.includes(keyword))
-      if (!isList) yield* nodesOf(value, at)
-      else for (const [index, one] of value.entries()) yield* nodesOf(one, `${at}/${index}`)
+      if (!isList) yield nodeAt(value, at)
+      else for (const [index, one] of value.entries()) yield nodeAt(one, `${at}/${index}`)
     }
     if (!MAPS.includes(keyword)) continue
     expect(isObject(value), at, 'an object')
     for (const [name, one] of Object.entries(value as JsonObject)) {
-      if (keyword !== 'dependencies' || !Array.isArray(one)) yield* nodesOf(one, `${at}/${name}`)
+      if (keyword !== 'dependencies' || !Array.isArray(one)) yield nodeAt(one, `${at}/${name}`)
     }
   }
 }

@@ -3,7 +3,7 @@
  * actual document counts as evidence, since the branches of most schemas cannot be proven disjoint.
  */
 import { isObject, type JsonObject } from '../json-text.ts'
-import { own } from '../schema.ts'
+import { own } from '../properties.ts'
 import type { Term, Terms } from './terms.ts'
 
 const SAMPLES_MAX = 200

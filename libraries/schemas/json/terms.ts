@@ -3,7 +3,8 @@
  * or combinators and at most one type. `oneOf` is a disjunction that is marked as exclusive.
  */
 import { isObject, type JsonObject } from '../json-text.ts'
-import type { JsonNode, JsonSchema } from './load.ts'
+import type { JsonSchema } from './load.ts'
+import type { JsonNode } from './references.ts'
 
 export interface Plain {
   readonly kind: 'plain'

@@ -1,7 +1,10 @@
 /** Decodes Protobuf, with a schema or by field numbers. */
+import { isUtf8 } from 'node:buffer'
 import { ByteReader, bytesIn, floatIn, narrowed } from '../bytes.ts'
-import { hasIsoTimes, isForApi, put, type Style } from '../schema.ts'
-import { isoTime } from '../times.ts'
+import { addNames, hide, put } from '../properties.ts'
+import type { Style } from '../schema.ts'
+import { Typed } from '../typed.ts'
+import { isStructPart, toStandardJson } from './standard-json.ts'
 import {
   camelCase,
   FIELD_NUMBER_MAX,
@@ -24,7 +27,6 @@ import {
 export const DEPTH_MAX = 100
 const JSON_VALUE = 'google.protobuf.Value'
 const UNKNOWN_DEPTH_MAX = 32
-export const TIMESTAMP = 'google.protobuf.Timestamp'
 
 /** A field as it is on the wire. A value that is not a varint is its bytes. */
 export interface WireField {
@@ -103,15 +105,18 @@ export function scalarOf(field: Field, value: WireField['value'], style: Style):
     integer = narrowed((isUnsigned ? BigInt.asUintN : BigInt.asIntN)(bits, BigInt(value)))
   }
   if (target?.kind !== 'enum') return integer
-  return target.values.find(({ number }) => number === integer)?.name ?? integer
+  const name = target.values.find(({ number }) => number === integer)?.name
+  if (name === undefined || style === 'native') return name ?? integer
+  return new Typed(name, name, { kind: 'number', value: Number(integer) })
 }
 
-const isUtf8 = (bytes: Buffer) => Buffer.from(bytes.toString()).equals(bytes)
+export const isInteger = ({ type, target }: Field): boolean =>
+  target === undefined && /int|fixed/.test(type)
 
 const NO_FIELDS: readonly Field[] = []
 const ZEROS = Buffer.alloc(8)
 
-function zeroOf(field: Field, style: Style, depth: number): unknown {
+export function zeroOf(field: Field, style: Style, depth: number): unknown {
   const { target } = field
   if (target?.kind === 'message')
     return decodeProtobuf(ZEROS.subarray(8), target, style, target, depth)
@@ -132,7 +137,7 @@ function defaultOf(field: Field, style: Style): unknown {
   if (type === 'string' || type === 'bytes') return scalarOf(field, unquoted(token), style)
   if (type === 'bool') return token === 'true'
   const integer = integerToken(token)
-  if (integer !== undefined) return narrowed(integer)
+  if (integer !== undefined) return isInteger(field) ? narrowed(integer) : Number(integer)
   return floatIn(style, Number(token.replace(/inf$/, 'Infinity')))
 }
 
@@ -158,7 +163,12 @@ function numberIn(field: Field, value: WireField['value']): unknown {
  * Throws if `field` would change the values that were written as `written`. Protobuf calls such
  * types compatible, and its own libraries truncate the value.
  */
-function checkFit(message: Message, field: Field, written: Field, values: WireField['value'][]) {
+export function checkFit(
+  message: Message,
+  field: Field,
+  written: Field,
+  values: WireField['value'][],
+) {
   const misfit = (what: string) => {
     const advice = 'read it with the type that it was written with'
     const problem = `has ${what}, which does not fit ${field.type}; ${advice}`
@@ -190,8 +200,8 @@ export function decodeProtobuf(
   depth = 0,
 ): unknown {
   if (depth > DEPTH_MAX) throw new Error(`the data has more than ${DEPTH_MAX} levels`)
-  const isApi = isForApi(style)
-  const added = (isApi && message.added) || NO_FIELDS
+  const isJson = style === 'json'
+  const added = (isJson && message.added) || NO_FIELDS
   const found = new Map<Field, WireField['value'][]>()
   const chosen = new Map<string | undefined, Field>()
   for (const wire of wireFieldsOf(bytes)) {
@@ -202,39 +212,69 @@ export function decodeProtobuf(
     for (const value of valuesIn(field, wire)) values.push(value)
   }
   const data: Record<string, unknown> = {}
-  for (const field of added === NO_FIELDS ? message.fields : [...message.fields, ...added]) {
+  for (const declared of added === NO_FIELDS ? message.fields : [...message.fields, ...added]) {
+    const isChosen = (chosen.get(declared.oneof) ?? declared) === declared
+    const values = isChosen ? found.get(declared) : undefined
+    const written = (writer !== message && fieldOf(writer, declared.number)) || declared
+    // The values of all integer types have one form, so each version's range can be read.
+    const isAnyInteger = declared.history && isInteger(declared) && isInteger(written)
+    const field = isAnyInteger ? { ...declared, type: written.type } : declared
     const { target } = field
-    const name = isApi && message.fullName === JSON_VALUE ? camelCase(field.name) : field.name
-    const values = (chosen.get(field.oneof) ?? field) === field ? found.get(field) : undefined
-    const written = (writer !== message && fieldOf(writer, field.number)) || field
+    const name = isJson && message.fullName === JSON_VALUE ? camelCase(field.name) : field.name
+    // A later version has given the name of a removed field to another number.
+    if (values === undefined && field.history && Object.hasOwn(data, name)) continue
     if (written !== field && values !== undefined) checkFit(message, field, written, values)
     const source = written.target?.kind === 'message' ? written.target : undefined
-    const convert = (value: WireField['value']) =>
-      target?.kind === 'message'
-        ? decodeProtobuf(value as Buffer, target, style, source, depth + 1)
-        : scalarOf(field, value, style)
+    const convert = (value: WireField['value']) => {
+      if (target?.kind !== 'message') return scalarOf(field, value, style)
+      const inner = decodeProtobuf(value as Buffer, target, style, source, depth + 1)
+      return isJson && !isStructPart(message) ? standard(target, inner, depth + 1) : inner
+    }
+    // A version without presence has left out a zero, and not an unset field.
+    const isImplicitZero =
+      field.history &&
+      written !== declared &&
+      written.label !== 'repeated' &&
+      !hasPresence(written, writer)
+    let value: unknown
     if (field.label === 'repeated') {
       const items = values?.map(convert) ?? []
       const pairOf = (entry: unknown) => Object.values(entry as object) as [string, unknown]
-      put(data, name, field.form === 'map' ? Object.fromEntries(items.map(pairOf)) : items)
+      value = field.form === 'map' ? Object.fromEntries(items.map(pairOf)) : items
     } else if (values !== undefined) {
       // The parts of a message are merged, and of any other value the last one applies.
       const isSplit = target?.kind === 'message' && values.length > 1
-      put(data, name, convert(isSplit ? Buffer.concat(values as Buffer[]) : values.at(-1)!))
-    } else if (message.isMapEntry || !hasPresence(field, message)) {
-      const isNull = isApi && target?.kind === 'message'
-      put(data, name, isNull ? null : zeroOf(field, style, depth + 1))
-    } else if (isApi && message.file!.syntax !== 'proto3' && field.oneof === undefined) {
-      const hasDefault = target?.kind !== 'message' && field.label !== 'required'
-      if (hasDefault) put(data, name, defaultOf(field, style))
+      value = convert(isSplit ? Buffer.concat(values as Buffer[]) : values.at(-1)!)
+    } else if (message.isMapEntry || !hasPresence(field, message) || isImplicitZero) {
+      const isMessage = isJson && target?.kind === 'message'
+      value = isMessage
+        ? new Typed(convert(ZEROS.subarray(8)), null)
+        : zeroOf(field, style, depth + 1)
+    } else if (target?.kind !== 'message' && field.oneof === undefined) {
+      // The default of an absent field is not part of the data, so it is not written back.
+      if (!isJson && optionOf(field.options, 'default') !== undefined) {
+        hide(data, name, () => defaultOf(field, style))
+      } else if (isJson && message.file!.syntax !== 'proto3' && field.label !== 'required') {
+        value = new Typed(undefined, defaultOf(field, style))
+      }
+    }
+    if (value === undefined) continue
+    if (field.extendee === undefined) put(data, name, value)
+    else {
+      put(data, name, new Typed(undefined, value))
+      if (values !== undefined) put(data, `[${name.slice(1)}]`, new Typed(value, undefined))
     }
   }
-  return hasIsoTimes(style) && message.fullName === TIMESTAMP ? (timeOf(data) ?? data) : data
+  for (const { name, history } of message.fields) {
+    if (history?.laterNames.length) addNames(data, name, history.laterNames)
+  }
+  return data
 }
 
-function timeOf({ seconds = 0, nanos = 0 }: Record<string, unknown>): string | undefined {
-  const count = BigInt(seconds as number) * 10n ** 9n + BigInt(nanos as number)
-  return isoTime(count, 9)?.replace(/(000){1,2}Z$/, 'Z')
+function standard(message: Message, data: unknown, depth: number): unknown {
+  return toStandardJson(message, data as Record<string, unknown>, (type, bytes) =>
+    standard(type, decodeProtobuf(bytes, type, 'json', type, depth + 1), depth + 1),
+  )
 }
 
 /** Decodes a message without its schema. A repeated field number becomes a list. */

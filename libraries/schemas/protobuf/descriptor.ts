@@ -6,7 +6,7 @@ import { ByteWriter } from '../bytes.ts'
 import { decodeProtobuf } from './decode.ts'
 import { encodeProtobuf } from './encode.ts'
 import { inScope, Symbols } from './link.ts'
-import { decodeOptions, encodeOptions, tokenValue } from './options.ts'
+import { decodeOptions, encodeOptions, normalToken } from './options.ts'
 import { EDITIONS, parseProto } from './parse.ts'
 import {
   camelCase,
@@ -37,6 +37,7 @@ export interface Descriptor {
   readonly dependency: string[]
   readonly public_dependency: number[]
   readonly weak_dependency: number[]
+  readonly option_dependency: string[]
   readonly service: Descriptor[]
   readonly method: MethodDescriptor[]
   readonly field: FieldDescriptor[]
@@ -68,11 +69,15 @@ const PSEUDO_OPTIONS = ['default', 'json_name']
 
 let fileMessage: Message | undefined
 
+/** Options stay bytes, because only the file knows their extensions, and enums stay numbers. */
 function descriptorMessage(): Message {
   if (fileMessage === undefined) {
-    const file = parseProto(wellKnownFile(DESCRIPTOR_PATH)!)
-    new Symbols().add(file)
-    fileMessage = file.messages[0]!
+    const text = wellKnownFile(DESCRIPTOR_PATH)!
+      .replace(/\w+Options(?= options =)/g, 'bytes')
+      .replace(/\b(Label|Type|Edition)(?= (label|type|edition) =)/g, 'int32')
+    const symbols = new Symbols()
+    symbols.add(parseProto(text))
+    fileMessage = symbols.message('google.protobuf.FileDescriptorProto', '', 'a descriptor')
   }
   return fileMessage
 }
@@ -99,8 +104,9 @@ class Describer {
 
   file(name: string): object {
     const file = this.#file
+    const imports = file.imports.filter(({ kind }) => kind !== 'option')
     const indexesOf = (kind: string) =>
-      file.imports.flatMap((one, at) => (one.kind === kind ? [at] : []))
+      imports.flatMap((one, at) => (one.kind === kind ? [at] : []))
     const service = file.services.map((one) => ({
       name: one.name,
       options: this.#options('Service', one.options, file.package),
@@ -116,7 +122,8 @@ class Describer {
     return {
       name,
       package: file.package || undefined,
-      dependency: file.imports.map(({ path }) => path),
+      dependency: imports.map(({ path }) => path),
+      option_dependency: file.imports.flatMap(({ path, kind }) => (kind === 'option' ? path : [])),
       public_dependency: indexesOf('public'),
       weak_dependency: indexesOf('weak'),
       message_type: file.messages.map((one) => this.#message(one)),
@@ -176,8 +183,7 @@ class Describer {
     const [fallback, jsonName] = PSEUDO_OPTIONS.map((one) => {
       const token = optionOf(field.options, one)
       if (typeof token !== 'string') return undefined
-      if (!token.startsWith('"'))
-        return /int|fixed/.test(field.type) ? `${tokenValue(field, token)}` : token
+      if (!token.startsWith('"')) return normalToken(field, token)
       const isEscaped = one === 'default' && field.type === 'bytes'
       return isEscaped ? quoted(unquoted(token), true).slice(1, -1) : unquoted(token).toString()
     })
@@ -238,6 +244,7 @@ class Undescriber {
         kind: file.public_dependency.includes(at) ? 'public' : isWeak ? 'weak' : undefined,
       }
     })
+    imports.push(...file.option_dependency.map((path) => ({ path, kind: 'option' })))
     const services = file.service.map((service) => ({
       name: service.name ?? '',
       options: this.#options('Service', service),
@@ -280,6 +287,8 @@ class Undescriber {
       return this.#field(field, scope.messages, oneof?.name)
     })
     const isMapEntry = optionOf(scope.options, 'map_entry') === 'true' && fields.length === 2
+    // The entry is printed as a map, unlike one that a file spells out.
+    if (isMapEntry) scope.options.length = 0
     const inclusive = ({ start = 0, end = 0 }): Range => [start, end - 1]
     return {
       ...newMessage(descriptor.name ?? '', isMapEntry),

@@ -1,9 +1,11 @@
 /** Encodes a value as a Protobuf message. */
-import { ByteWriter, expectBytes, expectFloat, expectInteger } from '../bytes.ts'
+import { isDeepStrictEqual } from 'node:util'
+import { ByteWriter, expectBytes, expectFloat, expectInteger, expectText } from '../bytes.ts'
 import { exactNumber, isMap, isRecord, type JsonObject } from '../json-text.ts'
-import { InvalidValueError, mismatch, own, type Style } from '../schema.ts'
-import { isDate, timeCount } from '../times.ts'
-import { DEPTH_MAX, TIMESTAMP, wireTypeOf } from './decode.ts'
+import { fieldValue, notAField, own, visible } from '../properties.ts'
+import { InvalidValueError, mismatch, type Style } from '../schema.ts'
+import { checkFit, DEPTH_MAX, valuesIn, wireFieldsOf, wireTypeOf, zeroOf } from './decode.ts'
+import { fromStandardJson, isStructPart, takesNull } from './standard-json.ts'
 import {
   type Field,
   featureOf,
@@ -13,58 +15,101 @@ import {
   isDelimited,
   isEdition,
   isRequired,
+  jsonNameOf,
   type Message,
   optionOf,
   SIZED,
 } from './types.ts'
 
-const NANOS_PER_SECOND = 10n ** 9n
+const NUMERIC = /^-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?$/
 
 /** Throws InvalidValueError. */
 export function encodeProtobuf(
   output: ByteWriter,
   message: Message,
-  given: unknown,
+  value: unknown,
   style: Style,
   depth = 0,
 ): void {
   if (depth > DEPTH_MAX) throw new InvalidValueError(`has more than ${DEPTH_MAX} levels`)
-  const isTime = message.fullName === TIMESTAMP && (typeof given === 'string' || isDate(given))
-  const value = isTime ? timestampOf(given) : given
   if (!isRecord(value)) throw mismatch(`a message ${message.fullName}`, value)
+  const fields =
+    style === 'json' && message.added ? [...message.fields, ...message.added] : message.fields
   const oneofs = new Set<string | undefined>()
   let knownCount = 0
-  for (const field of message.fields) {
-    const one = own(value, field.name) ?? undefined
+  for (const field of fields) {
+    const declared = field.history ? field.history.declared : field
     try {
-      if (one === undefined && isRequired(field, message)) throw mismatch('', one)
+      const one = givenFor(field, value, style)
+      if (one === undefined && declared && isRequired(declared, message)) throw mismatch('', one)
       if (one === undefined) continue
+      const start = output.length
+      const target = { output, message, field, style, depth }
+      if (field.history === undefined) knownCount++
+      if (declared === field) writeField(target, one)
+      else writeInForm(target, declared, one)
+      if (field.oneof === undefined || output.length === start) continue
       if (oneofs.has(field.oneof)) {
         throw new InvalidValueError(`cannot be set with another field of oneof ${field.oneof}`)
       }
-      if (field.oneof !== undefined) oneofs.add(field.oneof)
-      knownCount++
-      writeField({ output, message, field, style, depth }, one)
+      oneofs.add(field.oneof)
     } catch (error) {
       throw InvalidValueError.within(field.name, error)
     }
   }
   const names = Object.keys(value)
-  if (names.length > knownCount) checkNames(message, names, value)
+  if (names.length === knownCount && !fields.some(({ history }) => history)) return
+  const known = new Set(fields.flatMap((field) => namesOf(field, style)))
+  const unknown = names.find((name) => value[name] !== undefined && !known.has(name))
+  if (unknown !== undefined) throw notAField(unknown, message.fullName)
 }
 
-function checkNames({ fields, fullName }: Message, names: string[], value: JsonObject): void {
-  const isKnown = (name: string) => fields.some((field) => field.name === name)
-  const unknown = names.find((name) => value[name] !== undefined && !isKnown(name))
-  if (unknown === undefined) return
-  throw InvalidValueError.within(unknown, new InvalidValueError(`is not a field of ${fullName}`))
+function namesOf(field: Field, style: Style): string[] {
+  const { name, history, extendee } = field
+  if (style === 'native') return [name, ...(history?.laterNames ?? [])]
+  return [...new Set([name, extendee === undefined ? jsonNameOf(field) : `[${name.slice(1)}]`])]
 }
 
-function timestampOf(time: unknown): JsonObject {
-  const count = timeCount(time, 9)
-  if (count === undefined) throw mismatch('a time such as 2026-01-31T12:00:00Z', time)
-  const nanos = ((count % NANOS_PER_SECOND) + NANOS_PER_SECOND) % NANOS_PER_SECOND
-  return { seconds: (count - nanos) / NANOS_PER_SECOND, nanos }
+/** Returns undefined if the field is not set. */
+function givenFor(field: Field, value: JsonObject, style: Style): unknown {
+  const { name, history, options } = field
+  if (history !== undefined) return fieldValue(value, name, history.laterNames) ?? undefined
+  if (style === 'native') return (options.length > 0 ? visible : own)(value, name) ?? undefined
+  const [one, other] = namesOf(field, style)
+    .map((key) => own(value, key))
+    .filter((one) => one !== undefined)
+  if (other !== undefined) throw new InvalidValueError('is set under both of its names')
+  return one === null && !takesNull(field) ? undefined : one
+}
+
+/** Writes a value that has the form of an earlier version, if this version can hold it. */
+function writeInForm(target: Target, declared: Field | undefined, value: unknown): void {
+  const { output, message, field, style } = target
+  if (declared === undefined) {
+    const isReused = message.fields.some((one) => one !== field && one.name === field.name)
+    const zero =
+      field.label === 'repeated'
+        ? field.form === 'map'
+          ? {}
+          : []
+        : !hasPresence(field, message) && zeroOf(field, style, 0)
+    const hasZero = field.label === 'repeated' || !hasPresence(field, message)
+    if (isReused || (hasZero && isDeepStrictEqual(value, zero))) return
+    throw new InvalidValueError(`is not a field of ${message.fullName}`)
+  }
+  const start = output.length
+  try {
+    writeField(target, value)
+    if (field.type === declared.type && field.label === declared.label) return
+    const values = wireFieldsOf(output.finish().subarray(start)).flatMap((one) =>
+      valuesIn(field, one),
+    )
+    checkFit(message, declared, field, values)
+  } catch {
+    // This accepts the form of this version, and otherwise explains what is wrong.
+    output.length = start
+    writeField({ ...target, field: declared }, value)
+  }
 }
 
 interface Target {
@@ -81,7 +126,8 @@ export function writeSized(output: ByteWriter, number: number, bytes: Uint8Array
   output.raw(bytes)
 }
 
-function isPacked(field: Field, message: Message): boolean {
+function isPacked(given: Field, message: Message): boolean {
+  const field = given.history?.declared ?? given
   if (wireTypeOf(field) === SIZED) return false
   const file = message.file!
   if (isEdition(file)) return featureOf('repeated_field_encoding', field, message) !== 'EXPANDED'
@@ -93,10 +139,12 @@ function writeField(target: Target, value: unknown): void {
   if (field.label !== 'repeated') {
     const start = output.length
     const isZero = writeValue(target, value)
-    if (isZero && !hasPresence(field, message) && !message.isMapEntry) output.length = start
+    // A field that has moved into a oneof is still read as zero while another member is set.
+    const source = (field.oneof === undefined && field.history?.declared) || field
+    if (isZero && !hasPresence(source, message) && !message.isMapEntry) output.length = start
     return
   }
-  const items = field.form === 'map' ? entriesOf(field, value) : value
+  const items = field.form === 'map' ? entriesOf(field, value, style) : value
   if (!Array.isArray(items)) throw mismatch('an array', value)
   const packed = items.length > 0 && isPacked(field, message) ? new ByteWriter() : undefined
   for (const [at, item] of items.entries()) {
@@ -110,11 +158,14 @@ function writeField(target: Target, value: unknown): void {
   if (packed !== undefined) writeSized(output, field.number, packed.finish())
 }
 
-function entriesOf({ target }: Field, map: unknown): JsonObject[] {
+function entriesOf({ target }: Field, map: unknown, style: Style): JsonObject[] {
+  const { fields, options } = target as Message
+  // A file that spells out the entries also allows a list of them.
+  if (Array.isArray(map) && options.length > 0) return map
   if (!isMap(map) && !isRecord(map)) throw mismatch('an object', map)
-  const isBool = (target as Message).fields[0]!.type === 'bool'
+  const isBool = fields[0]!.type === 'bool'
   return (isMap(map) ? [...map] : Object.entries(map)).map(([key, value]) => {
-    if ((value ?? null) === null)
+    if (value === undefined || (value === null && !(style === 'json' && takesNull(fields[1]!))))
       throw InvalidValueError.within(String(key), mismatch('set', value))
     return {
       key: isBool && /^(true|false)$/.test(String(key)) ? String(key) === 'true' : key,
@@ -124,13 +175,14 @@ function entriesOf({ target }: Field, map: unknown): JsonObject[] {
 }
 
 /** Writes a tag and a value. Returns whether that is the zero of a scalar type. */
-function writeValue({ output, message, field, style, depth }: Target, value: unknown): boolean {
+function writeValue({ output, message, field, style, depth }: Target, given: unknown): boolean {
   const { target, number } = field
   if (target?.kind !== 'message') {
     output.varint(number * 8 + wireTypeOf(field))
-    return writeScalar(output, field, value, style)
+    return writeScalar(output, field, given, style)
   }
-  if (isDelimited(field, message)) {
+  const value = isStructPart(message) ? given : plain(target, given, style, depth + 1)
+  if (isDelimited(field.history?.declared ?? field, message)) {
     output.varint(number * 8 + GROUP_START)
     encodeProtobuf(output, target, value, style, depth + 1)
     output.varint(number * 8 + GROUP_END)
@@ -142,11 +194,19 @@ function writeValue({ output, message, field, style, depth }: Target, value: unk
   return false
 }
 
+function plain(message: Message, value: unknown, style: Style, depth: number): unknown {
+  return fromStandardJson(message, value, style, (type, inner) => {
+    const output = new ByteWriter()
+    encodeProtobuf(output, type, plain(type, inner, style, depth + 1), style, depth + 1)
+    return output.finish()
+  })
+}
+
 /** Returns whether the value is the zero of its type. */
 export function writeScalar(output: ByteWriter, field: Field, value: unknown, style: Style) {
   const { type, target } = field
   if (target?.kind === 'enum') {
-    const named = target.values.find(({ name }) => name === value)
+    const named = target.values.find(({ name }) => name === (value ?? 'NULL_VALUE'))
     if (named === undefined && typeof value !== 'number') {
       throw mismatch(`one of ${target.values.slice(0, 20).map(({ name }) => name)}`, value)
     }
@@ -155,7 +215,7 @@ export function writeScalar(output: ByteWriter, field: Field, value: unknown, st
     return number === 0
   }
   if (type === 'string' || type === 'bytes') {
-    if (type === 'string' && typeof value !== 'string') throw mismatch('a string', value)
+    if (type === 'string') expectText(value)
     const bytes = type === 'string' ? Buffer.from(value as string) : expectBytes(value, style)
     output.varint(bytes.length)
     output.raw(bytes)
@@ -166,13 +226,13 @@ export function writeScalar(output: ByteWriter, field: Field, value: unknown, st
     output.byte(Number(value))
     return !value
   }
+  // Protobuf's JSON has numbers in strings, and so do the keys of an object.
+  const given = typeof value === 'string' && NUMERIC.test(value) ? exactNumber(value) : value
   if (type === 'float' || type === 'double') {
-    output[type](expectFloat(value, type, style))
-    return Object.is(value, 0)
+    const number = expectFloat(style === 'json' ? given : value, type, style)
+    output[type](number)
+    return Object.is(number, 0)
   }
-  // Protobuf's JSON has integers in strings, and so do the keys of an object.
-  const given =
-    typeof value === 'string' && /^-?(0|[1-9]\d*)$/.test(value) ? exactNumber(value) : value
   const bits = type.endsWith('64') ? 64 : 32
   const integer = expectInteger(given, bits, /^[si]/.test(type))
   if (type.includes('fixed')) output.fixed(integer, bits === 64 ? 8 : 4)

@@ -11,6 +11,7 @@ import {
 } from './types.ts'
 
 const RESERVED_BY_PROTOBUF = [19_000, 19_999] as const
+const MAP_KEY = /^(string|bool|[su]?(int|fixed)(32|64))$/
 
 export const inScope = (scope: string, name: string): string =>
   scope === '' ? name : `${scope}.${name}`
@@ -47,6 +48,7 @@ export class Symbols {
   add(file: ProtoFile): void {
     const scopes = [...scopesOf(file, file.package)]
     const defined = new Set<string>()
+    file.types = this.types
     for (const [scope, name] of scopes) {
       for (const type of [...scope.messages, ...scope.enums]) {
         type.fullName = inScope(name, type.name)
@@ -60,6 +62,7 @@ export class Symbols {
     for (const [scope, name] of scopes) {
       const fields = 'fields' in scope ? (scope as Message).fields : []
       for (const field of [...fields, ...scope.extensions]) this.#link(field, name, file)
+      for (const field of fields) recognizeMap(field, scope)
     }
     for (const { name, methods } of file.services) {
       for (const { type } of methods.flatMap(({ sides }) => sides)) {
@@ -98,6 +101,17 @@ export class Symbols {
   }
 }
 
+/** A compiled descriptor has a map as a list of entries, and Java's serializer prints it so. */
+function recognizeMap(field: Field, { messages }: Scope): void {
+  const entry = field.target
+  if (entry?.kind !== 'message' || optionOf(entry.options, 'map_entry') !== 'true') return
+  const isPair = `${entry.fields.map(({ number, name }) => number + name)}` === '1key,2value'
+  if (!isPair || entry.isMapEntry || field.label !== 'repeated' || !messages.includes(entry)) return
+  if (!MAP_KEY.test(entry.fields[0]!.type)) return
+  entry.isMapEntry = true
+  field.form = 'map'
+}
+
 function checkMembers(type: Message | Enum): void {
   const isEnum = type.kind === 'enum'
   const members = isEnum ? type.values : type.fields
@@ -123,7 +137,7 @@ function checkMessage({ fullName, fields, oneofs, isMapEntry }: Message): void {
   const used = new Set(fields.map(({ oneof }) => oneof))
   const empty = [...oneofs.keys()].find((name) => !used.has(name))
   if (empty !== undefined) throw invalid(`${fullName}.${empty}`, 'the oneof has no fields')
-  if (isMapEntry && !/^(string|bool|[su]?(int|fixed)(32|64))$/.test(fields[0]!.type)) {
+  if (isMapEntry && !MAP_KEY.test(fields[0]!.type)) {
     throw invalid(fullName, 'the key of a map must be an integer, a bool or a string')
   }
 }

@@ -26,14 +26,20 @@ export function loadProtobuf(
   const loadImport = (path: string): void => {
     if (loaded.has(path)) return
     if (loaded.add(path).size > IMPORTS_MAX) throw new InvalidSchemaError('it has too many imports')
-    const source = (path === DESCRIPTOR_PATH ? undefined : readImport(path)) ?? wellKnownFile(path)
-    if (source !== undefined) load(source)
+    const source = readImport(path) ?? wellKnownFile(path)
+    if (path === DESCRIPTOR_PATH) addDescriptorTypes(symbols)
+    else if (source !== undefined) load(source)
     else throw new InvalidSchemaError(`the import "${path}" needs a reference with that name`)
   }
   const textOf = (descriptorText: string): string => {
     try {
       const descriptor = decodeDescriptor(Buffer.from(descriptorText, 'base64'))
-      for (const path of [DESCRIPTOR_PATH, ...descriptor.dependency]) loadImport(path)
+      for (const path of [
+        DESCRIPTOR_PATH,
+        ...descriptor.dependency,
+        ...descriptor.option_dependency,
+      ])
+        loadImport(path)
       // The file's own extensions may be among its options, so they are declared first.
       symbols.add(fileOf(descriptor, symbols))
       const file = fileOf(descriptor, symbols)
@@ -57,8 +63,17 @@ export function loadProtobuf(
 
 /** Adds the option messages, which a descriptor needs although the file does not import them. */
 export function withOptionTypes({ symbols }: ProtobufSchema): Symbols {
-  if (!symbols.types.has('google.protobuf.FeatureSet')) {
-    symbols.add(parseProto(wellKnownFile(DESCRIPTOR_PATH)!))
-  }
+  addDescriptorTypes(symbols)
   return symbols
+}
+
+let descriptorTypes: Symbols | undefined
+
+/** `descriptor.proto` is large and imports nothing, so all schemas share one linked copy. */
+function addDescriptorTypes({ types }: Symbols): void {
+  if (descriptorTypes === undefined) {
+    descriptorTypes = new Symbols()
+    descriptorTypes.add(parseProto(wellKnownFile(DESCRIPTOR_PATH)!))
+  }
+  for (const [name, type] of descriptorTypes.types) if (!types.has(name)) types.set(name, type)
 }

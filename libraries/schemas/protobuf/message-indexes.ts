@@ -11,8 +11,8 @@ import { ByteReader, type ByteWriter } from '../bytes.ts'
 import { InvalidSchemaError, type MapEntries } from '../schema.ts'
 import { type Message, optionOf, type ProtoFile, type Scope } from './types.ts'
 
-/** A registry may also print the entry of a map as a message with the option `map_entry`. */
-const isEntry = (message: Message): boolean =>
+/** An entry that no map field uses still has its place in the numbering. */
+export const isEntry = (message: Message): boolean =>
   message.isMapEntry || optionOf(message.options, 'map_entry') === 'true'
 
 const numbered = ({ messages }: Scope, mapEntries: MapEntries): readonly Message[] =>
@@ -68,7 +68,7 @@ export function messageAt(
   if (mapEntries !== undefined) return mapEntries === 'counted' ? counted : skipped
   throw new InvalidSchemaError(
     `the message indexes [${indexes}] are ambiguous; set mapEntries in a codec, or --map-entries ` +
-      `in \`odradek consume\`, to "counted" for ${counted.fullName} (as Confluent's Python ` +
+      `in a command, to "counted" for ${counted.fullName} (as Confluent's Python ` +
       `serializer writes) or "skipped" for ${skipped.fullName}`,
   )
 }

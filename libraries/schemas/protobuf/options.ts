@@ -1,12 +1,21 @@
 /** Converts between the options in a `.proto` file and the option messages of a descriptor. */
-import { ByteWriter } from '../bytes.ts'
+import { ByteWriter, shortestFloat } from '../bytes.ts'
 import { InvalidValueError } from '../schema.ts'
-import { DEPTH_MAX, fieldOf, scalarOf, valuesIn, wireFieldsOf, wireTypeOf } from './decode.ts'
+import {
+  DEPTH_MAX,
+  fieldOf,
+  scalarOf,
+  valuesIn,
+  type WireField,
+  wireFieldsOf,
+  wireTypeOf,
+} from './decode.ts'
 import { writeScalar, writeSized } from './encode.ts'
 import { lookUp, type Symbols } from './link.ts'
 import {
   type Constant,
   type Field,
+  hasPresence,
   integerToken,
   type Message,
   type Option,
@@ -20,12 +29,13 @@ export type OptionsOf = string
 const messageOf = (symbols: Symbols, of: OptionsOf) =>
   symbols.message(`.google.protobuf.${of}Options`, '', 'options')
 
-/** An option without a declaration has no field number, and is left out. */
+/** An option that does not match a declaration has no encoding. It is reported, and left out. */
 export function encodeOptions(
   symbols: Symbols,
   of: OptionsOf,
   options: readonly Option[],
   scope: string,
+  onUnknown = () => {},
 ): Buffer | undefined {
   const encode = (message: Message, all: readonly Option[]): Buffer => {
     const output = new ByteWriter()
@@ -35,13 +45,12 @@ export function encodeOptions(
         extension === undefined
           ? message.fields.find((one) => one.name === plain)
           : lookUp(symbols.extensions, extension, scope)?.field
-      if (field === undefined) continue
       const whole = rest === '' ? value : { fields: [{ name: rest!, value }] }
       for (const one of [whole].flat() as Constant[]) {
-        if (typeof one === 'string') writeToken(output, field, one)
-        else if ('fields' in one && field.target?.kind === 'message') {
+        if (typeof one === 'string' && field && writeToken(output, field, one)) continue
+        if (typeof one === 'object' && 'fields' in one && field?.target?.kind === 'message') {
           writeSized(output, field.number, encode(field.target, one.fields))
-        }
+        } else onUnknown()
       }
     }
     return output.finish()
@@ -49,16 +58,45 @@ export function encodeOptions(
   return options.length === 0 ? undefined : encode(messageOf(symbols, of), options)
 }
 
-/** Returns a token as the value that `writeScalar` takes. */
-export function tokenValue({ type }: Field, token: string): unknown {
-  if (token.startsWith('"')) return type === 'bytes' ? unquoted(token) : unquoted(token).toString()
-  if (type === 'bool') return { true: true, false: false }[token]
-  if (type !== 'float' && type !== 'double') return integerToken(token) ?? token
-  return Number(token.replace('inf', 'Infinity'))
+/** Spells options as they come out of a descriptor. The ones that it would lose stay as they are. */
+export function normalOptions(
+  symbols: Symbols,
+  of: OptionsOf,
+  options: readonly Option[],
+  scope: string,
+): Option[] {
+  const unknown = new Set<Option>()
+  for (const one of options) encodeOptions(symbols, of, [one], scope, () => unknown.add(one))
+  const known = options.filter((one) => !unknown.has(one))
+  return [...decodeOptions(symbols, of, encodeOptions(symbols, of, known, scope)), ...unknown]
 }
 
-function writeToken(output: ByteWriter, field: Field, token: string): void {
-  if (field.target?.kind === 'message') return
+/** Spells the value of a field's default in one way. */
+export function normalToken(field: Field, token: string): string {
+  if (field.target !== undefined || /^(string|bytes|bool)$/.test(field.type)) return token
+  const value = tokenValue(field, token)
+  return numberToken(field.type === 'float' ? shortestFloat(Math.fround(value as number)) : value)
+}
+
+const numberToken = (value: unknown) => String(value).replace('Infinity', 'inf').toLowerCase()
+
+/** Returns a token as the value that `writeScalar` takes. */
+export function tokenValue({ type, target }: Field, token: string): unknown {
+  if (token.startsWith('"')) return type === 'bytes' ? unquoted(token) : unquoted(token).toString()
+  if (type === 'bool')
+    return /^(t|true|1)$/i.test(token) || (/^(f|false|0)$/i.test(token) ? false : token)
+  if (type !== 'float' && type !== 'double') {
+    const integer = integerToken(token)
+    return target === undefined || integer === undefined ? (integer ?? token) : Number(integer)
+  }
+  return Number(
+    integerToken(token) ?? token.replace(/inf(inity)?$/i, 'Infinity').replace(/f$/i, ''),
+  )
+}
+
+/** Returns false if the token is not a value of the field. */
+function writeToken(output: ByteWriter, field: Field, token: string): boolean {
+  if (field.target?.kind === 'message') return false
   const start = output.length
   try {
     output.varint(field.number * 8 + wireTypeOf(field))
@@ -67,6 +105,7 @@ function writeToken(output: ByteWriter, field: Field, token: string): void {
     if (!(error instanceof InvalidValueError)) throw error
     output.length = start
   }
+  return output.length > start
 }
 
 /** A field that no imported file declares has no name, and is left out. */
@@ -77,18 +116,29 @@ export function decodeOptions(
 ): Option[] {
   const decode = (message: Message, contents: Buffer, depth: number): Option[] => {
     if (depth > DEPTH_MAX) throw new Error(`an option has more than ${DEPTH_MAX} levels`)
-    return wireFieldsOf(contents).flatMap((wire) => {
-      const own = fieldOf(message, wire.number)
+    const byNumber = new Map<number, WireField[]>()
+    for (const wire of wireFieldsOf(contents).sort((a, b) => a.number - b.number)) {
+      if (byNumber.get(wire.number)?.push(wire) === undefined) byNumber.set(wire.number, [wire])
+    }
+    return [...byNumber].flatMap(([number, wires]) => {
+      const own = fieldOf(message, number)
       const extension = own
         ? undefined
         : [...symbols.extensions.values()].find(({ field, extended }) => {
-            return extended.fullName === message.fullName && field.number === wire.number
+            return extended.fullName === message.fullName && field.number === number
           })
       const field = own ?? extension?.field
       if (field === undefined) return []
       const { target } = field
       const inBrackets = depth === 0 ? `(${extension?.fullName})` : `[${extension?.fullName}]`
-      return valuesIn(field, wire).map((one): Option => {
+      let values = wires.flatMap((wire) => valuesIn(field, wire))
+      if (field.label !== 'repeated') {
+        // `(a).b = 1` and `(a).c = 2` are the parts of one message.
+        const one = target?.kind === 'message' ? Buffer.concat(values as Buffer[]) : values.at(-1)!
+        const isZero = typeof one === 'object' ? one.length === 0 : one === 0
+        values = isZero && own && !hasPresence(own, message) && !message.isMapEntry ? [] : [one]
+      }
+      return values.map((one): Option => {
         const name = own?.name ?? inBrackets
         if (target?.kind === 'message') {
           return { name, value: { fields: decode(target, one as Buffer, depth + 1) } }
@@ -97,7 +147,7 @@ export function decodeOptions(
           return { name, value: quoted(one as Buffer) }
         }
         const token = String(scalarOf(field, one, 'native'))
-        return { name, value: target ? token : token.replace('Infinity', 'inf').toLowerCase() }
+        return { name, value: target ? token : numberToken(token) }
       })
     })
   }

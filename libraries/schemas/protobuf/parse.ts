@@ -144,7 +144,7 @@ class Parser {
       if (tokens.takes(';') || this.#declaration(file)) continue
       if (tokens.takes('service')) this.#service()
       else if (tokens.takes('import')) {
-        const kind = ['public', 'weak'].find((one) => tokens.takes(one))
+        const kind = ['public', 'weak', 'option'].find((one) => tokens.takes(one))
         file.imports.push({ path: tokens.bytes().toString(), kind })
         tokens.expect(';')
       } else if (file.package === '' && tokens.takes('package')) {
@@ -179,6 +179,9 @@ class Parser {
   /** Parses what both a file and a message may contain. Returns false for anything else. */
   #declaration(scope: Scope): boolean {
     const tokens = this.#tokens
+    // The visibility of edition 2024 concerns only the compiler.
+    const isModified = /^(export|local) (message|enum) /.test(`${tokens.peek()} ${tokens.peek(1)} `)
+    if (isModified && tokens.peek(2) !== '=') tokens.next()
     if (tokens.takes('message')) this.#message(scope, tokens.identifier())
     else if (tokens.takes('enum')) scope.enums.push(this.#enum())
     else if (tokens.takes('extend')) {
@@ -207,6 +210,18 @@ class Parser {
         this.#block(options, () => message.fields.push(this.#field(message, { oneof })))
       } else message.fields.push(this.#field(message, {}))
     })
+    for (const [at, field] of message.fields.entries()) {
+      if (field.oneof === undefined || field.label === undefined) continue
+      // A descriptor puts an optional field of proto3 into a oneof of its own, which some tools print.
+      const isAlone =
+        /^X*_/.test(field.oneof) &&
+        !message.fields.some((one) => one !== field && one.oneof === field.oneof)
+      const isOptional = isAlone && this.#file.syntax === 'proto3'
+      if (isOptional) message.oneofs.delete(field.oneof)
+      message.fields[at] = isOptional
+        ? { ...field, oneof: undefined }
+        : { ...field, label: undefined }
+    }
   }
 
   #field(scope: Scope, place: FieldOwner): Field {
@@ -219,7 +234,7 @@ class Parser {
     if (isMap && (label ?? place.oneof ?? place.extendee) !== undefined) {
       throw tokens.error('a map cannot have a label, or be in a oneof or an extension')
     }
-    if (label !== undefined && place.oneof !== undefined) {
+    if ((label ?? 'optional') !== 'optional' && place.oneof !== undefined) {
       throw tokens.error(`a field of a oneof cannot be ${label}`)
     }
     const name = tokens.identifier()
@@ -321,6 +336,14 @@ class Parser {
     return { name: parts.join('.'), value: this.#constant() }
   }
 
+  /** Parses the name of an extension or the URL of an Any, up to its closing bracket. */
+  #typeUrl(): string {
+    let name = this.#tokens.dottedName()
+    while (this.#tokens.takes('/')) name += `/${this.#tokens.dottedName()}`
+    this.#tokens.expect(']')
+    return name
+  }
+
   #constant(): Constant {
     const tokens = this.#tokens
     if (tokens.isAtString) return quoted(tokens.bytes())
@@ -333,8 +356,7 @@ class Parser {
       const fields: Option[] = []
       this.#nested(tokens.next() === '{' ? '}' : '>', () => {
         if (tokens.takes(',')) return
-        const name = tokens.takes('[') ? `[${tokens.dottedName()}]` : tokens.identifier()
-        if (name.startsWith('[')) tokens.expect(']')
+        const name = tokens.takes('[') ? `[${this.#typeUrl()}]` : tokens.identifier()
         tokens.takes(':')
         fields.push({ name, value: this.#constant() })
       })

@@ -1,7 +1,9 @@
 /** Prints a `.proto` file in one layout, without its comments. */
 import { lookUp, type Symbols } from './link.ts'
+import { normalOptions, normalToken, type OptionsOf } from './options.ts'
 import {
   type Constant,
+  camelCase,
   ENUM_NUMBER_MAX,
   type Enum,
   FIELD_NUMBER_MAX,
@@ -9,6 +11,7 @@ import {
   isEdition,
   type Message,
   type Option,
+  optionOf,
   type ProtoFile,
   quoted,
   type Range,
@@ -16,9 +19,11 @@ import {
 } from './types.ts'
 
 /**
- * With `symbols`, the file is normalized: type names are fully qualified, and imports, options,
- * fields and enum values are sorted. Messages keep their order, because records refer to it, so
- * fields are not sorted if that would reorder the messages that maps and groups declare.
+ * With `symbols`, the file is normalized, so that it is the same for a source file and for whatever
+ * a tool prints from its descriptor: type names are fully qualified, maps and options have one
+ * spelling, and imports, options, fields and enum values are sorted. Messages keep their order,
+ * because records refer to it, so fields are not sorted if that would reorder the messages that
+ * maps and groups declare.
  */
 export const printProto = (file: ProtoFile, symbols?: Symbols): string =>
   new Printer(file, symbols).file()
@@ -78,7 +83,7 @@ class Printer {
         ...(file.package === '' ? [] : [`package ${file.package};`]),
       ],
       imports,
-      this.#options(file.options),
+      this.#options('File', file.options, file.package),
       this.#members(file, [], file.package),
       file.services.flatMap((service) => this.#service(service)),
     ]
@@ -91,17 +96,26 @@ class Printer {
     return items.toSorted((a, b) => Number(keyOf(a) > keyOf(b)) - Number(keyOf(a) < keyOf(b)))
   }
 
-  #assignments(options: readonly Option[]): string[] {
-    const sorted = this.#sorted(options, ({ name }) => name)
-    return sorted.map(({ name, value }) => `${name} = ${constant(value)}`)
+  #assignments(of: OptionsOf, options: readonly Option[], scope: string): string[] {
+    const normal = this.#symbols ? normalOptions(this.#symbols, of, options, scope) : options
+    return this.#sorted(normal, ({ name }) => name).map(
+      ({ name, value }) => `${name} = ${constant(value)}`,
+    )
   }
 
-  #options(options: readonly Option[]): string[] {
-    return this.#assignments(options).map((one) => `option ${one};`)
+  #options(of: OptionsOf, options: readonly Option[], scope: string): string[] {
+    return this.#assignments(of, options, scope).map((one) => `option ${one};`)
   }
 
-  #inBrackets(options: readonly Option[]): string {
-    return options.length === 0 ? '' : ` [${this.#assignments(options).join(', ')}]`
+  #inBrackets(of: OptionsOf, options: readonly Option[], scope: string): string {
+    const all = this.#assignments(of, options, scope)
+    return all.length === 0 ? '' : ` [${all.join(', ')}]`
+  }
+
+  /** Entries that are spelled out stay so, because Java's deserializer counts them as messages. */
+  #formOf({ form, target }: Field): Field['form'] {
+    const isSpelledOut = form === 'map' && optionOf(target!.options, 'map_entry') !== undefined
+    return isSpelledOut && this.#symbols === undefined ? undefined : form
   }
 
   #name(name: string, scope: string): string {
@@ -115,10 +129,13 @@ class Printer {
 
   /** A map or a group declares a message, so the messages before that one are printed first. */
   #members(scope: Scope, fields: readonly Field[], name: string): string[] {
-    const inline = new Set([...fields, ...scope.extensions].map((one) => one.form && one.target))
+    const inline = new Set(
+      [...fields, ...scope.extensions].map((one) => this.#formOf(one) && one.target),
+    )
     let printed = 0
     const messagesBefore = (declared: readonly Field[] | undefined) => {
-      const at = (one: Field) => (one.form ? scope.messages.indexOf(one.target as Message) : 0)
+      const at = (one: Field) =>
+        this.#formOf(one) ? scope.messages.indexOf(one.target as Message) : 0
       const end = declared?.reduce((most, one) => Math.max(most, at(one)), printed)
       const due = scope.messages.slice(printed, end).filter((message) => !inline.has(message))
       printed = end ?? scope.messages.length
@@ -127,23 +144,36 @@ class Printer {
     const sorted = byOneof(this.#sorted(fields, ({ number }) => number))
     const groups = keepsIndexes(scope, [...sorted.values()].flat()) ? sorted : byOneof(fields)
     const lines = [...groups].flatMap(([key, members]) => {
-      const own = members.flatMap((field) => this.#field(field))
+      const own = members.flatMap((field) => this.#field(field, name))
       if (typeof key !== 'string') return [...messagesBefore(members), ...own]
-      const options = this.#options((scope as Message).oneofs.get(key)!)
+      const options = this.#options('Oneof', (scope as Message).oneofs.get(key)!, name)
       return [...messagesBefore(members), ...block(`oneof ${key}`, [...options, ...own])]
     })
     const extensions = scope.extensions.flatMap((field) => [
       ...messagesBefore([field]),
-      ...block(`extend ${this.#name(field.extendee!, name)}`, this.#field(field)),
+      ...block(`extend ${this.#name(field.extendee!, name)}`, this.#field(field, name)),
     ])
     const enums = scope.enums.flatMap((one) => this.#enum(one))
     return [...lines, ...extensions, ...messagesBefore(undefined), ...enums]
   }
 
-  #field(field: Field): string[] {
-    const { name, label, form } = field
+  #fieldOptions(field: Field): readonly Option[] {
+    if (this.#symbols === undefined) return field.options
+    return field.options.flatMap(({ name, value }) => {
+      if (name === 'json_name' && value === text(camelCase(field.name))) return []
+      const isDefault = name === 'default' && typeof value === 'string'
+      return { name, value: isDefault ? normalToken(field, value) : value }
+    })
+  }
+
+  #field(field: Field, scope: string): string[] {
+    const { name } = field
+    const form = this.#formOf(field)
+    const isProto2 = (this.#file.syntax ?? 'proto2') === 'proto2'
+    const label =
+      field.label ?? (this.#symbols && isProto2 && !field.oneof ? 'optional' : undefined)
     const target = field.target as Message
-    const end = ` = ${field.number}${this.#inBrackets(field.options)}`
+    const end = ` = ${field.number}${this.#inBrackets('Field', this.#fieldOptions(field), scope)}`
     if (form === 'map') {
       return [`map<${target.fields.map((one) => this.#type(one)).join(', ')}> ${name}${end};`]
     }
@@ -154,7 +184,7 @@ class Printer {
 
   #body(message: Message): string[] {
     return [
-      ...this.#options(message.options),
+      ...this.#options('Message', message.options, message.fullName),
       ...this.#reserved(message, FIELD_NUMBER_MAX),
       ...this.#members(message, message.fields, message.fullName),
       ...ranges('extensions', message.extensionRanges, FIELD_NUMBER_MAX),
@@ -174,9 +204,12 @@ class Printer {
     const [first, ...others] = type.values
     const values = [first!, ...this.#sorted(others, ({ number }) => number)]
     return block(`enum ${type.name}`, [
-      ...this.#options(type.options),
+      ...this.#options('Enum', type.options, type.fullName),
       ...this.#reserved(type, ENUM_NUMBER_MAX),
-      ...values.map((one) => `${one.name} = ${one.number}${this.#inBrackets(one.options)};`),
+      ...values.map(
+        (one) =>
+          `${one.name} = ${one.number}${this.#inBrackets('EnumValue', one.options, type.fullName)};`,
+      ),
     ])
   }
 
@@ -186,8 +219,13 @@ class Printer {
         return `(${isStream ? 'stream ' : ''}${this.#name(type, this.#file.package)})`
       })
       const head = `rpc ${method.name} ${request} returns ${response}`
-      return method.options.length === 0 ? [`${head};`] : block(head, this.#options(method.options))
+      return method.options.length === 0
+        ? [`${head};`]
+        : block(head, this.#options('Method', method.options, this.#file.package))
     })
-    return block(`service ${name}`, [...this.#options(options), ...lines])
+    return block(`service ${name}`, [
+      ...this.#options('Service', options, this.#file.package),
+      ...lines,
+    ])
   }
 }

@@ -19,12 +19,19 @@ export interface Field {
   /** A scalar type or a name, as it was written. A map has the name of its entry. */
   readonly type: string
   /** A map or a group, which also declares the message `type` next to the field. */
-  readonly form?: 'map' | 'group' | undefined
+  form?: 'map' | 'group' | undefined
   readonly oneof?: string | undefined
   /** The message that this field extends. */
   readonly extendee?: string | undefined
   readonly options: readonly Option[]
   target?: Message | Enum | undefined
+  /** Set in the result of `inFormOf`, where the name, label and type are those of the values. */
+  readonly history?: {
+    /** The field as this version declares it, or undefined if only other versions have it. */
+    readonly declared: Field | undefined
+    readonly laterNames: readonly string[]
+    readonly hasPresence: boolean
+  }
 }
 
 interface Reserving {
@@ -44,7 +51,8 @@ export interface Message extends Scope, Reserving {
   readonly kind: 'message'
   readonly name: string
   fullName: string
-  readonly isMapEntry: boolean
+  /** An entry that the file spells out, as Java's serializer does, also has `map_entry`. */
+  isMapEntry: boolean
   readonly fields: Field[]
   readonly oneofs: Map<string, Option[]>
   readonly extensionRanges: Range[]
@@ -75,6 +83,8 @@ export interface ProtoFile extends Scope {
   package: string
   readonly imports: { readonly path: string; readonly kind: string | undefined }[]
   readonly services: { name: string; methods: Method[]; options: Option[] }[]
+  /** The types of all the files that were loaded with this one. */
+  types?: ReadonlyMap<string, Message | Enum>
 }
 
 export const FIELD_NUMBER_MAX = 2 ** 29 - 1
@@ -131,6 +141,11 @@ export const optionOf = (options: readonly Option[], name: string): Constant | u
 export const camelCase = (name: string): string =>
   name.replace(/_+(.?)/g, (_, letter: string) => letter.toUpperCase())
 
+export function jsonNameOf({ name, options }: Field): string {
+  const token = optionOf(options, 'json_name')
+  return typeof token === 'string' ? unquoted(token).toString() : camelCase(name)
+}
+
 export const isEdition = ({ syntax }: ProtoFile): boolean => /^\d/.test(syntax ?? '')
 
 /** Returns a feature of editions, such as `field_presence`, for a field of `message`. */
@@ -156,6 +171,7 @@ export const isDelimited = (field: Field, message: Message): boolean =>
 
 /** Whether an absent value differs from the default. */
 export function hasPresence(field: Field, message: Message): boolean {
+  if (field.history !== undefined) return field.history.hasPresence
   if (field.target?.kind === 'message' || field.oneof !== undefined) return true
   if (message.file!.syntax === 'proto3') return field.label === 'optional'
   return featureOf('field_presence', field, message) !== 'IMPLICIT'

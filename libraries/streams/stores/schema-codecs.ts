@@ -47,6 +47,10 @@ export class SchemaWaiter {
     this.#log = log
   }
 
+  get isClosed(): boolean {
+    return this.#isClosed
+  }
+
   /** Runs a function until the schemas that it needs are loaded. Throws UserError once closed. */
   async run<T>(decode: () => T): Promise<T> {
     let isFirst = true

@@ -465,8 +465,9 @@ export class Tasks {
         this.#mustReset = true
         this.wake()
       },
-      // The application has been closed.
-      () => {},
+      (error: Error) => {
+        if (!this.waiter.isClosed) this.#deps.onFailure(error)
+      },
     )
   }
 

@@ -1,0 +1,179 @@
+/** Tests the codecs against a real registry, as its subjects and permissions change. */
+import assert from 'node:assert/strict'
+import { type ApiCluster, startApiCluster } from '../../http/testing/api-cluster.ts'
+import { bytes, type Client, connect, topic } from '../../libraries/client/client.ts'
+import { type Codec, whenReady } from '../../libraries/client/topics/codec.ts'
+import { queue } from '../../libraries/queue/queue.ts'
+import { idFrame } from '../../libraries/schemas/framing.ts'
+import { httpTransport } from '../../libraries/schemas/http-transport.ts'
+import { RestClient } from '../../libraries/schemas/rest-client.ts'
+import {
+  anyOf,
+  avro,
+  jsonSchema,
+  protobuf,
+  schemaRegistry,
+} from '../../libraries/schemas/schemas.ts'
+import { app, string } from '../../libraries/streams/app.ts'
+
+const record = (name: string, ...fields: object[]) => ({ type: 'record', name, fields })
+const ID = { name: 'id', type: 'int' }
+
+async function read<T>(codec: Codec<T>, data: Uint8Array): Promise<T> {
+  return (await whenReady(
+    () => codec.decode(Buffer.from(data)),
+    () => true,
+    assert.fail,
+  ))!.value
+}
+
+describe('odradek/schemas: versions, types and permissions', function () {
+  this.timeout(60_000)
+  let cluster: ApiCluster
+  let client: Client
+  let admin: RestClient
+  const brokers = () => `127.0.0.1:${cluster.nodes[0]!.node.endpoints[0]!.port}`
+  const urlOf = (user: string) =>
+    cluster.nodes[0]!.registryUrl.replace('//', `//${user}:${user}-secret@`)
+  const registryOf = (user = 'admin') => schemaRegistry({ url: urlOf(user) })
+  const register = (subject: string, schema: object | string, more = {}) =>
+    admin.register(
+      subject,
+      typeof schema === 'string'
+        ? { schemaType: 'PROTOBUF', schema }
+        : { schema: JSON.stringify(schema), ...more },
+    )
+  const allow = (name: string) =>
+    client.admin.createAcls([
+      { principal: 'User:ann', operation: 'write', resource: 'topic', name },
+    ])
+  before(async () => {
+    cluster = await startApiCluster(1, {
+      'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+      'super.users': 'User:admin;User:ANONYMOUS',
+      'sasl.first.users': ['admin', 'ann']
+        .map((name) => `SCRAM-SHA-512=[name=${name},password=${name}-secret]`)
+        .join(),
+      'http.login': 'true',
+    })
+    client = await connect({ brokers: brokers(), log() {} })
+    admin = new RestClient(httpTransport({ urls: [urlOf('admin')], timeoutMs: 20_000 }))
+  })
+  after(async () => {
+    await client.close()
+    await cluster.stop()
+  })
+
+  it('reads and writes the same after a restart, until a version is incompatible', async () => {
+    const [card, bank] = [record('Card', ID), record('Bank', ID)]
+    const order = (...type: unknown[]) => record('Order', { name: 'payment', type })
+    const start = (more = {}) =>
+      avro<object>(registryOf(), { topic: 'orders', isKey: true, ...more })
+    await register('orders-key', order('null', card))
+    const key = (await start()).encode({ payment: { id: 1 } })
+    await register('orders-key', order('null', card, bank))
+    assert.deepEqual(await read(await start(), key), { payment: { id: 1 } })
+    assert.deepEqual((await start()).encode({ payment: { id: 1 } }), key)
+    assert.deepEqual(await read(await start({ version: 2 }), key), { payment: { Card: { id: 1 } } })
+    await admin.call('PUT', '/config/orders-key', { compatibility: 'NONE' })
+    await register('orders-key', record('Other', ID))
+    await assert.rejects(read(await start(), key), /cannot be read as record Other/)
+
+    const old = 'message Old { optional int32 id = 1; }'
+    await register('p-value', old)
+    const written = (await protobuf(registryOf(), { subject: 'p-value' })).encode({ id: 1 })
+    await register('p-value', `message New {} ${old}`)
+    assert.deepEqual(await read(await protobuf(registryOf(), { subject: 'p-value' }), written), {
+      id: 1,
+    })
+  })
+
+  it('has several types in a topic, whose subjects it validates and authorizes', async () => {
+    const strategy = 'TopicRecordNameStrategy'
+    const configs = {
+      'confluent.value.schema.validation': 'true',
+      'confluent.value.subject.name.strategy': `io.confluent.kafka.serializers.subject.${strategy}`,
+    }
+    await client.admin.createTopics(['events'], { partitions: 1, configs })
+    await Promise.all([allow('events'), allow('plain')])
+    const options = { topic: 'events', strategy, register: true } as const
+    const proto = 'package shop; message Other {} message Deleted { optional int32 id = 1; }'
+    const create = async (registry = registryOf('ann')) =>
+      anyOf({
+        created: await avro<{ id: number }>(registry, {
+          ...options,
+          schema: record('shop.Created', ID),
+        }),
+        deleted: await protobuf<{ id: number }>(registry, {
+          ...options,
+          schema: proto,
+          message: 'Deleted',
+        }),
+        moved: await jsonSchema<{ id: number }>(registry, {
+          ...options,
+          schema: { title: 'Moved' },
+        }),
+      })
+    const events = topic('events', { value: await create() })
+    const sent = (['created', 'deleted', 'moved'] as const).map((type) => ({
+      type,
+      value: { id: 1 },
+    }))
+    await client.send(
+      events,
+      sent.map((value) => ({ value })),
+    )
+    const newer = record('shop.Created', ID, { name: 'n', type: 'int', default: 0 })
+    const later = await avro(registryOf('ann'), { ...options, schema: newer })
+    await client.send(topic('events', { value: later }), { value: { id: 1, n: 2 } })
+    const seen = []
+    for await (const { value } of client.read(events, { until: 'latest' })) seen.push(value)
+    assert.deepEqual(seen, [...sent, sent[0]])
+
+    for (const subject of ['events-value', 'events-shop.Misnamed', 'shop.Foreign']) {
+      const { id } = await register(subject, record('shop.Foreign'))
+      await assert.rejects(
+        client.send(topic('events', { value: bytes }), { value: idFrame(id) }),
+        /not a version/,
+      )
+    }
+    const denied = avro(registryOf('ann'), { ...options, topic: 'plain', schema: newer })
+    await assert.rejects(denied, { code: 40301, message: /subject\.name\.strategy/ })
+  })
+
+  it('stops a consumer that may not read an import, and skips only a foreign record', async () => {
+    await client.admin.createTopics(['hers', 'dead', 'out'], { partitions: 1 })
+    await allow('hers')
+    await register('hers-value', record('R', ID))
+    const value = await avro<object>(registryOf('ann'), { subject: 'hers-value' })
+    const secret = await register('secret', record('Secret'))
+    await assert.rejects(read(value, idFrame(secret.id)), /is not a version of hers-value/)
+    const references = [{ name: 'Secret', subject: 'secret', version: 1 }]
+    await register(
+      'hers-value',
+      record('R', ID, { name: 's', type: ['null', 'Secret'], default: null }),
+      { references },
+    )
+    const writer = await avro<object>(registryOf(), { subject: 'hers-value' })
+    await client.send(topic('hers', { value: writer }), { value: { id: 1 } })
+    await queue('jobs', writer, client).add({ id: 1 })
+    const hers = topic('hers', { key: string, value })
+    const copy = app(
+      'copy',
+      (t) => void t.stream(hers, { deadLetter: 'dead' }).to(topic('out', { key: string, value })),
+    )
+    const starts = [
+      () => client.consume(hers, { group: 'g', from: 'earliest', deadLetter: 'dead' }, () => {}),
+      () => queue('jobs', value, client).work({}, () => {}),
+      () => copy.start({ brokers: brokers(), log() {}, handleSignals: false, state: 'memory' }),
+    ]
+    for (const start of starts) {
+      await assert.rejects(async () => {
+        const started = await start()
+        await ('done' in started ? started.done : started.finished)
+      }, /Subject secret needs the Describe permission/)
+    }
+    for await (const _ of client.read(topic('dead', { value: bytes }), { until: 'latest' }))
+      assert.fail('a good record was dead-lettered')
+  })
+})

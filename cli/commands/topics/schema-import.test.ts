@@ -1,0 +1,87 @@
+import assert from 'node:assert/strict'
+import { httpTransport } from '../../../libraries/schemas/http-transport.ts'
+import { RestClient } from '../../../libraries/schemas/rest-client.ts'
+import {
+  RegistryError,
+  type Transport,
+  UNAVAILABLE,
+} from '../../../libraries/schemas/rest-types.ts'
+import { startCluster, type TestCluster } from '../../../testing/start-cluster.ts'
+import { importRegistry } from './schema-import.ts'
+
+const fixed = (name: string) => ({ schema: JSON.stringify({ type: 'fixed', name, size: 1 }) })
+
+describe('cli/commands/topics/schema-import', function () {
+  this.timeout(60_000)
+  let clusters: TestCluster[]
+  let from: Transport
+  let to: Transport
+  before(async () => {
+    clusters = await Promise.all([0, 1].map(() => startCluster({ nodes: 1, schemaRegistry: true })))
+    const transportOf = (at: number) =>
+      httpTransport({ urls: [clusters[at]!.schemaRegistryUrl], timeoutMs: 20_000 })
+    ;[from, to] = [transportOf(0), transportOf(1)]
+    const source = new RestClient(from)
+    await source.register('part', fixed('Part'))
+    await source.register('whole', {
+      schema: '["Part"]',
+      references: [{ name: 'Part', subject: 'part', version: 1 }],
+    })
+    await source.register('soft', fixed('Soft'))
+    await source.register('hard', fixed('Hard'))
+    for (const path of ['soft', 'hard', 'hard?permanent=true'])
+      await source.call('DELETE', `/subjects/${path}`)
+    await source.call('PUT', '/config/part', {
+      compatibility: 'FULL',
+      compatibilityPolicy: 'LENIENT',
+    })
+    await source.call('PUT', '/mode/part', { mode: 'READONLY' })
+    await source.call('PUT', '/mode', { mode: 'READONLY' })
+  })
+  after(() => Promise.all(clusters.map((one) => one.stop())))
+
+  it('changes nothing if the source has something that cannot be kept', async () => {
+    const readOnly = new RestClient((request) =>
+      request.method === 'GET' ? to(request) : assert.fail(request.path),
+    )
+    const additions = [
+      ['/subjects/soft/versions/1', { schema: '{' }],
+      ['/config/part', { alias: 'whole' }],
+    ] as const
+    for (const [path, more] of additions) {
+      const other: Transport = async (request) => {
+        const body = await from(request)
+        return request.path.split('?')[0] === path ? { ...(body as object), ...more } : body
+      }
+      await assert.rejects(importRegistry(new RestClient(other), readOnly), /nothing was imported/)
+    }
+  })
+
+  it('leaves import mode after any failed step, and finishes when it is run again', async () => {
+    const [source, target] = [new RestClient(from), new RestClient(to)]
+    const failed = new Set<string>()
+    const failing = new RestClient((request) => {
+      const step = `${request.method} ${request.path}`
+      if (request.method === 'GET' || /^\/mode(\?|$)/.test(request.path) || failed.has(step))
+        return to(request)
+      failed.add(step)
+      throw new RegistryError(UNAVAILABLE, 'down')
+    })
+    for (let isDone = false; !isDone; ) {
+      isDone = await importRegistry(source, failing).then(
+        () => true,
+        (error: Error) => !/^failed to import .+: down/.test(error.message) && assert.fail(error),
+      )
+      assert.deepEqual(await target.call('GET', '/mode'), { mode: 'READWRITE' })
+    }
+    await importRegistry(source, target)
+    const withoutTimes = (json: unknown) => JSON.stringify(json).replace(/"ts":\d+/g, '')
+    for (const path of ['/schemas?deleted=true', '/config/part', '/mode/part']) {
+      assert.equal(
+        withoutTimes(await target.call('GET', path)),
+        withoutTimes(await source.call('GET', path)),
+      )
+    }
+    assert.equal((await target.register('new', fixed('New'))).id, 5)
+  })
+})

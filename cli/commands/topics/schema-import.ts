@@ -1,0 +1,242 @@
+/**
+ * odradek schema import: copies another registry. It reads and checks everything before it changes
+ * anything, and skips what an earlier run has copied.
+ */
+import { messageOf, UserError } from '../../../base/errors.ts'
+import { analyze } from '../../../kafka/registry/analysis.ts'
+import { hashOf } from '../../../kafka/registry/identity.ts'
+import { configIn, subjectIn, submissionIn } from '../../../kafka/registry/rest/input.ts'
+import {
+  type FetchedVersions,
+  type RestClient,
+  subjectPath,
+} from '../../../libraries/schemas/rest-client.ts'
+import {
+  RegistryError,
+  type SchemaBody,
+  type VersionBody,
+} from '../../../libraries/schemas/rest-types.ts'
+import { InvalidSchemaError, type Reference } from '../../../libraries/schemas/schema.ts'
+import { userErrorOf } from '../../client/registry.ts'
+import { printStatus } from '../../output.ts'
+
+const PROBLEMS_SHOWN_MAX = 50
+/** A schema that is registered and deleted, so that no new schema gets its ID or a lower one. */
+const PLACEHOLDER = {
+  subject: '__import_highest_id',
+  schema: '{"type":"fixed","name":"Reserved","size":0}',
+}
+
+/** A request that changes the target, with the resource to name if it fails. */
+interface Step {
+  readonly what: string
+  readonly method: string
+  readonly path: string
+  readonly body?: unknown
+}
+
+const nameOf = ({ subject, version }: Omit<Reference, 'name'>) =>
+  `version ${version} of subject ${subject}`
+
+/** Not every registry has modes, or the hashes of deleted schemas. */
+function optional<T>(client: RestClient, path: string): Promise<T | undefined> {
+  return client.find<T>(path).catch((error: unknown) => {
+    if (error instanceof RegistryError && [404, 405].includes(error.status)) return undefined
+    throw error
+  })
+}
+
+const modeOf = async (client: RestClient, subject?: string) =>
+  (await optional<{ mode: string }>(client, subject ? subjectPath(subject, 'mode') : '/mode'))?.mode
+
+class Planner {
+  readonly problems: string[] = []
+  readonly steps: Step[] = []
+  /** Each version comes after those that it refers to. */
+  readonly versions: VersionBody[] = []
+  /** The versions that are not soft-deleted, by subject. */
+  readonly live = new Map<string, number[]>()
+  readonly #fetched: FetchedVersions = new Map()
+  readonly #source: RestClient
+  readonly #target: RestClient
+
+  constructor(source: RestClient, target: RestClient) {
+    this.#source = source
+    this.#target = target
+  }
+
+  async plan(): Promise<void> {
+    for (const subject of await this.#source.subjects(true)) {
+      this.live.set(subject, await this.#source.versions(subject))
+      for (const version of await this.#source.versions(subject, true))
+        await this.#read({ subject, version })
+    }
+    await this.#reserveIds()
+    const deletions: Step[] = []
+    for (const version of this.versions) {
+      await this.#checking(nameOf(version), () => this.#planVersion(version, deletions))
+    }
+    this.steps.push(...deletions.toReversed())
+    for (const subject of [undefined, ...this.live.keys()]) {
+      const what = `the settings of ${subject === undefined ? 'the registry' : `subject ${subject}`}`
+      await this.#checking(what, () => this.#planConfig(what, subject))
+    }
+    await this.#planModes()
+  }
+
+  async #checking(what: string, check: () => Promise<void>): Promise<void> {
+    try {
+      await check()
+    } catch (error) {
+      const isRejection = error instanceof RegistryError && [400, 422].includes(error.status)
+      if (!(isRejection || error instanceof InvalidSchemaError || error instanceof UserError))
+        throw error
+      this.problems.push(`${what}: ${messageOf(error)}`)
+    }
+  }
+
+  async #read(place: Omit<Reference, 'name'>): Promise<void> {
+    const key = `${place.version} ${place.subject}`
+    if (this.#fetched.has(key)) return
+    const body = await this.#source.version(place.subject, place.version)
+    this.#fetched.set(key, body)
+    for (const reference of body?.references ?? []) await this.#read(reference)
+    if (body !== undefined) this.versions.push(body)
+  }
+
+  /** Old records may have the ID of a schema that the source has deleted permanently. */
+  async #reserveIds(): Promise<void> {
+    const highest = this.versions.reduce((most, { id }) => Math.max(most, id), 0)
+    if (highest === 0) return
+    const found = await this.#source.find<{ maxId?: number }>(
+      `/schemas/ids/${highest}?fetchMaxId=true`,
+    )
+    const id = found?.maxId ?? highest
+    const isTaken = (await optional(this.#target, `/schemas/ids/${id}/hash`)) !== undefined
+    const [what, path] = [`the reservation of ID ${id}`, subjectPath(PLACEHOLDER.subject)]
+    const isAdded = id > highest && !isTaken
+    // An earlier run may have ended between these steps.
+    const has = async (withDeleted: boolean) =>
+      isAdded || (await this.#target.versions(PLACEHOLDER.subject, withDeleted)).length > 0
+    if (isAdded)
+      this.steps.push({
+        what,
+        method: 'POST',
+        path: `${path}/versions`,
+        body: { id, schema: PLACEHOLDER.schema },
+      })
+    if (await has(false)) this.steps.push({ what, method: 'DELETE', path })
+    if (await has(true)) this.steps.push({ what, method: 'DELETE', path: `${path}?permanent=true` })
+  }
+
+  async #hashOf(client: RestClient, body: SchemaBody): Promise<string> {
+    const source = await client.sourceOf(body, client === this.#source ? this.#fetched : undefined)
+    const result = analyze({ type: 'identify', source })
+    if ('invalid' in result) throw new InvalidSchemaError(result.invalid)
+    return hashOf(source.format, (result as { text: string }).text, body.references ?? [])
+  }
+
+  async #planVersion(given: VersionBody, deletions: Step[]): Promise<void> {
+    const { subject, version, id, schema, schemaType, references, metadata } = given
+    const target = this.#target
+    subjectIn(subject)
+    const wanted = submissionIn(given)
+    const isLive = (one: Omit<Reference, 'name'>) =>
+      this.live.get(one.subject)?.includes(one.version)
+    const deleted = isLive(given) && references?.find((one) => !isLive(one))
+    if (deleted) throw new UserError(`it refers to ${nameOf(deleted)}, which is deleted`)
+    const hash = await this.#hashOf(this.#source, given)
+    const stored = await target.schema(id)
+    const storedHash = stored
+      ? await this.#hashOf(target, stored)
+      : (await optional<{ hash: string }>(target, `/schemas/ids/${id}/hash`))?.hash
+    const hasOtherMetadata =
+      stored && JSON.stringify(submissionIn(stored).metadata) !== JSON.stringify(wanted.metadata)
+    if ((storedHash ?? hash) !== hash || hasOtherMetadata) {
+      throw new UserError(`its ID ${id} has been given to another schema here`)
+    }
+    const existing = await target.version(subject, version)
+    if (existing && existing.id !== id)
+      throw new UserError(`it has ID ${id} there, and ID ${existing.id} here`)
+    const wasLive = existing !== undefined && (await target.versions(subject)).includes(version)
+    const [what, path] = [nameOf(given), `${subjectPath(subject)}/versions`]
+    const isAdded = existing === undefined || (isLive(given) && !wasLive)
+    if (isAdded) {
+      const mode = (await modeOf(target, subject)) ?? 'IMPORT'
+      if (mode !== 'IMPORT' && mode !== (await modeOf(target)))
+        throw new UserError(`the subject has the mode ${mode} here`)
+      this.steps.push({
+        what,
+        method: 'POST',
+        path,
+        body: { id, version, schema, schemaType, references, metadata },
+      })
+    }
+    if (!isLive(given) && (isAdded || wasLive))
+      deletions.push({ what, method: 'DELETE', path: `${path}/${version}` })
+  }
+
+  async #planConfig(what: string, subject: string | undefined): Promise<void> {
+    const path = subject === undefined ? '/config' : subjectPath(subject, 'config')
+    const given = await this.#source.find<object>(path)
+    if (given === undefined) return
+    const config = configIn(given)
+    const current = (await this.#target.find<Record<string, unknown>>(path)) ?? {}
+    const isSet = Object.entries(config).every(([name, value]) => current[name] === value)
+    const { compatibilityLevel: compatibility, ...others } = config
+    // The target reports a subject's settings together with the global ones, which may change.
+    const isFrozen = subject !== undefined && (await modeOf(this.#target, subject)) === 'READONLY'
+    if (isFrozen && !isSet) throw new UserError('the subject has the mode READONLY here')
+    if (!isFrozen)
+      this.steps.push({ what, method: 'PUT', path, body: { compatibility, ...others } })
+  }
+
+  /** The global mode is not copied, because a registry is made read-only in order to be copied. */
+  async #planModes(): Promise<void> {
+    // Some registries report the global mode for a subject that has none.
+    const inherited = await modeOf(this.#source, PLACEHOLDER.subject)
+    for (const subject of this.live.keys()) {
+      const mode = await modeOf(this.#source, subject)
+      if (!mode?.startsWith('READONLY') || mode === inherited) continue
+      const [what, path] = [`the mode of subject ${subject}`, subjectPath(subject, 'mode')]
+      this.steps.push({ what, method: 'PUT', path, body: { mode: 'READONLY' } })
+    }
+  }
+}
+
+/** Resolves with a summary. Rejects with UserError or RegistryError. */
+export async function importRegistry(source: RestClient, target: RestClient): Promise<string> {
+  const planner = new Planner(source, target)
+  await planner.plan()
+  const { problems, steps, versions, live } = planner
+  if (problems.length > 0) {
+    const count = problems.length === 1 ? 'this problem' : `${problems.length} problems`
+    const lines = problems.slice(0, PROBLEMS_SHOWN_MAX).map((one) => `\n  ${one}`)
+    throw new UserError(`nothing was imported, because of ${count}:${lines.join('')}`)
+  }
+  const mode = await modeOf(target)
+  await target.call('PUT', '/mode?force=true', { mode: 'IMPORT' })
+  try {
+    for (const { what, method, path, body } of steps) {
+      try {
+        await target.call(method, path, body)
+      } catch (cause) {
+        const { message, exitCode } = userErrorOf(cause) as UserError
+        const advice =
+          'run the command again to import the rest, before any client registers a schema'
+        throw new UserError(`failed to import ${what}: ${message}; ${advice}`, exitCode, { cause })
+      }
+    }
+  } finally {
+    const restoring = mode?.startsWith('READONLY')
+      ? target.call('PUT', '/mode', { mode })
+      : target.call('DELETE', '/mode')
+    await restoring.catch((error: unknown) => {
+      printStatus(
+        `the registry is still in import mode (${messageOf(error)}); run the command again`,
+      )
+      process.exitCode = 1
+    })
+  }
+  return `imported ${versions.length} versions of ${live.size} subjects`
+}

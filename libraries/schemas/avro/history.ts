@@ -1,0 +1,140 @@
+/** Gives a version of an Avro schema the forms that its values had in earlier versions. */
+import { printJson } from '../json-text.ts'
+import { defaultedOf } from './decode.ts'
+import { logicalTypeOf } from './logical-types.ts'
+import {
+  type AvroField,
+  type AvroRecord,
+  type AvroType,
+  branchesOf,
+  type NamedType,
+  nameOf,
+  namesMatch,
+} from './types.ts'
+import { areConfusable, wrapperOf } from './unions.ts'
+
+/**
+ * Returns a type that writes the bytes of `type`, and reads those of both. Whatever `earlier` has
+ * keeps its name, its representation and its default.
+ */
+export const avroInFormOf = (type: AvroType, earlier: AvroType): AvroType =>
+  new Merger().merge(type, earlier)
+
+type Test<T> = (own: T, earlier: T) => boolean
+
+/** Pairs each item with at most one earlier item. The first test takes precedence. */
+function pair<T>(items: readonly T[], earlier: readonly T[], tests: readonly Test<T>[]) {
+  const pairs = new Map<T, T>()
+  const left = new Set(earlier)
+  for (const test of tests) {
+    for (const item of items.filter((one) => !pairs.has(one))) {
+      for (const other of left) {
+        if (!test(item, other)) continue
+        pairs.set(item, other)
+        left.delete(other)
+        break
+      }
+    }
+  }
+  return { pairs, left: [...left] }
+}
+
+const isPlainText = (type: AvroType) =>
+  (type.kind === 'string' || type.kind === 'bytes') &&
+  logicalTypeOf(type.form ?? type) === undefined
+
+const BRANCH_TESTS: readonly Test<AvroType>[] = [
+  (a, b) => a.kind === b.kind && nameOf(a) === nameOf(b),
+  (a, b) =>
+    a.kind === b.kind &&
+    'name' in a &&
+    (namesMatch(a, b as NamedType) || namesMatch(b as NamedType, a)),
+  (a, b) => isPlainText(a) && isPlainText(b),
+]
+
+const laterNamesOf = (field: AvroField) => field.history?.laterNames ?? []
+
+const FIELD_TESTS: readonly Test<AvroField>[] = [
+  (a, b) => a.name === b.name,
+  (a, b) => b.aliases.includes(a.name),
+  (a, b) => [b.name, ...laterNamesOf(b)].some((name) => a.aliases.includes(name)),
+]
+
+const representationOf = ({ kind, properties }: AvroType): string =>
+  printJson([kind, properties['logicalType'], properties['scale']])
+
+const distinct = (...names: readonly (readonly string[])[]) => [...new Set(names.flat())]
+
+class Merger {
+  /** A recursive type reaches the same pair again. */
+  readonly #records = new Map<AvroType, Map<AvroType, AvroRecord>>()
+
+  merge(type: AvroType, earlier: AvroType): AvroType {
+    const { pairs, left } = pair(branchesOf(type), branchesOf(earlier), BRANCH_TESTS)
+    const wrappers = new Map<AvroType, string | undefined>()
+    for (const branch of branchesOf(type)) {
+      const old = pairs.get(branch)
+      const isConfusable = () => branchesOf(earlier).some((one) => areConfusable(one, branch))
+      if (old !== undefined) wrappers.set(this.#branch(branch, old), wrapperOf(earlier, old))
+      else wrappers.set(branch, isConfusable() ? nameOf(branch) : wrapperOf(type, branch))
+    }
+    for (const old of left) wrappers.set(old, wrapperOf(earlier, old))
+    const branches = [...wrappers.keys()]
+    if (type.kind !== 'union' && earlier.kind !== 'union' && left.length === 0) return branches[0]!
+    return { kind: 'union', branches, properties: {}, history: { declared: type, wrappers } }
+  }
+
+  #branch(type: AvroType, earlier: AvroType): AvroType {
+    if ('items' in type)
+      return { ...type, items: this.merge(type.items, (earlier as typeof type).items) }
+    const form = earlier.form ?? earlier
+    const isSame = representationOf(type) === representationOf(form)
+    if (!('name' in type)) return isSame ? { ...type } : { ...type, form }
+    const old = earlier as NamedType
+    const aliases = distinct(type.aliases, [old.name], old.aliases)
+    if (type.kind === 'record') return this.#record(type, old as AvroRecord, aliases)
+    if (type.kind === 'fixed') return { ...type, aliases, ...(!isSame && { form }) }
+    const { readable, symbols, default: fallback = type.default } = old as typeof type
+    return {
+      ...{ ...type, aliases, default: fallback },
+      readable: new Set([...type.symbols, ...(readable ?? symbols)]),
+    }
+  }
+
+  #record(type: AvroRecord, earlier: AvroRecord, aliases: readonly string[]): AvroRecord {
+    const known = this.#records.get(type) ?? new Map<AvroType, AvroRecord>()
+    if (known.has(earlier)) return known.get(earlier)!
+    const record: AvroRecord = { ...type, aliases, fields: new Map() }
+    this.#records.set(type, known.set(earlier, record))
+    const own = [...type.fields.values()]
+    const { pairs, left } = pair(own, [...earlier.fields.values()], FIELD_TESTS)
+    const alone = (field: AvroField, declared: AvroField | undefined): AvroField => {
+      const laterNames = laterNamesOf(field)
+      return {
+        ...field,
+        history: { declared, laterNames, defaulted: defaultedOf(field), isPartial: true },
+      }
+    }
+    const fields = own.map((field) =>
+      pairs.has(field) ? this.#field(field, pairs.get(field)!) : alone(field, field),
+    )
+    for (const field of [...fields, ...left.map((one) => alone(one, undefined))]) {
+      record.fields.set(field.name, field)
+    }
+    return record
+  }
+
+  #field(declared: AvroField, earlier: AvroField): AvroField {
+    const { name } = earlier
+    const laterNames = distinct(
+      laterNamesOf(earlier),
+      declared.name === name ? [] : [declared.name],
+    )
+    const defaulted = defaultedOf(earlier) ?? defaultedOf(declared)
+    return {
+      ...{ ...declared, name, type: this.merge(declared.type, earlier.type) },
+      aliases: distinct(laterNames, earlier.aliases, declared.aliases),
+      history: { declared, defaulted, laterNames, isPartial: earlier.history?.isPartial === true },
+    }
+  }
+}

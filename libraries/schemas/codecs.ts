@@ -1,0 +1,200 @@
+/** Builds the codecs of `odradek/schemas`. */
+import { UserError } from '../../base/errors.ts'
+import type { Codec } from '../client/topics/codec.ts'
+import type { Catalog } from './catalog.ts'
+import type { ParsedSchema } from './formats.ts'
+import { type Framed, HEADER_NAMES, type Header, type Part, unframe } from './framing.ts'
+import { fullNameIn, merged, serialize, type WriterSchema } from './history.ts'
+import { hasRules, type SchemaBody } from './rest-types.ts'
+import { type Format, InvalidValueError, mismatch, shown } from './schema.ts'
+import type { ProtobufOptions } from './schemas.ts'
+import { STRATEGIES, subjectBy } from './subjects.ts'
+import { Writers } from './writers.ts'
+
+/** A codec, with what `anyOf` needs to choose it for a record. */
+export interface Member {
+  readonly codec: Required<Codec<unknown>>
+  readonly part: Part
+  /** The record names that the codec's type has had. */
+  readonly types: readonly (string | undefined)[]
+  /** The IDs of the versions that were known when the codec was created. */
+  readonly ids: readonly (number | string)[]
+  /** Returns the record name. Throws like `decode`. */
+  typeOf(framed: Framed): string | undefined
+}
+
+/** The ID is undefined if the schema is not registered. */
+type Version = Omit<WriterSchema, 'id'> & { readonly id: number | undefined }
+
+function framedIn(bytes: Buffer, part: Part, headers: readonly Header[]): Framed {
+  const framed = unframe(bytes, part, headers)
+  if (framed === undefined) throw new Error('it has no schema ID')
+  return framed
+}
+
+export async function codecOf(
+  format: Format,
+  catalog: Catalog,
+  options: ProtobufOptions,
+): Promise<Member> {
+  const { schema: given, references, mapEntries } = options
+  const text = typeof given === 'object' ? JSON.stringify(given) : given
+  const body = text === undefined ? undefined : { schemaType: format, schema: text, references }
+  const parsed = body && (await catalog.parse(body))
+  const part = (options.isKey ?? options.subject?.endsWith('-key')) ? 'key' : 'value'
+  const subject = subjectIn(options, part, parsed)
+  const all: Version[] = body
+    ? [{ id: await idOf(catalog, subject, body, options), schema: parsed! }]
+    : await versionsOf(catalog, subject, options)
+  const found = all[0]!.schema.format
+  if (found !== format) throw new UserError(`${subject} has a ${found} schema`)
+  const message =
+    format === 'PROTOBUF' ? messageIn(all as WriterSchema[], subject, options) : undefined
+  const having = all.filter(({ schema }) => schema.types.includes(message!))
+  const versions = (having.length > 0 ? having : all) as WriterSchema[]
+  const isPinned = body !== undefined || options.version !== undefined
+  const { reader, writers } = isPinned
+    ? { reader: versions[0]!.schema, writers: versions }
+    : merged(versions)
+  const values = { style: 'native', message, mapEntries } as const
+  // Otherwise each record would fail, and be taken for undecodable.
+  reader.checkUsable(values)
+  const known = new Map(all.flatMap(({ id, schema }) => (id === undefined ? [] : [[id, schema]])))
+  const loaded = new Writers(catalog, subject, known)
+  const id: number | undefined = versions.at(part === 'key' ? 0 : -1)!.id
+  const decodeWithHeaders = (bytes: Buffer, headers: readonly Header[]): unknown => {
+    const { key, payload } = framedIn(bytes, part, headers)
+    const writer = loaded.get(key)
+    if (writer.format !== format) throw new Error(`schema ${key} is ${writer.format}`)
+    return reader.decode(payload, writer, values)
+  }
+  const prepare = (bytes: Buffer, headers: readonly Header[]): void => {
+    const key = unframe(bytes, part, headers)?.key
+    if (key !== undefined) loaded.load(key)
+  }
+  return {
+    codec: {
+      name: format === 'JSON' ? 'jsonSchema' : format.toLowerCase(),
+      encode: (value) => {
+        if (id !== undefined) return serialize(writers, part, value, values)
+        throw new UserError(`the schema is not a version of ${subject}; pass { register: true }`)
+      },
+      decode: (bytes) => decodeWithHeaders(bytes, []),
+      decodeWithHeaders,
+      framing: { id, header: HEADER_NAMES[part], prepare },
+    },
+    part,
+    types: message === undefined ? versions.map(({ schema }) => schema.types[0]) : [message],
+    ids: [...known.keys()],
+    typeOf: ({ key, payload }) => loaded.get(key).typeIn(payload, mapEntries),
+  }
+}
+
+function subjectIn(options: ProtobufOptions, part: Part, schema: ParsedSchema | undefined): string {
+  const { subject, topic, strategy = 'TopicNameStrategy', message } = options
+  if (!STRATEGIES.includes(strategy)) {
+    throw new UserError(`strategy must be one of ${STRATEGIES.join(', ')}, not ${shown(strategy)}`)
+  }
+  if (typeof subject === 'string' && (topic ?? options.strategy) === undefined) return subject
+  if (subject !== undefined || (typeof topic !== 'string' && strategy !== 'RecordNameStrategy')) {
+    throw new UserError("a schema codec needs either a subject such as 'orders-value', or a topic")
+  }
+  const declared = schema && message !== undefined && fullNameIn([{ id: 0, schema }], message)
+  const type = declared || (message ?? schema?.types[0])
+  if (type !== undefined || strategy === 'TopicNameStrategy')
+    return subjectBy(strategy, topic!, part, type!)
+  throw new UserError(
+    `${strategy} needs a schema with a name or a title; otherwise pass { subject }`,
+  )
+}
+
+/** A subject that is named after a message is for that message. */
+function messageIn(versions: readonly WriterSchema[], subject: string, options: ProtobufOptions) {
+  const { message } = options
+  if (message !== undefined) return fullNameIn(versions, message) ?? message
+  const types = versions.flatMap(({ schema }) => schema.types)
+  return types.find((one) => `-${subject}`.endsWith(`-${one}`)) ?? types[0]
+}
+
+async function idOf(
+  { client }: Catalog,
+  subject: string,
+  body: SchemaBody,
+  options: ProtobufOptions,
+) {
+  if (options.version !== undefined) throw new UserError('pass either schema or version, not both')
+  const found = await (options.register
+    ? client.register(subject, body)
+    : client.lookUp(subject, body))
+  // Ignoring an encryption rule would expose the data.
+  if (hasRules((found as { ruleSet?: unknown } | undefined)?.ruleSet)) {
+    throw new UserError(`subject ${subject} has rules, which are not supported`)
+  }
+  return found?.id
+}
+
+async function versionsOf(catalog: Catalog, subject: string, { version }: ProtobufOptions) {
+  if (version === undefined) {
+    const history = await catalog.history(subject)
+    if (history.length > 0) return history
+    throw new UserError(`subject ${subject} has no versions; register one, or pass { schema }`)
+  }
+  if (!Number.isInteger(version) || version < 1) {
+    throw new UserError(`version must be a whole number from 1, not ${shown(version)}`)
+  }
+  const body = await catalog.client.version(subject, version)
+  if (body === undefined) throw new UserError(`subject ${subject} has no version ${version}`)
+  return [await catalog.writer(body)]
+}
+
+export function anyOfCodecs(members: ReadonlyMap<string, Member>): Codec<unknown> {
+  const all = [...members]
+  const first = all[0]?.[1]
+  if (first === undefined || all.some(([, { part }]) => part !== first.part)) {
+    throw new UserError('anyOf() needs one or more codecs, either all for keys or all for values')
+  }
+  for (const [name, { types }] of all) {
+    const other = all.find(([, one]) => one.types.includes(types.at(-1)))![0]
+    if (types.at(-1) === undefined)
+      throw new UserError(`the schema of ${name} needs a name or a title`)
+    if (other !== name)
+      throw new UserError(`${other} and ${name} both have the type ${types.at(-1)}`)
+  }
+  /** Prefers a member that already has the schema. Any of them can load another one. */
+  const loaderOf = (key: Framed['key'] | undefined) =>
+    all.find(([, { ids }]) => ids.includes(key!))?.[1] ?? first
+  const memberFor = (framed: Framed) => {
+    const type = loaderOf(framed.key).typeOf(framed)
+    const found = all.find(([, { types }]) => types.includes(type))
+    if (found !== undefined) return found
+    throw new Error(`its type ${type ?? 'has no name, and'} is not among those of the codec`)
+  }
+  const decodeWithHeaders = (bytes: Buffer, headers: readonly Header[]) => {
+    const [type, { codec }] = memberFor(framedIn(bytes, first.part, headers))
+    return { type, value: codec.decodeWithHeaders(bytes, headers) }
+  }
+  const prepare = (bytes: Buffer, headers: readonly Header[]): void => {
+    const framed = unframe(bytes, first.part, headers)
+    loaderOf(framed?.key).codec.framing.prepare(bytes, headers)
+    let member: Member
+    try {
+      member = memberFor(framed!)[1]
+    } catch {
+      // Decoding reports what is wrong with the record.
+      return
+    }
+    member.codec.framing.prepare(bytes, headers)
+  }
+  return {
+    name: [...new Set(all.map(([, { codec }]) => codec.name))].join(' or '),
+    encode: (given) => {
+      const { type, value } = (given ?? {}) as { type?: string; value?: unknown }
+      const member = members.get(type!)
+      if (member !== undefined) return member.codec.encode(value)
+      throw InvalidValueError.within('type', mismatch(`one of ${[...members.keys()]}`, type))
+    },
+    decode: (bytes) => decodeWithHeaders(bytes, []),
+    decodeWithHeaders,
+    framing: { ...first.codec.framing, prepare },
+  }
+}

@@ -1,0 +1,134 @@
+import assert from 'node:assert/strict'
+import fc from 'fast-check'
+import { parseSchema, type ValueOptions } from './formats.ts'
+import { type Part, unframe } from './framing.ts'
+import { areCompatible, merged, serialize, type WriterSchema } from './history.ts'
+import { isRecord } from './json-text.ts'
+import type { Format } from './schema.ts'
+import { chains } from './testing/chains.ts'
+
+const versionsOf = (format: Format, ...texts: unknown[]): WriterSchema[] =>
+  texts.map((one, at) => {
+    const text = typeof one === 'string' ? one : JSON.stringify(one)
+    return { id: at + 1, schema: parseSchema({ format, text, imports: [] }) }
+  })
+
+/** A program that names no schema, and starts when the subject has `known` of its versions. */
+function programOf(all: readonly WriterSchema[], known = all.length) {
+  const { reader, writers } = merged(all.slice(0, known))
+  const options: ValueOptions = { style: 'native', message: all[0]!.schema.types[0] }
+  return {
+    write: (value: unknown, part: Part = 'value') => serialize(writers, part, value, options),
+    read(bytes: Buffer) {
+      const { key, payload } = unframe(bytes, 'value', [])!
+      return reader.decode(payload, all[Number(key) - 1]!.schema, options) as Record<
+        string,
+        unknown
+      >
+    },
+  }
+}
+
+/** Leaves out of `value` the fields that `known` lacks. */
+function restricted(value: unknown, known: unknown): unknown {
+  if (Array.isArray(value) && Array.isArray(known))
+    return value.map((one, at) => restricted(one, known[at]))
+  if (!isRecord(value) || !isRecord(known)) return value
+  return Object.fromEntries(
+    Object.keys(known).map((name) => [name, restricted(value[name], known[name])]),
+  )
+}
+
+const record = (name: string, ...fields: object[]) => ({ type: 'record', name, fields })
+
+describe('libraries/schemas/history', () => {
+  for (const format of ['AVRO', 'PROTOBUF'] as const) {
+    it(`never changes what a program reads, or its keys, along a chain of ${format} versions`, () => {
+      let compared = 0
+      const check = fc.property(chains(format), (chain) => {
+        const parsed = versionsOf(format, ...chain.map(({ text }) => text))
+        const end = parsed.findIndex(
+          (one, at) => at > 0 && !areCompatible(one.schema, parsed[at - 1]!.schema),
+        )
+        const all = parsed.slice(0, end < 0 ? undefined : end)
+        const restarted = programOf(all)
+        for (let known = 1; known <= all.length; known++) {
+          const deployed = programOf(all, known)
+          for (const [at, version] of all.entries()) {
+            for (const given of chain[at]!.values) {
+              const bytes = serialize([version], 'value', given, {
+                style: 'json',
+                message: 'Order',
+              })
+              const value = restarted.read(bytes)
+              assert.deepEqual(restricted(restarted.read(restarted.write(value)), value), value)
+              if (at >= known) continue
+              const before = deployed.read(bytes)
+              assert.deepEqual(restricted(value, before), before)
+              assert.deepEqual(restricted(restarted.read(restarted.write(before)), before), before)
+              assert.deepEqual(restarted.write(before, 'key'), deployed.write(before, 'key'))
+              assert.deepEqual(restarted.write(value, 'key'), deployed.write(before, 'key'))
+              compared += Number(known < all.length)
+            }
+          }
+        }
+      })
+      fc.assert(check, { numRuns: 60, seed: 1 })
+      assert.ok(compared > 300)
+    })
+  }
+
+  it('keeps a branch bare when its union gains another, also in new records', () => {
+    const [card, bank] = ['Card', 'Bank'].map((name) =>
+      record(name, { name: 'last4', type: 'string' }),
+    )
+    const [first, second] = [
+      ['null', card],
+      ['null', card, bank],
+    ].map((type) => record('Order', { name: 'payment', type }))
+    const program = programOf(versionsOf('AVRO', first, second))
+    for (const payment of [{ last4: '1' }, { Bank: { last4: '2' } }]) {
+      const bytes = program.write({ payment })
+      assert.deepEqual([bytes.readInt32BE(1), program.read(bytes)], [2, { payment }])
+    }
+    assert.deepEqual(
+      program.write({ payment: { Card: { last4: '1' } } }),
+      program.write({ payment: { last4: '1' } }),
+    )
+  })
+
+  it('has a renamed field under both names', () => {
+    const avro = [{ name: 'a' }, { name: 'b', aliases: ['a'] }].map((one) =>
+      record('R', { ...one, type: 'int' }),
+    )
+    const proto = [...'ab'].map((name) => `syntax = "proto3"; message R { int32 ${name} = 1; }`)
+    for (const all of [versionsOf('AVRO', ...avro), versionsOf('PROTOBUF', ...proto)]) {
+      const { read, write } = programOf(all)
+      const value = read(write({ b: 1 }))
+      assert.deepEqual([value, value['b']], [{ a: 1 }, 1])
+      for (const name of 'ab') assert.deepEqual(read(write({ ...value, [name]: 2 })), { a: 2 })
+      value['b'] = 3
+      assert.deepEqual(read(write(value)), { a: 3 })
+    }
+  })
+
+  it('does not let a field that a version has removed be silently undefined', () => {
+    const [a, b] = [...'ab'].map((name) => ({ name, type: 'int' }))
+    const { read, write } = programOf(versionsOf('AVRO', record('R', a!, b!), record('R', a!)))
+    assert.deepEqual(read(write({ a: 1, b: 2 })), { a: 1, b: 2 })
+    assert.deepEqual(read(write({ a: 1 })), { a: 1 })
+    assert.throws(() => read(write({ a: 1 }))['b'], /no field b/)
+  })
+
+  it('validates a JSON document with its own version', () => {
+    const { read, write } = programOf(versionsOf('JSON', { type: 'number' }, { type: 'integer' }))
+    assert.deepEqual(
+      [0.5, 1].map((one) => [write(one)[4], read(write(one))]),
+      [
+        [1, 0.5],
+        [2, 1],
+      ],
+    )
+    assert.throws(() => write('a'), { name: 'InvalidValueError' })
+  })
+})

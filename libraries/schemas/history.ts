@@ -1,0 +1,77 @@
+/**
+ * Reads and writes with the compatible versions of a subject, for users who name no schema.
+ *
+ * Invariant: a new compatible version only adds to what is read, and never changes the bytes of a
+ * key that could be written before.
+ */
+import { ByteWriter } from './bytes.ts'
+import type { ParsedSchema, ValueOptions } from './formats.ts'
+import { idFrame, type Part } from './framing.ts'
+import { InvalidValueError } from './schema.ts'
+
+/** A schema with which records are written. */
+export interface WriterSchema {
+  readonly id: number
+  readonly schema: ParsedSchema
+}
+
+const ROLES = { reader: 'one', writer: 'the other', isReaderNew: true, isLenient: true }
+
+/** Whether either version can read the data of the other. */
+export const areCompatible = (a: ParsedSchema, b: ParsedSchema): boolean =>
+  a.format === b.format &&
+  (a.problemsReading(b, ROLES).length === 0 || b.problemsReading(a, ROLES).length === 0)
+
+/** Returns the full name of a Protobuf message, whose name may lack the package. */
+export function fullNameIn(versions: readonly WriterSchema[], name: string): string | undefined {
+  const types = versions.flatMap(({ schema }) => schema.types)
+  const shortestFirst = types.filter((one) => `.${one}`.endsWith(`.${name}`))
+  return shortestFirst.sort((a, b) => a.length - b.length)[0]
+}
+
+/**
+ * Returns a key or value in Confluent's wire format. A value is written with the newest version
+ * that can hold it, and a key with the oldest. Throws the newest version's InvalidValueError.
+ */
+export function serialize(
+  versions: readonly WriterSchema[],
+  part: Part,
+  value: unknown,
+  options: ValueOptions,
+): Buffer {
+  const last = versions.length - 1
+  let failure: unknown
+  for (let tried = 0; tried <= last; tried++) {
+    const at = part === 'key' ? tried : last - tried
+    try {
+      const output = new ByteWriter()
+      output.raw(idFrame(versions[at]!.id))
+      versions[at]!.schema.encode(output, value, options)
+      return output.finish()
+    } catch (error) {
+      // An earlier version may also be unusable, for example because of a pattern.
+      if (at === last && !(error instanceof InvalidValueError)) throw error
+      if (at === last) failure = error
+    }
+  }
+  throw failure
+}
+
+/** Returns the schema that reads all versions, and each version as it writes the values of that. */
+export function merged(versions: readonly WriterSchema[]) {
+  const schemas = versions.map(({ schema }) => schema)
+  // JSON has no forms to keep, but each document is validated with its own version.
+  const first = schemas[0]!.format === 'JSON' ? schemas[0]!.inFormOf(schemas[0]!) : schemas[0]!
+  const reader = schemas.slice(1).reduce((earlier, one) => one.inFormOf(earlier), first)
+  const writers = versions.map(({ id, schema: declared }, at): WriterSchema => {
+    let schema = at === versions.length - 1 ? reader : undefined
+    return {
+      id,
+      get schema() {
+        schema ??= declared.inFormOf(reader)
+        return schema
+      },
+    }
+  })
+  return { reader, writers }
+}

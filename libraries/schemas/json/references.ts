@@ -1,0 +1,135 @@
+/**
+ * Resolves the references of a JSON Schema, and records their targets where the validator looks
+ * for them. The validator's own resolver rejects an `$id` that occurs twice, which is what a
+ * fragment that is inlined twice has.
+ */
+import { isObject, type JsonObject } from '../json-text.ts'
+import { own } from '../properties.ts'
+import { InvalidSchemaError, shown } from '../schema.ts'
+
+export type JsonNode = boolean | JsonObject
+
+/** Returns the direct subschemas of a schema, each with its path. Throws InvalidSchemaError. */
+export type Children = (node: JsonObject, path: string) => Iterable<readonly [JsonNode, string]>
+
+/** A document, or a subschema that has its own `$id`. */
+interface Resource {
+  readonly base: string
+  readonly root: JsonNode
+  readonly anchors: Map<string, JsonNode>
+  readonly parent: Resource | undefined
+}
+
+/** Relative references are resolved against this address, which belongs to no host. */
+const BASE = 'schema://registry/root'
+/** A property that holds a schema refers to a meta-schema, which no registry has as a subject. */
+const META_SCHEMA = /^https?:\/\/json-schema\.org\/(draft[-/][\w-]+\/)?schema$/
+const KEYWORDS = { $ref: '__absolute_ref__', $recursiveRef: '__absolute_recursive_ref__' }
+
+/** Returns the address of a reference, and its fragment as it is written. */
+function split(reference: string, base: string): [address: string, fragment: string] {
+  const [, path, fragment] = /^([^#]*)#?(.*)$/s.exec(reference)!
+  if (path === '') return [base, fragment!]
+  // A base such as a URN cannot have relative references.
+  const usable = [base, BASE].find((one) => URL.canParse(path!, one))
+  return [usable === undefined ? path! : new URL(path!, usable).href, fragment!]
+}
+
+function decoded(fragment: string): string {
+  try {
+    return decodeURIComponent(fragment)
+  } catch {
+    return fragment
+  }
+}
+
+function targetIn({ root, anchors }: Resource, fragment: string): unknown {
+  if (fragment !== '' && !fragment.startsWith('/')) return anchors.get(fragment)
+  const steps = fragment.split('/').slice(1)
+  return steps.reduce<unknown>((json, step) => {
+    const name = step.replaceAll('~1', '/').replaceAll('~0', '~')
+    return json instanceof Object ? own(json as JsonObject, name) : undefined
+  }, root)
+}
+
+export class References {
+  /** The target of each reference, under the key that the referring schema holds. */
+  readonly lookup: Record<string, JsonNode> = Object.create(null)
+  /** Every subschema, with the resource that it belongs to. */
+  readonly nodes = new Map<JsonObject, Resource>()
+  readonly #resources = new Map<string, Resource>()
+  readonly #children: Children
+
+  /** Each import comes after those that it depends on. Throws InvalidSchemaError. */
+  constructor(
+    root: JsonNode,
+    imports: readonly (readonly [name: string, JsonNode])[],
+    children: Children,
+  ) {
+    this.#children = children
+    // The name of an import is the text of a `$ref`, which may be relative to an `$id`.
+    const bases = new Set([this.#addDocument(root, [BASE]).base])
+    for (const [name, document] of imports.toReversed()) {
+      const addresses = [...new Set([...bases].map((base) => split(name, base)[0]))]
+      bases.add(this.#addDocument(document, addresses).base)
+    }
+    const named = new Map(imports.map(([name, document]) => [split(name, BASE)[0], document]))
+    let count = 0
+    // This also visits the nodes that only a reference shows to be schemas.
+    for (const [node, resource] of this.nodes) {
+      for (const [keyword, property] of Object.entries(KEYWORDS)) {
+        if (typeof node[keyword] !== 'string') continue
+        this.lookup[`#${++count}`] = this.#resolve(node[keyword], resource, named)
+        Object.defineProperty(node, property, { value: `#${count}` })
+      }
+    }
+  }
+
+  #addDocument(root: JsonNode, addresses: readonly string[]): Resource {
+    const given: Resource = { base: addresses[0]!, root, anchors: new Map(), parent: undefined }
+    this.#add(root, given, '#')
+    const resource = (isObject(root) && this.nodes.get(root)) || given
+    for (const address of addresses) this.#register(address, resource)
+    return resource
+  }
+
+  #register(address: string, resource: Resource): void {
+    if (!this.#resources.has(address)) this.#resources.set(address, resource)
+  }
+
+  #add(node: JsonNode, parent: Resource, path: string): void {
+    if (!isObject(node) || this.nodes.has(node)) return
+    const id = node['$id'] ?? node['id']
+    const [base, fragment] = split(typeof id === 'string' ? id : '', parent.base)
+    const isResource = typeof id === 'string' && fragment === '' && /^[^#]/.test(id)
+    const resource = isResource ? { base, root: node, anchors: new Map(), parent } : parent
+    if (isResource) this.#register(base, resource)
+    for (const anchor of [fragment, node['$anchor'], node['$dynamicAnchor']]) {
+      if (typeof anchor === 'string' && !resource.anchors.has(anchor))
+        resource.anchors.set(anchor, node)
+    }
+    this.nodes.set(node, resource)
+    for (const [child, at] of this.#children(node, path)) this.#add(child, resource, at)
+  }
+
+  /**
+   * Tools that inline a fragment leave its references as they are, so a reference that its own
+   * resource cannot resolve is tried in the enclosing ones.
+   */
+  #resolve(reference: string, from: Resource, named: ReadonlyMap<string, JsonNode>): JsonNode {
+    for (let scope: Resource | undefined = from; scope !== undefined; scope = scope.parent) {
+      const [address, fragment] = split(reference, scope.base)
+      const resource =
+        (address === scope.base ? scope : this.#resources.get(address)) ??
+        this.nodes.get(named.get(split(reference, BASE)[0]) as JsonObject)
+      if (resource === undefined && META_SCHEMA.test(address)) return true
+      const target =
+        resource && (targetIn(resource, decoded(fragment)) ?? targetIn(resource, fragment))
+      if (typeof target !== 'boolean' && !isObject(target)) continue
+      this.#add(target, resource!, reference)
+      return target
+    }
+    const problem = `the $ref ${shown(reference)} cannot be resolved`
+    throw new InvalidSchemaError(`${problem}; another document needs a reference with that name`)
+  }
+}

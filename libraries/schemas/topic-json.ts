@@ -1,0 +1,229 @@
+/**
+ * Converts between the keys or values of a topic and JSON, for the command line and the HTTP API.
+ *
+ * Invariant: the JSON of a record encodes to a record of the same type and with the same data.
+ */
+import type { Catalog } from './catalog.ts'
+import type { ParsedSchema } from './formats.ts'
+import { type Framed, type Header, type Part, type SchemaKey, unframe } from './framing.ts'
+import { fullNameIn, serialize, type WriterSchema } from './history.ts'
+import { isRecord } from './json-text.ts'
+import { RegistryError } from './rest-types.ts'
+import { InvalidValueError, type MapEntries, shown } from './schema.ts'
+import { subjectBy, subjectOf } from './subjects.ts'
+import { Typed } from './typed.ts'
+
+/** A Java Long from 2^24 to 2^56 starts with a zero byte and a positive ID, just like a frame. */
+const LONG_BYTES = 8
+const LOOKUPS_MAX = 1000
+const RECORD_STRATEGIES = ['TopicRecordNameStrategy', 'RecordNameStrategy'] as const
+
+export interface Place {
+  readonly subject: string
+  readonly version: number
+}
+
+export interface Decoded {
+  /** The value in the `json` style. */
+  readonly data: unknown
+  readonly type: string | undefined
+  readonly place?: Place | undefined
+}
+
+/** The schema that a key or value names. */
+export interface Found {
+  readonly key: SchemaKey
+  /** Undefined if the registry has no such schema. */
+  readonly schema: ParsedSchema | undefined
+  /** Whether the topic has a subject for the data, or a header names the schema. */
+  readonly isExpected: boolean
+  /** Throws if the data does not fit the schema. */
+  decode(): Decoded
+}
+
+interface Lookup {
+  readonly schema: ParsedSchema | undefined
+  /** The topic's own subject comes first. */
+  readonly places: readonly Place[]
+  readonly hasRecordSubject: boolean
+}
+
+/** Whether a value of this type needs no `@type`. */
+export function isOnlyType({ types }: ParsedSchema, type: string | undefined): boolean {
+  return type === types[0] && types.every((one) => one === type || one.startsWith(`${type}.`))
+}
+
+/** Adds the type of a value in `@type`, as Protobuf's JSON does for an Any. */
+export function withType(type: string | undefined, data: unknown): unknown {
+  if (type === undefined) return data
+  const isMerged =
+    isRecord(data) && !(data instanceof Typed) && !('@type' in data) && !('@value' in data)
+  return new Typed({ '@type': type, ...(isMerged ? data : { '@value': data }) }, data)
+}
+
+/** The inverse of `withType`. */
+export function splitType(json: unknown): { type: string | undefined; data: unknown } {
+  if (!isRecord(json) || typeof json['@type'] !== 'string') return { type: undefined, data: json }
+  const { '@type': url, ...rest } = json
+  // The JSON of a Protobuf Any has a URL.
+  const type = (url as string).replace(/^type\.googleapis\.com\//, '')
+  return { type, data: '@value' in rest ? rest['@value'] : rest }
+}
+
+/** A registry may deny a request that only improves the display, or may lack its route. */
+const orElse =
+  <T>(fallback: T) =>
+  (error: unknown): T => {
+    if (error instanceof RegistryError && [403, 404, 405].includes(error.status)) return fallback
+    throw error
+  }
+
+/** Its methods reject with RegistryError or InvalidSchemaError. It caches for its whole life. */
+export class TopicJson {
+  readonly #catalog: Catalog
+  readonly #topic: string
+  readonly #part: Part
+  readonly #subject: string
+  readonly #mapEntries: MapEntries | undefined
+  readonly #lookups = new Map<SchemaKey, Lookup>()
+  readonly #histories = new Map<string, Promise<WriterSchema[]>>()
+  #hasSubject: boolean | undefined
+  #latest: ParsedSchema | undefined
+
+  constructor(catalog: Catalog, topic: string, part: Part, mapEntries?: MapEntries) {
+    this.#catalog = catalog
+    this.#topic = topic
+    this.#part = part
+    this.#subject = subjectOf(topic, part)
+    this.#mapEntries = mapEntries
+  }
+
+  /** Returns false if the data is known to have no frame, although it starts like one. */
+  mayBeFramed(bytes: Buffer, { key, isInHeader }: Framed): boolean {
+    // A subject that is named after a record does not say whether it is for keys.
+    const isLongKey = this.#part === 'key' && bytes.length === LONG_BYTES && !isInHeader
+    return !(Number(key) <= 0 || (isLongKey && this.#hasSubject === false))
+  }
+
+  /** Whether `find` needs no request for this schema. */
+  has(key: SchemaKey): boolean {
+    return this.#lookups.has(key)
+  }
+
+  /** Returns undefined if the data has no schema, and a promise only if the registry is needed. */
+  find(bytes: Buffer, headers: readonly Header[]): Found | undefined | Promise<Found | undefined> {
+    const framed = unframe(bytes, this.#part, headers)
+    if (framed === undefined || !this.mayBeFramed(bytes, framed)) return undefined
+    if (this.#hasSubject === undefined)
+      return this.#findSubject().then(() => this.find(bytes, headers))
+    const isExpected = this.#hasSubject || framed.isInHeader
+    const mayBeLong = !isExpected && bytes.length === LONG_BYTES
+    const bound = (lookup: Lookup): Found | undefined => {
+      const { schema, hasRecordSubject } = lookup
+      if (!isExpected && (mayBeLong ? !hasRecordSubject : schema === undefined)) return undefined
+      return { key: framed.key, schema, isExpected, decode: () => this.#decode(lookup, framed) }
+    }
+    const known = this.#lookups.get(framed.key)
+    return known ? bound(known) : this.#lookUp(framed.key, mayBeLong).then(bound)
+  }
+
+  async #findSubject(): Promise<void> {
+    const body = await this.#catalog.client
+      .version(this.#subject, 'latest')
+      .catch(orElse(undefined))
+    // Older records stay readable even if the latest version is not.
+    this.#latest = body && (await this.#catalog.parse(body).catch(() => undefined))
+    this.#hasSubject = body !== undefined
+  }
+
+  async #lookUp(key: SchemaKey, isGuess: boolean): Promise<Lookup> {
+    const loading = this.#catalog.schema(key)
+    const schema = await (isGuess ? loading.catch(orElse(undefined)) : loading)
+    const users = schema ? await this.#catalog.client.usersOf(key).catch(orElse([])) : []
+    const places = users.toSorted(
+      (a, b) => Number(b.subject === this.#subject) - Number(a.subject === this.#subject),
+    )
+    const hasRecordSubject = schema?.types.some((type) => this.#placeOf(places, type)) === true
+    const lookup = { schema, places, hasRecordSubject }
+    if (this.#lookups.size >= LOOKUPS_MAX) this.#lookups.clear()
+    this.#lookups.set(key, lookup)
+    return lookup
+  }
+
+  #recordSubjects(type: string): string[] {
+    return RECORD_STRATEGIES.map((one) => subjectBy(one, this.#topic, this.#part, type))
+  }
+
+  #placeOf(places: readonly Place[], type: string | undefined): Place | undefined {
+    const subjects = type === undefined ? [] : this.#recordSubjects(type)
+    return subjects.flatMap((name) => places.findLast(({ subject }) => subject === name) ?? [])[0]
+  }
+
+  #decode({ schema, places }: Lookup, { payload }: Framed): Decoded {
+    if (schema === undefined) throw new Error('the registry has no such schema')
+    const mapEntries = this.#mapEntries
+    const type = schema.typeIn(payload, mapEntries)
+    const byName = places[0]?.subject === this.#subject ? undefined : this.#placeOf(places, type)
+    const data = schema.decode(payload, schema, { style: 'json', mapEntries })
+    const isImplied =
+      schema.format === 'JSON' ||
+      [schema, this.#latest ?? schema].every((one) => isOnlyType(one, type))
+    return {
+      data: byName || !isImplied ? withType(type, data) : data,
+      type,
+      place: byName ?? places[0],
+    }
+  }
+
+  /** With `type`, returns the last versions that have that type. */
+  #history(subject: string, type?: string): Promise<WriterSchema[]> {
+    const key = JSON.stringify([subject, type])
+    const isLast = (one: WriterSchema) =>
+      type === undefined || fullNameIn([one], type) !== undefined
+    if (!this.#histories.has(key)) this.#histories.set(key, this.#catalog.history(subject, isLast))
+    return this.#histories.get(key)!
+  }
+
+  /**
+   * Encodes JSON with the subject that its `@type`, or else `defaultType`, selects. Resolves to
+   * undefined if it has no type and the topic has no subject. Also rejects with InvalidValueError.
+   */
+  async encode(json: unknown, defaultType?: string): Promise<Buffer | undefined> {
+    const { type = defaultType, data } = splitType(json)
+    const own = await this.#history(this.#subject)
+    const latest = own.at(-1)?.schema
+    const isJson = latest?.format === 'JSON'
+    if (type === undefined) {
+      // A new first message does not change what a value without a type is.
+      const source = latest && (isOnlyType(latest, latest.types[0]) ? latest : own[0]!.schema)
+      return source && this.#write(own, source.types[0], json)
+    }
+    const having = fullNameIn(own, type) || isJson ? own : await this.#history(this.#subject, type)
+    const declared = fullNameIn(having, type)
+    if (declared !== undefined) return this.#write(having, declared, isJson ? json : data)
+    let denial: unknown
+    for (const subject of this.#recordSubjects(type)) {
+      const versions = await this.#history(subject).catch((error: unknown) => {
+        denial ??= error
+        return orElse([])(error)
+      })
+      if (versions.length > 0) return this.#write(versions, type, data)
+    }
+    // In a JSON document, such as one of JSON-LD, `@type` may be data.
+    if (isJson && defaultType === undefined) return this.#write(own, undefined, json)
+    const subjects = [this.#subject, ...this.#recordSubjects(type)].join(', ')
+    throw (
+      denial ??
+      new InvalidValueError(
+        `has the type ${shown(type)}, which is in none of the subjects ${subjects}`,
+      )
+    )
+  }
+
+  #write(all: readonly WriterSchema[], type: string | undefined, data: unknown): Buffer {
+    const message = all[0]!.schema.format === 'PROTOBUF' ? type : undefined
+    const having = all.filter(({ schema }) => schema.types.includes(message!))
+    const options = { style: 'json', message, mapEntries: this.#mapEntries } as const
+    return serialize(having.length > 0 ? having : all, this.#part, data, options)
+  }
+}
