@@ -298,7 +298,7 @@ export async function prepareBullMq(): Promise<string> {
 /** Returns the command of each driver in tools/compat/registry. */
 export const REGISTRY_DRIVERS = {
   async js(): Promise<string[]> {
-    const names = ['package.json', 'package-lock.json', 'driver.cjs']
+    const names = ['package.json', 'package-lock.json', 'driver.cjs', 'values.cjs']
     const files = names.map((name) => `registry/js/${name}`)
     const directory = await cached('registry-js', files, (target) => installPackages(files, target))
     return [process.execPath, join(directory, 'driver.cjs')]
