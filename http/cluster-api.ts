@@ -44,7 +44,7 @@ import { storyHandler } from './records/story.ts'
 import { tailHandler } from './records/tail.ts'
 import { registryApiOf } from './registry/access.ts'
 import type { RegistryApi } from './registry/site.ts'
-import { describeSubject, listSubjects, listTemplates } from './registry/subjects.ts'
+import { subjectHandlers } from './registry/subjects.ts'
 import { scrapeHandlers } from './scrapes.ts'
 import { Authenticator } from './server/authenticator.ts'
 import type { DrainToken } from './server/drain-token.ts'
@@ -101,9 +101,7 @@ export function clusterApi(
     ...topicHandlers(rates),
     ...nodeHandlers(rates, nodeStatus),
     ...ACCESS_HANDLERS,
-    subjects: listSubjects,
-    subject: describeSubject,
-    templates: (request, context) => listTemplates(request, context, decoder),
+    ...subjectHandlers(decoder),
     groups: listGroups,
     group: describeGroup,
     resetOffsets,

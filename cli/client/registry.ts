@@ -23,7 +23,7 @@ export function registryOption(): Option {
 
 export function mapEntriesOption(): Option {
   const help =
-    "How the topic's serializers number nested Protobuf messages after a map field (implies --schema)"
+    'How serializers number nested Protobuf messages after a map field (implies --schema)'
   return new Option('--map-entries <rule>', help).choices(MAP_ENTRIES).implies({ schema: true })
 }
 

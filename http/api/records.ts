@@ -69,7 +69,7 @@ export type TopicRecord = Infer<typeof TopicRecord>
 export const times = optional(
   oneOf(
     ['stored', 'iso'],
-    'The notation of Avro and Protobuf data. The default has times as stored numbers. `iso` is the ' +
+    'The notation of Avro and Protobuf data. By default, times are numbers. `iso` is the ' +
       'JSON that the encoding `schema` takes, with times in ISO 8601.',
   ),
 )

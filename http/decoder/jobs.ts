@@ -26,7 +26,7 @@ export interface Encoding {
   readonly json: string
 }
 
-/** Builds the templates of a topic's schema, and of these subjects if they are named after a record. */
+/** Builds templates for a topic's schema, and for the subjects that are named after a record. */
 export interface Templating {
   readonly topic: string
   readonly templates: Readonly<Record<Part, readonly string[]>>

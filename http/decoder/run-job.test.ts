@@ -291,7 +291,8 @@ describe('http/decoder: formats', () => {
     ]
     const proto = (type: string, file = 'duration') => [
       'proto',
-      `import "google/protobuf/${file}.proto"; message M { optional ${type} a = 1; } enum E { Z = 1; }`,
+      `import "google/protobuf/${file}.proto"; message M { optional ${type} a = 1; }
+        enum E { Z = 1; }`,
     ]
     const money = { type: 'bytes', logicalType: 'decimal', precision: 30, scale: 2 }
     /** A field's type and value, then a smaller, an equal and a greater literal. */

@@ -13,7 +13,14 @@ import { expectPermission, HttpError } from '../server/errors.ts'
 import type { ApiContext } from '../server/handlers.ts'
 import { registryFor } from './access.ts'
 
-export async function listSubjects(
+export const subjectHandlers = (decoder: DecoderPool) => ({
+  subjects: listSubjects,
+  subject: describeSubject,
+  templates: (request: RequestOf<'templates'>, context: ApiContext) =>
+    listTemplates(request, context, decoder),
+})
+
+async function listSubjects(
   request: RequestOf<'subjects'>,
   { cluster }: ApiContext,
 ): Promise<ResponseOf<'subjects'>> {
@@ -37,7 +44,7 @@ export async function listSubjects(
   return { items, total }
 }
 
-export async function describeSubject(
+async function describeSubject(
   request: RequestOf<'subject'>,
   { cluster }: ApiContext,
 ): Promise<ResponseOf<'subject'>> {
@@ -64,7 +71,7 @@ export async function describeSubject(
   return { subject, topic, compatibility, versions, selected, base: compared }
 }
 
-export async function listTemplates(
+async function listTemplates(
   { topic }: RequestOf<'templates'>,
   { cluster, account, signal }: ApiContext,
   decoder: DecoderPool,

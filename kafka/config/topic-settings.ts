@@ -214,7 +214,7 @@ export const TOPIC_SETTINGS: readonly Setting[] = [
       MEDIUM,
       CLUSTER,
     ).is(
-      `How the subjects of the topic's ${part}s are named: \`TOPIC-${part}\`, the name of the record, ` +
+      `How the subjects of the ${part}s are named: \`TOPIC-${part}\`, the record name, ` +
         'or `TOPIC-` and that name. With the last, the subjects have the ACLs of the topic.',
     ),
   ),

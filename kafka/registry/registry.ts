@@ -27,6 +27,11 @@ const TIMEOUTS_MS = {
   watch: CALL_TIMEOUT_MS + WATCH_MS,
 }
 
+const STRATEGY_SETTINGS = {
+  key: 'confluent.key.subject.name.strategy',
+  value: 'confluent.value.subject.name.strategy',
+}
+
 export interface RegistryDeps extends WriterDeps {
   /** The node that leads the topic's partition, or -1. */
   leader(): number
@@ -79,7 +84,7 @@ export class SchemaRegistry {
   }
 
   strategyOf(topic: string, part: Part): Strategy {
-    const name = this.#deps.topicSetting(topic, `confluent.${part}.subject.name.strategy`)
+    const name = this.#deps.topicSetting(topic, STRATEGY_SETTINGS[part])
     return STRATEGIES.find((one) => one === name?.trim().split('.').at(-1)) ?? 'TopicNameStrategy'
   }
 

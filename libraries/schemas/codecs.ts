@@ -2,12 +2,12 @@
 import { UserError } from '../../base/errors.ts'
 import type { Codec } from '../client/topics/codec.ts'
 import type { Catalog } from './catalog.ts'
+import type { ProtobufOptions } from './codec-options.ts'
 import type { ParsedSchema } from './formats.ts'
 import { type Framed, HEADER_NAMES, type Header, type Part, unframe } from './framing.ts'
 import { fullNameIn, merged, serialize, type WriterSchema } from './history.ts'
 import { hasRules, type SchemaBody } from './rest-types.ts'
 import { type Format, InvalidValueError, mismatch, shown } from './schema.ts'
-import type { ProtobufOptions } from './schemas.ts'
 import { STRATEGIES, subjectBy } from './subjects.ts'
 import { Writers } from './writers.ts'
 

@@ -197,13 +197,13 @@ class Json implements ParsedSchema {
   readonly types: readonly string[]
   readonly #schema: JsonSchema
   /** A document has one form in all versions, but need not be valid in each of them. */
-  readonly #readsAnyVersion: boolean
+  readonly #earlier: readonly JsonSchema[]
 
-  constructor(schema: JsonSchema, readsAnyVersion = false) {
+  constructor(schema: JsonSchema, earlier: readonly JsonSchema[] = []) {
     const { title } = schema.root as JsonObject
     this.types = typeof title === 'string' ? [title] : []
     this.#schema = schema
-    this.#readsAnyVersion = readsAnyVersion
+    this.#earlier = earlier
   }
 
   typeIn(): string | undefined {
@@ -214,8 +214,8 @@ class Json implements ParsedSchema {
     return jsonTemplate(this.#schema, this.#schema.root) ?? {}
   }
 
-  inFormOf(): Json {
-    return new Json(this.#schema, true)
+  inFormOf(earlier: Json): Json {
+    return new Json(this.#schema, [...earlier.#earlier, earlier.#schema])
   }
 
   print(isNormalized: boolean): string {
@@ -248,7 +248,8 @@ class Json implements ParsedSchema {
   decode(payload: Buffer, writer: Json, { style }: ValueOptions): unknown {
     const text = UTF8.decode(payload)
     if (style !== 'native') return parseJson(text)
-    const schema = this.#readsAnyVersion ? writer.#schema : this.#schema
+    const isEarlier = this.#earlier.includes(writer.#schema) && writer.#schema.isUsable
+    const schema = isEarlier ? writer.#schema : this.#schema
     schema.check(JSON.parse(text))
     return parseNative(text)
   }

@@ -43,7 +43,7 @@ const record = (name: string, ...fields: object[]) => ({ type: 'record', name, f
 
 describe('libraries/schemas/history', () => {
   for (const format of ['AVRO', 'PROTOBUF'] as const) {
-    it(`never changes what a program reads, or its keys, along a chain of ${format} versions`, () => {
+    it(`never changes a program's values or keys along a chain of ${format} versions`, () => {
       let compared = 0
       const check = fc.property(chains(format), (chain) => {
         const parsed = versionsOf(format, ...chain.map(({ text }) => text))

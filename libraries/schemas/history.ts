@@ -60,9 +60,7 @@ export function serialize(
 /** Returns the schema that reads all versions, and each version as it writes the values of that. */
 export function merged(versions: readonly WriterSchema[]) {
   const schemas = versions.map(({ schema }) => schema)
-  // JSON has no forms to keep, but each document is validated with its own version.
-  const first = schemas[0]!.format === 'JSON' ? schemas[0]!.inFormOf(schemas[0]!) : schemas[0]!
-  const reader = schemas.slice(1).reduce((earlier, one) => one.inFormOf(earlier), first)
+  const reader = schemas.reduce((earlier, one) => one.inFormOf(earlier))
   const writers = versions.map(({ id, schema: declared }, at): WriterSchema => {
     let schema = at === versions.length - 1 ? reader : undefined
     return {

@@ -111,8 +111,8 @@ export class RestClient {
   }
 
   /**
-   * Fetches a schema's references, unless `fetched` has them from an earlier call. Also rejects with
-   * InvalidSchemaError.
+   * Fetches a schema's references, unless `fetched` has them from an earlier call. Also rejects
+   * with InvalidSchemaError.
    */
   async sourceOf(root: SchemaBody, fetched: FetchedVersions = new Map()): Promise<SchemaSource> {
     const imports: Import[] = []

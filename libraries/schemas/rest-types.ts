@@ -86,6 +86,6 @@ export class RegistryError extends Error {
   }
 }
 
-/** Whether sending the request again cannot help. A plain 404 comes from a proxy, as in a deploy. */
+/** Whether a retry cannot help. A plain 404 comes from a proxy, as in a deploy. */
 export const isPermanent = (error: unknown): error is RegistryError =>
   error instanceof RegistryError && error.status < 500 && ![404, 408, 429].includes(error.code)

@@ -9,11 +9,13 @@ import { UserError } from '../../base/errors.ts'
 import { checkOptionNames } from '../../base/option-names.ts'
 import type { Codec } from '../client/topics/codec.ts'
 import { Catalog } from './catalog.ts'
+import type { CodecOptions, ProtobufOptions } from './codec-options.ts'
 import { anyOfCodecs, codecOf, type Member } from './codecs.ts'
 import { httpTransport } from './http-transport.ts'
 import { RestClient } from './rest-client.ts'
-import { type Format, MAP_ENTRIES, type Reference, shown } from './schema.ts'
+import { type Format, MAP_ENTRIES, shown } from './schema.ts'
 
+export type { CodecOptions, ProtobufOptions } from './codec-options.ts'
 export { RegistryError } from './rest-types.ts'
 
 export interface RegistryOptions {
@@ -27,37 +29,6 @@ export interface RegistryOptions {
 
 export interface SchemaRegistry {
   readonly kind: 'schema registry'
-}
-
-export interface CodecOptions {
-  /** The name of the subject, such as `orders-value`. Without it, `topic` or `strategy` is needed. */
-  readonly subject?: string
-  readonly topic?: string
-  /** How the subject is named. The record name comes from `schema`, or from `message`. */
-  readonly strategy?: 'TopicNameStrategy' | 'RecordNameStrategy' | 'TopicRecordNameStrategy'
-  /** Whether the codec is for keys. The default is true if the subject ends in `-key`. */
-  readonly isKey?: boolean
-  /**
-   * The schema of the program's values. Without it or `version`, the values have every field of the
-   * subject's versions, in the form in which the field first appeared.
-   */
-  readonly schema?: string | object
-  /** The version of the subject to use as `schema`. */
-  readonly version?: number
-  readonly references?: readonly Reference[]
-  /** Whether to register `schema`. A codec with an unregistered schema can only decode. */
-  readonly register?: boolean
-}
-
-export interface ProtobufOptions extends CodecOptions {
-  /** The type of the values. The default is the first message of the schema, or of the oldest version. */
-  readonly message?: string
-  /**
-   * How the topic's serializers number a nested message that follows a map field. Confluent's
-   * Python serializer counts the map's entry type, and its JavaScript serializer skips it. An error
-   * asks for this option if a record could otherwise be taken for another message.
-   */
-  readonly mapEntries?: 'counted' | 'skipped'
 }
 
 const TIMEOUT_MS = 10_000

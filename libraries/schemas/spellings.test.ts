@@ -33,19 +33,24 @@ describe('libraries/schemas/spellings: Protobuf', () => {
   const SPELLINGS = [
     [
       'syntax = "proto3"; package p; message M { map<string, int64> pages = 1; message N {} }',
-      `syntax = "proto3"; package p; message M { repeated .p.M.PagesEntry pages = 1; message PagesEntry { ${entry} } message N {} }`,
+      `syntax = "proto3"; package p; message M { repeated .p.M.PagesEntry pages = 1;
+        message PagesEntry { ${entry} } message N {} }`,
     ],
     [
       'syntax = "proto3"; message M { optional int32 a_b = 1; oneof o { int32 c = 2; } }',
-      'syntax = "proto3"; message M { oneof _a_b { optional int32 a_b = 1 [json_name = "aB"]; } oneof o { optional int32 c = 2; } }',
+      `syntax = "proto3"; message M { oneof _a_b { optional int32 a_b = 1 [json_name = "aB"]; }
+        oneof o { optional int32 c = 2; } }`,
     ],
     [
       'message M { optional int32 a = 1 [default = 0x10]; optional float b = 2 [default = 1e3]; }',
-      'syntax = "proto2"; message M { optional float b = 2 [default = 1000.0]; optional int32 a = 1 [default = 16]; }',
+      `syntax = "proto2"; message M { optional float b = 2 [default = 1000.0];
+        optional int32 a = 1 [default = 16]; }`,
     ],
     [
-      `${OPTIONS} message M { optional int32 a = 1 [(rule).ratio = 1.50, (rule).min = 010, (rule).tags = 'x', (rule).tags = "y"]; }`,
-      `${OPTIONS} message M { optional int32 a = 1 [(.p.rule) = { tags: ["x", "y"] min: 8; ratio: 1.5 }]; }`,
+      `${OPTIONS} message M { optional int32 a = 1 [(rule).ratio = 1.50, (rule).min = 010,
+        (rule).tags = 'x', (rule).tags = "y"]; }`,
+      `${OPTIONS} message M { optional int32 a = 1
+        [(.p.rule) = { tags: ["x", "y"] min: 8; ratio: 1.5 }]; }`,
     ],
   ]
 
@@ -98,7 +103,9 @@ describe('libraries/schemas/spellings: Protobuf', () => {
     assert.deepEqual(readBack(value), { a: 3 })
   })
 
-  const KNOWN = `syntax = "proto3"; ${['struct', 'any', 'duration', 'wrappers', 'field_mask', 'timestamp'].map((name) => `import "google/protobuf/${name}.proto";`).join(' ')}
+  const FILES = ['struct', 'any', 'duration', 'wrappers', 'field_mask']
+  const KNOWN = `syntax = "proto3";
+    ${FILES.map((name) => `import "google/protobuf/${name}.proto";`).join(' ')}
     message M { google.protobuf.Struct the_struct = 1; google.protobuf.Value value = 2;
       google.protobuf.Any any = 3; google.protobuf.Duration duration = 4;
       google.protobuf.Int64Value wrapper = 5; google.protobuf.FieldMask mask = 6;
@@ -165,7 +172,7 @@ describe('libraries/schemas/spellings: encoding never rounds', () => {
     const zone = process.env['TZ']
     process.env['TZ'] = 'Europe/Berlin'
     try {
-      const midnight = Date.UTC(2026, 0, 31)
+      const midnight = 20_484 * 86_400_000
       const date = logical('int', 'date')
       for (const value of [
         dateOf(midnight - 3_600_000),

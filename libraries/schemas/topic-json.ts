@@ -15,6 +15,8 @@ import { Typed } from './typed.ts'
 
 /** A Java Long from 2^24 to 2^56 starts with a zero byte and a positive ID, just like a frame. */
 const LONG_BYTES = 8
+/** Longer data does not start with a known ID by chance, as a key made of several Longs does. */
+const GUESSED_BYTES_MAX = 1024
 const LOOKUPS_MAX = 1000
 const RECORD_STRATEGIES = ['TopicRecordNameStrategy', 'RecordNameStrategy'] as const
 
@@ -70,6 +72,15 @@ export function splitType(json: unknown): { type: string | undefined; data: unkn
   return { type, data: '@value' in rest ? rest['@value'] : rest }
 }
 
+function succeeds(attempt: () => unknown): boolean {
+  try {
+    attempt()
+    return true
+  } catch {
+    return false
+  }
+}
+
 /** A registry may deny a request that only improves the display, or may lack its route. */
 const orElse =
   <T>(fallback: T) =>
@@ -118,13 +129,22 @@ export class TopicJson {
       return this.#findSubject().then(() => this.find(bytes, headers))
     const isExpected = this.#hasSubject || framed.isInHeader
     const mayBeLong = !isExpected && bytes.length === LONG_BYTES
+    const isGuess = mayBeLong || (!isExpected && this.#part === 'key')
     const bound = (lookup: Lookup): Found | undefined => {
       const { schema, hasRecordSubject } = lookup
-      if (!isExpected && (mayBeLong ? !hasRecordSubject : schema === undefined)) return undefined
-      return { key: framed.key, schema, isExpected, decode: () => this.#decode(lookup, framed) }
+      const found = {
+        key: framed.key,
+        schema,
+        isExpected,
+        decode: () => this.#decode(lookup, framed),
+      }
+      if (isExpected || (hasRecordSubject && !isGuess)) return found
+      // A copy of another topic has that topic's schemas, but then its data fits them.
+      if (schema === undefined || (mayBeLong && !hasRecordSubject)) return undefined
+      return bytes.length > GUESSED_BYTES_MAX || succeeds(found.decode) ? found : undefined
     }
     const known = this.#lookups.get(framed.key)
-    return known ? bound(known) : this.#lookUp(framed.key, mayBeLong).then(bound)
+    return known ? bound(known) : this.#lookUp(framed.key, isGuess).then(bound)
   }
 
   async #findSubject(): Promise<void> {

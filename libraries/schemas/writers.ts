@@ -95,7 +95,7 @@ export class Writers {
     }
   }
 
-  /** Whether the program may read its own subject, but not this schema. The record is then at fault. */
+  /** Whether the program may read its own subject but not this schema, which is then foreign. */
   async #isForeign(key: SchemaKey): Promise<boolean> {
     const { client } = this.#catalog
     await client.versions(this.#subject)

@@ -97,6 +97,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['node/version.ts', 'node:fs', 'reads files from its own package'],
   ['http/decoder/', '*', 'a child process, and the code that starts it'],
   ['libraries/client/record-json.ts', 'node:buffer', 'isUtf8: pure'],
+  ['libraries/schemas/', 'node:buffer node:util', 'isUtf8 and isDeepStrictEqual: pure'],
   ['http/records/records.test.ts', 'node:stream/consumers', 'reads a download'],
   ['testing/start-cluster.ts', '*', 'runs real nodes'],
   ['testing/registry.test.ts', '*', 'sends HTTP requests to real nodes'],
@@ -261,7 +262,9 @@ const GRAPH: Readonly<Record<string, string>> = {
     'client schemas kafka config metadata coordinator registry node',
   'http/console': 'base wire http',
   testing: 'base wire security proto client kafka config metadata registry node http',
-  cli: 'base wire security proto tier client schemas kafka config metadata registry node http testing',
+  cli:
+    'base wire security proto tier client schemas kafka config metadata registry ' +
+    'node http testing',
   'tools/rig': 'base wire client',
 }
 

@@ -78,7 +78,7 @@ class Planner {
     }
     this.steps.push(...deletions.toReversed())
     for (const subject of [undefined, ...this.live.keys()]) {
-      const what = `the settings of ${subject === undefined ? 'the registry' : `subject ${subject}`}`
+      const what = `the settings of ${subject ? `subject ${subject}` : 'the registry'}`
       await this.#checking(what, () => this.#planConfig(what, subject))
     }
     await this.#planModes()

@@ -144,7 +144,8 @@ async function remove(
     const live = await client.versions(subject)
     const version = given === 'latest' ? (live.at(-1) ?? given) : given
     const path = subjectPath(subject) + (version === undefined ? '' : `/versions/${version}`)
-    const what = `${version === undefined ? 'all versions' : `version ${version}`} of subject ${subject}`
+    const which = version === undefined ? 'all versions' : `version ${version}`
+    const what = `${which} of subject ${subject}`
     await ask(`${permanent ? 'permanently ' : ''}delete ${what}?`, yes === true)
     // The API deletes permanently only what has been soft-deleted.
     const isLive = live.some((one) => one === (version ?? one))

@@ -59,6 +59,10 @@ export class JsonSchema {
     return uri === undefined ? undefined : this.#lookup[uri]
   }
 
+  get isUsable(): boolean {
+    return this.#obstacle === undefined
+  }
+
   /** Throws InvalidSchemaError if documents cannot be validated. */
   checkUsable(): void {
     if (this.#obstacle === undefined) return

@@ -188,6 +188,24 @@ export function checkFit(
   }
 }
 
+/** Of the members of a oneof, only the last one on the wire has values. */
+function valuesByField(bytes: Buffer, message: Message, added: readonly Field[]) {
+  const found = new Map<Field, WireField['value'][]>()
+  const chosen = new Map<string, Field>()
+  for (const wire of wireFieldsOf(bytes)) {
+    const field = fieldOf(message, wire.number) ?? added.find((one) => one.number === wire.number)
+    if (field === undefined) continue
+    if (field.oneof !== undefined) {
+      const before = chosen.get(field.oneof) ?? field
+      if (before !== field) found.delete(before)
+      chosen.set(field.oneof, field)
+    }
+    const values = found.get(field) ?? found.set(field, []).get(field)!
+    for (const value of valuesIn(field, wire)) values.push(value)
+  }
+  return found
+}
+
 /**
  * Skips unknown fields. An absent field is left out if it has presence, and is zero otherwise.
  * `writer` is the version of the message with which the bytes were written.
@@ -202,19 +220,10 @@ export function decodeProtobuf(
   if (depth > DEPTH_MAX) throw new Error(`the data has more than ${DEPTH_MAX} levels`)
   const isJson = style === 'json'
   const added = (isJson && message.added) || NO_FIELDS
-  const found = new Map<Field, WireField['value'][]>()
-  const chosen = new Map<string | undefined, Field>()
-  for (const wire of wireFieldsOf(bytes)) {
-    const field = fieldOf(message, wire.number) ?? added.find((one) => one.number === wire.number)
-    if (field === undefined) continue
-    if (field.oneof !== undefined) chosen.set(field.oneof, field)
-    const values = found.get(field) ?? found.set(field, []).get(field)!
-    for (const value of valuesIn(field, wire)) values.push(value)
-  }
+  const found = valuesByField(bytes, message, added)
   const data: Record<string, unknown> = {}
   for (const declared of added === NO_FIELDS ? message.fields : [...message.fields, ...added]) {
-    const isChosen = (chosen.get(declared.oneof) ?? declared) === declared
-    const values = isChosen ? found.get(declared) : undefined
+    const values = found.get(declared)
     const written = (writer !== message && fieldOf(writer, declared.number)) || declared
     // The values of all integer types have one form, so each version's range can be read.
     const isAnyInteger = declared.history && isInteger(declared) && isInteger(written)

@@ -58,7 +58,7 @@ export function encodeOptions(
   return options.length === 0 ? undefined : encode(messageOf(symbols, of), options)
 }
 
-/** Spells options as they come out of a descriptor. The ones that it would lose stay as they are. */
+/** Spells options as they come out of a descriptor. Those that it would lose stay as they are. */
 export function normalOptions(
   symbols: Symbols,
   of: OptionsOf,

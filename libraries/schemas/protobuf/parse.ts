@@ -212,7 +212,7 @@ class Parser {
     })
     for (const [at, field] of message.fields.entries()) {
       if (field.oneof === undefined || field.label === undefined) continue
-      // A descriptor puts an optional field of proto3 into a oneof of its own, which some tools print.
+      // Some tools print the oneof that a descriptor adds for an optional field of proto3.
       const isAlone =
         /^X*_/.test(field.oneof) &&
         !message.fields.some((one) => one !== field && one.oneof === field.oneof)

@@ -207,8 +207,8 @@ class Printer {
       ...this.#options('Enum', type.options, type.fullName),
       ...this.#reserved(type, ENUM_NUMBER_MAX),
       ...values.map(
-        (one) =>
-          `${one.name} = ${one.number}${this.#inBrackets('EnumValue', one.options, type.fullName)};`,
+        ({ name, number, options }) =>
+          `${name} = ${number}${this.#inBrackets('EnumValue', options, type.fullName)};`,
       ),
     ])
   }

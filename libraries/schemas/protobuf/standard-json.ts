@@ -12,8 +12,7 @@ import { camelCase, type Field, type Message } from './types.ts'
 
 const NANOS = 10n ** 9n
 const STRUCT_PART = /^google\.protobuf\.(Struct(\.FieldsEntry)?|Value|ListValue)$/
-const SPECIAL =
-  /^google\.protobuf\.(Any|Timestamp|Duration|FieldMask|Struct|(?:List|Double|Float|U?Int(?:32|64)|Bool|String|Bytes)?Value)$/
+const SPECIAL = /^google\.protobuf\.(Any|Timestamp|Duration|FieldMask|Struct|(?!Enum)\w*Value)$/
 const VALUE_KIND = /^(null|number|string|bool|struct|list)(_v|V)alue$/
 
 /** The messages within a Struct are converted together with the outermost one. */
@@ -34,8 +33,10 @@ const mapValues = (object: unknown, convert: (value: never) => unknown) =>
 
 const snakeCase = (path: string) => path.replace(/[A-Z]/g, (one) => `_${one.toLowerCase()}`)
 
+const typeNameIn = (url: unknown) => String(url).replace(/^.*\//, '')
+
 function packedType({ file }: Message, url: unknown): Message | undefined {
-  const type = file!.types!.get(String(url).replace(/^.*\//, ''))
+  const type = file!.types!.get(typeNameIn(url))
   return type?.kind === 'message' ? type : undefined
 }
 
@@ -53,7 +54,8 @@ export function toStandardJson(
     case 'Duration': {
       const nanos = BigInt(data['seconds'] as number) * NANOS + BigInt(data['nanos'] as number)
       const size = nanos < 0n ? -nanos : nanos
-      const duration = `${nanos < 0n ? '-' : ''}${size / NANOS}.${String(size % NANOS).padStart(9, '0')}s`
+      const fraction = String(size % NANOS).padStart(9, '0')
+      const duration = `${nanos < 0n ? '-' : ''}${size / NANOS}.${fraction}s`
       const text =
         name === 'Duration'
           ? duration.replace(/\.?(000)+s$/, 's')
@@ -159,7 +161,7 @@ export function fromStandardJson(
         return { type_url: url, value: pack(type, specialName(type) ? inner['value'] : inner) }
       const advice = 'import its file, or give "type_url" and "value" in base64'
       throw new InvalidValueError(
-        `has the type ${shown(String(url).replace(/^.*\//, ''))}, which the schema does not define; ${advice}`,
+        `has the type ${shown(typeNameIn(url))}, which the schema does not define; ${advice}`,
       )
     }
     case 'Struct':

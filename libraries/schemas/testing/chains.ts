@@ -132,7 +132,8 @@ function protobufText(fields: readonly Field[], step: number): string {
   )
   const added = Array.from({ length: step >> 1 }, (_, at) => `message First${(step >> 1) - at} {}`)
   return `syntax = "proto3"; ${added.join(' ')} message Order { ${lines.join(' ')} }
-    message Card { string last4 = 1; } enum Kind { A = 0; B = 1; } enum Other { X = 0; Y = 1; Z = 2; }`
+    message Card { string last4 = 1; } enum Kind { A = 0; B = 1; }
+    enum Other { X = 0; Y = 1; Z = 2; }`
 }
 
 const CHANGES = ['advance', 'advance', 'advance', 'add', 'remove', 'rename', 'reorder'] as const

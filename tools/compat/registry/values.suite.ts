@@ -94,6 +94,19 @@ const PROTO_JSON = JSON.stringify({
   ...{ count: '18446744073709551615', mask: 'userName,at.seconds' },
 })
 
+function stepsFor(language: string, descriptors: string) {
+  const fields = Object.entries({ ...AVRO_FIELDS, ...(language === 'python' && EXACT_FIELDS) })
+  const part = (at: number) => Object.fromEntries(fields.map(([name, pair]) => [name, pair[at]]))
+  const document = { n: language === 'python' ? { $long: '1700000000123000000' } : 1, text: 'é' }
+  const order = JSON.stringify(recordOf('Order', part(0)))
+  const message = 'shop.Deleted'
+  return [
+    { format: 'AVRO', type: 'shop.Order', schema: order, value: part(1) },
+    { format: 'JSON', type: 'Note', schema: '{"title":"Note","type":"object"}', value: document },
+    { format: 'PROTOBUF', type: message, descriptors, message, json: PROTO_JSON },
+  ].map((step) => ({ ...step, topic: `${language}${step.format}` }))
+}
+
 function encoded(schema: ParsedSchema, value: unknown, style: Style, message?: string): Buffer {
   const output = new ByteWriter()
   schema.encode(output, value, { style, message })
@@ -223,35 +236,7 @@ describe('compat/registry: values', function () {
         const script = join(dirname(driver!), language === 'js' ? 'values.cjs' : 'values.py')
         return JSON.parse(await outputOf([program!, script, url, JSON.stringify(steps)]))
       }
-      const fields = Object.entries({ ...AVRO_FIELDS, ...(language === 'python' && EXACT_FIELDS) })
-      const part = (at: number) =>
-        Object.fromEntries(fields.map(([name, pair]) => [name, pair[at]]))
-      const document = {
-        n: language === 'python' ? { $long: '1700000000123000000' } : 1,
-        text: 'é',
-      }
-      const descriptors = await compile(this, '--include_imports', 'shop.proto')
-      const steps = [
-        {
-          format: 'AVRO',
-          type: 'shop.Order',
-          schema: JSON.stringify(recordOf('Order', part(0))),
-          value: part(1),
-        },
-        {
-          format: 'JSON',
-          type: 'Note',
-          schema: '{"title":"Note","type":"object"}',
-          value: document,
-        },
-        {
-          format: 'PROTOBUF',
-          type: 'shop.Deleted',
-          descriptors,
-          message: 'shop.Deleted',
-          json: PROTO_JSON,
-        },
-      ].map((step) => ({ ...step, topic: `${language}${step.format}` }))
+      const steps = stepsFor(language, await compile(this, '--include_imports', 'shop.proto'))
       const catalog = new Catalog(new RestClient(httpTransport({ urls: [url], timeoutMs: 20_000 })))
       const written: string[] = await drive(steps)
       for (const [at, step] of steps.entries()) {

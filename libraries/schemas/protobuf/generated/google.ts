@@ -2,67 +2,542 @@
 // googleapis-common-protos. Do not edit.
 export const GOOGLE_FILES: Readonly<Record<string, string>> = {
   'google/protobuf/any.proto':
-    "// Copyright 2008 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD-3-Clause\nsyntax = \"proto3\"; package google.protobuf; option go_package = \"google.golang.org/protobuf/types/known/anypb\"; option java_package = \"com.google.protobuf\"; option java_outer_classname = \"AnyProto\"; option java_multiple_files = true; option objc_class_prefix = \"GPB\"; option csharp_namespace = \"Google.Protobuf.WellKnownTypes\"; message Any { string type_url = 1; bytes value = 2; }",
+    "// Copyright 2008 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD" +
+    "-3-Clause\nsyntax = \"proto3\"; package google.protobuf; option go_package = \"googl" +
+    "e.golang.org/protobuf/types/known/anypb\"; option java_package = \"com.google.prot" +
+    "obuf\"; option java_outer_classname = \"AnyProto\"; option java_multiple_files = tr" +
+    "ue; option objc_class_prefix = \"GPB\"; option csharp_namespace = \"Google.Protobuf" +
+    ".WellKnownTypes\"; message Any { string type_url = 1; bytes value = 2; }",
   'google/protobuf/api.proto':
-    "// Copyright 2008 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD-3-Clause\nsyntax = \"proto3\"; package google.protobuf; import \"google/protobuf/source_context.proto\"; import \"google/protobuf/type.proto\"; option java_package = \"com.google.protobuf\"; option java_outer_classname = \"ApiProto\"; option java_multiple_files = true; option objc_class_prefix = \"GPB\"; option csharp_namespace = \"Google.Protobuf.WellKnownTypes\"; option go_package = \"google.golang.org/protobuf/types/known/apipb\"; message Api { string name = 1; repeated Method methods = 2; repeated Option options = 3; string version = 4; SourceContext source_context = 5; repeated Mixin mixins = 6; Syntax syntax = 7; string edition = 8; } message Method { string name = 1; string request_type_url = 2; bool request_streaming = 3; string response_type_url = 4; bool response_streaming = 5; repeated Option options = 6; Syntax syntax = 7 [deprecated = true]; string edition = 8 [deprecated = true]; } message Mixin { string name = 1; string root = 2; }",
+    "// Copyright 2008 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD" +
+    "-3-Clause\nsyntax = \"proto3\"; package google.protobuf; import \"google/protobuf/so" +
+    "urce_context.proto\"; import \"google/protobuf/type.proto\"; option java_package = " +
+    "\"com.google.protobuf\"; option java_outer_classname = \"ApiProto\"; option java_mul" +
+    "tiple_files = true; option objc_class_prefix = \"GPB\"; option csharp_namespace = " +
+    "\"Google.Protobuf.WellKnownTypes\"; option go_package = \"google.golang.org/protobu" +
+    "f/types/known/apipb\"; message Api { string name = 1; repeated Method methods = 2" +
+    "; repeated Option options = 3; string version = 4; SourceContext source_context " +
+    "= 5; repeated Mixin mixins = 6; Syntax syntax = 7; string edition = 8; } message" +
+    " Method { string name = 1; string request_type_url = 2; bool request_streaming =" +
+    " 3; string response_type_url = 4; bool response_streaming = 5; repeated Option o" +
+    "ptions = 6; Syntax syntax = 7 [deprecated = true]; string edition = 8 [deprecate" +
+    "d = true]; } message Mixin { string name = 1; string root = 2; }",
   'google/protobuf/cpp_features.proto':
-    "// Copyright 2023 Google LLC.  All rights reserved. SPDX-License-Identifier: BSD-3-Clause\nsyntax = \"proto2\"; package pb; import \"google/protobuf/descriptor.proto\"; extend google.protobuf.FeatureSet { optional CppFeatures cpp = 1000; } message CppFeatures { optional bool legacy_closed_enum = 1 [ retention = RETENTION_RUNTIME, targets = TARGET_TYPE_FIELD, targets = TARGET_TYPE_FILE, feature_support = { edition_introduced: EDITION_2023, edition_deprecated: EDITION_2023, deprecation_warning: \"The legacy closed enum behavior in C++ is \" \"deprecated and is scheduled to be removed in \" \"edition 2025.  See http://protobuf.dev/programming-guides/enum/#cpp for \" \"more information\", }, edition_defaults = { edition: EDITION_LEGACY, value: \"true\" }, edition_defaults = { edition: EDITION_PROTO3, value: \"false\" } ]; enum StringType { STRING_TYPE_UNKNOWN = 0; VIEW = 1; CORD = 2; STRING = 3; } optional StringType string_type = 2 [ retention = RETENTION_RUNTIME, targets = TARGET_TYPE_FIELD, targets = TARGET_TYPE_FILE, feature_support = { edition_introduced: EDITION_2023, }, edition_defaults = { edition: EDITION_LEGACY, value: \"STRING\" }, edition_defaults = { edition: EDITION_2024, value: \"VIEW\" } ]; optional bool enum_name_uses_string_view = 3 [ retention = RETENTION_RUNTIME, targets = TARGET_TYPE_ENUM, targets = TARGET_TYPE_FILE, feature_support = { edition_introduced: EDITION_2024, }, edition_defaults = { edition: EDITION_LEGACY, value: \"false\" }, edition_defaults = { edition: EDITION_2024, value: \"true\" } ]; enum RepeatedType { REPEATED_TYPE_UNKNOWN = 0; LEGACY = 1; PROXY = 2; } optional RepeatedType repeated_type = 4 [ retention = RETENTION_RUNTIME, targets = TARGET_TYPE_FIELD, targets = TARGET_TYPE_FILE, feature_support = { edition_introduced: EDITION_UNSTABLE, }, edition_defaults = { edition: EDITION_LEGACY, value: \"LEGACY\" } ]; }",
+    "// Copyright 2023 Google LLC.  All rights reserved. SPDX-License-Identifier: BSD" +
+    "-3-Clause\nsyntax = \"proto2\"; package pb; import \"google/protobuf/descriptor.prot" +
+    "o\"; extend google.protobuf.FeatureSet { optional CppFeatures cpp = 1000; } messa" +
+    "ge CppFeatures { optional bool legacy_closed_enum = 1 [ retention = RETENTION_RU" +
+    "NTIME, targets = TARGET_TYPE_FIELD, targets = TARGET_TYPE_FILE, feature_support " +
+    "= { edition_introduced: EDITION_2023, edition_deprecated: EDITION_2023, deprecat" +
+    "ion_warning: \"The legacy closed enum behavior in C++ is \" \"deprecated and is sch" +
+    "eduled to be removed in \" \"edition 2025.  See http://protobuf.dev/programming-gu" +
+    "ides/enum/#cpp for \" \"more information\", }, edition_defaults = { edition: EDITIO" +
+    "N_LEGACY, value: \"true\" }, edition_defaults = { edition: EDITION_PROTO3, value: " +
+    "\"false\" } ]; enum StringType { STRING_TYPE_UNKNOWN = 0; VIEW = 1; CORD = 2; STRI" +
+    "NG = 3; } optional StringType string_type = 2 [ retention = RETENTION_RUNTIME, t" +
+    "argets = TARGET_TYPE_FIELD, targets = TARGET_TYPE_FILE, feature_support = { edit" +
+    "ion_introduced: EDITION_2023, }, edition_defaults = { edition: EDITION_LEGACY, v" +
+    "alue: \"STRING\" }, edition_defaults = { edition: EDITION_2024, value: \"VIEW\" } ];" +
+    " optional bool enum_name_uses_string_view = 3 [ retention = RETENTION_RUNTIME, t" +
+    "argets = TARGET_TYPE_ENUM, targets = TARGET_TYPE_FILE, feature_support = { editi" +
+    "on_introduced: EDITION_2024, }, edition_defaults = { edition: EDITION_LEGACY, va" +
+    "lue: \"false\" }, edition_defaults = { edition: EDITION_2024, value: \"true\" } ]; e" +
+    "num RepeatedType { REPEATED_TYPE_UNKNOWN = 0; LEGACY = 1; PROXY = 2; } optional " +
+    "RepeatedType repeated_type = 4 [ retention = RETENTION_RUNTIME, targets = TARGET" +
+    "_TYPE_FIELD, targets = TARGET_TYPE_FILE, feature_support = { edition_introduced:" +
+    " EDITION_UNSTABLE, }, edition_defaults = { edition: EDITION_LEGACY, value: \"LEGA" +
+    "CY\" } ]; }",
   'google/protobuf/descriptor.proto':
-    "// Copyright 2008 Google LLC.  All rights reserved. SPDX-License-Identifier: BSD-3-Clause\nsyntax = \"proto2\"; package google.protobuf; option go_package = \"google.golang.org/protobuf/types/descriptorpb\"; option java_package = \"com.google.protobuf\"; option java_outer_classname = \"DescriptorProtos\"; option csharp_namespace = \"Google.Protobuf.Reflection\"; option objc_class_prefix = \"GPB\"; option cc_enable_arenas = true; option optimize_for = SPEED; message FileDescriptorSet { repeated FileDescriptorProto file = 1; extensions 536000000 [declaration = { number: 536000000 type: \".buf.descriptor.v1.FileDescriptorSetExtension\" full_name: \".buf.descriptor.v1.buf_file_descriptor_set_extension\" }]; } enum Edition { EDITION_UNKNOWN = 0; EDITION_LEGACY = 900; EDITION_PROTO2 = 998; EDITION_PROTO3 = 999; EDITION_2023 = 1000; EDITION_2024 = 1001; EDITION_2026 = 1002; EDITION_UNSTABLE = 9999; EDITION_1_TEST_ONLY = 1; EDITION_2_TEST_ONLY = 2; EDITION_99997_TEST_ONLY = 99997; EDITION_99998_TEST_ONLY = 99998; EDITION_99999_TEST_ONLY = 99999; EDITION_MAX = 0x7FFFFFFF; } message FileDescriptorProto { optional string name = 1; optional string package = 2; repeated string dependency = 3; repeated int32 public_dependency = 10; repeated int32 weak_dependency = 11; repeated string option_dependency = 15; repeated DescriptorProto message_type = 4; repeated EnumDescriptorProto enum_type = 5; repeated ServiceDescriptorProto service = 6; repeated FieldDescriptorProto extension = 7; optional FileOptions options = 8; optional SourceCodeInfo source_code_info = 9; optional string syntax = 12; optional Edition edition = 14; } message DescriptorProto { optional string name = 1; repeated FieldDescriptorProto field = 2; repeated FieldDescriptorProto extension = 6; repeated DescriptorProto nested_type = 3; repeated EnumDescriptorProto enum_type = 4; message ExtensionRange { optional int32 start = 1; optional int32 end = 2; optional ExtensionRangeOptions options = 3; } repeated ExtensionRange extension_range = 5; repeated OneofDescriptorProto oneof_decl = 8; optional MessageOptions options = 7; message ReservedRange { optional int32 start = 1; optional int32 end = 2; } repeated ReservedRange reserved_range = 9; repeated string reserved_name = 10; optional SymbolVisibility visibility = 11; } message ExtensionRangeOptions { extensions 990 to 998; repeated UninterpretedOption uninterpreted_option = 999; message Declaration { optional int32 number = 1; optional string full_name = 2; optional string type = 3; optional bool reserved = 5; optional bool repeated = 6; reserved 4; } repeated Declaration declaration = 2 [retention = RETENTION_SOURCE]; optional FeatureSet features = 50; enum VerificationState { DECLARATION = 0; UNVERIFIED = 1; } optional VerificationState verification = 3 [default = UNVERIFIED, retention = RETENTION_SOURCE]; extensions 1000 to max; } message FieldDescriptorProto { enum Type { TYPE_DOUBLE = 1; TYPE_FLOAT = 2; TYPE_INT64 = 3; TYPE_UINT64 = 4; TYPE_INT32 = 5; TYPE_FIXED64 = 6; TYPE_FIXED32 = 7; TYPE_BOOL = 8; TYPE_STRING = 9; TYPE_GROUP = 10; TYPE_MESSAGE = 11; TYPE_BYTES = 12; TYPE_UINT32 = 13; TYPE_ENUM = 14; TYPE_SFIXED32 = 15; TYPE_SFIXED64 = 16; TYPE_SINT32 = 17; TYPE_SINT64 = 18; } enum Label { LABEL_OPTIONAL = 1; LABEL_REPEATED = 3; LABEL_REQUIRED = 2; } optional string name = 1; optional int32 number = 3; optional Label label = 4; optional Type type = 5; optional string type_name = 6; optional string extendee = 2; optional string default_value = 7; optional int32 oneof_index = 9; optional string json_name = 10; optional FieldOptions options = 8; optional bool proto3_optional = 17; } message OneofDescriptorProto { optional string name = 1; optional OneofOptions options = 2; } message EnumDescriptorProto { optional string name = 1; repeated EnumValueDescriptorProto value = 2; optional EnumOptions options = 3; message EnumReservedRange { optional int32 start = 1; optional int32 end = 2; } repeated EnumReservedRange reserved_range = 4; repeated string reserved_name = 5; optional SymbolVisibility visibility = 6; } message EnumValueDescriptorProto { optional string name = 1; optional int32 number = 2; optional EnumValueOptions options = 3; } message ServiceDescriptorProto { optional string name = 1; repeated MethodDescriptorProto method = 2; optional ServiceOptions options = 3; reserved 4; reserved \"stream\"; } message MethodDescriptorProto { optional string name = 1; optional string input_type = 2; optional string output_type = 3; optional MethodOptions options = 4; optional bool client_streaming = 5 [default = false]; optional bool server_streaming = 6 [default = false]; } message FileOptions { optional string java_package = 1; optional string java_outer_classname = 8; optional bool java_multiple_files = 10 [ default = false, feature_support = { edition_introduced: EDITION_PROTO2 edition_removed: EDITION_2024 removal_error: \"This behavior is enabled by default in editions 2024 and above. \" \"To disable it, you can set `features.(pb.java).nest_in_file_class = YES` \" \"on individual messages, enums, or services.\" } ]; optional bool java_generate_equals_and_hash = 20 [deprecated=true]; optional bool java_string_check_utf8 = 27 [default = false]; enum OptimizeMode { SPEED = 1; CODE_SIZE = 2; LITE_RUNTIME = 3; } optional OptimizeMode optimize_for = 9 [default = SPEED]; optional string go_package = 11; optional bool cc_generic_services = 16 [default = false]; optional bool java_generic_services = 17 [default = false]; optional bool py_generic_services = 18 [default = false]; reserved 42; reserved \"php_generic_services\"; optional bool deprecated = 23 [default = false]; optional bool cc_enable_arenas = 31 [default = true]; optional string objc_class_prefix = 36; optional string csharp_namespace = 37; optional string swift_prefix = 39; optional string php_class_prefix = 40; optional string php_namespace = 41; optional string php_metadata_namespace = 44; optional string ruby_package = 45; optional FeatureSet features = 50; extensions 990 to 998 [declaration = { number: 990, full_name: \".pb.file.cpp\", type: \".pb.file.CppFileOptions\" }]; repeated UninterpretedOption uninterpreted_option = 999; extensions 1000 to max; reserved 38; } message MessageOptions { optional bool message_set_wire_format = 1 [default = false]; optional bool no_standard_descriptor_accessor = 2 [default = false]; optional bool deprecated = 3 [default = false]; reserved 4, 5, 6; optional bool map_entry = 7; reserved 8; reserved 9; optional bool deprecated_legacy_json_field_conflicts = 11 [deprecated = true]; optional FeatureSet features = 12; extensions 990 to 998; repeated UninterpretedOption uninterpreted_option = 999; extensions 1000 to max; } message FieldOptions { optional CType ctype = 1 [ default = STRING]; enum CType { STRING = 0; CORD = 1; STRING_PIECE = 2; } optional bool packed = 2; optional JSType jstype = 6 [default = JS_NORMAL]; enum JSType { JS_NORMAL = 0; JS_STRING = 1; JS_NUMBER = 2; } optional bool lazy = 5 [default = false]; optional bool unverified_lazy = 15 [default = false]; optional bool deprecated = 3 [default = false]; optional bool weak = 10 [default = false, deprecated = true]; optional bool debug_redact = 16 [default = false]; enum OptionRetention { RETENTION_UNKNOWN = 0; RETENTION_RUNTIME = 1; RETENTION_SOURCE = 2; } optional OptionRetention retention = 17; enum OptionTargetType { TARGET_TYPE_UNKNOWN = 0; TARGET_TYPE_FILE = 1; TARGET_TYPE_EXTENSION_RANGE = 2; TARGET_TYPE_MESSAGE = 3; TARGET_TYPE_FIELD = 4; TARGET_TYPE_ONEOF = 5; TARGET_TYPE_ENUM = 6; TARGET_TYPE_ENUM_ENTRY = 7; TARGET_TYPE_SERVICE = 8; TARGET_TYPE_METHOD = 9; } repeated OptionTargetType targets = 19; message EditionDefault { optional Edition edition = 3; optional string value = 2; } repeated EditionDefault edition_defaults = 20; optional FeatureSet features = 21; message FeatureSupport { optional Edition edition_introduced = 1; optional Edition edition_deprecated = 2; optional string deprecation_warning = 3; optional Edition edition_removed = 4; optional string removal_error = 5; } optional FeatureSupport feature_support = 22; extensions 990 to 998; repeated UninterpretedOption uninterpreted_option = 999; extensions 1000 to max; reserved 4; reserved 18; } message OneofOptions { optional FeatureSet features = 1; extensions 990 to 998; repeated UninterpretedOption uninterpreted_option = 999; extensions 1000 to max; } message EnumOptions { optional bool allow_alias = 2; optional bool deprecated = 3 [default = false]; reserved 5; optional bool deprecated_legacy_json_field_conflicts = 6 [deprecated = true]; optional FeatureSet features = 7; extensions 990 to 998; repeated UninterpretedOption uninterpreted_option = 999; extensions 1000 to max; } message EnumValueOptions { optional bool deprecated = 1 [default = false]; optional FeatureSet features = 2; optional bool debug_redact = 3 [default = false]; optional FieldOptions.FeatureSupport feature_support = 4; extensions 990 to 998; repeated UninterpretedOption uninterpreted_option = 999; extensions 1000 to max; } message ServiceOptions { optional FeatureSet features = 34; optional bool deprecated = 33 [default = false]; extensions 990 to 998; repeated UninterpretedOption uninterpreted_option = 999; extensions 1000 to max; } message MethodOptions { optional bool deprecated = 33 [default = false]; enum IdempotencyLevel { IDEMPOTENCY_UNKNOWN = 0; NO_SIDE_EFFECTS = 1; IDEMPOTENT = 2; } optional IdempotencyLevel idempotency_level = 34 [default = IDEMPOTENCY_UNKNOWN]; optional FeatureSet features = 35; extensions 990 to 998; repeated UninterpretedOption uninterpreted_option = 999; extensions 1000 to max; } message UninterpretedOption { message NamePart { required string name_part = 1; required bool is_extension = 2; } repeated NamePart name = 2; optional string identifier_value = 3; optional uint64 positive_int_value = 4; optional int64 negative_int_value = 5; optional double double_value = 6; optional bytes string_value = 7; optional string aggregate_value = 8; } message FeatureSet { enum FieldPresence { FIELD_PRESENCE_UNKNOWN = 0; EXPLICIT = 1; IMPLICIT = 2; LEGACY_REQUIRED = 3; } optional FieldPresence field_presence = 1 [ retention = RETENTION_RUNTIME, targets = TARGET_TYPE_FIELD, targets = TARGET_TYPE_FILE, feature_support = { edition_introduced: EDITION_2023, }, edition_defaults = { edition: EDITION_LEGACY, value: \"EXPLICIT\" }, edition_defaults = { edition: EDITION_PROTO3, value: \"IMPLICIT\" }, edition_defaults = { edition: EDITION_2023, value: \"EXPLICIT\" } ]; enum EnumType { ENUM_TYPE_UNKNOWN = 0; OPEN = 1; CLOSED = 2; } optional EnumType enum_type = 2 [ retention = RETENTION_RUNTIME, targets = TARGET_TYPE_ENUM, targets = TARGET_TYPE_FILE, feature_support = { edition_introduced: EDITION_2023, }, edition_defaults = { edition: EDITION_LEGACY, value: \"CLOSED\" }, edition_defaults = { edition: EDITION_PROTO3, value: \"OPEN\" } ]; enum RepeatedFieldEncoding { REPEATED_FIELD_ENCODING_UNKNOWN = 0; PACKED = 1; EXPANDED = 2; } optional RepeatedFieldEncoding repeated_field_encoding = 3 [ retention = RETENTION_RUNTIME, targets = TARGET_TYPE_FIELD, targets = TARGET_TYPE_FILE, feature_support = { edition_introduced: EDITION_2023, }, edition_defaults = { edition: EDITION_LEGACY, value: \"EXPANDED\" }, edition_defaults = { edition: EDITION_PROTO3, value: \"PACKED\" } ]; enum Utf8Validation { UTF8_VALIDATION_UNKNOWN = 0; VERIFY = 2; NONE = 3; reserved 1; } optional Utf8Validation utf8_validation = 4 [ retention = RETENTION_RUNTIME, targets = TARGET_TYPE_FIELD, targets = TARGET_TYPE_FILE, feature_support = { edition_introduced: EDITION_2023, }, edition_defaults = { edition: EDITION_LEGACY, value: \"NONE\" }, edition_defaults = { edition: EDITION_PROTO3, value: \"VERIFY\" } ]; enum MessageEncoding { MESSAGE_ENCODING_UNKNOWN = 0; LENGTH_PREFIXED = 1; DELIMITED = 2; } optional MessageEncoding message_encoding = 5 [ retention = RETENTION_RUNTIME, targets = TARGET_TYPE_FIELD, targets = TARGET_TYPE_FILE, feature_support = { edition_introduced: EDITION_2023, }, edition_defaults = { edition: EDITION_LEGACY, value: \"LENGTH_PREFIXED\" } ]; enum JsonFormat { JSON_FORMAT_UNKNOWN = 0; ALLOW = 1; LEGACY_BEST_EFFORT = 2; } optional JsonFormat json_format = 6 [ retention = RETENTION_RUNTIME, targets = TARGET_TYPE_MESSAGE, targets = TARGET_TYPE_ENUM, targets = TARGET_TYPE_FILE, feature_support = { edition_introduced: EDITION_2023, }, edition_defaults = { edition: EDITION_LEGACY, value: \"LEGACY_BEST_EFFORT\" }, edition_defaults = { edition: EDITION_PROTO3, value: \"ALLOW\" } ]; enum EnforceNamingStyle { ENFORCE_NAMING_STYLE_UNKNOWN = 0; STYLE2024 = 1; STYLE_LEGACY = 2; STYLE2026 = 3; } optional EnforceNamingStyle enforce_naming_style = 7 [ retention = RETENTION_SOURCE, targets = TARGET_TYPE_FILE, targets = TARGET_TYPE_EXTENSION_RANGE, targets = TARGET_TYPE_MESSAGE, targets = TARGET_TYPE_FIELD, targets = TARGET_TYPE_ONEOF, targets = TARGET_TYPE_ENUM, targets = TARGET_TYPE_ENUM_ENTRY, targets = TARGET_TYPE_SERVICE, targets = TARGET_TYPE_METHOD, feature_support = { edition_introduced: EDITION_2024, }, edition_defaults = { edition: EDITION_LEGACY, value: \"STYLE_LEGACY\" }, edition_defaults = { edition: EDITION_2024, value: \"STYLE2024\" }, edition_defaults = { edition: EDITION_UNSTABLE, value: \"STYLE2026\" } ]; message VisibilityFeature { enum DefaultSymbolVisibility { DEFAULT_SYMBOL_VISIBILITY_UNKNOWN = 0; EXPORT_ALL = 1; EXPORT_TOP_LEVEL = 2; LOCAL_ALL = 3; STRICT = 4; } reserved 1 to max; } optional VisibilityFeature.DefaultSymbolVisibility default_symbol_visibility = 8 [ retention = RETENTION_SOURCE, targets = TARGET_TYPE_FILE, feature_support = { edition_introduced: EDITION_2024, }, edition_defaults = { edition: EDITION_LEGACY, value: \"EXPORT_ALL\" }, edition_defaults = { edition: EDITION_2024, value: \"EXPORT_TOP_LEVEL\" } ]; reserved 999; extensions 1000 to 9994 [ declaration = { number: 1000, full_name: \".pb.cpp\", type: \".pb.CppFeatures\" }, declaration = { number: 1001, full_name: \".pb.java\", type: \".pb.JavaFeatures\" }, declaration = { number: 1002, full_name: \".pb.go\", type: \".pb.GoFeatures\" }, declaration = { number: 1003, full_name: \".pb.python\", type: \".pb.PythonFeatures\" }, declaration = { number: 1004, full_name: \".pb.csharp\", type: \".pb.CSharpFeatures\" }, declaration = { number: 1100, full_name: \".imp.impress_feature_set\", type: \".imp.ImpressFeatureSet\" }, declaration = { number: 9989, full_name: \".pb.java_mutable\", type: \".pb.JavaMutableFeatures\" }, declaration = { number: 9990, full_name: \".pb.proto1\", type: \".pb.Proto1Features\" } ]; extensions 9995 to 9999; extensions 10000; } message FeatureSetDefaults { message FeatureSetEditionDefault { optional Edition edition = 3; optional FeatureSet overridable_features = 4; optional FeatureSet fixed_features = 5; reserved 1, 2; reserved \"features\"; } repeated FeatureSetEditionDefault defaults = 1; optional Edition minimum_edition = 4; optional Edition maximum_edition = 5; } message SourceCodeInfo { repeated Location location = 1; message Location { repeated int32 path = 1 [packed = true]; repeated int32 span = 2 [packed = true]; optional string leading_comments = 3; optional string trailing_comments = 4; repeated string leading_detached_comments = 6; } extensions 536000000 [declaration = { number: 536000000 type: \".buf.descriptor.v1.SourceCodeInfoExtension\" full_name: \".buf.descriptor.v1.buf_source_code_info_extension\" }]; } message GeneratedCodeInfo { repeated Annotation annotation = 1; message Annotation { repeated int32 path = 1 [packed = true]; optional string source_file = 2; optional int32 begin = 3; optional int32 end = 4; enum Semantic { NONE = 0; SET = 1; ALIAS = 2; } optional Semantic semantic = 5; } } enum SymbolVisibility { VISIBILITY_UNSET = 0; VISIBILITY_LOCAL = 1; VISIBILITY_EXPORT = 2; }",
+    "// Copyright 2008 Google LLC.  All rights reserved. SPDX-License-Identifier: BSD" +
+    "-3-Clause\nsyntax = \"proto2\"; package google.protobuf; option go_package = \"googl" +
+    "e.golang.org/protobuf/types/descriptorpb\"; option java_package = \"com.google.pro" +
+    "tobuf\"; option java_outer_classname = \"DescriptorProtos\"; option csharp_namespac" +
+    "e = \"Google.Protobuf.Reflection\"; option objc_class_prefix = \"GPB\"; option cc_en" +
+    "able_arenas = true; option optimize_for = SPEED; message FileDescriptorSet { rep" +
+    "eated FileDescriptorProto file = 1; extensions 536000000 [declaration = { number" +
+    ": 536000000 type: \".buf.descriptor.v1.FileDescriptorSetExtension\" full_name: \".b" +
+    "uf.descriptor.v1.buf_file_descriptor_set_extension\" }]; } enum Edition { EDITION" +
+    "_UNKNOWN = 0; EDITION_LEGACY = 900; EDITION_PROTO2 = 998; EDITION_PROTO3 = 999; " +
+    "EDITION_2023 = 1000; EDITION_2024 = 1001; EDITION_2026 = 1002; EDITION_UNSTABLE " +
+    "= 9999; EDITION_1_TEST_ONLY = 1; EDITION_2_TEST_ONLY = 2; EDITION_99997_TEST_ONL" +
+    "Y = 99997; EDITION_99998_TEST_ONLY = 99998; EDITION_99999_TEST_ONLY = 99999; EDI" +
+    "TION_MAX = 0x7FFFFFFF; } message FileDescriptorProto { optional string name = 1;" +
+    " optional string package = 2; repeated string dependency = 3; repeated int32 pub" +
+    "lic_dependency = 10; repeated int32 weak_dependency = 11; repeated string option" +
+    "_dependency = 15; repeated DescriptorProto message_type = 4; repeated EnumDescri" +
+    "ptorProto enum_type = 5; repeated ServiceDescriptorProto service = 6; repeated F" +
+    "ieldDescriptorProto extension = 7; optional FileOptions options = 8; optional So" +
+    "urceCodeInfo source_code_info = 9; optional string syntax = 12; optional Edition" +
+    " edition = 14; } message DescriptorProto { optional string name = 1; repeated Fi" +
+    "eldDescriptorProto field = 2; repeated FieldDescriptorProto extension = 6; repea" +
+    "ted DescriptorProto nested_type = 3; repeated EnumDescriptorProto enum_type = 4;" +
+    " message ExtensionRange { optional int32 start = 1; optional int32 end = 2; opti" +
+    "onal ExtensionRangeOptions options = 3; } repeated ExtensionRange extension_rang" +
+    "e = 5; repeated OneofDescriptorProto oneof_decl = 8; optional MessageOptions opt" +
+    "ions = 7; message ReservedRange { optional int32 start = 1; optional int32 end =" +
+    " 2; } repeated ReservedRange reserved_range = 9; repeated string reserved_name =" +
+    " 10; optional SymbolVisibility visibility = 11; } message ExtensionRangeOptions " +
+    "{ extensions 990 to 998; repeated UninterpretedOption uninterpreted_option = 999" +
+    "; message Declaration { optional int32 number = 1; optional string full_name = 2" +
+    "; optional string type = 3; optional bool reserved = 5; optional bool repeated =" +
+    " 6; reserved 4; } repeated Declaration declaration = 2 [retention = RETENTION_SO" +
+    "URCE]; optional FeatureSet features = 50; enum VerificationState { DECLARATION =" +
+    " 0; UNVERIFIED = 1; } optional VerificationState verification = 3 [default = UNV" +
+    "ERIFIED, retention = RETENTION_SOURCE]; extensions 1000 to max; } message FieldD" +
+    "escriptorProto { enum Type { TYPE_DOUBLE = 1; TYPE_FLOAT = 2; TYPE_INT64 = 3; TY" +
+    "PE_UINT64 = 4; TYPE_INT32 = 5; TYPE_FIXED64 = 6; TYPE_FIXED32 = 7; TYPE_BOOL = 8" +
+    "; TYPE_STRING = 9; TYPE_GROUP = 10; TYPE_MESSAGE = 11; TYPE_BYTES = 12; TYPE_UIN" +
+    "T32 = 13; TYPE_ENUM = 14; TYPE_SFIXED32 = 15; TYPE_SFIXED64 = 16; TYPE_SINT32 = " +
+    "17; TYPE_SINT64 = 18; } enum Label { LABEL_OPTIONAL = 1; LABEL_REPEATED = 3; LAB" +
+    "EL_REQUIRED = 2; } optional string name = 1; optional int32 number = 3; optional" +
+    " Label label = 4; optional Type type = 5; optional string type_name = 6; optiona" +
+    "l string extendee = 2; optional string default_value = 7; optional int32 oneof_i" +
+    "ndex = 9; optional string json_name = 10; optional FieldOptions options = 8; opt" +
+    "ional bool proto3_optional = 17; } message OneofDescriptorProto { optional strin" +
+    "g name = 1; optional OneofOptions options = 2; } message EnumDescriptorProto { o" +
+    "ptional string name = 1; repeated EnumValueDescriptorProto value = 2; optional E" +
+    "numOptions options = 3; message EnumReservedRange { optional int32 start = 1; op" +
+    "tional int32 end = 2; } repeated EnumReservedRange reserved_range = 4; repeated " +
+    "string reserved_name = 5; optional SymbolVisibility visibility = 6; } message En" +
+    "umValueDescriptorProto { optional string name = 1; optional int32 number = 2; op" +
+    "tional EnumValueOptions options = 3; } message ServiceDescriptorProto { optional" +
+    " string name = 1; repeated MethodDescriptorProto method = 2; optional ServiceOpt" +
+    "ions options = 3; reserved 4; reserved \"stream\"; } message MethodDescriptorProto" +
+    " { optional string name = 1; optional string input_type = 2; optional string out" +
+    "put_type = 3; optional MethodOptions options = 4; optional bool client_streaming" +
+    " = 5 [default = false]; optional bool server_streaming = 6 [default = false]; } " +
+    "message FileOptions { optional string java_package = 1; optional string java_out" +
+    "er_classname = 8; optional bool java_multiple_files = 10 [ default = false, feat" +
+    "ure_support = { edition_introduced: EDITION_PROTO2 edition_removed: EDITION_2024" +
+    " removal_error: \"This behavior is enabled by default in editions 2024 and above." +
+    " \" \"To disable it, you can set `features.(pb.java).nest_in_file_class = YES` \" \"" +
+    "on individual messages, enums, or services.\" } ]; optional bool java_generate_eq" +
+    "uals_and_hash = 20 [deprecated=true]; optional bool java_string_check_utf8 = 27 " +
+    "[default = false]; enum OptimizeMode { SPEED = 1; CODE_SIZE = 2; LITE_RUNTIME = " +
+    "3; } optional OptimizeMode optimize_for = 9 [default = SPEED]; optional string g" +
+    "o_package = 11; optional bool cc_generic_services = 16 [default = false]; option" +
+    "al bool java_generic_services = 17 [default = false]; optional bool py_generic_s" +
+    "ervices = 18 [default = false]; reserved 42; reserved \"php_generic_services\"; op" +
+    "tional bool deprecated = 23 [default = false]; optional bool cc_enable_arenas = " +
+    "31 [default = true]; optional string objc_class_prefix = 36; optional string csh" +
+    "arp_namespace = 37; optional string swift_prefix = 39; optional string php_class" +
+    "_prefix = 40; optional string php_namespace = 41; optional string php_metadata_n" +
+    "amespace = 44; optional string ruby_package = 45; optional FeatureSet features =" +
+    " 50; extensions 990 to 998 [declaration = { number: 990, full_name: \".pb.file.cp" +
+    "p\", type: \".pb.file.CppFileOptions\" }]; repeated UninterpretedOption uninterpret" +
+    "ed_option = 999; extensions 1000 to max; reserved 38; } message MessageOptions {" +
+    " optional bool message_set_wire_format = 1 [default = false]; optional bool no_s" +
+    "tandard_descriptor_accessor = 2 [default = false]; optional bool deprecated = 3 " +
+    "[default = false]; reserved 4, 5, 6; optional bool map_entry = 7; reserved 8; re" +
+    "served 9; optional bool deprecated_legacy_json_field_conflicts = 11 [deprecated " +
+    "= true]; optional FeatureSet features = 12; extensions 990 to 998; repeated Unin" +
+    "terpretedOption uninterpreted_option = 999; extensions 1000 to max; } message Fi" +
+    "eldOptions { optional CType ctype = 1 [ default = STRING]; enum CType { STRING =" +
+    " 0; CORD = 1; STRING_PIECE = 2; } optional bool packed = 2; optional JSType jsty" +
+    "pe = 6 [default = JS_NORMAL]; enum JSType { JS_NORMAL = 0; JS_STRING = 1; JS_NUM" +
+    "BER = 2; } optional bool lazy = 5 [default = false]; optional bool unverified_la" +
+    "zy = 15 [default = false]; optional bool deprecated = 3 [default = false]; optio" +
+    "nal bool weak = 10 [default = false, deprecated = true]; optional bool debug_red" +
+    "act = 16 [default = false]; enum OptionRetention { RETENTION_UNKNOWN = 0; RETENT" +
+    "ION_RUNTIME = 1; RETENTION_SOURCE = 2; } optional OptionRetention retention = 17" +
+    "; enum OptionTargetType { TARGET_TYPE_UNKNOWN = 0; TARGET_TYPE_FILE = 1; TARGET_" +
+    "TYPE_EXTENSION_RANGE = 2; TARGET_TYPE_MESSAGE = 3; TARGET_TYPE_FIELD = 4; TARGET" +
+    "_TYPE_ONEOF = 5; TARGET_TYPE_ENUM = 6; TARGET_TYPE_ENUM_ENTRY = 7; TARGET_TYPE_S" +
+    "ERVICE = 8; TARGET_TYPE_METHOD = 9; } repeated OptionTargetType targets = 19; me" +
+    "ssage EditionDefault { optional Edition edition = 3; optional string value = 2; " +
+    "} repeated EditionDefault edition_defaults = 20; optional FeatureSet features = " +
+    "21; message FeatureSupport { optional Edition edition_introduced = 1; optional E" +
+    "dition edition_deprecated = 2; optional string deprecation_warning = 3; optional" +
+    " Edition edition_removed = 4; optional string removal_error = 5; } optional Feat" +
+    "ureSupport feature_support = 22; extensions 990 to 998; repeated UninterpretedOp" +
+    "tion uninterpreted_option = 999; extensions 1000 to max; reserved 4; reserved 18" +
+    "; } message OneofOptions { optional FeatureSet features = 1; extensions 990 to 9" +
+    "98; repeated UninterpretedOption uninterpreted_option = 999; extensions 1000 to " +
+    "max; } message EnumOptions { optional bool allow_alias = 2; optional bool deprec" +
+    "ated = 3 [default = false]; reserved 5; optional bool deprecated_legacy_json_fie" +
+    "ld_conflicts = 6 [deprecated = true]; optional FeatureSet features = 7; extensio" +
+    "ns 990 to 998; repeated UninterpretedOption uninterpreted_option = 999; extensio" +
+    "ns 1000 to max; } message EnumValueOptions { optional bool deprecated = 1 [defau" +
+    "lt = false]; optional FeatureSet features = 2; optional bool debug_redact = 3 [d" +
+    "efault = false]; optional FieldOptions.FeatureSupport feature_support = 4; exten" +
+    "sions 990 to 998; repeated UninterpretedOption uninterpreted_option = 999; exten" +
+    "sions 1000 to max; } message ServiceOptions { optional FeatureSet features = 34;" +
+    " optional bool deprecated = 33 [default = false]; extensions 990 to 998; repeate" +
+    "d UninterpretedOption uninterpreted_option = 999; extensions 1000 to max; } mess" +
+    "age MethodOptions { optional bool deprecated = 33 [default = false]; enum Idempo" +
+    "tencyLevel { IDEMPOTENCY_UNKNOWN = 0; NO_SIDE_EFFECTS = 1; IDEMPOTENT = 2; } opt" +
+    "ional IdempotencyLevel idempotency_level = 34 [default = IDEMPOTENCY_UNKNOWN]; o" +
+    "ptional FeatureSet features = 35; extensions 990 to 998; repeated UninterpretedO" +
+    "ption uninterpreted_option = 999; extensions 1000 to max; } message Uninterprete" +
+    "dOption { message NamePart { required string name_part = 1; required bool is_ext" +
+    "ension = 2; } repeated NamePart name = 2; optional string identifier_value = 3; " +
+    "optional uint64 positive_int_value = 4; optional int64 negative_int_value = 5; o" +
+    "ptional double double_value = 6; optional bytes string_value = 7; optional strin" +
+    "g aggregate_value = 8; } message FeatureSet { enum FieldPresence { FIELD_PRESENC" +
+    "E_UNKNOWN = 0; EXPLICIT = 1; IMPLICIT = 2; LEGACY_REQUIRED = 3; } optional Field" +
+    "Presence field_presence = 1 [ retention = RETENTION_RUNTIME, targets = TARGET_TY" +
+    "PE_FIELD, targets = TARGET_TYPE_FILE, feature_support = { edition_introduced: ED" +
+    "ITION_2023, }, edition_defaults = { edition: EDITION_LEGACY, value: \"EXPLICIT\" }" +
+    ", edition_defaults = { edition: EDITION_PROTO3, value: \"IMPLICIT\" }, edition_def" +
+    "aults = { edition: EDITION_2023, value: \"EXPLICIT\" } ]; enum EnumType { ENUM_TYP" +
+    "E_UNKNOWN = 0; OPEN = 1; CLOSED = 2; } optional EnumType enum_type = 2 [ retenti" +
+    "on = RETENTION_RUNTIME, targets = TARGET_TYPE_ENUM, targets = TARGET_TYPE_FILE, " +
+    "feature_support = { edition_introduced: EDITION_2023, }, edition_defaults = { ed" +
+    "ition: EDITION_LEGACY, value: \"CLOSED\" }, edition_defaults = { edition: EDITION_" +
+    "PROTO3, value: \"OPEN\" } ]; enum RepeatedFieldEncoding { REPEATED_FIELD_ENCODING_" +
+    "UNKNOWN = 0; PACKED = 1; EXPANDED = 2; } optional RepeatedFieldEncoding repeated" +
+    "_field_encoding = 3 [ retention = RETENTION_RUNTIME, targets = TARGET_TYPE_FIELD" +
+    ", targets = TARGET_TYPE_FILE, feature_support = { edition_introduced: EDITION_20" +
+    "23, }, edition_defaults = { edition: EDITION_LEGACY, value: \"EXPANDED\" }, editio" +
+    "n_defaults = { edition: EDITION_PROTO3, value: \"PACKED\" } ]; enum Utf8Validation" +
+    " { UTF8_VALIDATION_UNKNOWN = 0; VERIFY = 2; NONE = 3; reserved 1; } optional Utf" +
+    "8Validation utf8_validation = 4 [ retention = RETENTION_RUNTIME, targets = TARGE" +
+    "T_TYPE_FIELD, targets = TARGET_TYPE_FILE, feature_support = { edition_introduced" +
+    ": EDITION_2023, }, edition_defaults = { edition: EDITION_LEGACY, value: \"NONE\" }" +
+    ", edition_defaults = { edition: EDITION_PROTO3, value: \"VERIFY\" } ]; enum Messag" +
+    "eEncoding { MESSAGE_ENCODING_UNKNOWN = 0; LENGTH_PREFIXED = 1; DELIMITED = 2; } " +
+    "optional MessageEncoding message_encoding = 5 [ retention = RETENTION_RUNTIME, t" +
+    "argets = TARGET_TYPE_FIELD, targets = TARGET_TYPE_FILE, feature_support = { edit" +
+    "ion_introduced: EDITION_2023, }, edition_defaults = { edition: EDITION_LEGACY, v" +
+    "alue: \"LENGTH_PREFIXED\" } ]; enum JsonFormat { JSON_FORMAT_UNKNOWN = 0; ALLOW = " +
+    "1; LEGACY_BEST_EFFORT = 2; } optional JsonFormat json_format = 6 [ retention = R" +
+    "ETENTION_RUNTIME, targets = TARGET_TYPE_MESSAGE, targets = TARGET_TYPE_ENUM, tar" +
+    "gets = TARGET_TYPE_FILE, feature_support = { edition_introduced: EDITION_2023, }" +
+    ", edition_defaults = { edition: EDITION_LEGACY, value: \"LEGACY_BEST_EFFORT\" }, e" +
+    "dition_defaults = { edition: EDITION_PROTO3, value: \"ALLOW\" } ]; enum EnforceNam" +
+    "ingStyle { ENFORCE_NAMING_STYLE_UNKNOWN = 0; STYLE2024 = 1; STYLE_LEGACY = 2; ST" +
+    "YLE2026 = 3; } optional EnforceNamingStyle enforce_naming_style = 7 [ retention " +
+    "= RETENTION_SOURCE, targets = TARGET_TYPE_FILE, targets = TARGET_TYPE_EXTENSION_" +
+    "RANGE, targets = TARGET_TYPE_MESSAGE, targets = TARGET_TYPE_FIELD, targets = TAR" +
+    "GET_TYPE_ONEOF, targets = TARGET_TYPE_ENUM, targets = TARGET_TYPE_ENUM_ENTRY, ta" +
+    "rgets = TARGET_TYPE_SERVICE, targets = TARGET_TYPE_METHOD, feature_support = { e" +
+    "dition_introduced: EDITION_2024, }, edition_defaults = { edition: EDITION_LEGACY" +
+    ", value: \"STYLE_LEGACY\" }, edition_defaults = { edition: EDITION_2024, value: \"S" +
+    "TYLE2024\" }, edition_defaults = { edition: EDITION_UNSTABLE, value: \"STYLE2026\" " +
+    "} ]; message VisibilityFeature { enum DefaultSymbolVisibility { DEFAULT_SYMBOL_V" +
+    "ISIBILITY_UNKNOWN = 0; EXPORT_ALL = 1; EXPORT_TOP_LEVEL = 2; LOCAL_ALL = 3; STRI" +
+    "CT = 4; } reserved 1 to max; } optional VisibilityFeature.DefaultSymbolVisibilit" +
+    "y default_symbol_visibility = 8 [ retention = RETENTION_SOURCE, targets = TARGET" +
+    "_TYPE_FILE, feature_support = { edition_introduced: EDITION_2024, }, edition_def" +
+    "aults = { edition: EDITION_LEGACY, value: \"EXPORT_ALL\" }, edition_defaults = { e" +
+    "dition: EDITION_2024, value: \"EXPORT_TOP_LEVEL\" } ]; reserved 999; extensions 10" +
+    "00 to 9994 [ declaration = { number: 1000, full_name: \".pb.cpp\", type: \".pb.CppF" +
+    "eatures\" }, declaration = { number: 1001, full_name: \".pb.java\", type: \".pb.Java" +
+    "Features\" }, declaration = { number: 1002, full_name: \".pb.go\", type: \".pb.GoFea" +
+    "tures\" }, declaration = { number: 1003, full_name: \".pb.python\", type: \".pb.Pyth" +
+    "onFeatures\" }, declaration = { number: 1004, full_name: \".pb.csharp\", type: \".pb" +
+    ".CSharpFeatures\" }, declaration = { number: 1100, full_name: \".imp.impress_featu" +
+    "re_set\", type: \".imp.ImpressFeatureSet\" }, declaration = { number: 9989, full_na" +
+    "me: \".pb.java_mutable\", type: \".pb.JavaMutableFeatures\" }, declaration = { numbe" +
+    "r: 9990, full_name: \".pb.proto1\", type: \".pb.Proto1Features\" } ]; extensions 999" +
+    "5 to 9999; extensions 10000; } message FeatureSetDefaults { message FeatureSetEd" +
+    "itionDefault { optional Edition edition = 3; optional FeatureSet overridable_fea" +
+    "tures = 4; optional FeatureSet fixed_features = 5; reserved 1, 2; reserved \"feat" +
+    "ures\"; } repeated FeatureSetEditionDefault defaults = 1; optional Edition minimu" +
+    "m_edition = 4; optional Edition maximum_edition = 5; } message SourceCodeInfo { " +
+    "repeated Location location = 1; message Location { repeated int32 path = 1 [pack" +
+    "ed = true]; repeated int32 span = 2 [packed = true]; optional string leading_com" +
+    "ments = 3; optional string trailing_comments = 4; repeated string leading_detach" +
+    "ed_comments = 6; } extensions 536000000 [declaration = { number: 536000000 type:" +
+    " \".buf.descriptor.v1.SourceCodeInfoExtension\" full_name: \".buf.descriptor.v1.buf" +
+    "_source_code_info_extension\" }]; } message GeneratedCodeInfo { repeated Annotati" +
+    "on annotation = 1; message Annotation { repeated int32 path = 1 [packed = true];" +
+    " optional string source_file = 2; optional int32 begin = 3; optional int32 end =" +
+    " 4; enum Semantic { NONE = 0; SET = 1; ALIAS = 2; } optional Semantic semantic =" +
+    " 5; } } enum SymbolVisibility { VISIBILITY_UNSET = 0; VISIBILITY_LOCAL = 1; VISI" +
+    "BILITY_EXPORT = 2; }",
   'google/protobuf/duration.proto':
-    "// Copyright 2008 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD-3-Clause\nsyntax = \"proto3\"; package google.protobuf; option cc_enable_arenas = true; option go_package = \"google.golang.org/protobuf/types/known/durationpb\"; option java_package = \"com.google.protobuf\"; option java_outer_classname = \"DurationProto\"; option java_multiple_files = true; option objc_class_prefix = \"GPB\"; option csharp_namespace = \"Google.Protobuf.WellKnownTypes\"; message Duration { int64 seconds = 1; int32 nanos = 2; }",
+    "// Copyright 2008 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD" +
+    "-3-Clause\nsyntax = \"proto3\"; package google.protobuf; option cc_enable_arenas = " +
+    "true; option go_package = \"google.golang.org/protobuf/types/known/durationpb\"; o" +
+    "ption java_package = \"com.google.protobuf\"; option java_outer_classname = \"Durat" +
+    "ionProto\"; option java_multiple_files = true; option objc_class_prefix = \"GPB\"; " +
+    "option csharp_namespace = \"Google.Protobuf.WellKnownTypes\"; message Duration { i" +
+    "nt64 seconds = 1; int32 nanos = 2; }",
   'google/protobuf/empty.proto':
-    "// Copyright 2008 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD-3-Clause\nsyntax = \"proto3\"; package google.protobuf; option go_package = \"google.golang.org/protobuf/types/known/emptypb\"; option java_package = \"com.google.protobuf\"; option java_outer_classname = \"EmptyProto\"; option java_multiple_files = true; option objc_class_prefix = \"GPB\"; option csharp_namespace = \"Google.Protobuf.WellKnownTypes\"; option cc_enable_arenas = true; message Empty {}",
+    "// Copyright 2008 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD" +
+    "-3-Clause\nsyntax = \"proto3\"; package google.protobuf; option go_package = \"googl" +
+    "e.golang.org/protobuf/types/known/emptypb\"; option java_package = \"com.google.pr" +
+    "otobuf\"; option java_outer_classname = \"EmptyProto\"; option java_multiple_files " +
+    "= true; option objc_class_prefix = \"GPB\"; option csharp_namespace = \"Google.Prot" +
+    "obuf.WellKnownTypes\"; option cc_enable_arenas = true; message Empty {}",
   'google/protobuf/field_mask.proto':
-    "// Copyright 2008 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD-3-Clause\nsyntax = \"proto3\"; package google.protobuf; option java_package = \"com.google.protobuf\"; option java_outer_classname = \"FieldMaskProto\"; option java_multiple_files = true; option objc_class_prefix = \"GPB\"; option csharp_namespace = \"Google.Protobuf.WellKnownTypes\"; option go_package = \"google.golang.org/protobuf/types/known/fieldmaskpb\"; option cc_enable_arenas = true; message FieldMask { repeated string paths = 1; }",
+    "// Copyright 2008 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD" +
+    "-3-Clause\nsyntax = \"proto3\"; package google.protobuf; option java_package = \"com" +
+    ".google.protobuf\"; option java_outer_classname = \"FieldMaskProto\"; option java_m" +
+    "ultiple_files = true; option objc_class_prefix = \"GPB\"; option csharp_namespace " +
+    "= \"Google.Protobuf.WellKnownTypes\"; option go_package = \"google.golang.org/proto" +
+    "buf/types/known/fieldmaskpb\"; option cc_enable_arenas = true; message FieldMask " +
+    "{ repeated string paths = 1; }",
   'google/protobuf/go_features.proto':
-    "// Copyright 2023 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD-3-Clause\nsyntax = \"proto2\"; package pb; import \"google/protobuf/descriptor.proto\"; option go_package = \"google.golang.org/protobuf/types/gofeaturespb\"; extend google.protobuf.FeatureSet { optional GoFeatures go = 1002; } message GoFeatures { optional bool legacy_unmarshal_json_enum = 1 [ retention = RETENTION_RUNTIME, targets = TARGET_TYPE_ENUM, targets = TARGET_TYPE_FILE, feature_support = { edition_introduced: EDITION_2023, edition_deprecated: EDITION_2023, deprecation_warning: \"The legacy UnmarshalJSON API is deprecated and \" \"will be removed in a future edition.\", }, edition_defaults = { edition: EDITION_LEGACY, value: \"true\" }, edition_defaults = { edition: EDITION_PROTO3, value: \"false\" } ]; enum APILevel { API_LEVEL_UNSPECIFIED = 0; API_OPEN = 1; API_HYBRID = 2; API_OPAQUE = 3; } optional APILevel api_level = 2 [ retention = RETENTION_RUNTIME, targets = TARGET_TYPE_MESSAGE, targets = TARGET_TYPE_FILE, feature_support = { edition_introduced: EDITION_2023, }, edition_defaults = { edition: EDITION_LEGACY, value: \"API_LEVEL_UNSPECIFIED\" }, edition_defaults = { edition: EDITION_2024, value: \"API_OPAQUE\" } ]; enum StripEnumPrefix { STRIP_ENUM_PREFIX_UNSPECIFIED = 0; STRIP_ENUM_PREFIX_KEEP = 1; STRIP_ENUM_PREFIX_GENERATE_BOTH = 2; STRIP_ENUM_PREFIX_STRIP = 3; } optional StripEnumPrefix strip_enum_prefix = 3 [ retention = RETENTION_RUNTIME, targets = TARGET_TYPE_ENUM, targets = TARGET_TYPE_ENUM_ENTRY, targets = TARGET_TYPE_FILE, feature_support = { edition_introduced: EDITION_2024, }, edition_defaults = { edition: EDITION_LEGACY, value: \"STRIP_ENUM_PREFIX_KEEP\" } ]; message OptimizeModeFeature { enum OptimizeMode { OPTIMIZE_MODE_UNSPECIFIED = 0; SPEED = 1; CODE_SIZE = 2; } } optional OptimizeModeFeature.OptimizeMode optimize_mode = 4 [ retention = RETENTION_RUNTIME, targets = TARGET_TYPE_MESSAGE, targets = TARGET_TYPE_FILE, feature_support = { edition_introduced: EDITION_2024, }, edition_defaults = { edition: EDITION_LEGACY, value: \"OPTIMIZE_MODE_UNSPECIFIED\" } ]; }",
+    "// Copyright 2023 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD" +
+    "-3-Clause\nsyntax = \"proto2\"; package pb; import \"google/protobuf/descriptor.prot" +
+    "o\"; option go_package = \"google.golang.org/protobuf/types/gofeaturespb\"; extend " +
+    "google.protobuf.FeatureSet { optional GoFeatures go = 1002; } message GoFeatures" +
+    " { optional bool legacy_unmarshal_json_enum = 1 [ retention = RETENTION_RUNTIME," +
+    " targets = TARGET_TYPE_ENUM, targets = TARGET_TYPE_FILE, feature_support = { edi" +
+    "tion_introduced: EDITION_2023, edition_deprecated: EDITION_2023, deprecation_war" +
+    "ning: \"The legacy UnmarshalJSON API is deprecated and \" \"will be removed in a fu" +
+    "ture edition.\", }, edition_defaults = { edition: EDITION_LEGACY, value: \"true\" }" +
+    ", edition_defaults = { edition: EDITION_PROTO3, value: \"false\" } ]; enum APILeve" +
+    "l { API_LEVEL_UNSPECIFIED = 0; API_OPEN = 1; API_HYBRID = 2; API_OPAQUE = 3; } o" +
+    "ptional APILevel api_level = 2 [ retention = RETENTION_RUNTIME, targets = TARGET" +
+    "_TYPE_MESSAGE, targets = TARGET_TYPE_FILE, feature_support = { edition_introduce" +
+    "d: EDITION_2023, }, edition_defaults = { edition: EDITION_LEGACY, value: \"API_LE" +
+    "VEL_UNSPECIFIED\" }, edition_defaults = { edition: EDITION_2024, value: \"API_OPAQ" +
+    "UE\" } ]; enum StripEnumPrefix { STRIP_ENUM_PREFIX_UNSPECIFIED = 0; STRIP_ENUM_PR" +
+    "EFIX_KEEP = 1; STRIP_ENUM_PREFIX_GENERATE_BOTH = 2; STRIP_ENUM_PREFIX_STRIP = 3;" +
+    " } optional StripEnumPrefix strip_enum_prefix = 3 [ retention = RETENTION_RUNTIM" +
+    "E, targets = TARGET_TYPE_ENUM, targets = TARGET_TYPE_ENUM_ENTRY, targets = TARGE" +
+    "T_TYPE_FILE, feature_support = { edition_introduced: EDITION_2024, }, edition_de" +
+    "faults = { edition: EDITION_LEGACY, value: \"STRIP_ENUM_PREFIX_KEEP\" } ]; message" +
+    " OptimizeModeFeature { enum OptimizeMode { OPTIMIZE_MODE_UNSPECIFIED = 0; SPEED " +
+    "= 1; CODE_SIZE = 2; } } optional OptimizeModeFeature.OptimizeMode optimize_mode " +
+    "= 4 [ retention = RETENTION_RUNTIME, targets = TARGET_TYPE_MESSAGE, targets = TA" +
+    "RGET_TYPE_FILE, feature_support = { edition_introduced: EDITION_2024, }, edition" +
+    "_defaults = { edition: EDITION_LEGACY, value: \"OPTIMIZE_MODE_UNSPECIFIED\" } ]; }",
   'google/protobuf/java_features.proto':
-    "// Copyright 2023 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD-3-Clause\nsyntax = \"proto2\"; package pb; import \"google/protobuf/descriptor.proto\"; option java_package = \"com.google.protobuf\"; option java_outer_classname = \"JavaFeaturesProto\"; extend google.protobuf.FeatureSet { optional JavaFeatures java = 1001; } message JavaFeatures { optional bool legacy_closed_enum = 1 [ retention = RETENTION_RUNTIME, targets = TARGET_TYPE_FIELD, targets = TARGET_TYPE_FILE, feature_support = { edition_introduced: EDITION_2023, edition_deprecated: EDITION_2023, deprecation_warning: \"The legacy closed enum behavior in Java is \" \"deprecated and is scheduled to be removed in \" \"edition 2025.  See http://protobuf.dev/programming-guides/enum/#java for \" \"more information.\", }, edition_defaults = { edition: EDITION_LEGACY, value: \"true\" }, edition_defaults = { edition: EDITION_PROTO3, value: \"false\" } ]; enum Utf8Validation { UTF8_VALIDATION_UNKNOWN = 0; DEFAULT = 1; VERIFY = 2; } optional Utf8Validation utf8_validation = 2 [ retention = RETENTION_RUNTIME, targets = TARGET_TYPE_FIELD, targets = TARGET_TYPE_FILE, feature_support = { edition_introduced: EDITION_2023, edition_deprecated: EDITION_2024, deprecation_warning: \"The Java-specific utf8 validation feature is \" \"deprecated and is scheduled to be removed in \" \"edition 2025.  Utf8 validation behavior should \" \"use the global cross-language utf8_validation \" \"feature.\", }, edition_defaults = { edition: EDITION_LEGACY, value: \"DEFAULT\" } ]; optional bool large_enum = 3 [ retention = RETENTION_RUNTIME, targets = TARGET_TYPE_ENUM, targets = TARGET_TYPE_FILE, feature_support = { edition_introduced: EDITION_2024, }, edition_defaults = { edition: EDITION_LEGACY, value: \"false\" } ]; optional bool use_old_outer_classname_default = 4 [ retention = RETENTION_RUNTIME, targets = TARGET_TYPE_FILE, feature_support = { edition_introduced: EDITION_2024, edition_removed: EDITION_2024, }, edition_defaults = { edition: EDITION_LEGACY, value: \"true\" }, edition_defaults = { edition: EDITION_2024, value: \"false\" } ]; message NestInFileClassFeature { enum NestInFileClass { NEST_IN_FILE_CLASS_UNKNOWN = 0; NO = 1; YES = 2; LEGACY = 3 [feature_support = { edition_introduced: EDITION_2024 edition_removed: EDITION_2024 }]; } reserved 1 to max; } optional NestInFileClassFeature.NestInFileClass nest_in_file_class = 5 [ retention = RETENTION_RUNTIME, targets = TARGET_TYPE_MESSAGE, targets = TARGET_TYPE_ENUM, targets = TARGET_TYPE_SERVICE, feature_support = { edition_introduced: EDITION_2024, }, edition_defaults = { edition: EDITION_LEGACY, value: \"LEGACY\" }, edition_defaults = { edition: EDITION_2024, value: \"NO\" } ]; reserved 6; }",
+    "// Copyright 2023 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD" +
+    "-3-Clause\nsyntax = \"proto2\"; package pb; import \"google/protobuf/descriptor.prot" +
+    "o\"; option java_package = \"com.google.protobuf\"; option java_outer_classname = \"" +
+    "JavaFeaturesProto\"; extend google.protobuf.FeatureSet { optional JavaFeatures ja" +
+    "va = 1001; } message JavaFeatures { optional bool legacy_closed_enum = 1 [ reten" +
+    "tion = RETENTION_RUNTIME, targets = TARGET_TYPE_FIELD, targets = TARGET_TYPE_FIL" +
+    "E, feature_support = { edition_introduced: EDITION_2023, edition_deprecated: EDI" +
+    "TION_2023, deprecation_warning: \"The legacy closed enum behavior in Java is \" \"d" +
+    "eprecated and is scheduled to be removed in \" \"edition 2025.  See http://protobu" +
+    "f.dev/programming-guides/enum/#java for \" \"more information.\", }, edition_defaul" +
+    "ts = { edition: EDITION_LEGACY, value: \"true\" }, edition_defaults = { edition: E" +
+    "DITION_PROTO3, value: \"false\" } ]; enum Utf8Validation { UTF8_VALIDATION_UNKNOWN" +
+    " = 0; DEFAULT = 1; VERIFY = 2; } optional Utf8Validation utf8_validation = 2 [ r" +
+    "etention = RETENTION_RUNTIME, targets = TARGET_TYPE_FIELD, targets = TARGET_TYPE" +
+    "_FILE, feature_support = { edition_introduced: EDITION_2023, edition_deprecated:" +
+    " EDITION_2024, deprecation_warning: \"The Java-specific utf8 validation feature i" +
+    "s \" \"deprecated and is scheduled to be removed in \" \"edition 2025.  Utf8 validat" +
+    "ion behavior should \" \"use the global cross-language utf8_validation \" \"feature." +
+    "\", }, edition_defaults = { edition: EDITION_LEGACY, value: \"DEFAULT\" } ]; option" +
+    "al bool large_enum = 3 [ retention = RETENTION_RUNTIME, targets = TARGET_TYPE_EN" +
+    "UM, targets = TARGET_TYPE_FILE, feature_support = { edition_introduced: EDITION_" +
+    "2024, }, edition_defaults = { edition: EDITION_LEGACY, value: \"false\" } ]; optio" +
+    "nal bool use_old_outer_classname_default = 4 [ retention = RETENTION_RUNTIME, ta" +
+    "rgets = TARGET_TYPE_FILE, feature_support = { edition_introduced: EDITION_2024, " +
+    "edition_removed: EDITION_2024, }, edition_defaults = { edition: EDITION_LEGACY, " +
+    "value: \"true\" }, edition_defaults = { edition: EDITION_2024, value: \"false\" } ];" +
+    " message NestInFileClassFeature { enum NestInFileClass { NEST_IN_FILE_CLASS_UNKN" +
+    "OWN = 0; NO = 1; YES = 2; LEGACY = 3 [feature_support = { edition_introduced: ED" +
+    "ITION_2024 edition_removed: EDITION_2024 }]; } reserved 1 to max; } optional Nes" +
+    "tInFileClassFeature.NestInFileClass nest_in_file_class = 5 [ retention = RETENTI" +
+    "ON_RUNTIME, targets = TARGET_TYPE_MESSAGE, targets = TARGET_TYPE_ENUM, targets =" +
+    " TARGET_TYPE_SERVICE, feature_support = { edition_introduced: EDITION_2024, }, e" +
+    "dition_defaults = { edition: EDITION_LEGACY, value: \"LEGACY\" }, edition_defaults" +
+    " = { edition: EDITION_2024, value: \"NO\" } ]; reserved 6; }",
   'google/protobuf/source_context.proto':
-    "// Copyright 2008 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD-3-Clause\nsyntax = \"proto3\"; package google.protobuf; option java_package = \"com.google.protobuf\"; option java_outer_classname = \"SourceContextProto\"; option java_multiple_files = true; option objc_class_prefix = \"GPB\"; option csharp_namespace = \"Google.Protobuf.WellKnownTypes\"; option go_package = \"google.golang.org/protobuf/types/known/sourcecontextpb\"; message SourceContext { string file_name = 1; }",
+    "// Copyright 2008 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD" +
+    "-3-Clause\nsyntax = \"proto3\"; package google.protobuf; option java_package = \"com" +
+    ".google.protobuf\"; option java_outer_classname = \"SourceContextProto\"; option ja" +
+    "va_multiple_files = true; option objc_class_prefix = \"GPB\"; option csharp_namesp" +
+    "ace = \"Google.Protobuf.WellKnownTypes\"; option go_package = \"google.golang.org/p" +
+    "rotobuf/types/known/sourcecontextpb\"; message SourceContext { string file_name =" +
+    " 1; }",
   'google/protobuf/struct.proto':
-    "// Copyright 2008 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD-3-Clause\nsyntax = \"proto3\"; package google.protobuf; option cc_enable_arenas = true; option go_package = \"google.golang.org/protobuf/types/known/structpb\"; option java_package = \"com.google.protobuf\"; option java_outer_classname = \"StructProto\"; option java_multiple_files = true; option objc_class_prefix = \"GPB\"; option csharp_namespace = \"Google.Protobuf.WellKnownTypes\"; message Struct { map<string, Value> fields = 1; } message Value { oneof kind { NullValue null_value = 1; double number_value = 2; string string_value = 3; bool bool_value = 4; Struct struct_value = 5; ListValue list_value = 6; } } enum NullValue { NULL_VALUE = 0; } message ListValue { repeated Value values = 1; }",
+    "// Copyright 2008 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD" +
+    "-3-Clause\nsyntax = \"proto3\"; package google.protobuf; option cc_enable_arenas = " +
+    "true; option go_package = \"google.golang.org/protobuf/types/known/structpb\"; opt" +
+    "ion java_package = \"com.google.protobuf\"; option java_outer_classname = \"StructP" +
+    "roto\"; option java_multiple_files = true; option objc_class_prefix = \"GPB\"; opti" +
+    "on csharp_namespace = \"Google.Protobuf.WellKnownTypes\"; message Struct { map<str" +
+    "ing, Value> fields = 1; } message Value { oneof kind { NullValue null_value = 1;" +
+    " double number_value = 2; string string_value = 3; bool bool_value = 4; Struct s" +
+    "truct_value = 5; ListValue list_value = 6; } } enum NullValue { NULL_VALUE = 0; " +
+    "} message ListValue { repeated Value values = 1; }",
   'google/protobuf/timestamp.proto':
-    "// Copyright 2008 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD-3-Clause\nsyntax = \"proto3\"; package google.protobuf; option cc_enable_arenas = true; option go_package = \"google.golang.org/protobuf/types/known/timestamppb\"; option java_package = \"com.google.protobuf\"; option java_outer_classname = \"TimestampProto\"; option java_multiple_files = true; option objc_class_prefix = \"GPB\"; option csharp_namespace = \"Google.Protobuf.WellKnownTypes\"; message Timestamp { int64 seconds = 1; int32 nanos = 2; }",
+    "// Copyright 2008 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD" +
+    "-3-Clause\nsyntax = \"proto3\"; package google.protobuf; option cc_enable_arenas = " +
+    "true; option go_package = \"google.golang.org/protobuf/types/known/timestamppb\"; " +
+    "option java_package = \"com.google.protobuf\"; option java_outer_classname = \"Time" +
+    "stampProto\"; option java_multiple_files = true; option objc_class_prefix = \"GPB\"" +
+    "; option csharp_namespace = \"Google.Protobuf.WellKnownTypes\"; message Timestamp " +
+    "{ int64 seconds = 1; int32 nanos = 2; }",
   'google/protobuf/type.proto':
-    "// Copyright 2008 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD-3-Clause\nsyntax = \"proto3\"; package google.protobuf; import \"google/protobuf/any.proto\"; import \"google/protobuf/source_context.proto\"; option cc_enable_arenas = true; option java_package = \"com.google.protobuf\"; option java_outer_classname = \"TypeProto\"; option java_multiple_files = true; option objc_class_prefix = \"GPB\"; option csharp_namespace = \"Google.Protobuf.WellKnownTypes\"; option go_package = \"google.golang.org/protobuf/types/known/typepb\"; message Type { string name = 1; repeated Field fields = 2; repeated string oneofs = 3; repeated Option options = 4; SourceContext source_context = 5; Syntax syntax = 6; string edition = 7; } message Field { enum Kind { TYPE_UNKNOWN = 0; TYPE_DOUBLE = 1; TYPE_FLOAT = 2; TYPE_INT64 = 3; TYPE_UINT64 = 4; TYPE_INT32 = 5; TYPE_FIXED64 = 6; TYPE_FIXED32 = 7; TYPE_BOOL = 8; TYPE_STRING = 9; TYPE_GROUP = 10; TYPE_MESSAGE = 11; TYPE_BYTES = 12; TYPE_UINT32 = 13; TYPE_ENUM = 14; TYPE_SFIXED32 = 15; TYPE_SFIXED64 = 16; TYPE_SINT32 = 17; TYPE_SINT64 = 18; } enum Cardinality { CARDINALITY_UNKNOWN = 0; CARDINALITY_OPTIONAL = 1; CARDINALITY_REQUIRED = 2; CARDINALITY_REPEATED = 3; } Kind kind = 1; Cardinality cardinality = 2; int32 number = 3; string name = 4; string type_url = 6; int32 oneof_index = 7; bool packed = 8; repeated Option options = 9; string json_name = 10; string default_value = 11; } message Enum { string name = 1; repeated EnumValue enumvalue = 2; repeated Option options = 3; SourceContext source_context = 4; Syntax syntax = 5; string edition = 6; } message EnumValue { string name = 1; int32 number = 2; repeated Option options = 3; } message Option { string name = 1; Any value = 2; } enum Syntax { SYNTAX_PROTO2 = 0; SYNTAX_PROTO3 = 1; SYNTAX_EDITIONS = 2; }",
+    "// Copyright 2008 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD" +
+    "-3-Clause\nsyntax = \"proto3\"; package google.protobuf; import \"google/protobuf/an" +
+    "y.proto\"; import \"google/protobuf/source_context.proto\"; option cc_enable_arenas" +
+    " = true; option java_package = \"com.google.protobuf\"; option java_outer_classnam" +
+    "e = \"TypeProto\"; option java_multiple_files = true; option objc_class_prefix = \"" +
+    "GPB\"; option csharp_namespace = \"Google.Protobuf.WellKnownTypes\"; option go_pack" +
+    "age = \"google.golang.org/protobuf/types/known/typepb\"; message Type { string nam" +
+    "e = 1; repeated Field fields = 2; repeated string oneofs = 3; repeated Option op" +
+    "tions = 4; SourceContext source_context = 5; Syntax syntax = 6; string edition =" +
+    " 7; } message Field { enum Kind { TYPE_UNKNOWN = 0; TYPE_DOUBLE = 1; TYPE_FLOAT " +
+    "= 2; TYPE_INT64 = 3; TYPE_UINT64 = 4; TYPE_INT32 = 5; TYPE_FIXED64 = 6; TYPE_FIX" +
+    "ED32 = 7; TYPE_BOOL = 8; TYPE_STRING = 9; TYPE_GROUP = 10; TYPE_MESSAGE = 11; TY" +
+    "PE_BYTES = 12; TYPE_UINT32 = 13; TYPE_ENUM = 14; TYPE_SFIXED32 = 15; TYPE_SFIXED" +
+    "64 = 16; TYPE_SINT32 = 17; TYPE_SINT64 = 18; } enum Cardinality { CARDINALITY_UN" +
+    "KNOWN = 0; CARDINALITY_OPTIONAL = 1; CARDINALITY_REQUIRED = 2; CARDINALITY_REPEA" +
+    "TED = 3; } Kind kind = 1; Cardinality cardinality = 2; int32 number = 3; string " +
+    "name = 4; string type_url = 6; int32 oneof_index = 7; bool packed = 8; repeated " +
+    "Option options = 9; string json_name = 10; string default_value = 11; } message " +
+    "Enum { string name = 1; repeated EnumValue enumvalue = 2; repeated Option option" +
+    "s = 3; SourceContext source_context = 4; Syntax syntax = 5; string edition = 6; " +
+    "} message EnumValue { string name = 1; int32 number = 2; repeated Option options" +
+    " = 3; } message Option { string name = 1; Any value = 2; } enum Syntax { SYNTAX_" +
+    "PROTO2 = 0; SYNTAX_PROTO3 = 1; SYNTAX_EDITIONS = 2; }",
   'google/protobuf/wrappers.proto':
-    "// Copyright 2008 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD-3-Clause\nsyntax = \"proto3\"; package google.protobuf; option cc_enable_arenas = true; option go_package = \"google.golang.org/protobuf/types/known/wrapperspb\"; option java_package = \"com.google.protobuf\"; option java_outer_classname = \"WrappersProto\"; option java_multiple_files = true; option objc_class_prefix = \"GPB\"; option csharp_namespace = \"Google.Protobuf.WellKnownTypes\"; message DoubleValue { double value = 1; } message FloatValue { float value = 1; } message Int64Value { int64 value = 1; } message UInt64Value { uint64 value = 1; } message Int32Value { int32 value = 1; } message UInt32Value { uint32 value = 1; } message BoolValue { bool value = 1; } message StringValue { string value = 1; } message BytesValue { bytes value = 1; }",
+    "// Copyright 2008 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD" +
+    "-3-Clause\nsyntax = \"proto3\"; package google.protobuf; option cc_enable_arenas = " +
+    "true; option go_package = \"google.golang.org/protobuf/types/known/wrapperspb\"; o" +
+    "ption java_package = \"com.google.protobuf\"; option java_outer_classname = \"Wrapp" +
+    "ersProto\"; option java_multiple_files = true; option objc_class_prefix = \"GPB\"; " +
+    "option csharp_namespace = \"Google.Protobuf.WellKnownTypes\"; message DoubleValue " +
+    "{ double value = 1; } message FloatValue { float value = 1; } message Int64Value" +
+    " { int64 value = 1; } message UInt64Value { uint64 value = 1; } message Int32Val" +
+    "ue { int32 value = 1; } message UInt32Value { uint32 value = 1; } message BoolVa" +
+    "lue { bool value = 1; } message StringValue { string value = 1; } message BytesV" +
+    "alue { bytes value = 1; }",
   'google/protobuf/compiler/plugin.proto':
-    "// Copyright 2008 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD-3-Clause\nsyntax = \"proto2\"; package google.protobuf.compiler; option java_package = \"com.google.protobuf.compiler\"; option java_outer_classname = \"PluginProtos\"; import \"google/protobuf/descriptor.proto\"; option csharp_namespace = \"Google.Protobuf.Compiler\"; option go_package = \"google.golang.org/protobuf/types/pluginpb\"; message Version { optional int32 major = 1; optional int32 minor = 2; optional int32 patch = 3; optional string suffix = 4; } message CodeGeneratorRequest { repeated string file_to_generate = 1; optional string parameter = 2; repeated FileDescriptorProto proto_file = 15; repeated FileDescriptorProto source_file_descriptors = 17; optional Version compiler_version = 3; } message CodeGeneratorResponse { optional string error = 1; optional uint64 supported_features = 2; enum Feature { FEATURE_NONE = 0; FEATURE_PROTO3_OPTIONAL = 1; FEATURE_SUPPORTS_EDITIONS = 2; } optional int32 minimum_edition = 3; optional int32 maximum_edition = 4; message File { optional string name = 1; optional string insertion_point = 2; optional string content = 15; optional GeneratedCodeInfo generated_code_info = 16; } repeated File file = 15; }",
+    "// Copyright 2008 Google Inc.  All rights reserved. SPDX-License-Identifier: BSD" +
+    "-3-Clause\nsyntax = \"proto2\"; package google.protobuf.compiler; option java_packa" +
+    "ge = \"com.google.protobuf.compiler\"; option java_outer_classname = \"PluginProtos" +
+    "\"; import \"google/protobuf/descriptor.proto\"; option csharp_namespace = \"Google." +
+    "Protobuf.Compiler\"; option go_package = \"google.golang.org/protobuf/types/plugin" +
+    "pb\"; message Version { optional int32 major = 1; optional int32 minor = 2; optio" +
+    "nal int32 patch = 3; optional string suffix = 4; } message CodeGeneratorRequest " +
+    "{ repeated string file_to_generate = 1; optional string parameter = 2; repeated " +
+    "FileDescriptorProto proto_file = 15; repeated FileDescriptorProto source_file_de" +
+    "scriptors = 17; optional Version compiler_version = 3; } message CodeGeneratorRe" +
+    "sponse { optional string error = 1; optional uint64 supported_features = 2; enum" +
+    " Feature { FEATURE_NONE = 0; FEATURE_PROTO3_OPTIONAL = 1; FEATURE_SUPPORTS_EDITI" +
+    "ONS = 2; } optional int32 minimum_edition = 3; optional int32 maximum_edition = " +
+    "4; message File { optional string name = 1; optional string insertion_point = 2;" +
+    " optional string content = 15; optional GeneratedCodeInfo generated_code_info = " +
+    "16; } repeated File file = 15; }",
   'google/type/calendar_period.proto':
-    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto3\"; package google.type; option go_package = \"google.golang.org/genproto/googleapis/type/calendarperiod;calendarperiod\"; option java_multiple_files = true; option java_outer_classname = \"CalendarPeriodProto\"; option java_package = \"com.google.type\"; option objc_class_prefix = \"GTP\"; enum CalendarPeriod { CALENDAR_PERIOD_UNSPECIFIED = 0; DAY = 1; WEEK = 2; FORTNIGHT = 3; MONTH = 4; QUARTER = 5; HALF = 6; YEAR = 7; }",
+    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto" +
+    "3\"; package google.type; option go_package = \"google.golang.org/genproto/googlea" +
+    "pis/type/calendarperiod;calendarperiod\"; option java_multiple_files = true; opti" +
+    "on java_outer_classname = \"CalendarPeriodProto\"; option java_package = \"com.goog" +
+    "le.type\"; option objc_class_prefix = \"GTP\"; enum CalendarPeriod { CALENDAR_PERIO" +
+    "D_UNSPECIFIED = 0; DAY = 1; WEEK = 2; FORTNIGHT = 3; MONTH = 4; QUARTER = 5; HAL" +
+    "F = 6; YEAR = 7; }",
   'google/type/color.proto':
-    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto3\"; package google.type; import \"google/protobuf/wrappers.proto\"; option go_package = \"google.golang.org/genproto/googleapis/type/color;color\"; option java_multiple_files = true; option java_outer_classname = \"ColorProto\"; option java_package = \"com.google.type\"; option objc_class_prefix = \"GTP\"; message Color { float red = 1; float green = 2; float blue = 3; google.protobuf.FloatValue alpha = 4; }",
+    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto" +
+    "3\"; package google.type; import \"google/protobuf/wrappers.proto\"; option go_pack" +
+    "age = \"google.golang.org/genproto/googleapis/type/color;color\"; option java_mult" +
+    "iple_files = true; option java_outer_classname = \"ColorProto\"; option java_packa" +
+    "ge = \"com.google.type\"; option objc_class_prefix = \"GTP\"; message Color { float " +
+    "red = 1; float green = 2; float blue = 3; google.protobuf.FloatValue alpha = 4; " +
+    "}",
   'google/type/date.proto':
-    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto3\"; package google.type; option go_package = \"google.golang.org/genproto/googleapis/type/date;date\"; option java_multiple_files = true; option java_outer_classname = \"DateProto\"; option java_package = \"com.google.type\"; option objc_class_prefix = \"GTP\"; message Date { int32 year = 1; int32 month = 2; int32 day = 3; }",
+    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto" +
+    "3\"; package google.type; option go_package = \"google.golang.org/genproto/googlea" +
+    "pis/type/date;date\"; option java_multiple_files = true; option java_outer_classn" +
+    "ame = \"DateProto\"; option java_package = \"com.google.type\"; option objc_class_pr" +
+    "efix = \"GTP\"; message Date { int32 year = 1; int32 month = 2; int32 day = 3; }",
   'google/type/datetime.proto':
-    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto3\"; package google.type; import \"google/protobuf/duration.proto\"; option go_package = \"google.golang.org/genproto/googleapis/type/datetime;datetime\"; option java_multiple_files = true; option java_outer_classname = \"DateTimeProto\"; option java_package = \"com.google.type\"; option objc_class_prefix = \"GTP\"; message DateTime { int32 year = 1; int32 month = 2; int32 day = 3; int32 hours = 4; int32 minutes = 5; int32 seconds = 6; int32 nanos = 7; oneof time_offset { google.protobuf.Duration utc_offset = 8; TimeZone time_zone = 9; } } message TimeZone { string id = 1; string version = 2; }",
+    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto" +
+    "3\"; package google.type; import \"google/protobuf/duration.proto\"; option go_pack" +
+    "age = \"google.golang.org/genproto/googleapis/type/datetime;datetime\"; option jav" +
+    "a_multiple_files = true; option java_outer_classname = \"DateTimeProto\"; option j" +
+    "ava_package = \"com.google.type\"; option objc_class_prefix = \"GTP\"; message DateT" +
+    "ime { int32 year = 1; int32 month = 2; int32 day = 3; int32 hours = 4; int32 min" +
+    "utes = 5; int32 seconds = 6; int32 nanos = 7; oneof time_offset { google.protobu" +
+    "f.Duration utc_offset = 8; TimeZone time_zone = 9; } } message TimeZone { string" +
+    " id = 1; string version = 2; }",
   'google/type/dayofweek.proto':
-    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto3\"; package google.type; option go_package = \"google.golang.org/genproto/googleapis/type/dayofweek;dayofweek\"; option java_multiple_files = true; option java_outer_classname = \"DayOfWeekProto\"; option java_package = \"com.google.type\"; option objc_class_prefix = \"GTP\"; enum DayOfWeek { DAY_OF_WEEK_UNSPECIFIED = 0; MONDAY = 1; TUESDAY = 2; WEDNESDAY = 3; THURSDAY = 4; FRIDAY = 5; SATURDAY = 6; SUNDAY = 7; }",
+    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto" +
+    "3\"; package google.type; option go_package = \"google.golang.org/genproto/googlea" +
+    "pis/type/dayofweek;dayofweek\"; option java_multiple_files = true; option java_ou" +
+    "ter_classname = \"DayOfWeekProto\"; option java_package = \"com.google.type\"; optio" +
+    "n objc_class_prefix = \"GTP\"; enum DayOfWeek { DAY_OF_WEEK_UNSPECIFIED = 0; MONDA" +
+    "Y = 1; TUESDAY = 2; WEDNESDAY = 3; THURSDAY = 4; FRIDAY = 5; SATURDAY = 6; SUNDA" +
+    "Y = 7; }",
   'google/type/decimal.proto':
-    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto3\"; package google.type; option go_package = \"google.golang.org/genproto/googleapis/type/decimal;decimal\"; option java_multiple_files = true; option java_outer_classname = \"DecimalProto\"; option java_package = \"com.google.type\"; option objc_class_prefix = \"GTP\"; message Decimal { string value = 1; }",
+    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto" +
+    "3\"; package google.type; option go_package = \"google.golang.org/genproto/googlea" +
+    "pis/type/decimal;decimal\"; option java_multiple_files = true; option java_outer_" +
+    "classname = \"DecimalProto\"; option java_package = \"com.google.type\"; option objc" +
+    "_class_prefix = \"GTP\"; message Decimal { string value = 1; }",
   'google/type/expr.proto':
-    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto3\"; package google.type; option go_package = \"google.golang.org/genproto/googleapis/type/expr;expr\"; option java_multiple_files = true; option java_outer_classname = \"ExprProto\"; option java_package = \"com.google.type\"; option objc_class_prefix = \"GTP\"; message Expr { string expression = 1; string title = 2; string description = 3; string location = 4; }",
+    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto" +
+    "3\"; package google.type; option go_package = \"google.golang.org/genproto/googlea" +
+    "pis/type/expr;expr\"; option java_multiple_files = true; option java_outer_classn" +
+    "ame = \"ExprProto\"; option java_package = \"com.google.type\"; option objc_class_pr" +
+    "efix = \"GTP\"; message Expr { string expression = 1; string title = 2; string des" +
+    "cription = 3; string location = 4; }",
   'google/type/fraction.proto':
-    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto3\"; package google.type; option go_package = \"google.golang.org/genproto/googleapis/type/fraction;fraction\"; option java_multiple_files = true; option java_outer_classname = \"FractionProto\"; option java_package = \"com.google.type\"; option objc_class_prefix = \"GTP\"; message Fraction { int64 numerator = 1; int64 denominator = 2; }",
+    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto" +
+    "3\"; package google.type; option go_package = \"google.golang.org/genproto/googlea" +
+    "pis/type/fraction;fraction\"; option java_multiple_files = true; option java_oute" +
+    "r_classname = \"FractionProto\"; option java_package = \"com.google.type\"; option o" +
+    "bjc_class_prefix = \"GTP\"; message Fraction { int64 numerator = 1; int64 denomina" +
+    "tor = 2; }",
   'google/type/interval.proto':
-    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto3\"; package google.type; import \"google/protobuf/timestamp.proto\"; option go_package = \"google.golang.org/genproto/googleapis/type/interval;interval\"; option java_multiple_files = true; option java_outer_classname = \"IntervalProto\"; option java_package = \"com.google.type\"; option objc_class_prefix = \"GTP\"; message Interval { google.protobuf.Timestamp start_time = 1; google.protobuf.Timestamp end_time = 2; }",
+    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto" +
+    "3\"; package google.type; import \"google/protobuf/timestamp.proto\"; option go_pac" +
+    "kage = \"google.golang.org/genproto/googleapis/type/interval;interval\"; option ja" +
+    "va_multiple_files = true; option java_outer_classname = \"IntervalProto\"; option " +
+    "java_package = \"com.google.type\"; option objc_class_prefix = \"GTP\"; message Inte" +
+    "rval { google.protobuf.Timestamp start_time = 1; google.protobuf.Timestamp end_t" +
+    "ime = 2; }",
   'google/type/latlng.proto':
-    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto3\"; package google.type; option go_package = \"google.golang.org/genproto/googleapis/type/latlng;latlng\"; option java_multiple_files = true; option java_outer_classname = \"LatLngProto\"; option java_package = \"com.google.type\"; option objc_class_prefix = \"GTP\"; message LatLng { double latitude = 1; double longitude = 2; }",
+    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto" +
+    "3\"; package google.type; option go_package = \"google.golang.org/genproto/googlea" +
+    "pis/type/latlng;latlng\"; option java_multiple_files = true; option java_outer_cl" +
+    "assname = \"LatLngProto\"; option java_package = \"com.google.type\"; option objc_cl" +
+    "ass_prefix = \"GTP\"; message LatLng { double latitude = 1; double longitude = 2; " +
+    "}",
   'google/type/localized_text.proto':
-    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto3\"; package google.type; option go_package = \"google.golang.org/genproto/googleapis/type/localized_text;localized_text\"; option java_multiple_files = true; option java_outer_classname = \"LocalizedTextProto\"; option java_package = \"com.google.type\"; option objc_class_prefix = \"GTP\"; message LocalizedText { string text = 1; string language_code = 2; }",
+    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto" +
+    "3\"; package google.type; option go_package = \"google.golang.org/genproto/googlea" +
+    "pis/type/localized_text;localized_text\"; option java_multiple_files = true; opti" +
+    "on java_outer_classname = \"LocalizedTextProto\"; option java_package = \"com.googl" +
+    "e.type\"; option objc_class_prefix = \"GTP\"; message LocalizedText { string text =" +
+    " 1; string language_code = 2; }",
   'google/type/money.proto':
-    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto3\"; package google.type; option go_package = \"google.golang.org/genproto/googleapis/type/money;money\"; option java_multiple_files = true; option java_outer_classname = \"MoneyProto\"; option java_package = \"com.google.type\"; option objc_class_prefix = \"GTP\"; message Money { string currency_code = 1; int64 units = 2; int32 nanos = 3; }",
+    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto" +
+    "3\"; package google.type; option go_package = \"google.golang.org/genproto/googlea" +
+    "pis/type/money;money\"; option java_multiple_files = true; option java_outer_clas" +
+    "sname = \"MoneyProto\"; option java_package = \"com.google.type\"; option objc_class" +
+    "_prefix = \"GTP\"; message Money { string currency_code = 1; int64 units = 2; int3" +
+    "2 nanos = 3; }",
   'google/type/month.proto':
-    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto3\"; package google.type; option go_package = \"google.golang.org/genproto/googleapis/type/month;month\"; option java_multiple_files = true; option java_outer_classname = \"MonthProto\"; option java_package = \"com.google.type\"; option objc_class_prefix = \"GTP\"; enum Month { MONTH_UNSPECIFIED = 0; JANUARY = 1; FEBRUARY = 2; MARCH = 3; APRIL = 4; MAY = 5; JUNE = 6; JULY = 7; AUGUST = 8; SEPTEMBER = 9; OCTOBER = 10; NOVEMBER = 11; DECEMBER = 12; }",
+    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto" +
+    "3\"; package google.type; option go_package = \"google.golang.org/genproto/googlea" +
+    "pis/type/month;month\"; option java_multiple_files = true; option java_outer_clas" +
+    "sname = \"MonthProto\"; option java_package = \"com.google.type\"; option objc_class" +
+    "_prefix = \"GTP\"; enum Month { MONTH_UNSPECIFIED = 0; JANUARY = 1; FEBRUARY = 2; " +
+    "MARCH = 3; APRIL = 4; MAY = 5; JUNE = 6; JULY = 7; AUGUST = 8; SEPTEMBER = 9; OC" +
+    "TOBER = 10; NOVEMBER = 11; DECEMBER = 12; }",
   'google/type/phone_number.proto':
-    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto3\"; package google.type; option go_package = \"google.golang.org/genproto/googleapis/type/phone_number;phone_number\"; option java_multiple_files = true; option java_outer_classname = \"PhoneNumberProto\"; option java_package = \"com.google.type\"; option objc_class_prefix = \"GTP\"; message PhoneNumber { message ShortCode { string region_code = 1; string number = 2; } oneof kind { string e164_number = 1; ShortCode short_code = 2; } string extension = 3; }",
+    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto" +
+    "3\"; package google.type; option go_package = \"google.golang.org/genproto/googlea" +
+    "pis/type/phone_number;phone_number\"; option java_multiple_files = true; option j" +
+    "ava_outer_classname = \"PhoneNumberProto\"; option java_package = \"com.google.type" +
+    "\"; option objc_class_prefix = \"GTP\"; message PhoneNumber { message ShortCode { s" +
+    "tring region_code = 1; string number = 2; } oneof kind { string e164_number = 1;" +
+    " ShortCode short_code = 2; } string extension = 3; }",
   'google/type/postal_address.proto':
-    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto3\"; package google.type; option go_package = \"google.golang.org/genproto/googleapis/type/postaladdress;postaladdress\"; option java_multiple_files = true; option java_outer_classname = \"PostalAddressProto\"; option java_package = \"com.google.type\"; option objc_class_prefix = \"GTP\"; message PostalAddress { int32 revision = 1; string region_code = 2; string language_code = 3; string postal_code = 4; string sorting_code = 5; string administrative_area = 6; string locality = 7; string sublocality = 8; repeated string address_lines = 9; repeated string recipients = 10; string organization = 11; }",
+    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto" +
+    "3\"; package google.type; option go_package = \"google.golang.org/genproto/googlea" +
+    "pis/type/postaladdress;postaladdress\"; option java_multiple_files = true; option" +
+    " java_outer_classname = \"PostalAddressProto\"; option java_package = \"com.google." +
+    "type\"; option objc_class_prefix = \"GTP\"; message PostalAddress { int32 revision " +
+    "= 1; string region_code = 2; string language_code = 3; string postal_code = 4; s" +
+    "tring sorting_code = 5; string administrative_area = 6; string locality = 7; str" +
+    "ing sublocality = 8; repeated string address_lines = 9; repeated string recipien" +
+    "ts = 10; string organization = 11; }",
   'google/type/quaternion.proto':
-    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto3\"; package google.type; option go_package = \"google.golang.org/genproto/googleapis/type/quaternion;quaternion\"; option java_multiple_files = true; option java_outer_classname = \"QuaternionProto\"; option java_package = \"com.google.type\"; option objc_class_prefix = \"GTP\"; message Quaternion { double x = 1; double y = 2; double z = 3; double w = 4; }",
+    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto" +
+    "3\"; package google.type; option go_package = \"google.golang.org/genproto/googlea" +
+    "pis/type/quaternion;quaternion\"; option java_multiple_files = true; option java_" +
+    "outer_classname = \"QuaternionProto\"; option java_package = \"com.google.type\"; op" +
+    "tion objc_class_prefix = \"GTP\"; message Quaternion { double x = 1; double y = 2;" +
+    " double z = 3; double w = 4; }",
   'google/type/timeofday.proto':
-    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto3\"; package google.type; option go_package = \"google.golang.org/genproto/googleapis/type/timeofday;timeofday\"; option java_multiple_files = true; option java_outer_classname = \"TimeOfDayProto\"; option java_package = \"com.google.type\"; option objc_class_prefix = \"GTP\"; message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 seconds = 3; int32 nanos = 4; }",
+    "// Copyright 2026 Google LLC SPDX-License-Identifier: Apache-2.0\nsyntax = \"proto" +
+    "3\"; package google.type; option go_package = \"google.golang.org/genproto/googlea" +
+    "pis/type/timeofday;timeofday\"; option java_multiple_files = true; option java_ou" +
+    "ter_classname = \"TimeOfDayProto\"; option java_package = \"com.google.type\"; optio" +
+    "n objc_class_prefix = \"GTP\"; message TimeOfDay { int32 hours = 1; int32 minutes " +
+    "= 2; int32 seconds = 3; int32 nanos = 4; }",
 }

@@ -1,0 +1,33 @@
+/** The options of the codecs of `odradek/schemas`. */
+import type { Reference } from './schema.ts'
+
+export interface CodecOptions {
+  /** A name such as `orders-value`. Without it, `topic` or `strategy` is needed. */
+  readonly subject?: string
+  readonly topic?: string
+  /** How the subject is named. The record name comes from `schema`, or from `message`. */
+  readonly strategy?: 'TopicNameStrategy' | 'RecordNameStrategy' | 'TopicRecordNameStrategy'
+  /** Whether the codec is for keys. The default is true if the subject ends in `-key`. */
+  readonly isKey?: boolean
+  /**
+   * The schema of the program's values. Without it or `version`, the values have every field of the
+   * subject's versions, in the form in which the field first appeared.
+   */
+  readonly schema?: string | object
+  /** The version of the subject to use as `schema`. */
+  readonly version?: number
+  readonly references?: readonly Reference[]
+  /** Whether to register `schema`. A codec with an unregistered schema can only decode. */
+  readonly register?: boolean
+}
+
+export interface ProtobufOptions extends CodecOptions {
+  /** The type of the values. The default is the first message of the (oldest) schema. */
+  readonly message?: string
+  /**
+   * How the topic's serializers number a nested message that follows a map field. Confluent's
+   * Python serializer counts the map's entry type, and its JavaScript serializer skips it. An error
+   * asks for this option if a record could otherwise be taken for another message.
+   */
+  readonly mapEntries?: 'counted' | 'skipped'
+}
