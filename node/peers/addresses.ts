@@ -1,6 +1,6 @@
 /** Addresses of the other nodes: voters from the settings, the rest from their registrations. */
 import type { VoterAddress } from '../../kafka/config/listeners.ts'
-import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
+import type { BrokerImage, MetadataImage } from '../../kafka/metadata/image/image.ts'
 import type { PeerAddress } from './link.ts'
 
 /**
@@ -14,13 +14,19 @@ export function peerAddresses(
 ): Map<number, PeerAddress> {
   const addresses = new Map<number, PeerAddress>()
   for (const broker of image.brokers.values()) {
-    for (const name of controllerListeners) {
-      const endpoint = broker.endpoints.find((one) => one.name === name)
-      if (endpoint === undefined) continue
-      addresses.set(broker.id, { host: endpoint.host, port: endpoint.port })
-      break
-    }
+    const address = registeredAddress(broker, controllerListeners)
+    if (address !== undefined) addresses.set(broker.id, address)
   }
   for (const { id, host, port } of voters) addresses.set(id, { host, port })
   return addresses
+}
+
+export function registeredAddress(
+  { endpoints }: BrokerImage,
+  controllerListeners: readonly string[],
+): PeerAddress | undefined {
+  const [endpoint] = controllerListeners.flatMap((name) =>
+    endpoints.filter((one) => one.name === name),
+  )
+  return endpoint && { host: endpoint.host, port: endpoint.port }
 }

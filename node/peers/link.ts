@@ -5,7 +5,8 @@
  *
  * A refused connection proves that the process has died, and so does a response from a newer
  * incarnation. A timeout proves nothing. If connections are refused while the node keeps sending,
- * its address is wrong: this is logged, and the node is treated as dead.
+ * its address is wrong. The link then tries the address that the calling process has registered, as
+ * after a replacement. If that fails too, this is logged, and the node is treated as dead.
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
@@ -25,10 +26,15 @@ export interface PeerAddress {
   readonly port: number
 }
 
+export const isSameAddress = (one: PeerAddress | undefined, other: PeerAddress): boolean =>
+  one?.host === other.host && one.port === other.port
+
 export interface LinkDeps {
   readonly clock: Clock
   readonly rpc: Rpc
   readonly self: SelfIdentity
+  /** Returns the address of this process, if it is the node's registered one. */
+  readonly registeredAddress?: (nodeId: number, incarnationId: string) => PeerAddress | undefined
 }
 
 export interface LinkEvents {
@@ -72,7 +78,11 @@ const laneOf = (method: string): Lane => (method.startsWith('replication/') ? 'b
 
 export class PeerLink {
   readonly nodeId: number
-  readonly address: PeerAddress
+  readonly configured: PeerAddress
+  /** The address at which the node responded last, or else the configured one. */
+  address: PeerAddress
+  /** The incarnation ID of the process that called this node last. */
+  callerId: string | undefined
   /** The process that responded last. */
   remote: RemoteNode | undefined
   isUp = false
@@ -87,6 +97,8 @@ export class PeerLink {
   readonly #channels = new Map<Lane, RpcPeer>()
   #pulse: RpcStream | undefined
   #probe: RpcPeer | undefined
+  /** Set while the registered address is tried, after `address` has failed with `error`. */
+  #detour: { readonly address: PeerAddress; readonly error: RpcError | undefined } | undefined
   #timer: Timer | undefined
   #attempts = 0
   #upAtMs = 0
@@ -102,7 +114,8 @@ export class PeerLink {
     this.#deps = deps
     this.#events = events
     this.nodeId = node.id
-    this.address = { host: node.host, port: node.port }
+    this.configured = { host: node.host, port: node.port }
+    this.address = this.configured
     this.#downAtMs = deps.clock.monotonicMs()
     this.#connect()
   }
@@ -229,6 +242,8 @@ export class PeerLink {
 
   #onConnected(remote: RemoteNode): void {
     this.#timer?.cancel()
+    this.address = this.#detour?.address ?? this.address
+    this.#detour = undefined
     const before = this.remote
     this.remote = remote
     this.isUp = true
@@ -263,7 +278,19 @@ export class PeerLink {
         return
       }
     }
-    this.#failed(error)
+    const detour = this.#detour
+    const address = detour === undefined ? this.#addressOfCaller() : undefined
+    this.#detour = address && { address, error }
+    if (address !== undefined) this.#connect()
+    else this.#failed(detour === undefined ? error : detour.error)
+  }
+
+  /** A process that has responded at `address` stays there, so it is not looked for elsewhere. */
+  #addressOfCaller(): PeerAddress | undefined {
+    const { callerId } = this
+    if (callerId === undefined || callerId === this.remote?.incarnationId) return undefined
+    const address = this.#deps.registeredAddress?.(this.nodeId, callerId)
+    return isSameAddress(address, this.address) ? undefined : address
   }
 
   #failed(error: RpcError | undefined): void {
@@ -298,7 +325,7 @@ export class PeerLink {
     const lane = laneOf(method)
     let channel = this.#channels.get(lane)
     if (channel === undefined) {
-      channel = this.#deps.rpc.peer(this.address)
+      channel = this.#deps.rpc.peer(this.#detour?.address ?? this.address)
       this.#channels.set(lane, channel)
     }
     return channel

@@ -24,7 +24,7 @@ import {
 } from '../../proto/methods.ts'
 import type { Message } from '../../raft/messages.ts'
 import { AddressDiscovery } from './address-discovery.ts'
-import { peerAddresses } from './addresses.ts'
+import { peerAddresses, registeredAddress } from './addresses.ts'
 import { callRoute } from './call-route.ts'
 import { ClusterTime } from './cluster-time.ts'
 import { Confirmation } from './confirmation.ts'
@@ -115,7 +115,14 @@ export class Mesh {
     const self = { ...deps.self, voterIds: deps.voters.map(({ id }) => id) }
     this.#startedAtMs = clock.monotonicMs()
     this.#confirmation = new Confirmation(self.nodeId, () => this.#membership?.quorum)
-    this.peers = new Peers({ clock, logger, rpc, self })
+    this.peers = new Peers({
+      ...{ clock, logger, rpc, self },
+      registeredAddress: (id, incarnationId) => {
+        const broker = this.#membership?.quorum.image.brokers.get(id)
+        if (broker?.incarnationId !== incarnationId) return undefined
+        return registeredAddress(broker, deps.controllerListeners)
+      },
+    })
     this.time = new ClusterTime({
       clock,
       logger,

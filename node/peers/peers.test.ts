@@ -270,6 +270,20 @@ function deathTests(scene: () => Scene): void {
 }
 
 function refusalTests(scene: () => Scene): void {
+  it('finds a replacement at its registered address, and detects its death there', async () => {
+    const { stage } = scene()
+    const first = scene().node(1)
+    const port = stage.isSimulated ? scene().node(3).address.port + 1 : 0
+    await scene().node(3).end()
+    const again = await scene().replace(2, { id: 3, life: 2, port })
+    first.registered.set('3.2', again.address)
+    again.peers.setNodes(new Map([[1, first.address]]))
+    await stage.until(() => first.peers.runningAs(3) === '3.2')
+    assert.deepEqual(first.peers.states().at(-1)?.address, again.address)
+    await again.end()
+    await stage.until(() => first.peers.isDead(3))
+  })
+
   it('rejects a node of another cluster, and both sides log why', async () => {
     const { stage } = scene()
     const first = scene().node(1)

@@ -14,11 +14,17 @@ import {
   type RpcStreamHandler,
 } from '../../base/rpc.ts'
 import { type RemoteNode, type SelfIdentity, voterMismatch } from './hello.ts'
-import { type LinkEvents, type PeerAddress, PeerLink } from './link.ts'
+import {
+  isSameAddress,
+  type LinkDeps,
+  type LinkEvents,
+  type PeerAddress,
+  PeerLink,
+} from './link.ts'
 import { RpcProbe } from './rpc-probe.ts'
 import { DUPLICATE_ID, REJECTED, ThrottledWarnings, UNREACHABLE } from './throttled-warnings.ts'
 
-export interface PeersDeps {
+export interface PeersDeps extends Pick<LinkDeps, 'registeredAddress'> {
   readonly clock: Clock
   readonly logger: Logger
   readonly rpc: Rpc
@@ -87,8 +93,7 @@ export class Peers {
   setNodes(addresses: ReadonlyMap<number, PeerAddress>): void {
     if (this.#isClosed) return
     for (const [nodeId, link] of [...this.#links]) {
-      const address = addresses.get(nodeId)
-      if (address?.host === link.address.host && address.port === link.address.port) continue
+      if (isSameAddress(addresses.get(nodeId), link.configured)) continue
       this.#links.delete(nodeId)
       link.close()
       if (link.remote !== undefined) for (const run of this.#downListeners) run(nodeId)
@@ -182,7 +187,9 @@ export class Peers {
    */
   heardFrom({ nodeId, incarnationId }: RemoteNode): void {
     const link = this.#links.get(nodeId)
-    if (link?.isUp !== true) link?.reconnectNow()
+    if (link === undefined) return
+    link.callerId = incarnationId
+    if (!link.isUp) link.reconnectNow()
     else if (link.remote?.incarnationId !== incarnationId) link.suspect(incarnationId)
   }
 

@@ -70,16 +70,19 @@ export async function expectQuorumLost(
 async function statusesOf(node: StoppedNode): Promise<Map<number, StatusResponse>> {
   const { settings, stored } = node
   const listeners = settings.list('controller.listener.names')
-  const addresses = peerAddresses(settings.voters, stored.image, listeners)
-  addresses.delete(settings.nodeId)
+  // A voter that has been replaced runs at its registered address, not at the configured one.
+  const addresses = [settings.voters, []]
+    .flatMap((voters) => [...peerAddresses(voters, stored.image, listeners)])
+    .filter(([id]) => id !== settings.nodeId)
   const statuses = new Map<number, StatusResponse>()
-  if (addresses.size === 0) return statuses
+  if (addresses.length === 0) return statuses
   const { rpc } = transportsOf(settings, SILENT)
   const ask = async ([id, address]: [number, PeerAddress]) => {
     const status = (await isListening(address)) ? await statusAt(rpc, address, node) : undefined
-    if (status?.hello && status.hello.clusterId === node.clusterId) statuses.set(id, status)
+    if (status?.hello?.nodeId === id && status.hello.clusterId === node.clusterId)
+      statuses.set(id, status)
   }
-  await Promise.all([...addresses].map(ask))
+  await Promise.all(addresses.map(ask))
   return statuses
 }
 

@@ -90,6 +90,8 @@ export class StageNode {
   readonly downs: number[] = []
   /** If empty, voter lists are not compared. */
   readonly voterIds: number[] = []
+  /** The registered addresses, by incarnation ID. */
+  readonly registered = new Map<string, PeerAddress>()
   clusterId: string | undefined
   server: RpcServer | undefined
 
@@ -105,7 +107,8 @@ export class StageNode {
       voterIds: this.voterIds,
     }
     const { clock, rpc, logger } = this.place
-    this.peers = new Peers({ clock, rpc, logger, self: this.self })
+    const registeredAddress = (_: number, id: string) => this.registered.get(id)
+    this.peers = new Peers({ clock, rpc, logger, self: this.self, registeredAddress })
     this.service = new PeerServer({
       clock,
       logger,
