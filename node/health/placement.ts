@@ -4,6 +4,7 @@
  */
 
 import type { Clock } from '../../base/clock.ts'
+import { groupBy } from '../../base/group-by.ts'
 import { Slices } from '../../base/slices.ts'
 import { replicationFactorOf } from '../../base/wire/replication-factor.ts'
 import { isInternalTopic } from '../../base/wire/topic-names.ts'
@@ -12,6 +13,7 @@ import { ClusterRules } from '../../kafka/metadata/partitions/cluster-rules.ts'
 import { placementNodes } from '../../kafka/metadata/placement/cluster-layout.ts'
 import type { PlacementNode } from '../../kafka/metadata/placement/layout.ts'
 import type { Steps } from '../../kafka/metadata/placement/spread.ts'
+import { planVoters } from '../../kafka/metadata/placement/voters.ts'
 import type { MetadataQuorum } from '../../kafka/metadata/quorum/quorum.ts'
 import { hasReplicas } from '../../kafka/metadata/rebalance/decisions.ts'
 import {
@@ -78,6 +80,7 @@ export class PlacementReview {
     const voterIds = quorum.voters.map((voter) => voter.nodeId)
     return [
       ...voterWarnings(nodes, voterIds),
+      ...crowdedVoterWarnings(nodes, voterIds),
       ...this.#replication.warnings,
       ...unevenWarnings(this.#plan),
       ...(isRebalancing ? [] : leavingWarnings(image, nodes, voterIds)),
@@ -122,6 +125,26 @@ function voterWarnings(nodes: readonly PlacementNode[], voterIds: readonly numbe
       action: `Run \`odradek node add ${added.join(' ')}\`.`,
     },
   ]
+}
+
+/** Warns if the quorum depends on one rack or host, and a rebalance would spread the voters. */
+function crowdedVoterWarnings(nodes: readonly PlacementNode[], voters: number[]): Warning[] {
+  const planned = planVoters(nodes, { voters, count: voters.length, mayExchange: true })
+  if (voters.length < VOTERS_MIN || planned.every((id) => voters.includes(id))) return []
+  const hasRacks = nodes.some(({ rack }) => rack !== nodes[0]!.rack)
+  const placeOf = ({ rack, host }: PlacementNode) => (hasRacks ? `rack ${rack}` : `host ${host}`)
+  const voting = nodes.filter(({ id }) => voters.includes(id))
+  return [...groupBy(voting, placeOf)]
+    .filter(([, members]) => 2 * members.length >= voters.length)
+    .slice(0, 1)
+    .map(([place, members]) => ({
+      kind: 'single-point-of-failure',
+      resource: 'quorum',
+      evidence:
+        `The voters ${members.map(({ id }) => id).join(', ')} share ${place}, so the cluster ` +
+        'stops if it fails.',
+      action: 'Run `odradek cluster rebalance`.',
+    }))
 }
 
 /** Finds the topics that accept no writes after one failure, although more replicas would. */
@@ -205,7 +228,7 @@ function leavingWarnings(
     })
 }
 
-function listOf(names: readonly string[]): string {
+export function listOf(names: readonly string[]): string {
   const more = names.length > LISTED_MAX ? ` and ${names.length - LISTED_MAX} more` : ''
   return `${names.slice(0, LISTED_MAX).join(', ')}${more}`
 }

@@ -63,7 +63,15 @@ export const planResponse = struct(
     omittedCount: int32(),
     /** The partitions that stay on a leaving node because every other node has a replica. */
     stuck: array({ topic: string(), partitions: array(int32()) }),
-    nodes: array({ nodeId: int32(), rack: string(), state: string(), before: load, after: load }),
+    nodes: array({
+      nodeId: int32(),
+      rack: string(),
+      state: string(),
+      before: load,
+      after: load,
+      /** Empty if the controller's release does not report it. */
+      host: string({ tag: 0 }),
+    }),
   },
   { tag: PLAN_TAG },
 )

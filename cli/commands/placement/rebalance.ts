@@ -1,9 +1,11 @@
 /**
  * odradek cluster rebalance, and the steps that it shares with the commands that resize a cluster.
  */
+
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import type { RebalancePlan, RebalanceStatus } from '../../../base/wire/messages/rebalance.ts'
+import { planVoters } from '../../../kafka/metadata/placement/voters.ts'
 import {
   cancelRebalance,
   DEFAULT_THROTTLE_RATE,
@@ -25,6 +27,7 @@ import { ask } from '../../confirm.ts'
 import { type Format, printStatus } from '../../output.ts'
 import { counted, printPlan } from './plan-output.ts'
 import { followRebalance, keyOf } from './progress.ts'
+import { changeVoters, nodesOf, voterIdsOf, without } from './voter.ts'
 
 const DEFAULT_THROTTLE = `${DEFAULT_THROTTLE_RATE / 1_000_000}MB`
 const UNITS = ['', 'k', 'm', 'g']
@@ -81,9 +84,18 @@ async function cancel(cluster: Cluster, { dryRun }: MoveOptions): Promise<void> 
 export async function rebalance(cluster: Cluster, format: Format, options: MoveOptions) {
   const goal = rebalanceGoal([], options)
   const moves = await Moves.plan(cluster, format, goal, options, goal.replicationFactor === 0)
-  if (moves.count === 0 && !moves.isInProgress) return printStatus('the cluster is balanced')
+  const voters = await voterIdsOf(cluster)
+  const nodes = moves.plan.obstacle === '' ? nodesOf(moves.plan) : []
+  const after = planVoters(nodes, { voters, count: voters.length, mayExchange: true })
+  const promoted = without(after, voters)
+  const hasMoves = moves.count > 0 || moves.isInProgress
+  if (promoted.length > 0) printStatus(`the voters become ${after.join(', ')}`)
+  else if (!hasMoves) return printStatus('the cluster is balanced')
   if (options.dryRun === true) return
   if (moves.addsMoves) await ask(`make ${counted(moves.count, 'move')}?`, options.yes === true)
+  else if (promoted.length > 0) await ask('change the voters?', options.yes === true)
+  await changeVoters(cluster, promoted, without(voters, after))
+  if (!hasMoves) return
   await moves.start()
   await moves.finish()
 }

@@ -1,16 +1,18 @@
 /** odradek node add|remove|empty */
+
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import type { RebalancePlan } from '../../../base/wire/messages/rebalance.ts'
+import { planVoters, type VoterGoal } from '../../../kafka/metadata/placement/voters.ts'
 import {
   type Goal,
   planRebalance,
   rebalanceStatus,
+  tryPlanning,
 } from '../../../libraries/client/admin/rebalance.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { registeredNodes } from '../../client/brokers.ts'
-import { quorumOf } from '../../client/quorum.ts'
 import { EXIT, int32, type SharedOptions, withCluster } from '../../client/session.ts'
 import { ask } from '../../confirm.ts'
 import { type Format, printStatus } from '../../output.ts'
@@ -23,7 +25,7 @@ import {
   withReplicationFactor,
 } from './rebalance.ts'
 import { unregister } from './unregister.ts'
-import { changeVoters } from './voter.ts'
+import { changeVoters, nodesOf, voterIdsOf, without } from './voter.ts'
 
 /** The smallest quorum that survives a failure. */
 const VOTERS_MIN = 3
@@ -67,16 +69,19 @@ export async function addNodes(
   await whenRunning(cluster, ids)
   const moves = await Moves.plan(cluster, format, rebalanceGoal(ids, options), options)
   const voters = await voterIdsOf(cluster)
-  const candidates = ids.filter((id) => !voters.includes(id))
-  const missing = VOTERS_MIN - voters.length
-  const others = rankedCandidates(moves.plan, voters, candidates)
+  const nodes = nodesOf(moves.plan)
+  const goal = { voters, preferred: ids, mayExchange: true }
+  const grown = planVoters(nodes, { ...goal, count: VOTERS_MIN })
   // A quorum grows to three or not at all, because two voters stop if either of them fails.
-  const needed = missing > 0 && others.length >= missing ? others.slice(0, missing) : []
-  const promoted = options.voter === true ? candidates : needed
-  if (promoted.length > 0) printStatus(`new voters: ${promoted.join(', ')}`)
+  const needed = grown.length >= VOTERS_MIN ? grown : voters
+  const after = options.voter === true ? [...new Set([...voters, ...ids])] : needed
+  const promoted = without(after, voters)
+  const demoted = without(voters, after)
+  const instead = demoted.length > 0 ? `, instead of ${demoted.join(', ')}` : ''
+  if (promoted.length > 0) printStatus(`new voters: ${promoted.join(', ')}${instead}`)
   if (options.dryRun === true) return
   await ask(`add ${nodesText(ids)}?`, options.yes === true)
-  await changeVoters(cluster, promoted, [])
+  await changeVoters(cluster, promoted, demoted)
   await moves.start()
   await moves.finish()
   printStatus(`added ${nodesText(ids)}`)
@@ -90,19 +95,18 @@ export async function removeNodes(
 ): Promise<void> {
   await expectRegistered(cluster, ids)
   const plan = () => Moves.plan(cluster, format, emptyGoal(ids), { ...options, wait: true })
-  let moves = await plan()
-  expectEmptied(moves.plan, ids)
   const voters = await voterIdsOf(cluster)
   const demoted = voters.filter((id) => ids.includes(id))
-  const staying = voters.filter((id) => !ids.includes(id))
+  const staying = without(voters, ids)
   // Removed voters are replaced, except that an even quorum shrinks to the odd number below.
-  const wanted =
+  const count =
     voters.length % 2 === 0 && voters.length > VOTERS_MIN ? voters.length - 1 : voters.length
-  const promoted = rankedCandidates(moves.plan, staying, []).slice(
-    0,
-    Math.max(0, wanted - staying.length),
-  )
-  const after = [...staying, ...promoted].sort((a, b) => a - b)
+  const goal = { voters: staying, count }
+  if (staying.length < count && options.dryRun !== true) await awaitSaferVoters(cluster, ids, goal)
+  let moves = await plan()
+  expectEmptied(moves.plan, ids)
+  const after = planVoters(nodesOf(moves.plan), goal)
+  const promoted = without(after, staying)
   if (after.length === 0) throw new UserError('no running node would be left as a voter')
   if (demoted.length > 0) {
     await expectMajorityRunning(cluster, after)
@@ -156,30 +160,20 @@ const emptyGoal = (leavingNodes: readonly number[]): Goal => ({
 const nodesText = (ids: readonly number[]): string =>
   `node${ids.length === 1 ? '' : 's'} ${ids.join(', ')}`
 
-const voterIdsOf = async (cluster: Cluster): Promise<number[]> =>
-  (await quorumOf(cluster)).currentVoters.map(({ replicaId }) => replicaId)
-
-/** Orders the running nodes that could vote: `preferred` first, then those in a new rack. */
-function rankedCandidates(
-  { nodes }: RebalancePlan,
-  voters: readonly number[],
-  preferred: readonly number[],
-): number[] {
-  const racks = new Set(
-    nodes.filter(({ nodeId }) => voters.includes(nodeId)).map(({ rack }) => rack),
-  )
-  const rank = ({ nodeId, rack }: (typeof nodes)[number]) =>
-    Number(!preferred.includes(nodeId)) * 2 + Number(racks.has(rack))
-  const left = nodes.filter(
-    ({ nodeId, state }) => ['available', 'dedicated'].includes(state) && !voters.includes(nodeId),
-  )
-  const ranked: number[] = []
-  while (left.length > 0) {
-    const [best] = left.sort((a, b) => rank(a) - rank(b) || a.nodeId - b.nodeId).splice(0, 1)
-    racks.add(best!.rack)
-    ranked.push(best!.nodeId)
-  }
-  return ranked
+/** Waits for the nodes that would make the safest voters, in case they are only restarting. */
+async function awaitSaferVoters(cluster: Cluster, leaving: readonly number[], goal: VoterGoal) {
+  const nodes = nodesOf(await tryPlanning(remoteRequests(cluster), emptyGoal(leaving)))
+  const possible = planVoters(nodes, goal)
+  const allRunning = nodes.map((node) => ({
+    ...node,
+    state: node.state === 'down' ? 'available' : node.state,
+  }))
+  const absent = without(planVoters(allRunning, { ...goal, preferred: possible }), possible)
+  // A quorum that has too few running candidates shrinks, which the command then says.
+  if (absent.length === 0 || possible.length < goal.count) return
+  printStatus(`waiting for ${nodesText(absent)}, to keep the voters in separate racks or hosts`)
+  if ((await absentAfterWaiting(cluster, absent)) === undefined) return
+  printStatus('giving up; run `odradek cluster rebalance` once all nodes are running')
 }
 
 function expectEmptied({ stuck }: RebalancePlan, ids: readonly number[]): void {
@@ -215,15 +209,19 @@ async function expectRegistered(cluster: Cluster, ids: readonly number[]): Promi
 
 /** A node that has just been started may not have registered yet. */
 async function whenRunning(cluster: Cluster, ids: readonly number[]): Promise<void> {
+  const absent = await absentAfterWaiting(cluster, ids)
+  if (absent === undefined) return
+  const advice = "start it with the cluster's controller.quorum.voters, and check its log"
+  throw new UserError(`node ${absent} has not joined the cluster; ${advice}`, EXIT.notFound)
+}
+
+/** Returns a node that is still not running after the client's timeout, if there is one. */
+async function absentAfterWaiting(cluster: Cluster, ids: readonly number[]) {
   const deadlineMs = cluster.clock.monotonicMs() + cluster.options.timeoutMs
   for (;;) {
     const running = (await registeredNodes(cluster)).filter(({ isFenced }) => !isFenced)
     const absent = ids.find((id) => running.every((node) => node.id !== id))
-    if (absent === undefined) return
-    if (cluster.clock.monotonicMs() >= deadlineMs) {
-      const advice = "start it with the cluster's controller.quorum.voters, and check its log"
-      throw new UserError(`node ${absent} has not joined the cluster; ${advice}`, EXIT.notFound)
-    }
+    if (absent === undefined || cluster.clock.monotonicMs() >= deadlineMs) return absent
     await cluster.pause(POLL_MS)
   }
 }

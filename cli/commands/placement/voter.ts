@@ -4,6 +4,8 @@ import type { Command } from 'commander'
 import { hostPort } from '../../../base/address.ts'
 import { UserError } from '../../../base/errors.ts'
 import { DUPLICATE_VOTER, INVALID_REQUEST, VOTER_NOT_FOUND } from '../../../base/wire/errors.ts'
+import type { RebalancePlan } from '../../../base/wire/messages/rebalance.ts'
+import type { NodeState, PlacementNode } from '../../../kafka/metadata/placement/layout.ts'
 import { addVoter, removeVoter } from '../../../libraries/client/admin/nodes.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
@@ -55,6 +57,15 @@ async function demote(cluster: Cluster, id: number): Promise<void> {
   }
   await changeVoters(cluster, [], [id])
 }
+
+export const voterIdsOf = async (cluster: Cluster): Promise<number[]> =>
+  (await quorumOf(cluster)).currentVoters.map(({ replicaId }) => replicaId)
+
+export const without = (ids: readonly number[], others: readonly number[]): number[] =>
+  ids.filter((id) => !others.includes(id))
+
+export const nodesOf = ({ nodes }: RebalancePlan): PlacementNode[] =>
+  nodes.map(({ nodeId: id, rack, host, state }) => ({ id, rack, host, state: state as NodeState }))
 
 /** Adds and then removes voters, one at a time, and prints the resulting setting. */
 export async function changeVoters(

@@ -188,8 +188,9 @@ class Summary {
   constructor(image: MetadataImage, nodes: readonly PlacementNode[]) {
     this.#image = image
     const none = (): Load => ({ replicas: 0, leaders: 0, sizeBytes: 0 })
-    for (const { id, rack, state } of nodes) {
-      this.loads.set(id, { nodeId: id, rack: rack ?? '', state, before: none(), after: none() })
+    for (const { id, rack, host, state } of nodes) {
+      const place = { rack: rack ?? '', host: host ?? '' }
+      this.loads.set(id, { nodeId: id, ...place, state, before: none(), after: none() })
     }
   }
 
