@@ -43,7 +43,14 @@ export interface Target {
   readonly partition: number
 }
 
+export interface OffsetRange {
+  readonly first: number
+  readonly last: number
+}
+
 export interface Selection {
+  /** The ascending offsets of records that the target already has. */
+  readonly present?: readonly OffsetRange[]
   /** Also send the records of transactions whose outcome is not in the log. */
   readonly includeUndecided?: boolean
 }
@@ -64,7 +71,7 @@ export class StoredLog {
   /** Corruption found so far. Each pass over the records finds the same again. */
   readonly #problems = new Set<string>()
   /** Numbers of records that the last pass left out, by reason. */
-  #skipped = { deleted: 0, aborted: 0, undecided: 0 }
+  #skipped = { deleted: 0, aborted: 0, undecided: 0, present: 0 }
 
   /** Throws UserError if the folder is not a readable partition directory. */
   constructor(folder: string, selection: Selection = {}) {
@@ -83,8 +90,10 @@ export class StoredLog {
 
   /** Yields the records in log order. Corrupt data is skipped, and listed in `notes`. */
   *records(): Generator<LogRecord> {
-    const skipped = { deleted: 0, aborted: 0, undecided: 0 }
+    const skipped = { deleted: 0, aborted: 0, undecided: 0, present: 0 }
     this.#skipped = skipped
+    const { present = [] } = this.#selection
+    let next = 0
     for (const { bytes: batch, outcome } of withOutcomes(() => this.#batches())) {
       const { recordCount, baseOffset, lastOffset } = readBatchHeader(batch, 0)
       if (lastOffset < this.#startOffset) {
@@ -97,8 +106,10 @@ export class StoredLog {
       }
       try {
         for (const record of decodeBatch(batch)) {
-          if (record.offset >= this.#startOffset) yield record
-          else skipped.deleted++
+          while (next < present.length && present[next]!.last < record.offset) next++
+          if (record.offset < this.#startOffset) skipped.deleted++
+          else if (next < present.length && present[next]!.first <= record.offset) skipped.present++
+          else yield record
         }
       } catch (error) {
         if (!(error instanceof CorruptionError)) throw error
@@ -116,8 +127,9 @@ export class StoredLog {
 
   /** Describes what the last complete pass over the records has left out. */
   notes(): string[] {
-    const { deleted, aborted, undecided } = this.#skipped
+    const { deleted, aborted, undecided, present } = this.#skipped
     const notes: string[] = []
+    if (present > 0) notes.push(`Skipped ${present} records that the partition already has`)
     if (deleted > 0) notes.push(`Skipped ${deleted} deleted records below the log start offset`)
     if (aborted > 0) notes.push(`Skipped ${aborted} records of aborted transactions`)
     if (undecided > 0) {

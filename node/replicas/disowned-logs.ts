@@ -3,8 +3,9 @@
  * reassigned replicas, and those of deleted topics.
  *
  * Invariants: a reassigned log is deleted only when all new replicas are in sync and their leader
- * has committed its records. The log of an unknown topic is deleted only if the metadata records
- * the topic's deletion. Otherwise the metadata may be older than the log, so the log is kept.
+ * has committed its records, except for those that are in quarantine. The log of an unknown topic
+ * is deleted only if the metadata records the topic's deletion. Otherwise the metadata may be older
+ * than the log, so the log is kept.
  */
 
 import { Backoff } from '../../base/backoff.ts'
@@ -18,7 +19,9 @@ import {
   type PartitionImage,
   topicById,
 } from '../../kafka/metadata/image/image.ts'
+import { divergenceOffset } from '../../replication/follower/truncation.ts'
 import type { PartitionLog } from '../../storage/log/partition-log.ts'
+import { ignoreStorageError } from '../../storage/log/shortage.ts'
 import type { ListedLog, LogStore } from '../../storage/log/store/store.ts'
 import { endOfLog, type LogEnd, type LogEndQuery, NO_LOG } from './log-ends.ts'
 
@@ -60,6 +63,8 @@ interface KeptLog extends Departure {
   /** The leader epoch of the record before `endOffset`. */
   readonly epoch: number
   readonly sinceMs: number
+  /** The leader is known to lack the records from `endOffset` on. */
+  readonly hasDiverged?: boolean
   hasWarned: boolean
 }
 
@@ -238,40 +243,70 @@ export class DisownedLogs {
   }
 
   async #askOne(leaderId: number, logs: readonly KeptLog[]): Promise<void> {
-    const { logger } = this.#deps
     const ends = await this.#deps.ask(leaderId, logs)
     for (const [at, kept] of logs.entries()) {
-      const { topic, topicId, partition, endOffset } = kept
+      const { topic, topicId, partition } = kept
       if (this.#deps.isClosed()) return
-      // In the meantime, the partition may have returned to this node or been deleted.
-      if (this.#kept.get(keyOf(topicId, partition)) !== kept) continue
+      if (!this.#isCurrent(kept)) continue
       const image = this.#imageOf(kept)
       const end = ends?.[at]
       if (image === undefined || end === undefined || !isStable(image)) continue
       const coverage = compare(kept, end, image.leaderEpoch)
-      if (coverage === 'unknown') continue
-      this.#kept.delete(keyOf(topicId, partition))
-      if (coverage === 'covered') {
-        logger.debug('Deleting a reassigned log whose records the new replicas have', {
-          event: 'replica.reassigned_log_deleted',
-          topic,
-          partition,
-        })
-        await this.#remove(topic, partition)
+      if (coverage === 'unknown' || (coverage === 'lacking' && this.#stepBack(kept, end))) continue
+      if (coverage === 'lacking' || kept.hasDiverged === true) {
+        await this.#quarantineLacked(kept, leaderId, coverage === 'covered')
         continue
       }
-      const message =
-        'Quarantining a reassigned log (*-stray) with records that the new leader is ' +
-        'missing; see odradek topic restore'
-      logger.error(message, {
-        event: 'replica.reassigned_log_quarantined',
+      this.#kept.delete(keyOf(topicId, partition))
+      this.#deps.logger.debug('Deleting a reassigned log whose records the new replicas have', {
+        event: 'replica.reassigned_log_deleted',
         topic,
         partition,
-        endOffset,
-        leader: leaderId,
       })
-      await this.#awaitRemoval(topic, partition, this.#deps.store.quarantine(topic, partition))
+      await this.#remove(topic, partition)
     }
+  }
+
+  /** False if the partition has returned to this node or been deleted in the meantime. */
+  #isCurrent(kept: KeptLog): boolean {
+    return this.#kept.get(keyOf(kept.topicId, kept.partition)) === kept
+  }
+
+  /** Goes on with the part that the leader may have. Returns false if there is none. */
+  #stepBack(kept: KeptLog, leader: LogEnd): boolean {
+    const log = this.keptLog(kept.topicId, kept.partition)
+    const endOffset = log === undefined ? 0 : divergenceOffset(log, leader)
+    if (!log || endOffset <= log.logStartOffset || endOffset >= kept.endOffset) return false
+    const shorter = { endOffset, epoch: log.epochForOffset(endOffset - 1), hasDiverged: true }
+    this.#kept.set(keyOf(kept.topicId, kept.partition), { ...kept, ...shorter })
+    this.#backoff.reset()
+    return true
+  }
+
+  /** Copies the end that the leader lacks. If that is impossible, the whole log is renamed. */
+  async #quarantineLacked(kept: KeptLog, leader: number, hasPrefix: boolean): Promise<void> {
+    const { topic, topicId, partition, endOffset } = kept
+    const { store, logger, isClosed } = this.#deps
+    const log = this.keptLog(topicId, partition)
+    const isWanted = () => this.#isCurrent(kept) && !isClosed()
+    const copy = hasPrefix
+      ? await log?.upkeep.copyToQuarantine(endOffset, isWanted).catch(ignoreStorageError)
+      : undefined
+    if (!isWanted()) return
+    this.#kept.delete(keyOf(topicId, partition))
+    const message =
+      'Quarantining the records of a reassigned log (*-stray) that the new leader is missing; ' +
+      'see odradek topic restore'
+    logger.error(message, {
+      event: 'replica.reassigned_log_quarantined',
+      topic,
+      partition,
+      offset: copy?.fromOffset ?? log?.logStartOffset,
+      endOffset: log?.logEndOffset,
+      leader,
+    })
+    if (copy !== undefined) await this.#remove(topic, partition)
+    else await this.#awaitRemoval(topic, partition, store.quarantine(topic, partition))
   }
 
   #imageOf({ topicId, partition }: KeptLog): PartitionImage | undefined {

@@ -309,7 +309,9 @@ describe('node/replicas/partitions', () => {
       await fixture.start()
       await fixture.register(5)
       await fixture.apply(topicRecord('t', T), partitionRecord(T, 0, { ...three, leader: 2 }))
-      fill(fixture.partitions.find('t', 0)!.log, 5)
+      const { log } = fixture.partitions.find('t', 0)!
+      fill(log, 5)
+      log.write()
       await fixture.apply(partitionChangeRecord(T, 0, change))
       assert.equal(fixture.partitions.find('t', 0), undefined)
       return fixture
@@ -354,13 +356,19 @@ describe('node/replicas/partitions', () => {
       await fixture.stop()
     })
 
-    it('is quarantined if the new leader is missing some of its records', async () => {
-      const fixture = await moved(22)
-      fixture.ends.set(2, leading(3, 3))
-      await fixture.world.runFor(1000)
-      assert.deepEqual([fixture.logs, fixture.strays], [[], ['t-0']])
-      await fixture.stop()
-    })
+    for (const endOffset of [3, 0]) {
+      it(`is quarantined from offset ${endOffset}, where the new leader's log ends`, async () => {
+        const fixture = await moved(22)
+        fixture.ends.set(2, leading(endOffset, endOffset))
+        await fixture.world.runFor(1000)
+        assert.deepEqual([fixture.logs, fixture.strays], [[], ['t-0']])
+        const { disk } = fixture.world.host('n1').world
+        const folder = disk.list('data').find(({ name }) => name.endsWith('-stray'))!.name
+        const segment = disk.list(`data/${folder}`).find(({ name }) => name.endsWith('.log'))!
+        assert.equal(Number.parseInt(segment.name, 10), endOffset)
+        await fixture.stop()
+      })
+    }
 
     it('is reused when the replica is assigned back', async () => {
       const fixture = await moved(23)

@@ -3,11 +3,13 @@
  *
  * Invariant: leader epochs decide where to truncate (KIP-101, KIP-279), never the high watermark.
  */
+
 import { assert } from '../../base/assert.ts'
 import { baseOffsetAt, lastOffsetDeltaAt, RECORDS_AT } from '../../base/wire/batch/batch-layout.ts'
 import type { Partition } from '../partition.ts'
 import type { FollowLink } from '../role.ts'
 import type { Subscribe } from '../stream/messages.ts'
+import { divergenceOffset } from './truncation.ts'
 
 /** The methods of `Fetcher` that a followed partition calls. */
 export interface FollowerStream {
@@ -104,9 +106,7 @@ export class Followed implements FollowLink {
    * offset in the leader's log.
    */
   onDiverged(epoch: number, endOffset: number): void {
-    const { log } = this.partition
-    const own = log.endOffsetForEpoch(epoch)
-    const target = own.epoch < 0 ? log.logStartOffset : Math.min(own.endOffset, endOffset)
+    const target = divergenceOffset(this.partition.log, { epoch, endOffset })
     // Mutation test: truncate-to-watermark
     this.#truncate(() => this.partition.end.cut(target))
   }

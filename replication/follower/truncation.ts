@@ -9,6 +9,7 @@
 
 import { assert } from '../../base/assert.ts'
 import { StorageError } from '../../base/errors.ts'
+import type { PartitionLog } from '../../storage/log/partition-log.ts'
 import { ignoreStorageError } from '../../storage/log/shortage.ts'
 import { checkLeader } from '../repair/donors.ts'
 import type { Replica, ReplicaDeps } from '../role.ts'
@@ -21,6 +22,19 @@ interface Truncated extends Replica {
   /** Called after the last pending truncation, so that a deferred role change can proceed. */
   onEndChanged(): void
   onStorageFailed(error: unknown): void
+}
+
+/**
+ * Returns the offset from which the leader lacks this log's records. `leader` is the end, in the
+ * leader's log, of its largest epoch that does not exceed the epoch that it was asked about. The
+ * logs may diverge even earlier, so the caller then asks about the epoch before the result.
+ */
+export function divergenceOffset(
+  log: PartitionLog,
+  leader: { readonly epoch: number; readonly endOffset: number },
+): number {
+  const own = log.endOffsetForEpoch(leader.epoch)
+  return own.epoch < 0 ? log.logStartOffset : Math.min(own.endOffset, leader.endOffset)
 }
 
 export class LogEnd {
@@ -69,8 +83,10 @@ export class LogEnd {
     if (refetches && !((await checkLeader(owner, this.#deps, from)) === 'intact' && isStill())) {
       return false
     }
+    const copiedFrom = isAllOutdated ? await this.#lackedFrom(offset) : from
+    if (isAllOutdated && !isStill()) return false
     // Mutation test: truncate-without-objection
-    if (isCommitted && !(await this.#objection.allowsCut(from))) return false
+    if (isCommitted && !(await this.#objection.allowsCut(copiedFrom))) return false
     // No follower could fetch past a hole, so the records after it may exist only in this log.
     const isAtHole = !isCommitted && log.integrity.readLimit(offset) <= offset
     if (isAtHole && !(await this.#objection.quarantine(offset, true))) return false
@@ -86,6 +102,13 @@ export class LogEnd {
     }
     await this.#truncateAt(from)
     return true
+  }
+
+  /** Returns where the quarantine of a log begins that diverges at `offset` and is refetched. */
+  async #lackedFrom(offset: number): Promise<number> {
+    const { logStartOffset } = this.#owner.log
+    const isIntact = (await checkLeader(this.#owner, this.#deps, logStartOffset)) === 'intact'
+    return (isIntact ? this.#cutPoint(offset) : undefined) ?? logStartOffset
   }
 
   /** Moves `offset` back to the start of an unreadable range. Undefined after a storage error. */

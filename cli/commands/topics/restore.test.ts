@@ -117,6 +117,26 @@ describe('cli/commands/topics/restore', () => {
       })
     })
 
+    it('sends only the records that the partition lacks', async () => {
+      await using nodes = await startCluster(FOREVER)
+      const options = { bootstrap: nodes.bootstrap, output: 'text', timeout: '20000' }
+      await withCluster(options, async (cluster) => {
+        await cluster.leaders('orders', true)
+        // The partition gets 0, 1 and 3. It then has another record than the folder at offset 2.
+        for (const text of ['. . _ .', '. . .']) {
+          writeLog({ 0: text })
+          await restore(cluster, folder, target)
+        }
+        const consumer = new Fetcher(cluster, { startAt: 'earliest' })
+        await consumer.assign([target])
+        const found: string[] = []
+        while (!found.includes('2')) {
+          for (const { value } of await consumer.poll()) found.push(String(value))
+        }
+        assert.deepEqual(found, ['0', '1', '3', '2'])
+      })
+    })
+
     it('includes open transactions on request, but never aborted ones', () => {
       writeLog({ 0: 'A A- . B' })
       assert.match(summaryOf(folder, target), /: 1 records, offsets 2 to 2/)

@@ -1,21 +1,24 @@
 /**
- * odradek topic restore FOLDER: appends the records of a partition directory to a topic, after its
- * existing records. Nothing is sent unless the topic would store every record and keep it.
+ * odradek topic restore FOLDER: appends the records of a partition directory that a topic lacks to
+ * that topic. Nothing is sent unless the topic would store every record and keep it.
  */
+
 import { basename, resolve } from 'node:path'
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import { realRandom } from '../../../base/real/random.ts'
+import { TOPIC_AUTHORIZATION_FAILED } from '../../../base/wire/errors.ts'
 import { lookUpRange } from '../../../libraries/client/admin/offset-lookup.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
-import { ClientError, KafkaError } from '../../../libraries/client/errors.ts'
+import { ClientError, hasCode, KafkaError } from '../../../libraries/client/errors.ts'
 import { Producer, type ProducerRecord, sizeOf } from '../../../libraries/client/producer.ts'
 import { StoredTimers } from '../../../node/share/stored-timers.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
 import { print, printStatus } from '../../output.ts'
 import { dateOf, expiryMsOf, type Obstacle, Survey } from '../../restore/obstacles.ts'
 import { originalTopicOf } from '../../restore/original-topic.ts'
+import { presentRanges } from '../../restore/present-records.ts'
 import { partitionOf, type Selection, StoredLog, type Target } from '../../restore/stored-log.ts'
 import { assess, configOption, type Source } from '../../restore/target-topic.ts'
 import { counted } from '../placement/plan-output.ts'
@@ -98,7 +101,8 @@ export async function restore(
   target: Target,
   options: RestoreOptions = {},
 ): Promise<void> {
-  const source = sourceOf(folder, options)
+  const present = await presentIn(cluster, new StoredLog(folder, options), target, options)
+  const source = sourceOf(folder, { ...options, present })
   const { log, survey, original } = source
   const { obstacles, settings, partitionCount } = await assess(cluster, source, target)
   const canForce = obstacles.every(({ effect }) => effect !== 'rejected')
@@ -129,6 +133,20 @@ export async function restore(
     )
   }
   printStatus([...lines, ...timerLines].join('\n'))
+}
+
+/** Finds nothing in a partition that does not exist, which `assess` then explains. */
+async function presentIn(cluster: Cluster, log: StoredLog, to: Target, { force }: RestoreOptions) {
+  const { topics } = await cluster.metadata([to.topic])
+  if (to.partition >= (topics[0]?.partitions.length ?? 0)) return []
+  try {
+    return await presentRanges(cluster, log, to)
+  } catch (error) {
+    if (!hasCode(error, [TOPIC_AUTHORIZATION_FAILED])) throw error
+    if (force === true) return []
+    const reason = `the records that ${nameOf(to)} already has are unknown without Read permission`
+    throw new UserError(rejectionOf(to, [{ effect: 'deleted', reason }], true))
+  }
 }
 
 /** Returns undefined if there are none. */

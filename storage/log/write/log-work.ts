@@ -397,6 +397,7 @@ export class LogWork {
   ): Promise<QuarantineCopy | undefined> {
     const { logStartOffset, logEndOffset } = this.#state
     assert(offset >= logStartOffset && offset < logEndOffset, 'the offset is in the log')
+    if (this.#copying !== undefined) return undefined // A cancelled copy has not ended yet.
     await this.#lock.run(async () => {
       assert(this.#copying === undefined, 'one copy at a time')
       if (!this.#mayCopy) return
