@@ -202,6 +202,7 @@ describe('storage/log/partition-log', () => {
       bench.log.append(batch, 0, batch.length, context, bench.outcome)
       return [bench.outcome.error, bench.outcome.firstOffset, bench.outcome.isDuplicate]
     }
+    assert.equal(send(1)[0], 45, 'the second batch cannot overtake the first')
     assert.deepEqual(send(0), [0, 0, false])
     assert.deepEqual(send(1), [0, 1, false])
     assert.deepEqual(send(0), [0, 0, true])

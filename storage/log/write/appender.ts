@@ -28,7 +28,11 @@ import {
 } from '../../../base/wire/batch/batch-layout.ts'
 import { checkBatch } from '../../../base/wire/batch/batch-validation.ts'
 import { placeholderBatch } from '../../../base/wire/batch/empty-batch.ts'
-import { KAFKA_STORAGE_ERROR, NONE } from '../../../base/wire/errors.ts'
+import {
+  KAFKA_STORAGE_ERROR,
+  NONE,
+  OUT_OF_ORDER_SEQUENCE_NUMBER,
+} from '../../../base/wire/errors.ts'
 import { GatherBufferPool } from '../files/shared-resources.ts'
 import { abortedBy, type ProducerBatch, replayBatch } from '../producers/producer-state.ts'
 import { type Marker, readMarker } from '../producers/transaction-index.ts'
@@ -199,7 +203,9 @@ export class Appender {
       deps.probe.duplicateBatches++
       return false
     }
-    outcome.error = producers.check(batch, isClient)
+    // Sequences start at 0. Once the log has had records, an unknown producer may have expired.
+    const skipsFirst = isClient && batch.baseSequence > 0 && this.#state.logEndOffset === 0
+    outcome.error = skipsFirst ? OUT_OF_ORDER_SEQUENCE_NUMBER : producers.check(batch, isClient)
     if (outcome.error !== NONE) deps.probe.rejectedBatches++
     return outcome.error === NONE
   }
