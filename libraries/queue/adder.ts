@@ -80,6 +80,7 @@ export class Adder {
   #isRunning = false
   #pendingWithKeys = 0
   #serial = 0
+  #progressAtMs = Number.NEGATIVE_INFINITY
 
   constructor(
     cluster: Cluster,
@@ -145,6 +146,9 @@ export class Adder {
       await nextTurn(this.#cluster.clock)
       const calls = this.#calls.splice(0, roundSize(this.#calls))
       const results = await this.#perform(calls).catch((error) => calls.map(() => error as Error))
+      if (results.some((result) => !(result instanceof Error))) {
+        this.#progressAtMs = this.#cluster.clock.monotonicMs()
+      }
       for (const [at, { resolve, reject }] of calls.entries()) {
         const result = results[at]!
         if (result instanceof Error) reject(this.#explained(result))
@@ -155,7 +159,8 @@ export class Adder {
   }
 
   async #perform(calls: readonly Call[]): Promise<(JobOutcome | Error)[]> {
-    const { deadlineMs } = calls[0]!
+    // The time that a call has waited behind successful ones does not shorten its retries.
+    const deadlineMs = Math.max(calls[0]!.deadlineMs, this.#progressAtMs + DELIVERY_TIMEOUT_MS)
     await this.#declared
     if (calls.some((one) => one.operation.key !== null)) await this.#producer.flush()
     const send = (partition: number, operations: JobOperation[]) =>

@@ -175,15 +175,42 @@ async function sendAll(
     const sent = own.filter(({ operation }) => operation !== undefined)
     if (sent.length === 0) return
     const operations = sent.map(({ operation }) => operation!)
-    const outcomes = await queue
-      .send(partition, operations)
-      .catch((error) => sent.map(() => error as Error))
+    const outcomes = await sendUntilDecided(queue, partition, operations)
     for (const [at, { call }] of sent.entries()) {
       if (rank(outcomes[at]) > rank(results.get(call))) results.set(call, outcomes[at]!)
     }
   }
   await Promise.all(Array.from({ length: queue.count }, (_, partition) => sendTo(partition)))
   return results
+}
+
+/** Repeats the operations that failed temporarily while others in their request succeeded. */
+async function sendUntilDecided(
+  queue: JobPartitions,
+  partition: number,
+  operations: JobOperation[],
+): Promise<Outcomes> {
+  let outcomes: Outcomes
+  try {
+    outcomes = await queue.send(partition, operations)
+  } catch (error) {
+    return operations.map(() => error as Error)
+  }
+  // An operation must not take effect after a later one with the same ID.
+  const isOvertaken = (at: number) =>
+    operations.some(
+      ({ id }, later) =>
+        later > at && id === operations[at]!.id && !(outcomes[later] instanceof Error),
+    )
+  const failed = [...outcomes.keys()].filter((at) => isTransient(outcomes[at]) && !isOvertaken(at))
+  if (failed.length === 0 || failed.length === operations.length) return outcomes
+  const again = await sendUntilDecided(
+    queue,
+    partition,
+    failed.map((at) => operations[at]!),
+  )
+  for (const [index, at] of failed.entries()) outcomes[at] = again[index]!
+  return outcomes
 }
 
 export function contentsOf(record: {
