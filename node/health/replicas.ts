@@ -86,6 +86,7 @@ function* inDoubt(replica: Partition, doubts: readonly Doubt[]): Generator<Sympt
     stalledRepair(replica, doubts)
   if (corrupt !== undefined) yield corrupt
   const failed = doubts.find((doubt) => doubt.kind === 'storage-failed')
+  const unread = doubts.find((doubt) => doubt.kind === 'read-failed')
   if (failed !== undefined) {
     yield offline(replica, {
       evidence: `The storage of the replica failed: ${messageOf(failed.error)}.`,
@@ -96,6 +97,11 @@ function* inDoubt(replica: Partition, doubts: readonly Doubt[]): Generator<Sympt
       evidence:
         'The replica must quarantine diverging records, and the disk has no space for them.',
       action: `Free space on the disk of ${replica.log.directory}.`,
+    })
+  } else if (unread !== undefined) {
+    yield offline(replica, {
+      evidence: `Reads of the replica keep failing: ${messageOf(unread.error)}.`,
+      action: 'Check the disk and the file. The finding ends when the records are next read.',
     })
   }
 }

@@ -61,6 +61,23 @@ describe('chaos-tests/sim: unreadable and lost files', () => {
     })
   }
 
+  for (const code of ['EACCES', 'EMFILE'] as const) {
+    story(`a leader whose reads fail with ${code} gives way`, ALL, async (topic, all) => {
+      await topic.write(30)
+      await topic.stop(ALL, 'clean')
+      await all.start(...ALL)
+      await topic.write(1)
+      const { leader } = all.partition('t')!
+      const { disk } = all.node(leader).host
+      const first = topic.files(leader).find((path) => path.endsWith('.log'))
+      disk.fault = (operation, path) => (operation === 'read' && path === first ? code : undefined)
+      assert.deepEqual(await topic.read(), topic.values)
+      assert.notEqual(all.partition('t')!.leader, leader)
+      disk.fault = () => undefined
+      await topic.repaired()
+    })
+  }
+
   story('a read error that passes loses nothing of the only replica', [1], async (topic, all) => {
     await topic.transact(30, new SimRandom(1), 1000)
     topic.scan(1)

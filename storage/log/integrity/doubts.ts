@@ -14,6 +14,8 @@ export type Doubt =
   | ({ readonly kind: 'unsound-file' } & CorruptRange)
   /** A leader cannot fill a hole at present, although another replica may have the records. */
   | { readonly kind: 'repair-blocked' }
+  /** Reads of a segment keep failing, with any error. */
+  | { readonly kind: 'read-failed'; readonly error: unknown }
   /** The log is wrong from this offset on, and no copy can be combined with it. */
   | { readonly kind: 'unrepairable'; readonly fromOffset: number }
   /** Recovery truncated this many bytes, which may have been acknowledged records. */
@@ -100,6 +102,7 @@ export const RULES: Readonly<Record<DoubtKind, Rule>> = {
   hole: rule('repair-range', 'repair-range', 'cut'),
   'unsound-file': rule('repair-range', 'repair-range', 'whole'),
   'repair-blocked': rule('hand-over', 'repair-range', 'whole', 'next epoch'),
+  'read-failed': rule('hand-over', 'repair-range', 'whole', 'next epoch'),
   unrepairable: rule('hand-over', 'refetch', 'whole'),
   truncated: rule('report', 'report', 'cut'),
   'uncertain-end': rule('accept', 'compare-and-refetch', 'cut'),

@@ -72,6 +72,10 @@ const HINTS = 8
 const LOGGED_MAX = 100
 /** A read this far behind the log end is likely to miss the page cache. */
 const COLD_BYTES = 67_108_864
+/** Reads that keep failing for this long make a leader give way, whatever the error. */
+const FAILING_MS = 3000
+/** Keeps a leader that no replica can relieve from asking for that all the time. */
+const FAILING_AGAIN_MS = 20_000
 
 interface Hint {
   offset: number
@@ -87,6 +91,8 @@ export class LogReader {
   #found: Found | undefined = undefined
   /** Corrupt positions that have already been logged. Allocated lazily. */
   #logged: Set<string> | undefined = undefined
+  /** The segment whose last read failed, and the monotonic time at which to report that. */
+  #failing: { readonly segment: Segment; readonly dueMs: number } | undefined = undefined
 
   constructor(state: LogState) {
     this.#state = state
@@ -113,7 +119,7 @@ export class LogReader {
       if (intactLimit < limit && plan.segment === undefined) plan.error = CORRUPT_MESSAGE
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
-      if (!isShortage(error)) state.integrity.suspect(state.segmentAt(fromOffset))
+      this.#onFailure(state.segmentAt(fromOffset), error)
       plan.error = KAFKA_STORAGE_ERROR
     }
   }
@@ -239,6 +245,32 @@ export class LogReader {
    * that is the first batch. Also throws StorageError.
    */
   copy(plan: ReadPlan, upTo: number, target: Buffer, at: number, limitBytes: number): number {
+    try {
+      return this.#copy(plan, upTo, target, at, limitBytes)
+    } catch (error) {
+      this.#onFailure(this.#segmentOf(plan), error)
+      throw error
+    }
+  }
+
+  #onFailure(segment: Segment | undefined, error: unknown): void {
+    if (segment === undefined || !(error instanceof StorageError)) return
+    const { integrity, deps } = this.#state
+    if (!isShortage(error)) integrity.suspect(segment)
+    const nowMs = deps.clock.monotonicMs()
+    const { dueMs = nowMs + FAILING_MS } = this.#failing ?? {}
+    this.#failing = { segment, dueMs: nowMs < dueMs ? dueMs : nowMs + FAILING_AGAIN_MS }
+    if (nowMs >= dueMs) integrity.report({ kind: 'read-failed', error })
+  }
+
+  #onSuccess(segment: Segment): void {
+    const failed = this.#failing?.segment
+    if (failed === undefined || (failed !== segment && failed.state !== 'gone')) return
+    this.#failing = undefined
+    this.#state.integrity.settle('read-failed')
+  }
+
+  #copy(plan: ReadPlan, upTo: number, target: Buffer, at: number, limitBytes: number): number {
     assert(at + limitBytes <= target.length, 'the range is within the target')
     const isFew = this.#state.deps.maybe('log.read')
     const mostBytes = isFew ? Math.min(limitBytes, plan.firstBatchBytes) : limitBytes
@@ -283,9 +315,15 @@ export class LogReader {
     const segment = this.#segmentOf(plan)
     const wanted = wantedBytes(segment, plan, limitBytes)
     if (segment === undefined || wanted < RECORDS_AT) return 0
-    const length = await (plan.isFromDevice
-      ? segment.readFromDevice(target.subarray(at, at + wanted), plan.position)
-      : segment.readAsync(target, at, wanted, plan.position))
+    let length: number
+    try {
+      length = await (plan.isFromDevice
+        ? segment.readFromDevice(target.subarray(at, at + wanted), plan.position)
+        : segment.readAsync(target, at, wanted, plan.position))
+    } catch (error) {
+      this.#onFailure(this.#segmentOf(plan), error)
+      throw error
+    }
     if (this.#segmentOf(plan) !== segment) return 0
     if (length < wanted) this.#onShortFile(segment, plan)
     const taken = this.#take(segment, plan, upTo, target, at, length, true)
@@ -377,6 +415,7 @@ export class LogReader {
     plan.position = position
     plan.nextOffset = expected
     probe.readBytes += at - start
+    this.#onSuccess(segment)
     this.#remember(expected, segment, position)
     return at - start
   }

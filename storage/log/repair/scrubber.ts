@@ -7,7 +7,7 @@
  */
 
 import type { Clock, Timer } from '../../../base/clock.ts'
-import { StorageError } from '../../../base/errors.ts'
+import { isShortage, StorageError } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/logger.ts'
 import type { LogState } from '../state/log-state.ts'
 import { examine, verifySegment } from '../state/verification.ts'
@@ -31,7 +31,11 @@ export async function scrubSegments(state: LogState, pace: ScrubPace): Promise<v
     const known = segment.holes
     const isIntact = known.length === 0
     if (isIntact && !pace.isDue(segment.scrubbedMs)) continue
-    const verification = await verifySegment(state, segment, pace.rest.bind(pace), isIntact)
+    const verifying = verifySegment(state, segment, pace.rest.bind(pace), isIntact)
+    const verification = await verifying.catch((error: unknown) => {
+      if (error instanceof StorageError && !isShortage(error)) state.integrity.suspect(segment)
+      throw error
+    })
     if (verification === undefined) continue
     if (isIntact && verification.holes.length === 0) {
       // If the segment was closed during the scan, its end has not been read.
