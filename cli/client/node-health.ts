@@ -32,7 +32,6 @@ export interface NodeHealth {
   /** Includes the findings that the node did not list. */
   readonly findingCount: number
   readonly findings: readonly NodeFinding[]
-  /** Only the controller reports any. */
   readonly warnings?: readonly ClusterWarning[]
 }
 

@@ -60,6 +60,7 @@ export const FINDING_KINDS = Object.keys(TITLES) as readonly FindingKind[]
 
 /** A warning concerns a cluster that serves its clients. These names are an interface too. */
 const WARNING_TITLES = {
+  'records-missing': 'Records that may have been acknowledged are missing',
   'single-point-of-failure': 'The cluster cannot survive the failure of a node',
   'too-few-replicas': 'Some topics cannot survive the failure of a node',
   'uneven-placement': 'The load is spread unevenly over the nodes',
@@ -176,7 +177,7 @@ export function findingOfWarning(warning: Warning): Guarded<Finding> {
   const { kind } = warning
   return {
     ...warning,
-    severity: kind === 'single-point-of-failure' ? 'warning' : 'info',
+    severity: kind === 'single-point-of-failure' || kind === 'records-missing' ? 'warning' : 'info',
     title: WARNING_TITLES[kind],
     subject: {},
     details: [],

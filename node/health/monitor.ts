@@ -3,10 +3,10 @@
  * each report, so it adds nothing to the path of a record.
  */
 
-import type { Demotions } from '../../kafka/metadata/image/demoted-nodes.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Disk } from '../../base/disk.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
+import type { Demotions } from '../../kafka/metadata/image/demoted-nodes.ts'
 import type { RaftQuorum } from '../../kafka/metadata/quorum/raft-quorum.ts'
 import type { LogStore } from '../../storage/log/store/store.ts'
 import type { ClusterMember } from '../cluster-member.ts'
@@ -22,6 +22,7 @@ import {
   Symptoms,
   type Warning,
 } from './findings.ts'
+import { LostRecords } from './lost-records.ts'
 import { OpenTransactions } from './open-transactions.ts'
 import { PlacementReview } from './placement.ts'
 import { replicaSymptoms, STALL_MS } from './replicas.ts'
@@ -55,6 +56,7 @@ export class HealthMonitor {
   readonly #symptoms = new Symptoms()
   readonly #shortages: Shortages
   readonly #placement: PlacementReview
+  readonly #lost: LostRecords
 
   constructor(deps: HealthMonitorDeps) {
     const { clock, disk, settings, store, partitions, coordinators, member } = deps
@@ -68,6 +70,10 @@ export class HealthMonitor {
       directories,
       probe: store.probe,
       isRejectingClients: () => deps.isRejectingClients(),
+    })
+    this.#lost = new LostRecords({
+      ...{ nodeId, clock, disk, directories: settings.logDirectories },
+      incomplete: () => partitions.incomplete,
     })
     this.tier = new TierHealth({
       ...{ nodeId, clock, tier: deps.tier },
@@ -100,9 +106,9 @@ export class HealthMonitor {
     this.#placement.warnings()
   }
 
-  /** Empty unless this node is the active controller. */
+  /** Only the active controller reports the warnings about placement. */
   warnings(): readonly Warning[] {
-    return this.#placement.warnings()
+    return [...this.#lost.warnings(), ...this.#placement.warnings()]
   }
 
   /** The findings of `report`, followed by the warnings. */

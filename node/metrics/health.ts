@@ -38,7 +38,7 @@ export const HEALTH_FAMILIES: readonly Family[] = [
   {
     name: 'odradek_health_warnings',
     type: 'gauge',
-    help: 'Number of health warnings about the cluster, by kind. Only the controller counts any.',
+    help: 'Number of health warnings, by kind. Only the controller counts those about placement.',
     collect({ node }, emit) {
       const warnings = node.health.warnings()
       for (const kind of WARNING_KINDS) {

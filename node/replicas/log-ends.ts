@@ -79,6 +79,7 @@ export const NO_LOG: LogEnd = {
   isCorrupt: false,
   isEligible: false,
   isEndUncertain: false,
+  sizeBytes: 0,
 }
 
 /** Returns the log end of a hosted replica. */
@@ -86,7 +87,9 @@ export function endOfReplica(partition: Partition, epoch: number): LogEnd {
   const { log, leaderEpoch, highWatermark } = partition
   if (!partition.isLogReadable || partition.hasGivenUpEnd) return { ...NO_LOG, state: 'UNREADABLE' }
   const state = partition.isLeader ? 'LEADING' : 'STORED'
-  if (epoch === NEWEST_EPOCH) return { ...endOfLog(log), state, leaderEpoch, highWatermark }
+  if (epoch === NEWEST_EPOCH) {
+    return { ...endOfLog(log), state, leaderEpoch, highWatermark, sizeBytes: log.sizeBytes() }
+  }
   const isCorrupt = log.integrity.needsRepair
   return {
     ...NO_LOG,

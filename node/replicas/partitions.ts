@@ -48,7 +48,7 @@ import { type Departure, DisownedLogs } from './disowned-logs.ts'
 import { FollowerThrottles, isListed } from './follower-throttles.ts'
 import { HostedTopic, type TopicSettings } from './hosted-topic.ts'
 import { LeaderHandover } from './leader-handover.ts'
-import { endOfReplica, type LogEnd, type LogEndQuery, NO_LOG } from './log-ends.ts'
+import { endOfReplica, type LogEnd, type LogEndQuery, NEWEST_EPOCH, NO_LOG } from './log-ends.ts'
 import { PeriodicChecks } from './periodic-checks.ts'
 import { RebalanceThrottle } from './rebalance-throttle.ts'
 import { type DirectoryFacts, ReplicaEvidence } from './replica-evidence.ts'
@@ -498,6 +498,10 @@ export class Partitions implements DataPort {
     }
   }
 
+  get incomplete(): string[] {
+    return [...this.#evidence.incomplete]
+  }
+
   /** Returns the end of this node's log of a partition, even if it is not assigned here. */
   endOfLog({ topicId, partition: index, epoch }: LogEndQuery): LogEnd {
     const hosted = this.#byId.get(topicId)
@@ -637,6 +641,15 @@ export class Partitions implements DataPort {
     this.#lead(partition, image)
   }
 
+  /** Asks the leader only if the result can affect the choice of a log directory. */
+  async #bytesToCopy(hosted: HostedTopic, partition: number): Promise<number | undefined> {
+    const { nodeId, directories } = this.#deps
+    const { leader = -1, isr = [] } = this.#imageOf(hosted, partition) ?? {}
+    if (directories.ids.size < 2 || leader < 0 || isr.includes(nodeId)) return undefined
+    const question = { topicId: hosted.id, partition, epoch: NEWEST_EPOCH }
+    return (await this.#deps.askLogEnds(leader, [question]))?.[0]?.sizeBytes
+  }
+
   async #logOf(hosted: HostedTopic, index: number): Promise<PartitionLog | undefined> {
     const { store, logger } = this.#deps
     const topic = hosted.name
@@ -645,7 +658,14 @@ export class Partitions implements DataPort {
     try {
       const { id: topicId, settings } = hosted
       const parent = this.moves.takePreference(topic, index)
-      return await store.create({ topic, partition: index, topicId, config: settings.log, parent })
+      const place = { parent, expectedBytes: await this.#bytesToCopy(hosted, index) }
+      return await store.create({
+        topic,
+        partition: index,
+        topicId,
+        config: settings.log,
+        ...place,
+      })
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
       if (isShortage(error)) {

@@ -85,6 +85,8 @@ const TRIES_MAX = 30
 const NAMED_MAX = 20
 
 export class ReplicaEvidence {
+  /** The partitions that continue without committed records which this node has lost. */
+  readonly incomplete = new Set<string>()
   readonly #deps: ReplicaEvidenceDeps
   readonly #directoryIds: ReadonlySet<string>
   /** Maps each missing replica that has been reported to its leader epoch at that time. */
@@ -251,6 +253,9 @@ export class ReplicaEvidence {
     this.#log('warn', RECORDS_LOST, replaced)
     this.#log('error', LOG_MISSING, lastIn('missing'))
     this.#log('error', CONTINUED_INCOMPLETE, lastIn('short'))
+    for (const { topic, image } of lastIn('short')) {
+      this.incomplete.add(`${topic.name}:${image.index}`)
+    }
   }
 
   #log(

@@ -423,6 +423,7 @@ export interface LogEnd {
   readonly isCorrupt: boolean
   readonly isEligible: boolean
   readonly isEndUncertain: boolean
+  readonly sizeBytes: number
 }
 
 export type LogState = 'NONE' | 'UNREADABLE' | 'STORED' | 'LEADING' | 'MISSING'

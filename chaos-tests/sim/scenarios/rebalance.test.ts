@@ -252,6 +252,53 @@ describe('rebalancing and resizing', () => {
     await Operated.play('redirect', play, { nodes: 4 })
   })
 
+  for (const downMs of [1500, 25_000]) {
+    it(`keeps the voters in separate racks if a candidate is down for ${downMs} ms`, async () => {
+      const play = async (all: Operated) => {
+        await create(all, 'orders', 2, 3)
+        all.kill(4)
+        await all.until('it is fenced', () => all.image?.brokers.get(4)?.isFenced === true)
+        const client = all.connect()
+        const removal = removeNodes(client, 'text', [3], NOW)
+        await all.cluster.sim.runFor(downMs)
+        await all.start(4)
+        await all.ask(removal)
+        await all.ask(client.close())
+        if (downMs > 1500) {
+          assert.deepEqual(votersOf(all), [1, 2, 5])
+          assert.ok((await warningsOf(all)).includes('single-point-of-failure quorum'))
+          await all.withClient((one) => rebalance(one, 'text', NOW))
+        }
+        assert.deepEqual(votersOf(all), [1, 2, 4])
+      }
+      const settingsOf = (id: number) => ({ 'broker.rack': 'abcca'[id - 1]! })
+      await Operated.play('racks', play, { nodes: 5, settingsOf })
+    })
+  }
+
+  it('quarantines only the unacknowledged end of a killed leader that is moved away', async () => {
+    const play = async (all: Operated) => {
+      await all.make('orders', [4, 1, 2], 2)
+      await all.write('orders', 100)
+      const client = all.connect()
+      const producer = new Producer(client, { acks: 1 })
+      await all.ask(client.leaders('orders'))
+      for (const id of [1, 2]) all.cluster.sim.links.cut('n4', `n${id}`)
+      await all.ask(producer.send('orders', [{ value: Buffer.from('alone') }]))
+      await all.ask(client.close())
+      await all.cluster.sim.runFor(100)
+      all.kill(4)
+      await all.moved('orders', [1, 2, 3])
+      all.cluster.sim.links.healAll()
+      await all.write('orders', 3)
+      await all.start(4)
+      await all.until('it is quarantined', () => all.logs(4).join() === 'orders-0-stray')
+      await all.says(4, /reassigned_log_quarantined.*"offset":100,"endOffset":101/)
+      assert.equal(summaryOf(await all.withClient(healthOf)), 'working, but records may be missing')
+    }
+    await Operated.play('diverged', play, { nodes: 4 })
+  })
+
   it('does not begin to remove a voter that the majority needs', async () => {
     const play = async (all: Operated) => {
       all.kill(2)

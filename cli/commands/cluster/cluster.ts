@@ -174,8 +174,8 @@ function idsOf(nodes: ClusterHealth['nodes'], status: NodeHealth['status']): str
 }
 
 /**
- * The first line of the output. It is `healthy` only if every node was checked, and none is
- * indispensable.
+ * The first line of the output. It is `healthy` only if every node was checked, none is
+ * indispensable, and no records are missing.
  */
 export function summaryOf({ isHealthy, problems, warnings, nodes }: ClusterHealth): string {
   const old = idsOf(nodes, 'unsupported')
@@ -187,6 +187,9 @@ export function summaryOf({ isHealthy, problems, warnings, nodes }: ClusterHealt
     ...(denied !== '' ? [`nodes not checked (needs Describe on the cluster): ${denied}`] : []),
   ]
   if (!isHealthy) return [...problems, ...gaps].join('; ')
+  if (warnings.some(({ kind }) => kind === 'records-missing')) {
+    return ['working, but records may be missing', ...gaps].join('; ')
+  }
   if (warnings.some(({ kind }) => kind === 'single-point-of-failure')) {
     return ['working, but cannot survive the failure of a node', ...gaps].join('; ')
   }

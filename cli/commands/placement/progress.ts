@@ -7,6 +7,7 @@ import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { bytesText, durationText } from '../../../node/diagnosis/units.ts'
 import { expectNotIsolated } from '../../client/brokers.ts'
+import { healthOfNode } from '../../client/node-health.ts'
 import { printStatus } from '../../output.ts'
 import { type Copy, copyTimeMs, counted, totalBytes } from './plan-output.ts'
 
@@ -14,6 +15,9 @@ const POLL_MS = 250
 /** The interval between progress lines grows with the time that has passed. */
 const REPORT_MS_MIN = 2000
 const REPORT_MS_MAX = 30_000
+/** After this long without progress, the reason replaces the estimate. */
+const STALLED_MS = 4000
+const OBSTACLES_MAX = 3
 /** A move takes about as long as copying this many bytes, even if the partition is empty. */
 const MOVE_OVERHEAD_BYTES = 1_000_000
 
@@ -26,6 +30,7 @@ export async function followRebalance(
   const startedMs = clock.monotonicMs()
   let reportAtMs = startedMs + POLL_MS
   let first: { atMs: number; work: number } | undefined
+  let last = { atMs: startedMs, work: Number.POSITIVE_INFINITY }
   for (;;) {
     const status = await rebalanceStatus(remoteRequests(cluster))
     if (status.moves.length === 0) return expectMoved(cluster, planned)
@@ -36,10 +41,14 @@ export async function followRebalance(
       first ??= { atMs, work }
       const observedMs = work < first.work ? ((atMs - first.atMs) * work) / (first.work - work) : 0
       const leftMs = Math.max(1000, observedMs, copyTimeMs(copies, status.throttleBytesPerSecond))
-      const outlook =
-        downIds.length > 0
-          ? `waiting for nodes that are down: ${downIds.join(', ')}`
-          : `about ${durationText(leftMs)} left`
+      // The work can grow too, because producers add to it.
+      last = { atMs: work < last.work ? atMs : last.atMs, work }
+      const stalledMs = atMs - last.atMs
+      let outlook = `about ${durationText(leftMs)} left`
+      if (downIds.length > 0) outlook = `waiting for nodes that are down: ${downIds.join(', ')}`
+      else if (stalledMs >= STALLED_MS) {
+        outlook = `no progress for ${durationText(stalledMs)}${await obstaclesOf(cluster)}`
+      }
       const { moveCount, moves } = status
       const done = `${moveCount - moves.length} of ${counted(moveCount, 'move')} done`
       printStatus(`${done}, ${bytesText(totalBytes(copies))} to copy, ${outlook}`)
@@ -47,6 +56,23 @@ export async function followRebalance(
     }
     await cluster.pause(POLL_MS)
   }
+}
+
+/** Lists the health findings that may hold up a move, one per line. */
+async function obstaclesOf(cluster: Cluster): Promise<string> {
+  const { brokers } = await cluster.metadata([])
+  const asked = brokers.map(({ nodeId: brokerId, host, port }) =>
+    healthOfNode(cluster, { brokerId, host, port, isFenced: false }),
+  )
+  const findings = (await Promise.all(asked)).flatMap((one) => one.findings)
+  if (findings.length === 0) return '; check that --throttle exceeds the rate of the producers'
+  return findings
+    .slice(0, OBSTACLES_MAX)
+    .map(
+      (one) =>
+        `\n  ${one.kind} on node ${one.node}: ${one.resource}. ${one.evidence} ${one.action}`,
+    )
+    .join('')
 }
 
 /** Throws UserError if every remaining move has started but has no leader to copy from. */

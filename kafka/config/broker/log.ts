@@ -67,8 +67,8 @@ export const LOG_SETTINGS: readonly Setting[] = [
     },
   ),
   list('log.dirs', null, anyList('empty', 'duplicates'), HIGH, FIXED).is(
-    'A comma-separated list of data directories. A new replica is placed in the directory ' +
-      'that has the fewest.',
+    'A comma-separated list of data directories. They receive new replicas in proportion ' +
+      'to their free space.',
   ),
   long('log.flush.interval.messages', LONG_MAX, atLeast(1), HIGH, CLUSTER).is(
     'The number of unsynced records in a partition that triggers an fsync.',

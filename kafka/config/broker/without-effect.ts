@@ -111,7 +111,7 @@ batches are recompressed at the codec's default level.
   compression.lz4.level int 9 medium cluster 1..17
   compression.zstd.level int 3 medium cluster -131072..22
 
-a new replica is always placed in the directory that has the fewest.
+a new replica is always placed by free space.
   cordoned.log.dirs list "" medium broker
 
 the key map sizes itself, up to log.cleaner.dedupe.buffer.size.

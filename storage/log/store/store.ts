@@ -5,6 +5,7 @@
  * Invariant: a recovery point is checkpointed only after the records below it and their leader
  * epochs are durable.
  */
+
 import { assert } from '../../../base/assert.ts'
 import { type Clock, delay, type Timer } from '../../../base/clock.ts'
 import { forEachConcurrently } from '../../../base/concurrency.ts'
@@ -27,6 +28,7 @@ import { Scrubber, type ScrubbingOptions } from '../repair/scrubber.ts'
 import type { RetentionHold } from '../retention.ts'
 import { withRecoverySpace } from '../shortage.ts'
 import { Cleaning, type CleaningOptions } from './cleaning-schedule.ts'
+import { DirectoryChoice, type Wish } from './directory-choice.ts'
 import { DroppedLogs } from './dropped-logs.ts'
 import { type CopyRank, isNeverSynced, MissingLogs, newestCopies } from './found-logs.ts'
 import { LogDirectory } from './log-directory.ts'
@@ -104,6 +106,8 @@ const SMALL_SAVES_MIN = 100
 const JOURNALED_FILES_SHARE = 0.75
 const CROWDED_MS = 20
 
+type NewLog = Wish & { topic: string; partition: number; topicId: string; config: LogConfig }
+
 export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   readonly probe: LogProbe
   readonly directories: readonly string[]
@@ -116,6 +120,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   readonly #directories: readonly LogDirectory[]
   readonly #logs = new Map<string, PartitionLog>()
   /** Logs that no longer belong to a partition on this node and are kept unchanged. */
+  readonly #choice = new DirectoryChoice((name) => this.#logs.get(name)?.sizeBytes())
   readonly #retired = new Map<string, PartitionLog>()
   readonly #openings: LogOpener
   readonly #listing: LogListing
@@ -470,20 +475,13 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   }
 
   /**
-   * Creates an empty log in the directory with the fewest logs. The log becomes durable with its
+   * Creates an empty log in the directory with the most room. The log becomes durable with its
    * first records; if a power loss removes it before that, its owner recreates it.
    *
    * Rejects with StorageError, also if a log of this name failed to open in any directory, because
    * the next startup would find both.
    */
-  async create(options: {
-    topic: string
-    partition: number
-    topicId: string
-    config: LogConfig
-    /** The log directory to use instead. */
-    parent?: string | undefined
-  }): Promise<PartitionLog> {
+  async create(options: NewLog): Promise<PartitionLog> {
     const { topic, partition, topicId, config } = options
     const name = `${topic}-${partition}`
     assert(!this.#logs.has(name), 'the log does not exist yet')
@@ -492,8 +490,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     if (failedAt !== undefined) throw occupied(this.#deps.disk, failedAt)
     if (this.#missing.delete(name)) this.#forget(name)
     for (const { path } of this.#directories) await this.#removeUnfinished(`${path}/${name}`)
-    const parent = this.#directories.find(({ path }) => path === options.parent) ?? this.#emptiest()
-    parent.logCount++
+    const parent = await this.#choice.take(this.#deps, this.#directories, name, options)
     try {
       await parent.admit(name)
       const directory = `${parent.path}/${name}`
@@ -550,10 +547,6 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     } finally {
       metadata.close()
     }
-  }
-
-  #emptiest(): LogDirectory {
-    return this.#directories.reduce((best, one) => (one.logCount < best.logCount ? one : best))
   }
 
   /** Takes a log offline but keeps its files, exempt from retention and compaction. */
