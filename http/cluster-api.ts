@@ -45,12 +45,24 @@ import { tailHandler } from './records/tail.ts'
 import { registryApiOf } from './registry/access.ts'
 import type { RegistryApi } from './registry/site.ts'
 import { subjectHandlers } from './registry/subjects.ts'
+import { SCRAPE_ADDRESS, scrapeTargetHandlers } from './scrape-targets.ts'
 import { scrapeHandlers } from './scrapes.ts'
 import { Authenticator } from './server/authenticator.ts'
 import type { DrainToken } from './server/drain-token.ts'
 import { Gatekeeper } from './server/gatekeeper.ts'
 import type { Handlers } from './server/handlers.ts'
 import type { Api } from './server/router.ts'
+
+const QUERIES = [
+  LOG_SIZES,
+  GROUP_SUMMARIES,
+  GROUP_DETAIL,
+  COMMITTED_OFFSETS,
+  WAITING_GROUPS,
+  OPEN_RANGES,
+  COORDINATED_TRANSACTIONS,
+  SCRAPE_ADDRESS,
+]
 
 export interface ApiOptions {
   /** The registry that other components use too. */
@@ -70,21 +82,13 @@ export function clusterApi(
   const { settings, identity } = node
   const rates = new RateCache(node, clock)
   const nodeStatus = nodeStatusQuery(clock.nowMs())
-  serveQueries(node, [
-    nodeStatus,
-    LOG_SIZES,
-    GROUP_SUMMARIES,
-    GROUP_DETAIL,
-    COMMITTED_OFFSETS,
-    WAITING_GROUPS,
-    OPEN_RANGES,
-    COORDINATED_TRANSACTIONS,
-  ])
+  serveQueries(node, [nodeStatus, ...QUERIES])
   const decoder = new DecoderPool({ clock, logger, directory: schemaDirectoryOf(settings) })
   const reader = new RecordReader(decoder, world.random)
   const diagnosis = startDiagnosis(node, world, reader)
   const handlers: Handlers = {
     ...scrapeHandlers(node, world, metrics),
+    ...scrapeTargetHandlers(),
     ...nodeStateHandlers(node),
     drain: drainHandler(node, logger),
     ...diagnosis.handlers,

@@ -1,8 +1,12 @@
-/** The files, directories and user of a node that runs as a systemd service. */
+/**
+ * The files, directories and user of a node that runs as a systemd service. A machine's first node
+ * has the name `odradek`. Each further one has `odradek-ID` instead, in all of its paths.
+ */
 import { execFileSync, spawnSync } from 'node:child_process'
 import {
   existsSync,
   mkdirSync,
+  readdirSync,
   readFileSync,
   renameSync,
   rmSync,
@@ -16,51 +20,15 @@ import { parseVariables } from '../server/launch.ts'
 import { readSettingsFile } from '../server/settings-file.ts'
 import { copyPackage, PACKAGE_ROOT } from './package-copy.ts'
 
-export const SETTINGS_FILE = '/etc/odradek/server.properties'
-/** The unit copies the settings here whenever it starts the node. */
-export const RUNNING_SETTINGS_FILE = '/run/odradek.properties'
-export const STATE_DIRECTORY = '/var/lib/odradek'
+export const FIRST_NAME = 'odradek'
 const USER = 'odradek'
-const HOME = '/opt/odradek'
-const STAGED = `${HOME}.new`
-const PREVIOUS = `${HOME}.previous`
 const COMMAND = '/usr/local/bin/odradek'
-/** Units in /etc belong to the administrator, and take precedence over this one. */
-const UNIT = '/usr/local/lib/systemd/system/odradek.service'
-const ADMINISTRATOR_UNIT = '/etc/systemd/system/odradek.service'
-
-const template = (name: string) => readFileSync(join(PACKAGE_ROOT, 'deploy/systemd', name), 'utf8')
-
-/** The variables that the secure variant adds to the unit. */
-export function secureEnvironment(secrets: string): Record<string, string> {
-  return {
-    ...parseVariables(template('secure.conf').replaceAll(/^Environment=/gm, '')),
-    ...parseVariables(readSettingsFile(join(secrets, 'node.env'))),
-  }
-}
-
-/** Returns the contents of the secure variant's files by path. Throws UserError. */
-export function secureFiles(secrets: string, nodeId: number): [path: string, text: string][] {
-  const secret = (name: string) => readSettingsFile(join(secrets, name))
-  return [
-    ['/etc/odradek/node.env', secret('node.env')],
-    ['/etc/odradek/ca.pem', secret('ca.pem')],
-    ['/etc/odradek/node.pem', secret(`node-${nodeId}.pem`)],
-    [`${ADMINISTRATOR_UNIT}.d/secure.conf`, template('secure.conf')],
-  ]
-}
-
-/** Copies the program next to the installed one, without affecting a running node. */
-export function stageProgram(): void {
-  rmSync(STAGED, { recursive: true, force: true })
-  copyPackage(STAGED)
-  execFileSync('chmod', ['-R', 'u=rwX,go=rX', STAGED])
-  execFileSync('chmod', ['755', join(STAGED, 'cli/bin.cjs')])
-}
+/** The places at which the templates name the service. */
+const NAME_IN_TEMPLATE = /(?<=\/(?:etc|opt|run|var\/lib)\/|^StateDirectory=)odradek\b/gm
 
 export function addUser(): void {
   if (spawnSync('id', [USER]).status === 0) return
-  const flags = ['--system', '--user-group', '--home-dir', STATE_DIRECTORY]
+  const flags = ['--system', '--user-group', '--home-dir', `/var/lib/${FIRST_NAME}`]
   execFileSync('useradd', [...flags, '--shell', '/usr/sbin/nologin', USER])
 }
 
@@ -72,77 +40,148 @@ export function writePrivate(path: string, text: string): void {
   renameSync(`${path}.new`, path)
 }
 
-export function dataDirectoriesOf({ logDirectories, metadataDirectory }: Settings): string[] {
-  const paths = [...logDirectories, metadataDirectory].map((one) => resolve(STATE_DIRECTORY, one))
-  return [...new Set(paths)]
+/** The services on this machine that have a properties file. */
+export function installedServices(): ServiceFiles[] {
+  const names = readdirSync('/etc').filter((name) => /^odradek(-\d+)?$/.test(name))
+  const all = names.sort().map((name) => new ServiceFiles(name))
+  return all.filter(({ settingsFile }) => existsSync(settingsFile))
 }
 
-/**
- * Remembers the unit, the settings of the running node, and the files at `paths`. The returned
- * function restores them, and keeps the replaced settings next to the restored ones.
- */
-export function backUp(paths: readonly string[]): () => void {
-  const read = (path: string) => (existsSync(path) ? readFileSync(path, 'utf8') : undefined)
-  const texts = new Map([UNIT, SETTINGS_FILE, ...paths].map((path) => [path, read(path)]))
-  texts.set(SETTINGS_FILE, read(RUNNING_SETTINGS_FILE) ?? read(SETTINGS_FILE))
-  return () => {
-    renameSync(SETTINGS_FILE, `${SETTINGS_FILE}.rejected`)
-    for (const [path, text] of texts) {
-      if (text !== undefined) (path === UNIT ? writeFileSync : writePrivate)(path, text)
-      // A unit that was installed by hand may just have been replaced by this one.
-      else if (path !== UNIT) rmSync(path, { force: true })
+export class ServiceFiles {
+  /** The name of the unit, without `.service`. */
+  readonly name: string
+  readonly settingsFile: string
+  /** The unit copies the settings here whenever it starts the node. */
+  readonly runningSettingsFile: string
+  readonly #stateDirectory: string
+  /** Each node has its own copy of the program, so that it is upgraded and rolled back alone. */
+  readonly #home: string
+  readonly #unit: string
+  /** Units in /etc belong to the administrator, and take precedence over `#unit`. */
+  readonly #administratorUnit: string
+
+  constructor(name: string) {
+    this.name = name
+    this.settingsFile = `/etc/${name}/server.properties`
+    this.runningSettingsFile = `/run/${name}.properties`
+    this.#stateDirectory = `/var/lib/${name}`
+    this.#home = `/opt/${name}`
+    this.#unit = `/usr/local/lib/systemd/system/${name}.service`
+    this.#administratorUnit = `/etc/systemd/system/${name}.service`
+  }
+
+  template(file: string): string {
+    const text = readFileSync(join(PACKAGE_ROOT, 'deploy/systemd', file), 'utf8')
+    return text.replaceAll(NAME_IN_TEMPLATE, this.name)
+  }
+
+  /** The variables that the secure variant adds to the unit. */
+  secureEnvironment(secrets: string): Record<string, string> {
+    return {
+      ...parseVariables(this.template('secure.conf').replaceAll(/^Environment=/gm, '')),
+      ...parseVariables(readSettingsFile(join(secrets, 'node.env'))),
     }
   }
-}
 
-/** Installs the unit, and creates the data directories that it may write to. */
-export function writeUnit(settings: Settings): void {
-  const outside = dataDirectoriesOf(settings).filter(
-    (one) => !`${one}/`.startsWith(`${STATE_DIRECTORY}/`),
-  )
-  for (const path of outside) execFileSync('install', ['-d', '-m750', '-o', USER, '-g', USER, path])
-  // The node starts without a directory whose disk has failed, so the unit must too.
-  const writable = outside.map((path) => `ReadWritePaths="-${path}"\n`).join('')
-  const original = template('odradek.service')
-  mkdirSync(dirname(UNIT), { recursive: true })
-  writeFileSync(
-    UNIT,
-    original
-      .replace('ExecStart=/usr/bin/node', `ExecStart=${process.execPath}`)
-      .replace(/^WorkingDirectory=/m, `${writable}$&`),
-  )
-  if (!existsSync(ADMINISTRATOR_UNIT)) return
-  // A copy that was installed by hand and never edited would only hide later versions.
-  const lines = readFileSync(ADMINISTRATOR_UNIT, 'utf8').match(/^[^#\n].*/gm) ?? []
-  if (lines.every((line) => original.includes(line))) rmSync(ADMINISTRATOR_UNIT)
-  else printStatus(`keeping your ${ADMINISTRATOR_UNIT}, which takes precedence over ${UNIT}`)
-}
-
-/** Undoes `activateProgram`. */
-export function restoreProgram(): void {
-  rmSync(HOME, { recursive: true, force: true })
-  renameSync(PREVIOUS, HOME)
-}
-
-/**
- * Replaces the installed program with the staged one, and returns whether they differ. The node
- * must be stopped.
- */
-export function activateProgram(): boolean {
-  const bundleIn = (root: string) => readFileSync(join(root, 'dist/node/program.cjs'))
-  const differs =
-    existsSync(join(HOME, 'dist/node/program.cjs')) && !bundleIn(HOME).equals(bundleIn(STAGED))
-  if (differs) {
-    rmSync(PREVIOUS, { recursive: true, force: true })
-    renameSync(HOME, PREVIOUS)
-    printStatus(`the previous version is kept in ${PREVIOUS}`)
+  /** Returns the contents of the secure variant's files by path. Throws UserError. */
+  secureFiles(secrets: string, nodeId: number): [path: string, text: string][] {
+    const secret = (name: string) => readSettingsFile(join(secrets, name))
+    return [
+      [`/etc/${this.name}/node.env`, secret('node.env')],
+      [`/etc/${this.name}/ca.pem`, secret('ca.pem')],
+      [`/etc/${this.name}/node.pem`, secret(`node-${nodeId}.pem`)],
+      [`${this.#administratorUnit}.d/secure.conf`, this.template('secure.conf')],
+    ]
   }
-  rmSync(HOME, { recursive: true, force: true })
-  renameSync(STAGED, HOME)
-  // A command that npm has installed globally stays npm's.
-  if (!existsSync(COMMAND)) {
-    rmSync(COMMAND, { force: true })
-    symlinkSync(join(HOME, 'cli/bin.cjs'), COMMAND)
+
+  /** Copies the program next to the installed one, without affecting a running node. */
+  stageProgram(): void {
+    const staged = `${this.#home}.new`
+    rmSync(staged, { recursive: true, force: true })
+    copyPackage(staged)
+    execFileSync('chmod', ['-R', 'u=rwX,go=rX', staged])
+    execFileSync('chmod', ['755', join(staged, 'cli/bin.cjs')])
   }
-  return differs
+
+  dataDirectoriesOf({ logDirectories, metadataDirectory }: Settings): string[] {
+    const paths = [...logDirectories, metadataDirectory]
+    return [...new Set(paths.map((one) => resolve(this.#stateDirectory, one)))]
+  }
+
+  /**
+   * Remembers the unit, the settings of the running node, and the files at `paths`. The returned
+   * function restores them, and keeps the replaced settings next to the restored ones.
+   */
+  backUp(paths: readonly string[]): () => void {
+    const { settingsFile } = this
+    const read = (path: string) => (existsSync(path) ? readFileSync(path, 'utf8') : undefined)
+    const texts = new Map([this.#unit, settingsFile, ...paths].map((path) => [path, read(path)]))
+    texts.set(settingsFile, read(this.runningSettingsFile) ?? read(settingsFile))
+    return () => {
+      renameSync(settingsFile, `${settingsFile}.rejected`)
+      for (const [path, text] of texts) {
+        if (text !== undefined) (path === this.#unit ? writeFileSync : writePrivate)(path, text)
+        // A unit that was installed by hand may just have been replaced by this one.
+        else if (path !== this.#unit) rmSync(path, { force: true })
+      }
+    }
+  }
+
+  /** Installs the unit, and creates the data directories that it may write to. */
+  writeUnit(settings: Settings): void {
+    const outside = this.dataDirectoriesOf(settings).filter(
+      (one) => !`${one}/`.startsWith(`${this.#stateDirectory}/`),
+    )
+    for (const path of outside) {
+      execFileSync('install', ['-d', '-m750', '-o', USER, '-g', USER, path])
+    }
+    // The node starts without a directory whose disk has failed, so the unit must too.
+    const writable = outside.map((path) => `ReadWritePaths="-${path}"\n`).join('')
+    const original = this.template('odradek.service')
+    mkdirSync(dirname(this.#unit), { recursive: true })
+    writeFileSync(
+      this.#unit,
+      original
+        .replace('ExecStart=/usr/bin/node', `ExecStart=${process.execPath}`)
+        .replace(/^WorkingDirectory=/m, `${writable}$&`),
+    )
+    const own = this.#administratorUnit
+    if (!existsSync(own)) return
+    // A copy that was installed by hand and never edited would only hide later versions.
+    const lines = readFileSync(own, 'utf8').match(/^[^#\n].*/gm) ?? []
+    if (lines.every((line) => original.includes(line))) rmSync(own)
+    else printStatus(`keeping your ${own}, which takes precedence over ${this.#unit}`)
+  }
+
+  /** Undoes `activateProgram`. */
+  restoreProgram(): void {
+    rmSync(this.#home, { recursive: true, force: true })
+    renameSync(`${this.#home}.previous`, this.#home)
+  }
+
+  /**
+   * Replaces the installed program with the staged one, and returns whether they differ. The node
+   * must be stopped.
+   */
+  activateProgram(): boolean {
+    const home = this.#home
+    const staged = `${home}.new`
+    const previous = `${home}.previous`
+    const bundleIn = (root: string) => readFileSync(join(root, 'dist/node/program.cjs'))
+    const differs =
+      existsSync(join(home, 'dist/node/program.cjs')) && !bundleIn(home).equals(bundleIn(staged))
+    if (differs) {
+      rmSync(previous, { recursive: true, force: true })
+      renameSync(home, previous)
+      printStatus(`the previous version is kept in ${previous}`)
+    }
+    rmSync(home, { recursive: true, force: true })
+    renameSync(staged, home)
+    // A command that npm has installed globally stays npm's.
+    if (!existsSync(COMMAND)) {
+      rmSync(COMMAND, { force: true })
+      symlinkSync(join(home, 'cli/bin.cjs'), COMMAND)
+    }
+    return differs
+  }
 }

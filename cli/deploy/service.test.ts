@@ -6,16 +6,41 @@ import { skip } from '../../base/testing/skip.ts'
 import { loadSettings } from '../../kafka/config/load.ts'
 import { withChecksum } from '../../kafka/metadata/identity/meta-properties.ts'
 import { parseUnits } from '../server/launch.ts'
-import { expectUsableDirectories } from './service.ts'
+import { expectSeparate, expectUsableDirectories } from './service.ts'
+import { ServiceFiles } from './service-files.ts'
 
 function check(text: string, properties = ''): void {
   const settings = loadSettings({ file: { path: 'server.properties', text } })
-  expectUsableDirectories(settings, parseUnits(properties)[0]!)
+  expectUsableDirectories(
+    { files: new ServiceFiles('odradek'), settings },
+    parseUnits(properties)[0]!,
+  )
 }
 
 describe('cli/deploy/service', () => {
   before(function () {
     if (process.platform !== 'linux') skip(this, 'systemd runs only on Linux')
+  })
+
+  it('gives a further node its own paths, and the same user', () => {
+    const files = new ServiceFiles('odradek-2')
+    const text = files.template('odradek.service') + files.template('secure.conf')
+    assert.doesNotMatch(text, /\/(etc|opt|run|lib)\/odradek(?!-2)/)
+    assert.match(text, /^User=odradek\n.*\nStateDirectory=odradek-2$/m)
+  })
+
+  it('rejects a node that shares a directory or a port with another', () => {
+    const node = (id: number, port: number, more: string) => {
+      const text = `node.id=${id}\nlisteners=PLAINTEXT://:${port}\n${more}`
+      const settings = loadSettings({ file: { path: 'server.properties', text } })
+      return { files: new ServiceFiles(`odradek-${id}`), settings }
+    }
+    const add = (port: number, more: string) => () =>
+      expectSeparate(node(2, port, more), node(1, 9092, 'log.dirs=/srv/a'))
+    assert.throws(add(9192, 'log.dirs=/srv/a/b'), /share \/srv\/a\/b with node 1 .* log\.dirs/)
+    assert.throws(add(9092, 'log.dirs=/srv/ab'), /share port 9092 .* change listeners/)
+    assert.throws(add(9192, 'log.dirs=/srv/ab'), /share port 9644 .* change http\.address/)
+    add(9192, 'log.dirs=/srv/ab\nhttp.address=127.0.0.1:9744')()
   })
 
   it("rejects another node's directory", () => {

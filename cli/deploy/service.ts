@@ -1,10 +1,10 @@
-/** odradek service install: installs, reconfigures or upgrades a node under systemd. */
+/** odradek service install: installs, reconfigures or upgrades nodes under systemd. */
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Command } from 'commander'
-import { hostPort } from '../../base/address.ts'
+import { type Address, hostPort } from '../../base/address.ts'
 import { messageOf, UserError } from '../../base/errors.ts'
 import { RealDisk } from '../../base/real/disk.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
@@ -17,7 +17,13 @@ import { printStatus } from '../output.ts'
 import { launchOf, launchOfUnit, unitOf } from '../server/launch.ts'
 import { hiddenDirectoryText, isHiddenBy, type Sandbox } from '../server/sandbox.ts'
 import { readSettingsFile, settingsOfLaunch } from '../server/settings-file.ts'
-import * as files from './service-files.ts'
+import {
+  addUser,
+  FIRST_NAME,
+  installedServices,
+  ServiceFiles,
+  writePrivate,
+} from './service-files.ts'
 
 interface InstallOptions {
   readonly secrets?: string
@@ -25,6 +31,11 @@ interface InstallOptions {
   readonly commandConfig?: string
   readonly allowDowntime?: boolean
   readonly timeout: string
+}
+
+interface Installation {
+  readonly files: ServiceFiles
+  readonly settings: Settings
 }
 
 const POLL_MS = 1000
@@ -39,7 +50,8 @@ export function addServiceCommands(program: Command): void {
     .command('install [file]')
     .description(
       'Install this version and the properties file, and start the node. A running node is ' +
-        'restarted only if the cluster can do without it',
+        'restarted only if the cluster can do without it. Without a file, upgrade every node of ' +
+        'this machine in turn',
     )
     .option('--secrets <directory>', 'Secure the node with the files that secrets.sh has generated')
     .option('--allow-downtime', 'Restart the node even if partitions or the quorum depend on it')
@@ -50,49 +62,126 @@ export function addServiceCommands(program: Command): void {
 }
 
 async function install(file: string | undefined, options: InstallOptions): Promise<void> {
-  const timeoutMs = timeoutOf(options.timeout)
+  timeoutOf(options.timeout)
   expectSystemd()
   process.umask(0o022)
+  const installed = installedServices()
+  const isUpgrade = file === undefined && installed.length > 0
+  for (const files of isUpgrade ? installed : [serviceFor(file, installed, options.secrets)]) {
+    await installNode(files, file, options)
+  }
+}
+
+/** A file with another node ID than those of the installed nodes adds a node to the machine. */
+function serviceFor(
+  file: string | undefined,
+  installed: readonly ServiceFiles[],
+  secrets: string | undefined,
+): ServiceFiles {
+  const first = new ServiceFiles(FIRST_NAME)
+  if (file === undefined || installed.length === 0) return first
+  const own = installed.find(({ settingsFile }) => settingsFile === resolve(file))
+  if (own !== undefined) return own
+  // The file may be valid only with the variables of a unit, so only its ID is read here.
+  const nodeId = nodeIdIn(file) ?? settingsToInstall(first, file, secrets).nodeId
+  const idOf = (one: ServiceFiles) => runningSettings(one)?.nodeId ?? nodeIdIn(one.settingsFile)
+  const same = installed.find((one) => (idOf(one) ?? nodeId) === nodeId)
+  return same ?? new ServiceFiles(`${FIRST_NAME}-${nodeId}`)
+}
+
+function nodeIdIn(file: string): number | undefined {
+  const lines = readSettingsFile(file).matchAll(/^\s*(?:node|broker)\.id\s*[=:]\s*(\d+)\s*$/gm)
+  const id = [...lines].at(-1)?.[1]
+  return id === undefined ? undefined : Number(id)
+}
+
+async function installNode(files: ServiceFiles, file: string | undefined, options: InstallOptions) {
+  const { name, settingsFile } = files
   const { secrets } = options
-  const settings = settingsToInstall(file ?? files.SETTINGS_FILE, secrets)
-  expectUsableDirectories(settings, unitOf(files.SETTINGS_FILE) ?? SANDBOX)
+  const settings = settingsToInstall(files, file ?? settingsFile, secrets)
+  for (const other of installedServices()) {
+    const theirs = other.name === name ? undefined : runningSettings(other)
+    if (theirs !== undefined)
+      expectSeparate({ files, settings }, { files: other, settings: theirs })
+  }
+  expectUsableDirectories({ files, settings }, unitOf(settingsFile) ?? SANDBOX)
   const written = secrets === undefined ? [] : files.secureFiles(secrets, settings.nodeId)
-  if (file !== undefined) written.push([files.SETTINGS_FILE, readSettingsFile(file)])
+  if (file !== undefined) written.push([settingsFile, readSettingsFile(file)])
   files.stageProgram()
-  const wasRunning = property('MainPID') !== '0'
+  const wasRunning = property(name, 'MainPID') !== '0'
   const isChecked = wasRunning && options.allowDowntime !== true
-  const wasServing = wasRunning && isStarted()
-  if (isChecked) await withNode(runningSettings() ?? settings, options, expectDispensable)
-  files.addUser()
+  const wasServing = wasRunning && isStarted(name)
+  if (isChecked) {
+    const running = runningSettings(files) ?? settings
+    await withNode(running, options, (cluster, nodeId) => expectDispensable(name, cluster, nodeId))
+  }
+  addUser()
   const restoreFiles = files.backUp(written.map(([path]) => path))
-  for (const [path, text] of written) files.writePrivate(path, text)
+  for (const [path, text] of written) writePrivate(path, text)
   files.writeUnit(settings)
   systemctl('daemon-reload')
-  systemctl('stop', 'odradek')
+  systemctl('stop', name)
   const isNewProgram = files.activateProgram()
-  systemctl('reenable', 'odradek')
+  systemctl('reenable', name)
   try {
-    start()
-    if (isChecked && wasServing) await waitUntilInSync(settings, options, timeoutMs)
+    start(name)
+    if (isChecked && wasServing) await waitUntilInSync(name, settings, options)
   } catch (error) {
-    const isServing = property('ActiveState') === 'active' && isStarted()
+    const isServing = property(name, 'ActiveState') === 'active' && isStarted(name)
     if (!wasServing || isServing) throw error
     printStatus(messageOf(error))
-    systemctl('stop', 'odradek')
+    systemctl('stop', name)
     restoreFiles()
     if (isNewProgram) files.restoreProgram()
     systemctl('daemon-reload')
-    start()
+    start(name)
     throw new UserError(
       'the node was started again with its previous settings and version; the new settings are ' +
-        `in ${files.SETTINGS_FILE}.rejected`,
+        `in ${settingsFile}.rejected`,
     )
   }
-  printStatus(`node ${settings.nodeId} is installed and running: ${property('StatusText')}`)
+  const status = property(name, 'StatusText')
+  printStatus(`node ${settings.nodeId} is installed and running as ${name}.service: ${status}`)
+}
+
+/** Throws UserError if two nodes of this machine would share a directory or an address. */
+export function expectSeparate(own: Installation, other: Installation): void {
+  const isWithin = (one: string, parent: string) => `${one}/`.startsWith(`${parent}/`)
+  const theirs = other.files.dataDirectoriesOf(other.settings)
+  const directory = own.files
+    .dataDirectoriesOf(own.settings)
+    .find((one) => theirs.some((path) => isWithin(one, path) || isWithin(path, one)))
+  const isAny = ({ host }: Address) => ['', '::', '0.0.0.0'].includes(host)
+  const overlaps = (a: Address, b: Address) =>
+    a.port === b.port && (a.host === b.host || isAny(a) || isAny(b))
+  const [setting, address] =
+    addressesOf(own.settings).find(([, one]) =>
+      addressesOf(other.settings).some(([, taken]) => overlaps(one, taken)),
+    ) ?? []
+  const shared = directory ?? (address && `port ${address.port}`)
+  if (shared === undefined) return
+  throw new UserError(
+    `node ${own.settings.nodeId} cannot share ${shared} with node ${other.settings.nodeId} on ` +
+      `this machine; change ${directory === undefined ? setting : 'log.dirs'}. To replace that ` +
+      `node instead, edit ${other.files.settingsFile}`,
+    EXIT.usage,
+  )
+}
+
+function addressesOf(settings: Settings): [setting: string, address: Address][] {
+  const listeners = [...settings.clientListeners, settings.controllerListener ?? []].flat()
+  const others = ['http.address', 'http.monitoring.address', 'schema.registry.address'] as const
+  return [
+    ...listeners.map((one): [string, Address] => ['listeners', one]),
+    ...others.flatMap((name): [string, Address][] => {
+      const address = settings.text(name) === 'auto' ? undefined : settings.address(name)
+      return address === undefined ? [] : [[name, address]]
+    }),
+  ]
 }
 
 /** Throws UserError if the node would reject its data directories, or could not see them. */
-export function expectUsableDirectories(settings: Settings, sandbox: Sandbox): void {
+export function expectUsableDirectories({ files, settings }: Installation, sandbox: Sandbox): void {
   const directories = files.dataDirectoriesOf(settings)
   const hidden = directories.find((one) => isHiddenBy(sandbox, one))
   if (hidden !== undefined) throw new UserError(hiddenDirectoryText(hidden), EXIT.usage)
@@ -122,18 +211,22 @@ function expectSystemd(): void {
 }
 
 /** Validates the file with the environment that the unit will have. Throws UserError. */
-function settingsToInstall(file: string, secrets: string | undefined): Settings {
-  const unit = unitOf(files.SETTINGS_FILE)
+function settingsToInstall(
+  files: ServiceFiles,
+  file: string,
+  secrets: string | undefined,
+): Settings {
+  const unit = unitOf(files.settingsFile)
   const launch = unit ? launchOfUnit(unit, file) : { ...launchOf(file, {}), environment: {} }
   const secure = secrets === undefined ? {} : files.secureEnvironment(secrets)
   return settingsOfLaunch({ ...launch, environment: { ...launch.environment, ...secure } })
 }
 
 /** A unit that keeps no copy leaves only the installed file, which may be invalid by now. */
-function runningSettings(): Settings | undefined {
+function runningSettings(files: ServiceFiles): Settings | undefined {
   try {
-    const file = [files.RUNNING_SETTINGS_FILE].find(existsSync) ?? files.SETTINGS_FILE
-    return settingsToInstall(file, undefined)
+    const file = [files.runningSettingsFile].find(existsSync) ?? files.settingsFile
+    return settingsToInstall(files, file, undefined)
   } catch (error) {
     if (error instanceof UserError) return undefined
     throw error
@@ -158,11 +251,11 @@ function withNode(
   )
 }
 
-async function expectDispensable(cluster: Cluster, nodeId: number): Promise<void> {
+async function expectDispensable(unit: string, cluster: Cluster, nodeId: number): Promise<void> {
   const override = 'or pass --allow-downtime to restart it anyway'
   const restarts = await restartsOf(cluster).catch((error: unknown) => {
     // The node is waiting for a cluster that is not running, perhaps because of its settings.
-    if (!isStarted()) return undefined
+    if (!isStarted(unit)) return undefined
     throw new UserError(
       `cannot check whether node ${nodeId} can be restarted: ${messageOf(error)}. Pass ` +
         `--bootstrap, --command-config with the credentials of a super user, ${override}`,
@@ -180,14 +273,14 @@ async function expectDispensable(cluster: Cluster, nodeId: number): Promise<void
 }
 
 /** The next node can be restarted once this one is back in every ISR. */
-function waitUntilInSync(settings: Settings, options: InstallOptions, timeoutMs: number) {
-  const deadlineMs = performance.now() + timeoutMs
+function waitUntilInSync(unit: string, settings: Settings, options: InstallOptions) {
+  const deadlineMs = performance.now() + timeoutOf(options.timeout)
   printStatus(`waiting for the replicas of node ${settings.nodeId} to catch up`)
   return withNode(settings, options, async (cluster, nodeId) => {
     for (;;) {
-      const obstacle = await obstacleOf(cluster, nodeId).catch(messageOf)
+      const obstacle = await obstacleOf(unit, cluster, nodeId).catch(messageOf)
       if (obstacle === undefined) return
-      if (property('ActiveState') === 'failed') throw startFailure()
+      if (property(unit, 'ActiveState') === 'failed') throw startFailure(unit)
       if (performance.now() > deadlineMs) {
         throw new UserError(`node ${nodeId} is not ready yet: ${obstacle}`, EXIT.timeout)
       }
@@ -196,8 +289,12 @@ function waitUntilInSync(settings: Settings, options: InstallOptions, timeoutMs:
   })
 }
 
-async function obstacleOf(cluster: Cluster, nodeId: number): Promise<string | undefined> {
-  if (!isStarted()) return 'it is starting'
+async function obstacleOf(
+  unit: string,
+  cluster: Cluster,
+  nodeId: number,
+): Promise<string | undefined> {
+  if (!isStarted(unit)) return 'it is starting'
   const { topics } = await cluster.metadata(null)
   const behind = topics
     .flatMap(({ partitions }) => partitions)
@@ -205,19 +302,20 @@ async function obstacleOf(cluster: Cluster, nodeId: number): Promise<string | un
   return behind.length === 0 ? undefined : `${behind.length} replicas are not in sync`
 }
 
-function start(): void {
-  spawnSync('systemctl', ['reset-failed', 'odradek'])
-  if (spawnSync('systemctl', ['start', 'odradek']).status !== 0) throw startFailure()
+function start(unit: string): void {
+  spawnSync('systemctl', ['reset-failed', unit])
+  if (spawnSync('systemctl', ['start', unit]).status !== 0) throw startFailure(unit)
 }
 
-function startFailure(): UserError {
-  const words = ['-u', 'odradek', '-n', '6', '-o', 'cat', '--no-pager']
+function startFailure(unit: string): UserError {
+  const words = ['-u', unit, '-n', '6', '-o', 'cat', '--no-pager']
   const { stdout } = spawnSync('journalctl', words, { encoding: 'utf8' })
   return new UserError(`the node did not start. Its log ends with:\n${stdout.trimEnd()}`)
 }
 
-const isStarted = (): boolean => !property('StatusText').startsWith('Starting')
-const property = (name: string): string => systemctl('show', '--value', '-p', name, 'odradek')
+const isStarted = (unit: string): boolean => !property(unit, 'StatusText').startsWith('Starting')
+const property = (unit: string, name: string): string =>
+  systemctl('show', '--value', '-p', name, unit)
 
 function systemctl(...words: string[]): string {
   const { status, stdout, stderr } = spawnSync('systemctl', words, { encoding: 'utf8' })

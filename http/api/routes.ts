@@ -201,6 +201,14 @@ const NODE_ROUTES = {
   },
   metrics: scrape('/metrics', 'Get the metrics of this node'),
   kafkaMetrics: scrape('/metrics/kafka', "Get the metrics under the names of Kafka's exporters"),
+  scrapeTargets: {
+    ...local(
+      '/metrics/targets',
+      'List the nodes for the HTTP service discovery of Prometheus',
+      list(object({ targets: list(text()), labels: object({ cluster: text() }) })),
+    ),
+    scope: 'metrics',
+  },
   openApi: {
     ...local('openapi.json', 'Get this document', anything('An OpenAPI 3.1 document.')),
     needs: ['public'],

@@ -45,7 +45,7 @@ const PATH_LENGTH_MAX = 2048
 
 const UNKNOWN_HOST = 'unknown Host header: use an IP address, localhost or a name in http.hosts'
 const MONITORING_ONLY =
-  'this address serves only /metrics, /metrics/kafka, /livez and /readyz; the console and the ' +
+  'this address serves only /metrics, /metrics/*, /livez and /readyz; the console and the ' +
   "API are served at the node's http.address"
 const METRICS_PROTECTED =
   'this node is secured, so other machines can read its metrics only with http.login=true and ' +

@@ -29,6 +29,7 @@ import { groupJoinBenchmark } from './cluster/group-join.ts'
 import { idleBenchmark } from './cluster/idle.ts'
 import { KEYED_BENCHMARKS } from './cluster/keyed.ts'
 import { manyReplicasBenchmark, type Shape } from './cluster/many-replicas.ts'
+import { scaleBenchmark } from './cluster/scale.ts'
 import { SHARE_GROUP_BENCHMARK } from './cluster/share-groups.ts'
 import { prepareTransactions, transactionCostBenchmark } from './cluster/transactions.ts'
 import {
@@ -451,6 +452,8 @@ export const BENCHMARKS: readonly Benchmark[] = [
   ),
   replicatedBenchmark('replicated-durable-250', { connections: 50, inFlight: 5 }, SYNCED),
   replicatedBenchmark('replicated-100b-1x1', { inFlight: 1 }),
+  scaleBenchmark(1, LOAD),
+  scaleBenchmark(2, LOAD),
   ...KEYED_BENCHMARKS,
   SHARE_GROUP_BENCHMARK,
   { name: 'start-3', startsOwnServers: true, runs: 3, inShort: false, run: groupStartBenchmark },

@@ -61,6 +61,7 @@ export async function checkUnit(report: Report): Promise<void> {
       rollingRestart(BOOTSTRAP, async (k) => void (await HOSTS[k]!.run(INSTALL))),
     'an upgrade does not stop a node that the cluster needs': keepsNeededNode,
     'an invalid setting causes no restart loop': failsOnce,
+    'a host runs a second node, which Prometheus can discover': addsSecondNode,
     'the data is kept': async () => {
       await healthy()
       const read = `odradek consume kept --from-beginning --exit -b ${BOOTSTRAP}`
@@ -94,6 +95,27 @@ async function keepsNeededNode(): Promise<undefined> {
   } finally {
     await THIRD.run('systemctl start odradek')
   }
+}
+
+async function addsSecondNode(): Promise<undefined> {
+  const changes = 's/id=1/id=4/; s/,controller$//; /listeners=/s/:909/:919/g; s/lib.odradek/&-4/'
+  await FIRST.run(`sed '${changes}' /root/server.properties >/root/4.properties`)
+  assert.match((await FIRST.try(`${INSTALL} /root/4.properties`)).stderr, /share port 9644/)
+  const before = await property(FIRST, 'MainPID')
+  const http = 'http.address=127.0.0.1:9744\nhttp.monitoring.address=0.0.0.0:9744\n'
+  await FIRST.run('cat >>/root/4.properties', http)
+  await FIRST.run(`${INSTALL} /root/4.properties`)
+  assert.equal(await property(FIRST, 'MainPID'), before)
+  await healthy()
+  const upgraded = await FIRST.try(INSTALL)
+  assert.match(upgraded.stderr, /running as odradek\.service.*running as odradek-4\.service/s)
+  const listed = await SECOND.run(`curl -sf http://${THIRD.address}:9644/metrics/targets`)
+  const targets = (JSON.parse(listed) as { targets: string[] }[]).flatMap((one) => one.targets)
+  const expected = [...HOSTS.map(({ address }) => `${address}:9644`), `${FIRST.address}:9744`]
+  assert.deepEqual(targets.sort(), expected.sort())
+  await SECOND.run(`curl -sf -o /dev/null http://${FIRST.address}:9744/metrics`)
+  await FIRST.run(`odradek node remove 4 --yes -b ${BOOTSTRAP}`)
+  await FIRST.run('systemctl disable --now odradek-4; rm -r /etc/odradek-4')
 }
 
 async function failsOnce(): Promise<undefined> {

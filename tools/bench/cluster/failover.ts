@@ -96,6 +96,8 @@ export async function makeReplicatedTopic(
     partitions: number
     configs: Readonly<Record<string, string>>
     isSpread?: boolean
+    /** The replicas of every partition, instead of those three. */
+    brokerIds?: number[]
   },
 ): Promise<void> {
   const { partitions, configs, isSpread = false } = options
@@ -106,7 +108,9 @@ export async function makeReplicatedTopic(
   )
   const assignments = Array.from({ length: partitions }, (_, partitionIndex) => ({
     partitionIndex,
-    brokerIds: [0, 1, 2].map((at) => 1 + ((at + (isSpread ? partitionIndex : 0)) % NODES)),
+    brokerIds:
+      options.brokerIds ??
+      [0, 1, 2].map((at) => 1 + ((at + (isSpread ? partitionIndex : 0)) % NODES)),
   }))
   const entries = Object.entries(configs).map(([key, value]) => ({ name: key, value }))
   await cluster.request(undefined, createTopics, {
