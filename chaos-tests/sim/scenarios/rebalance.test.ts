@@ -278,12 +278,13 @@ describe('rebalancing and resizing', () => {
 
   it('quarantines only the unacknowledged end of a killed leader that is moved away', async () => {
     const play = async (all: Operated) => {
-      await all.make('orders', [4, 1, 2], 2)
+      const followers = [1, 2, 3].filter((id) => id !== all.cluster.controller()?.id)
+      await all.make('orders', [4, ...followers], 2)
       await all.write('orders', 100)
       const client = all.connect()
       const producer = new Producer(client, { acks: 1 })
       await all.ask(client.leaders('orders'))
-      for (const id of [1, 2]) all.cluster.sim.links.cut('n4', `n${id}`)
+      for (const id of followers) all.cluster.sim.links.cut('n4', `n${id}`)
       await all.ask(producer.send('orders', [{ value: Buffer.from('alone') }]))
       await all.ask(client.close())
       await all.cluster.sim.runFor(100)
