@@ -128,6 +128,7 @@ export function judgeVote(state: RaftState, message: VoteMessage, isLeading: boo
   // A member whose log was replaced must not cast the vote of its old directory. However, a
   // candidate that lists the new directory ID shows that this member has been added as a voter
   // again, and the election may need its vote before it can replicate that change.
+  // Mutation test: mute-added-voter
   if (state.isAwaitingVoterListing && message.voterDirectoryId !== state.self.directoryId)
     return 'mute'
   const { log, voted } = state

@@ -51,6 +51,7 @@ export async function offsetForListing(
   const commit = needsWatermark ? ownCommit() : undefined
   if (commit !== undefined) await commit
   // Without a lease, another leader may exist and may have advanced the log start offset.
+  // Mutation test: stale-log-start
   const needsLease = needsWatermark || timestampMs === EARLIEST || timestampMs === EARLIEST_LOCAL
   if ((needsWatermark && !reads.isWatermarkKnown) || (needsLease && !replica.lease.isHeld)) {
     return { ...NOTHING, error: OFFSET_NOT_AVAILABLE }

@@ -55,6 +55,7 @@ export class Watermark {
    * and the high watermark is lowered.
    */
   join(endOffset: number): void {
+    // Mutation test: watermark-falls-on-join
     if (endOffset >= this.#shown) return
     this.#sure = Math.min(this.#sure, endOffset)
     this.#shown = this.#sure

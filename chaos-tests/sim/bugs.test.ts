@@ -2,11 +2,13 @@
  * Checks that each deliberate bug can still be applied to the product's code. `npm run chaos:bugs`
  * checks that the tests find the bugs.
  */
+
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { transformSync } from 'esbuild'
 import { BUGS } from './bugs.ts'
 import { MARKER, mutate, never, OutOfDate, rewrite } from './mutations.ts'
+import { storedPlans } from './stored-plans.ts'
 
 const compiled = (file: string) => readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8')
 const wordsOf = (text: string) => new Set(text.match(/#?[a-z]\w*/gi))
@@ -42,6 +44,15 @@ describe('chaos-tests/sim/bugs', () => {
       [...compiled(file).matchAll(MARKER)].flatMap((match) => match[1]!.split(', ')),
     )
     assert.deepEqual(marked.sort(), BUGS.map(({ id }) => id).sort())
+  })
+
+  it('has the bug of each stored plan', () => {
+    const ids = new Set(BUGS.map(({ id }) => id))
+    const unpaired = [...storedPlans()].filter(([, { bug }]) => !ids.has(bug))
+    assert.deepEqual(
+      unpaired.map(([name]) => name),
+      [],
+    )
   })
 
   it('is not affected by renaming, and reports a statement of another shape', () => {

@@ -12,26 +12,10 @@
  * - A recovery that elects the shorter of two logs: the replica with the longer log objects and
  *   becomes the leader.
  */
-import { always, type Mutation, never, omit, replaceWith, rewrite, value } from './mutations.ts'
+import { FIXED_BUGS } from './fixed-bugs.ts'
+import { always, type Bug, never, omit, replaceWith, rewrite, value } from './mutations.ts'
 import type { FaultName } from './runner/plan.ts'
 import { STREAMS_BUGS } from './streams-bugs.ts'
-
-export interface Bug {
-  /** The ID in the `// Mutation test:` comment above the statement. */
-  readonly id: string
-  readonly name: string
-  /** The module, relative to dist/. */
-  readonly file: string
-  readonly mutation: Mutation
-  /** Another module that defines names which the mutation uses. */
-  readonly namesFrom?: string
-  /** The faults that expose the bug. Defaults to all faults. */
-  readonly faults?: readonly FaultName[]
-  /** The cluster size that exposes the bug. Defaults to three. */
-  readonly nodes?: number
-  /** A test, relative to dist/, that must fail. If it is set, the simulation is not run. */
-  readonly test?: string
-}
 
 const DISKS = 'node/replicas/disks.test.js'
 const POWER: readonly FaultName[] = ['power-loss', 'power-loss-all', 'kill', 'reset']
@@ -821,4 +805,5 @@ export const BUGS: readonly Bug[] = [
     mutation: omit,
     test: JOURNAL,
   },
+  ...FIXED_BUGS,
 ]

@@ -1,9 +1,13 @@
 /**
  * Mutation testing: `npm run chaos:bugs -- [--seeds N] [--bug ID-OR-NAME,...] [--pace NAME]`.
  *
- * Applies each deliberate bug to a copy of dist/, and runs either the test that the bug names or
- * seeds until one fails that passes without the bug. Without `--pace`, the runs are short and
- * crowded. Prints the results as a Markdown table. `--shard I --shards N` selects every Nth bug.
+ * Applies each deliberate bug to a copy of dist/, and runs the test that the bug names, the
+ * stored plans that name it, and seeds with its faults until one fails that passes without the bug.
+ * Without `--pace`, the runs are short and crowded. Prints the results as a Markdown table.
+ * `--shard I --shards N` selects every Nth bug.
+ *
+ * A plan's seed decides the order of events, and any change to the product can alter that order.
+ * `--plans` checks only the stored plans, and `--reseed` stores a new seed in each that misses.
  */
 
 import { spawnSync } from 'node:child_process'
@@ -13,12 +17,13 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { setFlagsFromString } from 'node:v8'
 import { checkedArgs, exitWithUsage, oneOf, whole } from '../../base/testing/flags.ts'
-import { BUGS, type Bug } from './bugs.ts'
-import { mutate, OutOfDate } from './mutations.ts'
+import { BUGS } from './bugs.ts'
+import { type Bug, mutate, OutOfDate } from './mutations.ts'
 import { PACE_NAMES, paceNamed } from './runner/paces.ts'
-import type { PlanOptions } from './runner/plan.ts'
+import type { Plan, PlanOptions } from './runner/plan.ts'
 import { planOfSeed } from './runner/run-seed.ts'
 import { SimThread } from './runner/threads.ts'
+import { storedPlans, storeSeed } from './stored-plans.ts'
 
 const DIST = join(dirname(fileURLToPath(import.meta.url)), '../..')
 const SAFETY_MS = 8000
@@ -36,6 +41,8 @@ const { values } = checkedArgs(
       from: { type: 'string', default: '1' },
       bug: { type: 'string', default: '' },
       pace: { type: 'string' },
+      plans: { type: 'boolean', default: false },
+      reseed: { type: 'boolean', default: false },
       shard: { type: 'string', default: '1' },
       shards: { type: 'string', default: '1' },
     },
@@ -51,17 +58,17 @@ interface Finding {
   readonly checker: string
 }
 
-/** Runs a seed, and returns the first checker that reports a violation, if any. */
-async function firstViolation(
-  thread: SimThread,
-  bug: Bug,
-  seed: number,
-): Promise<string | undefined> {
-  const { nodes = 3, faults } = bug
-  const options = { nodes, ...LENGTH }
-  const plan = planOfSeed(seed, faults === undefined ? options : { ...options, faults })
-  const { violations } = await thread.run({ ...plan, isCoreOnly: false })
-  return violations[0]?.checker
+interface Row {
+  readonly by: string
+  /** The number of seeds that were needed, or '-' if the bug was missed. */
+  readonly seeds: string
+}
+
+const PLANS = [...storedPlans()]
+const plansOf = ({ id }: Bug) => PLANS.filter(([, plan]) => plan.bug === id)
+
+function* seedsFrom(from: number, count: number, planOf: (seed: number) => Plan): Generator<Plan> {
+  for (let seed = from; seed < from + count; seed++) yield planOf(seed)
 }
 
 /** Applies a bug to the file, and returns the original text. Throws OutOfDate. */
@@ -71,17 +78,22 @@ function plant(path: string, { id, mutation }: Bug): string {
   return text
 }
 
-/** Finds a seed that fails with the bug and passes on `original`, the unchanged build. */
-async function find(copy: string, bug: Bug, original: SimThread): Promise<Finding | undefined> {
+/** Finds a plan that fails with the bug and passes on `original`, the unchanged build. */
+async function find(
+  copy: string,
+  bug: Bug,
+  original: SimThread,
+  plans: Iterable<Plan>,
+): Promise<Finding | undefined> {
   const path = join(copy, 'dist', bug.file)
   const text = plant(path, bug)
   const thread = new SimThread(pathToFileURL(join(copy, 'dist/chaos-tests/sim/runner/threads.js')))
   try {
-    const from = Number(values.from)
-    for (let seed = from; seed < from + Number(values.seeds); seed++) {
-      const checker = await firstViolation(thread, bug, seed)
+    for (const plan of plans) {
+      const { seed } = plan
+      const checker = (await thread.run(plan)).violations[0]?.checker
       if (checker === undefined) continue
-      const without = await firstViolation(original, bug, seed)
+      const without = (await original.run(plan)).violations[0]?.checker
       if (without === undefined) return { seed, checker }
       process.stderr.write(`${bug.name}: seed ${seed} fails without it too: ${without}\n`)
     }
@@ -114,24 +126,48 @@ function isCaught(copy: string, bug: Bug, test: string): boolean {
   return !hasPassed && passes()
 }
 
-async function rowOf(
+function testRow(copy: string, bug: Bug, test: string): Row {
+  const name = test.replace('.js', '.ts')
+  if (isCaught(copy, bug, test)) return { by: `\`${name}\``, seeds: '' }
+  return { by: `${name} does not find it`, seeds: '-' }
+}
+
+async function planRow(
   copy: string,
   bug: Bug,
   original: SimThread,
-): Promise<{ by: string; seeds: string }> {
+  name: string,
+  plan: Plan,
+): Promise<Row> {
+  const count = values.reseed ? Number(values.seeds) : 1
+  const plans = seedsFrom(plan.seed, count, (seed) => ({ ...plan, seed }))
+  const finding = await find(copy, bug, original, plans)
+  if (finding === undefined) return { by: `${name} does not find it; try --reseed`, seeds: '-' }
+  if (finding.seed !== plan.seed) storeSeed(name, finding.seed)
+  return { by: `\`${finding.checker}\` in ${name}`, seeds: `${finding.seed - plan.seed + 1}` }
+}
+
+async function seedsRow(copy: string, bug: Bug, original: SimThread): Promise<Row> {
+  const { nodes = 3, faults } = bug
+  const options = { nodes, ...LENGTH, ...(faults && { faults }) }
+  const from = Number(values.from)
+  const planOf = (seed: number) => ({ ...planOfSeed(seed, options), isCoreOnly: false })
+  const finding = await find(copy, bug, original, seedsFrom(from, Number(values.seeds), planOf))
+  if (finding === undefined) return { by: `nothing within ${values.seeds} seeds`, seeds: '-' }
+  return { by: `\`${finding.checker}\``, seeds: `${finding.seed - from + 1}` }
+}
+
+async function* rowsOf(copy: string, bug: Bug, original: SimThread): AsyncGenerator<Row> {
+  const plans = plansOf(bug)
   try {
-    if (bug.test !== undefined) {
-      const name = bug.test.replace('.js', '.ts')
-      return isCaught(copy, bug, bug.test)
-        ? { by: `\`${name}\``, seeds: '' }
-        : { by: `${name} does not find it`, seeds: '-' }
-    }
-    const finding = await find(copy, bug, original)
-    if (finding === undefined) return { by: `nothing within ${values.seeds} seeds`, seeds: '-' }
-    return { by: `\`${finding.checker}\``, seeds: `${finding.seed - Number(values.from) + 1}` }
+    for (const [name, plan] of plans) yield await planRow(copy, bug, original, name, plan)
+    if (values.plans) return
+    if (bug.test !== undefined) yield testRow(copy, bug, bug.test)
+    else if (bug.faults !== undefined || plans.length === 0)
+      yield await seedsRow(copy, bug, original)
   } catch (error) {
-    if (error instanceof OutOfDate) return { by: error.message, seeds: '-' }
-    throw error
+    if (!(error instanceof OutOfDate)) throw error
+    yield { by: error.message, seeds: '-' }
   }
 }
 
@@ -158,12 +194,14 @@ async function main(): Promise<number> {
     writeFileSync(join(copy, 'package.json'), '{"type":"module"}\n')
     process.stdout.write('| bug | found by | seeds | core s |\n|---|---|---|---|\n')
     for (const bug of BUGS.filter(isSelected).filter(isInShard)) {
-      const before = process.cpuUsage()
-      const row = await rowOf(copy, bug, original)
-      const { user, system } = process.cpuUsage(before)
-      if (row.seeds === '-') missed++
-      const coreSeconds = bug.test === undefined ? ((user + system) / 1e6).toFixed(0) : ''
-      process.stdout.write(`| ${bug.name} | ${row.by} | ${row.seeds} | ${coreSeconds} |\n`)
+      let before = process.cpuUsage()
+      for await (const row of rowsOf(copy, bug, original)) {
+        const { user, system } = process.cpuUsage(before)
+        before = process.cpuUsage()
+        if (row.seeds === '-') missed++
+        const coreSeconds = row.seeds === '' ? '' : ((user + system) / 1e6).toFixed(0)
+        process.stdout.write(`| ${bug.name} | ${row.by} | ${row.seeds} | ${coreSeconds} |\n`)
+      }
     }
   } finally {
     await original.close()

@@ -3,9 +3,27 @@
  * the statement to change, and a mutation describes only the shape of the change. Renaming a
  * variable or moving the statement within its file therefore does not affect it.
  */
+import type { FaultName } from './runner/plan.ts'
 
 /** Changes the text of one statement. Returns undefined if the statement has another shape. */
 export type Mutation = (statement: string) => string | undefined
+
+export interface Bug {
+  /** The ID in the `// Mutation test:` comment above the statement. */
+  readonly id: string
+  readonly name: string
+  /** The module, relative to dist/. */
+  readonly file: string
+  readonly mutation: Mutation
+  /** Another module that defines names which the mutation uses. */
+  readonly namesFrom?: string
+  /** The faults with which random seeds find the bug. Omit it if a test or a stored plan does. */
+  readonly faults?: readonly FaultName[]
+  /** The cluster size that exposes the bug. Defaults to three. */
+  readonly nodes?: number
+  /** A test, relative to dist/, that must fail. */
+  readonly test?: string
+}
 
 /** The marker or the statement of a deliberate bug is no longer in the product. */
 export class OutOfDate extends Error {

@@ -294,6 +294,7 @@ export class GroupMember {
     if (this.#generation === -1) return false
     return persist(this.#cluster, this.#deadlineMs(), async () => {
       // The partitions were lost, and other members may have consumed or committed since.
+      // Mutation test: commit-lost-assignment
       if (lossCount !== this.#lossCount) return false
       const generation = this.#generation
       const errors = await this.#commitOnce(positions)

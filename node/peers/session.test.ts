@@ -348,6 +348,20 @@ function leaseTests(scene: () => Scene): void {
     assert.equal(hasLease(), false)
   })
 
+  it('loses only its lease if the confirmation fails with a storage error', async () => {
+    const { stage, broker } = scene()
+    scene().leads(1)
+    await stage.complete(broker.session.start())
+    broker.session.ready()
+    await stage.until(hasLease)
+    broker.quorum.onReadIndex = () => {
+      throw new Error('the metadata log has failed')
+    }
+    await stage.until(() => !hasLease())
+    broker.quorum.onReadIndex = () => {}
+    await stage.until(hasLease)
+  })
+
   it('gets a shorter lease from a local controller, and an endless one as sole voter', async () => {
     const { stage, broker } = scene()
     scene().leads(1)

@@ -193,6 +193,7 @@ export class BrokerSession {
     } catch (error) {
       if (error instanceof NotLeaderError || error instanceof ForwardFailure) return error.message
       // The controller's disk is full, or it has no file descriptors left.
+      // Mutation test: registration-gives-up
       if (isShortage(error)) return error.message
       throw error
     }
@@ -361,7 +362,10 @@ export class BrokerSession {
     if (errorCode !== NONE) return
     if (!isOwn) this.#deps.time.onControllerTime(answer.clusterTimeMs)
     if (isFenced) this.lease.end()
-    else this.#extend(answer, isOwn).catch((error: unknown) => this.#failed(error))
+    else {
+      // Mutation test: unhandled-lease-failure
+      this.#extend(answer, isOwn).catch((error: unknown) => this.#failed(error))
+    }
     if (isFenced !== this.isFenced) {
       this.isFenced = isFenced
       const { logger } = this.#deps

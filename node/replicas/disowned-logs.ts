@@ -123,6 +123,7 @@ export class DisownedLogs {
       // Topics are never renamed, so if the log's topic ID belongs to a topic with another name,
       // the log's partition.metadata file is wrong and the ID is ignored.
       const owner = found === undefined ? undefined : topicById(image, found)
+      // Mutation test: trust-overwritten-topic-id
       const topicId = owner === undefined || owner.name === topic ? found : undefined
       const isOurs = named?.partitions[partition]?.replicas.includes(nodeId) === true
       // Keep a log that is assigned to this node. One without a topic ID is kept too, although it

@@ -62,6 +62,7 @@ function refused(error: number): Admission {
 
 /** Whether `offset` precedes the first batch, which may begin below the log start offset. */
 export function isBeforeAll(log: PartitionLog, offset: number): boolean {
+  // Mutation test: reject-straddling-batch
   return offset < log.logStartOffset && offset < log.reader.firstBatchOffset()
 }
 
@@ -72,6 +73,7 @@ export function isBeforeAll(log: PartitionLog, offset: number): boolean {
  */
 export function endOfEpoch(log: PartitionLog, leaderEpoch: number, requested: number): EpochEnd {
   const { latestEpoch, logEndOffset } = log
+  // Mutation test: truncate-without-epochs
   const isForgotten = latestEpoch < 0
   if (requested === leaderEpoch || isForgotten) return { epoch: requested, endOffset: logEndOffset }
   if (requested < latestEpoch) return log.endOffsetForEpoch(requested)

@@ -39,7 +39,7 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'sim-suites',
-    description: "The simulation's saved plans, regression seeds, coverage goals and scenarios",
+    description: "The simulation's stored plans, coverage goals and scenarios",
     suites: /^chaos-tests\/sim\//,
     commands: ['SEEDS=100 node dist/tools/test/run.js chaos-tests/sim/scenarios/tier.test.ts'],
   },

@@ -49,6 +49,7 @@ export function decideFailedReplica(view: View, report: FailedReplica): Decision
   const rules = new ClusterRules(image, view.settings).of(topic.name)
   // Keep the last active replica online even though its disk is full. If it went offline, there
   // would be no leader to catch up with once space is freed, so it could not rejoin the ISR.
+  // Mutation test: full-last-replica-offline
   if (report.isFull && isLastActive(partition, report.brokerId, rules)) return unchanged(NONE)
   const afterBadData = report.isDropping ? afterLoss : afterCorruption
   const decide = report.isCorrupt ? afterBadData : afterStorageFailure

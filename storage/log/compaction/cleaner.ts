@@ -464,6 +464,7 @@ class Pass {
         const size = verifyBatch(this.#buffer, at, held)
         if (size === 0) return at
         if (this.#slices.isOver()) await this.#slices.rest()
+        // Mutation test: compact-misplaced-batch
         if (!segment.isInPlace(this.#buffer, at, filePosition + at, this.#nextOffset)) {
           throw new CorruptionError(
             `record batch at byte ${filePosition + at}`,

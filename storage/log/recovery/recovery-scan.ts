@@ -53,9 +53,11 @@ export async function recoverTail(
     resetIndexes(next)
     listing.summed.delete(next.baseOffset)
   }
+  // Mutation test: metadata-gap-is-compaction
   if (options.isContinuous === true) for (const one of state.segmentsFrom()) one.hasGaps = false
   const replayFrom = await restoreProducers(state, start, listing.snapshots)
   // Keep the saved epochs below the recovery point: they also cover compacted and lost records.
+  // Mutation test: corruption-erases-epochs
   if (isKnown) state.epochs.truncateFromEnd(recoveryPoint)
   const { savedOffset } = start
   const tail = new Tail(state, { recoveryPoint, isKnown, replayFrom, savedOffset })

@@ -159,6 +159,7 @@ export class LogRepair {
    * StorageError.
    */
   trustedEnd(offset: number): number {
+    // Mutation test: trust-batch-before-damage
     return trustedEnd(this.#state, offset)
   }
 

@@ -1,9 +1,7 @@
 /**
  * The log manager: discovers, opens, creates and deletes the logs in a node's log directories, and
- * writes their checkpoints.
- *
- * Invariant: a recovery point is checkpointed only after the records below it and their leader
- * epochs are durable.
+ * writes their checkpoints. Invariant: a recovery point is checkpointed only after the records
+ * below it and their leader epochs are durable.
  */
 
 import { assert } from '../../../base/assert.ts'
@@ -487,6 +485,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     assert(!this.#logs.has(name), 'the log does not exist yet')
     await this.#out.settled(name)
     const failedAt = this.#openings.failure(name)?.directory
+    // Mutation test: second-log-on-other-disk
     if (failedAt !== undefined) throw occupied(this.#deps.disk, failedAt)
     if (this.#missing.delete(name)) this.#forget(name)
     for (const { path } of this.#directories) await this.#removeUnfinished(`${path}/${name}`)
