@@ -19,6 +19,10 @@ export interface S3Location {
   readonly accessKeyId: string | undefined
   readonly secretAccessKey: string | undefined
   readonly credentialsFile: string | undefined
+  /** Whether EC2's metadata service may be asked for credentials. */
+  readonly usesInstanceProfile?: boolean
+  /** If undefined, objects are encrypted as the bucket's default says. */
+  readonly kmsKeyId?: string | undefined
 }
 
 export type StoreLocation = DirectoryLocation | S3Location
@@ -60,6 +64,8 @@ export type ObjectStoreCode =
   | 'missing'
   /** The object does not match its checksum. */
   | 'corrupt'
+  /** The store works, but does not return this object, which may be archived or forbidden. */
+  | 'unreadable'
   /** The store did not respond, or asked for a retry. */
   | 'unavailable'
   /** The store rejected the request, which says nothing about the object. */
@@ -78,9 +84,13 @@ export class ObjectStoreError extends Error {
 export const isMissing = (error: unknown): boolean =>
   error instanceof ObjectStoreError && error.code === 'missing'
 
-/** Whether the error concerns one object, rather than the whole store. */
+/** Whether an object is missing or corrupt. */
 export const isDamage = (error: unknown): error is ObjectStoreError =>
   error instanceof ObjectStoreError && (error.code === 'missing' || error.code === 'corrupt')
+
+/** Whether the error concerns one object, rather than the whole store. */
+export const isObjectError = (error: unknown): error is ObjectStoreError =>
+  isDamage(error) || (error instanceof ObjectStoreError && error.code === 'unreadable')
 
 export const missingObject = (store: string, key: string): ObjectStoreError =>
   new ObjectStoreError('missing', `Object ${key} is missing from ${store}`)

@@ -17,6 +17,12 @@ import type { Replica, ReplicaDeps } from './role.ts'
 /** Delay between attempts to quarantine records. */
 const COPY_RETRY_MS = 1000
 
+interface Restore {
+  readonly stage: string
+  readonly source: PartitionCopy
+  readonly restoredMs: number
+}
+
 export class ReplicaTier {
   readonly #replica: Replica
   readonly #deps: ReplicaDeps
@@ -32,8 +38,7 @@ export class ReplicaTier {
     this.#wakeReaders = wakeReaders
     replica.log.upkeep.followTier(() => {
       // Without the store, local records are the only ones that can be read.
-      const { tier } = deps
-      if (tier === undefined || tier.bucket.failure !== undefined) return 0
+      if (deps.tier?.isReliable !== true) return 0
       // Mutation test: delete-before-upload
       return this.#pointer?.range.endOffset ?? 0
     })
@@ -74,7 +79,9 @@ export class ReplicaTier {
   }
 
   /** Applies the metadata. It must precede any change of role from the same image. */
-  update(pointer: TierPointer | undefined, recoveryId: string, restoring?: PartitionCopy): void {
+  update(pointer: TierPointer | undefined, recoveryId: string, restore?: Restore): void {
+    const restoring = restore?.stage === 'done' ? undefined : restore?.source
+    this.#replica.log.upkeep.retainedSinceMs = restoring ? Infinity : (restore?.restoredMs ?? 0)
     if (pointer?.recoveryId !== this.#pointer?.recoveryId) this.close()
     this.#pointer = pointer
     this.#restoring = restoring

@@ -1,41 +1,69 @@
 /**
- * Finds the credentials for S3: in the settings, in a file, or in the environment. No service is
- * ever asked for them. Error messages never quote a credential.
+ * Finds the credentials for S3: in the settings, in a file, in the environment, or from a role.
+ * Error messages never quote a credential.
  */
 import { readFile } from 'node:fs/promises'
 import { ObjectStoreError, type S3Location } from '../object-store.ts'
+import { type Role, roleOf } from './aws-roles.ts'
+import type { Environment } from './aws-service.ts'
 import type { AwsCredentials } from './aws-signature.ts'
-
-export type Environment = Readonly<Record<string, string | undefined>>
 
 /** Whatever renews temporary credentials replaces the file well before they expire. */
 const RELOAD_MS = 5000
+/** AWS offers new credentials for a role at least this long before the old ones expire. */
+const RENEW_BEFORE_MS = 300_000
 
 export class CredentialSource {
   readonly #location: S3Location
   readonly #environment: Environment
+  readonly #role: Role | undefined
   #loaded: Promise<AwsCredentials> | undefined
   #loadedAtMs = 0
+  /** The role's last credentials. They are used until they expire if the renewal fails. */
+  #issued: { credentials: AwsCredentials; expiresAtMs: number; isRejected: boolean } | undefined
 
-  constructor(location: S3Location, environment: Environment) {
+  constructor(location: S3Location, environment: Environment, region: string) {
+    const { accessKeyId, credentialsFile, usesInstanceProfile = false } = location
     this.#location = location
     this.#environment = environment
+    const hasKeys = accessKeyId ?? credentialsFile ?? environment['AWS_ACCESS_KEY_ID']
+    this.#role = hasKeys ? undefined : roleOf(environment, { region, usesInstanceProfile })
   }
 
   /** Rejects with ObjectStoreError. */
   current(): Promise<AwsCredentials> {
     if (this.#loaded === undefined || performance.now() - this.#loadedAtMs > RELOAD_MS) {
       this.#loadedAtMs = performance.now()
-      this.#loaded = this.#load()
+      this.#loaded = this.#role === undefined ? this.#load() : this.#renew(this.#role)
       // The file may have been read while it was being replaced.
-      this.#loaded.catch(() => this.forget())
+      this.#loaded.catch(() => {
+        this.#loaded = undefined
+      })
     }
     return this.#loaded
   }
 
   /** Called when the store has rejected a request, which newer credentials may fix. */
   forget(): void {
-    this.#loaded = undefined
+    // A role is renewed with the next reload, so that rejected requests do not flood its service.
+    if (this.#issued === undefined) this.#loaded = undefined
+    else this.#issued.isRejected = true
+  }
+
+  async #renew(role: Role): Promise<AwsCredentials> {
+    const old = this.#issued
+    if (old?.isRejected === false && Date.now() < old.expiresAtMs - RENEW_BEFORE_MS) {
+      return old.credentials
+    }
+    try {
+      const { AccessKeyId, SecretAccessKey, Token, Expiration = '' } = await role.fetch()
+      const credentials = checked(role.name, AccessKeyId, SecretAccessKey, Token)
+      this.#issued = { credentials, expiresAtMs: Date.parse(Expiration), isRejected: false }
+      return credentials
+    } catch (error) {
+      if (old !== undefined && Date.now() < old.expiresAtMs) return old.credentials
+      throw error
+    }
   }
 
   async #load(): Promise<AwsCredentials> {
@@ -51,12 +79,13 @@ export class CredentialSource {
       const [id, secret] = [values.get('accesskeyid'), values.get('secretaccesskey')]
       return checked(credentialsFile, id, secret, values.get('sessiontoken'))
     }
-    if (environment['AWS_ACCESS_KEY_ID'] === undefined) {
+    if (!environment['AWS_ACCESS_KEY_ID']) {
       throw new ObjectStoreError(
         'rejected',
         'No S3 credentials are configured; set rsm.config.storage.aws.access.key.id and ' +
           'rsm.config.storage.aws.secret.access.key, or rsm.config.storage.aws.credentials.file, ' +
-          'or the variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY',
+          'or the variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or on EC2 ' +
+          'rsm.config.storage.aws.instance.profile.enable',
       )
     }
     return checked(
@@ -85,18 +114,18 @@ function valuesIn(text: string, profile: string): Map<string, string> {
   return values
 }
 
-function checked(
-  source: string,
-  accessKeyId = '',
-  secretAccessKey = '',
-  sessionToken = '',
-): AwsCredentials {
+/** Quotes are never part of a credential, but `.env` files and shell exports often have them. */
+const unquoted = (text = ''): string => text.trim().replace(/^(["'])(.*)\1$/, '$2')
+
+function checked(source: string, id?: string, secret?: string, token?: string): AwsCredentials {
+  const [accessKeyId, secretAccessKey] = [unquoted(id), unquoted(secret)]
+  const sessionToken = unquoted(token)
   if (accessKeyId === '' || secretAccessKey === '') {
     const lacking = accessKeyId === '' ? 'access key ID' : 'secret access key'
-    throw new ObjectStoreError('rejected', `The S3 credentials in ${source} have no ${lacking}`)
+    throw new ObjectStoreError('rejected', `The S3 credentials from ${source} have no ${lacking}`)
   }
   if (!/^[!-~]*$/.test(accessKeyId + sessionToken)) {
-    const message = `The S3 credentials in ${source} contain white space or control characters`
+    const message = `The S3 credentials from ${source} contain white space or control characters`
     throw new ObjectStoreError('rejected', message)
   }
   return { accessKeyId, secretAccessKey, sessionToken: sessionToken || undefined }

@@ -22,6 +22,20 @@ const PAGE_KEYS = 1000
 const CHUNK_BYTES = 1024 * 1024
 const PERMANENT: ReadonlySet<string> = new Set(['EACCES', 'EPERM', 'EROFS', 'ENOSPC', 'ENOTDIR'])
 
+/** Without O_NONBLOCK, opening a named pipe would wait for a writer. */
+const READ = constants.O_RDONLY | (constants.O_NONBLOCK ?? 0)
+
+interface Operation {
+  readonly store: DirectoryStore
+  readonly action: string
+}
+
+/** The operations of this process that were given up while they still occupied a thread. */
+const hung = new Set<Operation>()
+
+/** Whether `process.exit` could block, because it waits for the threads of the pool. */
+export const hasHungOperations = (): boolean => hung.size > 0
+
 const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? ''
 
 export class DirectoryStore implements ObjectStore {
@@ -68,12 +82,15 @@ export class DirectoryStore implements ObjectStore {
 
   get(key: string, range?: ByteRange): Promise<Buffer> {
     return this.#run(`read ${key} from`, async () => {
-      const file = await open(join(this.#root, key), 'r').catch(async (error: unknown) => {
+      const file = await open(join(this.#root, key), READ).catch(async (error: unknown) => {
         if (codeOf(error) !== 'ENOENT') throw error
         await this.#checkRoot()
         throw missingObject(this.name, key)
       })
       try {
+        if (!(await file.stat()).isFile()) {
+          throw new ObjectStoreError('rejected', `${key} in ${this.name} is not a regular file`)
+        }
         if (range === undefined) return await file.readFile()
         const bytes = Buffer.allocUnsafeSlow(range.sizeBytes)
         let length = 0
@@ -180,7 +197,10 @@ export class DirectoryStore implements ObjectStore {
         this.#waiting.delete(start)
         this.#unfinished.delete(fail)
       }
+      const entry: Operation = { store: this, action }
+      let isRunning = false
       const fail = (reason: string, isPermanent = false) => {
+        if (isRunning) hung.add(entry)
         end()
         const message = `Cannot ${action} ${this.name}: ${reason}`
         reject(new ObjectStoreError(isPermanent ? 'rejected' : 'unavailable', message))
@@ -192,10 +212,12 @@ export class DirectoryStore implements ObjectStore {
       const start = () => {
         this.#waiting.delete(start)
         this.#running++
+        isRunning = true
         void operation(() => this.#unfinished.has(fail))
           .then(done, onError)
           .finally(() => {
             end()
+            hung.delete(entry)
             this.#running--
             const [next] = this.#waiting
             next?.()
@@ -203,7 +225,11 @@ export class DirectoryStore implements ObjectStore {
       }
       const timer = setTimeout(fail, TIMEOUT_MS, `no response within ${TIMEOUT_MS / 1000} s`)
       this.#unfinished.add(fail)
-      if (this.#running < THREADS_MAX) start()
+      // Retries of one hung file would occupy all threads, and so stop the whole store.
+      const isRepeated = (one: Operation) => one.store === this && one.action === action
+      if (action.startsWith('read') && [...hung].some(isRepeated))
+        fail('an earlier read still hangs')
+      else if (this.#running < THREADS_MAX) start()
       else this.#waiting.add(start)
     })
   }

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { inspect } from 'node:util'
 import type { ObjectStoreError, S3Location } from '../object-store.ts'
-import type { Environment } from './aws-credentials.ts'
+import { awsOrigin, type Environment } from './aws-service.ts'
 import { encodeQuery, signedHeaders } from './aws-signature.ts'
 import { S3Store } from './s3-store.ts'
 
@@ -130,6 +130,9 @@ describe('base/real/s3-store', () => {
       [403, 'AccessDenied', 'rejected'],
       [307, 'TemporaryRedirect', 'rejected'],
       [400, 'RequestTimeout', 'unavailable'],
+      [400, 'KMS.ThrottlingException', 'unavailable'],
+      [400, 'KMS.KMSInternalException', 'unavailable'],
+      [400, 'KMS.DisabledException', 'rejected'],
       [429, '', 'unavailable'],
       [503, 'SlowDown', 'unavailable'],
     ] as const) {
@@ -139,6 +142,40 @@ describe('base/real/s3-store', () => {
     respond = (_, response) =>
       response.writeHead(200, { 'content-length': 9 }).write('half', () => response.destroy())
     assert.equal((await failureOf(store.get('key'))).code, 'unavailable')
+  })
+
+  it('removes the quotes around a credential from any source', async () => {
+    const credentialsFile = join(directory, 'credentials')
+    for (const quote of ['"', "'"]) {
+      const [id, secret, token] = ['ID', 'hush', 'TOKEN'].map((text) => quote + text + quote)
+      const keys = `aws_access_key_id=${id}\naws_secret_access_key=${secret}`
+      writeFileSync(credentialsFile, `${keys}\naws_session_token=${token}\n`)
+      const variables = { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret }
+      await open({ ...NO_KEYS, credentialsFile }).get('key')
+      assert.deepEqual(lastCredentials(), ['ID', 'TOKEN'])
+      await open(NO_KEYS, { ...variables, AWS_SESSION_TOKEN: token }).get('key')
+      assert.deepEqual(lastCredentials(), ['ID', 'TOKEN'])
+      await open({ accessKeyId: id, secretAccessKey: secret }).get('key')
+      assert.deepEqual(lastCredentials(), ['ID', undefined])
+    }
+  })
+
+  it('asks for encryption with the KMS key, in a signed header of puts only', async () => {
+    const store = open({ kmsKeyId: 'alias/logs' })
+    await store.put('key', Buffer.from('abc'))
+    const { headers } = requests.at(-1)!
+    assert.equal(headers['x-amz-server-side-encryption'], 'aws:kms')
+    assert.equal(headers['x-amz-server-side-encryption-aws-kms-key-id'], 'alias/logs')
+    assert.match(headers.authorization!, /SignedHeaders=.*aws-kms-key-id/)
+    await store.get('key')
+    assert.equal(requests.at(-1)!.headers['x-amz-server-side-encryption'], undefined)
+  })
+
+  it("explains a redirect, and knows the domain of China's regions", async () => {
+    failWith(307, 'TemporaryRedirect')
+    assert.match((await failureOf(open().get('key'))).message, /redirected.*endpoint\.url/)
+    assert.match(awsOrigin('s3', 'cn-north-1'), /\.com\.cn$/)
+    assert.match(awsOrigin('s3', 'ca-central-1'), /\.com$/)
   })
 
   it("names the bucket's region", async () => {

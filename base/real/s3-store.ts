@@ -12,7 +12,8 @@ import {
   ObjectStoreError,
   type S3Location,
 } from '../object-store.ts'
-import { CredentialSource, type Environment } from './aws-credentials.ts'
+import { CredentialSource } from './aws-credentials.ts'
+import { awsOrigin, type Environment, elements, errorCodeIn, isRetriable } from './aws-service.ts'
 import { encodeComponent, encodeQuery, signedHeaders } from './aws-signature.ts'
 import { realNames } from './names.ts'
 import { ReadGate } from './read-gate.ts'
@@ -25,11 +26,14 @@ const REQUEST_MS_MAX = 300_000
 const RESPONSE_BYTES_MAX = 512 * 1024 * 1024
 /** MD5 hashes this many bytes in about half a millisecond. */
 const SLICE_BYTES = 256 * 1024
-const RETRIED_STATUSES: ReadonlySet<number> = new Set([408, 409, 429])
-const RETRIED_CODES: ReadonlySet<string> = new Set(['RequestTimeout', 'BadDigest'])
 
 const BUCKET = 'check rsm.config.storage.s3.bucket.name, or create the bucket'
 const REGION = 'check rsm.config.storage.s3.region'
+const KMS_KEY =
+  'check rsm.config.storage.s3.sse.kms.key.id, and that the key is enabled and may be used'
+const REDIRECTED =
+  'the request was redirected, as happens for up to a day after a bucket was created; set ' +
+  "rsm.config.storage.s3.endpoint.url to the endpoint of the bucket's region, or remove it"
 /** Replaces the service's own messages, some of which quote the access key or the token. */
 const ADVICE: Readonly<Record<string, string>> = {
   NoSuchBucket: `the bucket does not exist; ${BUCKET}`,
@@ -61,29 +65,36 @@ interface S3Response {
   readonly body: Buffer
 }
 
+const encryptionHeaders = (kmsKeyId: string) => ({
+  'x-amz-server-side-encryption': 'aws:kms',
+  'x-amz-server-side-encryption-aws-kms-key-id': kmsKeyId,
+})
+
 export class S3Store implements ObjectStore {
   readonly name: string
   readonly #url: URL
   readonly #basePath: string
   readonly #region: string
   readonly #credentials: CredentialSource
+  readonly #encryption: Readonly<Record<string, string>>
   readonly #agent: http.Agent
   readonly #gate = new ReadGate()
   #isClosed = false
 
   constructor(location: S3Location, environment: Environment) {
-    const { bucket, isPathStyle } = location
+    const { bucket, isPathStyle, kmsKeyId } = location
     this.#region =
       location.region ??
       environment['AWS_REGION'] ??
       environment['AWS_DEFAULT_REGION'] ??
       'us-east-1'
-    const url = new URL(location.endpoint ?? `https://s3.${this.#region}.amazonaws.com`)
+    const url = new URL(location.endpoint ?? awsOrigin('s3', this.#region))
     this.name = `bucket ${bucket} at ${url.origin}`
     if (!isPathStyle) url.hostname = `${bucket}.${url.hostname}`
     this.#url = url
     this.#basePath = url.pathname.replace(/\/$/, '') + (isPathStyle ? `/${bucket}` : '')
-    this.#credentials = new CredentialSource(location, environment)
+    this.#credentials = new CredentialSource(location, environment, this.#region)
+    this.#encryption = kmsKeyId === undefined ? {} : encryptionHeaders(kmsKeyId)
     const options = { keepAlive: true, lookup: realNames.forSocket, autoSelectFamily: true }
     this.#agent = url.protocol === 'https:' ? new https.Agent(options) : new http.Agent(options)
   }
@@ -95,7 +106,8 @@ export class S3Store implements ObjectStore {
       if (at > 0) await setImmediate()
       md5.update(body.subarray(at, at + SLICE_BYTES))
     }
-    const headers = { 'content-md5': md5.digest('base64'), 'content-length': `${body.length}` }
+    const content = { 'content-md5': md5.digest('base64'), 'content-length': `${body.length}` }
+    const headers = { ...content, ...this.#encryption }
     await this.#send({ action: `write ${key} to`, method: 'PUT', key, headers, body })
   }
 
@@ -157,21 +169,23 @@ export class S3Store implements ObjectStore {
     )
     const { status } = response
     if ((status >= 200 && status < 300) || (status === 416 && method === 'GET')) return response
-    const code = /^\w{1,64}$/.exec(elements(response.body.toString(), 'Code')[0] ?? '')?.[0] ?? ''
+    const code = errorCodeIn(response.body.toString())
     if (code === 'NoSuchKey' && method === 'DELETE') return response
     if (code === 'NoSuchKey' && key !== '') throw missingObject(this.name, key)
-    const isRetried = status >= 500 || RETRIED_STATUSES.has(status) || RETRIED_CODES.has(code)
+    const isRetried = isRetriable(status, code)
     if (!isRetried) this.#credentials.forget()
     const reason = `HTTP ${status} ${code}`.trim() + this.#advice(code, response)
     const message = `Cannot ${action} ${this.name}: ${reason}`
     throw new ObjectStoreError(isRetried ? 'unavailable' : 'rejected', message)
   }
 
-  #advice(code: string, { headers, body }: S3Response): string {
+  #advice(code: string, { status, headers, body }: S3Response): string {
     const region = String(headers['x-amz-bucket-region'] ?? elements(`${body}`, 'Region')[0] ?? '')
     if (/^[\w-]{1,32}$/.test(region) && region !== this.#region) {
       return `: the bucket is in region ${region}, not ${this.#region}; ${REGION}`
     }
+    if (status === 307) return `: ${REDIRECTED}`
+    if (code.startsWith('KMS.')) return isRetriable(status, code) ? '' : `: ${KMS_KEY}`
     return Object.hasOwn(ADVICE, code) ? `: ${ADVICE[code]}` : ''
   }
 
@@ -211,23 +225,4 @@ export class S3Store implements ObjectStore {
       request.end(body)
     })
   }
-}
-
-const ENTITIES: Readonly<Record<string, string>> = {
-  amp: '&',
-  lt: '<',
-  gt: '>',
-  quot: '"',
-  apos: "'",
-}
-
-/** Returns the text of every element with this name. */
-function elements(xml: string, name: string): string[] {
-  return [...xml.matchAll(new RegExp(`<${name}>([^<]*)</${name}>`, 'g'))].map(([, text]) =>
-    text!.replace(/&(#x?)?(\w+);/g, (all, number: string | undefined, word: string) =>
-      number === undefined
-        ? (ENTITIES[word] ?? all)
-        : String.fromCharCode(Number.parseInt(word, number === '#x' ? 16 : 10)),
-    ),
-  )
 }

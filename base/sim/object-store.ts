@@ -22,6 +22,10 @@ export class SimBucket {
   faultProbability = 0
   /** A request and its response each take up to this long. */
   latencyMsMax = 2
+  /** Requests for these keys are rejected, as for an archived or a locked object. */
+  readonly forbidden = new Set<string>()
+  /** A put is confirmed without taking effect if this returns true. */
+  dropsPut: ((key: string) => boolean) | undefined
   /** Called before an object is deleted. */
   onDelete: ((key: string) => void) | undefined
   readonly #clock: Clock
@@ -52,13 +56,16 @@ export class SimBucket {
       name: this.name,
       put: (key, bytes) => {
         const copy = Buffer.from(bytes)
-        return send(() => void this.objects.set(key, copy))
+        return send(() => {
+          if (this.dropsPut?.(key) !== true) this.objects.set(key, copy)
+        })
       },
       get: (key, { position, sizeBytes } = { position: 0, sizeBytes: Number.MAX_SAFE_INTEGER }) =>
         send(() => this.#read(key, position, position + sizeBytes)),
       list: (prefix, token = '') => send(() => this.#list(prefix, token)),
       delete: (key) =>
         send(() => {
+          if (this.forbidden.has(key)) throw this.#failure('rejected')
           if (this.objects.has(key)) this.onDelete?.(key)
           this.objects.delete(key)
         }),
@@ -94,6 +101,7 @@ export class SimBucket {
   }
 
   #read(key: string, start: number, end: number): Buffer {
+    if (this.forbidden.has(key)) throw this.#failure('rejected', `request for ${key}`)
     const stored = this.objects.get(key)
     if (stored === undefined) throw missingObject(this.name, key)
     const bytes = Buffer.from(stored.subarray(start, end))
@@ -109,7 +117,7 @@ export class SimBucket {
     return { keys, next: all.length > keys.length ? keys.at(-1) : undefined }
   }
 
-  #failure(code: 'unavailable' | 'rejected'): ObjectStoreError {
-    return new ObjectStoreError(code, `The request to ${this.name} failed: ${code}`)
+  #failure(code: 'unavailable' | 'rejected', what = 'request'): ObjectStoreError {
+    return new ObjectStoreError(code, `The ${what} at ${this.name} failed: ${code}`)
   }
 }

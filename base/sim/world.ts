@@ -38,6 +38,8 @@ export interface SimWorldOptions {
   readonly maybeProbability?: number
   /** Makes file names case-insensitive. */
   readonly ignoresCase?: boolean
+  /** Shares the time and the object stores of another world, but not its machines and network. */
+  readonly beside?: SimWorld | undefined
 }
 
 /** The `World` of a process on a simulated machine. */
@@ -48,18 +50,21 @@ export interface SimNodeWorld extends World {
 
 export class SimWorld {
   readonly seed: number | string
-  readonly scheduler = new Scheduler()
+  readonly scheduler: Scheduler
   readonly random: SimRandom
   readonly links: Links
   readonly #fabric: Fabric
   readonly #rpc: RpcFabric
   readonly #hosts = new Map<string, SimHost>()
-  readonly #buckets = new Map<string, SimBucket>()
+  readonly #buckets: Map<string, SimBucket>
   readonly #ignoresCase: boolean
   readonly maybes: Maybes
 
   constructor(seed: number | string, options: SimWorldOptions = {}) {
+    const { beside } = options
     this.seed = seed
+    this.scheduler = beside?.scheduler ?? new Scheduler()
+    this.#buckets = beside === undefined ? new Map() : beside.#buckets
     this.random = new SimRandom(seed)
     this.links = new Links(this.random.split('links'))
     this.#fabric = new Fabric(this.scheduler, this.links)

@@ -36,6 +36,20 @@ const BACKUP = 'chaos-tests/sim/scenarios/backup.test.js'
 export const BUGS: readonly Bug[] = [
   ...STREAMS_BUGS,
   {
+    id: 'delete-beside-rival',
+    name: 'a clone deletes objects although it has seen the claims of its original',
+    file: 'node/backup/store-owner.js',
+    mutation: value('true'),
+    test: 'chaos-tests/sim/scenarios/store-ownership.test.js',
+  },
+  {
+    id: 'copy-without-hold',
+    name: 'segments are deleted before a backup has copied them',
+    file: 'storage/log/write/housekeeping.js',
+    mutation: value('[]'),
+    test: 'chaos-tests/sim/scenarios/backup-completeness.test.js',
+  },
+  {
     id: 'sweep-backup-object',
     name: 'the sweep deletes objects that a backup needs',
     file: 'node/tier/sweeper.js',
@@ -43,8 +57,8 @@ export const BUGS: readonly Bug[] = [
     test: BACKUP,
   },
   {
-    id: 'extend-past-tombstones',
-    name: 'a backup extends a copy that lacks removed tombstones',
+    id: 'extend-past-compaction',
+    name: 'a backup extends a copy that has what compaction has removed',
     file: 'storage/tier/backup/copy.js',
     mutation: never,
     test: BACKUP,

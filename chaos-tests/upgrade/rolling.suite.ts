@@ -17,7 +17,7 @@ import {
 } from './contents.ts'
 import { clientOf, registryUrlOf, serviceSettings } from './node.ts'
 import { PREVIOUS_RELEASE, RELEASES, type Release } from './releases.ts'
-import { expectRestore, expectServices, fillServices } from './services.ts'
+import { expectRestore, expectServices, expectUploads, fillServices } from './services.ts'
 
 const numbers = topic('numbers', { key: string, value: json<number>() })
 const copies = topic('copies', { key: string, value: json<number>() })
@@ -124,6 +124,7 @@ describe('chaos-tests/upgrade: real processes', function () {
         assert.deepEqual(await contentsOf(bootstrap, PREVIOUS_RELEASE.format), contents)
         const job = `${round} ${at}`
         assert.deepEqual(await runJobs(bootstrap, [job], ['waiting']), ['waiting', job])
+        await expectUploads(services[at]!, `tiered-${round}-${at}`)
         await expectServices(services[at]!)
       }
     }

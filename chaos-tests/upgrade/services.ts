@@ -81,6 +81,21 @@ export async function expectServices(node: ServiceNode): Promise<void> {
   await backup(node, ['verify'])
 }
 
+/** Tiers a record and takes a backup, whichever releases the leader and the controller run. */
+export async function expectUploads(node: ServiceNode, name: string): Promise<void> {
+  await using client = await connect({ brokers: node.server.bootstrap, ...quiet })
+  const tiered = topic(name, { value: string })
+  const configs = { 'remote.storage.enable': true, 'local.retention.ms': 1 }
+  await client.admin.createTopics([tiered], { partitions: 3, configs })
+  await client.send(
+    tiered,
+    [0, 1, 2].map((partition) => ({ partition, value: name })),
+  )
+  await backup(node, ['create'])
+  const { output } = await runCommand(['cluster', 'health', '-b', node.server.bootstrap])
+  assert.doesNotMatch(output, /object-store|damaged/)
+}
+
 /** Deletes the tiered topic, and restores it from the backup. */
 export async function expectRestore(node: ServiceNode): Promise<void> {
   await using client = await connect({ brokers: node.server.bootstrap, ...quiet })

@@ -1,10 +1,12 @@
 /** Runs a node in this process: sets up its I/O, its HTTP server and its signal handlers. */
 
 import { resolve } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { messageOf, UserError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { CutList, CutRpc } from '../../base/real/cut-rpc.ts'
+import { hasHungOperations } from '../../base/real/directory-store.ts'
 import { PrometheusMetrics } from '../../base/real/exposition.ts'
 import { type LogLevel, realLogger } from '../../base/real/logger.ts'
 import { realWorld } from '../../base/real/world.ts'
@@ -38,6 +40,8 @@ export interface ReadyNode {
 
 const CONSOLE_ENDS = ['SIGHUP', 'SIGBREAK'] as const
 const READY_POLL_MS = 10
+/** An operation of a directory store that is merely slow gets this long to end. */
+const HUNG_WAIT_MS = 2000
 
 /** Runs one node in this process until it is stopped. Throws UserError if startup fails. */
 export async function runNode(options: NodeProcessOptions): Promise<void> {
@@ -165,6 +169,19 @@ class StartupSignals {
   }
 }
 
+/**
+ * `process.exit` waits for the thread pool, and so for a file of a directory store that hangs. A
+ * signal does not wait, and service managers take an end by SIGTERM for a clean stop.
+ */
+async function exit(code: number): Promise<void> {
+  for (let leftMs = HUNG_WAIT_MS; leftMs > 0 && hasHungOperations(); leftMs -= 10) await sleep(10)
+  if (hasHungOperations()) {
+    printStatus('odradek: ending by a signal, because a file of the object store does not respond')
+    process.removeAllListeners('SIGTERM').kill(process.pid, code === 0 ? 'SIGTERM' : 'SIGKILL')
+  }
+  process.exit(code)
+}
+
 function stopOnSignals(
   node: Node,
   notice: SystemdNotice,
@@ -180,11 +197,11 @@ function stopOnSignals(
       async () => {
         await admin?.close()
         metrics.close()
-        process.exit(0)
+        await exit(0)
       },
       (error: unknown) => {
         printStatus(`odradek: the node did not stop cleanly: ${String(error)}`)
-        process.exit(1)
+        return exit(1)
       },
     )
   }

@@ -195,6 +195,42 @@ tests:
       - expr: count(ALERTS{alertname="TierDamaged", alertstate="firing"}) > bool 0
         eval_time: 200s
         exp_samples: []
+  - name: BackupDamaged fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="backup-damaged",resource="orders-0"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="BackupDamaged", alertstate="firing"}) > bool 0
+        eval_time: 200s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: BackupDamaged stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="corrupt-records",resource="orders-0"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="BackupDamaged", alertstate="firing"}) > bool 0
+        eval_time: 200s
+        exp_samples: []
+  - name: ObjectStoreContested fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="object-store-contested",resource="cluster"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ObjectStoreContested", alertstate="firing"}) > bool 0
+        eval_time: 200s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: ObjectStoreContested stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="corrupt-records",resource="cluster"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ObjectStoreContested", alertstate="firing"}) > bool 0
+        eval_time: 200s
+        exp_samples: []
   - name: PartitionNotWritable fires
     interval: 10s
     input_series:

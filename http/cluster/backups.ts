@@ -18,9 +18,9 @@ export const BACKUP_HANDLERS: Handlers = {
     if (storeConfigOf(cluster.node.settings) === undefined) return NO_STORE
     expectPermission(cluster.permissions, 'describe', 'cluster')
     const list = await admin.listBackups(adminRequests(cluster)).catch(asConflict)
-    const { clusterId, intervalMs, isRunning, lastError } = list
+    const { intervalMs, isRunning, lastError } = list
     const items = list.backups
-      .filter((backup) => backup.clusterId === clusterId && backup.error === undefined)
+      .filter((backup) => backup.isOwn && backup.isComplete)
       .map(({ id, createdMs, topicCount, groupCount, sizeBytes, uploadedBytes }) => ({
         ...{ id, createdMs: Math.floor(createdMs), topicCount, groupCount },
         ...{ sizeBytes: String(sizeBytes), uploadedBytes: String(uploadedBytes) },

@@ -16,6 +16,7 @@ const ROOT = 'rsm.config.storage.root'
 const BUCKET = 'rsm.config.storage.s3.bucket.name'
 const REGION = 'rsm.config.storage.s3.region'
 const ENDPOINT = 'rsm.config.storage.s3.endpoint.url'
+const KMS_KEY = 'rsm.config.storage.s3.sse.kms.key.id'
 const KEY_ID = 'rsm.config.storage.aws.access.key.id'
 const SECRET = 'rsm.config.storage.aws.secret.access.key'
 const FILE = 'rsm.config.storage.aws.credentials.file'
@@ -57,12 +58,17 @@ function s3Location(bucket: string, get: (name: string) => string | undefined): 
   if (accessKeyId !== undefined && credentialsFile !== undefined) {
     throw new UserError(`${KEY_ID} and ${FILE} cannot both be set; choose one source`)
   }
+  const kmsKeyId = get(KMS_KEY)
+  if (kmsKeyId !== undefined && !/^[\w:/-]+$/.test(kmsKeyId)) {
+    throw new UserError(`${KMS_KEY} must be the ID, the alias or the ARN of a key`)
+  }
   const style = get('rsm.config.storage.s3.path.style.access.enabled')
   const isAddress = endpoint !== undefined && /^(\[.*|[\d.]+)$/.test(new URL(endpoint).hostname)
   const isUsual = endpoint !== undefined || bucket.includes('.')
   const isPathStyle = isAddress || (style === undefined ? isUsual : style === 'true')
-  const credentials = { accessKeyId, secretAccessKey, credentialsFile }
-  return { kind: 's3', bucket, region, endpoint, isPathStyle, ...credentials }
+  const usesInstanceProfile = get('rsm.config.storage.aws.instance.profile.enable') === 'true'
+  const credentials = { accessKeyId, secretAccessKey, credentialsFile, usesInstanceProfile }
+  return { kind: 's3', bucket, region, endpoint, isPathStyle, kmsKeyId, ...credentials }
 }
 
 /** The settings of a development or test cluster with a store, which shows results in seconds. */

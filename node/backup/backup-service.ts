@@ -2,28 +2,41 @@
  * The controller's work with the object store: the jobs that clients start, scheduled backups,
  * their expiry, and the sweep.
  */
-import { ObjectStoreError } from '../../base/object-store.ts'
+import { isDamage, isObjectError, ObjectStoreError } from '../../base/object-store.ts'
 import { INVALID_REQUEST } from '../../base/wire/errors.ts'
 import type {
-  Backup,
   BackupList,
   BackupVerification,
   CreatedBackup,
 } from '../../base/wire/messages/backup-results.ts'
 import type { StartRequest } from '../../base/wire/messages/backups.ts'
+import { leaderOf, topicById } from '../../kafka/metadata/image/image.ts'
 import { NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
 import { isRestoring } from '../../kafka/metadata/tier/restores.ts'
+import { claimOf } from '../../kafka/metadata/tier/store-claim.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import { allOf, Slots } from '../../storage/log/concurrency.ts'
 import { verifyCopy } from '../../storage/tier/backup/verify.ts'
+import { Superseded } from '../../storage/tier/upload.ts'
+import { knowsTopic } from '../tier/claim-objects.ts'
 import { type BackupReferences, Sweeper } from '../tier/sweeper.ts'
 import { type BackupDeps, failed, failureOf } from './calls.ts'
-import { catalogDirectory, listBackups, nameOf, readCatalog, summaryKey } from './catalog.ts'
+import {
+  catalogDirectory,
+  describeBackup,
+  listBackups,
+  nameOf,
+  readCatalog,
+  type Summary,
+  summaryKey,
+} from './catalog.ts'
+import { chooseBackup } from './choice.ts'
 import { createBackup } from './create.ts'
 import { COORDINATOR_TOPICS } from './cut.ts'
 import { Job } from './job.ts'
 import { Restores } from './restore.ts'
-import { chooseBackup, prepareRestore } from './restore-plan.ts'
+import { prepareRestore } from './restore-plan.ts'
+import { StoreOwner } from './store-owner.ts'
 
 /** A response waits this long for the end of its job. */
 const STATUS_WAIT_MS = 500
@@ -33,9 +46,12 @@ const LIST_RETRY_MS = 5000
 const CONCURRENT_VERIFICATIONS = 8
 const PROBLEMS_MAX = 1000
 
+type Dated = Pick<Summary, 'id' | 'createdMs'>
+
 export class BackupService {
   readonly #deps: BackupDeps
   readonly #restores: Restores
+  readonly #owner: StoreOwner
   readonly #sweeper: Sweeper
   /** Oldest first. */
   readonly #jobs = new Map<string, Job>()
@@ -44,16 +60,26 @@ export class BackupService {
   /** When the backup in progress began. */
   #runningSinceMs: number | undefined
   #failure: { readonly atMs: number; readonly message: string } | undefined
-  /** The time of the newest backup, as it is known in this epoch of the controller. */
-  #newest: { readonly epoch: number; readonly createdMs: number | undefined } | undefined
+  /** The cluster's newest backup and its newest complete one, as this epoch knows them. */
+  #newest:
+    | { readonly epoch: number; any?: Dated | undefined; complete?: Dated | undefined }
+    | undefined
   #listAtMs = 0
 
   constructor(deps: BackupDeps) {
     const { member, tier, clock, logger } = deps
     this.#deps = deps
     this.#restores = new Restores(deps)
+    const owner = new StoreOwner(deps, () => this.#newestId)
+    this.#owner = owner
     this.#sweeper = new Sweeper({
-      ...{ clusterId: tier.clusterId, bucket: tier.bucket, logger, clock },
+      ...{ bucket: tier.bucket, logger, clock },
+      namespace: () => tier.namespace,
+      mayDelete: () => owner.mayDelete,
+      onForeignUpload: (key, version) =>
+        owner.noteUpload(key, version).catch((error: unknown) => {
+          throw new Superseded(failureOf(error).message)
+        }),
       image: () => member.quorum.image,
       expiryTimeMs: () => member.mesh.time.nowMs(),
       delayMs: () => member.settings().number('remote.log.delete.delay.ms'),
@@ -61,9 +87,9 @@ export class BackupService {
     })
   }
 
-  /** The time of the newest backup, or undefined if there is none or it is not known here. */
+  /** The time of the newest complete backup, or undefined if this node knows none. */
   get newestMs(): number | undefined {
-    return this.#isListed ? this.#newest?.createdMs : undefined
+    return this.#isListed ? this.#newest?.complete?.createdMs : undefined
   }
 
   /** Undefined unless this node schedules backups. A cluster without topics takes none. */
@@ -77,6 +103,10 @@ export class BackupService {
     return undefined
   }
 
+  get #newestId(): string | null {
+    return (this.#isListed && this.#newest?.any?.id) || null
+  }
+
   get #isListed(): boolean {
     const { controller, quorum } = this.#deps.member
     return controller.leads && this.#newest?.epoch === quorum.leaderEpoch
@@ -85,6 +115,7 @@ export class BackupService {
   /** Starts the work that is due. */
   tick(): void {
     if (!this.#deps.member.controller.leads) return
+    this.#owner.tick()
     void this.#sweeper.check()
     void this.#restores.advance()
     if (!this.#isListed) void this.#learnNewest()
@@ -98,9 +129,12 @@ export class BackupService {
       const job = this.#jobs.get(jobId)
       return job?.isWanted ? job.status(STATUS_WAIT_MS) : null
     }
+    await this.#learnNamespace()
+    const backups = await listBackups(tier.bucket)
     return {
       clusterId: tier.clusterId,
-      backups: await listBackups(tier.bucket),
+      directory: tier.namespace,
+      backups: backups.map((one) => describeBackup(one, tier.isOwn(one))),
       intervalMs: member.settings().number('backup.interval.ms'),
       isRunning: this.#last?.job.isOver === false,
       lastError: this.#failure?.message ?? null,
@@ -110,6 +144,8 @@ export class BackupService {
   async start(request: StartRequest): Promise<unknown> {
     const { kind, validateOnly, isFull } = request
     this.#checkLeads()
+    if (kind === 'claim') return this.#add(() => this.#owner.takeOver().then(() => null)).id
+    if (kind !== 'create') await this.#learnNamespace()
     if (validateOnly) return (await prepareRestore(this.#deps, request)).plan
     if (kind === 'create') return this.#create(isFull).id
     if ([...this.#jobs.values()].filter(({ isOver }) => !isOver).length >= JOBS_MAX) {
@@ -118,6 +154,12 @@ export class BackupService {
     if (kind === 'restore') return this.#add((job) => this.#restores.run(job, request)).id
     if (kind === 'verify') return this.#add((job) => this.#verify(job, request.backupId)).id
     throw new Unavailable(INVALID_REQUEST, `There is no backup job of the kind '${kind}'`)
+  }
+
+  /** A new cluster knows which backups are its own only once it has chosen its directory. */
+  async #learnNamespace(): Promise<void> {
+    // A cluster that may only read the store can still list and restore.
+    if (!claimOf(this.#deps.member.quorum.image)) await this.#owner.renew().catch(failureOf)
   }
 
   #checkLeads(): void {
@@ -154,9 +196,13 @@ export class BackupService {
     const { clock, logger, member } = this.#deps
     this.#runningSinceMs = clock.nowMs()
     try {
-      const backup = await createBackup(this.#deps, job, isFull)
+      const backup = await createBackup(this.#deps, this.#owner, job, isFull)
       const { id: backupId, sizeBytes, uploadedBytes, warnings } = backup
-      this.#newest = { epoch: member.quorum.leaderEpoch, createdMs: backup.createdMs }
+      const complete = backup.isComplete ? backup : this.#newest?.complete
+      this.#newest = { epoch: member.quorum.leaderEpoch, any: backup, complete }
+      if (!backup.isComplete) {
+        throw failed(`Backup ${backupId} was stored, but is incomplete. ${warnings[0]}`)
+      }
       this.#failure = undefined
       logger.info('Created a backup', {
         ...{ event: 'backup.created', backupId, sizeBytes, uploadedBytes, warnings },
@@ -177,12 +223,12 @@ export class BackupService {
 
   async #learnNewest(): Promise<void> {
     const { clock, member, tier } = this.#deps
-    if (clock.monotonicMs() < this.#listAtMs) return
+    if (clock.monotonicMs() < this.#listAtMs || !claimOf(member.quorum.image)) return
     this.#listAtMs = clock.monotonicMs() + LIST_RETRY_MS
     const epoch = member.quorum.leaderEpoch
     try {
-      const [newest] = await listBackups(tier.bucket, tier.clusterId)
-      if (!this.#isListed) this.#newest = { epoch, createdMs: newest?.createdMs }
+      const own = (await listBackups(tier.bucket, tier.namespace)).filter((it) => tier.isOwn(it))
+      if (!this.#isListed) this.#newest = { epoch, any: own[0], complete: own.find(isComplete) }
     } catch (error) {
       if (!(error instanceof ObjectStoreError)) throw error // The bucket remembers the failure.
     }
@@ -193,32 +239,54 @@ export class BackupService {
     const { intervalMs } = this
     if (intervalMs === undefined || this.#last?.job.isOver === false) return false
     const retryAtMs = this.#failure ? this.#failure.atMs + Math.min(intervalMs, RETRY_MS_MAX) : 0
-    const dueAtMs = this.newestMs === undefined ? 0 : this.newestMs + intervalMs
+    const last = this.#newest?.any
+    const dueAtMs = last === undefined ? 0 : last.createdMs + intervalMs
     if (clock.monotonicMs() < retryAtMs || clock.nowMs() < dueAtMs) return false
     // A backup of a half-restored cluster would hide the complete one that it is restored from.
-    return (
-      this.newestMs !== undefined || ![...member.quorum.image.topics.values()].some(isRestoring)
-    )
+    return last !== undefined || ![...member.quorum.image.topics.values()].some(isRestoring)
   }
 
-  /** Deletes this cluster's expired backups, and returns the others. */
-  async #retained(): Promise<Backup[]> {
+  /** Deletes the expired backups in this cluster's directory, and returns the others. */
+  async #retained(): Promise<Summary[]> {
     const { member, tier, logger } = this.#deps
-    const backups = await listBackups(tier.bucket, tier.clusterId)
+    const backups = await listBackups(tier.bucket, tier.namespace)
     const retentionMs = member.settings().number('backup.retention.ms')
     const nowMs = member.mesh.time.nowMs()
     if (retentionMs < 0 || nowMs === undefined) return backups
     const restoring = [...member.quorum.image.topics.values()].filter(isRestoring)
     const kept = new Set(restoring.map(({ partitions }) => partitions[0]!.restore!.backupId))
-    kept.add(backups[0]?.id ?? '').add(backups.find(({ topicCount }) => topicCount > 0)?.id ?? '')
-    const expired = backups.filter(
-      (one) => nowMs - one.createdMs > retentionMs && !kept.has(one.id),
-    )
-    for (const backup of expired) {
-      await tier.bucket.delete(summaryKey(backup))
-      logger.info('Deleted an expired backup', { event: 'backup.expired', backupId: backup.id })
+    for (const some of [backups, backups.filter((one) => tier.isOwn(one))]) {
+      const usable = some.find((one) => one.topicCount > 0 && isComplete(one))
+      kept.add(some[0]?.id ?? '').add(usable?.id ?? '')
     }
-    return backups.filter((backup) => !expired.includes(backup))
+    const retained: Summary[] = []
+    for (const backup of backups) {
+      const isExpired = nowMs - backup.createdMs > retentionMs && !kept.has(backup.id)
+      if (isExpired && (await this.#expire(backup))) {
+        logger.info('Deleted an expired backup', { event: 'backup.expired', backupId: backup.id })
+      } else retained.push(backup)
+    }
+    return retained
+  }
+
+  /** Returns false if the backup stays, because it may be another cluster's or is protected. */
+  async #expire(backup: Summary): Promise<boolean> {
+    const { member, tier } = this.#deps
+    if (!this.#owner.mayDelete) return false
+    try {
+      if (backup.stamp === undefined || !tier.isOwn(backup)) {
+        const catalog = await readCatalog(tier.bucket, nameOf(backup)).catch((error: unknown) => {
+          if (!isDamage(error)) throw error // Otherwise no cluster can restore the backup.
+        })
+        const ids = catalog?.topics.map(({ id }) => id) ?? []
+        if (ids.length > 0 && !ids.some((id) => knowsTopic(member.quorum.image, id))) return false
+      }
+      await tier.bucket.delete(summaryKey(backup))
+      return true
+    } catch (error) {
+      if (!isObjectError(error)) throw error
+      return false
+    }
   }
 
   async #references(): Promise<BackupReferences> {
@@ -238,32 +306,55 @@ export class BackupService {
       for (const { restore } of partitions) restore?.source.parts.forEach(add)
     }
     const catalogs = {
-      directory: catalogDirectory(tier.clusterId),
+      directory: catalogDirectory(tier.namespace),
       names: new Set(backups.map(({ id }) => id)),
     }
     return { completeUntilMs, manifests, catalogs }
   }
 
-  async #verify(job: Job, backupId: string): Promise<BackupVerification> {
-    const { bucket } = this.#deps.tier
+  async #verify(job: Job, namedId: string): Promise<BackupVerification> {
+    const { tier } = this.#deps
+    const all = namedId === '' ? await listBackups(tier.bucket) : []
+    const filled = all.filter(({ topicCount, error }) => topicCount > 0 || error)
+    const backupId = (filled.find((one) => tier.isOwn(one)) ?? filled[0])?.id ?? namedId
     const { backup, catalog } = await chooseBackup(this.#deps, { backupId, topics: [] })
     const problems: BackupVerification['problems'][number][] = []
     let problemCount = 0
     job.totalBytes = backup.sizeBytes
     const slots = new Slots(CONCURRENT_VERIFICATIONS)
-    const checks = catalog.topics.flatMap(({ name: topic, partitions }) =>
-      partitions.map(({ copy }, partition) => {
-        const onProblem = (message: string) => {
-          if (++problemCount <= PROBLEMS_MAX) problems.push({ topic, partition, message })
+    const checks = catalog.topics.flatMap(({ name: topic, id, partitions }) =>
+      partitions.map(async ({ copy }, partition) => {
+        const offsets: number[] = []
+        const onProblem = (message: string, offset: number) => {
+          if (++problemCount > PROBLEMS_MAX) return
+          problems.push({ topic, partition, message })
+          offsets.push(offset)
         }
         const onVerified = (sizeBytes: number) => {
           job.doneBytes += sizeBytes
           job.check()
         }
-        return slots.run(() => verifyCopy(bucket, copy, { onProblem, onVerified }))
+        await slots.run(async () => {
+          await verifyCopy(tier.bucket, copy, { onProblem, onVerified })
+          for (const offset of offsets) await this.#tellLeader(id, partition, offset)
+        })
       }),
     )
     await allOf(checks)
-    return { backup, verifiedBytes: job.doneBytes, problemCount, problems }
+    const described = describeBackup(backup, tier.isOwn(backup))
+    return { backup: described, verifiedBytes: job.doneBytes, problemCount, problems }
+  }
+
+  /** The leader repairs the object if it can, or else leaves it out of the next backup. */
+  async #tellLeader(topicId: string, index: number, offset: number): Promise<void> {
+    const { member, calls } = this.#deps
+    const { image } = member.quorum
+    const topic = topicById(image, topicId)
+    const nodeId = topic?.partitions[index] ? leaderOf(image, topic.partitions[index]) : -1
+    if (topic === undefined || nodeId < 0) return
+    const place = { topic: topic.name, index, offset, backupId: this.#newestId }
+    await calls.call(nodeId, 'scrub', place).catch(failureOf)
   }
 }
+
+const isComplete = (backup: Summary): boolean => describeBackup(backup, true).isComplete

@@ -42,8 +42,14 @@ export interface CopyRequest {
   readonly previousId: string | null
   /** Whether the local records that a tier already has are uploaded again. */
   readonly isFull: boolean
-  /** Whether a copy may lack records that were deleted after the cut. */
-  readonly isLenient: boolean
+}
+
+export interface ClaimQuery {
+  readonly namespace: string
+  readonly storeId: string
+  readonly storedSequence: number
+  /** The cluster's newest backup, whose objects the node samples, or null if it is not known. */
+  readonly backupId: string | null
 }
 
 export interface CopyStatus extends Omit<BackupProgress, 'obstacle'> {
@@ -61,7 +67,7 @@ export interface RestoreStatus {
   /** The bytes that the unfinished partitions have, of those that the node leads. */
   readonly doneBytes: number
   readonly obstacle: string | null
-  /** Whether the obstacle is a missing or corrupt object. */
+  /** Whether the obstacle concerns one object, rather than the store or a node. */
   readonly isDamaged: boolean
 }
 
@@ -70,6 +76,15 @@ export interface Methods {
   // The controller handles these.
   describe(jobId: string): Promise<unknown>
   start(request: StartRequest): Promise<unknown>
+  /** Returns whether the node's store has the renewal of the claim. */
+  findClaim(query: ClaimQuery): Promise<boolean>
+  /** Makes a partition's leader check an offset at which a verification has failed. */
+  scrub(place: {
+    topic: string
+    index: number
+    offset: number
+    backupId: string | null
+  }): Promise<void>
   // These are the steps of a backup; see cut.ts.
   holdCommits(request: { cutId: string; metadataOffset: number }): Promise<void>
   savePositions(cutId: string): Promise<void>

@@ -2,11 +2,12 @@
  * The documents that describe a backup (docs/internals/tier-format.md#backups). The summary is
  * written last and deleted first, so a backup exists exactly as long as its summary does.
  */
-import { isDamage, isMissing } from '../../base/object-store.ts'
+import { isMissing, isObjectError } from '../../base/object-store.ts'
 import type { Random } from '../../base/random.ts'
 import type { Backup } from '../../base/wire/messages/backup-results.ts'
 import type { StateBatch } from '../../kafka/coordinator/share/state-batches.ts'
 import type { BackupName, TopicCopy } from '../../kafka/metadata/tier/restores.ts'
+import type { Stamp, Writers } from '../../kafka/metadata/tier/store-claim.ts'
 import type { Bucket } from '../../storage/tier/bucket.ts'
 import type { PartitionCopy, StoredRange } from '../../storage/tier/format.ts'
 
@@ -44,6 +45,25 @@ export interface Catalog {
   readonly records: readonly string[]
   /** What the backup leaves out. */
   readonly warnings: readonly string[]
+  /** The history of the cluster that took the backup. Release 0.2.0 does not record it. */
+  readonly writers?: Writers
+}
+
+/** The optional fields are missing in the backups of release 0.2.0. */
+export interface Summary extends Omit<Backup, 'clusterId' | 'directory' | 'isOwn' | 'isComplete'> {
+  /** The cluster's directory, which release 0.2.0 takes for its ID. */
+  readonly clusterId: string
+  /** The cluster's ID. */
+  readonly originId?: string
+  /** The renewal of the cluster's claim that preceded this document. */
+  readonly stamp?: Stamp
+  readonly isComplete?: boolean
+}
+
+export function describeBackup(summary: Summary, isOwn: boolean): Backup {
+  const { clusterId: directory, originId, stamp: _, isComplete, ...others } = summary
+  const states = { isOwn, isComplete: isComplete ?? summary.error === undefined }
+  return { ...others, clusterId: originId ?? directory, directory, ...states }
 }
 
 /** All clusters list their backups here, so that a new cluster can find them. */
@@ -51,16 +71,16 @@ const SUMMARIES = 'backups/'
 const DAYS_BEFORE_1970 = 719_468
 const SUMMARY_KEY = /^backups\/([\w-]+)\/(\d{8}-\d{6}-[0-9a-f]{6})$/
 
-export const summaryKey = ({ clusterId, id }: Pick<Backup, 'clusterId' | 'id'>): string =>
+export const summaryKey = ({ clusterId, id }: Pick<Summary, 'clusterId' | 'id'>): string =>
   `${SUMMARIES}${clusterId}/${id}`
 
 /** Holds the catalogs, and the reports of nodes for backups in progress. */
-export const catalogDirectory = (clusterId: string): string => `${clusterId}/catalogs/`
+export const catalogDirectory = (namespace: string): string => `${namespace}/catalogs/`
 
 export const catalogKey = ({ clusterId, backupId }: BackupName): string =>
   catalogDirectory(clusterId) + backupId
 
-export const nameOf = ({ clusterId, id }: Backup): BackupName => ({ clusterId, backupId: id })
+export const nameOf = ({ clusterId, id }: Summary): BackupName => ({ clusterId, backupId: id })
 
 export const readCatalog = (bucket: Bucket, name: BackupName): Promise<Catalog> =>
   bucket.getDocument(catalogKey(name))
@@ -87,24 +107,24 @@ function timeOf(id: string): number {
 
 const CONCURRENT_READS = 16
 
-/** Returns the backups of one cluster or of all, newest first. Rejects with ObjectStoreError. */
-export async function listBackups(bucket: Bucket, ofCluster?: string): Promise<Backup[]> {
+/** Returns the backups in one directory or of all, newest first. Rejects with ObjectStoreError. */
+export async function listBackups(bucket: Bucket, namespace?: string): Promise<Summary[]> {
   const keys: string[] = []
-  for await (const key of bucket.list(ofCluster ? `${SUMMARIES}${ofCluster}/` : SUMMARIES)) {
+  for await (const key of bucket.list(namespace ? `${SUMMARIES}${namespace}/` : SUMMARIES)) {
     if (SUMMARY_KEY.test(key)) keys.push(key)
   }
-  const read = async (key: string): Promise<Backup[]> => {
+  const read = async (key: string): Promise<Summary[]> => {
     try {
-      return [await bucket.cachedDocument<Backup>(key)]
+      return [await bucket.cachedDocument<Summary>(key)]
     } catch (error) {
       if (isMissing(error)) return []
-      if (!isDamage(error)) throw error
+      if (!isObjectError(error)) throw error
       const [, clusterId = '', id = ''] = SUMMARY_KEY.exec(key)!
       const counts = { topicCount: 0, groupCount: 0, sizeBytes: 0, uploadedBytes: 0 }
       return [{ id, clusterId, createdMs: timeOf(id), ...counts, error: error.message }]
     }
   }
-  const backups: Backup[] = []
+  const backups: Summary[] = []
   for (let at = 0; at < keys.length; at += CONCURRENT_READS) {
     backups.push(...(await Promise.all(keys.slice(at, at + CONCURRENT_READS).map(read))).flat())
   }

@@ -15,25 +15,27 @@ import {
 import { encodeRecord } from '../../kafka/metadata/image/records.ts'
 import { isUser, savedMetadata } from '../../kafka/metadata/tier/restored-metadata.ts'
 import { isRestoring } from '../../kafka/metadata/tier/restores.ts'
+import { writersOf } from '../../kafka/metadata/tier/store-claim.ts'
 import { allOf } from '../../storage/log/concurrency.ts'
 import { type BackupDeps, type CopyRequest, failed, failureOf, partitionKey } from './calls.ts'
 import {
   type Catalog,
   catalogKey,
   countGroups,
+  describeBackup,
   listBackups,
   newBackupId,
   type SavedTopic,
+  type Summary,
   sizeOf,
   summaryKey,
 } from './catalog.ts'
 import { COORDINATOR_TOPICS, HOLD_MS_MAX, type NodeReport, reportKey } from './cut.ts'
 import type { Job } from './job.ts'
+import type { StoreOwner } from './store-owner.ts'
 
 /** With the backoff, the attempts outlast a restart of a node. */
 const ATTEMPTS_MAX = 12
-/** Retention that keeps overtaking a copy must not prevent the backup. */
-const STRICT_ATTEMPTS = 3
 const BACKOFF_MS = 100
 const BACKOFF_MS_MAX = 10_000
 const POLL_MS = 50
@@ -43,24 +45,30 @@ const WARNINGS_MAX = 100
 /** Rejects with an error that `failureOf` knows. */
 export async function createBackup(
   deps: BackupDeps,
+  owner: StoreOwner,
   job: Job,
   isFull: boolean,
 ): Promise<CreatedBackup> {
-  const { tier, clock, random, logger } = deps
-  const { bucket, clusterId } = tier
-  await tier.checkMarker()
-  const [previous] = isFull ? [] : await listBackups(bucket, clusterId)
+  const { tier, member, clock, random, logger } = deps
+  await owner.establish()
+  await tier.checkStore()
+  const { bucket, namespace: clusterId } = tier
+  // A copy of this cluster has other records at the same offsets and leader epochs.
+  const previous = (isFull ? [] : await listBackups(bucket, clusterId)).find((it) => tier.isOwn(it))
   const createdMs = clock.nowMs()
   const backupId = newBackupId(createdMs, random)
   for (let attempt = 1; ; attempt++) {
     const cutId = `${backupId}.${attempt}`
-    const isLenient = attempt > STRICT_ATTEMPTS
     try {
-      const request = { cutId, backupId, previousId: previous?.id ?? null, isFull, isLenient }
+      const request = { cutId, backupId, previousId: previous?.id ?? null, isFull }
       const { image, reports } = await takeCut(deps, job, request)
-      const catalog = catalogOf(image, reports)
+      // The renewal shows any older copy of this cluster that the backup is not its own.
+      const stamp = await owner.renew()
+      const catalog = { ...catalogOf(image, reports), writers: writersOf(member.quorum.image) }
       const { topics, warnings } = catalog
-      const backup = {
+      const backup: Summary = {
+        ...{ originId: tier.clusterId, stamp },
+        isComplete: reports.every((report) => report.warnings.length === 0),
         ...{ id: backupId, clusterId, createdMs, uploadedBytes: job.doneBytes },
         ...{ topicCount: topics.length, groupCount: countGroups(topics) },
         sizeBytes: topics.reduce((sum, topic) => sum + sizeOf(topic), 0),
@@ -69,7 +77,11 @@ export async function createBackup(
       await bucket.putDocument(catalogKey({ clusterId, backupId }), catalog)
       job.check()
       await bucket.putDocument(summaryKey(backup), backup)
-      return { ...backup, openTransactions: openTransactionsOf(reports), warnings }
+      return {
+        ...describeBackup(backup, true),
+        openTransactions: openTransactionsOf(reports),
+        warnings,
+      }
     } catch (error) {
       const { message } = failureOf(error)
       job.check()
@@ -99,12 +111,12 @@ async function takeCut(deps: BackupDeps, job: Job, request: CopyRequest) {
     const covered = new Set(keys.flat())
     checkCovered(image, (topic, index) => covered.has(partitionKey(topic.id, index)))
     await copyOnNodes(deps, job, nodeIds, request)
-    const { bucket, clusterId } = tier
+    const { bucket, namespace } = tier
     const reports = await all((id) =>
-      bucket.getDocument<NodeReport>(reportKey(clusterId, cutId, id)),
+      bucket.getDocument<NodeReport>(reportKey(namespace, cutId, id)),
     )
     // The sweep deletes any report that is left.
-    await all((id) => bucket.delete(reportKey(clusterId, cutId, id)).catch(failureOf))
+    await all((id) => bucket.delete(reportKey(namespace, cutId, id)).catch(failureOf))
     return { image, reports }
   } finally {
     await all((id) => calls.call(id, 'abandon', cutId, HOLD_MS_MAX).catch(failureOf))

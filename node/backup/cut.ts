@@ -1,28 +1,34 @@
 /**
  * One node's part in a backup. The controller takes all nodes through each step before the next:
  *
- * 1. `holdCommits` delays new commits, and waits for the markers of those that are decided.
+ * 1. `holdCommits` delays new commits, and waits for the markers of those that are decided. It also
+ *    notes the start of each partition that this node leads, and holds its records from there on.
  * 2. `savePositions` notes the positions of the groups that this node coordinates.
- * 3. `saveEnds` notes the high watermark of each partition that this node leads.
+ * 3. `saveEnds` notes the high watermark of each of those partitions.
  * 4. `copy` lets commits continue, uploads the records up to those ends, and stores a report.
  *
  * The result is a consistent cut: it has all of a transaction or none of it, and whatever a
- * consumer produced before it committed an offset. The first three steps do not use the store.
+ * consumer produced before it committed an offset. The starts precede the positions, so it also has
+ * the records that an application deletes after its next commit. Only the last step uses the store.
  */
 import type { Timer } from '../../base/clock.ts'
-import { isDamage } from '../../base/object-store.ts'
+import { isObjectError } from '../../base/object-store.ts'
 import type { GroupPosition } from '../../kafka/coordinator/group/offsets.ts'
 import { OFFSETS_TOPIC } from '../../kafka/coordinator/group/records.ts'
 import { SHARE_STATE_TOPIC } from '../../kafka/coordinator/share/records.ts'
 import type { StoredProgress } from '../../kafka/coordinator/share/share-states.ts'
 import { TRANSACTIONS_TOPIC } from '../../kafka/coordinator/transaction/records.ts'
+import { claimOf } from '../../kafka/metadata/tier/store-claim.ts'
 import type { Unavailable } from '../../kafka/unavailable.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { allOf, Slots } from '../../storage/log/concurrency.ts'
+import type { CopyHold } from '../../storage/log/partition-log.ts'
 import { canExtend, copyPartition } from '../../storage/tier/backup/copy.ts'
 import type { StoredRange } from '../../storage/tier/format.ts'
+import { uploadAgain } from '../../storage/tier/repair.ts'
 import type { Tiering } from '../../storage/tier/tiering.ts'
 import { localBytesFrom, Superseded } from '../../storage/tier/upload.ts'
+import type { LedPartition } from '../tier/led-partition.ts'
 import {
   type BackupDeps,
   type CopyRequest,
@@ -54,19 +60,25 @@ export interface NodeReport {
   readonly shares: StoredProgress[]
   readonly openTransactions: { producerId: number; partition: string }[]
   readonly transactionalIds: [producerId: number, transactionalId: string][]
+  /** The records that the copies lack. */
   readonly warnings: string[]
 }
 
-export const reportKey = (clusterId: string, cutId: string, nodeId: number): string =>
-  `${catalogDirectory(clusterId)}${cutId}.${nodeId}`
+export const reportKey = (namespace: string, cutId: string, nodeId: number): string =>
+  `${catalogDirectory(namespace)}${cutId}.${nodeId}`
 
-interface End {
+interface Start {
   readonly key: string
+  readonly partition: Partition
+  readonly led: LedPartition
   readonly tiering: Tiering
-  readonly tier: Partition['tier']
   readonly earliestOffset: number
+  readonly tierAtCut: StoredRange | undefined
+  readonly hold: CopyHold
+}
+
+interface End extends Start {
   readonly endOffset: number
-  resumeCompaction(): void
 }
 
 /** What the earlier attempts of one backup have stored, by `partitionKey`. */
@@ -79,6 +91,7 @@ export class Cut {
   readonly id: string
   readonly #deps: BackupDeps
   readonly #releaseCommits: () => void
+  readonly #starts: Start[] = []
   readonly #ends: End[] = []
   readonly #covered: string[] = []
   /** The partitions of the transaction coordinator, with their epochs, when commits had drained. */
@@ -97,13 +110,33 @@ export class Cut {
     this.id = id
     this.#releaseCommits = deps.coordinators.transactions.holdCommits()
     this.#timer = deps.clock.after(HOLD_MS_MAX, () => this.close())
+    for (const partition of deps.partitions.all()) this.#saveStart(partition)
+  }
+
+  #saveStart(partition: Partition): void {
+    const { topic, topicId, index, log, earliestOffset, tier } = partition
+    if (!isCurrentLeader(partition) || COORDINATOR_TOPICS.includes(topic)) return
+    const led = tier.rejectsClients ? undefined : this.#deps.tier.ledOf(partition)
+    if (led === undefined) return
+    const tierAtCut = tier.pointer?.range.manifest ? tier.pointer.range : undefined
+    const hold = log.upkeep.holdForCopy(Math.max(log.logStartOffset, tierAtCut?.endOffset ?? 0))
+    const key = partitionKey(topicId, index)
+    this.#starts.push({
+      key,
+      partition,
+      led,
+      tiering: led.tiering,
+      earliestOffset,
+      tierAtCut,
+      hold,
+    })
   }
 
   close(): void {
     this.#phase = 'closed'
     this.#timer.cancel()
     this.#releaseCommits()
-    for (const end of this.#ends.splice(0)) end.resumeCompaction()
+    for (const { hold } of this.#starts.splice(0)) hold.release()
   }
 
   async drainCommits(): Promise<void> {
@@ -144,16 +177,11 @@ export class Cut {
 
   saveEnds(): string[] {
     this.#checkHeld()
-    for (const partition of this.#deps.partitions.all()) {
-      const { topic, topicId, index, log, highWatermark: endOffset } = partition
-      if (!isCurrentLeader(partition) || COORDINATOR_TOPICS.includes(topic)) continue
-      if (partition.tier.rejectsClients) continue
-      const tiering = this.#deps.tier.ledOf(partition)?.tiering
-      if (tiering === undefined) continue
-      const key = partitionKey(topicId, index)
-      const { earliestOffset, tier } = partition
-      const resumeCompaction = log.upkeep.pauseCompaction()
-      this.#ends.push({ key, tiering, tier, earliestOffset, endOffset, resumeCompaction })
+    for (const start of this.#starts) {
+      const { key, partition, led } = start
+      const { topic, index, log, highWatermark: endOffset } = partition
+      if (!isCurrentLeader(partition) || !led.term.isCurrent()) continue
+      this.#ends.push({ ...start, endOffset })
       this.#covered.push(key)
       const producers = partition.lastStableOffset < endOffset ? log.producers.describe() : []
       for (const { producerId, currentTransactionStartOffset: offset } of producers) {
@@ -203,8 +231,9 @@ export class Cut {
 
   async #copyAll(request: CopyRequest, { ranges }: Stored): Promise<void> {
     const { tier, member } = this.#deps
-    const { bucket, clusterId } = tier
-    await tier.checkMarker()
+    const { bucket, namespace } = tier
+    // Without a claim, the controller runs release 0.2.0 and has checked the store in its own way.
+    if (claimOf(member.quorum.image) !== undefined) await tier.checkStore()
     await this.#loadPrevious(request.previousId, ranges)
     // Compaction waits for the copy, so compacted partitions go first.
     const rank = (end: End) => Number(!end.tiering.term.log.config.isCompacted)
@@ -214,15 +243,15 @@ export class Cut {
     const slots = new Slots(CONCURRENT_COPIES)
     // The other copies continue after a failure, so that the next attempt has less to do.
     await allOf(ends.map((end) => slots.run(() => this.#copyOne(end, request, ranges))))
-    await bucket.putDocument(reportKey(clusterId, this.id, member.self.nodeId), this.#report)
+    await bucket.putDocument(reportKey(namespace, this.id, member.self.nodeId), this.#report)
     if (this.#phase === 'copying') this.#phase = 'stored'
   }
 
   async #loadPrevious(backupId: string | null, ranges: Stored['ranges']): Promise<void> {
-    const { bucket, clusterId } = this.#deps.tier
+    const { bucket, namespace: clusterId } = this.#deps.tier
     if (backupId === null) return
     const catalog = await readCatalog(bucket, { clusterId, backupId }).catch((error: unknown) => {
-      if (!isDamage(error)) throw error
+      if (!isObjectError(error)) throw error
     })
     for (const { id, partitions } of catalog?.topics ?? []) {
       for (const [index, { own }] of partitions.entries()) {
@@ -231,39 +260,35 @@ export class Cut {
     }
   }
 
-  async #copyOne(
-    end: End,
-    { isFull, isLenient }: CopyRequest,
-    ranges: Stored['ranges'],
-  ): Promise<void> {
-    const { clusterId, bucket, uploads, clock } = this.#deps.tier
-    const { key, tiering } = end
-    const { topic, index } = tiering.term
+  async #copyOne(end: End, { isFull }: CopyRequest, ranges: Stored['ranges']): Promise<void> {
+    const { tier } = this.#deps
+    const { namespace, bucket, uploads, logger, clock } = tier
+    const { key, led } = end
+    const { term } = led
+    const name = `${term.topic}-${term.index}`
+    const deps = { bucket, uploads, logger, checkStore: () => tier.checkStore() }
     const onProgress = (sizeBytes: number) => {
       this.#progress.doneBytes += sizeBytes
       if (this.#phase !== 'copying') throw new Superseded('the backup was abandoned')
     }
     try {
-      if (isFull) await tiering.uploadAgain(() => true, onProgress)
+      const tiered = term.scrubber()
+      if (isFull && tiered)
+        await uploadAgain(deps, term, tiered.storedLog(), () => true, onProgress)
+      const damages = [tiered, led.copy].flatMap((scrubber) => scrubber?.damages ?? [])
       const copy = await copyPartition({
-        ...{ ...end, clusterId, bucket, uploads, previous: ranges.get(key), nowMs: clock.nowMs() },
+        ...{ ...end, ...deps, namespace, previous: ranges.get(key), nowMs: clock.nowMs() },
+        suspectOffsets: damages.map(({ offset }) => offset),
         onStored: (range) => ranges.set(key, range),
         onProgress,
+        onLoss: (loss) =>
+          this.#report.warnings.push(`Partition ${name} cannot be restored: ${loss}`),
       })
-      // A group's saved position may still need those records.
-      if (copy.earliestOffset > end.earliestOffset && !isLenient) {
-        throw new Superseded('records were deleted during the copy')
-      }
       this.#report.partitions.push([key, { copy, own: ranges.get(key)! }])
-      const { reader } = end.tier
-      for (const { offset } of reader?.damages ?? []) await reader!.scrub(offset)
-      for (const { message } of reader?.damages ?? []) {
-        this.#report.warnings.push(`Partition ${topic}-${index} cannot be restored: ${message}`)
-      }
     } catch (error) {
-      throw failed(`Cannot copy partition ${topic}-${index}: ${failureOf(error).message}`)
+      throw failed(`Cannot copy partition ${name}: ${failureOf(error).message}`)
     } finally {
-      end.resumeCompaction()
+      end.hold.release()
     }
   }
 }

@@ -6,10 +6,12 @@ import type { World } from '../../base/world.ts'
 import { NO_STORE } from '../../kafka/config/object-store.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import type { Relay } from '../relay/relay.ts'
+import { listRenewals, showsClaim } from '../tier/claim-objects.ts'
 import type { NodeTier } from '../tier/node-tier.ts'
 import { BackupService } from './backup-service.ts'
 import { BackupCalls, type BackupDeps, failed, type Methods, serveCall } from './calls.ts'
 import { Cut, HOLD_MS_MAX, type Stored } from './cut.ts'
+import { NewestCopies } from './newest-copies.ts'
 import { restorePositions } from './positions.ts'
 import { restoreStatus } from './restore.ts'
 
@@ -92,6 +94,8 @@ export class NodeBackups implements BackupsPort {
   }
 
   #methodsOf(deps: BackupDeps, service: BackupService): Methods {
+    const newest = new NewestCopies(deps.tier)
+    deps.tier.copyOf = (topicId, index) => newest.of(topicId, index)
     const cutOf = (id: string): Cut => {
       if (this.#cut?.id === id) return this.#cut
       throw failed(`Node ${deps.member.self.nodeId} has restarted, or has begun another backup`)
@@ -99,6 +103,16 @@ export class NodeBackups implements BackupsPort {
     return {
       describe: (jobId) => service.describe(jobId),
       start: (request) => service.start(request),
+      findClaim: async (query) => {
+        const isFound = showsClaim(await listRenewals(deps.tier.bucket, query.namespace), query)
+        if (isFound) void newest.load(query.backupId)
+        return isFound
+      },
+      scrub: async ({ topic, index, offset, backupId }) => {
+        await newest.load(backupId)
+        const partition = deps.partitions.find(topic, index)
+        if (partition !== undefined) await deps.tier.scrub(partition, offset)
+      },
       holdCommits: async ({ cutId, metadataOffset }) => {
         await deps.member.quorum.whenApplied(metadataOffset, HOLD_MS_MAX)
         if (this.#isClosed) return

@@ -1,7 +1,7 @@
-/** Chooses the backup for a restore, and checks that restoring it replaces nothing. */
+/** Plans a restore, and checks that it replaces nothing. */
 
-import { POLICY_VIOLATION, RESOURCE_NOT_FOUND } from '../../base/wire/errors.ts'
-import type { Backup, RestoredTopic, RestorePlan } from '../../base/wire/messages/backup-results.ts'
+import { POLICY_VIOLATION } from '../../base/wire/errors.ts'
+import type { RestoredTopic, RestorePlan } from '../../base/wire/messages/backup-results.ts'
 import { isInternalTopic, SCHEMA_REGISTRY_TOPIC } from '../../base/wire/topic-names.ts'
 import { topicLogConfig } from '../../kafka/config/topic-log-config.ts'
 import { levelFor } from '../../kafka/metadata/image/features.ts'
@@ -14,22 +14,21 @@ import {
   restoredReplicas,
 } from '../../kafka/metadata/tier/restores.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
-import { type BackupDeps, failed } from './calls.ts'
+import type { BackupDeps } from './calls.ts'
 import {
-  type Catalog,
   countGroups,
-  listBackups,
+  describeBackup,
   nameOf,
-  readCatalog,
   type SavedTopic,
+  type Summary,
   sizeOf,
 } from './catalog.ts'
+import { chooseBackup, type Selection } from './choice.ts'
 
-export interface Selection {
-  /** Empty for the newest backup. */
-  readonly backupId: string
-  /** Empty for all topics and the other metadata. */
-  readonly topics: readonly string[]
+export interface RestoreRequest extends Selection {
+  /** These are undefined if a node of release 0.2.0 has passed the request on. */
+  readonly targetName?: string
+  readonly configs?: readonly { readonly name: string; readonly value: string }[]
 }
 
 export interface PreparedRestore {
@@ -38,39 +37,7 @@ export interface PreparedRestore {
   readonly records: readonly MetadataRecord[]
 }
 
-const notFound = (message: string) => new Unavailable(RESOURCE_NOT_FOUND, message)
 const conflict = (message: string) => new Unavailable(POLICY_VIOLATION, message)
-
-/**
- * Returns the named backup. Otherwise it returns the one that an unfinished restore uses, or
- * the newest that has the topics. Several clusters may share the store, so this cluster's own
- * backups come first.
- */
-export async function chooseBackup(
-  { tier: { bucket, clusterId } }: BackupDeps,
-  { backupId, topics }: Selection,
-  begunId?: string,
-): Promise<{ backup: Backup; catalog: Catalog; others: Backup[] }> {
-  const all = await listBackups(bucket)
-  const rank = (one: Backup) => Number(one.id !== begunId) + Number(one.clusterId !== clusterId) / 2
-  const candidates = all
-    .filter(({ id, topicCount, error }) => (backupId ? id === backupId : topicCount > 0 || error))
-    .sort((one, other) => rank(one) - rank(other))
-  // Only a cluster that has never had a topic has nothing but empty backups.
-  if (backupId === '' && candidates.length === 0) candidates.push(...all.slice(0, 1))
-  for (const backup of candidates) {
-    if (backup.error !== undefined) throw failed(`${backup.error}; name another backup`)
-    const catalog = await readCatalog(bucket, nameOf(backup))
-    const names = new Set(catalog.topics.map(({ name }) => name))
-    const lacking = topics.find((name) => !names.has(name))
-    if (lacking === undefined) return { backup, catalog, others: backupId ? [] : candidates }
-    if (backupId !== '') throw notFound(`Backup ${backupId} has no topic ${lacking}`)
-  }
-  if (backupId !== '') throw notFound(`There is no backup ${backupId} in ${bucket.name}`)
-  if (candidates.length === 0) throw notFound(`There is no backup in ${bucket.name}`)
-  const what = topics.length === 1 ? 'the topic' : 'all of the topics'
-  throw notFound(`No backup in ${bucket.name} has ${what} ${topics.join(', ')}`)
-}
 
 const sourceOf = (topic: TopicImage | undefined) => topic?.partitions[0]?.restore?.backupId
 
@@ -85,36 +52,38 @@ export function stateOf(image: MetadataImage, name: string): RestoredTopic['stat
 /** Changes nothing. Rejects with Unavailable if the restore is not possible. */
 export async function prepareRestore(
   deps: BackupDeps,
-  selection: Selection,
+  request: RestoreRequest,
 ): Promise<PreparedRestore> {
-  const { member } = deps
-  const isWhole = selection.topics.length === 0
-  const wanted = new Set(selection.topics)
-  const isWanted = ({ name }: { name: string }) => isWhole || wanted.has(name)
+  const { member, tier } = deps
+  const { targetName = '' } = request
+  const configs = Object.fromEntries(
+    (request.configs ?? []).map(({ name, value }) => [name, value]),
+  )
+  const isWhole = request.topics.length === 0
+  checkChanges(request)
+  const wanted = new Set(request.topics)
+  const targets = targetName === '' ? wanted : new Set([targetName])
   // A topic whose restore has ended must not make other topics come from its older backup.
   const begunId = [...member.quorum.image.topics.values()]
-    .filter((topic) => isWhole || (isWanted(topic) && isRestoring(topic)))
+    .filter((topic) => isWhole || (targets.has(topic.name) && isRestoring(topic)))
     .map(sourceOf)
     .find(Boolean)
-  const { backup, catalog, others } = await chooseBackup(deps, selection, begunId)
+  const { backup, catalog } = await chooseBackup(deps, request, begunId)
   const { image } = member.quorum
-  const topics = catalog.topics.filter(isWanted)
+  const topics = catalog.topics
+    .filter(({ name }) => isWhole || wanted.has(name))
+    .map((topic) => ({
+      ...topic,
+      ...(!targets.has(topic.name) && !isWhole && { name: targetName, sourceTopic: topic.name }),
+      configs: { ...topic.configs, ...configs },
+    }))
   checkAbsent(image, backup, topics, isWhole)
   const view = { image, settings: member.settings(), nextOffset: image.offset + 1 }
-  const warnings = isWhole ? [...catalog.warnings] : []
-  if (others.some(({ clusterId }) => clusterId !== backup.clusterId) && begunId !== backup.id) {
-    // A new cluster may have backed up the topics that clients created before the restore.
-    if (isWhole && backup.clusterId === deps.tier.clusterId) {
-      throw conflict(
-        'The store has backups of this cluster and of others. Pass the ID of the one to restore; ' +
-          '`odradek backup list` shows them',
-      )
-    }
-    warnings.push('The store also has backups of other clusters; `odradek backup list` shows them')
-  }
+  const warnings = catalog.warnings.filter(
+    (text) => isWhole || wanted.has(/^Partition (\S+)-\d+ /.exec(text)?.[1] ?? ''),
+  )
   const isForeign =
-    backup.clusterId !== deps.tier.clusterId &&
-    sourceOf(image.topics.get(SCHEMA_REGISTRY_TOPIC)) !== backup.id
+    !tier.isOwn(backup) && sourceOf(image.topics.get(SCHEMA_REGISTRY_TOPIC)) !== backup.id
   if (isForeign && hasSchemas(catalog.topics) && !hasSchemas(topics)) {
     warnings.push(
       `The backup's schemas are not restored, so schema IDs in these records may name other ` +
@@ -122,12 +91,13 @@ export async function prepareRestore(
     )
   }
   const planned = topics.map((topic): RestoredTopic => {
-    const { name, partitions } = topic
+    const { name, sourceTopic, partitions } = topic
+    const source = sourceTopic === undefined ? {} : { sourceName: sourceTopic }
     const state = stateOf(image, name)
     const replicationFactor = restoredReplicas(view, topic.replicationFactor)
     if (state === 'pending') warnings.push(...checkTopic(deps, backup, topic, replicationFactor))
     const sizes = { sizeBytes: sizeOf(topic), groupCount: countGroups([topic]) }
-    return { name, partitions: partitions.length, replicationFactor, ...sizes, state }
+    return { name, ...source, partitions: partitions.length, replicationFactor, ...sizes, state }
   })
   const [first] = topics.filter(({ name }) => !image.topics.has(name))
   if (first !== undefined)
@@ -144,24 +114,40 @@ export async function prepareRestore(
   }
   const count = (type: MetadataRecord['type']) => records.filter((one) => one.type === type).length
   const plan = {
-    ...{ backup, topics: planned, warnings, settingCount: count('ConfigRecord') },
+    backup: describeBackup(backup, tier.isOwn(backup)),
+    ...(Object.keys(configs).length > 0 && { configs }),
+    ...{ topics: planned, warnings, settingCount: count('ConfigRecord') },
     ...{ aclCount: count('AccessControlEntryRecord'), quotaCount: count('ClientQuotaRecord') },
     userCount: new Set(records.filter(isUser).map(({ name }) => name)).size,
   }
   return { plan, topics, records }
 }
 
+function checkChanges({ topics, targetName, configs }: RestoreRequest): void {
+  if (configs?.length && topics.length === 0) {
+    throw conflict('Settings can be changed only for named topics; add --topic')
+  }
+  if (!targetName) return
+  if (topics.length !== 1) throw conflict('A restore under another name needs exactly one topic')
+  if (isInternalTopic(targetName) || targetName === SCHEMA_REGISTRY_TOPIC) {
+    throw conflict(`A topic cannot be restored under the name of the internal topic ${targetName}`)
+  }
+}
+
 /** A topic that came from the same backup is not in the way, so that a restore can be resumed. */
 function checkAbsent(
   image: MetadataImage,
-  backup: Backup,
+  backup: Summary,
   topics: readonly SavedTopic[],
   isWhole: boolean,
 ): void {
-  const names = new Set(topics.map(({ name }) => name))
+  const names = new Map(topics.map(({ name, sourceTopic = '' }) => [name, sourceTopic]))
+  const isResumed = (topic: TopicImage) =>
+    sourceOf(topic) === backup.id &&
+    topic.partitions[0]!.restore!.sourceTopic === (names.get(topic.name) ?? '')
   const obstacles = [...image.topics.values()]
     .filter(({ name }) => names.has(name) || (isWhole && !isInternalTopic(name)))
-    .filter((topic) => sourceOf(topic) !== backup.id)
+    .filter((topic) => !isResumed(topic))
     .map(({ name }) => name)
     .sort()
   if (obstacles.length === 0) return
@@ -170,13 +156,14 @@ function checkAbsent(
     isWhole
       ? `The cluster is not empty: it has ${listed}. Restore single topics with --topic, or ` +
           'delete these topics if clients have just created them'
-      : `A restore never overwrites records, and the cluster already has ${listed}. Delete the ` +
-          'topic first, and stop any client that would create it again',
+      : `A restore never overwrites records, and the cluster already has ${listed}. Restore ` +
+          'under another name with --as, or delete the topic and stop any client that would ' +
+          'create it again',
   )
 }
 
 /** Returns warnings. Throws Unavailable if the topic cannot be created. */
-function checkTopic(deps: BackupDeps, backup: Backup, topic: SavedTopic, replicas: number) {
+function checkTopic(deps: BackupDeps, backup: Summary, topic: SavedTopic, replicas: number) {
   const { member, clock } = deps
   const { name, partitions, configs } = topic
   const { image } = member.quorum
@@ -194,8 +181,8 @@ function checkTopic(deps: BackupDeps, backup: Backup, topic: SavedTopic, replica
   )
   if (log.isDeleted && log.retentionMs >= 0 && hasExpired) {
     warnings.push(
-      `Topic ${name} has records older than its retention.ms of ${log.retentionMs}, which ` +
-        'retention will delete again',
+      `Topic ${name} has records older than its retention.ms of ${log.retentionMs}; they are ` +
+        'kept for that long after the restore',
     )
   }
   return warnings

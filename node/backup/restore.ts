@@ -2,7 +2,7 @@
  * The controller's side of a restore. Creating a topic records where its partitions come from, so
  * the cluster finishes the restore of that topic by itself, through any failover.
  */
-import { isDamage } from '../../base/object-store.ts'
+import { isObjectError } from '../../base/object-store.ts'
 import { POLICY_VIOLATION } from '../../base/wire/errors.ts'
 import type { RestorePlan } from '../../base/wire/messages/backup-results.ts'
 import type { Decision, View } from '../../kafka/metadata/controller/decision.ts'
@@ -18,10 +18,10 @@ import {
 import { Unavailable } from '../../kafka/unavailable.ts'
 import { allOf, Slots } from '../../storage/log/concurrency.ts'
 import { type BackupDeps, failed, failureOf, type RestoreStatus } from './calls.ts'
-import { type Catalog, catalogKey, nameOf, readCatalog, type SavedTopic } from './catalog.ts'
+import { type Catalog, catalogKey, readCatalog, type SavedTopic } from './catalog.ts'
 import type { Job } from './job.ts'
 import { sendPositions } from './positions.ts'
-import { prepareRestore, type Selection } from './restore-plan.ts'
+import { prepareRestore, type RestoreRequest } from './restore-plan.ts'
 
 const POLL_MS = 200
 const TOPICS_PER_BATCH = 50
@@ -41,10 +41,10 @@ export class Restores {
   }
 
   /** Starts or resumes a restore, and resolves when all its topics are open to clients. */
-  async run(job: Job, selection: Selection): Promise<RestorePlan> {
+  async run(job: Job, request: RestoreRequest): Promise<RestorePlan> {
     const { member, random, logger } = this.#deps
-    const { plan, topics, records } = await prepareRestore(this.#deps, selection)
-    const backup = nameOf(plan.backup)
+    const { plan, topics, records } = await prepareRestore(this.#deps, request)
+    const backup = { clusterId: plan.backup.directory, backupId: plan.backup.id }
     const fields = { ...backup, topics: topics.length }
     logger.info('Restoring a backup', { event: 'backup.restore_started', ...fields })
     job.totalBytes = plan.topics.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
@@ -107,8 +107,8 @@ export class Restores {
     }
     if (obstacle?.isDamaged) {
       throw failed(
-        `${obstacle.obstacle}. The restore continues if the object is put back; otherwise delete ` +
-          'the topic and restore another backup',
+        `${obstacle.obstacle}. The restore continues if the object is put back. Otherwise ` +
+          'restore another backup, or skip its offsets with the topic setting corrupt.skip.ranges',
       )
     }
     job.doneBytes = Math.max(job.doneBytes, doneBytes)
@@ -126,7 +126,9 @@ export class Restores {
       const backup = partitions[0]!.restore!
       const key = catalogKey(backup)
       if (!catalogs.has(key)) catalogs.set(key, readCatalog(tier.bucket, backup))
-      const saved = (await catalogs.get(key)!).topics.find((topic) => topic.name === name)!
+      const saved = (await catalogs.get(key)!).topics.find(
+        (topic) => topic.name === (backup.sourceTopic || name),
+      )!
       await sendPositions(this.#deps, id, saved)
       await member.controller.decide((view) => decideStartCopying(view, id))
     }
@@ -145,7 +147,7 @@ export class Restores {
           error: message,
         })
       }
-      this.#obstacle = { obstacle: message, isDamaged: isDamage(error) }
+      this.#obstacle = { obstacle: message, isDamaged: isObjectError(error) }
     } finally {
       this.#isAdvancing = false
     }
@@ -166,7 +168,7 @@ export function restoreStatus(deps: BackupDeps, topicIds: readonly string[]): Re
     const error = deps.tier.ledOf(partition)?.restoreError
     if (error === undefined || stuck.isDamaged) continue
     const obstacle = `Cannot restore ${partition.topic}-${partition.index}: ${error.message}`
-    stuck = { obstacle, isDamaged: isDamage(error) }
+    stuck = { obstacle, isDamaged: isObjectError(error) }
   }
   return { doneBytes, ...stuck }
 }

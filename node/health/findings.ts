@@ -51,7 +51,9 @@ const TITLES = {
   'partition-not-writable': (resource) => `Partition ${resource} is not writable`,
   'last-stable-offset-stuck': (resource) => `A hanging transaction blocks ${resource}`,
   'object-store-unavailable': (_, node) => `Node ${node} cannot use the object store`,
+  'object-store-contested': (_) => 'Another cluster writes to the object store under this name',
   'tier-damaged': (resource) => `Tiered records of ${resource} cannot be read`,
+  'backup-damaged': (resource) => `The newest backup of ${resource} cannot be read`,
   'restore-stalled': (resource) => `The restore of ${resource} is stalled`,
 } satisfies Record<string, (resource: string, node: number) => string>
 

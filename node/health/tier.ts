@@ -1,8 +1,9 @@
-/** Detects a failing object store, tiered records that cannot be read, and stalled restores. */
+/** Detects a failing or contested object store, unreadable objects, and stalled restores. */
 import type { Clock } from '../../base/clock.ts'
-import { isDamage } from '../../base/object-store.ts'
+import { isObjectError } from '../../base/object-store.ts'
 import { NO_STORE } from '../../kafka/config/object-store.ts'
 import type { Partition } from '../../replication/partition.ts'
+import type { Damage } from '../../storage/tier/scrubber.ts'
 import type { NodeTier } from '../tier/node-tier.ts'
 import type { Symptom } from './findings.ts'
 
@@ -10,9 +11,6 @@ import type { Symptom } from './findings.ts'
 const STORE_GRACE_MS = 10_000
 const AFTER_RECOVERY =
   'After a forced recovery, tiered partitions reject clients until they have read the store.'
-const AWAIT_REBUILD =
-  'This object has no records, and the leader tries to rebuild it. Act only if the leader logs ' +
-  'tier.manifest_rebuild_failed. '
 
 export interface TierHealthDeps {
   readonly nodeId: number
@@ -46,12 +44,17 @@ export class TierHealth {
   *symptoms(partitions: Iterable<Partition>): Generator<Symptom> {
     const { nodeId, clock, tier, appendedBytes } = this.#deps
     let message = tier?.bucket.failure?.message
+    const obstacle = tier?.obstacle
     let effect = 'Tiered topics keep all their local records.'
+    const rivalKey = tier?.rivalKey
+    if (rivalKey !== undefined) yield contestedSymptom(tier!, rivalKey)
     for (const partition of partitions) {
+      if (tier !== undefined) yield* backupSymptoms(partition, tier)
       if ((partition.log.config.tier ?? partition.tier.restoring) === undefined) continue
       if (partition.tier.isOutdated) effect = AFTER_RECOVERY
       if (tier === undefined) message = `Topic ${partition.topic} needs the store, but ${NO_STORE}`
       else yield* partitionSymptoms(partition, tier)
+      if (partition.log.config.tier !== undefined) message ??= obstacle
     }
     if (message === undefined) {
       this.#first = undefined
@@ -87,7 +90,8 @@ export class TierHealth {
 
 function* partitionSymptoms(partition: Partition, tier: NodeTier): Generator<Symptom> {
   const { errors, restoreError } = tier.ledOf(partition) ?? {}
-  if (restoreError !== undefined && tier.bucket.failure === undefined) {
+  const isWorking = tier.bucket.failure === undefined
+  if (restoreError !== undefined && isWorking) {
     yield {
       kind: 'restore-stalled',
       resource: partition,
@@ -98,30 +102,88 @@ function* partitionSymptoms(partition: Partition, tier: NodeTier): Generator<Sym
       }),
     }
   }
-  const damages = [...(partition.tier.reader?.damages ?? [])]
-  const { gap, pointer } = partition.tier
+  const { gap, pointer, reader, earliestOffset } = partition.tier
+  const damages = [...(reader?.damages ?? [])]
   if (gap !== undefined && partition.isLeader) {
     const message = 'These offsets are neither in the tier nor in the local log'
-    damages.push({ offset: gap.fromOffset, endOffset: gap.toOffset, message })
+    const place = { offset: gap.fromOffset, endOffset: gap.toOffset }
+    damages.push({ ...place, code: 'missing', hasRecords: true, message })
   }
+  const [first] = damages
   const uploadError = errors?.get('upload')
-  if (damages.length === 0 && isDamage(uploadError) && pointer !== undefined) {
-    const { earliestOffset: offset, range } = pointer
-    damages.push({ offset, endOffset: range.endOffset, message: uploadError.message })
+  if (first !== undefined) {
+    yield {
+      kind: 'tier-damaged',
+      resource: partition,
+      graceMs: 0,
+      explain: () => ({
+        evidence: `${first.message}.`,
+        offsets: offsetsOf(damages),
+        action: adviceFor(first, earliestOffset, partition.logStartOffset),
+      }),
+    }
+  } else if (isObjectError(uploadError) && isWorking) {
+    yield {
+      kind: 'object-store-unavailable',
+      resource: partition,
+      // One failed upload is repeated within the interval.
+      graceMs: STORE_GRACE_MS + tier.checkIntervalMs,
+      position: pointer?.range.endOffset ?? 0,
+      explain: () => ({
+        evidence: `Uploads fail, so the records stay on the local disks: ${uploadError.message}.`,
+        action: 'Check that the store keeps new objects, and that this node may read them.',
+      }),
+    }
   }
+}
+
+const offsetsOf = (damages: readonly Damage[]): string =>
+  damages.map(({ offset, endOffset }) => `${offset}-${endOffset - 1}`).join(',')
+
+/** Deletion removes everything before an offset, so it is advised only if all of that is lost. */
+function adviceFor(damage: Damage, earliestOffset: number, logStartOffset: number): string {
+  const { offset, endOffset, code, hasRecords } = damage
+  if (code === 'unreadable') {
+    return (
+      'The object is not lost. Make it readable again: restore it if it was archived, and check ' +
+      'the lifecycle rules, the policy and the encryption key of the bucket.'
+    )
+  }
+  const putBack = 'Put the object back, and check the lifecycle rules of the bucket.'
+  if (!hasRecords) return `The records are not in this object, which only lists them. ${putBack}`
+  if (endOffset > logStartOffset) return `The local log still has some of its records. ${putBack}`
+  const remedy = offset <= earliestOffset ? 'delete the records before' : 'move the consumers to'
+  return `${putBack} If it is lost, ${remedy} offset ${endOffset}.`
+}
+
+function* backupSymptoms(partition: Partition, tier: NodeTier): Generator<Symptom> {
+  if (tier.copyOf(partition.topicId, partition.index) === undefined) return
+  const damages = tier.ledOf(partition)?.copy?.damages ?? []
   if (damages.length === 0) return
-  damages.sort((a, b) => a.offset - b.offset)
   yield {
-    kind: 'tier-damaged',
+    kind: 'backup-damaged',
     resource: partition,
+    graceMs: STORE_GRACE_MS,
+    explain: () => ({
+      evidence: `The newest backup cannot be restored whole: ${damages[0]!.message}.`,
+      offsets: offsetsOf(damages),
+      action: 'Run `odradek backup create`, and check the lifecycle rules of the bucket.',
+    }),
+  }
+}
+
+function contestedSymptom({ bucket, namespace }: NodeTier, key: string): Symptom {
+  return {
+    kind: 'object-store-contested',
+    resource: { path: namespace },
     graceMs: 0,
     explain: () => ({
-      evidence: `${damages[0]!.message}.`,
-      offsets: damages.map(({ offset, endOffset }) => `${offset}-${endOffset - 1}`).join(','),
+      evidence:
+        `Another cluster has written ${bucket.fullKey(key)} in ${bucket.name}. One of the two ` +
+        'is a copy or an older state of the other, so this cluster deletes nothing in the store.',
       action:
-        (/\.(manifest|page)\b/.test(damages[0]!.message) ? AWAIT_REBUILD : '') +
-        'Put the object back, and check the lifecycle rules of the bucket. If it is lost, ' +
-        `delete the records before offset ${Math.max(...damages.map((one) => one.endOffset))}.`,
+        'If this cluster is a copy, stop it or give it another store. Otherwise stop the other ' +
+        'cluster for good, and then run `odradek cluster claim-store` on this one.',
     }),
   }
 }

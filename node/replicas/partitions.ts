@@ -774,8 +774,7 @@ export class Partitions implements DataPort {
   #lead(partition: Partition, image: PartitionImage): void {
     const { leader, leaderEpoch, partitionEpoch, replicas, isr } = image
     const { eligibleLeaderReplicas: eligible, tier, restore } = image
-    const source = restore?.stage === 'done' ? undefined : restore?.source
-    partition.tier.update(tier, this.image.recoveryId ?? '', source)
+    partition.tier.update(tier, this.image.recoveryId ?? '', restore)
     if (leader === this.#deps.nodeId && !this.#mayLead(partition, image)) {
       partition.hold.passOver(leader, leaderEpoch, partition.leaderEpoch)
       return

@@ -4,8 +4,11 @@ import type { Clock } from '../../base/clock.ts'
 import { CorruptionError, StorageError } from '../../base/errors.ts'
 import { ObjectStoreError } from '../../base/object-store.ts'
 import type { Slots } from '../../storage/log/concurrency.ts'
+import { continues } from '../../storage/tier/agreement.ts'
 import { restorePartition } from '../../storage/tier/backup/restore.ts'
-import type { PartitionCopy, TierPointer } from '../../storage/tier/format.ts'
+import { copyDirectory, type PartitionCopy, type TierPointer } from '../../storage/tier/format.ts'
+import { repair } from '../../storage/tier/repair.ts'
+import { Scrubber } from '../../storage/tier/scrubber.ts'
 import { Tiering, type TieringDeps } from '../../storage/tier/tiering.ts'
 import { Superseded } from '../../storage/tier/upload.ts'
 import type { LeaderTerm } from './terms.ts'
@@ -17,8 +20,13 @@ export interface LedPartitionDeps extends TieringDeps {
   readonly clock: Clock
   /** Limits the partitions that the node restores at the same time. */
   readonly restores: Slots
+  isReliable(): boolean
   readonly checkIntervalMs: number
+  copyOf(topicId: string, index: number): CopyPointer | undefined
 }
+
+/** The records of a partition that only the newest backup has. */
+export type CopyPointer = Pick<TierPointer, 'earliestOffset' | 'range'>
 
 type Task = 'retain' | 'upload' | 'repair' | 'restore'
 
@@ -38,6 +46,7 @@ export class LedPartition {
   readonly #running = new Set<Task>()
   /** The log end offset when an attempt to restore last ended. */
   #failedAtOffset = -1
+  #copy: { readonly manifest: string; readonly scrubber: Scrubber } | undefined
   #checked: { atMs: number; sizeBytes: number; pointer: TierPointer | undefined } | undefined
 
   constructor(deps: LedPartitionDeps, term: LeaderTerm) {
@@ -85,33 +94,41 @@ export class LedPartition {
     this.#checked = now
     this.#run('retain', () => this.tiering.retain())
     this.#run('upload', () => this.#upload())
-    this.#run('repair', () => this.#repair())
+    this.repair()
   }
 
-  /** Replaces missing and corrupt objects before local retention deletes their records. */
-  async #repair(): Promise<void> {
-    const { bucket, logger } = this.#deps
-    const { topic, index: partition, log } = this.term
-    const damages = bucket.failure === undefined ? this.term.damages() : []
-    const isRebuilt = damages.length > 0 && (await this.tiering.rebuildManifest())
-    for (const { offset, message } of damages) {
-      if (isRebuilt) await this.term.checkTier(offset)
-      if (isRebuilt || offset < log.logStartOffset || bucket.failure !== undefined) continue
-      await this.tiering.uploadAgain(
-        ({ startOffset, endOffset }) => startOffset <= offset && offset < endOffset,
-        () =>
-          logger.warn('Uploaded a missing or corrupt object again from the local log', {
-            event: 'tier.object_repaired',
-            ...{ topic, partition, offset, error: message },
-          }),
-      )
-      await this.term.checkTier(offset)
+  /** The records that only the newest backup has, if the log continues them. */
+  get copy(): Scrubber | undefined {
+    const { namespace, copyOf } = this.#deps
+    const { topic, topicId, index, log } = this.term
+    const pointer = copyOf(topicId, index)
+    if (!pointer?.range.manifest || !this.term.isCurrent()) return undefined
+    if (this.#copy?.manifest !== pointer.range.manifest) {
+      const directory = () => copyDirectory(namespace(), topicId, index)
+      const partition = { topic, index, directory, pointer: () => pointer }
+      this.#copy = {
+        manifest: pointer.range.manifest,
+        scrubber: new Scrubber(this.#deps, partition),
+      }
     }
+    return continues(log, pointer.range) ? this.#copy.scrubber : undefined
+  }
+
+  /** Starts to repair the known damage in the tier and in the newest backup. */
+  repair(): void {
+    const { bucket } = this.#deps
+    const [tier, copy] = [this.term.scrubber(), this.copy]
+    if (bucket.failure !== undefined || !(tier?.damages.length || copy?.damages.length)) return
+    this.#run('repair', async () => {
+      if (tier?.damages.length && (await this.tiering.rebuildManifest())) await tier.inspect()
+      for (const one of [tier, copy])
+        if (one !== undefined) await repair(this.#deps, this.term, one)
+    })
   }
 
   async #upload(): Promise<void> {
-    const { bucket, uploads } = this.#deps
-    const step = async () => bucket.failure === undefined && this.tiering.step()
+    const { isReliable, uploads } = this.#deps
+    const step = async () => isReliable() && this.tiering.step()
     while (this.term.isCurrent() && this.tiering.isDue() && (await uploads.run(step)));
   }
 

@@ -5,18 +5,36 @@
 
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
-import { ObjectStoreError } from '../../base/object-store.ts'
+import { isMissing, ObjectStoreError } from '../../base/object-store.ts'
 import { Slices } from '../../base/slices.ts'
 import type { World } from '../../base/world.ts'
 import { storeConfigOf } from '../../kafka/config/object-store.ts'
 import { type MetadataImage, topicById } from '../../kafka/metadata/image/image.ts'
+import {
+  claimOf,
+  hasStamp,
+  namespaceOf,
+  rivalOf,
+  type Stamp,
+  type StoreClaim,
+  writersOf,
+} from '../../kafka/metadata/tier/store-claim.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { Slots } from '../../storage/log/concurrency.ts'
 import { BlockCache } from '../../storage/tier/block-cache.ts'
 import { Bucket } from '../../storage/tier/bucket.ts'
 import type { TierAccess } from '../../storage/tier/reader.ts'
+import { Superseded } from '../../storage/tier/upload.ts'
 import type { ClusterMember } from '../cluster-member.ts'
 import type { Partitions } from '../replicas/partitions.ts'
+import {
+  hasOlderBrokers,
+  hasTieredRecords,
+  listRenewals,
+  markerKey,
+  showsClaim,
+  unprovenBrokers,
+} from './claim-objects.ts'
 import { LedPartition, type LedPartitionDeps } from './led-partition.ts'
 import { LeaderTerm } from './terms.ts'
 
@@ -44,6 +62,10 @@ export class NodeTier implements TierAccess {
   readonly uploads = new Slots(CONCURRENT_UPLOADS)
   /** How often the node's background tasks look for work. */
   readonly tickMs: number
+  /** How often the store and idle partitions are checked. */
+  readonly checkIntervalMs: number
+  /** Set by the node's backups. */
+  copyOf: LedPartitionDeps['copyOf'] = () => undefined
   /** Set by the node, whose queues are created after the tier. */
   holdOf: LedPartitionDeps['holdOf']
   /** Starts the controller's periodic work. */
@@ -85,16 +107,20 @@ export class NodeTier implements TierAccess {
       settings.number('remote.log.manager.task.interval.ms'),
       settings.number('log.retention.check.interval.ms'),
     )
+    this.checkIntervalMs = checkIntervalMs
     this.tickMs = Math.max(50, Math.min(TICK_MS, checkIntervalMs))
     this.#ledDeps = {
-      ...{ clusterId, bucket, logger, checkIntervalMs, clock: this.clock, maybe: world.maybe },
+      ...{ bucket, logger, checkIntervalMs, clock: this.clock, maybe: world.maybe },
       uploads: this.uploads,
       restores: new Slots(CONCURRENT_RESTORES),
       holdOf: (...partition) => this.holdOf?.(...partition),
       recoveryId: () => this.#image.recoveryId ?? '',
       expiryTimeMs: () => member.mesh.time.nowMs(),
       uploadIntervalMs: () => member.settings().number('remote.log.upload.interval.ms'),
-      checkMarker: () => this.checkMarker(),
+      namespace: () => this.namespace,
+      isReliable: () => this.isReliable,
+      checkStore: () => this.checkStore(),
+      copyOf: (...partition) => this.copyOf(...partition),
     }
   }
 
@@ -118,22 +144,86 @@ export class NodeTier implements TierAccess {
     return led
   }
 
-  /** Rejects with ObjectStoreError unless the store is reachable, and is the cluster's. */
-  checkMarker(): Promise<void> {
-    return this.bucket.checkMarker(this.clusterId, () => hasTieredRecords(this.#image))
+  get namespace(): string {
+    return namespaceOf(this.#image) ?? this.clusterId
   }
 
-  /** Tries every kind of request. Resolves with an error message, or undefined if all work. */
-  async test(): Promise<string | undefined> {
-    const { bucket, clusterId } = this
-    try {
-      await this.checkMarker()
-      await bucket.test(`${clusterId}/tests/${this.#deps.member.settings().nodeId}/`)
-      return undefined
-    } catch (error) {
-      if (!(error instanceof ObjectStoreError)) throw error
-      return error.message
+  get isReliable(): boolean {
+    return this.bucket.failure === undefined && this.obstacle === undefined
+  }
+
+  /** Says why the cluster does not rely on the store yet, apart from a failure on this node. */
+  get obstacle(): string | undefined {
+    const image = this.#image
+    const claim = claimOf(image)
+    // A controller of release 0.2.0 makes no claim.
+    if (claim === undefined && (hasOlderBrokers(image) || hasTieredRecords(image))) return undefined
+    if (!claim?.storedSequence) return 'The controller has not claimed the object store'
+    const ids = unprovenBrokers(image)
+    if (ids.length === 0) return undefined
+    return (
+      `These nodes have not shown that they see the controller's object store: ${ids.join(', ')}` +
+      '. Each must be running, with the same store and key prefix'
+    )
+  }
+
+  /** An object that another cluster has written in this cluster's directory, if there is one. */
+  get rivalKey(): string | undefined {
+    return rivalOf(claimOf(this.#image))
+  }
+
+  /** Whether this cluster took the backup, and not one that it was copied from or to. */
+  isOwn({ clusterId, stamp }: { clusterId: string; stamp?: Stamp }): boolean {
+    if (clusterId !== this.namespace) return false
+    return stamp === undefined || hasStamp(writersOf(this.#image), stamp)
+  }
+
+  /**
+   * Precedes every upload. Rejects with ObjectStoreError unless this node sees the claimed store,
+   * and with Superseded if other nodes have yet to prove that.
+   */
+  async checkStore(): Promise<void> {
+    await this.#checkIdentity()
+    const { obstacle } = this
+    if (obstacle !== undefined) throw new Superseded(obstacle)
+  }
+
+  async #checkIdentity(): Promise<void> {
+    const { bucket, namespace } = this
+    const claim = claimOf(this.#image)
+    if (!claim?.storedSequence) await this.checkUnused(claim)
+    else if (!showsClaim(await listRenewals(bucket, namespace), claim)) throw this.#wrongStore()
+    bucket.onRightStore()
+  }
+
+  /** Rejects with ObjectStoreError if the cluster may have records in another store than this. */
+  async checkUnused(claim: StoreClaim | undefined): Promise<void> {
+    if (claim?.isEstablished) {
+      if (claim.storedSequence > 0) throw this.#wrongStore()
+    } else if (hasTieredRecords(this.#image)) {
+      await this.bucket
+        .get(markerKey(this.namespace), () => true)
+        .catch((error: unknown) => {
+          throw isMissing(error) ? this.#wrongStore() : error
+        })
     }
+  }
+
+  #wrongStore(): ObjectStoreError {
+    const { bucket, namespace } = this
+    return bucket.onWrongStore(
+      `The ${bucket.name} lacks the cluster's latest claim in ${bucket.fullKey(namespace)}/, so ` +
+        'it is not the store that the cluster uses, or is an older copy. Give every node the ' +
+        'same store and key prefix. If the store was replaced on purpose, run ' +
+        '`odradek cluster claim-store`',
+    )
+  }
+
+  /** Checks the blocks that hold `offset`, so that any damage is reported and repaired. */
+  async scrub(partition: Partition, offset: number): Promise<void> {
+    const led = this.ledOf(partition)
+    for (const one of [partition.tier.reader, led?.copy]) await one?.scrub(offset)
+    led?.repair()
   }
 
   close(): void {
@@ -165,15 +255,15 @@ export class NodeTier implements TierAccess {
 
   /** Finds a wrong or failing store, and objects that a lifecycle rule has removed. */
   async #watchStore(): Promise<void> {
-    const { checkIntervalMs } = this.#ledDeps
-    const isSuspect = this.bucket.failure !== undefined || this.#testedAtMs < 0
+    const { bucket, checkIntervalMs } = this
+    const isSuspect = bucket.failure !== undefined || this.#testedAtMs < 0
     const intervalMs = isSuspect ? Math.min(RETEST_MS, checkIntervalMs) : checkIntervalMs
     if (this.#isTesting || this.clock.monotonicMs() - this.#testedAtMs < intervalMs) return
     this.#isTesting = true
     try {
-      if (isSuspect) await this.test()
-      else await this.checkMarker()
-      if (this.bucket.failure === undefined) await this.#scrub()
+      await this.#checkIdentity()
+      if (isSuspect) await bucket.test(`${this.namespace}/tests/`)
+      if (bucket.failure === undefined) await this.#sample()
     } catch (error) {
       if (!(error instanceof ObjectStoreError)) throw error // The bucket remembers the failure.
     } finally {
@@ -182,25 +272,23 @@ export class NodeTier implements TierAccess {
     }
   }
 
-  /** Followers take part, which reveals a directory that the nodes do not share. */
-  async #scrub(): Promise<void> {
+  /** Reads a block of one tier and of one copy in the newest backup, and retries known damage. */
+  async #sample(): Promise<void> {
     const { random } = this.bucket
-    const tiers = [...this.#partitions!.all()].flatMap(({ tier }) =>
-      tier.pointer?.range.manifest ? [tier] : [],
+    const pick = <T>(all: readonly T[]) => all[random.below(Math.max(1, all.length))]
+    const partitions = [...this.#partitions!.all()]
+    const tiers = partitions.flatMap(
+      ({ tier }) => (tier.pointer?.range.manifest && tier.reader) || [],
     )
-    const sampled = tiers[random.below(Math.max(1, tiers.length))]
-    if (sampled === undefined) return
-    const { earliestOffset, range } = sampled.pointer!
-    // A lifecycle rule removes the oldest objects first.
-    const share = random.below(2) * random.unit()
-    await sampled.reader?.scrub(
-      earliestOffset + Math.floor(share * (range.endOffset - earliestOffset)),
-    )
-    const damaged = tiers.flatMap(
-      ({ reader }) => reader?.damages.map((one) => ({ reader, ...one })) ?? [],
-    )
-    const again = damaged[random.below(Math.max(1, damaged.length))]
-    await again?.reader.scrub(again.offset)
+    const saved = partitions.filter(({ topicId, index }) => this.copyOf(topicId, index))
+    const leaders = saved.flatMap((partition) => this.ledOf(partition) ?? [])
+    const copies = leaders.flatMap(({ copy }) => copy ?? [])
+    await pick(tiers)?.sample()
+    await pick(copies)?.sample()
+    const damaged = pick([...tiers, ...copies].filter(({ damages }) => damages.length > 0))
+    const damage = pick(damaged?.damages ?? [])
+    if (damage !== undefined) await damaged!.scrub(damage.offset)
+    for (const led of leaders) led.repair()
   }
 }
 
@@ -209,13 +297,7 @@ export function termOf(partition: Partition, member: NodeTierDeps['member']): Le
     nodeId: member.settings().nodeId,
     controller: member.client,
     image: () => member.quorum.image,
+    nowMs: () => member.mesh.time.asClock().nowMs(),
     brokerEpoch: () => member.brokerEpoch(member.quorum.image),
   })
-}
-
-function hasTieredRecords({ topics }: MetadataImage): boolean {
-  for (const { partitions } of topics.values()) {
-    if (partitions.some(({ tier }) => tier?.range.manifest)) return true
-  }
-  return false
 }

@@ -2,19 +2,24 @@
  * Deletes the objects that neither a pointer nor a backup refers to
  * (docs/internals/tier-format.md#deletion). It runs on the controller, but is safe with any
  * outdated image, because an object is garbage only if its name shows that no later pointer can
- * refer to it.
+ * refer to it. It runs only while the cluster is the only writer in its directory.
  */
-import { isDamage, ObjectStoreError } from '../../base/object-store.ts'
+import { isObjectError, ObjectStoreError } from '../../base/object-store.ts'
 import { isTiered, type MetadataImage, topicById } from '../../kafka/metadata/image/image.ts'
 import { historyOf, parseName, type Writer } from '../../storage/tier/format.ts'
 import type { TierAccess } from '../../storage/tier/reader.ts'
 import { StoredLog } from '../../storage/tier/stored-log.ts'
+import { Superseded } from '../../storage/tier/upload.ts'
+import { knowsTopic } from './claim-objects.ts'
 
 const INTERVAL_MS_MAX = 86_400_000
 /** A cluster whose nodes restart every day still sweeps. */
 const FIRST_MS_MAX = 600_000
 /** Says since when each object in its directory has been garbage. */
 const MARKS = 'garbage'
+const PAUSED = 'the cluster may not be the only writer'
+
+type Named = NonNullable<ReturnType<typeof parseName>>
 
 export interface BackupReferences {
   /**
@@ -27,7 +32,11 @@ export interface BackupReferences {
   readonly catalogs: { readonly directory: string; readonly names: ReadonlySet<string> }
 }
 
-export interface SweeperDeps extends Omit<TierAccess, 'cache'> {
+export interface SweeperDeps extends Pick<TierAccess, 'bucket' | 'clock' | 'logger'> {
+  namespace(): string
+  mayDelete(): boolean
+  /** Reports an upload that does not fit the history of its tier. Rejects with Superseded. */
+  onForeignUpload(key: string, version: number): Promise<void>
   image(): MetadataImage
   expiryTimeMs(): number | undefined
   delayMs(): number
@@ -49,22 +58,25 @@ export class Sweeper {
 
   /** Sweeps if that is due. */
   async check(): Promise<void> {
-    const { bucket, clock, logger, delayMs } = this.#deps
+    const { clock, logger, delayMs, mayDelete } = this.#deps
     const intervalMs = Math.min(delayMs(), this.#isComplete ? INTERVAL_MS_MAX : FIRST_MS_MAX)
     const isDue = clock.monotonicMs() - this.#sinceMs >= intervalMs
-    if (!isDue || this.#isRunning || bucket.failure !== undefined) return
+    if (!isDue || this.#isRunning || !mayDelete()) return
     this.#isRunning = true
     this.#isComplete = false
     try {
       await this.#sweep()
       this.#isComplete = true
     } catch (error) {
-      if (!(error instanceof ObjectStoreError)) throw error
+      if (!(error instanceof ObjectStoreError || error instanceof Superseded)) throw error
       // Nothing can be deleted while the catalog of a backup is unreadable.
-      logger[isDamage(error) ? 'warn' : 'debug']('A sweep of the object store was interrupted', {
-        event: 'tier.sweep_failed',
-        error: error.message,
-      })
+      logger[isObjectError(error) ? 'warn' : 'debug'](
+        'A sweep of the object store was interrupted',
+        {
+          event: 'tier.sweep_failed',
+          error: error.message,
+        },
+      )
     } finally {
       this.#isRunning = false
       this.#sinceMs = clock.monotonicMs()
@@ -72,11 +84,11 @@ export class Sweeper {
   }
 
   async #sweep(): Promise<void> {
-    const { bucket, clusterId } = this.#deps
+    const { bucket, namespace } = this.#deps
     const backups = await this.#deps.references()
     let directory = ''
     let names: string[] = []
-    for await (const key of bucket.list(`${clusterId}/`)) {
+    for await (const key of bucket.list(`${namespace()}/`)) {
       const nameAt = key.lastIndexOf('/') + 1
       if (key.slice(0, nameAt) !== directory) {
         await this.#sweepDirectory(directory, names, backups)
@@ -106,11 +118,25 @@ export class Sweeper {
     for (const name of garbage) {
       const markedMs = sinceMs.get(name) ?? nowMs
       const isDue = nowMs - markedMs >= delayMs() && markedMs < backups.completeUntilMs
-      if (isDue) await bucket.delete(directory + name)
-      else marks.push([name, markedMs])
+      if (!isDue || !(await this.#delete(directory + name))) marks.push([name, markedMs])
     }
+    if (!this.#deps.mayDelete()) throw new Superseded(PAUSED)
     if (marks.length > 0) await bucket.putDocument(directory + MARKS, marks)
-    else if (hasMarks) await bucket.delete(directory + MARKS)
+    else if (hasMarks) await this.#delete(directory + MARKS)
+  }
+
+  /** Returns false if the store does not let this object be deleted. */
+  async #delete(key: string): Promise<boolean> {
+    const { bucket, logger, mayDelete } = this.#deps
+    if (!mayDelete()) throw new Superseded(PAUSED)
+    try {
+      await bucket.delete(key)
+      return true
+    } catch (error) {
+      if (!isObjectError(error)) throw error
+      logger.warn('Cannot delete an object', { event: 'tier.delete_failed', error: error.message })
+      return false
+    }
   }
 
   /** Returns undefined if the metadata cannot tell what is still needed. */
@@ -119,8 +145,9 @@ export class Sweeper {
     if (directory === catalogs.directory) {
       return names.filter((name) => name !== MARKS && !catalogs.names.has(name))
     }
-    const isOfBackups = /^[^/]+\/copies\//.test(directory)
-    const unused = isOfBackups ? names.filter(parseName) : await this.#untiered(directory, names)
+    const [, copiedId] = /^[^/]+\/copies\/([\w-]+)\//.exec(directory) ?? []
+    if (copiedId !== undefined && !knowsTopic(this.#deps.image(), copiedId)) return undefined
+    const unused = copiedId ? names.filter(parseName) : await this.#untiered(directory, names)
     if (unused === undefined) return undefined
     const garbage = new Set(unused)
     // Mutation test: sweep-backup-object
@@ -139,7 +166,7 @@ export class Sweeper {
     const [, topicId, index] = /^[^/]+\/([\w-]{22})\/(\d+)\/$/.exec(directory) ?? []
     if (topicId === undefined) return undefined
     const image = this.#deps.image()
-    const written = (isOver: (writer: Writer, name: string) => boolean) =>
+    const written = (isOver: (writer: Named, name: string) => boolean) =>
       names.filter((name) => {
         const writer = parseName(name)
         return writer !== undefined && isOver(writer, name)
@@ -150,7 +177,7 @@ export class Sweeper {
     }
     const partition = topic.partitions[Number(index)]
     if (partition === undefined) return undefined
-    const { tier, leaderEpoch } = partition
+    const { tier } = partition
     const { recoveryId = '' } = image
     if (tier === undefined) {
       if (isTiered(image, topic.name)) return undefined
@@ -158,19 +185,39 @@ export class Sweeper {
       return written((one) => one.history === historyOf(recoveryId) && one.version <= image.offset)
     }
     if (tier.recoveryId !== recoveryId) return undefined
-    const stored = new StoredLog(this.#deps.bucket, directory, tier.range.manifest)
-    const referenced = new Set(await stored.names())
+    const { endOffset } = tier.range
+    const isComparable = ({ history }: Writer) => history === historyOf(recoveryId)
+    const namesOf = (manifest: string) =>
+      new StoredLog(this.#deps.bucket, directory, manifest).names()
+    // A copy of the cluster that runs release 0.2.0 makes no claim, and shows only in its uploads.
+    const report = async (isForeign: (one: Named, name: string) => boolean) => {
+      const name = written((one, it) => isComparable(one) && isForeign(one, it)).at(-1)
+      if (name) await this.#deps.onForeignUpload(directory + name, parseName(name)!.version)
+    }
+    await report(({ version }) => version > tier.version)
+    const own = await namesOf(tier.range.manifest)
+    // Own uploads begin at the tier's end. Older ones are from before tiering was last turned off.
+    const oldest = parseName(own.find((name) => name.endsWith('.log')) ?? '')?.version ?? Infinity
+    await report(
+      ({ offset, version }, name) =>
+        name.endsWith('.log') && offset > endOffset && version > oldest && version < tier.version,
+    )
+    const referenced = new Set(own)
+    for (const name of written((one, it) => it.endsWith('.manifest') && one.offset > endOffset)) {
+      for (const other of await namesOf(name.split('.')[0]!)) referenced.add(other)
+    }
     return written((one, name) => {
       // Mutation test: sweep-referenced-object
       if (referenced.has(name)) return false
-      return one.leaderEpoch < leaderEpoch || one.version < tier.version
+      const isPassed = one.offset < endOffset || name.includes('.manifest')
+      return isPassed && (one.version < tier.version || !isComparable(one))
     })
   }
 }
 
 function ifDamaged<T>(fallback: T): (error: unknown) => T {
   return (error) => {
-    if (!isDamage(error)) throw error
+    if (!isObjectError(error)) throw error
     return fallback
   }
 }

@@ -11,7 +11,9 @@ import { NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
 import { changeTier, finishRestore } from '../../kafka/metadata/tier/tier-changes.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import type { Partition } from '../../replication/partition.ts'
+import type { CorruptRange } from '../../storage/log/partition-log.ts'
 import type { RestoredTerm } from '../../storage/tier/backup/restore.ts'
+import type { Scrubber } from '../../storage/tier/scrubber.ts'
 import type { TierChange } from '../../storage/tier/tiering.ts'
 import { checkCurrent, Superseded } from '../../storage/tier/upload.ts'
 import { ForwardFailure } from '../peers/controller-client.ts'
@@ -23,6 +25,7 @@ export interface TermDeps {
   readonly controller: ControllerPort
   image(): MetadataImage
   brokerEpoch(): number
+  nowMs(): number
 }
 
 export class LeaderTerm implements RestoredTerm {
@@ -61,14 +64,13 @@ export class LeaderTerm implements RestoredTerm {
     return this.#partition.tier.pointer
   }
 
-  /** The offsets at which the tier is known to be unreadable. */
-  damages() {
-    return this.#partition.tier.reader?.damages ?? []
+  /** Undefined if the partition has no tier. */
+  scrubber(): Scrubber | undefined {
+    return this.#partition.tier.reader
   }
 
-  /** Reads the object that holds `offset`, which updates `damages`. */
-  async checkTier(offset: number): Promise<void> {
-    await this.#partition.tier.reader?.scrub(offset)
+  skippable(): readonly CorruptRange[] {
+    return this.#partition.remedies.skippable
   }
 
   deleteLocally(offset: number): void {
@@ -104,7 +106,8 @@ export class LeaderTerm implements RestoredTerm {
   }
 
   finishRestore(): Promise<void> {
-    return accepted(this.#deps.controller.ask(finishRestore, this.#sender))
+    const request = { ...this.#sender, restoredMs: Math.floor(this.#deps.nowMs()) }
+    return accepted(this.#deps.controller.ask(finishRestore, request))
   }
 
   get #sender() {

@@ -33,7 +33,7 @@ export { ReadPlan } from './read/reader.ts'
 export type { FoundOffset } from './read/time-search.ts'
 export type { CorruptRange } from './segment/corrupt-ranges.ts'
 export type { EpochEnd } from './state/leader-epochs.ts'
-export type { LogDeps, LogOptions } from './state/log-state.ts'
+export type { CopyHold, LogDeps, LogOptions } from './state/log-state.ts'
 export { type AppendContext, AppendOutcome } from './write/append-outcome.ts'
 export type { QuarantineCopy } from './write/quarantine.ts'
 
@@ -61,7 +61,8 @@ export type LogUpkeep = Pick<
   | 'followTier'
   | 'expiredOffset'
   | 'activeBaseOffset'
-  | 'pauseCompaction'
+  | 'holdForCopy'
+  | 'retainedSinceMs'
 >
 
 export class PartitionLog implements CleanableLog {

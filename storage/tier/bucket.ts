@@ -9,6 +9,7 @@ import type { Logger } from '../../base/logger.ts'
 import {
   type ByteRange,
   isMissing,
+  isObjectError,
   type ObjectStore,
   ObjectStoreError,
 } from '../../base/object-store.ts'
@@ -19,6 +20,8 @@ import { SpareBuffers } from './spare-buffers.ts'
 
 const ATTEMPTS = 4
 const BACKOFF_MS = 100
+/** An error concerns one object if the store serves another key this often between its failures. */
+const CONTROLS = 2
 /** A changed rate limit applies to waiting transfers within this time. */
 const PACE_MS_MAX = 1000
 /** The limit on the JSON of cached documents. Parsed, they take about twice as much. */
@@ -41,6 +44,9 @@ export interface StoreFailure {
   readonly message: string
 }
 
+/** `identity` fails if the store is not the cluster's, and `test` if it returns nothing intact. */
+type Check = StoreOperation | 'identity' | 'test'
+
 interface CachedDocument {
   readonly value: Promise<unknown>
   sizeBytes: number
@@ -53,10 +59,12 @@ export class Bucket {
   readonly buffers: SpareBuffers
   readonly #deps: BucketDeps
   /** A store may allow reads and reject writes, so each operation has its own entry. */
-  readonly #failures = new Map<StoreOperation | 'marker', StoreFailure>()
+  readonly #failures = new Map<Check, StoreFailure>()
   /** Least recently used first. */
   readonly #documents = new Map<string, CachedDocument>()
   #documentBytes = 0
+  /** Clusters that share a directory must not delete each other's test objects. */
+  readonly #testName: string
   readonly #sleepers = new Map<Timer, () => void>()
   /** The bytes that callers have asked for, and those that the rate limit has paid for. */
   readonly #paces = {
@@ -69,6 +77,7 @@ export class Bucket {
     this.#deps = deps
     this.name = deps.store.name
     this.random = deps.random
+    this.#testName = `test-${deps.random.bytes(4).toString('hex')}`
     this.buffers = new SpareBuffers(deps.clock)
   }
 
@@ -94,14 +103,16 @@ export class Bucket {
 
   /** `decode` returns undefined for corrupt bytes, which are then read again. */
   get<T>(key: string, decode: (bytes: Buffer) => T | undefined, range?: ByteRange): Promise<T> {
-    return this.#retried('get', async () => {
-      const bytes = await this.#deps.store.get(this.fullKey(key), range)
+    const { store } = this.#deps
+    const read = async () => {
+      const bytes = await store.get(this.fullKey(key), range)
       this.probe.readBytes += bytes.length
       const value = decode(bytes)
       if (value !== undefined) return value
       const message = `Object ${this.fullKey(key)} in ${this.name} does not match its checksum`
       throw new ObjectStoreError('corrupt', message)
-    })
+    }
+    return this.#retried('get', read, () => store.get(this.#absentKey(key)))
   }
 
   /** Yields the keys below `directory`. */
@@ -116,7 +127,14 @@ export class Bucket {
   }
 
   delete(key: string): Promise<void> {
-    return this.#retried('delete', () => this.#deps.store.delete(this.fullKey(key)))
+    const { store } = this.#deps
+    const control = () => store.delete(this.#absentKey(key))
+    return this.#retried('delete', () => store.delete(this.fullKey(key)), control)
+  }
+
+  /** A key that is never written, in the same top directory. No lifecycle rule can affect it. */
+  #absentKey(key: string): string {
+    return this.fullKey(`${key.split('/')[0]}/absent`)
   }
 
   /** Writes a document, and reads it back. */
@@ -162,40 +180,31 @@ export class Bucket {
     this.#documents.delete(key)
   }
 
-  /**
-   * Checks that this is the store that the cluster has used so far, and not a wrong bucket or an
-   * empty mount point. `isInUse` says whether the metadata refers to any object.
-   */
-  async checkMarker(clusterId: string, isInUse: () => boolean): Promise<void> {
-    const key = `${clusterId}/cluster`
-    const wasInUse = isInUse()
-    try {
-      await this.get(key, () => true)
-    } catch (error) {
-      if (!isMissing(error)) throw error
-      if (wasInUse) {
-        const message =
-          `The marker ${this.fullKey(key)} is missing from ${this.name}, although the cluster ` +
-          'has tiered records; check that every node has the same store and key prefix'
-        throw this.#fail('marker', new ObjectStoreError('rejected', message))
-      }
-      await this.putDocument(key, { clusterId })
-    }
-    this.#succeed('marker')
+  /** Makes the store count as failing until `onRightStore`, and returns the error to throw. */
+  onWrongStore(message: string): ObjectStoreError {
+    return this.#fail('identity', new ObjectStoreError('rejected', message))
+  }
+
+  onRightStore(): void {
+    this.#succeed('identity')
   }
 
   /** Writes, reads, lists and deletes a small object in `directory`. */
   async test(directory: string): Promise<void> {
-    const key = `${directory}test`
-    // Some services create a missing bucket on a put, which would hide a wrong name.
-    await this.list(directory).next()
-    await this.putDocument(key, {})
+    const key = directory + this.#testName
     let isListed = false
-    for await (const listed of this.list(directory)) isListed ||= listed === key
-    await this.delete(key)
-    if (isListed) return
+    try {
+      // Some services create a missing bucket on a put, which would hide a wrong name.
+      await this.list(directory).next()
+      await this.putDocument(key, {})
+      for await (const listed of this.list(directory)) isListed ||= listed === key
+      await this.delete(key)
+    } catch (error) {
+      throw isObjectError(error) ? this.#fail('test', error) : error
+    }
+    if (isListed) return this.#succeed('test')
     const message = `The ${this.name} does not list the object ${this.fullKey(key)}`
-    throw this.#fail('list', new ObjectStoreError('rejected', message))
+    throw this.#fail('test', new ObjectStoreError('rejected', message))
   }
 
   /** Waits until the rate limit allows the transfer of more records. */
@@ -239,8 +248,13 @@ export class Bucket {
     this.#sleepers.clear()
   }
 
-  async #retried<T>(operation: StoreOperation, attempt: () => Promise<T>): Promise<T> {
-    for (let count = 1; ; count++) {
+  /** `control` makes the same request for another key, to tell whether the whole store fails. */
+  async #retried<T>(
+    operation: StoreOperation,
+    attempt: () => Promise<T>,
+    control?: () => Promise<unknown>,
+  ): Promise<T> {
+    for (let count = 1, controls = 0; ; count++) {
       if (this.#isClosed) throw new ObjectStoreError('unavailable', 'The node is stopping')
       this.probe.requests[operation]++
       try {
@@ -253,14 +267,18 @@ export class Bucket {
         if (code === 'missing' || code === 'corrupt') this.#succeed(operation)
         if (code === 'missing') throw error
         this.probe.errors[operation]++
-        if (code === 'corrupt' && count === ATTEMPTS) throw error
-        if (code === 'rejected' || count === ATTEMPTS) throw this.#fail(operation, error)
+        if (code === 'corrupt' && count >= ATTEMPTS) throw error
+        if (code === 'rejected' || count >= ATTEMPTS) {
+          const isWorking = !this.#isClosed && (await control?.().then(() => true, isMissing))
+          if (!isWorking) throw this.#fail(operation, error)
+          if (++controls === CONTROLS) throw new ObjectStoreError('unreadable', error.message)
+        }
       }
       await this.sleep(BACKOFF_MS * 2 ** count * this.random.unit())
     }
   }
 
-  #fail(operation: StoreOperation | 'marker', error: ObjectStoreError): ObjectStoreError {
+  #fail(operation: Check, error: ObjectStoreError): ObjectStoreError {
     const { clock, logger } = this.#deps
     if (this.#failures.size === 0 && !this.#isClosed) {
       logger.error('The object store is failing; records stay on local disks meanwhile', {
@@ -273,7 +291,7 @@ export class Bucket {
     return error
   }
 
-  #succeed(operation: StoreOperation | 'marker'): void {
+  #succeed(operation: Check): void {
     if (!this.#failures.delete(operation) || this.#failures.size > 0) return
     this.#deps.logger.info('The object store works again', { event: 'tier.store_recovered' })
   }

@@ -98,12 +98,13 @@ export function extentOf(extents: readonly Extent[]): Extent {
   }
 }
 
-export const tierDirectory = (clusterId: string, topicId: string, index: number): string =>
-  `${clusterId}/${topicId}/${index}/`
+/** `namespace` is the cluster's directory, which is usually named after its ID. */
+export const tierDirectory = (namespace: string, topicId: string, index: number): string =>
+  `${namespace}/${topicId}/${index}/`
 
 /** The directory for the records of a partition that only backups have. */
-export const copyDirectory = (clusterId: string, topicId: string, index: number): string =>
-  `${clusterId}/copies/${topicId}/${index}/`
+export const copyDirectory = (namespace: string, topicId: string, index: number): string =>
+  `${namespace}/copies/${topicId}/${index}/`
 
 /**
  * The leader that wrote an object. These fields are part of the object's name, so that the sweep

@@ -9,25 +9,28 @@ import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
-import { isDamage, ObjectStoreError } from '../../base/object-store.ts'
+import { ObjectStoreError } from '../../base/object-store.ts'
 import { batchSizeAt, lastOffsetAt } from '../../base/wire/batch/batch-layout.ts'
 import { KAFKA_STORAGE_ERROR } from '../../base/wire/errors.ts'
 import type { ReadPlan } from '../log/partition-log.ts'
 import type { Block, BlockCache } from './block-cache.ts'
 import type { Bucket } from './bucket.ts'
 import { type Aborted, type TierPointer, tierDirectory } from './format.ts'
-import { type StoredBlock, StoredLog } from './stored-log.ts'
+import { Scrubber } from './scrubber.ts'
+import type { StoredBlock, StoredLog } from './stored-log.ts'
 
 const READ_AHEAD_BLOCKS = 8
 /** After a failed load, lookups of that offset fail for this long before it is tried again. */
 const FAILED_MS = 1000
-const DAMAGES_MAX = 20
 /** Limits the loads of one partition, since every fetch can name another offset. */
 const LOADS_MAX = 256
 
 /** The parts of a node that all of its tiered partitions share. */
 export interface TierAccess {
-  readonly clusterId: string
+  /** The cluster's directory in the store. It can change until the store is reliable. */
+  readonly namespace: string
+  /** Whether the store works, and all brokers have proved that they see the same one. */
+  readonly isReliable: boolean
   readonly bucket: Bucket
   readonly cache: BlockCache
   readonly clock: Clock
@@ -43,16 +46,7 @@ export interface TieredPartition {
   onLoaded(): void
 }
 
-/** A missing or corrupt object. */
-export interface Damage {
-  /** An offset that cannot be read. */
-  readonly offset: number
-  /** The offset from which reading can continue. */
-  readonly endOffset: number
-  readonly message: string
-}
-
-export class TierReader {
+export class TierReader extends Scrubber {
   readonly access: TierAccess
   readonly #partition: TieredPartition
   readonly #blocks = new Set<Block>()
@@ -62,29 +56,13 @@ export class TierReader {
   readonly #gets = new Map<number, Promise<void>>()
   /** The monotonic time at which the load of an offset failed. */
   readonly #failedAtMs = new Map<number, number>()
-  /** By message, which names the object. */
-  readonly #damages = new Map<string, Damage>()
   #isClosed = false
 
   constructor(access: TierAccess, partition: TieredPartition) {
+    const directory = () => tierDirectory(access.namespace, partition.topicId, partition.index)
+    super(access, { ...partition, directory })
     this.access = access
     this.#partition = partition
-  }
-
-  /** The damage that has been found in the offsets that clients may read. */
-  get damages(): Damage[] {
-    const earliestOffset = this.#partition.pointer()?.earliestOffset ?? Number.POSITIVE_INFINITY
-    for (const [message, { endOffset }] of this.#damages) {
-      if (endOffset <= earliestOffset) this.#damages.delete(message)
-    }
-    return [...this.#damages.values()]
-  }
-
-  storedLog(how?: 'uncached'): StoredLog {
-    const { topicId, index } = this.#partition
-    const directory = tierDirectory(this.access.clusterId, topicId, index)
-    const manifest = this.#partition.pointer()?.range.manifest ?? ''
-    return new StoredLog(this.access.bucket, directory, manifest, how)
   }
 
   /** Fills in a plan that has been reset. `offset` is within the pointer's range. */
@@ -143,12 +121,6 @@ export class TierReader {
     return [...found.values()]
   }
 
-  /** Reads a little of the object that holds `offset` from the store. Never rejects. */
-  async scrub(offset: number): Promise<void> {
-    const log = this.storedLog('uncached')
-    await this.#observed(offset, log, ({ object, entry }) => log.read(object, entry))
-  }
-
   close(): void {
     this.#isClosed = true
     this.access.cache.clear(this.#blocks)
@@ -191,52 +163,10 @@ export class TierReader {
 
   async #load(offset: number): Promise<void> {
     const log = this.storedLog()
-    const isRead = await this.#observed(offset, log, (stored) => this.#get(log, stored, 'wait'))
+    const isRead = await this.observed(offset, log, (stored) => this.#get(log, stored, 'wait'))
     this.#loads.delete(offset)
     if (!isRead) this.#failedAtMs.set(offset, this.access.clock.monotonicMs())
     this.#partition.onLoaded()
-  }
-
-  /** Calls `read` for the block of `offset`, and keeps track of damage. False if it failed. */
-  async #observed(
-    offset: number,
-    log: StoredLog,
-    read: (stored: StoredBlock) => Promise<unknown>,
-  ): Promise<boolean> {
-    const range = this.#partition.pointer()?.range
-    let endOffset = range?.endOffset ?? offset + 1
-    const holds = (extent: { startOffset: number; endOffset: number }) =>
-      extent.startOffset <= offset && offset < extent.endOffset
-    try {
-      for await (const object of log.objects(holds)) {
-        endOffset = object.endOffset
-        const index = await log.index(object)
-        const entry = index.blocks.find(holds)!
-        await read({ object, index, entry })
-        for (const [message, damage] of this.#damages) {
-          if (damage.offset >= entry.startOffset && damage.offset < entry.endOffset) {
-            this.#damages.delete(message)
-          }
-        }
-        return true
-      }
-    } catch (error) {
-      if (!(error instanceof ObjectStoreError)) throw error
-      if (isDamage(error)) this.#onDamage({ offset, endOffset, message: error.message })
-    }
-    return false
-  }
-
-  #onDamage(damage: Damage): void {
-    const { message, offset } = damage
-    if (this.#damages.has(message) || this.damages.length === DAMAGES_MAX) return
-    this.#damages.set(message, damage)
-    const { topic, index: partition } = this.#partition
-    this.access.logger.error('Tiered records cannot be read', {
-      event: 'tier.object_damaged',
-      ...{ topic, partition, offset },
-      error: message,
-    })
   }
 
   /** Loads a block unless it is cached. Returns undefined if read-ahead has no memory. */

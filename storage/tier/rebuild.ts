@@ -2,7 +2,7 @@
  * Finds the objects of a tier whose manifest, or one of whose pages, is missing or corrupt. The
  * pointer has the tier's end, and each object's index has its offsets.
  */
-import { isDamage } from '../../base/object-store.ts'
+import { isObjectError } from '../../base/object-store.ts'
 import { allOf, Slots } from '../log/concurrency.ts'
 import type { Bucket } from './bucket.ts'
 import {
@@ -54,7 +54,7 @@ export async function findObjects(
         const candidate = { span, writer, checksums: blocks.map(({ crc }) => crc).join() }
         byEnd.set(span.endOffset, [...(byEnd.get(span.endOffset) ?? []), candidate])
       } catch (error) {
-        if (isDamage(error)) unreadable.push(writer)
+        if (isObjectError(error)) unreadable.push(writer)
         else failure = error
       }
     })

@@ -5,6 +5,7 @@
 import { assert } from '../../base/assert.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import { ObjectStoreError } from '../../base/object-store.ts'
+import { baseOffsetAt, batchSizeAt, lastOffsetAt } from '../../base/wire/batch/batch-layout.ts'
 import type { EpochStart } from '../log/state/leader-epochs.ts'
 import type { Bucket } from './bucket.ts'
 import {
@@ -35,6 +36,8 @@ export interface Rewrite {
   /** The objects that end at or before this offset are left out. */
   readonly earliestOffset: number
   readonly added: readonly NewObject[]
+  /** The result of `trimFirst`, which replaces the first object that is kept. */
+  readonly first?: Span | undefined
   /** Fewer than the usual number of objects in a page, for tests. */
   readonly pageObjects?: number | undefined
 }
@@ -101,6 +104,42 @@ export class StoredLog {
     return this.#bucket.get(`${this.directory}${name}.log`, verified, entry)
   }
 
+  /** Stores an object of records and its index, and proves that they can be read. */
+  async write(name: string, bytes: Buffer, index: ObjectIndex): Promise<void> {
+    await this.#bucket.put(`${this.directory}${name}.log`, bytes)
+    // The last block also shows that the object has its full length.
+    await this.read({ name }, index.blocks.at(-1)!)
+    await this.#bucket.putDocument(`${this.directory}${name}.meta`, index)
+  }
+
+  /**
+   * Copies the object that holds `earliestOffset` without the batches before that offset, so that
+   * deleted records do not pass into new backups. Returns undefined if it has no such batch.
+   */
+  async trimFirst(earliestOffset: number, writer: Writer): Promise<Span | undefined> {
+    const isKept = ({ endOffset }: Extent) => endOffset > earliestOffset
+    const { value: object } = await this.objects(isKept).next()
+    if (!object?.name || object.startOffset >= earliestOffset) return undefined
+    const { blocks: old, aborted } = await this.index(object)
+    const [head, ...rest] = old.filter(isKept) as [BlockEntry, ...BlockEntry[]]
+    let kept = await this.read(object, head)
+    while (lastOffsetAt(kept, 0) < earliestOffset) kept = kept.subarray(batchSizeAt(kept, 0))
+    const removedBytes = head.position + head.sizeBytes - kept.length
+    if (removedBytes === 0) return undefined
+    const startOffset = Math.min(earliestOffset, baseOffsetAt(kept, 0))
+    const blocks = [
+      { ...head, startOffset, position: 0, sizeBytes: kept.length, crc: crc32c(kept) },
+      ...rest.map((entry) => ({ ...entry, position: entry.position - removedBytes })),
+    ]
+    const parts = [kept]
+    for (const entry of rest) parts.push(await this.read(object, entry))
+    const bytes = Buffer.concat(parts)
+    const name = newName(startOffset, writer, this.#bucket.random)
+    await this.#bucket.pace('copy', bytes.length)
+    await this.write(name, bytes, { blocks, aborted })
+    return { ...object, name, startOffset, sizeBytes: bytes.length }
+  }
+
   /** The names, within the directory, of the manifest and of everything that it refers to. */
   async names(): Promise<string[]> {
     if (this.#manifest === '') return []
@@ -124,15 +163,17 @@ export class StoredLog {
   }
 
   async rewrite(change: Rewrite): Promise<StoredRange> {
-    const { writer, earliestOffset, added, pageObjects = PAGE_OBJECTS } = change
+    const { writer, earliestOffset, added, first, pageObjects = PAGE_OBJECTS } = change
     const old = await this.manifest()
     const isKept = ({ endOffset }: Extent) => endOffset > earliestOffset
     const pages = old.pages.filter(isKept)
     const objects = old.objects.filter(isKept)
     if (pages[0] !== undefined && pages[0].startOffset < earliestOffset) {
       const page = await this.page(pages[0])
-      if (!isKept(page[0]!)) pages[0] = await this.#putPage(page.filter(isKept), writer)
-    }
+      const kept = page.filter(isKept)
+      if (first !== undefined) kept[0] = first
+      if (kept[0] !== page[0]) pages[0] = await this.#putPage(kept, writer)
+    } else if (first !== undefined) objects[0] = first
     const epochs = [...old.epochs]
     for (const { span, epochs: starts } of added.filter((one) => isKept(one.span))) {
       const startOffset = (objects.at(-1) ?? pages.at(-1))?.endOffset ?? span.startOffset

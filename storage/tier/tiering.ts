@@ -6,7 +6,7 @@
  * after it has been read back. The earliest offset can advance without the store.
  */
 import type { Clock } from '../../base/clock.ts'
-import { isDamage } from '../../base/object-store.ts'
+import { isDamage, isObjectError } from '../../base/object-store.ts'
 import { Lock, type Slots } from '../log/concurrency.ts'
 import { isExpired, type RetentionHold, releasedCount } from '../log/retention.ts'
 import { continues, earliestOffsetOf } from './agreement.ts'
@@ -30,7 +30,6 @@ import {
   Superseded,
   type Term,
   uploadObject,
-  uploadObjectAgain,
 } from './upload.ts'
 
 export interface TierChange {
@@ -48,7 +47,8 @@ export interface TieredTerm extends Term {
   propose(change: TierChange): Promise<void>
 }
 
-export interface TieringDeps extends Pick<TierAccess, 'clusterId' | 'bucket' | 'logger'> {
+export interface TieringDeps extends Pick<TierAccess, 'bucket' | 'logger'> {
+  namespace(): string
   readonly clock: Clock
   /** Limits the objects that the node builds at the same time. */
   readonly uploads: Slots
@@ -59,8 +59,8 @@ export interface TieringDeps extends Pick<TierAccess, 'clusterId' | 'bucket' | '
   uploadIntervalMs(): number
   /** Says what retention keeps for a queue's unfinished jobs. */
   holdOf?(topic: string, partition: number): RetentionHold | undefined
-  /** Rejects with ObjectStoreError if the store is not the cluster's. */
-  checkMarker(): Promise<void>
+  /** Rejects with ObjectStoreError or Superseded unless the cluster may rely on this store. */
+  checkStore(): Promise<void>
   maybe(name: string): boolean
 }
 
@@ -72,7 +72,6 @@ const REBUILD_RETRY_MS = 600_000
 export class Tiering {
   readonly term: TieredTerm
   readonly #deps: TieringDeps
-  readonly #directory: string
   readonly #lock = new Lock()
   /** The monotonic time since which records have been waiting for an upload. */
   #pendingSinceMs: number | undefined
@@ -83,7 +82,10 @@ export class Tiering {
   constructor(deps: TieringDeps, term: TieredTerm) {
     this.#deps = deps
     this.term = term
-    this.#directory = tierDirectory(deps.clusterId, term.topicId, term.index)
+  }
+
+  get #directory(): string {
+    return tierDirectory(this.#deps.namespace(), this.term.topicId, this.term.index)
   }
 
   /** After a forced recovery, the store may be ahead of the metadata. */
@@ -142,7 +144,7 @@ export class Tiering {
     const totalBytes = range.sizeBytes + (isLimited ? localBytesFrom(log, range.endOffset) : 0)
     return ({ sizeBytes, maxTimestampMs }, goneBytes = 0) => {
       if (nowMs === undefined) return false
-      const ageMs = nowMs - maxTimestampMs
+      const ageMs = nowMs - Math.max(maxTimestampMs, log.upkeep.retainedSinceMs)
       return isExpired(log.config, ageMs, totalBytes - goneBytes - sizeBytes) !== undefined
     }
   }
@@ -191,19 +193,20 @@ export class Tiering {
   }
 
   /**
-   * Uploads at most one object, and drops the expired ones. With `upTo`, it uploads even if few
-   * records are waiting. Returns false if nothing changed.
+   * Uploads at most one object, and drops the expired ones. With `upTo`, which a backup passes, it
+   * uploads even if few records are waiting, and removes the deleted batches from the first object.
+   * Returns false if nothing changed.
    */
   step(upTo?: number): Promise<boolean> {
     return this.#lock.run(async () => {
-      await this.#deps.checkMarker()
+      await this.#deps.checkStore()
       checkCurrent(this.term)
       const pointer = this.term.pointer()
       if (this.#mustAdopt) await this.#adopt(pointer)
       else if (pointer === undefined) await this.retain()
       else {
         return this.#advance(pointer, upTo).catch(async (error: unknown) => {
-          if (isDamage(error) && (await this.#rebuild())) return true
+          if (isObjectError(error) && (await this.#rebuild())) return true
           throw error
         })
       }
@@ -233,10 +236,15 @@ export class Tiering {
     const count = hold ? releasedCount(expired, hold, earliestOffset) : expired.length
     earliestOffset = Math.max(earliestOffset, expired[count - 1]?.nextOffset ?? 0)
     const object = isWanted ? await this.#upload(pointer, writer) : undefined
-    if (object === undefined && !isTrimDue({ ...pointer, earliestOffset })) return false
+    const trimmed = upTo === undefined ? undefined : stored.trimFirst(earliestOffset, writer)
+    const first = await trimmed?.catch((error: unknown) => {
+      if (!isObjectError(error)) throw error // The backup reports the object.
+      return undefined
+    })
+    if (!object && !first && !isTrimDue({ ...pointer, earliestOffset })) return false
     const added = object === undefined ? [] : [object]
     const pageObjects = maybe('tier.page') ? 2 : undefined
-    const next = await stored.rewrite({ writer, earliestOffset, added, pageObjects })
+    const next = await stored.rewrite({ writer, earliestOffset, added, first, pageObjects })
     await this.#replace(pointer, next, earliestOffset)
     if (object !== undefined) this.#pendingSinceMs = undefined
     return true
@@ -253,33 +261,13 @@ export class Tiering {
     return uploadObject(this.#deps.bucket, { term, directory, writer, fromOffset, upTo, nowMs })
   }
 
-  /**
-   * Writes the wanted objects again if the local log still has their records. They keep their
-   * names, so this also repairs the backups that share them.
-   */
-  async uploadAgain(
-    isWanted: (extent: Extent) => boolean,
-    onUploaded?: (sizeBytes: number) => void,
-  ): Promise<void> {
-    const { term } = this
-    const { bucket, checkMarker, uploads } = this.#deps
-    const directory = this.#directory
-    const stored = new StoredLog(bucket, directory, term.pointer()?.range.manifest ?? '')
-    const isLocal = (one: Extent) => one.endOffset > term.log.logStartOffset && isWanted(one)
-    for await (const span of stored.objects(isLocal)) {
-      await checkMarker()
-      const isUploaded = await uploads.run(() => uploadObjectAgain(bucket, term, directory, span))
-      if (isUploaded) onUploaded?.(span.sizeBytes)
-    }
-  }
-
   /** Replaces the manifest if it, or one of its pages, is missing or corrupt. False if not. */
   rebuildManifest(): Promise<boolean> {
     return this.#lock.run(() => this.#rebuild())
   }
 
   async #rebuild(): Promise<boolean> {
-    const { bucket, clock, logger, checkMarker } = this.#deps
+    const { bucket, clock, logger, checkStore } = this.#deps
     const directory = this.#directory
     const pointer = this.term.pointer()
     if (pointer === undefined || this.#mustAdopt) return false
@@ -289,10 +277,10 @@ export class Tiering {
     if (isRepeated && clock.monotonicMs() - failed.atMs < REBUILD_RETRY_MS) return false
     const damage = await new StoredLog(bucket, directory, range.manifest, 'uncached').names().then(
       () => undefined,
-      (error: Error) => (isDamage(error) ? error.message : Promise.reject(error)),
+      (error: Error) => (isObjectError(error) ? error.message : Promise.reject(error)),
     )
     if (damage === undefined) return false
-    await checkMarker()
+    await checkStore()
     const spans = await findObjects(bucket, directory, pointer)
     const fields = { topic: this.term.topic, partition: this.term.index, error: damage }
     if (spans === undefined) {

@@ -61,8 +61,14 @@ export interface Upload {
 
 /** The bytes in the local log from `offset` on, or 0 if they cannot be determined. */
 export function localBytesFrom(log: PartitionLog, offset: number): number {
+  return storedBytesFrom(log, Math.max(offset, log.logStartOffset))
+}
+
+/** Also counts the deleted records that the segments still have. */
+export function storedBytesFrom(log: PartitionLog, offset: number): number {
   const plan = new ReadPlan()
-  log.reader.locate(Math.max(offset, log.logStartOffset), log.writtenOffset, plan)
+  plan.includesDeleted = true
+  log.reader.locate(offset, log.writtenOffset, plan)
   return plan.availableBytes
 }
 
@@ -82,15 +88,17 @@ export async function uploadObject(bucket: Bucket, upload: Upload): Promise<NewO
 }
 
 /**
- * Writes an object of the tier again, under its name. Returns false if the log does not have all of
- * its batches. They are the same on every leader, because a leader's log continues the tier.
+ * Writes an object again, under its name. Returns false if the log does not have all of its
+ * batches. The log must continue the range that the object belongs to.
  */
 export async function uploadObjectAgain(bucket: Bucket, term: Term, directory: string, span: Span) {
   const { name, startOffset: fromOffset, endOffset: upTo } = span
-  if (name === '' || fromOffset < term.log.logStartOffset) return false
+  if (name === '' || fromOffset < term.log.reader.firstStoredOffset) return false
+  // Compaction may have removed batches since.
+  const localBytes = storedBytesFrom(term.log, fromOffset) - storedBytesFrom(term.log, upTo)
+  if (localBytes !== span.sizeBytes) return false
   const object = await readObject(bucket, { term, fromOffset, upTo })
-  // The transaction index forgets the records that were deleted meanwhile.
-  if (object.bytes.length !== span.sizeBytes || fromOffset < term.log.logStartOffset) return false
+  if (object.bytes.length !== span.sizeBytes) return false
   await putObject(bucket, { term, directory, name }, object)
   return true
 }
@@ -106,11 +114,8 @@ async function putObject(
   const index: ObjectIndex = { blocks, aborted }
   await bucket.pace('copy', bytes.length)
   checkCurrent(term)
-  await bucket.put(`${directory}${name}.log`, bytes)
-  // This proves that the node may read the object, and that it has its full length.
-  await new StoredLog(bucket, directory, '').read({ name }, blocks.at(-1)!)
+  await new StoredLog(bucket, directory, '').write(name, bytes, index)
   if (bytes.buffer.byteLength === OBJECT_BYTES && !bucket.isClosed) bucket.buffers.giveBack(bytes)
-  await bucket.putDocument(`${directory}${name}.meta`, index)
 }
 
 async function readObject(
@@ -121,6 +126,7 @@ async function readObject(
   const blocks: BlockEntry[] = []
   const epochs: EpochStart[] = []
   const plan = new ReadPlan()
+  plan.includesDeleted = true
   let bytes: Buffer = Buffer.alloc(0)
   let position = 0
   for (let offset = fromOffset; ; offset = plan.nextOffset) {
@@ -133,7 +139,7 @@ async function readObject(
     const { firstBatchBytes } = plan
     if (plan.error !== NONE || firstBatchBytes === 0) break
     if (position === 0) {
-      const wantedBytes = Math.min(OBJECT_BYTES, localBytesFrom(log, offset))
+      const wantedBytes = Math.min(OBJECT_BYTES, storedBytesFrom(log, offset))
       bytes = bucket.buffers.take(Math.max(wantedBytes, firstBatchBytes))
     }
     const limitBytes = Math.min(bytes.length - position, Math.max(BLOCK_BYTES, firstBatchBytes))
@@ -157,6 +163,8 @@ async function readObject(
     position += sizeBytes
   }
   checkCurrent(term)
+  // A deleted segment takes its part of the transaction index with it.
+  if (fromOffset < log.reader.firstStoredOffset) throw new Superseded('the records were deleted')
   return { bytes: bytes.subarray(0, position), blocks, epochs }
 }
 

@@ -4,6 +4,12 @@ export interface Backup {
   readonly id: string
   /** The cluster that took the backup. */
   readonly clusterId: string
+  /** That cluster's directory in the store. It has a suffix if another cluster had the ID. */
+  readonly directory: string
+  /** False for the backups of other clusters, including copies of this one and its predecessors. */
+  readonly isOwn: boolean
+  /** False if some tiered records were already lost or unreadable when the backup was taken. */
+  readonly isComplete: boolean
   /** The backup has everything that was committed before this time. */
   readonly createdMs: number
   readonly topicCount: number
@@ -18,6 +24,8 @@ export interface Backup {
 
 export interface BackupList {
   readonly clusterId: string
+  /** This cluster's directory in the store. */
+  readonly directory: string
   /** The backups of all clusters that use the store, newest first. */
   readonly backups: readonly Backup[]
   /** `backup.interval.ms`. */
@@ -44,6 +52,8 @@ export interface CreatedBackup extends Backup {
 
 export interface RestoredTopic {
   readonly name: string
+  /** The name in the backup, if the topic is restored under another one. */
+  readonly sourceName?: string
   readonly partitions: number
   readonly replicationFactor: number
   readonly sizeBytes: number
@@ -56,6 +66,8 @@ export interface RestoredTopic {
 export interface RestorePlan {
   readonly backup: Backup
   readonly topics: readonly RestoredTopic[]
+  /** The topic settings that replace those in the backup. */
+  readonly configs?: Readonly<Record<string, string>>
   readonly settingCount: number
   readonly aclCount: number
   readonly userCount: number

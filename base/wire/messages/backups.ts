@@ -10,7 +10,7 @@ const describeRequest = struct({ jobId: string() })
 
 /** The result is the job's ID. With `validateOnly`, nothing starts and it is a `RestorePlan`. */
 const startRequest = struct({
-  /** `create`, `restore` or `verify`. */
+  /** `create`, `restore`, `verify` or `claim`. */
   kind: string(),
   /** Empty for the newest backup. */
   backupId: string(),
@@ -19,6 +19,10 @@ const startRequest = struct({
   /** Whether a new backup ignores the previous one. */
   isFull: bool(),
   validateOnly: bool(),
+  /** The name for the one topic that is restored, or '' to keep its name. */
+  targetName: string({ tag: 0 }),
+  /** The topic settings that replace those in the backup. */
+  configs: array({ name: string(), value: string() }, { tag: 1 }),
 })
 
 const response = struct({

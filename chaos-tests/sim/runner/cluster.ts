@@ -49,6 +49,8 @@ export interface ClusterOptions {
    * installs it on a node.
    */
   readonly otherBuild?: Build | undefined
+  /** See `SimWorldOptions.beside`. */
+  readonly beside?: SimWorld
 }
 
 /** A node process that exited on its own. Only disk faults can justify that. */
@@ -147,8 +149,8 @@ export class SimCluster {
   readonly #options: ClusterOptions
 
   constructor(seed: number | string, options: ClusterOptions) {
-    const { maybeProbability, ignoresCase = false } = options
-    this.sim = new SimWorld(seed, { maybeProbability, ignoresCase })
+    const { maybeProbability, ignoresCase = false, beside } = options
+    this.sim = new SimWorld(seed, { maybeProbability, ignoresCase, beside })
     this.#options = options
     this.usualLatencyUs = options.latencyUs ?? this.sim.links.latencyUs
     this.sim.links.latencyUs = this.usualLatencyUs
@@ -160,6 +162,30 @@ export class SimCluster {
       node.isUpgraded = options.otherBuild !== undefined && node.id % 2 === 0
       this.restoreDisk(node)
     }
+  }
+
+  /**
+   * Returns a stopped cluster with the same settings and object store, on other machines. A clone
+   * gets a copy of every disk. A rebuilt cluster gets empty disks, and only the cluster ID.
+   */
+  twin(
+    kind: 'clone' | 'rebuilt',
+    name: string,
+    overrides: Record<string, string> = {},
+  ): SimCluster {
+    const clusterId = this.running
+      .map(({ running }) => running!.quorum.image.clusterId)
+      .find(Boolean)
+    const id = kind === 'rebuilt' && clusterId !== undefined ? { 'cluster.id': clusterId } : {}
+    const settingsOf = (nodeId: number) => {
+      return { ...this.#options.settingsOf?.(nodeId), ...id, ...overrides }
+    }
+    const options = { ...this.#options, maybeProbability: 0, settingsOf, beside: this.sim }
+    const twin = new SimCluster(`${this.sim.seed}/${name}`, options)
+    for (const { id, host, directories } of kind === 'clone' ? this.nodes : []) {
+      for (const path of directories) twin.node(id).host.replace(path, host.copy(path))
+    }
+    return twin
   }
 
   get nowMs(): number {

@@ -3,6 +3,7 @@ import { SimRandom } from '../../../base/sim/random.ts'
 import { localStoreSettings } from '../../../kafka/config/object-store.ts'
 import { type Client, string, topic } from '../../../libraries/client/client.ts'
 import { clientOn } from '../../../libraries/client/connected-client.ts'
+import type { Partition } from '../../../replication/partition.ts'
 import { Operated } from './operated-cluster.ts'
 
 const LONG_MS = 90_000
@@ -21,12 +22,14 @@ const CONFIGS = {
     'min.cleanable.dirty.ratio': '0',
   },
 }
+type Settings = Record<string, string>
 export const topicOf = (name: string) => topic(name, { key: string, value: string })
 
 export class BackedUp {
   readonly all: Operated
   readonly bucket
   client: Client
+  #twins = 0
 
   constructor(all: Operated) {
     this.all = all
@@ -34,9 +37,70 @@ export class BackedUp {
     this.client = clientOn(all.connect(), new SimRandom('client'))
   }
 
-  static play(seed: string, scenario: (one: BackedUp) => Promise<void>, settings = {}) {
-    const settingsOf = () => ({ ...SETTINGS, ...settings })
+  static play(
+    seed: string,
+    scenario: (one: BackedUp) => Promise<void>,
+    settings: Settings | ((nodeId: number) => Settings) = {},
+  ) {
+    const settingsOf = (id: number) => ({
+      ...SETTINGS,
+      ...(settings instanceof Function ? settings(id) : settings),
+    })
     return Operated.play(seed, (all) => scenario(new BackedUp(all)), { nodes: 3, settingsOf })
+  }
+
+  /** Returns a function that starts a clone, whose disks are copied now, or a rebuilt cluster. */
+  twin(kind: 'clone' | 'rebuilt', settings = {}): () => Promise<BackedUp> {
+    const all = new Operated(this.all.cluster.twin(kind, `${kind} ${++this.#twins}`, settings))
+    return async () => {
+      await all.start(1, 2, 3)
+      return new BackedUp(all)
+    }
+  }
+
+  /** The kinds of the findings of all nodes. */
+  get findings(): string[] {
+    const reports = this.all.cluster.running.map(({ running }) => running!.health.report())
+    return [...new Set(reports.flatMap(({ findings }) => findings.map(({ kind }) => kind)))]
+  }
+
+  /** The evidence and the advice of all findings. */
+  get advice(): string {
+    const reports = this.all.cluster.running.map(({ running }) => running!.health.report())
+    return reports
+      .flatMap(({ findings }) => findings.map((it) => `${it.evidence} ${it.action}`))
+      .join()
+  }
+
+  runFor(durationMs: number): Promise<void> {
+    return this.all.cluster.sim.runFor(durationMs)
+  }
+
+  /** Sends each value in a batch of its own, with itself as the key. */
+  async send(name: string, ...values: string[]): Promise<void> {
+    for (const value of values)
+      await this.wait(this.client.send(topicOf(name), { key: value, value }))
+  }
+
+  async values(name: string): Promise<(string | null)[]> {
+    return (await this.read(name)).map(([, , value]) => value)
+  }
+
+  replicas(name: string): Partition[] {
+    return this.all.cluster.running.flatMap(
+      ({ running }) => running!.partitions.find(name, 0) ?? [],
+    )
+  }
+
+  untilOnlyTiered(name = 'tiered'): Promise<void> {
+    return this.all.until('the local logs are empty', () =>
+      this.replicas(name).every((one) => one.logStartOffset === one.logEndOffset),
+    )
+  }
+
+  /** Whether any object in the store contains the text. */
+  stores(text: string): boolean {
+    return [...this.bucket.objects.values()].some((bytes) => bytes.includes(text))
   }
 
   get admin() {

@@ -127,7 +127,7 @@ describe('chaos-tests/sim/scenarios/backup', () => {
       await assert.rejects(one.wait(one.admin.restoreBackup()), /Pass the ID/)
     }))
 
-  it('copies the local records of a tier again, and warns of lost ones', () =>
+  it('copies the local records of a tier again, and fails if some are lost', () =>
     BackedUp.play('full', async (one) => {
       const retain = (ms: string) =>
         one.wait(one.admin.alterConfigs({ topic: 'tiered' }, { 'local.retention.ms': ms }))
@@ -146,8 +146,12 @@ describe('chaos-tests/sim/scenarios/backup', () => {
       await one.all.until('the local log is empty', () => replica.logStartOffset === 1)
       one.bucket.objects.delete(key!)
       await one.all.until('the loss is known', () => replica.tier.reader!.damages.length > 0)
-      const { warnings } = await one.wait(one.admin.createBackup())
-      assert.match(warnings.join(), /tiered-0 cannot be restored/)
+      await assert.rejects(one.wait(one.admin.createBackup()), /incomplete.*tiered-0/)
+      const { backups } = await one.wait(one.admin.listBackups())
+      assert.deepEqual(
+        backups.map(({ isComplete }) => isComplete),
+        [false, true, true],
+      )
     }))
 
   it('names a corrupt summary, instead of silently restoring an older backup', () =>

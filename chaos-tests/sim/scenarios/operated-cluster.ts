@@ -41,10 +41,14 @@ export class Operated {
   #clients = 0
   #written = 0
 
-  private constructor(seed: string, options: OperatedOptions) {
+  constructor(cluster: SimCluster) {
+    this.cluster = cluster
+  }
+
+  static #clusterOf(seed: string, options: OperatedOptions): SimCluster {
     const { nodes = 5, voterIds = VOTER_IDS } = options
     const voters = voterIds.map((id) => `${id}@n${id}:${PEER_PORT}`).join(',')
-    this.cluster = new SimCluster(seed, {
+    return new SimCluster(seed, {
       nodes,
       maybeProbability: 0,
       settings: { 'controller.quorum.voters': voters },
@@ -66,7 +70,7 @@ export class Operated {
     scenario: (operated: Operated) => Promise<void>,
     options: OperatedOptions = {},
   ): Promise<void> {
-    const operated = new Operated(seed, options)
+    const operated = new Operated(Operated.#clusterOf(seed, options))
     const errors: unknown[] = []
     const complete = async () => {
       await operated.start(...(options.startIds ?? operated.cluster.nodes.map(({ id }) => id)))

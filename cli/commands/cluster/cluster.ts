@@ -19,6 +19,7 @@ import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../
 import { type Format, print, printRows, printStatus, yamlOf } from '../../output.ts'
 import { addRebalanceCommand } from '../placement/rebalance.ts'
 import { addVoterCommands } from '../placement/voter.ts'
+import { addClaimStoreCommand } from './claim-store.ts'
 import { addFeatureCommands } from './features.ts'
 import { addRecoverCommand } from './recover.ts'
 
@@ -51,6 +52,7 @@ export function addClusterCommands(program: Command): void {
   addFeatureCommands(group)
   addVoterCommands(group)
   addRecoverCommand(group)
+  addClaimStoreCommand(group)
 }
 
 interface WatchOptions {

@@ -3,7 +3,7 @@
  * and prints the findings of a running cluster.
  */
 
-import { readFileSync } from 'node:fs'
+import { readFileSync, statfsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'
 import { messageOf, UserError } from '../../../base/errors.ts'
@@ -62,6 +62,10 @@ interface DoctorOptions extends LaunchOptions {
 }
 
 const HTTP_TIMEOUT_MS = 2000
+/** Linux's numbers for ext4, XFS, Btrfs, ZFS, tmpfs and overlayfs. */
+const LOCAL_TYPES: ReadonlySet<number> = new Set([
+  0xef53, 0x58465342, 0x9123683e, 0x2fc12fc1, 0x01021994, 0x794c7630,
+])
 
 export function addDoctorCommand(program: Command): void {
   withLaunchOptions(program.command('doctor [file]'))
@@ -166,7 +170,15 @@ async function storeFindings(settings: Settings): Promise<Finding[]> {
   })
   try {
     await bucket.test(`doctor-${realRandom.bytes(4).toString('hex')}/`)
-    return [finding('object store', 'ok', `${bucket.name} accepts writes, reads and deletions`)]
+    const { location } = config
+    const isLocal = location.kind === 'directory' && LOCAL_TYPES.has(statfsSync(location.root).type)
+    const says =
+      `${bucket.name} is on a local file system; the cluster uses it only if every node sees ` +
+      'this same directory'
+    return [
+      finding('object store', 'ok', `${bucket.name} accepts writes, reads and deletions`),
+      ...(isLocal && settings.voters.length > 1 ? [finding('object store', 'warn', says)] : []),
+    ]
   } catch (error) {
     if (!(error instanceof ObjectStoreError)) throw error
     return [finding('object store', 'fail', error.message)]

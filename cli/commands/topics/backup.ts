@@ -15,6 +15,7 @@ import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../
 import { ask } from '../../confirm.ts'
 import { type Format, print, printRows, printStatus, yamlOf } from '../../output.ts'
 import { counted } from '../placement/plan-output.ts'
+import { splitSetting } from './topic.ts'
 
 /** The interval between progress lines grows with the time that has passed. */
 const REPORT_MS_MIN = 2000
@@ -22,6 +23,8 @@ const REPORT_MS_MAX = 30_000
 
 interface RestoreOptions extends SharedOptions {
   readonly topic?: readonly string[]
+  readonly as?: string
+  readonly config?: readonly string[]
   readonly yes?: boolean
   readonly dryRun?: boolean
 }
@@ -44,6 +47,8 @@ export function addBackupCommands(program: Command): void {
       'Restore only this topic, with its settings and group offsets; can be repeated',
       (name: string, names: string[] = []) => [...names, name],
     )
+    .option('--as <name>', 'Restore the one topic under this name')
+    .option('-c, --config <key=value...>', 'Topic settings that replace those in the backup')
     .option('--yes', 'Do not ask for confirmation')
     .option('--dry-run', 'Show the plan and change nothing')
     .action((id: string | undefined, options: RestoreOptions) =>
@@ -100,7 +105,7 @@ async function create(cluster: Cluster, format: Format, full: boolean | undefine
 }
 
 async function list(cluster: Cluster, format: Format): Promise<void> {
-  const { backups, clusterId, isRunning, lastError } = await listBackups(remoteRequests(cluster))
+  const { backups, directory, isRunning, lastError } = await listBackups(remoteRequests(cluster))
   const nowMs = cluster.clock.nowMs()
   printRows(
     backups,
@@ -114,11 +119,17 @@ async function list(cluster: Cluster, format: Format): Promise<void> {
       { title: 'UPLOADED', value: ({ uploadedBytes }) => bytesText(uploadedBytes) },
       {
         title: 'CLUSTER',
-        value: (one) => (one.clusterId === clusterId ? '(this)' : one.clusterId),
+        value: ({ isOwn, clusterId }) => (isOwn ? '(this)' : clusterId),
       },
+      { title: 'DIRECTORY', value: ({ directory }) => directory, isWide: true },
     ],
     format,
   )
+  for (const { id, isComplete, error } of backups) {
+    if (!isComplete && error === undefined) printStatus(`warning: backup ${id} is incomplete`)
+  }
+  if (backups.some(({ isOwn }) => !isOwn))
+    printStatus(`this cluster uses the directory ${directory}`)
   if (isRunning) printStatus('a backup is in progress')
   if (lastError !== null) printStatus(`warning: the last backup failed: ${lastError}`)
 }
@@ -127,10 +138,11 @@ async function restore(
   cluster: Cluster,
   format: Format,
   id: string | undefined,
-  { topic: topics, yes, dryRun }: RestoreOptions,
+  { topic: topics, as, config, yes, dryRun }: RestoreOptions,
 ): Promise<void> {
   const requests = remoteRequests(cluster)
-  const plan = await restoreBackup(requests, { id, topics, dryRun: true })
+  const choice = { topics, as, configs: Object.fromEntries((config ?? []).map(splitSetting)) }
+  const plan = await restoreBackup(requests, { ...choice, id, dryRun: true })
   const { backup } = plan
   const others = entriesOf(plan)
   printStatus(`backup ${backup.id} of cluster ${backup.clusterId}, ${timeText(backup.createdMs)}`)
@@ -146,7 +158,7 @@ async function restore(
   if (isDone) return printResult(plan, format, 'nothing is left to restore from this backup')
   printStatus('if this command is interrupted, run it again to follow or resume the restore')
   const onProgress = progressPrinter(cluster, 'restored')
-  const result = await restoreBackup(requests, { id: backup.id, topics, onProgress })
+  const result = await restoreBackup(requests, { ...choice, id: backup.id, onProgress })
   printResult(result, format, `restored ${counted(result.topics.length, 'topic')}`)
 }
 
@@ -179,7 +191,7 @@ async function verify(cluster: Cluster, format: Format, id: string | undefined):
   else for (const one of problems) print(`${one.topic}-${one.partition}: ${one.message}`)
   if (problemCount === 0) return
   throw new UserError(
-    `backup ${backup.id} has ${counted(problemCount, 'missing or corrupt object')}, which later ` +
-      'backups may share; put the objects back, or run `odradek backup create --full`',
+    `backup ${backup.id} has ${counted(problemCount, 'object')} that cannot be read. The ` +
+      'leaders upload again what they still have; put the others back, or take a new backup',
   )
 }

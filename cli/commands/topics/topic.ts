@@ -224,7 +224,7 @@ function addDelete(topic: Command): void {
     )
 }
 
-function splitSetting(text: string): readonly [name: string, value: string] {
+export function splitSetting(text: string): readonly [name: string, value: string] {
   const at = text.indexOf('=')
   if (at < 1) throw new UserError(`--config must be key=value, not '${text}'`, EXIT.usage)
   return [text.slice(0, at), text.slice(at + 1)]

@@ -19,7 +19,7 @@ const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
 const FIXED_RETRIES = 'the delays between requests to the object store are fixed.'
 
-/** These have the names of Aiven's plug-in for Kafka. */
+/** These have the names of Aiven's plug-in for Kafka, where it has the setting. */
 const STORE_SETTINGS: readonly Setting[] = [
   text('rsm.config.key.prefix', '', null, MEDIUM, FIXED).is(
     'The prefix of all keys in the object store, such as `odradek/`.',
@@ -40,9 +40,16 @@ const STORE_SETTINGS: readonly Setting[] = [
     'Whether the bucket is named in the path instead of the host name. If not set, that is done ' +
       'with an endpoint URL, and for a bucket name that contains a dot.',
   ),
+  text('rsm.config.storage.s3.sse.kms.key.id', null, null, LOW, FIXED).is(
+    "The KMS key with which S3 encrypts new objects. If not set, the bucket's default applies.",
+  ),
+  bool('rsm.config.storage.aws.instance.profile.enable', false, null, MEDIUM, FIXED).is(
+    "Whether to ask EC2's metadata service for the credentials of the instance's role, if there " +
+      'are no other credentials.',
+  ),
   password('rsm.config.storage.aws.access.key.id', null, null, MEDIUM, FIXED).is(
-    'The access key ID. If neither this nor a credentials file is set, the variables ' +
-      '`AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and `AWS_SESSION_TOKEN` are used.',
+    'The access key ID. If neither this nor a credentials file is set, the credentials come ' +
+      'from [the environment or a role](../operate/tiered-storage.md#credentials).',
   ),
   password('rsm.config.storage.aws.secret.access.key', null, null, MEDIUM, FIXED).is(
     'The secret access key.',

@@ -9,6 +9,7 @@ import { enablesTier } from '../../config/topic-log-config.ts'
 import type { FeatureRange } from '../../control.ts'
 import { Unavailable } from '../../unavailable.ts'
 import { hasSealed } from '../security/secrets.ts'
+import { setsNamespace } from '../tier/store-claim.ts'
 import type { BrokerImage, MetadataImage } from './image.ts'
 import { limitsDelivery } from './queues.ts'
 import type { MetadataRecord, RecordName } from './records.ts'
@@ -69,8 +70,11 @@ const SUBJECT_STRATEGY = /^confluent\.(key|value)\.subject\.name\.strategy$/
 const QUEUE_LEVEL = 4
 /** The level of the nodes that honour and end the demotion of a slow node. */
 const DEMOTION_LEVEL = 5
+/** The level for a directory in the object store that is not named after the cluster ID. */
+const STORE_LEVEL = 5
 const RECORDS_VERSION = Math.max(
   DEMOTION_LEVEL,
+  STORE_LEVEL,
   QUEUE_LEVEL,
   SCHEMAS_LEVEL,
   STRATEGY_LEVEL,
@@ -175,7 +179,14 @@ function levelNeededBy(records: readonly MetadataRecord[]): number {
 export const supportsDemotion = (broker: Pick<BrokerImage, 'features'>): boolean =>
   rangeOf(broker, RECORDS_FEATURE)[1] >= DEMOTION_LEVEL
 
+export const supportsStoreClaims = (broker: Pick<BrokerImage, 'features'>): boolean =>
+  rangeOf(broker, RECORDS_FEATURE)[1] >= STORE_LEVEL
+
 function levelOfRecord(record: MetadataRecord): number {
+  // Release 0.2.0 would look for a renamed topic in the backup under its new name.
+  if (setsNamespace(record) || (record.type === 'RestoreRecord' && record.sourceTopic)) {
+    return STORE_LEVEL
+  }
   if (record.type === 'TopicRecord' && record.name === SCHEMA_REGISTRY_TOPIC) return SCHEMAS_LEVEL
   if (record.type === 'ConfigRecord' && SCHEMA_VALIDATION.test(record.name)) {
     if (record.value?.trim().toLowerCase() === 'true') return SCHEMAS_LEVEL

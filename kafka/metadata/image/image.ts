@@ -33,12 +33,16 @@ export interface PartitionImage {
 }
 
 export interface RestoreImage {
-  /** The cluster that took the backup. */
+  /** The directory of the cluster that took the backup. */
   readonly clusterId: string
   readonly backupId: string
   /** The leader starts copying once the positions of the groups have been restored. */
   readonly stage: 'positions' | 'copying' | 'done'
   readonly source: PartitionCopy
+  /** The time at which the restore ended, or 0. Retention counts from this time. */
+  readonly restoredMs: number
+  /** The topic's name in the backup, or '' if it has the same name here. */
+  readonly sourceTopic: string
 }
 
 export interface TopicImage {

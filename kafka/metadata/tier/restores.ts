@@ -12,6 +12,8 @@ import { decideCreateTopics } from '../topics/topic-changes.ts'
 
 export interface TopicCopy {
   readonly name: string
+  /** The name in the backup, if it differs. */
+  readonly sourceTopic?: string
   readonly replicationFactor: number
   readonly configs: Readonly<Record<string, string>>
   readonly partitions: readonly { readonly copy: PartitionCopy }[]
@@ -31,7 +33,7 @@ export function decideRestoreTopic(
   view: View,
   deps: { readonly random: Random; readonly ignoresCase: boolean },
   backup: BackupName,
-  { name, replicationFactor, configs, partitions }: TopicCopy,
+  { name, sourceTopic = '', replicationFactor, configs, partitions }: TopicCopy,
 ): Decision<Refused | undefined> {
   const overrides = new Map(Object.entries(configs))
   if (ignoresDefaultPolicy(overrides, view.settings)) overrides.set('cleanup.policy', 'delete')
@@ -47,7 +49,13 @@ export function decideRestoreTopic(
   const { errorCode: error, errorMessage, topicId } = created.result.topics[0]!
   if (error !== NONE) return { records: [], result: { error, message: errorMessage ?? '' } }
   const restores = partitions.map(({ copy: source }, index) =>
-    restoreRecord(topicId!, index, { ...backup, stage: 'positions', source }),
+    restoreRecord(topicId!, index, {
+      ...backup,
+      stage: 'positions',
+      source,
+      sourceTopic,
+      restoredMs: 0,
+    }),
   )
   return { records: [...created.records, ...restores], result: undefined }
 }

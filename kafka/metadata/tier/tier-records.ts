@@ -42,4 +42,6 @@ export const restoreRecord = struct({
     oldestTimestampMs: int64(),
     parts: array({ directory: string(), manifest: string() }),
   }),
+  restoredMs: int64({ tag: 0 }),
+  sourceTopic: string({ tag: 1 }),
 })

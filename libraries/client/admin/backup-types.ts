@@ -23,13 +23,17 @@ export interface CreateBackupOptions extends BackupJobOptions {
 }
 
 export interface VerifyBackupOptions extends BackupJobOptions {
-  /** The backup's ID. The default is the newest backup. */
+  /** The backup's ID. The default is the newest backup. A restore fails if that is ambiguous. */
   readonly id?: string | undefined
 }
 
 export interface RestoreBackupOptions extends VerifyBackupOptions {
   /** The default is everything, which needs an empty cluster. */
   readonly topics?: readonly string[] | undefined
+  /** Restores the one topic in `topics` under this name. */
+  readonly as?: string | undefined
+  /** Settings for the topics in `topics`, which replace those in the backup. */
+  readonly configs?: Readonly<Record<string, string | number | boolean>> | undefined
   /** Returns the plan, and changes nothing. */
   readonly dryRun?: boolean | undefined
 }

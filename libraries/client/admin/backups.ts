@@ -63,7 +63,21 @@ async function runJob<T>(
   }
 }
 
-export const listBackups = (requests: AdminRequests): Promise<BackupList> => describe(requests, '')
+export async function listBackups(requests: AdminRequests): Promise<BackupList> {
+  const list = await describe<BackupList>(requests, '')
+  // A controller of release 0.2.0 omits these fields.
+  const backups = list.backups.map((backup) => {
+    const { clusterId, error } = backup
+    const states = { isOwn: clusterId === list.clusterId, isComplete: error === undefined }
+    return { ...{ directory: clusterId, ...states }, ...backup }
+  })
+  return { ...{ directory: list.clusterId }, ...list, backups }
+}
+
+/** Makes the cluster accept its store as it is, and declares that other writers in it are gone. */
+export async function claimStore(requests: AdminRequests): Promise<void> {
+  await runJob(requests, { kind: 'claim' }, {})
+}
 
 /** Starts a backup without waiting for it. */
 export async function startBackup(requests: AdminRequests): Promise<void> {
@@ -83,9 +97,21 @@ export async function restoreBackup(
   requests: AdminRequests,
   options: RestoreBackupOptions,
 ): Promise<RestorePlan> {
-  const { id: backupId = '', dryRun } = options
+  const { id: backupId = '', as: targetName = '', dryRun } = options
   if (options.topics?.length === 0) throw new UserError('topics must name at least one topic')
-  const fields = { kind: 'restore', backupId, topics: [...(options.topics ?? [])] }
+  if (options.as === '') throw new UserError('the new name of the topic is empty')
+  const topics = [...(options.topics ?? [])]
+  const configs = Object.entries(options.configs ?? {}).map(([name, it]) => ({
+    name,
+    value: `${it}`,
+  }))
+  const fields = { kind: 'restore', backupId, topics, targetName, configs }
   const plan = await start<RestorePlan>(requests, { ...fields, validateOnly: true })
+  const isRenamed = targetName === '' || plan.topics.every(({ name }) => name === targetName)
+  if (!isRenamed || (configs.length > 0 && plan.configs === undefined)) {
+    throw new UserError(
+      'a restore with another name or other settings needs release 0.3.0 on all nodes',
+    )
+  }
   return dryRun ? plan : runJob(requests, { ...fields, backupId: plan.backup.id }, options)
 }

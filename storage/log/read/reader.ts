@@ -50,6 +50,8 @@ export class ReadPlan {
   loading: Promise<void> | undefined = undefined
   /** Set by the caller, to make `copyAsync` verify what the device holds. */
   isFromDevice = false
+  /** Set by the caller, to read below the log start offset as far as the segments reach. */
+  includesDeleted = false
   /** After a copy: the offset after the last batch copied. */
   nextOffset = -1
 
@@ -98,6 +100,11 @@ export class LogReader {
     this.#state = state
   }
 
+  /** The segments have the records from this offset on, although clients may have deleted some. */
+  get firstStoredOffset(): number {
+    return Math.min(this.#state.first.baseOffset, this.#state.logStartOffset)
+  }
+
   /**
    * Finds the batch that contains `fromOffset`, or the next one. Sets `plan.error` to
    * OFFSET_OUT_OF_RANGE outside [logStartOffset, logEndOffset], CORRUPT_MESSAGE in a corrupt range,
@@ -107,7 +114,8 @@ export class LogReader {
     const state = this.#state
     assert(state.active.state !== 'gone', 'the log is open')
     plan.reset(fromOffset)
-    if (fromOffset < state.logStartOffset || fromOffset > state.logEndOffset) {
+    const startOffset = plan.includesDeleted ? this.firstStoredOffset : state.logStartOffset
+    if (fromOffset < startOffset || fromOffset > state.logEndOffset) {
       plan.error = OFFSET_OUT_OF_RANGE
       return
     }

@@ -126,6 +126,7 @@ export class Segment {
   #state: SegmentState = 'active'
   /** The timestamp for retention, cached once the segment is closed. */
   #retentionMs: number | undefined = undefined
+  #modifiedMs: number | undefined = undefined
   readonly #deps: SegmentDeps
 
   constructor(directory: string, baseOffset: number, deps: SegmentDeps, file?: LogFile) {
@@ -189,6 +190,7 @@ export class Segment {
     assert(NEXT_STATES[this.#state].includes(state), 'the segment may enter this state')
     this.#state = state
     this.#retentionMs = undefined
+    this.#modifiedMs = undefined
     this.scrubbedMs = Number.NEGATIVE_INFINITY
     if (state === 'gone') this.file.release()
     else this.check()
@@ -248,12 +250,19 @@ export class Segment {
     const sums = this.indexes.isLoaded ? undefined : this.indexes.storedSums()
     if (sums?.logBytes === this.writtenBytes) this.indexes.adopt(sums)
     else this.load()
-    const { disk } = this.#deps
-    const { path } = this.file
-    let largestMs = this.maxTimestampMs
-    if (largestMs < 0) largestMs = disk.exists(path) ? disk.modifiedMs(path) : this.createdMs
+    const largestMs = this.maxTimestampMs < 0 ? this.modifiedMs() : this.maxTimestampMs
     if (this.#state !== 'active') this.#retentionMs = largestMs
     return largestMs
+  }
+
+  /** The time of the last write to the file. Throws StorageError. */
+  modifiedMs(): number {
+    if (this.#modifiedMs !== undefined) return this.#modifiedMs
+    const { disk } = this.#deps
+    const { path } = this.file
+    const modifiedMs = disk.exists(path) ? disk.modifiedMs(path) : this.createdMs
+    if (this.#state !== 'active') this.#modifiedMs = modifiedMs
+    return modifiedMs
   }
 
   /** Saves the indexes of a closing segment, ending the time index with the largest timestamp. */

@@ -41,6 +41,12 @@ export interface LogDeps {
   readonly shared?: LogShared
 }
 
+/** Keeps the segments from `offset` on for a backup, which raises the offset as it proceeds. */
+export interface CopyHold {
+  offset: number
+  release(): void
+}
+
 export interface LogOptions {
   readonly directory: string
   readonly topic: string
@@ -111,8 +117,10 @@ export class LogState {
   cuts = 0
   /** Number of times that compacted segments have replaced others. */
   compactions = 0
-  /** No compacted segment replaces another while this is above 0. */
-  compactionPauses = 0
+  /** No compacted segment replaces another while there is a hold. Allocated lazily. */
+  copyHolds: Set<CopyHold> | undefined = undefined
+  /** Retention takes no record to be older than this time, at which the log was restored. */
+  retainedSinceMs = 0
   /** The offset below which a tiered log may delete records, because its tier has them. */
   tieredOffset: () => number = () => 0
   /** Offset of the newest snapshot file. */

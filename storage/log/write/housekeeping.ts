@@ -68,7 +68,9 @@ export class Housekeeping {
   rollIfOld(nowMs: number): void {
     const { active, config, topic } = this.#state
     if (active.isEmpty) return
-    const firstMs = active.firstTimestampMs >= 0 ? active.firstTimestampMs : active.createdMs
+    const isFuture = config.tier !== undefined && active.firstTimestampMs > nowMs
+    const hasTime = active.firstTimestampMs >= 0 && !isFuture
+    const firstMs = hasTime ? active.firstTimestampMs : active.createdMs
     if (nowMs - firstMs <= rollAfterMs(config, topic, active.baseOffset)) return
     this.#appender().roll()
   }
@@ -132,10 +134,13 @@ export class Housekeeping {
   #expired(nowMs: number, highWatermark: number, hold?: RetentionHold): DeletionReason[] {
     const { config, logStartOffset, savedRecoveryPoint, tieredOffset } = this.#state
     // Keep the segments at or above the recovery point (see `dropNeverSynced` in recovery.ts).
-    const limit = Math.min(highWatermark, savedRecoveryPoint)
+    const { copyHolds = [], deps } = this.#state
+    // Mutation test: copy-without-hold
+    const held = deps.gate?.isFull === true ? [] : [...copyHolds].map(({ offset }) => offset)
+    const limit = Math.min(highWatermark, savedRecoveryPoint, ...held)
     const limits = { nowMs, highWatermark: limit, logStartOffset }
     const keptOffset = config.tier === undefined ? undefined : tieredOffset()
-    const facts = this.#facts(nowMs)
+    const facts = this.#facts(nowMs, config.tier === undefined ? 'total' : 'local')
     const reasons = expiredSegments(facts, { ...config, ...config.tier }, limits, keptOffset)
     // The tier has what a tiered log deletes, and applies the hold itself.
     if (hold === undefined || config.tier !== undefined) return reasons
@@ -148,19 +153,24 @@ export class Housekeeping {
    */
   expiredOffset(nowMs: number, limits: 'local' | 'total'): number {
     const { config, logStartOffset, writtenOffset: highWatermark } = this.#state
-    const facts = this.#facts(nowMs)
+    const facts = this.#facts(nowMs, limits)
     const applied = limits === 'local' ? { ...config, ...config.tier } : config
     const { length } = expiredSegments(facts, applied, { nowMs, highWatermark, logStartOffset })
     return facts[length - 1]?.nextOffset ?? logStartOffset
   }
 
-  #facts(nowMs: number): SegmentFacts[] {
+  #facts(nowMs: number, limits: 'local' | 'total'): SegmentFacts[] {
     const isNew = (segment: Segment) => segment.isEmpty && segment.state === 'active'
+    // A timestamp in the future must not keep records on the disk that the tier already has.
+    const timeOf = (segment: Segment) =>
+      limits === 'local'
+        ? Math.min(segment.largestTimestampMs(), segment.modifiedMs())
+        : Math.max(segment.largestTimestampMs(), this.#state.retainedSinceMs)
     return this.#state.segmentsFrom().map((segment) => ({
       baseOffset: segment.baseOffset,
       nextOffset: segment.nextOffset,
       sizeBytes: segment.sizeBytes,
-      largestTimestampMs: isNew(segment) ? nowMs : segment.largestTimestampMs(),
+      largestTimestampMs: isNew(segment) ? nowMs : timeOf(segment),
     }))
   }
 

@@ -20,7 +20,7 @@ import type { Segment } from '../segment/segment.ts'
 import type { ShortageRetries } from '../shortage.ts'
 import { ignoreStorageError } from '../shortage.ts'
 import { markFailedSync } from '../state/failed-sync.ts'
-import type { LogState } from '../state/log-state.ts'
+import type { CopyHold, LogState } from '../state/log-state.ts'
 import { Appender } from './appender.ts'
 import { Housekeeping } from './housekeeping.ts'
 import { copyToQuarantine, type QuarantineCopy } from './quarantine.ts'
@@ -161,17 +161,25 @@ export class LogWork {
     return this.#state.active.baseOffset
   }
 
+  /** See `LogState.retainedSinceMs`. */
+  get retainedSinceMs(): number {
+    return this.#state.retainedSinceMs
+  }
+
+  set retainedSinceMs(timeMs: number) {
+    this.#state.retainedSinceMs = timeMs
+  }
+
   /**
-   * Keeps compaction from removing records that a backup has yet to copy, until the returned
-   * function is called. Further calls of that function do nothing.
+   * Pauses compaction, and keeps the segments from `offset` on until a backup has copied them.
+   * DeleteRecords still takes effect for clients. A full disk overrides the hold on the segments.
    */
-  pauseCompaction(): () => void {
-    this.#state.compactionPauses++
-    let isPaused = true
-    return () => {
-      if (isPaused) this.#state.compactionPauses--
-      isPaused = false
-    }
+  holdForCopy(offset: number): CopyHold {
+    const state = this.#state
+    const hold: CopyHold = { offset, release: () => void state.copyHolds?.delete(hold) }
+    state.copyHolds ??= new Set()
+    state.copyHolds.add(hold)
+    return hold
   }
 
   /** Removes the state of producers that have been idle for `expirationMs`. */
@@ -527,8 +535,8 @@ export class LogWork {
         if (isUsable) await this.#syncLock.run(() => this.#leaveJournal())
         // Compaction must wait for repairs, because it would make records lost to corruption look
         // like a normal compaction gap.
-        const { integrity, compactionPauses } = this.#state
-        const mayReplace = isRepair || (!integrity.needsRepair && compactionPauses === 0)
+        const { integrity, copyHolds } = this.#state
+        const mayReplace = isRepair || (!integrity.needsRepair && !copyHolds?.size)
         // Mutation test: compact-truncated-log
         const isAsRead = this.#state.cuts === cuts && mayReplace
         const isOpen = !this.#isClosed && this.#failure === undefined

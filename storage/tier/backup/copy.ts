@@ -1,12 +1,14 @@
 /**
- * Copies the records of one partition for a backup, up to the end that the backup has chosen. A
- * tiered partition brings its tier up to date and adds the rest. Any other partition extends its
+ * Copies the records of one partition for a backup, between the offsets that the backup has chosen.
+ * A tiered partition brings its tier up to date and adds the rest. Any other partition extends its
  * copy in the previous backup.
+ *
+ * Invariants: the copy has every record that the partition had at the cut, and no batch that had
+ * been deleted by then. An object that it shares with a tier or a backup is known to exist.
  */
-import { isDamage } from '../../../base/object-store.ts'
-import type { Slots } from '../../log/concurrency.ts'
+import { isObjectError } from '../../../base/object-store.ts'
+import type { CopyHold } from '../../log/partition-log.ts'
 import { continues } from '../agreement.ts'
-import type { Bucket } from '../bucket.ts'
 import {
   copyDirectory,
   emptyRange,
@@ -15,53 +17,54 @@ import {
   type StoredRange,
   tierDirectory,
 } from '../format.ts'
+import { type RepairDeps, repair } from '../repair.ts'
+import { Scrubber } from '../scrubber.ts'
 import { type NewObject, StoredLog } from '../stored-log.ts'
 import type { Tiering } from '../tiering.ts'
-import { checkCurrent, Superseded, uploadObject } from '../upload.ts'
+import { checkCurrent, storedBytesFrom, uploadObject } from '../upload.ts'
 
-/** A compacted log is copied afresh once its copy is this many times larger. */
-const GROWTH_MAX = 2
 /** A failed copy repeats at most this many uploads. */
 const CHECKPOINT_OBJECTS = 64
 
-export interface CopyJob {
-  readonly clusterId: string
-  readonly bucket: Bucket
-  readonly uploads: Slots
-  /** Compaction of its log must have been paused since `endOffset` was chosen. */
+export interface CopyJob extends RepairDeps {
+  readonly namespace: string
   readonly tiering: Tiering
+  /** The partition's first offset and its tier at the cut. Both may have advanced since. */
   readonly earliestOffset: number
+  readonly tierAtCut: StoredRange | undefined
   readonly endOffset: number
+  /** Keeps the local records that `tierAtCut` lacks. The copy advances it. */
+  readonly hold: CopyHold
   /** The last range that was passed to `onStored`, for this backup or the previous one. */
   readonly previous: StoredRange | undefined
+  /** The offsets at which sampling has found damage in the tier or in the previous copy. */
+  readonly suspectOffsets: readonly number[]
   readonly nowMs: number
   /** Receives the range of the objects that belong only to backups. */
   onStored(range: StoredRange): void
   /** Counts uploaded records. Throws Superseded if nobody waits for the result any more. */
   onProgress(sizeBytes: number): void
+  /** Reports records that neither the store nor the local log can supply. */
+  onLoss(message: string): void
 }
 
-/** The copy starts after `job.earliestOffset` if records were deleted meanwhile. */
 export async function copyPartition(job: CopyJob): Promise<PartitionCopy> {
-  const { clusterId, endOffset } = job
+  const { namespace, earliestOffset, endOffset } = job
   const { term } = job.tiering
-  if (term.log.config.tier !== undefined) await updateTier(job)
-  checkCurrent(term)
-  const pointer = term.pointer()
-  const tier = pointer?.range.manifest ? pointer.range : undefined
-  const base = tier === undefined && canExtend(job) ? job.previous : undefined
+  const tier = term.log.config.tier === undefined ? job.tierAtCut : await updatedTier(job)
+  const base = tier === undefined ? await intactPrevious(job) : undefined
   const own = await copyLocal(job, tier, base).catch((error: unknown) => {
-    if (base === undefined || !isDamage(error)) throw error
+    if (base === undefined || !isObjectError(error)) throw error
     return copyLocal(job, tier, undefined)
   })
   const parts = [
-    { directory: tierDirectory(clusterId, term.topicId, term.index), ...(tier ?? emptyRange(0)) },
-    { directory: copyDirectory(clusterId, term.topicId, term.index), ...own },
+    { directory: tierDirectory(namespace, term.topicId, term.index), ...(tier ?? emptyRange(0)) },
+    { directory: copyDirectory(namespace, term.topicId, term.index), ...own },
   ].filter(({ manifest, startOffset }) => manifest !== '' && startOffset < endOffset)
   const startOffset = parts[0]?.startOffset ?? endOffset
   return {
     startOffset,
-    earliestOffset: Math.min(Math.max(job.earliestOffset, startOffset), endOffset),
+    earliestOffset: Math.min(Math.max(earliestOffset, startOffset), endOffset),
     endOffset,
     sizeBytes: parts.reduce((sum, part) => sum + part.sizeBytes, 0),
     oldestTimestampMs: parts[0]?.oldest.maxTimestampMs ?? -1,
@@ -69,15 +72,71 @@ export async function copyPartition(job: CopyJob): Promise<PartitionCopy> {
   }
 }
 
-async function updateTier({ tiering, uploads, endOffset, onProgress }: CopyJob): Promise<void> {
+/** Uploads the tier's waiting records, and returns the range that the backup can use. */
+async function updatedTier(job: CopyJob): Promise<StoredRange | undefined> {
+  const { tiering, uploads, earliestOffset, onProgress } = job
   const { term } = tiering
-  const upTo = Math.min(endOffset, term.lastStableOffset())
-  const sizeBytes = () => term.pointer()?.range.sizeBytes ?? 0
-  for (let isChanged = true; isChanged && (term.pointer()?.range.endOffset ?? -1) < upTo; ) {
-    const before = sizeBytes()
+  const upTo = Math.min(job.endOffset, term.lastStableOffset())
+  const current = () => term.pointer()?.range
+  const isOutdated = (range = emptyRange(-1)) =>
+    range.endOffset < upTo || range.startOffset < earliestOffset
+  for (let isChanged = true; isChanged && isOutdated(current()); ) {
+    const before = current()?.sizeBytes ?? 0
     isChanged = await uploads.run(() => tiering.step(upTo))
-    onProgress(Math.max(0, sizeBytes() - before))
+    onProgress(Math.max(0, (current()?.sizeBytes ?? 0) - before))
   }
+  const directory = tierDirectory(job.namespace, term.topicId, term.index)
+  for (;;) {
+    checkCurrent(term)
+    const now = current()
+    // The sweep keeps the objects of the older range until the backup has ended.
+    const range = now?.manifest && now.startOffset <= earliestOffset ? now : job.tierAtCut
+    if (range === undefined) return undefined
+    const { damages } = await repaired(job, directory, range)
+    if (damages.length > 0 && range === now && (await tiering.rebuildManifest())) continue
+    for (const { offset, message } of damages) if (offset < job.endOffset) job.onLoss(message)
+    return range
+  }
+}
+
+/** Inspects a range and repairs it as far as the local log allows. */
+async function repaired(job: CopyJob, directory: string, range: StoredRange): Promise<Scrubber> {
+  const { term } = job.tiering
+  const { topic, index } = term
+  const pointer = { earliestOffset: job.earliestOffset, range }
+  const scrubber = new Scrubber(job, {
+    topic,
+    index,
+    directory: () => directory,
+    pointer: () => pointer,
+  })
+  for (const offset of job.suspectOffsets) await scrubber.scrub(offset)
+  do {
+    job.onProgress(0)
+    await scrubber.inspect()
+  } while (await repair(job, term, scrubber))
+  return scrubber
+}
+
+/** Returns the previous copy if the new one can be built on it. */
+async function intactPrevious(job: CopyJob): Promise<StoredRange | undefined> {
+  const { previous, earliestOffset } = job
+  const { topicId, index, log } = job.tiering.term
+  if (previous === undefined || !canExtend(job)) return undefined
+  const scrubber = await repaired(job, copyDirectory(job.namespace, topicId, index), previous)
+  if (scrubber.damages.length > 0) return undefined
+  if (!log.mayHaveGaps) return previous
+  // A value that compaction has removed must leave the store with the last earlier backup.
+  let { startOffset, sizeBytes } = previous
+  for await (const one of scrubber.storedLog().objects((it) => it.startOffset < earliestOffset)) {
+    if (one.endOffset > earliestOffset && log.config.isCompacted) return undefined
+    startOffset = one.endOffset
+    sizeBytes -= one.sizeBytes
+  }
+  const localBytes = storedBytesFrom(log, startOffset) - storedBytesFrom(log, previous.endOffset)
+  // Mutation test: extend-past-compaction
+  if (localBytes !== sizeBytes) return undefined
+  return previous
 }
 
 async function copyLocal(
@@ -85,29 +144,27 @@ async function copyLocal(
   tier: StoredRange | undefined,
   previous: StoredRange | undefined,
 ): Promise<StoredRange> {
-  const { bucket, earliestOffset, endOffset: upTo, nowMs } = job
+  const { bucket, uploads, earliestOffset, endOffset: upTo, hold, nowMs } = job
   const { term } = job.tiering
-  const directory = copyDirectory(job.clusterId, term.topicId, term.index)
+  const directory = copyDirectory(job.namespace, term.topicId, term.index)
   const writer = { leaderEpoch: term.leaderEpoch, version: 0, history: historyOf('') }
   let range = previous ?? emptyRange(0)
   let added: NewObject[] = []
+  const stored = () => new StoredLog(bucket, directory, range.manifest)
+  let first = await uploads.run(() => stored().trimFirst(earliestOffset, writer))
   const store = async () => {
-    const stored = new StoredLog(bucket, directory, range.manifest)
-    range = await stored.rewrite({ writer, earliestOffset, added })
+    range = await stored().rewrite({ writer, earliestOffset, added, first })
     added = []
+    first = undefined
   }
-  for (let offset = (tier ?? range).endOffset; offset < upTo; ) {
-    const object = await job.uploads.run(() => {
+  let offset = Math.max((tier ?? range).endOffset, earliestOffset)
+  if (tier !== undefined && offset < hold.offset) {
+    job.onLoss(`The offsets ${offset} to ${hold.offset - 1} are neither in the tier nor in the log`)
+    offset = hold.offset
+  }
+  while (offset < upTo) {
+    const object = await uploads.run(() => {
       job.onProgress(0)
-      if (offset < term.log.logStartOffset) {
-        if (term.pointer()?.range.manifest && term.pointer()?.range !== tier) {
-          throw new Superseded('the records have moved to the tier')
-        }
-        // A manifest has no gaps, so the copy starts again at the start of the log.
-        range = emptyRange(0)
-        added = []
-        offset = term.log.logStartOffset
-      }
       return uploadObject(bucket, { term, directory, writer, fromOffset: offset, upTo, nowMs })
     })
     if (object === undefined) break
@@ -117,8 +174,9 @@ async function copyLocal(
     if (added.length < CHECKPOINT_OBJECTS) continue
     await store()
     job.onStored(range)
+    hold.offset = offset
   }
-  if (added.length > 0 || range.oldest.endOffset <= earliestOffset) await store()
+  if (added.length > 0 || first || range.oldest.endOffset <= earliestOffset) await store()
   job.onStored(range)
   return range
 }
@@ -133,9 +191,5 @@ export function canExtend(
   // While the topic was tiered, the copy had only the records after the tier.
   if (previous.startOffset > job.earliestOffset) return false
   // An unclean election may have replaced records that retention has since deleted locally.
-  if (previous.endOffset <= log.logStartOffset || !continues(log, previous)) return false
-  // Without the tombstones that compaction has removed since, deleted keys would return.
-  // Mutation test: extend-past-tombstones
-  if (log.tombstones.from > previous.endOffset) return false
-  return !log.config.isCompacted || previous.sizeBytes <= GROWTH_MAX * log.sizeBytes()
+  return previous.endOffset > log.logStartOffset && continues(log, previous)
 }

@@ -3,6 +3,7 @@
  * offset is the only progress, so any leader can continue the copy.
  */
 import { StorageError } from '../../../base/errors.ts'
+import { isObjectError, ObjectStoreError } from '../../../base/object-store.ts'
 import {
   BASE_OFFSET_AT,
   baseOffsetAt,
@@ -18,9 +19,10 @@ import {
 } from '../../../base/wire/batch/batch-layout.ts'
 import { placeholderBatch } from '../../../base/wire/batch/empty-batch.ts'
 import { errorName, NONE } from '../../../base/wire/errors.ts'
+import type { CorruptRange } from '../../log/partition-log.ts'
 import { encodeMarker } from '../../log/producers/transaction-index.ts'
 import type { Bucket } from '../bucket.ts'
-import type { Extent, PartitionCopy } from '../format.ts'
+import type { Extent, PartitionCopy, Span } from '../format.ts'
 import { StoredLog } from '../stored-log.ts'
 import type { TieredTerm } from '../tiering.ts'
 import { checkCurrent, localBytesFrom, OBJECT_BYTES, Superseded } from '../upload.ts'
@@ -44,6 +46,8 @@ export interface RestoredTerm extends TieredTerm {
   committed(offset: number): Promise<void>
   /** DeleteRecords. Resolves with an error code. */
   deleteBefore(offset: number): Promise<number>
+  /** `corrupt.skip.ranges`: the offsets whose loss the operator has accepted. */
+  skippable(): readonly CorruptRange[]
   /** Opens the partition to clients. Rejects with Superseded. */
   finishRestore(): Promise<void>
 }
@@ -59,8 +63,13 @@ export async function restorePartition(
   checkCurrent(term)
   const uncommitted: number[] = []
   let offset = log.logEndOffset
-  for await (const block of blocksOf(bucket, source, offset)) {
+  for await (const block of blocksOf(bucket, source, offset, term.skippable())) {
     await waitForTier(bucket, term)
+    // A lost object may have had the markers of the transactions that were open before it.
+    if (block === undefined) {
+      offset = abortOpenTransactions(term, offset)
+      continue
+    }
     offset = append(term, adapt(block, offset, endOffset, leaderEpoch), offset)
     uncommitted.push(offset)
     if (uncommitted.length > UNCOMMITTED_BLOCKS_MAX) await commit(term, uncommitted.shift()!)
@@ -70,37 +79,68 @@ export async function restorePartition(
     const last = placeholderBatch(NO_TIMESTAMP, { baseOffset: endOffset - 1, leaderEpoch })
     offset = append(term, last, offset)
   }
-  for (const producer of log.producers.describe()) {
-    if (producer.currentTransactionStartOffset < 0) continue
-    const timestampMs = producer.lastTimestampMs
-    const marker = encodeMarker({ ...producer, coordinatorEpoch: 0, timestampMs, isAbort: true })
-    writeInt64(marker, BASE_OFFSET_AT, offset)
-    writeInt32(marker, LEADER_EPOCH_AT, leaderEpoch)
-    offset = append(term, marker, offset)
-  }
-  await commit(term, offset)
+  await commit(term, abortOpenTransactions(term, offset))
   const error = await term.deleteBefore(source.earliestOffset)
   if (error !== NONE) throw new Superseded(`deleting old records failed: ${errorName(error)}`)
   await term.finishRestore()
 }
 
-/** Yields the verified blocks of a copy that end after `offset`, and reads a few ahead. */
-async function* blocksOf(bucket: Bucket, copy: PartitionCopy, offset: number) {
-  const ahead: Promise<Buffer>[] = []
+/** Returns the new log end offset. */
+function abortOpenTransactions(term: RestoredTerm, endOffset: number): number {
+  let offset = endOffset
+  for (const producer of term.log.producers.describe()) {
+    if (producer.currentTransactionStartOffset < 0) continue
+    const timestampMs = producer.lastTimestampMs
+    const marker = encodeMarker({ ...producer, coordinatorEpoch: 0, timestampMs, isAbort: true })
+    writeInt64(marker, BASE_OFFSET_AT, offset)
+    writeInt32(marker, LEADER_EPOCH_AT, term.leaderEpoch)
+    offset = append(term, marker, offset)
+  }
+  return offset
+}
+
+/**
+ * Yields the verified blocks of a copy that end after `offset`, and reads a few ahead. Yields
+ * undefined in place of an object that is lost, if one of the skippable ranges covers it.
+ */
+async function* blocksOf(
+  bucket: Bucket,
+  copy: PartitionCopy,
+  offset: number,
+  skippable: readonly CorruptRange[],
+) {
+  const ahead: Promise<Buffer | undefined>[] = []
   // An extent without bytes stands for records that the cluster had lost before the backup.
   const isWanted = ({ startOffset, endOffset, sizeBytes }: Extent) =>
     endOffset > offset && startOffset < copy.endOffset && sizeBytes > 0
   for (const { directory, manifest } of offset < copy.endOffset ? copy.parts : []) {
     const log = new StoredLog(bucket, directory, manifest)
-    for await (const { object, entry } of log.blocks(isWanted)) {
-      await bucket.pace('fetch', entry.sizeBytes)
-      const read = log.read(object, entry)
-      read.catch(() => {}) // The error is thrown when the block is due.
-      ahead.push(read)
-      if (ahead.length > BLOCKS_AHEAD) yield await ahead.shift()!
+    for await (const object of log.objects(isWanted)) {
+      const { startOffset, endOffset } = object
+      const maySkip = skippable.some(
+        (it) => it.fromOffset <= startOffset && endOffset <= it.toOffset,
+      )
+      const onError = (error: unknown): undefined => {
+        if (!isObjectError(error)) throw error
+        if (!maySkip) throw withOffsets(error, object)
+      }
+      const index = await log.index(object).catch(onError)
+      if (index === undefined) ahead.push(Promise.resolve(undefined))
+      for (const entry of index?.blocks.filter(isWanted) ?? []) {
+        await bucket.pace('fetch', entry.sizeBytes)
+        const read = log.read(object, entry).catch(onError)
+        read.catch(() => {}) // The error is thrown when the block is due.
+        ahead.push(read)
+        if (ahead.length > BLOCKS_AHEAD) yield await ahead.shift()!
+      }
     }
   }
   for (const read of ahead) yield await read
+}
+
+function withOffsets({ code, message }: ObjectStoreError, object: Span): ObjectStoreError {
+  const offsets = `${object.startOffset}-${object.endOffset - 1}`
+  return new ObjectStoreError(code, `${message} (offsets ${offsets})`)
 }
 
 /** Returns the batches of the offsets [fromOffset, toOffset), after changing them in place. */

@@ -184,6 +184,22 @@ groups:
           summary: 'The cluster has no backup from the last two intervals of {{ $value | humanizeDuration }}.'
           description: 'A restore would lose everything since the last backup. `odradek backup list` shows why backups fail.'
           runbook_url: docs/operate/runbooks.md#backupoverdue
+      - alert: ObjectStoreContested
+        expr: 'odradek_health_finding_seconds{kind="object-store-contested"}'
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Another cluster writes to the directory {{ $labels.resource }} of the object store.'
+          description: 'This cluster deletes no objects and no backups until an operator claims the store.'
+          runbook_url: docs/operate/runbooks.md#objectstorecontested
+      - alert: BackupDamaged
+        expr: 'odradek_health_finding_seconds{kind="backup-damaged"}'
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The newest backup of {{ $labels.resource }} cannot be read.'
+          description: 'A restore would stop at the offsets {{ $labels.offsets }}. Take a new backup.'
+          runbook_url: docs/operate/runbooks.md#backupdamaged
       - alert: RestoreStalled
         expr: 'odradek_health_finding_seconds{kind="restore-stalled"}'
         for: 2m

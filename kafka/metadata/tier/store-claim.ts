@@ -1,0 +1,96 @@
+/**
+ * The cluster's claim on the object store, as the metadata records it
+ * (docs/internals/decisions/0032-store-ownership.md). The controller reserves each renewal here
+ * before it writes it to the store, so a renewal that the metadata lacks is another cluster's.
+ *
+ * The claim is stored in config records, which release 0.2.0 keeps without reading them.
+ */
+import { type ConfigOverrides, type MetadataImage, overridesOf } from '../image/image.ts'
+import type { MetadataRecord } from '../image/records.ts'
+
+const RESOURCE_TYPE = 102
+/** The oldest writers are forgotten. Their backups still expire, but are no longer extended. */
+const WRITERS_MAX = 1000
+
+/** One renewal of a claim. */
+export interface Stamp {
+  /** The random ID of the controller's process. */
+  readonly writerId: string
+  readonly sequence: number
+}
+
+/** The last sequence number of each writer, by its ID. */
+export type Writers = Readonly<Record<string, number>>
+
+export interface StoreClaim {
+  /** A new ID is drawn whenever the cluster claims a store that lacks its last renewal. */
+  readonly storeId: string
+  /** The last sequence number that was reserved. */
+  readonly sequence: number
+  /** The last sequence number that is known to be in the store, or 0. */
+  readonly storedSequence: number
+  /** The time between renewals. */
+  readonly intervalMs: number
+  /** The brokers that have found a renewal in their store. */
+  readonly witnesses: readonly number[]
+  /** Whether all brokers have ever been witnesses, so that the store may have records. */
+  readonly isEstablished: boolean
+  /** The key of an object that shows another writer, or null. */
+  readonly rivalClaim: string | null
+  readonly rivalUpload: { readonly key: string; readonly version: number } | null
+  /** The other writers, and the versions of their uploads, that the operator has declared gone. */
+  readonly dismissed: Writers
+  readonly dismissedVersion: number
+}
+
+const parsed = new WeakMap<ConfigOverrides, StoreClaim>()
+
+export function claimOf(image: MetadataImage): StoreClaim | undefined {
+  const values = overridesOf(image, RESOURCE_TYPE, 'claim')
+  const json = values.get('state')
+  if (json !== undefined && !parsed.has(values)) parsed.set(values, JSON.parse(json))
+  return parsed.get(values)
+}
+
+/** The cluster's directory in the store, if that is not named after the cluster ID. */
+export const namespaceOf = (image: MetadataImage): string | undefined =>
+  overridesOf(image, RESOURCE_TYPE, 'claim').get('namespace')
+
+/** Release 0.2.0 would ignore this record, and write to the directory of another cluster. */
+export const setsNamespace = (record: MetadataRecord): boolean =>
+  record.type === 'ConfigRecord' &&
+  record.resourceType === RESOURCE_TYPE &&
+  record.name === 'namespace'
+
+export function writersOf(image: MetadataImage): Writers {
+  const entries = [...overridesOf(image, RESOURCE_TYPE, 'writers')]
+  return Object.fromEntries(entries.map(([writerId, last]) => [writerId, Number(last)]))
+}
+
+/** Whether the renewal is in the history that `writers` describes. */
+export const hasStamp = (writers: Writers, { writerId, sequence }: Stamp): boolean =>
+  sequence <= (writers[writerId] ?? 0)
+
+/** The key of an object that another cluster has written in this cluster's directory. */
+export const rivalOf = (claim: StoreClaim | undefined): string | undefined =>
+  claim?.rivalClaim ?? claim?.rivalUpload?.key
+
+function record(resourceName: string, name: string, value: string | null): MetadataRecord {
+  return { type: 'ConfigRecord', resourceType: RESOURCE_TYPE, resourceName, name, value }
+}
+
+export const claimRecord = (claim: StoreClaim): MetadataRecord =>
+  record('claim', 'state', JSON.stringify(claim))
+
+export const namespaceRecord = (namespace: string): MetadataRecord =>
+  record('claim', 'namespace', namespace)
+
+/** Adds a renewal to the cluster's history. */
+export function stampRecords(image: MetadataImage, stamp: Stamp): MetadataRecord[] {
+  const others = Object.entries(writersOf(image)).filter(([id]) => id !== stamp.writerId)
+  const forgotten = others.sort(([, one], [, other]) => other - one).slice(WRITERS_MAX - 1)
+  return [
+    ...forgotten.map(([writerId]) => record('writers', writerId, null)),
+    record('writers', stamp.writerId, String(stamp.sequence)),
+  ]
+}

@@ -1,0 +1,291 @@
+/**
+ * The controller's side of the claim on the object store
+ * (docs/internals/decisions/0032-store-ownership.md). It renews the claim, asks every broker to
+ * find it, and decides whether the cluster may delete objects.
+ */
+import { isObjectError } from '../../base/object-store.ts'
+import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
+import {
+  claimOf,
+  claimRecord,
+  hasStamp,
+  namespaceOf,
+  namespaceRecord,
+  rivalOf,
+  type Stamp,
+  type StoreClaim,
+  stampRecords,
+  writersOf,
+} from '../../kafka/metadata/tier/store-claim.ts'
+import { Lock } from '../../storage/log/concurrency.ts'
+import {
+  hasOlderBrokers,
+  hasTieredRecords,
+  knowsTopic,
+  listRenewals,
+  markerKey,
+  type Renewal,
+  renewalKey,
+  showsClaim,
+  unprovenBrokers,
+} from '../tier/claim-objects.ts'
+import { type BackupDeps, failureOf } from './calls.ts'
+import { listBackups, nameOf, readCatalog } from './catalog.ts'
+
+const INTERVAL_MS_MIN = 1000
+/** The limit on the time between attempts, while a broker has not found the claim. */
+const RETRY_MS = 5000
+/** A new controller deletes nothing for this many intervals, in which a running original renews. */
+const QUIET_INTERVALS = 3
+/** Deletion also stops when the last search for other writers is this much overdue. */
+const OVERDUE_MS = 60_000
+const APPLY_TIMEOUT_MS = 5000
+
+const UNCLAIMED: StoreClaim = {
+  ...{ storeId: '', sequence: 0, storedSequence: 0, intervalMs: 0 },
+  ...{ witnesses: [], isEstablished: false },
+  ...{ rivalClaim: null, rivalUpload: null, dismissed: {}, dismissedVersion: -1 },
+}
+
+export class StoreOwner {
+  readonly #deps: BackupDeps
+  readonly #newestBackupId: () => string | null
+  readonly #writerId: string
+  readonly #intervalMs: number
+  readonly #lock = new Lock()
+  /** The monotonic times at which the quiet period ends, and at which the last search began. */
+  #term: { readonly epoch: number; quietUntilMs: number; listedAtMs: number } | undefined
+  #attempt: { readonly atMs: number; readonly audience: string } | undefined
+  #isPolling = false
+
+  constructor(deps: BackupDeps, newestBackupId: () => string | null) {
+    this.#deps = deps
+    this.#newestBackupId = newestBackupId
+    this.#writerId = deps.random.bytes(8).toString('hex')
+    this.#intervalMs = Math.max(INTERVAL_MS_MIN, deps.tier.checkIntervalMs)
+  }
+
+  get #image(): MetadataImage {
+    return this.#deps.member.quorum.image
+  }
+
+  /** Whether this cluster has shown that it is the only writer in its directory. */
+  get mayDelete(): boolean {
+    const { member, clock, tier } = this.#deps
+    const term = this.#term
+    if (!member.controller.leads || term?.epoch !== member.quorum.leaderEpoch) return false
+    const isRecent = clock.monotonicMs() - term.listedAtMs < this.#intervalMs + OVERDUE_MS
+    // Mutation test: delete-beside-rival
+    const isAlone = rivalOf(claimOf(this.#image)) === undefined
+    return isRecent && isAlone && term.listedAtMs >= term.quietUntilMs && tier.isReliable
+  }
+
+  /** Renews the claim if that is due. */
+  tick(): void {
+    const { clock, member } = this.#deps
+    const image = this.#image
+    const waiting = unprovenBrokers(image).filter((id) => !image.brokers.get(id)!.isFenced)
+    const audience = [member.quorum.leaderEpoch, ...waiting].join()
+    const intervalMs = Math.min(this.#intervalMs, waiting.length > 0 ? RETRY_MS : Infinity)
+    const last = this.#attempt
+    const isDue = last?.audience !== audience || clock.monotonicMs() - last.atMs >= intervalMs
+    if (!isDue || this.#lock.isBusy) return
+    this.#attempt = { atMs: clock.monotonicMs(), audience }
+    void this.#refresh().catch(failureOf) // The bucket remembers a failure of the store.
+  }
+
+  async #refresh(): Promise<void> {
+    await this.renew()
+    // A broker that does not respond must not delay the next renewal.
+    if (this.#isPolling) return
+    this.#isPolling = true
+    await this.#poll().finally(() => {
+      this.#isPolling = false
+    })
+  }
+
+  /** Completes the claim if it is not complete. Rejects with an error that `failureOf` knows. */
+  async establish(): Promise<void> {
+    if (claimOf(this.#image)?.storedSequence && unprovenBrokers(this.#image).length === 0) return
+    await this.renew()
+    await this.#poll()
+  }
+
+  /** Accepts the store as it is, and declares that the other writers in it are gone. */
+  async takeOver(): Promise<void> {
+    await this.#lock.run(() => this.#renew(true))
+    this.#deps.logger.warn('An operator has claimed the object store for this cluster', {
+      event: 'tier.store_claimed',
+      directory: this.#deps.tier.namespace,
+    })
+    await this.#poll()
+  }
+
+  /** Rejects with an error that `failureOf` knows. */
+  renew(): Promise<Stamp> {
+    return this.#lock.run(() => this.#renew(false))
+  }
+
+  /** Records an upload that continues a tier in a way that the metadata lacks. */
+  async noteUpload(key: string, version: number): Promise<void> {
+    await this.#change((claim) => {
+      const knownVersion = Math.max(claim.dismissedVersion, claim.rivalUpload?.version ?? -1)
+      return version > knownVersion ? { ...claim, rivalUpload: { key, version } } : claim
+    })
+  }
+
+  async #renew(isTakeOver: boolean): Promise<Stamp> {
+    const { member, tier, clock } = this.#deps
+    const { quorum } = member
+    const epoch = quorum.leaderEpoch
+    await quorum.whenApplied(await quorum.readIndex(), APPLY_TIMEOUT_MS)
+    const before = claimOf(this.#image) ?? UNCLAIMED
+    const namespace = before.isEstablished ? tier.namespace : await this.#chooseNamespace()
+    const listedAtMs = clock.monotonicMs()
+    const found = await listRenewals(tier.bucket, namespace)
+    const isSameStore = showsClaim(found, before)
+    if (!isSameStore && !isTakeOver) await tier.checkUnused(before)
+    const renewal = await this.#reserve(namespace, found, { isSameStore, isTakeOver })
+    if (!isSameStore) await tier.bucket.putDocument(markerKey(namespace), { clusterId: namespace })
+    await tier.bucket.put(renewalKey(namespace, renewal), Buffer.from(tier.clusterId))
+    await this.#change((claim) => {
+      const isCurrent = claim.sequence === renewal.sequence
+      return isCurrent ? { ...claim, storedSequence: renewal.sequence } : claim
+    })
+    if (this.#term?.epoch !== epoch || isTakeOver) {
+      const quietMs = QUIET_INTERVALS * Math.max(this.#intervalMs, before.intervalMs)
+      this.#term = { epoch, quietUntilMs: clock.monotonicMs() + quietMs, listedAtMs }
+    }
+    this.#term.listedAtMs = listedAtMs
+    await this.#deleteOld(namespace, found, before.storedSequence)
+    return { writerId: renewal.writerId, sequence: renewal.sequence }
+  }
+
+  /** Adds the next renewal to the metadata, with the other writers that `found` shows. */
+  async #reserve(
+    namespace: string,
+    found: readonly Renewal[],
+    { isSameStore, isTakeOver }: { isSameStore: boolean; isTakeOver: boolean },
+  ): Promise<Renewal> {
+    const { member, tier, random } = this.#deps
+    const newStore = { storeId: random.bytes(8).toString('hex'), storedSequence: 0, witnesses: [] }
+    const before = claimOf(this.#image)
+    const renewal = await member.controller.decide(({ image }) => {
+      const old = claimOf(image) ?? UNCLAIMED
+      const writers = writersOf(image)
+      const others = found.filter((one) => !hasStamp(writers, one))
+      const dismissal = isTakeOver && dismissalOf(old, others)
+      const rival = others.find((one) => !hasStamp((dismissal || old).dismissed, one))
+      const claim: StoreClaim = {
+        ...{ ...old, ...(!isSameStore && newStore), ...dismissal },
+        ...{ sequence: old.sequence + 1, intervalMs: this.#intervalMs },
+        rivalClaim: rival === undefined ? null : renewalKey(namespace, rival),
+      }
+      const result = { storeId: claim.storeId, sequence: claim.sequence, writerId: this.#writerId }
+      const isMoved = namespace !== (namespaceOf(image) ?? tier.clusterId)
+      const moves = isMoved ? [namespaceRecord(namespace)] : []
+      return { records: [...moves, claimRecord(claim), ...stampRecords(image, result)], result }
+    })
+    this.#logRival(before)
+    return renewal
+  }
+
+  /** Keeps the previous renewal too, so that a listing that overlaps the new one finds either. */
+  async #deleteOld(namespace: string, found: readonly Renewal[], keptSequence: number) {
+    const writers = writersOf(this.#image)
+    for (const one of found) {
+      const isOwn = one.writerId === this.#writerId || (this.mayDelete && hasStamp(writers, one))
+      if (!isOwn || one.sequence >= keptSequence) continue
+      // The next renewal tries again.
+      await this.#deps.tier.bucket.delete(renewalKey(namespace, one)).catch(failureOf)
+    }
+  }
+
+  /** Asks the brokers whether their store has the last renewal. */
+  async #poll(): Promise<void> {
+    const { calls, tier } = this.#deps
+    const image = this.#image
+    const { storeId, storedSequence } = claimOf(image)!
+    const backupId = this.#newestBackupId()
+    const request = { namespace: tier.namespace, storeId, storedSequence, backupId }
+    const responses = new Map<number, unknown>()
+    const ask = async (id: number) =>
+      responses.set(id, await calls.call(id, 'findClaim', request).catch(failureOf))
+    await Promise.all([...image.brokers.values()].map(({ id, isFenced }) => isFenced || ask(id)))
+    await this.#change((claim, current) => {
+      if (claim.storeId !== storeId) return claim
+      // A broker that is down, or cannot reach its store, keeps the state that it had.
+      const witnesses = [...current.brokers.keys()].filter(
+        (id) =>
+          responses.get(id) === true ||
+          (responses.get(id) !== false && claim.witnesses.includes(id)),
+      )
+      const isComplete = unprovenBrokers(current, { ...claim, witnesses }).length === 0
+      return { ...claim, witnesses, isEstablished: claim.isEstablished || isComplete }
+    })
+  }
+
+  async #change(change: (claim: StoreClaim, image: MetadataImage) => StoreClaim): Promise<void> {
+    const before = claimOf(this.#image)
+    await this.#deps.member.controller.decide(({ image }) => {
+      const old = claimOf(image)!
+      const claim = change(old, image)
+      const isSame = JSON.stringify(claim) === JSON.stringify(old)
+      return { records: isSame ? [] : [claimRecord(claim)], result: undefined }
+    })
+    this.#logRival(before)
+  }
+
+  #logRival(before: StoreClaim | undefined): void {
+    const key = rivalOf(claimOf(this.#image))
+    if (key === undefined || rivalOf(before) !== undefined) return
+    const message = "Another cluster writes to this cluster's directory; deleting no more objects"
+    this.#deps.logger.error(message, { event: 'tier.store_contested', key })
+  }
+
+  /** A cluster that was rebuilt with the ID of another one gets a directory of its own. */
+  async #chooseNamespace(): Promise<string> {
+    const { tier, random, logger } = this.#deps
+    const image = this.#image
+    if (hasOlderBrokers(image) || hasTieredRecords(image)) return tier.namespace
+    if (!(await this.#isAnothers(tier.namespace))) return tier.namespace
+    const directory = `${tier.clusterId}_${random.bytes(4).toString('hex')}`
+    logger.info('The store has data of another cluster with this ID; using a new directory', {
+      event: 'tier.directory_chosen',
+      directory,
+    })
+    return directory
+  }
+
+  /** Whether the directory has data, and none of it belongs to a topic that the metadata knows. */
+  async #isAnothers(namespace: string): Promise<boolean> {
+    const { bucket } = this.#deps.tier
+    const writers = writersOf(this.#image)
+    let hasData = (await listRenewals(bucket, namespace)).some((one) => !hasStamp(writers, one))
+    for (const backup of await listBackups(bucket, namespace)) {
+      hasData = true
+      const catalog = await readCatalog(bucket, nameOf(backup)).catch((error: unknown) => {
+        if (!isObjectError(error)) throw error
+      })
+      if (catalog?.topics.some(({ id }) => knowsTopic(this.#image, id))) return false
+    }
+    let lastId = ''
+    for await (const key of bucket.list(`${namespace}/`)) {
+      const [, topicId = lastId] = /^[^/]+\/(?:copies\/)?([\w-]{22})\/\d+\//.exec(key) ?? []
+      if (topicId === lastId) continue
+      if (knowsTopic(this.#image, topicId)) return false
+      hasData = true
+      lastId = topicId
+    }
+    return hasData
+  }
+}
+
+function dismissalOf(claim: StoreClaim, others: readonly Stamp[]) {
+  const oldestFirst = others.toSorted((one, other) => one.sequence - other.sequence)
+  return {
+    dismissed: Object.fromEntries(oldestFirst.map((one) => [one.writerId, one.sequence])),
+    dismissedVersion: claim.rivalUpload?.version ?? claim.dismissedVersion,
+    rivalUpload: null,
+  }
+}

@@ -1,0 +1,54 @@
+/** The objects with which a cluster claims its directory in the store, and what they prove. */
+import { supportsStoreClaims } from '../../kafka/metadata/image/features.ts'
+import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
+import { claimOf, type Stamp, type StoreClaim } from '../../kafka/metadata/tier/store-claim.ts'
+import type { Bucket } from '../../storage/tier/bucket.ts'
+
+/** The key of a renewal has all of its information, so one list request finds all writers. */
+export interface Renewal extends Stamp {
+  readonly storeId: string
+}
+
+export const renewalKey = (namespace: string, { storeId, sequence, writerId }: Renewal): string =>
+  `${namespace}/writers/${storeId}-${sequence}-${writerId}`
+
+/** Release 0.2.0 recognizes its store by this object. */
+export const markerKey = (namespace: string): string => `${namespace}/cluster`
+
+export async function listRenewals(bucket: Bucket, namespace: string): Promise<Renewal[]> {
+  const renewals: Renewal[] = []
+  for await (const key of bucket.list(`${namespace}/writers/`)) {
+    const [, storeId, sequence, writerId] = /\/([0-9a-f]+)-(\d+)-([0-9a-f]+)$/.exec(key) ?? []
+    if (storeId && writerId) renewals.push({ storeId, sequence: Number(sequence), writerId })
+  }
+  return renewals
+}
+
+/** False for another store, and also for an older copy of the claimed one. */
+export const showsClaim = (
+  renewals: readonly Renewal[],
+  { storeId, storedSequence }: Pick<StoreClaim, 'storeId' | 'storedSequence'>,
+): boolean => renewals.some((one) => one.storeId === storeId && one.sequence >= storedSequence)
+
+export const hasOlderBrokers = ({ brokers }: MetadataImage): boolean =>
+  ![...brokers.values()].every(supportsStoreClaims)
+
+/**
+ * The brokers that have yet to prove that they see the claimed store. During an upgrade from 0.2.0
+ * there are none, because the controller may be unable to ask them.
+ */
+export function unprovenBrokers(image: MetadataImage, claim = claimOf(image)): number[] {
+  if (hasOlderBrokers(image)) return []
+  return [...image.brokers.keys()].filter((id) => !claim?.witnesses.includes(id))
+}
+
+export function hasTieredRecords({ topics }: MetadataImage): boolean {
+  for (const { partitions } of topics.values()) {
+    if (partitions.some(({ tier }) => tier?.range.manifest)) return true
+  }
+  return false
+}
+
+/** Topic IDs are random, so only this cluster or a copy of it can have written for a known one. */
+export const knowsTopic = (image: MetadataImage, topicId: string): boolean =>
+  image.topicNames.has(topicId) || image.deletedTopicIds.includes(topicId)
