@@ -75,12 +75,21 @@ describe('chaos-tests/operations: clusters that share a store', function () {
       const prepare = async (more = {}) => {
         const properties = { ...store, 'cluster.id': CLUSTER_ID, ...more }
         const environment = CREDENTIAL_VARIABLES
-        const group = await ServerGroup.prepare({ peer: 'odradek', count: 1, properties, environment })
+        const group = await ServerGroup.prepare({
+          peer: 'odradek',
+          count: 1,
+          properties,
+          environment,
+        })
         cleanups.push(() => group.remove())
         return group
       }
       const hasty = { 'backup.retention.ms': '1' }
-      const [original, clone, rebuilt] = [await prepare(), await prepare(hasty), await prepare(hasty)]
+      const [original, clone, rebuilt] = [
+        await prepare(),
+        await prepare(hasty),
+        await prepare(hasty),
+      ]
       const create = 'topic create history -p 1 -c remote.storage.enable=true local.retention.ms=1'
       await original.start()
       await odradek(original, create)

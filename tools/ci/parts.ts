@@ -54,6 +54,7 @@ export const PARTS: readonly Part[] = [
     commands: [
       `${SIMULATE} --pace small --seeds 20`,
       `${SIMULATE} --pace operated --seeds 40`,
+      `${SIMULATE} --pace stored --seeds 30`,
       `${SIMULATE} --pace hour --seeds 6`,
     ],
   },

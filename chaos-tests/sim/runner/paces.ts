@@ -29,6 +29,8 @@ export interface Pace {
   readonly scrubsSeldom: boolean
   /** Whether a simulated operator takes part. See operator-actions.ts. */
   readonly isOperated: boolean
+  /** Whether the cluster has tiered topics and backups. See store-steps.ts. */
+  readonly hasStore?: boolean
 }
 
 /**
@@ -82,6 +84,15 @@ export const PACES = {
     tunerChance: 0.25,
     isOperated: true,
   },
+  /** Tiered topics and backups, with a clone and a rebuilt cluster on the same store. */
+  stored: {
+    ...SMALL,
+    nodes: [1, 3, 3],
+    topicsMax: 2,
+    clientsMax: 8,
+    tunerChance: 0.25,
+    hasStore: true,
+  },
   /** A long run with a light load, for bugs that depend on elapsed time. */
   hour: { ...HOURS, safetyMs: [HOUR_MS / 6, HOUR_MS] },
   hours: HOURS,
@@ -104,4 +115,5 @@ export const MIX: readonly PaceName[] = [
   ...Array<PaceName>(4).fill('small'),
   ...Array<PaceName>(3).fill('hour'),
   ...Array<PaceName>(3).fill('operated'),
+  ...Array<PaceName>(2).fill('stored'),
 ]

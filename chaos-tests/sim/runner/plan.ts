@@ -11,6 +11,7 @@ import {
   makeActs,
   withinNodes,
 } from '../faults/operator-actions.ts'
+import { type StoreStep, withStore } from '../faults/store-steps.ts'
 import type { Actor } from '../workloads/actors.ts'
 import {
   makeActors,
@@ -111,6 +112,8 @@ export interface Plan {
   readonly faults: readonly FaultStep[]
   /** The operator's actions, if the run has an operator. */
   readonly acts?: readonly ActStep[]
+  /** Present if the cluster has an object store. */
+  readonly storeSteps?: readonly StoreStep[]
   /** Length of the safety phase, in which faults are injected. */
   readonly safetyMs: number
   /** Whether some nodes stay broken during the liveness phase. See liveness-core.ts. */
@@ -206,6 +209,7 @@ export function makePlan(seed: number, random: SimRandom, options: PlanOptions =
     isCoreOnly: nodes > 2 && swarm.chance(0.3) && !faults.some(({ name }) => name === ALL_DISKS),
     livenessMs: options.livenessMs ?? 8000,
   }
+  if (pace.hasStore) return withStore(plan, random.split('store'))
   if (!pace.isOperated) return plan
   return withOperator(plan, random.split('operator'), options.acts ?? ACT_NAMES)
 }

@@ -21,6 +21,7 @@ import { Faults } from '../faults/faults.ts'
 import { Operator } from '../faults/operator.ts'
 import { CapturedFrames, TappedNetwork } from '../faults/replays.ts'
 import { SLOW_BY_MS, SLOWNESSES } from '../faults/slowness.ts'
+import { StoreRun } from '../faults/store-run.ts'
 import { SurvivingCopies } from '../faults/surviving-copies.ts'
 import { noteReplicas } from '../observers/copies.ts'
 import { undurableAck } from '../observers/disk-contents.ts'
@@ -118,6 +119,7 @@ class SimRun {
   readonly #kept = new CapturedFrames()
   readonly #operator: Operator | undefined
   #recoveryMs = RECOVERY_MS
+  readonly #store: StoreRun | undefined
   #isLoadOver = false
   #isHealed = false
   #isCalm = false
@@ -140,6 +142,7 @@ class SimRun {
     })
     this.#recorder = new Recorder(() => this.#cluster.nowMs)
     this.#watch = new Watch(this.#cluster, this.#recorder)
+    this.#store = plan.storeSteps && new StoreRun(plan, this.#cluster, this.#recorder)
     for (const { spec } of plan.actors) {
       if (spec.kind !== 'tuner' || spec.hasRetention !== true) continue
       const retention = { topic: spec.topic, retentionMs: RETENTION_MS }
@@ -259,6 +262,8 @@ class SimRun {
     if (isCorrupted && (plan.isCoreOnly || isScrubRare)) await sim.runFor(scrubMs + REPAIR_MS)
     noteReplicas(this.#cluster, this.#recorder, plan.topics)
     this.#watch.stop()
+    if (this.#store === undefined) return
+    this.#violations.push(...(await this.#store.restoreAll()), ...this.#store.watch.violations)
   }
 
   async #expect(what: string, condition: () => boolean, limitMs: number): Promise<void> {
@@ -312,12 +317,14 @@ class SimRun {
       })
     }
     this.#operator?.schedule(this.#plan.acts!)
+    this.#store?.schedule((error) => this.crashed(error))
   }
 
   /** Heals all faults. If the plan has `isCoreOnly`, then breaks some nodes permanently. */
   async #heal(): Promise<void> {
     const { sim } = this.#cluster
     this.#faults.healAll()
+    this.#store?.heal()
     sim.maybes.probability = 0
     this.#recorder.add(this.#marker('faults end', 0))
     this.#isHealed = true
