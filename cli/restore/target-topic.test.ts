@@ -133,7 +133,8 @@ describe('cli/restore/target-topic', () => {
     await using nodes = await startCluster({ nodes: 1 })
     await withCluster(at(nodes.bootstrap), async (cluster) => {
       const target = { topic: 'table', partition: 0 }
-      const withKey = (key: string) => folderWith([{ timestampMs: 1, key, size: 1 }])
+      let time = 1
+      const withKey = (key: string) => folderWith([{ timestampMs: time++, key, size: 1 }])
       await create(cluster, 'table', 1, ['cleanup.policy=compact'])
       await restore(cluster, withKey('a'), target)
       await restore(cluster, withKey('b'), target)

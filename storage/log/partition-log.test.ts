@@ -19,7 +19,8 @@ const EVERYTHING = Number.MAX_SAFE_INTEGER
 class Bench {
   readonly random: SimRandom
   readonly disk: SimDisk
-  readonly clock = new SimClock(new Scheduler())
+  readonly scheduler = new Scheduler()
+  readonly clock = new SimClock(this.scheduler)
   readonly probe = new LogProbe()
   readonly config: LogConfig
   readonly outcome = new AppendOutcome()
@@ -187,6 +188,20 @@ describe('storage/log/partition-log', () => {
     assert.ok(promised > 100, `${promised} reads of a known size`)
   })
 
+  it('accepts a producer that is older than the empty log after a short wait', async () => {
+    const bench = new Bench(1)
+    await bench.open()
+    const nowMs = bench.clock.nowMs()
+    const record = { timestampMs: nowMs, key: null, value: Buffer.from('v') }
+    const batch = encodeBatch([record], { producerId: 7, producerEpoch: 0, baseSequence: 9 })
+    const context = { leaderEpoch: bench.epoch, nowMs, origin: 'client', allowsZstd: true } as const
+    for (const error of [6, 6, 0]) {
+      bench.log.append(batch, 0, batch.length, context, bench.outcome)
+      assert.equal(bench.outcome.error, error)
+      await bench.scheduler.runFor(1500)
+    }
+  })
+
   it('returns the original offsets for a duplicate batch, also after a crash', async () => {
     const bench = new Bench(1)
     await bench.open()
@@ -202,7 +217,7 @@ describe('storage/log/partition-log', () => {
       bench.log.append(batch, 0, batch.length, context, bench.outcome)
       return [bench.outcome.error, bench.outcome.firstOffset, bench.outcome.isDuplicate]
     }
-    assert.equal(send(1)[0], 45, 'the second batch cannot overtake the first')
+    assert.equal(send(1)[0], 6, 'the second batch cannot overtake the first')
     assert.deepEqual(send(0), [0, 0, false])
     assert.deepEqual(send(1), [0, 1, false])
     assert.deepEqual(send(0), [0, 0, true])
