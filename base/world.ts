@@ -31,6 +31,8 @@ export interface World {
   certificateEndsMs?(): number | undefined
   /** The CPU time that this process has used. Absent in simulation. */
   cpuTimeMs?(): number
+  /** How long slow writes have blocked the event loop in total, and the file of the last one. */
+  blockedWrites?(): { readonly totalMs: number; readonly path: string }
   /** Maximum number of open files and sockets; undefined if unknown or unlimited. */
   descriptorLimit?(): number | undefined
   /**

@@ -67,6 +67,13 @@ class Pool {
   }
 }
 
+/** A write to the page cache takes this long only if the file system makes it wait. */
+const BLOCKED_MS = 50
+let blocked = { totalMs: 0, path: '' }
+
+/** See `World.blockedWrites`. */
+export const blockedWrites = () => blocked
+
 class RealFile implements DiskFile {
   readonly path: string
   readonly #pool: Pool
@@ -124,6 +131,7 @@ class RealFile implements DiskFile {
     this.#checkOpen()
     assert(0 <= start && start <= end && end <= source.length, 'the range is within the source')
     let from = start
+    const beganMs = performance.now()
     try {
       while (from < end) {
         const at = position + from - start
@@ -134,6 +142,8 @@ class RealFile implements DiskFile {
     } catch (error) {
       throw asStorageError(error, this.path, 'write')
     }
+    const tookMs = performance.now() - beganMs
+    if (tookMs >= BLOCKED_MS) blocked = { totalMs: blocked.totalMs + tookMs, path: this.path }
   }
 
   async sync(): Promise<void> {

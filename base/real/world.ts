@@ -7,7 +7,7 @@ import type { Rpc } from '../rpc.ts'
 import type { World } from '../world.ts'
 import { realClock } from './clock.ts'
 import { descriptorLimit } from './descriptors.ts'
-import { RealDisk } from './disk.ts'
+import { blockedWrites, RealDisk } from './disk.ts'
 import { keepFreedMemory } from './freed-memory.ts'
 import { realKvStores } from './kv.ts'
 import { realNetwork } from './network.ts'
@@ -36,6 +36,7 @@ export function realWorld(options: {
     maybe: () => false,
     trackAllocation,
     descriptorLimit,
+    blockedWrites,
     cpuTimeMs() {
       const { user, system } = process.cpuUsage()
       return (user + system) / 1000

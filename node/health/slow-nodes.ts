@@ -27,7 +27,7 @@ export function* slowNodeSymptoms(demotions: Demotions): Generator<Symptom> {
 function explanationOf(id: number, demotion: Demotion): Explanation {
   const { cause, where, delayMs, peerMs, probationMs } = demotion
   const [subject, measured, suspects] = {
-    disk: ['its disk', `an fsync in ${where} took`, `the device of ${where}`],
+    disk: ['its disk', `a write to ${where} took`, `the device of ${where}`],
     link: ['its network', `a round trip to node ${where} took`, 'the network'],
     cpu: ['its CPU', 'its process could not run for', 'the CPU limits, swapping and disks'],
   }[cause]

@@ -20,7 +20,7 @@ import { REPLICATION_ECHO } from '../../proto/methods.ts'
 import type { Peers } from './peers.ts'
 
 export interface DelayMeterDeps {
-  readonly world: Pick<World, 'clock' | 'disk' | 'random' | 'cpuTimeMs'>
+  readonly world: Pick<World, 'clock' | 'disk' | 'random' | 'cpuTimeMs' | 'blockedWrites'>
   readonly peers: Pick<Peers, 'peer' | 'states' | 'receivedBytes'>
   /** The log directories and the metadata directory. */
   readonly directories: readonly string[]
@@ -40,6 +40,8 @@ const BLOCK = Buffer.alloc(4096)
 const PING = Buffer.alloc(0)
 /** An echo that waits behind records arriving at this rate shows a busy link, not a slow one. */
 const BUSY_BYTES_PER_MS = 5000
+/** Writes that block the event loop for this share of the time explain why it is late. */
+const BLOCKED_SHARE = 0.2
 
 /** The recent samples of an operation, of which one is in flight at a time. */
 class Series {
@@ -109,8 +111,8 @@ export class DelayMeter {
   readonly #loop = new Series()
   readonly #disks: readonly DiskProbe[]
   readonly #links = new Map<number, LinkProbe>()
-  /** The CPU time of the process at each of the last rounds. */
-  readonly #usage: { readonly atMs: number; readonly cpuMs: number }[] = []
+  /** The totals of the process at each of the last rounds. */
+  readonly #usage: Readonly<Record<'atMs' | 'cpuMs' | 'blockedMs', number>>[] = []
   #timer: Timer | undefined
   #dueMs = Number.POSITIVE_INFINITY
 
@@ -139,10 +141,13 @@ export class DelayMeter {
     const loop = this.#loop.summary(nowMs)
     if (loop === undefined) return undefined
     const [first, last] = [this.#usage[0]!, this.#usage.at(-1)!]
+    const isBlocked = last.blockedMs - first.blockedMs > BLOCKED_SHARE * (last.atMs - first.atMs)
+    const path = isBlocked ? this.#deps.world.blockedWrites?.().path : undefined
     return {
       // After a pause, this may be called before the late timer has run.
       loop: { ...loop, worstMs: Math.round(Math.max(loop.worstMs, nowMs - this.#dueMs)) },
       cpuPercent: Math.round((100 * (last.cpuMs - first.cpuMs)) / (last.atMs - first.atMs || 1)),
+      blockingDirectory: this.#deps.directories.find((one) => path?.startsWith(`${one}/`)) ?? '',
       disks: this.#disks.flatMap(({ directory, series }) => {
         const delay = series.summary(nowMs)
         return delay === undefined ? [] : { ...delay, directory }
@@ -175,7 +180,8 @@ export class DelayMeter {
     const lateMs = nowMs - this.#dueMs
     const count = Math.min(SAMPLES_PER_PAUSE_MAX, 1 + Math.floor(lateMs / INTERVAL_MS_MIN))
     for (let i = 0; i < count; i++) this.#loop.add(lateMs)
-    const usage = { atMs: nowMs, cpuMs: world.cpuTimeMs?.() ?? 0 }
+    const blockedMs = world.blockedWrites?.().totalMs ?? 0
+    const usage = { atMs: nowMs, cpuMs: world.cpuTimeMs?.() ?? 0, blockedMs }
     if (this.#usage.push(usage) > SAMPLE_COUNT) this.#usage.shift()
     const others = isEnabled() ? peers.states() : []
     const connected = others.flatMap(({ nodeId, isUp }) => (isUp ? nodeId : []))

@@ -132,11 +132,13 @@ export function heartbeatRequest(nodeId: number, heartbeat: Heartbeat): BrokerHe
   }
 }
 
-export function delaysMessage({ loop, cpuPercent, disks, links }: NodeDelays): Delays {
+export function delaysMessage(delays: NodeDelays): Delays {
+  const { loop, cpuPercent, disks, links, blockingDirectory = '' } = delays
   const measured = (delay: Delay) => ({ directory: '', nodeId: 0, ...delay })
   return {
     loop: measured(loop),
     cpuPercent,
+    blockingDirectory,
     disks: disks.map(measured),
     links: links.map(measured),
   }

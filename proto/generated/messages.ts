@@ -170,6 +170,7 @@ export interface Delays {
   readonly cpuPercent: number
   readonly disks: readonly MeasuredDelay[]
   readonly links: readonly MeasuredDelay[]
+  readonly blockingDirectory: string
 }
 
 export interface MeasuredDelay {

@@ -10,6 +10,7 @@ interface Shape {
   readonly cpuPercent?: number
   readonly diskMs?: number
   readonly linkMs?: number
+  readonly blockingDirectory?: string
 }
 
 function slowestOf(reports: ReadonlyMap<number, NodeDelays>): string {
@@ -24,7 +25,7 @@ function judge(...shapes: Shape[]): string {
       nodeId === id ? [] : { ...steady(Math.max(linkMs, other.linkMs ?? 1)), nodeId },
     )
     const disks = [{ ...steady(diskMs), directory: '/data' }]
-    return [id, { loop: steady(loopMs), cpuPercent, disks, links }] as const
+    return [id, { ...shapes[id], loop: steady(loopMs), cpuPercent, disks, links }] as const
   })
   return slowestOf(new Map(reports))
 }
@@ -34,6 +35,12 @@ describe('kafka/metadata/brokers/slowness', () => {
     assert.equal(judge({}, { diskMs: 150 }, {}), '1 disk')
     assert.equal(judge({}, {}, { linkMs: 150 }, {}, {}), '2 link')
     assert.equal(judge({ loopMs: 150, diskMs: 200, linkMs: 300 }, {}, {}), '0 cpu')
+  })
+
+  it('blames the disk if its writes make the event loop and the echoes late', () => {
+    const blockingDirectory = '/data'
+    assert.equal(judge({ loopMs: 600, blockingDirectory }, {}, {}), '0 disk')
+    assert.equal(judge({ linkMs: 2000, blockingDirectory }, {}, {}), '0 disk')
   })
 
   it('tolerates a delay that is short, or not much longer than on the peers', () => {

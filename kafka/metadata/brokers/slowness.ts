@@ -25,6 +25,8 @@ export interface NodeDelays {
   readonly loop: Delay
   /** The CPU time that the process has used, in percent of one core. */
   readonly cpuPercent: number
+  /** The directory, if any, whose writes have blocked the event loop much of the time. */
+  readonly blockingDirectory?: string
   /** The time to write and fsync one block. */
   readonly disks: readonly (Delay & { readonly directory: string })[]
   /** The round trip on the connection that carries records. */
@@ -112,11 +114,18 @@ export class Comparison {
       // A slow link is a delay of both its ends, so the node with more such links is at fault.
       const totalMs = contrasts.reduce((sum, { own }) => sum + delayOf(own), 0)
       if (best !== undefined && best.totalMs > totalMs) continue
-      const { cause, where, own, peers } = slow
-      const delays = { delayMs: delayOf(own), peerMs: peers!.typicalMs }
-      best = { slowness: { nodeId, cause, where, ...delays }, totalMs }
+      const delays = { delayMs: delayOf(slow.own), peerMs: slow.peers!.typicalMs }
+      best = { slowness: { nodeId, ...this.#causeOf(nodeId, slow), ...delays }, totalMs }
     }
     return best?.slowness
+  }
+
+  /** An event loop that stalls delays the echoes too, and writes that block can make it stall. */
+  #causeOf(nodeId: number, { cause, where }: Contrast): Pick<Slowness, 'cause' | 'where'> {
+    const { loop, cpuPercent, blockingDirectory } = this.#deps.reports.get(nodeId)!
+    if (cause !== 'disk' && blockingDirectory) return { cause: 'disk', where: blockingDirectory }
+    const isStarved = loop.typicalMs >= this.#deps.thresholdMs && cpuPercent < BUSY_PERCENT
+    return cause === 'link' && isStarved ? { cause: 'cpu', where: '' } : { cause, where }
   }
 
   /**
