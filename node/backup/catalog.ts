@@ -34,6 +34,8 @@ export interface SavedPartition {
 
 export interface SavedTopic extends TopicCopy {
   readonly id: string
+  /** The ID of the backup from which the topic was restored under this name. */
+  readonly restoredFrom?: string
   readonly partitions: readonly SavedPartition[]
   readonly offsets: readonly SavedOffset[]
   readonly shares: readonly SavedShare[]

@@ -24,6 +24,8 @@ export interface Chosen {
 
 /** A series of backups, each of which continues the one before it. */
 interface History extends Chosen {
+  /** The newest backup, or the one from which this cluster has restored the topics. */
+  base: Chosen
   /** The IDs of the topics in the oldest backup that has been read. */
   topicIds: ReadonlySet<string>
 }
@@ -99,23 +101,32 @@ async function historiesOf(
       const catalog = read.value
       if (topics.some((name) => topicIn(catalog, name) === undefined)) continue
       const topicIds = new Set(catalog.topics.map(({ id }) => id))
-      const history = histories.find((one) => isPredecessor({ backup, catalog }, one, topics))
-      if (history === undefined) histories.push({ backup, catalog, topicIds })
-      else history.topicIds = topicIds
+      const chosen = { backup, catalog }
+      // Only its own restore continues a topic; that of another cluster may have been a drill.
+      const continued = histories.find(
+        (one) => deps.tier.isOwn(one.backup) && isRestoredFrom(one.base, backup, topics),
+      )
+      const history = continued ?? histories.find((one) => isPredecessor(chosen, one, topics))
+      if (history === undefined) histories.push({ ...chosen, base: chosen, topicIds })
+      else Object.assign(history, { topicIds }, continued && { base: chosen })
     }
   }
   return histories
 }
 
 /** Undefined if either backup was taken by release 0.2.0, which does not record its writers. */
-function isInHistory({ backup, catalog }: History, { clusterId, stamp }: Summary) {
+function isInHistory({ base: { backup, catalog } }: History, { clusterId, stamp }: Summary) {
   const writers: Writers | undefined = catalog.writers
   if (clusterId !== backup.clusterId) return false
   return writers && stamp && hasStamp(writers, stamp)
 }
 
+const isRestoredFrom = ({ catalog }: Chosen, { id }: Summary, topics: readonly string[]) =>
+  topics.length > 0 && topics.every((name) => topicIn(catalog, name)!.restoredFrom === id)
+
 function isPredecessor({ backup, catalog }: Chosen, history: History, topics: readonly string[]) {
-  const isSame = (name: string) => topicIn(catalog, name)!.id === topicIn(history.catalog, name)!.id
+  const isSame = (name: string) =>
+    topicIn(catalog, name)!.id === topicIn(history.base.catalog, name)!.id
   const isRelated =
     isInHistory(history, backup) ?? catalog.topics.some(({ id }) => history.topicIds.has(id))
   return isRelated && topics.every(isSame)

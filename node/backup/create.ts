@@ -165,7 +165,9 @@ function catalogOf(image: MetadataImage, reports: NodeReport[]): Catalog {
       continue
     }
     const exists = ({ partition }: { partition: number }) => partition < partitions.length
+    const { restore } = partitions[0]!
     topics.push({
+      ...(restore?.sourceTopic === '' && { restoredFrom: restore.backupId }),
       ...{ name, id, replicationFactor: replicationFactorOf(partitions[0]!) },
       configs: Object.fromEntries(overridesOf(image, RESOURCE.topic, name)),
       partitions: partitions.map(({ index }) => saved.get(partitionKey(id, index))!),

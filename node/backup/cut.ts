@@ -45,6 +45,8 @@ export const HOLD_MS_MAX = 2000
 const IDLE_MS_MAX = 30_000
 const POLL_MS = 5
 const CONCURRENT_COPIES = 16
+/** A node reads about this many blocks of up to 1 MiB that a backup shares with earlier ones. */
+const SAMPLED_BLOCKS = 128
 
 /** The state in these topics is saved as positions, or not at all. */
 export const COORDINATOR_TOPICS: readonly string[] = [
@@ -278,6 +280,7 @@ export class Cut {
       const damages = [tiered, led.copy].flatMap((scrubber) => scrubber?.damages ?? [])
       const copy = await copyPartition({
         ...{ ...end, ...deps, namespace, previous: ranges.get(key), nowMs: clock.nowMs() },
+        sampledBlocks: Math.floor(SAMPLED_BLOCKS / this.#ends.length + bucket.random.unit()),
         suspectOffsets: damages.map(({ offset }) => offset),
         onStored: (range) => ranges.set(key, range),
         onProgress,

@@ -185,5 +185,12 @@ function checkTopic(deps: BackupDeps, backup: Summary, topic: SavedTopic, replic
         'kept for that long after the restore',
     )
   }
+  const isLarger = partitions.some(({ copy }) => copy.sizeBytes > log.retentionBytes)
+  if (log.isDeleted && log.retentionBytes >= 0 && isLarger) {
+    warnings.push(
+      `Topic ${name} exceeds its retention.bytes of ${log.retentionBytes}; to keep its oldest ` +
+        'records, restore it with --topic and --config retention.bytes=-1',
+    )
+  }
   return warnings
 }

@@ -4,7 +4,7 @@
  * find it, and decides whether the cluster may delete objects.
  */
 import { isObjectError } from '../../base/object-store.ts'
-import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
+import type { BrokerImage, MetadataImage } from '../../kafka/metadata/image/image.ts'
 import {
   claimOf,
   claimRecord,
@@ -21,6 +21,7 @@ import { Lock } from '../../storage/log/concurrency.ts'
 import {
   hasOlderBrokers,
   hasTieredRecords,
+  isWitness,
   knowsTopic,
   listRenewals,
   markerKey,
@@ -43,7 +44,7 @@ const APPLY_TIMEOUT_MS = 5000
 
 const UNCLAIMED: StoreClaim = {
   ...{ storeId: '', sequence: 0, storedSequence: 0, intervalMs: 0 },
-  ...{ witnesses: [], isEstablished: false },
+  ...{ witnesses: {}, isEstablished: false },
   ...{ rivalClaim: null, rivalUpload: null, dismissed: {}, dismissedVersion: -1 },
 }
 
@@ -80,12 +81,18 @@ export class StoreOwner {
     return isRecent && isAlone && term.listedAtMs >= term.quietUntilMs && tier.isReliable
   }
 
+  /** The running brokers that have not found the claim since they started. */
+  get #waiting(): BrokerImage[] {
+    const image = this.#image
+    const brokers = [...image.brokers.values()]
+    return brokers.filter(({ id, epoch, isFenced }) => !isFenced && !isWitness(image, id, epoch))
+  }
+
   /** Renews the claim if that is due. */
   tick(): void {
     const { clock, member } = this.#deps
-    const image = this.#image
-    const waiting = unprovenBrokers(image).filter((id) => !image.brokers.get(id)!.isFenced)
-    const audience = [member.quorum.leaderEpoch, ...waiting].join()
+    const waiting = this.#waiting
+    const audience = [member.quorum.leaderEpoch, ...waiting.map(({ epoch }) => epoch)].join()
     const intervalMs = Math.min(this.#intervalMs, waiting.length > 0 ? RETRY_MS : Infinity)
     const last = this.#attempt
     const isDue = last?.audience !== audience || clock.monotonicMs() - last.atMs >= intervalMs
@@ -106,7 +113,7 @@ export class StoreOwner {
 
   /** Completes the claim if it is not complete. Rejects with an error that `failureOf` knows. */
   async establish(): Promise<void> {
-    if (claimOf(this.#image)?.storedSequence && unprovenBrokers(this.#image).length === 0) return
+    if (claimOf(this.#image)?.storedSequence && this.#waiting.length === 0) return
     await this.renew()
     await this.#poll()
   }
@@ -168,7 +175,7 @@ export class StoreOwner {
     { isSameStore, isTakeOver }: { isSameStore: boolean; isTakeOver: boolean },
   ): Promise<Renewal> {
     const { member, tier, random } = this.#deps
-    const newStore = { storeId: random.bytes(8).toString('hex'), storedSequence: 0, witnesses: [] }
+    const newStore = { storeId: random.bytes(8).toString('hex'), storedSequence: 0, witnesses: {} }
     const before = claimOf(this.#image)
     const renewal = await member.controller.decide(({ image }) => {
       const old = claimOf(image) ?? UNCLAIMED
@@ -215,11 +222,12 @@ export class StoreOwner {
     await this.#change((claim, current) => {
       if (claim.storeId !== storeId) return claim
       // A broker that is down, or cannot reach its store, keeps the state that it had.
-      const witnesses = [...current.brokers.keys()].filter(
-        (id) =>
-          responses.get(id) === true ||
-          (responses.get(id) !== false && claim.witnesses.includes(id)),
-      )
+      const witnesses: Record<number, number> = {}
+      for (const id of current.brokers.keys()) {
+        const response = responses.get(id)
+        const epoch = response === true ? image.brokers.get(id)!.epoch : claim.witnesses[id]
+        if (response !== false && epoch !== undefined) witnesses[id] = epoch
+      }
       const isComplete = unprovenBrokers(current, { ...claim, witnesses }).length === 0
       return { ...claim, witnesses, isEstablished: claim.isEstablished || isComplete }
     })
@@ -247,7 +255,9 @@ export class StoreOwner {
   async #chooseNamespace(): Promise<string> {
     const { tier, random, logger } = this.#deps
     const image = this.#image
-    if (hasOlderBrokers(image) || hasTieredRecords(image)) return tier.namespace
+    // A cluster that has restored a topic without a claim was upgraded, and may be rolled back.
+    const hasRestored = [...image.topics.values()].some(({ partitions }) => partitions[0]?.restore)
+    if (hasOlderBrokers(image) || hasTieredRecords(image) || hasRestored) return tier.namespace
     if (!(await this.#isAnothers(tier.namespace))) return tier.namespace
     const directory = `${tier.clusterId}_${random.bytes(4).toString('hex')}`
     logger.info('The store has data of another cluster with this ID; using a new directory', {
@@ -263,7 +273,7 @@ export class StoreOwner {
     const writers = writersOf(this.#image)
     let hasData = (await listRenewals(bucket, namespace)).some((one) => !hasStamp(writers, one))
     for (const backup of await listBackups(bucket, namespace)) {
-      hasData = true
+      hasData ||= backup.topicCount > 0 || backup.error !== undefined
       const catalog = await readCatalog(bucket, nameOf(backup)).catch((error: unknown) => {
         if (!isObjectError(error)) throw error
       })

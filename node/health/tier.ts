@@ -68,8 +68,7 @@ export class TierHealth {
       explain: () => ({
         evidence: `${message}. ${effect} ${this.#forecast()}`,
         action:
-          'Fix the store or its settings; `odradek doctor` tests it. To free disk space ' +
-          'meanwhile, delete records.',
+          'Fix the store or its settings; `odradek doctor` tests it. Add disk space if needed.',
       }),
     }
   }
@@ -111,7 +110,8 @@ function* partitionSymptoms(partition: Partition, tier: NodeTier): Generator<Sym
   }
   const [first] = damages
   const uploadError = errors?.get('upload')
-  if (first !== undefined) {
+  // Intact objects seem to be missing while the node has the wrong store.
+  if (first !== undefined && isWorking) {
     yield {
       kind: 'tier-damaged',
       resource: partition,

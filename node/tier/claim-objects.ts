@@ -39,7 +39,12 @@ export const hasOlderBrokers = ({ brokers }: MetadataImage): boolean =>
  */
 export function unprovenBrokers(image: MetadataImage, claim = claimOf(image)): number[] {
   if (hasOlderBrokers(image)) return []
-  return [...image.brokers.keys()].filter((id) => !claim?.witnesses.includes(id))
+  return [...image.brokers.keys()].filter((id) => claim?.witnesses[id] === undefined)
+}
+
+/** Whether the broker has found a renewal since it started, when its store may have changed. */
+export function isWitness(image: MetadataImage, id: number, brokerEpoch: number): boolean {
+  return claimOf(image)?.witnesses[id] === brokerEpoch || hasOlderBrokers(image)
 }
 
 export function hasTieredRecords({ topics }: MetadataImage): boolean {

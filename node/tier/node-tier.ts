@@ -30,6 +30,7 @@ import type { Partitions } from '../replicas/partitions.ts'
 import {
   hasOlderBrokers,
   hasTieredRecords,
+  isWitness,
   listRenewals,
   markerKey,
   showsClaim,
@@ -159,7 +160,10 @@ export class NodeTier implements TierAccess {
     // A controller of release 0.2.0 makes no claim.
     if (claim === undefined && (hasOlderBrokers(image) || hasTieredRecords(image))) return undefined
     if (!claim?.storedSequence) return 'The controller has not claimed the object store'
-    const ids = unprovenBrokers(image)
+    const { member } = this.#deps
+    const { nodeId } = member.settings()
+    const own = isWitness(image, nodeId, member.brokerEpoch(image)) ? [] : [nodeId]
+    const ids = [...new Set([...unprovenBrokers(image), ...own])]
     if (ids.length === 0) return undefined
     return (
       `These nodes have not shown that they see the controller's object store: ${ids.join(', ')}` +

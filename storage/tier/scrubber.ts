@@ -73,6 +73,32 @@ export class Scrubber {
   }
 
   /**
+   * Reads up to `count` blocks, of objects at random, and all of them if there are no more. Rejects
+   * with ObjectStoreError if the store fails.
+   */
+  async sampleBlocks(count: number): Promise<void> {
+    const log = this.storedLog('uncached')
+    const { earliestOffset = 0 } = this.#partition.pointer() ?? {}
+    const objects: Extent[] = []
+    try {
+      const all = count > 0 ? log.objects(({ endOffset }) => endOffset > earliestOffset) : []
+      for await (const object of all) objects.push(object)
+    } catch (error) {
+      if (!isObjectError(error)) throw error // Otherwise `inspect` reports the manifest.
+    }
+    for (let left = count; left > 0 && objects.length > 0; ) {
+      const [object] = objects.splice(this.#deps.bucket.random.below(objects.length), 1) as [Extent]
+      let offset = Math.max(object.startOffset, earliestOffset)
+      const read = async ({ object, entry }: StoredBlock) => {
+        await this.#deps.bucket.pace('fetch', entry.sizeBytes)
+        await log.read(object, entry)
+        offset = entry.endOffset
+      }
+      while (offset < object.endOffset && left-- > 0 && (await this.#read(offset, log, read)));
+    }
+  }
+
+  /**
    * Finds the missing objects by listing the directory, and checks the known damage again. Rejects
    * with ObjectStoreError if the store fails.
    */

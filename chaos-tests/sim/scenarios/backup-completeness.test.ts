@@ -71,8 +71,6 @@ describe('chaos-tests/sim/scenarios/backup-completeness', () => {
           if (fault === 'missing') bucket.objects.delete(key)
           else if (fault === 'corrupt') bucket.objects.set(key, Buffer.from('corrupt'))
           else bucket.forbidden.add(key)
-          // Only reading an object shows these faults.
-          if (fault !== 'missing') await one.wait(one.admin.verifyBackup())
           await backUp(one)
           assert.deepEqual((await one.wait(one.admin.verifyBackup())).problems, [], values.at(-1))
         }
@@ -108,6 +106,22 @@ describe('chaos-tests/sim/scenarios/backup-completeness', () => {
       const restore = one.admin.restoreBackup({ topics: ['plain'] })
       await assert.rejects(one.wait(restore), new RegExp(ids.join('.*')))
       assert.deepEqual(await restoredValues(one, 'plain', ids[1]!), ['old'])
+    }))
+
+  it("takes a restored topic for its source's successor only in the restoring cluster", () =>
+    BackedUp.play('successor', async (one) => {
+      const restore = (on: BackedUp) => on.wait(on.admin.restoreBackup({ topics: ['plain'] }))
+      await one.create('plain')
+      await one.send('plain', 'a')
+      await backUp(one)
+      const drill = await one.twin('rebuilt')()
+      await restore(drill)
+      await drill.send('plain', 'b')
+      await backUp(drill)
+      for (const each of [one, drill]) await each.wait(each.admin.deleteTopics(['plain']))
+      await assert.rejects(restore(one), /Pass the ID/)
+      await restore(drill)
+      assert.deepEqual(await drill.values('plain'), ['a', 'b'])
     }))
 
   it('counts the retention of restored records from the restore, with other settings', () =>

@@ -160,6 +160,28 @@ describe('chaos-tests/sim/scenarios/store-ownership', () => {
     )
   })
 
+  it('uploads nothing after the nodes have restarted with separate copies of the store', () =>
+    BackedUp.play('copied stores', async (one) => {
+      const { all } = one
+      await one.create('tiered')
+      await one.runFor(2000)
+      one.bucket.outage = 'unavailable'
+      await one.send('tiered', 'a')
+      all.kill(1, 2, 3)
+      const copies = all.cluster.nodes.map((node) => {
+        node.settings = {
+          'rsm.config.storage.root': node.name,
+          'remote.log.upload.interval.ms': '1',
+        }
+        const { objects } = all.cluster.sim.bucket(node.name)
+        for (const [key, bytes] of one.bucket.objects) objects.set(key, bytes)
+        return objects
+      })
+      await all.start(1, 2, 3)
+      await all.until('health reports it', () => one.findings.includes('object-store-unavailable'))
+      assert.ok(!copies.some((objects) => [...objects.keys()].some((key) => key.endsWith('.log'))))
+    }))
+
   it('uses an older copy of the store only after the operator has claimed it', () =>
     BackedUp.play('old store', async (one) => {
       const { objects } = one.bucket

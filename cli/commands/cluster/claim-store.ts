@@ -13,8 +13,8 @@ export function addClaimStoreCommand(group: Command): void {
     .action((options: SharedOptions & { yes?: boolean }) =>
       withCluster(options, async (cluster) => {
         printStatus(
-          'warning: never run this on a copy of a cluster whose original may run again, because ' +
-            'the copy would delete objects that the original needs',
+          'warning: never run this on a copy of a cluster whose original still needs the same ' +
+            'store, because the copy would delete objects that the original needs',
         )
         await ask(
           'make this cluster the only owner of its data in the store?',

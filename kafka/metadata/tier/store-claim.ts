@@ -31,8 +31,8 @@ export interface StoreClaim {
   readonly storedSequence: number
   /** The time between renewals. */
   readonly intervalMs: number
-  /** The brokers that have found a renewal in their store. */
-  readonly witnesses: readonly number[]
+  /** The brokers that have found a renewal in their store, with their broker epochs at the time. */
+  readonly witnesses: Readonly<Record<number, number>>
   /** Whether all brokers have ever been witnesses, so that the store may have records. */
   readonly isEstablished: boolean
   /** The key of an object that shows another writer, or null. */

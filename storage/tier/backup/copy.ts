@@ -39,6 +39,8 @@ export interface CopyJob extends RepairDeps {
   readonly previous: StoredRange | undefined
   /** The offsets at which sampling has found damage in the tier or in the previous copy. */
   readonly suspectOffsets: readonly number[]
+  /** How many of the shared blocks are read, to find objects that exist but cannot be used. */
+  readonly sampledBlocks: number
   readonly nowMs: number
   /** Receives the range of the objects that belong only to backups. */
   onStored(range: StoredRange): void
@@ -111,6 +113,7 @@ async function repaired(job: CopyJob, directory: string, range: StoredRange): Pr
     pointer: () => pointer,
   })
   for (const offset of job.suspectOffsets) await scrubber.scrub(offset)
+  await scrubber.sampleBlocks(job.sampledBlocks)
   do {
     job.onProgress(0)
     await scrubber.inspect()
