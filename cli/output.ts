@@ -30,7 +30,7 @@ const CONTROLS = /[\p{Cc}\p{Bidi_Control}]/gu
  * Clients choose group names, client IDs and transactional IDs, so these must not control the
  * terminal. The escapes are those of JSON and YAML, so output in those formats keeps its meaning.
  */
-const escaped = (text: string, kept = ''): string =>
+export const escaped = (text: string, kept = ''): string =>
   text.replace(CONTROLS, (one) =>
     kept.includes(one) ? one : `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`,
   )

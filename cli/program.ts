@@ -13,6 +13,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<(program: Command) => void
   topic: async () => (await import('./commands/topics/topic.ts')).addTopicCommands,
   produce: async () => (await import('./commands/topics/produce.ts')).addProduceCommand,
   consume: async () => (await import('./commands/topics/consume.ts')).addConsumeCommand,
+  sql: async () => (await import('./sql/sql.ts')).addSqlCommand,
   schema: async () => (await import('./commands/topics/schema.ts')).addSchemaCommands,
   group: async () => (await import('./commands/groups/group.ts')).addGroupCommands,
   acl: async () => (await import('./commands/security/acl.ts')).addAclCommands,
@@ -41,6 +42,7 @@ Examples:
   odradek topic create orders --partitions 6
   odradek produce orders 'hello'
   odradek consume orders --from-beginning
+  odradek sql --since 15m "select count(*) from orders"
   odradek demo                               Run a workload while you kill nodes
 
 Exit codes: 0 ok, 1 failure, 2 usage, 3 cannot connect, 4 not found, 5 timeout, 6 denied,

@@ -21,9 +21,8 @@ export function registryOption(): Option {
   return option.default(DEFAULT_URLS, 'those of odradek dev')
 }
 
-export function mapEntriesOption(): Option {
-  const help =
-    'How serializers number nested Protobuf messages after a map field (implies --schema)'
+export function mapEntriesOption(note = ' (implies --schema)'): Option {
+  const help = `How serializers number nested Protobuf messages after a map field${note}`
   return new Option('--map-entries <rule>', help).choices(MAP_ENTRIES).implies({ schema: true })
 }
 

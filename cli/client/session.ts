@@ -51,11 +51,14 @@ export const bootstrapOption = () =>
     .env('ODRADEK_BOOTSTRAP')
     .default(DEFAULT_BOOTSTRAP)
 
-export function withSharedOptions(command: Command): Command {
+export function withSharedOptions(
+  command: Command,
+  formats = 'text, wide, json, yaml or ndjson',
+): Command {
   return command
     .addOption(bootstrapOption())
     .addOption(commandConfigOption())
-    .option('-o, --output <format>', 'Output format: text, wide, json, yaml or ndjson', 'text')
+    .option('-o, --output <format>', `Output format: ${formats}`, 'text')
     .option('--timeout <ms>', 'Request timeout in milliseconds', '15000')
 }
 

@@ -1,4 +1,5 @@
 /** One interface for the three formats. Nothing here generates code or performs I/O. */
+
 import { avroProblems } from './avro/compatibility.ts'
 import { decodeAvro } from './avro/decode.ts'
 import { encodeAvro } from './avro/encode.ts'
@@ -47,6 +48,7 @@ import {
   type SchemaSource,
   type Style,
 } from './schema.ts'
+import { avroValueType, jsonValueType, protobufValueType, type ValueType } from './value-type.ts'
 
 export interface ValueOptions {
   readonly style: Style
@@ -71,6 +73,8 @@ export interface ParsedSchema {
   typeIn(payload: Buffer, mapEntries?: MapEntries): string | undefined
   /** Returns a value in the `json` style for a person to fill in. */
   template(type: string | undefined): unknown
+  /** Describes the values in the `json` style. */
+  valueType(type: string | undefined): ValueType
   /**
    * Returns a schema that writes the bytes of this one, and whose values have the names and forms
    * of `earlier` wherever that has them. It also reads the records of both.
@@ -136,6 +140,10 @@ class Avro implements ParsedSchema {
 
   template(): unknown {
     return avroTemplate(this.#schema.type)
+  }
+
+  valueType(): ValueType {
+    return avroValueType(this.#schema.type)
   }
 
   inFormOf(earlier: Avro): Avro {
@@ -214,6 +222,10 @@ class Json implements ParsedSchema {
     return jsonTemplate(this.#schema, this.#schema.root) ?? {}
   }
 
+  valueType(): ValueType {
+    return jsonValueType(this.#schema)
+  }
+
   inFormOf(earlier: Json): Json {
     return new Json(this.#schema, [...earlier.#earlier, earlier.#schema])
   }
@@ -278,6 +290,10 @@ class Protobuf implements ParsedSchema {
 
   template(type: string | undefined): unknown {
     return protobufTemplate(messageNamed(this.#schema.file, type))
+  }
+
+  valueType(type: string | undefined): ValueType {
+    return protobufValueType(messageNamed(this.#schema.file, type))
   }
 
   inFormOf(earlier: Protobuf): Protobuf {

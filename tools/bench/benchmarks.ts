@@ -18,6 +18,7 @@ import { registryBenchmarks } from './broker/schema-registry.ts'
 import { scrapeBenchmark } from './broker/scrape.ts'
 import type { LoadJob } from './clients/load-job.ts'
 import { nodeClientsBenchmark } from './clients/node-clients.ts'
+import { sqlBenchmark } from './clients/sql.ts'
 import { backlogBenchmark } from './cluster/backlog.ts'
 import {
   type Fault,
@@ -533,6 +534,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
     inShort: false,
     run: anyRequestsBenchmark,
   },
+  { name: 'sql', startsOwnServers: true, runs: 1, inShort: false, run: sqlBenchmark },
   { name: 'node-clients', startsOwnServers: true, inShort: false, run: nodeClientsBenchmark },
   { name: 'tiers', startsOwnServers: true, runs: 1, inShort: false, run: tiersBenchmark },
   { name: 'record-search', startsOwnServers: true, runs: 1, inShort: false, run: recordSearch },

@@ -202,6 +202,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
     'tools/compat/',
   ],
   odradek: ['docs/examples/'],
+  '@duckdb/node-api': ['cli/sql/'],
   commander: ['cli/', 'tools/docs/commands-page.ts'],
   picocolors: ['cli/'],
   'fast-check': ['.test.ts', 'testing/', 'chaos-tests/streams/compared/'],

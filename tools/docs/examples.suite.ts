@@ -101,6 +101,8 @@ describe('tools/docs/examples', function () {
         project = { cwd: await newProject(`node-${major}`, env), env, version }
       })
       for (const example of printedExamples().filter(({ page }) => page !== TUTORIAL)) {
+        // postgres.suite.ts runs this one, with a database.
+        if (example.packages.includes('pg')) continue
         it(`${example.page}: ${example.file}`, () => check(example, project))
       }
       it(TUTORIAL, () => followTutorial(project))

@@ -67,7 +67,7 @@ function hasCommand(name: string): boolean {
   return folders.some((folder) => folder !== '' && existsSync(join(folder, name)))
 }
 
-function requireCommands(...names: string[]): void {
+export function requireCommands(...names: string[]): void {
   for (const name of names) {
     if (!hasCommand(name)) throw new Unavailable(`because ${name} is not on this machine`)
   }

@@ -1,4 +1,5 @@
 /** odradek consume TOPIC: prints records as lines of text or as JSON. */
+
 import { type Command, Option } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import { lookUpRange } from '../../../libraries/client/admin/offset-lookup.ts'
@@ -19,9 +20,17 @@ import {
   withCluster,
   withSharedOptions,
 } from '../../client/session.ts'
+import {
+  checkedRange,
+  isWithin,
+  sinceOption,
+  type TimeOptions,
+  type TimeRange,
+  untilOption,
+} from '../../client/time-range.ts'
 import { type Format, printStatus, writeData, yamlOf } from '../../output.ts'
 
-interface ConsumeOptions extends SharedOptions, RegistryOptions {
+interface ConsumeOptions extends SharedOptions, RegistryOptions, TimeOptions {
   readonly schema?: boolean
   readonly mapEntries?: MapEntries
   readonly group?: string
@@ -54,6 +63,8 @@ export function addConsumeCommand(program: Command): void {
       '--from-beginning',
       'Start at the earliest offset, unless the group has a committed offset',
     )
+    .addOption(sinceOption().conflicts(['group', 'fromBeginning', 'offset']))
+    .addOption(untilOption().conflicts('group').implies({ exit: true }))
     .option('-n, --count <n>', 'Exit after this many records')
     .option('-e, --exit', 'Exit after reading up to the current end of each partition')
     .addOption(new Option('-p, --partition <n>', 'Read only this partition').conflicts('group'))
@@ -108,13 +119,15 @@ async function consume(
         options.mapEntries,
       )
     : undefined
-  const subscription = await subscriptionOf(cluster, topic, options)
+  const range = checkedRange(options, cluster.clock.nowMs())
+  const subscription = await subscriptionOf(cluster, topic, options, range)
   const interrupt = () => void subscription.close()
   process.once('SIGINT', interrupt)
   process.once('SIGTERM', interrupt)
   let count = 0
   const limits = { limit: () => countMax - count, isBounded: options.exit === true }
-  for await (const records of recordBatches(subscription, limits)) {
+  for await (const batch of recordBatches(subscription, limits)) {
+    const records = batch.filter((record) => isWithin(range, record))
     const shown = (await decode?.(records)) ?? records
     const data = Buffer.concat(shown.flatMap((record) => partsOf(record, options, format)))
     // Offsets are committed only for records that were written.
@@ -123,13 +136,19 @@ async function consume(
   }
 }
 
-async function subscriptionOf(cluster: Cluster, topic: string, options: ConsumeOptions) {
+async function subscriptionOf(
+  cluster: Cluster,
+  topic: string,
+  options: ConsumeOptions,
+  { sinceMs }: TimeRange,
+) {
   const { group, offset, partition } = options
   if (offset !== undefined && partition === undefined) {
     throw new UserError('--offset requires --partition', EXIT.usage)
   }
   const partitions = partition === undefined ? undefined : [int32(partition, '--partition')]
-  const start = options.fromBeginning === true ? 'earliest' : 'latest'
+  const isFromStart = options.fromBeginning ?? (options.since ?? options.until) !== undefined
+  const start = sinceMs > 0 ? { timeMs: sinceMs } : isFromStart ? 'earliest' : 'latest'
   return new Subscription(cluster, {
     topics: [topic],
     partitions,

@@ -1,0 +1,150 @@
+/** Runs SQL in which topics are tables, and reads each topic when a statement first needs it. */
+import { join } from 'node:path'
+import type { DuckDBPreparedStatement, DuckDBResult } from '@duckdb/node-api'
+import { messageOf, UserError } from '../../base/errors.ts'
+import { remoteRequests } from '../../libraries/client/admin/requests.ts'
+import { readMetadata } from '../../libraries/client/admin/topics.ts'
+import type { Cluster } from '../../libraries/client/cluster.ts'
+import { EXIT } from '../client/session.ts'
+import { ALL_TIME, type TimeRange } from '../client/time-range.ts'
+import type { Database } from './duckdb.ts'
+import type { RecordDecoder } from './record-decoder.ts'
+import { printResult, type ResultFormat } from './result-output.ts'
+import { endsOf, type Offsets, readTopic } from './topic-reader.ts'
+import { TopicTable } from './topic-table.ts'
+
+const MISSING_TABLE = /Table with name "?(.+?)"? does not exist/
+
+export interface QueryOptions {
+  readonly sql: string
+  /** The topics of which only the newest record of each key is wanted. */
+  readonly latest: readonly string[]
+  readonly format: ResultFormat
+  readonly isRepeated: boolean
+  decoderOf(topic: string): Promise<RecordDecoder>
+}
+
+export class Query {
+  readonly #cluster: Cluster
+  readonly #database: Database
+  readonly #options: QueryOptions
+  /** By the name in lower case, because SQL ignores case. */
+  readonly #tables = new Map<string, TopicTable>()
+  /** The topics that the SQL could name, with their ends at the start of this run. */
+  #ends = new Map<string, Promise<Offsets>>()
+  #range = ALL_TIME
+
+  constructor(cluster: Cluster, database: Database, options: QueryOptions) {
+    this.#cluster = cluster
+    this.#database = database
+    this.#options = options
+  }
+
+  /**
+   * Reads the records that earlier runs have not, and prints the result of the last statement.
+   * Resolves to false if the reader has closed the pipe.
+   */
+  async run(range: TimeRange, prefix = ''): Promise<boolean> {
+    const { connection } = this.#database
+    const { sql, format } = this.#options
+    const { count } = await connection.extractStatements(sql).catch(rethrow(EXIT.usage))
+    this.#range = range
+    await this.#findEnds()
+    for (const table of this.#tables.values()) await this.#update(table)
+    const unused = this.#options.latest.find((topic) => !this.#ends.has(topic))
+    if (unused !== undefined) {
+      throw new UserError(
+        `--latest names ${unused}, which is not a topic of this query`,
+        EXIT.usage,
+      )
+    }
+    for (const name of connection.getTableNames(sql, false)) await this.#add(name)
+    for (let at = 0; at < count - 1; at++) await this.#execute(at, 'run')
+    const result = await this.#execute(count - 1, 'stream')
+    return printResult(result, format, prefix).catch(rethrow(EXIT.failure))
+  }
+
+  warnings(): string[] {
+    return [...this.#tables.values()].flatMap(({ topic, decoder }) =>
+      decoder.warnings().map((line) => `warning: ${topic}: ${line}`),
+    )
+  }
+
+  /** Looks up all ends before any topic is read, so that they belong to one moment. */
+  async #findEnds(): Promise<void> {
+    const requests = remoteRequests(this.#cluster)
+    const { topics } = await requests.retried(() => readMetadata(requests, null))
+    const sql = this.#options.sql.toLowerCase()
+    const names = topics.map(({ name }) => name!).filter((one) => sql.includes(one.toLowerCase()))
+    this.#ends = new Map(names.map((topic) => [topic, endsOf(this.#cluster, topic)]))
+    // An error matters only if the word turns out to be the name of a table.
+    await Promise.allSettled(this.#ends.values())
+  }
+
+  /** DuckDB cannot list the tables of some statements, such as a join with USING, in advance. */
+  async #execute(at: number, how: 'run' | 'stream'): Promise<DuckDBResult> {
+    for (;;) {
+      // Preparing a statement uses it up, even if that fails.
+      const statements = await this.#database.connection.extractStatements(this.#options.sql)
+      let prepared: DuckDBPreparedStatement | undefined
+      try {
+        prepared = await statements.prepare(at)
+        return await prepared[how]()
+      } catch (error) {
+        const name = MISSING_TABLE.exec(messageOf(error))?.[1]
+        if (name === undefined) rethrow(prepared ? EXIT.failure : EXIT.usage)(error)
+        else if (!(await this.#add(name))) {
+          const message = `topic ${name} does not exist, or you may not describe it`
+          throw new UserError(message, EXIT.notFound, { cause: error })
+        }
+      } finally {
+        prepared?.destroySync()
+      }
+    }
+  }
+
+  /** Resolves to false if the name is not that of a further topic. */
+  async #add(name: string): Promise<boolean> {
+    const key = name.toLowerCase()
+    const similar = [...this.#ends.keys()].filter((one) => one.toLowerCase() === key)
+    const spelled = similar.filter((one) => this.#options.sql.includes(one))
+    if (similar.length > 1 && spelled.length !== 1) {
+      const message = `SQL ignores case, so a query must name exactly one of ${similar.join(', ')}`
+      throw new UserError(message, EXIT.usage)
+    }
+    const topic = spelled[0] ?? similar[0]
+    if (topic === undefined || this.#tables.has(key)) return false
+    const table = new TopicTable({
+      topic,
+      prefix: join(this.#database.directory, `topic-${this.#tables.size}-`),
+      decoder: await this.#options.decoderOf(topic),
+      isLatest: this.#options.latest.includes(topic),
+    })
+    this.#tables.set(key, table)
+    await this.#update(table)
+    return true
+  }
+
+  async #update(table: TopicTable): Promise<void> {
+    const ends = await this.#ends.get(table.topic)
+    if (ends === undefined) throw new UserError(`topic ${table.topic} was deleted`, EXIT.notFound)
+    const range = table.isLatest ? ALL_TIME : this.#range
+    await readTopic(this.#cluster, table, ends, { ...range, untilMs: this.#keptUntilMs(range) })
+    table.dropBefore(range.sinceMs)
+    await this.#database.connection.run(table.view(range.sinceMs, range.untilMs))
+  }
+
+  /** The end of a watch's range can advance, so it keeps the later records too. */
+  #keptUntilMs({ untilMs }: TimeRange): number {
+    return this.#options.isRepeated ? Number.POSITIVE_INFINITY : untilMs
+  }
+}
+
+/** DuckDB's errors are plain Errors, whose messages quote the SQL. */
+const rethrow =
+  (exitCode: number) =>
+  (cause: unknown): never => {
+    if (cause instanceof UserError) throw cause
+    const message = messageOf(cause).replace(/^Failed to extract statements: /, '')
+    throw new UserError(message, exitCode, { cause })
+  }

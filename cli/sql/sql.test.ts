@@ -1,0 +1,251 @@
+/** Runs `odradek sql` as a child process, and compares its results with direct computations. */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { SimRandom } from '../../base/sim/random.ts'
+import { until } from '../../base/testing/until.ts'
+import { bytes, type Client, connect, topic } from '../../libraries/client/client.ts'
+import { parseJson, scaledBy } from '../../libraries/schemas/json-text.ts'
+import { avro, protobuf, schemaRegistry } from '../../libraries/schemas/schemas.ts'
+import { PROGRAM } from '../../node/version.ts'
+import { startCluster, type TestCluster } from '../../testing/start-cluster.ts'
+import { PACKAGE_ROOT } from '../deploy/package-copy.ts'
+import { DUCKDB_PACKAGE, DUCKDB_VERSION } from './duckdb.ts'
+
+interface Sent {
+  key?: string | Buffer
+  value: string | Buffer | null
+  timestampMs?: number
+  partition?: number
+  headers?: Record<string, string>
+}
+
+describe('cli/sql', () => {
+  let cluster: TestCluster
+  let client: Client
+  let folder: string
+  before(async () => {
+    cluster = await startCluster({ nodes: 1, schemaRegistry: true })
+    client = await connect({ brokers: cluster.brokers, handleSignals: false, log: () => {} })
+    folder = mkdtempSync(join(tmpdir(), 'odradek-test-'))
+  })
+  after(async () => {
+    await client.close()
+    await cluster.stop()
+    rmSync(folder, { recursive: true })
+  })
+
+  const raw = (name: string) => topic(name, { key: bytes, value: bytes })
+  async function fill(name: string, records: Sent[]) {
+    const configs = { 'retention.ms': -1 }
+    await client.admin.createTopics([name], { partitions: 2, ifNotExists: true, configs })
+    const binary = (one?: string | Buffer | null) => (one == null ? null : Buffer.from(one))
+    await client.send(
+      raw(name),
+      records.map((one) => ({
+        partition: 0,
+        ...one,
+        key: binary(one.key),
+        value: binary(one.value),
+      })),
+    )
+  }
+  function start(...words: string[]) {
+    const shared = ['-b', cluster.bootstrap, '--registry', cluster.schemaRegistryUrl]
+    const env = { ...process.env, TMPDIR: folder, TZ: 'Asia/Kolkata' }
+    const child = spawn(process.execPath, [fileURLToPath(PROGRAM), ...words, ...shared], { env })
+    const output = { out: '', err: '' }
+    child.stdout.setEncoding('utf8').on('data', (text) => (output.out += text))
+    child.stderr.setEncoding('utf8').on('data', (text) => (output.err += text))
+    return { child, output, done: once(child, 'close').then(([code]) => ({ code, ...output })) }
+  }
+  const run = (...words: string[]) => start('sql', ...words).done
+  async function rows(...words: string[]) {
+    const { code, out, err } = await run('-o', 'json', ...words)
+    assert.equal(code, 0, err)
+    return JSON.parse(out)
+  }
+
+  it('installs the version of DuckDB that it is tested with', () => {
+    const { devDependencies } = JSON.parse(readFileSync(join(PACKAGE_ROOT, 'package.json'), 'utf8'))
+    assert.equal(devDependencies[DUCKDB_PACKAGE], DUCKDB_VERSION)
+  })
+
+  it('infers types from all records, and reports those that do not fit', async () => {
+    const early = Array.from({ length: 3000 }, (_, at) => ({ value: `{"n":${at % 2}}` }))
+    const late = ['{"n":0.25,"tags":["a"],\n"geo":{"x":1}}', '{"n":"many"}', 'no JSON', null]
+    await fill('drift', [...early, ...late.map((value) => ({ value }))])
+    const query =
+      'select sum(n) n, max(tags) t, max(geo.x) x, count(*) c, count(_value) v from drift'
+    const { out, err } = await run('-o', 'ndjson', query)
+    assert.equal(out, '{"n":1500.25,"t":["a"],"x":1,"c":3004,"v":3003}\n')
+    assert.match(err, /1 value of n not of type number.*\n.*1 record whose value .* offset 3002/)
+  })
+
+  it('keeps generated numbers exact', async () => {
+    const seed = 81
+    const random = new SimRandom(seed)
+    const digits = (most: number) =>
+      Array.from({ length: 1 + random.below(most) }, () => 1 + random.below(9)).join('')
+    const shapes = [
+      [18, 0],
+      [30, 0],
+      [6, 2],
+      [6, 9],
+      [12, 6],
+      [1, 14],
+      [15, 20],
+      [45, 5],
+    ] as const
+    const records = Array.from({ length: 300 }, () =>
+      shapes.map(([whole, scale]) => {
+        return `${random.pick(['', '-'])}${digits(whole)}${scale > 0 ? `.${digits(scale)}` : ''}`
+      }),
+    )
+    // Each column has a record of its own, so that a long number does not help a short one.
+    const values = records.flatMap((row) =>
+      row.map((text, at) => ({ value: `{"c${at}":${text}}` })),
+    )
+    await fill('numbers', values)
+    const { out, err } = await run(
+      '-o',
+      'ndjson',
+      "select columns('^c') from numbers order by _offset",
+    )
+    assert.equal(err, '')
+    const found = out
+      .trim()
+      .split('\n')
+      .map((line, at) => {
+        return String((parseJson(line) as Record<string, unknown>)[`c${at % shapes.length}`])
+      })
+    const exact = (text: string) => scaledBy(text, 20)
+    assert.deepEqual(found.map(exact), records.flat().map(exact), `seed ${seed}`)
+  })
+
+  it('treats any name and value as text', async () => {
+    const names = ['a"; drop view t; --', "it's", 'ID', 'id', '_key', 'a/b~', '\x1b[2J', 'x.y']
+    const texts = ['\x1b[31m', 'a\nb\r\x1f', '"', "'", '\\', '😀', '', '\u202e']
+    const value = JSON.stringify(Object.fromEntries(names.map((name, at) => [name, texts[at]])))
+    const key = Buffer.from([0, 0xff, 0x5c])
+    await fill('odd.names', [{ key, value, headers: { h: 'one\ntwo' }, timestampMs: 1500 }])
+    await fill('odd.names', [{ value: '{"id":"\\ud800","":1,"\\u0000":2,"ID":"x"}', partition: 1 }])
+    const query = 'select * replace (hex(_key::blob) as _key) from "odd.names" order by _partition'
+    const [first, second] = await rows(query)
+    assert.deepEqual(
+      Object.values(first)
+        .filter((one) => one !== null)
+        .slice(0, names.length),
+      texts,
+    )
+    assert.deepEqual(
+      [first._key, first._headers, first._value],
+      ['00FF5C', { h: 'one\ntwo' }, value],
+    )
+    assert.deepEqual([first._time, second.id_, second._], ['1970-01-01 00:00:01.5+00', '\ufffd', 1])
+    assert.doesNotMatch((await run(query)).out, /[^\P{Cc}\n]|\u202e/u)
+  })
+
+  it('gives the types of registered schemas, also across versions', async () => {
+    const registry = schemaRegistry({ url: cluster.schemaRegistryUrl })
+    const fields = [
+      { name: 'price', type: { type: 'bytes', logicalType: 'decimal', precision: 24, scale: 2 } },
+      { name: 'at', type: { type: 'long', logicalType: 'timestamp-millis' } },
+      { name: 'blobs', type: { type: 'map', values: 'bytes' } },
+    ]
+    const price = '1234567890123456789012.34'
+    const paid = { price, at: new Date(1000), blobs: { a: Buffer.from([0, 0x5c]) } }
+    for (const more of [[], [{ name: 'note', type: ['null', 'long'], default: null }]]) {
+      const schema = { type: 'record', name: 'Paid', fields: [...fields, ...more] }
+      const value = await avro(registry, { subject: 'paid-value', schema, register: true })
+      await client.send(topic('paid', { value }), { value: paid, partition: 0 })
+    }
+    const query = `select price::varchar p, epoch_ms("at") t,
+      hex(blobs['a']) b, typeof(note) n from paid`
+    const row = { p: price, t: 1000, b: '005C', n: 'BIGINT' }
+    assert.deepEqual(await rows(query), [row, row])
+
+    const schema =
+      'syntax = "proto3"; message V { uint64 user_id = 1; repeated sint32 n = 2; bool b = 3; }'
+    const value = await protobuf(registry, { subject: 'views-value', schema, register: true })
+    await client.send(topic('views', { value }), { value: { user_id: 2n ** 64n - 1n, n: [-1] } })
+    const { out } = await run('-o', 'csv', 'select user_id, n, b from views')
+    assert.equal(out, 'user_id,n,b\n18446744073709551615,[-1],false\n')
+  })
+
+  it('joins with the newest record of each key, and selects a range of time', async () => {
+    const customer = (key: string, name: string | null, timestampMs: number, partition = 0) => {
+      return { key, value: name && `{"name":"${name}","id":"${key}"}`, timestampMs, partition }
+    }
+    await fill('customers', [
+      ...[customer('a', 'old', 9), customer('a', 'Ann', 1), customer('b', 'Bob', 1)],
+      ...[customer('b', null, 2), customer('c', 'Cy', 5, 1), customer('c', 'old', 4)],
+    ])
+    const times = [1000, 2000, 1999, 3000, 2999, 2500]
+    await fill(
+      'orders',
+      times.map((timestampMs, at) => ({
+        timestampMs,
+        value: `{"id":"${'aaaabc'[at]}","n":${at}}`,
+      })),
+    )
+    const range = ['--since', '1970-01-01T00:00:02Z', '--until', '1970-01-01T00:00:03Z']
+    const query =
+      'select name, sum(n) n from Orders join customers using (id) group by all order by 1'
+    assert.deepEqual(await rows('--latest', 'customers', ...range, query), [
+      { name: 'Ann', n: 1 },
+      { name: 'Cy', n: 5 },
+    ])
+    const [pivoted] = await rows('pivot (select id, n from orders) on id using sum(n)')
+    assert.deepEqual(pivoted, { a: 6, b: 4, c: 5 })
+    const { out } = await start('consume', 'orders', ...range).done
+    assert.deepEqual(out.match(/\d/g), ['1', '4', '5'])
+  })
+
+  it('reads only committed records, writes Parquet, and creates nothing', async () => {
+    await fill('ledger', [{ value: '{"n":1}' }])
+    const producer = client.transactional('clerk')
+    const send = (n: number, end: () => Promise<unknown>) =>
+      producer.transaction(async (tx) => {
+        await tx.send(raw('ledger'), { value: Buffer.from(`{"n":${n}}`), partition: 0 })
+        await end()
+      })
+    await send(2, async () => {})
+    await assert.rejects(send(4, () => Promise.reject(new Error('abort'))))
+    const file = join(folder, 'ledger.parquet')
+    await send(8, () => rows(`copy (from ledger) to '${file}'`))
+    assert.deepEqual(await rows(`select sum(n) n from '${file}'`), [{ n: 3 }])
+    rmSync(file)
+    assert.equal((await run('from missing')).code, 4)
+    assert.ok(!(await client.admin.listTopics()).includes('missing'))
+    assert.deepEqual(await client.admin.listGroups(), [])
+  })
+
+  it('fails if an error occurs after the first rows', async () => {
+    const query =
+      "select case when i = 900000 then error('late') else i end from range(1000000) r(i)"
+    const { code, err } = await run('-o', 'csv', query)
+    assert.deepEqual([code, /late/.test(err)], [1, true])
+  })
+
+  it('watches records enter and leave the range, and cleans up after Ctrl-C', async () => {
+    await fill('live', [{ value: '{"n":1}', timestampMs: Date.now() + 3_600_000 - 60_000 }])
+    const words = ['sql', '--since', '1s', '--watch', '100ms', '-o', 'ndjson']
+    const { child, output, done } = start(...words, 'select sum(n) n from live')
+    try {
+      await until('the first result', () => output.out.endsWith('{"n":1}\n'))
+      await fill('live', [{ value: '{"n":0.5}', timestampMs: Date.now() + 2000 }])
+      await until('the second record enters', () => output.out.includes('{"n":1.5}\n'))
+      await until('the second record leaves', () => output.out.endsWith('{"n":1.0}\n'))
+      assert.equal(readdirSync(folder).length, 1)
+    } finally {
+      child.kill('SIGINT')
+    }
+    await done
+    assert.deepEqual(readdirSync(folder), [])
+  })
+})

@@ -1,0 +1,117 @@
+/** odradek sql QUERY: runs SQL over topics, with DuckDB in this process. */
+import type { Command } from 'commander'
+import { UserError } from '../../base/errors.ts'
+import type { Cluster } from '../../libraries/client/cluster.ts'
+import { Catalog } from '../../libraries/schemas/catalog.ts'
+import type { MapEntries } from '../../libraries/schemas/schema.ts'
+import { TopicJson } from '../../libraries/schemas/topic-json.ts'
+import {
+  mapEntriesOption,
+  type RegistryOptions,
+  registryOption,
+  withRegistry,
+} from '../client/registry.ts'
+import {
+  addressesOf,
+  EXIT,
+  type SharedOptions,
+  withCluster,
+  withSharedOptions,
+} from '../client/session.ts'
+import {
+  checkedRange,
+  parseDuration,
+  sinceOption,
+  type TimeOptions,
+  timeRangeOf,
+  untilOption,
+} from '../client/time-range.ts'
+import { escaped, formatOf, printStatus } from '../output.ts'
+import { openDatabase } from './duckdb.ts'
+import { Query } from './query.ts'
+import { RecordDecoder } from './record-decoder.ts'
+
+interface SqlOptions extends SharedOptions, RegistryOptions, TimeOptions {
+  readonly latest?: readonly string[]
+  readonly watch?: string
+  readonly mapEntries?: MapEntries
+}
+
+const WATCH_MS = { least: 100, most: 86_400_000 }
+const CLEAR_SCREEN = '\x1b[H\x1b[J'
+const LOOPBACK = /^(localhost|127\.[\d.]+|\[::1\]):/
+
+export function addSqlCommand(program: Command): void {
+  const command = program.command('sql <query>').description('Run an SQL query over topics')
+  withSharedOptions(command, 'text, json, yaml, ndjson or csv')
+    .addOption(sinceOption())
+    .addOption(untilOption())
+    .option(
+      '--latest <topic>',
+      'Use only the newest record of each key, from the whole topic (can be repeated)',
+      (topic: string, earlier: string[] = []) => [...earlier, topic],
+    )
+    .option(
+      '--watch <interval>',
+      'Read new records and repeat the query at this interval, such as 2s',
+    )
+    .addOption(mapEntriesOption(''))
+    .addOption(registryOption())
+    .action(async (sql: string, options: SqlOptions) => {
+      const hasRegistry = command.getOptionValueSource('registry') !== 'default'
+      await withCluster({ ...options, output: 'text' }, (cluster) =>
+        runSql(cluster, sql, options, hasRegistry),
+      )
+    })
+}
+
+async function runSql(cluster: Cluster, sql: string, options: SqlOptions, hasRegistry: boolean) {
+  const { clock } = cluster
+  const format = options.output === 'csv' ? 'csv' : formatOf(options.output)
+  const everyMs = options.watch === undefined ? undefined : intervalOf(options.watch)
+  checkedRange(options, clock.nowMs())
+  if (/^[\s;]*$/.test(sql)) throw new UserError('the query is empty', EXIT.usage)
+  const query = new Query(cluster, await openDatabase(), {
+    sql,
+    format,
+    latest: options.latest ?? [],
+    isRepeated: everyMs !== undefined,
+    decoderOf: (topic) => decoderOf(topic, options, hasRegistry),
+  })
+  const isRedrawn = everyMs !== undefined && process.stdout.isTTY
+  let shown: readonly string[] = []
+  for (;;) {
+    const startMs = clock.monotonicMs()
+    let isOpen: boolean
+    try {
+      isOpen = await query.run(timeRangeOf(options, clock.nowMs()), isRedrawn ? CLEAR_SCREEN : '')
+    } finally {
+      // A warning often explains an error, such as a missing column.
+      const warnings = query.warnings()
+      for (const line of warnings)
+        if (isRedrawn || !shown.includes(line)) printStatus(escaped(line))
+      shown = warnings
+    }
+    if (!isOpen || everyMs === undefined) return
+    await cluster.pause(Math.max(0, startMs + everyMs - clock.monotonicMs()))
+  }
+}
+
+function intervalOf(text: string): number {
+  const everyMs = parseDuration(text)
+  if (everyMs >= WATCH_MS.least && everyMs <= WATCH_MS.most) return everyMs
+  throw new UserError(`--watch must be a duration from 100ms to 1d, not '${text}'`, EXIT.usage)
+}
+
+/** The default registry is local, so its IDs mean nothing for the records of a remote cluster. */
+async function decoderOf(topic: string, options: SqlOptions, isRequired: boolean) {
+  if (!isRequired && !addressesOf(options.bootstrap).every((one) => LOOPBACK.test(one))) {
+    return new RecordDecoder(undefined)
+  }
+  return withRegistry(options.registry, async (client) => {
+    const catalog = new Catalog(client)
+    const key = new TopicJson(catalog, topic, 'key', options.mapEntries)
+    const value = new TopicJson(catalog, topic, 'value', options.mapEntries)
+    return new RecordDecoder({ key, value, isRequired })
+  })
+}

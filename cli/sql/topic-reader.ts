@@ -1,0 +1,110 @@
+/**
+ * Reads the committed records of a topic into its table, up to offsets that are fixed in advance.
+ */
+
+import { UserError } from '../../base/errors.ts'
+import { lookUpOffsets } from '../../libraries/client/admin/offset-lookup.ts'
+import { remoteRequests } from '../../libraries/client/admin/requests.ts'
+import type { Cluster } from '../../libraries/client/cluster.ts'
+import { Fetcher } from '../../libraries/client/fetcher.ts'
+import { counted } from '../../node/diagnosis/units.ts'
+import { isWithin, type TimeRange } from '../client/time-range.ts'
+import { printStatus } from '../output.ts'
+import type { TopicTable } from './topic-table.ts'
+
+const POLL_BYTES = 8 * 1024 * 1024
+const PROGRESS_AFTER_MS = 2000
+/** A log file gets a line less often than a terminal is updated. */
+const PROGRESS_EVERY_MS = { terminal: 200, other: 10_000 }
+
+/** An offset for each partition. */
+export type Offsets = ReadonlyMap<number, number>
+
+export async function endsOf(cluster: Cluster, topic: string): Promise<Offsets> {
+  const requests = remoteRequests(cluster)
+  const partitions = [...(await requests.retried(() => requests.leaders(topic))).keys()]
+  return lookUpOffsets(requests, { topic, partitions, at: 'latest', isReadCommitted: true })
+}
+
+/** Timestamps can be out of order, so only the start of the range shortens the read. */
+export async function readTopic(
+  cluster: Cluster,
+  table: TopicTable,
+  ends: Offsets,
+  range: TimeRange,
+): Promise<void> {
+  const { topic, positions } = table
+  const partitions = [...ends.keys()].filter((partition) => !positions.has(partition))
+  const at = range.sinceMs > 0 ? range.sinceMs : 'earliest'
+  const starts = await lookUpOffsets(remoteRequests(cluster), { topic, partitions, at })
+  for (const [partition, offset] of starts) {
+    positions.set(partition, offset < 0 ? ends.get(partition)! : offset)
+  }
+  const unread = () => [...positions].filter(([one, offset]) => offset < (ends.get(one) ?? 0))
+  const left = () => unread().reduce((sum, [one, offset]) => sum + ends.get(one)! - offset, 0)
+  const progress = new Progress(cluster, topic, left())
+  const fetcher = fetcherOf(cluster)
+  try {
+    for (let pending = unread(); pending.length > 0; pending = unread()) {
+      await fetcher.assign(pending.map(([partition, offset]) => ({ topic, partition, offset })))
+      const records = await fetcher.poll()
+      await table.append(
+        records.filter((one) => one.offset < ends.get(one.partition)! && isWithin(range, one)),
+      )
+      for (const { partition, offset } of fetcher.positions()) {
+        positions.set(partition, Math.min(offset, ends.get(partition)!))
+      }
+      progress.update(left())
+    }
+  } finally {
+    progress.end()
+  }
+}
+
+function fetcherOf(cluster: Cluster): Fetcher {
+  return new Fetcher(cluster, {
+    startAt: 'earliest',
+    isolation: 'committed',
+    pollBytes: POLL_BYTES,
+    onStalled(error) {
+      throw error
+    },
+    onReset({ topic, partition, fromOffset, toOffset }) {
+      const place = `${topic}-${partition}`
+      if (toOffset < fromOffset) throw new UserError(`${place} was truncated or created again`)
+      printStatus(
+        `warning: offsets ${fromOffset} to ${toOffset - 1} of ${place} were deleted meanwhile`,
+      )
+    },
+  })
+}
+
+class Progress {
+  readonly #cluster: Cluster
+  readonly #topic: string
+  readonly #total: number
+  #nextMs: number
+  #isShown = false
+
+  constructor(cluster: Cluster, topic: string, total: number) {
+    this.#cluster = cluster
+    this.#topic = topic
+    this.#total = total
+    this.#nextMs = cluster.clock.monotonicMs() + PROGRESS_AFTER_MS
+  }
+
+  update(left: number): void {
+    const nowMs = this.#cluster.clock.monotonicMs()
+    if (nowMs < this.#nextMs) return
+    const { isTTY } = process.stderr
+    this.#nextMs = nowMs + PROGRESS_EVERY_MS[isTTY ? 'terminal' : 'other']
+    const percent = Math.floor((100 * (this.#total - left)) / this.#total)
+    const line = `reading ${this.#topic}: ${percent}% of ${counted(this.#total, 'offset')}`
+    process.stderr.write(isTTY ? `\r${line}\x1b[K` : `${line}\n`)
+    this.#isShown = isTTY
+  }
+
+  end(): void {
+    if (this.#isShown) process.stderr.write('\r\x1b[K')
+  }
+}
