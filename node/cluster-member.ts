@@ -73,6 +73,8 @@ export interface ClusterMemberDeps {
 }
 
 const SUCCESSOR_POLL_MS = 50
+/** Keeps a disk that responds now and then from disconnecting the clients again and again. */
+const STALE_FOR_MS = 5000
 /** A quorum that has had no leader for this long has most likely lost its majority. */
 const WITHOUT_CONTROLLER_MS = 3000
 
@@ -94,6 +96,7 @@ export class ClusterMember {
   /** The client listeners. Set before the session starts. */
   endpoints: readonly Endpoint[] = []
   readonly #deps: ClusterMemberDeps
+  #staleAtMs = Number.NEGATIVE_INFINITY
   /** Undefined unless `secrets.key.file` is set. */
   readonly vault: (() => Vault) | undefined
   #partitions: Partitions | undefined
@@ -298,12 +301,14 @@ export class ClusterMember {
 
   /**
    * Whether a hung disk keeps this node from following the metadata. It would then name itself as
-   * the leader of partitions that have moved, and leave their writes waiting.
+   * the leader of partitions that have moved, and leave their writes waiting. Only a demotion shows
+   * that the other nodes can serve its clients better.
    */
   #isStale(): boolean {
-    return (
-      this.meter.hasHungDisk && this.session.lease.untilMs < this.#deps.world.clock.monotonicMs()
-    )
+    const { session, meter } = this
+    const nowMs = this.#deps.world.clock.monotonicMs()
+    if (meter.hasHungDisk && session.lease.untilMs < nowMs) this.#staleAtMs = nowMs
+    return session.isDemoted && nowMs - this.#staleAtMs < STALE_FOR_MS
   }
 
   #createQuorum(): RaftQuorum {

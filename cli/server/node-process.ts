@@ -16,9 +16,11 @@ import { DrainToken } from '../../http/server/drain-token.ts'
 import { protectsDrain } from '../../http/server/exposure.ts'
 import type { HttpServer } from '../../http/server/server.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
+import { HANG_MS } from '../../kafka/metadata/brokers/slowness.ts'
 import { Node } from '../../node/node.ts'
 import { openFilesFinding, systemText } from '../commands/support/doctor-checks.ts'
 import { printStatus } from '../output.ts'
+import { watchForBlocking } from './block-watch.ts'
 import { devChannel } from './dev-channel.ts'
 import { listenForHttp, listenForRegistry, warnOfAnonymousAccess } from './http-listeners.ts'
 import { withOwner } from './resource-holder.ts'
@@ -40,6 +42,7 @@ export interface ReadyNode {
 
 const CONSOLE_ENDS = ['SIGHUP', 'SIGBREAK'] as const
 const READY_POLL_MS = 10
+const CLUSTER_POLL_MS = 1000
 /** An operation of a directory store that is merely slow gets this long to end. */
 const HUNG_WAIT_MS = 2000
 
@@ -103,8 +106,40 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   })
   notice.ready()
   tellWhenReady(node)
+  watchOnceInCluster(node, logger)
   stopOnSignals(node, notice, admin, metrics)
   signals.close()
+}
+
+/** A single node does without the thread, because its clients have nowhere else to go. */
+function watchOnceInCluster(node: Node, logger: Logger): void {
+  const { settings, member, quorum, endpoints } = node
+  const peerPort = settings.controllerListener?.port
+  if (peerPort === undefined || settings.clientListeners.length === 0) return
+  if (quorum.image.brokers.size < 2 || member.settings().number('broker.slow.threshold.ms') === 0) {
+    setTimeout(watchOnceInCluster, CLUSTER_POLL_MS, node, logger).unref()
+    return
+  }
+  watchForBlocking({
+    peerPort,
+    // An advertised port differs from the bound one behind a proxy, and a configured one may be 0.
+    clientPorts: [...settings.clientListeners, ...endpoints]
+      .map(({ port }) => port)
+      .filter((port) => port !== peerPort),
+    blockedMs: HANG_MS,
+    onDisconnected(count) {
+      logger.warn('Disconnected the clients while this process was blocked, probably by a disk', {
+        event: 'node.blocked',
+        clients: count,
+      })
+    },
+    onError(error) {
+      logger.warn('A hung file system will not disconnect the clients of this node', {
+        event: 'node.block_watch_failed',
+        error: error.message,
+      })
+    },
+  })
 }
 
 function tellWhenReady(node: Node): void {

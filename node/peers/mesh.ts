@@ -10,6 +10,7 @@ import type { Logger } from '../../base/logger.ts'
 import type { Rpc, RpcPeer, RpcServer } from '../../base/rpc.ts'
 import type { VoterAddress } from '../../kafka/config/listeners.ts'
 import type { Controller } from '../../kafka/metadata/controller/controller.ts'
+import { demotedNodes } from '../../kafka/metadata/image/demoted-nodes.ts'
 import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
 import type { MetadataQuorum } from '../../kafka/metadata/quorum/quorum.ts'
 import { historyOf } from '../../kafka/metadata/quorum/rival-recoveries.ts'
@@ -184,6 +185,7 @@ export class Mesh {
       controller,
       isConfirmed: (canWait) => this.#confirmed(canWait),
       metadataOffset: () => quorum.nextOffset - 1,
+      isDemoted: (nodeId) => demotedNodes(quorum.image).has(nodeId),
       time: this.time,
       reasonToFence: (nodeId) => {
         this.peers.heard(nodeId, false)

@@ -28,6 +28,7 @@ export interface SessionServiceDeps {
   isConfirmed(canWait: boolean): Promise<boolean>
   /** The last offset of the local metadata log, committed or not. */
   metadataOffset(): number
+  isDemoted?(nodeId: number): boolean
   readonly time: ClusterTime
   /**
    * Called for each heartbeat. Returns a reason to keep the broker fenced if other nodes cannot
@@ -84,6 +85,7 @@ export class SessionService {
         ...heartbeatResponseOf(sequence, response, metadataOffset),
         clusterTimeMs,
         fencedBecause,
+        isDemoted: this.#deps.isDemoted?.(remote.nodeId) ?? false,
       }
     } catch (error) {
       const isMoved = error instanceof NotLeaderError
@@ -157,6 +159,7 @@ export function heartbeatResponseOf(
     isCaughtUp,
     isFenced,
     shouldShutDown,
+    isDemoted: false,
     metadataOffset,
     clusterTimeMs,
     fencedBecause: '',

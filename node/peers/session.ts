@@ -87,6 +87,8 @@ const PAUSE_THRESHOLD_MS = 1000
 export class BrokerSession {
   brokerEpoch = -1
   isFenced = true
+  /** As another node has last reported it as the controller. */
+  isDemoted = false
   readonly lease: Lease
   readonly #deps: BrokerSessionDeps
   readonly #waiters = new Set<() => void>()
@@ -360,6 +362,7 @@ export class BrokerSession {
       return
     }
     if (errorCode !== NONE) return
+    this.isDemoted = answer.isDemoted
     if (!isOwn) this.#deps.time.onControllerTime(answer.clusterTimeMs)
     if (isFenced) this.lease.end()
     else {

@@ -191,6 +191,7 @@ export interface HeartbeatResult {
   readonly metadataOffset: number
   readonly clusterTimeMs: number
   readonly fencedBecause: string
+  readonly isDemoted: boolean
 }
 
 export interface ForwardRequest {

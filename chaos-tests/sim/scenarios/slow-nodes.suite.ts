@@ -75,7 +75,7 @@ describe('chaos-tests/sim/scenarios/slow-nodes', () => {
     await day.runFor(6000)
     await assert.rejects(day.ask(day.produceAt(node, -1)), { name: 'ClientError' })
     repair()
-    await day.until('it accepts clients', () => countOf(day, 'node.clients_resumed') === 1, 3000)
+    await day.until('it accepts clients', () => countOf(day, 'node.clients_resumed') === 1, 8000)
   })
 
   scenario('demotes one end of a single slow link', async (day) => {
@@ -103,6 +103,7 @@ describe('chaos-tests/sim/scenarios/slow-nodes', () => {
       for (const repair of repairs) repair()
       await day.runFor(12_000)
       assert.equal(countOf(day, 'controller.broker_demoted'), 0)
+      assert.equal(countOf(day, 'node.clients_suspended'), 0)
     })
   }
 

@@ -47,7 +47,7 @@ interface Report {
 /** An older report says nothing about the present. */
 const REPORT_AGE_MS = 5000
 /** A demoted node that has been silent for this long is down, and no longer merely slow. */
-const SILENCE_MS = 60_000
+const SILENCE_MS = 900_000
 /** The first probation. It doubles whenever the node is demoted again within RELAPSE_MS. */
 const PROBATION_MS = 20_000
 const PROBATION_MS_MAX = 640_000
@@ -163,9 +163,11 @@ export class SlowNodes {
       const delayMs = reports.has(id) ? comparison.ailmentMs(id) : Number.POSITIVE_INFINITY
       if (delayMs > 0 || !this.#unwellAtMs.has(id)) this.#unwellAtMs.set(id, nowMs)
       const isWell = nowMs - this.#unwellAtMs.get(id)! >= demotion.probationMs
-      if (isWell || this.#isDown(image.brokers.get(id)!)) continue
+      const broker = image.brokers.get(id)!
+      if (isWell || this.#isDown(broker)) continue
       wanted.set(id, demotion)
-      ailments.push({ id, delayMs })
+      // A node that is fenced and silent does no harm, so it gives way to one that does.
+      ailments.push({ id, delayMs: broker.isFenced && !reports.has(id) ? 0 : delayMs })
     }
     const slow = comparison.slowest()
     if (slow === undefined) return wanted
