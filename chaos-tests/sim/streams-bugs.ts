@@ -10,7 +10,7 @@ export const STREAMS_BUGS = [
     id: 'streams-follow-outlier',
     name: 'an outlier moves the clock of its partition',
     file: 'libraries/streams/time/partition-clock.js',
-    mutation: never,
+    mutation: always,
     test: STREAMS,
   },
   {

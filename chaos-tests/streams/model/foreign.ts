@@ -86,26 +86,39 @@ function build(t: Builder, { form, key, row, isRepartitioned }: Release): unknow
   }
   const tableOf = <V>(name: string, from: ReturnType<typeof topic<Key, V>>): Table<Key, V> => {
     if (!isRepartitioned) return t.table(name, from)
-    const copy = { ...from, name: `${from.name}-copy` }
-    t.table(`${name}-written`, from)
-      .updates()
-      .to(copy as never, inOrder)
-    return t.table(name, copy)
+    return t.table(`${name}-copied`, { ...from, name: `${from.name}-copy` })
   }
+  const named = (name: string) => (isRepartitioned ? `${name}-2` : name)
   let rows = tableOf('rows', people)
   if (form === 'join' || form === 'joinBy') {
     const left = tableOf('orders', orders)
     const joined =
-      form === 'join' ? left.leftJoin('j', rows, found) : left.leftJoinBy('j', rows, inOrder, found)
+      form === 'join'
+        ? left.leftJoin(named('j'), rows, found)
+        : left.leftJoinBy(named('j'), rows, inOrder, found)
     return joined.updates().to(out, idOf)
   }
-  if (form === 'filter') rows = rows.filter('some', () => true)
-  if (form === 'expire') rows = rows.expire('live', '1d')
+  if (form === 'filter') rows = rows.filter(named('some'), () => true)
+  if (form === 'expire') rows = rows.expire(named('live'), '1d')
   const stream = t.stream(orders)
   const isKeyed = form === 'keyBy' || isRepartitioned
   return (isKeyed ? stream.keyBy('by-key', inOrder, key) : stream)
     .leftLookup(rows, found)
     .to(out, idOf)
+}
+
+/** Runs the second application that the error recommends, and returns the records of the copy. */
+async function copied(key: Codec<Key>, write: (d: Driver) => Promise<void>, name: string) {
+  const copy = topic(`${name}-copy`, { key, value: bytes })
+  const d = driver(
+    app('copier', (t) => {
+      t.table('rows', topic(name, { key, value: bytes }))
+        .updates({ every: 'record' })
+        .to(copy, inOrder)
+    }),
+  )
+  await write(d)
+  return d.read(copy).map((row) => ({ copy, ...row }))
 }
 
 /** Returns whether the program had to be repartitioned. */
@@ -130,16 +143,21 @@ export async function playForeign(seed: number): Promise<boolean> {
     }
   }
   const run = async (isRepartitioned: boolean) => {
-    const releaseOf = (row: Codec<Row>) =>
-      app('shop', (t) => build(t, { form, key, row, isRepartitioned }))
+    const releaseOf = (row: Codec<Row>, isRemedied = isRepartitioned) =>
+      app('shop', (t) => build(t, { form, key, row, isRepartitioned: isRemedied }))
     const after = only<Row>('name', 'tier')
-    // What a program has itself written, to its state or to a copy, has the schema of its release.
-    const isOwn = isRepartitioned || form === 'handler'
-    const d = driver(releaseOf(isOwn ? after : only<Row>('name')), {
-      partitions,
-    })
-    await write(d, 'people')
-    await write(await d.upgrade(releaseOf(after)), 'orders')
+    // What a handler has put in its state has the schema of its release.
+    const before = form === 'handler' ? after : only<Row>('name')
+    const d = driver(releaseOf(before, false), { partitions })
+    const fill = async (name: 'people' | 'orders') => {
+      await write(d, name)
+      const rows = isRepartitioned ? await copied(key, (other) => write(other, name), name) : []
+      for (const row of rows) await d.send(row.copy, row.key, row.value)
+    }
+    await d.upgrade(releaseOf(before))
+    await fill('people')
+    await d.upgrade(releaseOf(after))
+    await fill('orders')
     const results = new Map(d.read(out).map(({ key, value }) => [key, value]))
     for (let id = 0; id < KEY_COUNT; id++) {
       assert.deepEqual(results.get(id), { name: `p${id}`, tier: id }, `${what} has another row`)

@@ -22,6 +22,8 @@ export interface Flow {
   defer(run: () => void): void
   /** Works like `defer`, but runs before all that the step passes to `defer`. */
   proceed(run: () => void): void
+  /** Returns the timestamp of a row for a result to take on, or 0 if it comes from an outlier. */
+  inherited(timestampMs: number | undefined): number
   /** Changes a map as part of the current step. Undefined deletes the key. */
   set<K, V>(map: Map<K, V>, key: K, value: V | undefined): void
   writerOf(topic: string, writer: Vertex): Push

@@ -113,7 +113,7 @@ export class Stream extends Vertex {
     this.take((key, value, timestampMs) => {
       const row = table.rowOf(key)
       const sum = add(row === undefined ? init() : row.value, value, key)
-      table.set(key, sum, Math.max(timestampMs, row?.timestampMs ?? 0))
+      table.set(key, sum, Math.max(timestampMs, this.flow.inherited(row?.timestampMs)))
     })
     return table
   }
@@ -406,7 +406,7 @@ export class Table extends Vertex {
         const row = sums.rowOf(group)
         let sum = before === undefined ? row?.value : call(fold.subtract, row?.value, before)
         if (after !== undefined) sum = fold.add(sum ?? fold.init(), after, group)
-        const atMs = Math.max(timestampMs, row?.timestampMs ?? 0)
+        const atMs = Math.max(timestampMs, flow.inherited(row?.timestampMs))
         flow.set(sums.#rows, idOf(group), { key: group, value: sum, timestampMs: atMs })
         sums.push(group, [row?.value, sum], atMs)
       }
@@ -460,7 +460,12 @@ export class Table extends Vertex {
       const row = other.rowOf(call(keyOf, after ?? before ?? null))
       const isRowRead =
         row !== undefined && (after !== undefined || (!isLeft && before !== undefined))
-      update(key, after, row?.value, Math.max(timestampMs, isRowRead ? row.timestampMs : 0))
+      update(
+        key,
+        after,
+        row?.value,
+        Math.max(timestampMs, isRowRead ? flow.inherited(row.timestampMs) : 0),
+      )
     })
     other.take((foreignKey, change, timestampMs) => {
       for (const [, { key, value }] of [...this.#rows].sort(([a], [b]) => byText(a, b))) {

@@ -48,17 +48,24 @@ interface Source {
 const JUMP_MS = 10_000
 
 /**
- * Whether at some point at least half of the witnesses have returned from a jump, before 32 have
- * confirmed it. A partition without a clock needs two more, as the witnesses may be the outliers.
+ * Returns the place of the first of a partition's remaining times. It is an outlier if at some
+ * point two witnesses, and at least half, have returned from its jump, before 32 have confirmed it.
+ * A partition without a clock needs two more than half, as the witnesses may be the outliers.
  */
-function isOutlier(clockMs: number, { timestampMs }: InputRecord, later: InputRecord[]): boolean {
-  if (timestampMs <= clockMs + JUMP_MS) return false
-  const witnesses = later.slice(0, 256).filter((one) => one.timestampMs >= clockMs - JUMP_MS)
-  return witnesses.some((_, at) => {
-    const first = witnesses.slice(0, at + 1)
-    const { length: confirming } = first.filter((one) => one.timestampMs >= timestampMs - JUMP_MS)
-    return confirming < 32 && first.length - confirming >= confirming + (clockMs === 0 ? 2 : 0)
-  })
+function placeOf(clockMs: number, [timeMs = 0, ...laterMs]: readonly number[]): number {
+  if (timeMs <= clockMs + JUMP_MS) return Math.max(clockMs, timeMs)
+  for (let count = 1; count <= Math.min(256, laterMs.length); count++) {
+    const witnesses = laterMs.slice(0, count).filter((ms) => ms >= clockMs - JUMP_MS)
+    const returning = witnesses.filter((ms) => ms < timeMs - JUMP_MS)
+    const confirmingCount = witnesses.length - returning.length
+    if (confirmingCount === 32) break
+    if (returning.length < Math.max(2, confirmingCount + (clockMs === 0 ? 2 : 0))) continue
+    // Witnesses that have made most of the jump show a real gap, as far as they have come.
+    const lowestMs = Math.min(...returning)
+    const isGap = lowestMs - clockMs > timeMs - lowestMs
+    return isGap ? placeOf(clockMs, laterMs.slice(laterMs.indexOf(lowestMs))) : clockMs
+  }
+  return timeMs
 }
 
 export class Interpreter implements Flow {
@@ -104,11 +111,10 @@ export class Interpreter implements Flow {
       const { topic, partition, key } = record
       const name = `${topic} ${this.#unordered.has(topic) ? key : partition}`
       const clockMs = reachedMs.get(name) ?? 0
-      const later = input.slice(at + 1).filter((one) => {
-        return one.topic === topic && one.partition === partition
-      })
-      const isIgnored = !this.#unordered.has(topic) && isOutlier(clockMs, record, later)
-      reachedMs.set(name, isIgnored ? clockMs : Math.max(record.timestampMs, clockMs))
+      const rest = this.#unordered.has(topic) ? [] : input.slice(at + 1)
+      const later = rest.filter((one) => one.topic === topic && one.partition === partition)
+      const timesMs = [record, ...later].map(({ timestampMs }) => timestampMs)
+      reachedMs.set(name, placeOf(clockMs, timesMs))
       return { ...record, placeMs: reachedMs.get(name)! }
     })
     return placed.sort((a, b) => this.#compare(a, b))
@@ -158,6 +164,10 @@ export class Interpreter implements Flow {
       if (!isRecovery) this.failureCount++
       return false
     }
+  }
+
+  inherited(timestampMs = 0): number {
+    return this.#nowMs > 0 && timestampMs > this.#nowMs + JUMP_MS ? 0 : timestampMs
   }
 
   defer(run: () => void): void {

@@ -250,6 +250,8 @@ export interface TaskContext {
   eventMs(): EventMs
   /** Returns the event time that the operator is going to reach without more input. */
   horizonMs(): EventMs
+  /** Whether the timestamp of a row comes from an outlier, so that no result may take it on. */
+  isOutlier(timestampMs: EventMs): boolean
   /** Logs a warning about a record or a key, at a limited rate. */
   warn(line: string, fields: LogFields): void
   /** Returns the moment at which the operator reaches an event time. */

@@ -19,6 +19,8 @@ type Headers = readonly RecordHeader[]
 /** Whether each value of a codec has only one encoding. */
 export const isExact = (codec: AnyCodec): boolean => codec === string || codec === bytes
 
+const LONG_INTEGERS = /(?<![.\d])\d{16,}/g
+
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null
 
 /** Returns a key as the codec itself encodes it, unless it is invalid. Throws NotReadyError. */
@@ -29,7 +31,10 @@ export function ownKeyOf(codec: AnyCodec, key: Buffer, headers: Headers): Buffer
     const value = codec.decodeWithHeaders
       ? codec.decodeWithHeaders(key, headers)
       : codec.decode(key)
-    return Buffer.from(codec.encode(value))
+    const own = Buffer.from(codec.encode(value))
+    // Decoding rounds a 64-bit integer in JSON, which would make different keys equal.
+    const integers = codec.name === 'json' ? `${key}`.match(LONG_INTEGERS) : null
+    return integers?.some((digits) => !own.includes(digits)) ? key : own
   } catch (error) {
     if (error instanceof NotReadyError) throw error
     return key

@@ -65,3 +65,47 @@ describe('keys with windows', () => {
     }
   }
 })
+
+describe('JSON keys', () => {
+  const rows = topic('rows', { key: json<unknown>(), value: json<number>() })
+  const counting = app('shop', (t) => ({ counts: t.stream(rows).count('counts') }))
+
+  for (const oddAt of [0, 20]) {
+    it(`do not stop the application if key ${oddAt} alone has another order`, async () => {
+      const d = driver(
+        app('shop', (t) => t.table('rows', rows)),
+        { partitions: 1 },
+      )
+      for (let id = 0; id < 40; id++) {
+        await d.send(rows, id === oddAt ? { id, region: 'eu' } : { region: 'eu', id }, 1)
+        if (id % 10 === 9) await d.restart()
+      }
+    })
+  }
+
+  it('stop the application if two orders are common', async () => {
+    const d = driver(counting)
+    const write = async () => {
+      for (let id = 0; id < 60; id++) await d.send(rows, id % 3 ? { id, a: 1 } : { a: 1, id }, 1)
+    }
+    await assert.rejects(write(), /another order/)
+  })
+
+  it('keep separate states in a handler if they are integers that decoding rounds', async () => {
+    const d = driver(
+      app('shop', (t) => {
+        t.each('count', rows, { state: json<number>() }, (_, { key, state, send }) => {
+          state.set((state.get() ?? 0) + 1)
+          send(out, key, state.get()!)
+        })
+      }),
+      { partitions: 1 },
+    )
+    for (const last of [1, 2])
+      await d.send(withKeys('rows', string), `123456789012345678${last}`, 1)
+    assert.deepEqual(
+      d.read(out).map(({ value }) => value),
+      [1, 1],
+    )
+  })
+})

@@ -23,6 +23,8 @@ const HOME_KEY_BYTES_MAX = 256
 const ORDERS_MAX = 100
 /** The application stops if this fraction of the recent keys are strays, and more than one. */
 const STRAY_FRACTION = 1 / 4
+/** Within one topic, the first keys can be the wrong ones, so it takes more. */
+const MIXED_KEYS_MIN = 12
 const RECENT_KEYS = 1000
 const KEY_CHARACTERS_MAX = 200
 
@@ -39,6 +41,11 @@ class Strays {
   #checkedCount = 0
   #strayCount = 0
   readonly #strays = new Set<string>()
+  readonly #leastCount: number
+
+  constructor(leastCount = 2) {
+    this.#leastCount = leastCount
+  }
 
   /** Returns true if the key is a stray, and strays are common. */
   add(key: Buffer, isStray: boolean): boolean {
@@ -46,7 +53,7 @@ class Strays {
     if (!isStray) return false
     if (!this.#strays.has(textOf(key))) this.#strayCount++
     this.#strays.add(textOf(key))
-    return this.#strayCount >= Math.max(2, STRAY_FRACTION * this.#checkedCount)
+    return this.#strayCount >= Math.max(this.#leastCount, STRAY_FRACTION * this.#checkedCount)
   }
 
   #forget(): void {
@@ -56,13 +63,38 @@ class Strays {
   }
 }
 
+/** Counts how often each order of a set of property names has occurred. */
+class Orders {
+  readonly #sets = new Map<string, Map<string, number>>()
+  #size = 0
+
+  add(objects: readonly string[][]): void {
+    for (const names of objects) {
+      const [set, order] = [String(names.toSorted()), String(names)]
+      const counts = this.#sets.get(set) ?? new Map<string, number>()
+      if (!counts.has(order) && this.#size++ >= ORDERS_MAX) continue
+      this.#sets.set(set, counts.set(order, (counts.get(order) ?? 0) + 1))
+    }
+  }
+
+  /** Whether another order has occurred more than once, and this many times as often. */
+  isOutnumbered(objects: readonly string[][], factor: number): boolean {
+    return objects.some((names) => {
+      const counts = this.#sets.get(String(names.toSorted())) ?? new Map<string, number>()
+      return Math.max(0, ...counts.values()) > Math.max(1, factor * (counts.get(`${names}`) ?? 0))
+    })
+  }
+}
+
 /** What this process has seen of the keys of one topic. */
 class TopicKeys {
   readonly rules = new KeyRules()
   /** The partition in which each key was last seen. */
   readonly homes = new Map<string, number>()
-  /** The first order in which each set of property names was seen. */
-  readonly #orders = new Map<string, string>()
+  /** The orders of the properties in its records, and in those and the stored keys together. */
+  readonly recordOrders = new Orders()
+  readonly allOrders = new Orders()
+  readonly mixing = new Strays(MIXED_KEYS_MIN)
   readonly ordering = new Strays()
   readonly placement = new Strays()
   recordCount = 0
@@ -75,20 +107,6 @@ class TopicKeys {
     if (before !== undefined || hasRoom) this.homes.set(text, partition)
     this.rules.sample(key, partition, count)
     return before ?? partition
-  }
-
-  onOrders(objects: readonly string[][]): void {
-    for (const names of objects) {
-      const set = String(names.toSorted())
-      if (!this.#orders.has(set) && this.#orders.size < ORDERS_MAX)
-        this.#orders.set(set, `${names}`)
-    }
-  }
-
-  hasOtherOrder(objects: readonly string[][]): boolean {
-    return objects.some((names) => {
-      return (this.#orders.get(String(names.toSorted())) ?? String(names)) !== String(names)
-    })
   }
 }
 
@@ -129,13 +147,16 @@ export class CoPartitioning {
   }
 
   /** Checks keys that a store of a task has had since before its start. Throws UserError. */
-  checkStored(inputs: readonly Input[], { changelog }: Store, keys: readonly string[]): void {
+  checkStored(inputs: readonly Input[], store: Store, keys: readonly string[]): void {
+    const { changelog, key: codec } = store
     const input = inputs.find(({ topic, plan }) => topic === changelog && plan.meets !== undefined)
     const count = this.#facts.partitionCount(inputs[0]!.topic)
-    for (const key of keys.map(bytesOf)) {
+    for (const stored of keys.map(bytesOf)) {
+      // A handler of version 0.2 has stored its keys as they were written.
+      const key = codec.framing === undefined ? ownKeyOf(codec, stored, []) : stored
       if (input !== undefined) this.#compare({ input, key, offset: -1 })
       else {
-        this.#keysOf(changelog).onOrders(propertyNamesIn(key))
+        this.#keysOf(changelog).allOrders.add(propertyNamesIn(key))
         this.#keysOf(changelog).onHome(key, inputs[0]!.index, count)
       }
     }
@@ -156,12 +177,19 @@ export class CoPartitioning {
     const { topic, plan } = found.input
     const keys = this.#keysOf(topic)
     const objects = propertyNamesIn(found.key)
-    keys.onOrders(objects)
-    const other = [topic, ...plan.meets!.map(({ name }) => name)].find((name) => {
-      return this.#keysOf(name).hasOtherOrder(objects)
+    const problemWith = (name: string | undefined) => {
+      return name && `has its properties in another order than most keys of ${name}`
+    }
+    keys.allOrders.add(objects)
+    if (found.offset < 0) return
+    // The first keys of a store are no fair sample, so only a clear majority counts.
+    const other = plan.meets!.find(({ name }) => {
+      return this.#keysOf(name).allOrders.isOutnumbered(objects, 1 / STRAY_FRACTION)
     })
-    const problem = other && `has its properties in another order than keys of ${other} have`
-    this.#judge(found, keys.ordering, problem)
+    this.#judge(found, keys.ordering, problemWith(other?.name))
+    keys.recordOrders.add(objects)
+    const isRare = other === undefined && keys.recordOrders.isOutnumbered(objects, 1)
+    this.#judge(found, keys.mixing, problemWith(isRare ? topic : undefined))
   }
 
   /** A key that meets repartitioned ones must be where the application itself would put it. */
@@ -216,8 +244,7 @@ export class CoPartitioning {
   }
 
   #keysOf(topic: string): TopicKeys {
-    if (!this.#topics.has(topic)) this.#topics.set(topic, new TopicKeys())
-    return this.#topics.get(topic)!
+    return this.#topics.get(topic) ?? this.#topics.set(topic, new TopicKeys()).get(topic)!
   }
 }
 
@@ -235,11 +262,12 @@ function elsewhere(topic: string, partition: number): string {
 
 function remedyFor({ topic, plan }: Input): string {
   const isJson = plan.nodes[0]!.source!.topic.key!.name === 'json'
-  const order = isJson ? ', each time with a function that lists the properties in one order' : ''
+  const order = isJson ? ', listing the properties of each key in one order' : ''
   return (
-    `repartition ${topic} and the topics that it meets: a stream with keyBy, and a table by ` +
-    `copying it with updates().to(copy) and reading the copy${order}. A table that is only ` +
-    'looked up can instead have { global: true }'
+    `repartition ${topic} and the topics that it meets${order}. For a stream, use keyBy. For a ` +
+    'table that is only looked up, use { global: true } and a new name. For any other table, run ' +
+    'a second application that copies its topic with t.table(...).updates().to(copy), and read ' +
+    'the copy under a new name'
   )
 }
 

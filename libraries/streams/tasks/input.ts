@@ -15,10 +15,10 @@ import { Feed, type Highest } from '../time/feed.ts'
 import { FetchProgress, NEVER } from '../time/fetch-progress.ts'
 import {
   JUMP_MS,
+  type Judgement,
+  judge,
   PartitionClock,
   type TimeFinding,
-  type Verdict,
-  verdictOf,
   WITNESSES_MAX,
   type Witness,
 } from '../time/partition-clock.ts'
@@ -269,12 +269,14 @@ export class Input {
     for (const [at, one] of tail.entries()) {
       const clockMs = Number(last?.timeMs ?? this.moment!.ms)
       if (one.timeMs < clockMs) continue
-      let verdict = this.#mayBeOutlier(one.timeMs)
-        ? verdictOf(clockMs, one.timeMs, (index) => tail[at + 1 + index])
-        : 'real'
-      if (verdict === 'undecided') verdict = this.#settle(one.timeMs, one.arrivedMs)
-      if (verdict === 'undecided') this.#aheadOffset = -1
-      if (verdict === 'real') last = one
+      const timeMs = this.#mayBeOutlier(one.timeMs)
+        ? this.#settle(
+            judge(clockMs, one.timeMs, (index) => tail[at + 1 + index]),
+            one.arrivedMs,
+          )
+        : one.timeMs
+      if (timeMs === undefined) this.#aheadOffset = -1
+      if (timeMs === one.timeMs) last = one
     }
     if (last === undefined || Number(last.timeMs) === this.ahead?.ms) return
     const { clock, wallClock } = this.#deps
@@ -433,12 +435,12 @@ export class Input {
     this.#feed ??= new Feed(-1)
     const clockMs = Math.max(0, this.#clock.reachedMs)
     const isJump = this.#validMs > clockMs + JUMP_MS && this.#mayBeOutlier(this.#validMs)
-    const verdict = isJump ? this.#judge(isEndKnown) : 'real'
-    if (verdict === 'undecided') {
+    const timeMs = isJump ? this.#judge(clockMs, isEndKnown) : this.#validMs
+    if (timeMs === undefined) {
       this.#state = 'undecided'
       return
     }
-    const ms = verdict === 'real' ? Math.max(clockMs, this.#validMs) : clockMs
+    const ms = Math.max(clockMs, timeMs)
     this.moment = new Moment(ms, this.#tieAt(reader.offset), this.#seenMs(reader.offset))
     this.#feed.onActive(this.#deps.hasKafkaTime ? -1 : ms)
   }
@@ -460,26 +462,27 @@ export class Input {
     return this.#deps.isClockStopped?.() !== true && this.aheadMs(timeMs, JUMP_MS) > 0
   }
 
-  /** Judges the jump of the current record. */
-  #judge(isEndKnown: boolean): Verdict {
+  /** Returns the time to which the current record's jump moves the clock, if that is decided. */
+  #judge(clockMs: ProgressMs, isEndKnown: boolean): number | undefined {
     const witnesses = this.#witnesses
     while ((witnesses[0]?.offset ?? Infinity) <= this.record.offset) witnesses.shift()
-    const verdict = verdictOf(this.#clock.reachedMs, this.#validMs, (at) => {
+    const judgement = judge(clockMs, this.#validMs, (at) => {
       const reader = at < witnesses.length ? undefined : this.#queue.peek()
       if (reader !== undefined) witnesses.push(this.#witnessOf(reader))
       return witnesses[at]
     })
-    return verdict === 'undecided' && isEndKnown
-      ? this.#settle(this.#validMs, this.arrivedMs)
-      : verdict
+    return judgement.isFinal || isEndKnown ? this.#settle(judgement, this.arrivedMs) : undefined
   }
 
-  /** Judges a jump for which the fetched records are too few. */
-  #settle(timeMs: EventMs, arrivedMs: WallMs): Verdict {
-    if (!this.fetches.isAtEnd(this.readTo)) return 'undecided'
+  /** Completes a judgement for which the fetched records were too few. An outlier gives -1. */
+  #settle({ timeMs, isFinal }: Judgement, arrivedMs: WallMs): number | undefined {
+    if (isFinal) return timeMs
+    if (!this.fetches.isAtEnd(this.readTo)) return undefined
     // The wait ends with a fetch, so that an outage does not count as silence.
     const nowMs = Math.max(arrivedMs, this.fetches.atEndMs)
-    return this.#clock.settle(timeMs, arrivedMs, nowMs, this.isFuture(timeMs))
+    const verdict = this.#clock.settle(timeMs, arrivedMs, nowMs, this.isFuture(timeMs))
+    if (verdict === 'undecided') return undefined
+    return verdict === 'real' ? timeMs : -1
   }
 
   #witnessOf(reader: BatchReader): Witness {

@@ -48,14 +48,14 @@ export class KeyRules {
     return this.#rules[0]?.name
   }
 
-  /** Whether this topic follows a known partitioner, and more than one key of another does not. */
+  /** Whether this topic follows a known partitioner, and many keys of another do not. */
   excludes(other: KeyRules, count: number): boolean {
     if (!this.isKnown || this.#rules.length === 0) return false
     return this.#rules.every(({ partitionOf }) => {
       const misplaced = [...other.#keys].filter(
         ([key, at]) => partitionOf(bytesOf(key), count) !== at,
       )
-      return misplaced.length > 1
+      return misplaced.length > Math.max(1, other.#keys.size / 4)
     })
   }
 }

@@ -63,7 +63,7 @@ describe('a record that is ahead of its partition', () => {
     [0, 20],
     [100, 1],
     [100, 32],
-    [299, 1],
+    [298, 1],
   ] as const) {
     it(`is ignored by the clock in a run of ${count} at offset ${at} of a backlog`, async () => {
       const rows = every(300, SECOND).toSpliced(at, 0, ...every(count, 1, NOW_MS + HOUR))
@@ -82,13 +82,61 @@ describe('a record that is ahead of its partition', () => {
     )
   })
 
-  it('is no outlier after a real gap, even if a record from 1970 follows', async () => {
-    const monday = every(50, 5 * MINUTE, NOW_MS + 3 * DAY).toSpliced(1, 0, ['old', 0])
+  it('is reported if most records share its wrong clock', async () => {
+    const wrong = every(400, SECOND, NOW_MS + HOUR)
+    const right = every(100, 4 * SECOND)
+    const rows = right.flatMap((row, at) => [row, ...wrong.slice(4 * at, 4 * at + 4)])
+    const d = await backlog(counting(), [...rows, LAST])
+    assert.equal(logged(d, 'streams.clock_misled').length, 1)
+  })
+
+  it('is no outlier after a real gap, even if records from 1970 follow', async () => {
+    const monday = every(50, 5 * MINUTE, NOW_MS + 3 * DAY).toSpliced(1, 0, ['old', 0], ['old', 0])
     const d = await backlog(counting(), [...every(50, 5 * MINUTE), ...monday])
     assert.equal(sumOf(d), 99)
     assert.deepEqual(
       logged(d, 'streams.time_outlier').map(({ timestampMs }) => timestampMs),
-      [0],
+      [0, 0],
+    )
+  })
+
+  for (const count of [1, 2]) {
+    it(`sees the row of its time after a gap, although ${count} stragglers follow`, async () => {
+      const prices = topic('prices', { key: string, value: json<number>() })
+      const idle = app('shop', (t) => t.stream(dead).filter(() => false))
+      const d = driver(idle, { partitions: 1, startMs: NOW_MS + DAY })
+      await d.send(prices, 'a', 100, { timestampMs: NOW_MS + 10 * MINUTE })
+      for (const [at, minutes] of [0, 20, ...Array(count).fill(19)].entries()) {
+        await d.send(events, at === 1 ? 'a' : 'b', 1, { timestampMs: NOW_MS + minutes * MINUTE })
+      }
+      await d.upgrade(
+        app('shop', (t) => {
+          const table = t.table('prices', prices)
+          t.stream(events)
+            .lookup(table, (_, price) => price)
+            .to(out)
+        }),
+      )
+      assert.equal(sumOf(d), 100)
+    })
+  }
+
+  it('is ignored by the clock if it is the first record after a real gap', async () => {
+    const monday = every(100, SECOND, NOW_MS + 3 * DAY)
+    const wrong = every(3, -10 * MINUTE, NOW_MS + 3 * DAY + HOUR)
+    const d = await backlog(counting(), [...every(10, SECOND), ...wrong, ...monday, LAST])
+    assert.equal(sumOf(d), 113)
+  })
+
+  it('does not pass its time on to the later updates of an aggregate', async () => {
+    const rows = every(10, SECOND).toSpliced(3, 0, ['a', NOW_MS + HOUR])
+    const d = await backlog(
+      (t) => t.stream(events).count('n').updates({ every: 'record' }).to(out),
+      rows,
+    )
+    assert.deepEqual(
+      d.readRecords(out).map(({ timestampMs }) => timestampMs),
+      rows.map(([, ms]) => ms),
     )
   })
 
@@ -160,6 +208,14 @@ describe('a record that is far behind its partition', () => {
       assert.equal(logged(d, 'streams.time_outlier')[0]!['offset'], at)
     })
   }
+
+  it('is reported if it is the first one and years behind the rest', async () => {
+    const d = await backlog(counting(), [['a', NOW_MS - 1000 * DAY], ...every(5, SECOND)])
+    assert.deepEqual(
+      logged(d, 'streams.time_outlier').map(({ offset }) => offset),
+      [0],
+    )
+  })
 
   it('differs from a real gap, throughout which a timer fires', async () => {
     const d = await backlog(ticking, every(2, 2 * DAY))

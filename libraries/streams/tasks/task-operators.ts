@@ -252,6 +252,7 @@ export class Operators {
       eventMs: () => (steps.moment.tie === '' ? -1 : clock!.eventMsAt(steps.moment)),
       horizonMs: () =>
         clock!.plan.eventMsAt(this.#host.lanes.get(plan.stageOf(node).lane)!.passedMs),
+      isOutlier: (ms) => !hasKafkaTime && steps.moment.ms > 0 && ms > steps.moment.ms + JUMP_MS,
       warn: this.#deps.warn,
       momentOf: (dueMs) => {
         const { ms, tie } = clock!.stampOf(dueMs)

@@ -3,7 +3,7 @@
  *
  * A jump is a timestamp that is more than `JUMP_MS` ahead of the clock. The records that follow are
  * its witnesses: they stay with a real gap, and return from an outlier. An outlier is processed
- * like any record, but leaves the clock where it is.
+ * like any record, but does not move the clock.
  *
  * The verdict depends on the wall clock only if the partition ends before its witnesses decide.
  */
@@ -19,8 +19,10 @@ const WITNESS_BYTES_MAX = 4 * 1024 * 1024
 const FAR_BEHIND_MS = 86_400_000
 /** No traffic pauses for 20 years, so the earlier side of such a jump comes from a wrong clock. */
 export const GAP_MS_MAX = 20 * 365 * 86_400_000
-/** This many records in a row before a jump show that the clock should not have followed it. */
-const RETURNS = 3
+/** One record that returns from a jump is merely late, so it takes this many to disprove it. */
+const RETURNS = 2
+/** A partition's first record is reported if the next one is this much later. */
+const FIRST_GAP_MS_MAX = 365 * 86_400_000
 
 export type Verdict = 'real' | 'outlier' | 'undecided'
 
@@ -31,28 +33,39 @@ export interface Witness {
   readonly sizeBytes: number
 }
 
+/** The time to which a record moves the clock. It is provisional if the witnesses have run out. */
+export interface Judgement {
+  readonly timeMs: number
+  readonly isFinal: boolean
+}
+
 /** Judges a timestamp by the records after it. `witnessAt` returns undefined past the last one. */
-export function verdictOf(
+export function judge(
   clockMs: ProgressMs,
   timeMs: EventMs,
   witnessAt: (index: number) => Witness | undefined,
-): Verdict {
-  if (timeMs <= Math.max(0, clockMs) + JUMP_MS) return 'real'
+): Judgement {
+  if (timeMs <= clockMs + JUMP_MS) return { timeMs, isFinal: true }
   // Without a clock, a witness that returns may itself be the outlier.
   const margin = clockMs > 0 ? 0 : 2
   let [confirming, returning, sizeBytes] = [0, 0, 0]
+  let lowest = { at: -1, timeMs }
   for (let at = 0; at < WITNESSES_MAX && sizeBytes < WITNESS_BYTES_MAX; at++) {
     const witness = witnessAt(at)
-    if (witness === undefined) return 'undecided'
+    if (witness === undefined) return { timeMs, isFinal: false }
     sizeBytes += witness.sizeBytes
     // Mutation test: streams-past-witness
     if (witness.timeMs < Math.max(0, clockMs - JUMP_MS)) continue
+    if (witness.timeMs < lowest.timeMs) lowest = { at, timeMs: witness.timeMs }
     if (witness.timeMs < timeMs - JUMP_MS) returning++
     else if (++confirming === CONFIRMATIONS) break
     // Mutation test: streams-follow-outlier
-    if (returning >= confirming + margin) return 'outlier'
+    if (returning < Math.max(RETURNS, confirming + margin)) continue
+    // Witnesses that have made most of the jump show a real gap, as far as they have come.
+    if (lowest.timeMs - clockMs <= timeMs - lowest.timeMs) return { timeMs: clockMs, isFinal: true }
+    return judge(clockMs, lowest.timeMs, (index) => witnessAt(lowest.at + 1 + index))
   }
-  return 'real'
+  return { timeMs, isFinal: true }
 }
 
 /** A record whose time does not fit its partition. */
@@ -78,10 +91,12 @@ export class PartitionClock {
   #lagMs: number
   /** The offset of that record, or -1 if an earlier owner has processed it. */
   #movedAt = -1
+  /** Whether that record has set the clock, so that no other has agreed with it. */
+  #isAlone = false
   /** The outliers since the clock last moved, and the time of the last one. */
   #outlierCount = 0
   #outlierMs: EventMs = -1
-  /** The last jump that moved the clock, and how many records in a row have returned from it. */
+  /** The last jump that moved the clock, and how many records have returned from it. */
   #jump: TimeFinding | undefined
   #returnCount = 0
 
@@ -123,28 +138,27 @@ export class PartitionClock {
   ): TimeFinding | undefined {
     const clockMs = this.#reachedMs
     const movedAt = this.#movedAt
+    const gapMsMax = this.#isAlone ? FIRST_GAP_MS_MAX : GAP_MS_MAX
     this.#reachedMs = placeMs
     if (timeMs < 0) return undefined
     if (timeMs <= placeMs) this.#outlierCount = 0
     if (timeMs === Number(placeMs)) {
       this.#lagMs = arrivedMs - timeMs
       this.#movedAt = offset
+      this.#isAlone = clockMs < 0
     }
     if (timeMs > placeMs) {
       this.#outlierCount++
       this.#outlierMs = timeMs
     }
     const usualMs = Math.max(JUMP_MS, this.#options.graceMs)
-    if (Math.abs(timeMs - clockMs) <= usualMs) {
-      this.#returnCount = 0
-      return undefined
-    }
+    if (Math.abs(timeMs - clockMs) <= usualMs) return undefined
     const finding = { kind: 'outlier', offset, timestampMs: timeMs, clockMs } as const
     if (timeMs > placeMs) return finding
     if (timeMs < placeMs) return this.#onBehind(finding, usualMs)
     this.#jump = { ...finding, kind: 'followed' }
     this.#returnCount = 0
-    if (movedAt === -1 || timeMs - clockMs <= GAP_MS_MAX) return undefined
+    if (movedAt === -1 || timeMs - clockMs <= gapMsMax) return undefined
     return { kind: 'outlier', offset: movedAt, timestampMs: Number(clockMs), clockMs: placeMs }
   }
 

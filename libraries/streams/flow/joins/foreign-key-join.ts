@@ -142,7 +142,8 @@ export function respond(
         stored.apply(foreignKey, message, timestampMs)
         if (message.instruction === UNSUBSCRIBE) return
         const row = task.rowOf(right, foreignKey)
-        const atMs = row.value === undefined ? timestampMs : Math.max(timestampMs, row.timestampMs)
+        const hasTime = row.value !== undefined && !task.isOutlier(row.timestampMs)
+        const atMs = hasTime ? Math.max(timestampMs, row.timestampMs) : timestampMs
         send(message, message.instruction === UNSUBSCRIBE_AND_RESPOND ? undefined : row.value, atMs)
       }
     },

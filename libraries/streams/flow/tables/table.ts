@@ -28,12 +28,14 @@ export class Rows implements Keeper {
   readonly #updates: Updates
   readonly #rowChanges: Forward | undefined
   readonly #beforeChange: TaskContext['beforeChange']
+  readonly #isOutlier: TaskContext['isOutlier']
 
   constructor(task: TaskContext, store: Store, out: Outputs) {
     this.#cells = new StoreCache(store, task.load(store).committed, task.undo)
     this.#updates = new Updates(task, out)
     this.#rowChanges = out(ROW_CHANGES)
     this.#beforeChange = task.beforeChange
+    this.#isOutlier = task.isOutlier
   }
 
   get uncommittedBytes(): number {
@@ -57,6 +59,9 @@ export class Rows implements Keeper {
     const before = cell.value
     this.#beforeChange?.(key, cell, timestampMs)
     this.#cells.add(cell, fold, value, timestampMs)
+    if (cell.timestampMs > timestampMs && this.#isOutlier(cell.timestampMs)) {
+      this.#cells.set(cell, cell.value, timestampMs)
+    }
     this.#forward(key, before, cell)
   }
 
