@@ -14,6 +14,8 @@ const DEPTH_MAX = 16
  */
 const DECIMAL_SCALE_MAX = 9
 const NUMBER = /^-?(?=\d)0*(\d*)(?:\.(\d*?)0*)?(?:e([+-]?\d+))?$/i
+/** A double holds any number of this many digits. */
+const DOUBLE_DIGITS = 15
 const LONG_LIMIT = 2n ** 63n
 
 type Kind = 'object' | 'array' | 'number' | 'boolean' | 'string'
@@ -28,7 +30,7 @@ export class JsonShape {
   #numericStrings = 0
   #wholeDigits = 0
   #scale = 0
-  /** No integer below this needs more than `#wholeDigits`. */
+  /** No number below this needs more than `#wholeDigits`. */
   #wholeLimit = 0
   #fitsLong = true
   #fitsDouble = true
@@ -45,8 +47,7 @@ export class JsonShape {
       if (first >= 0x2d && first <= 0x39 && this.#addDigits(value)) this.#numericStrings++
     } else if (typeof value === 'number') {
       this.#counts.number++
-      if (Number.isInteger(value) && Math.abs(value) < this.#wholeLimit) return
-      this.#addDigits(String(value))
+      if (!this.#holds(value)) this.#addDigits(String(value))
     } else if (typeof value === 'boolean') this.#counts.boolean++
     else if (Array.isArray(value)) this.#addItems(value)
     else if (isObject(value)) this.#addFields(value)
@@ -117,6 +118,16 @@ export class JsonShape {
     if (this.#isOpaque) this.#fields.clear()
   }
 
+  /** A quick test that may miss. The division is exact only for a number that has the scale. */
+  #holds(value: number): boolean {
+    const unit = 10 ** this.#scale
+    const isShort = this.#wholeDigits + this.#scale <= DOUBLE_DIGITS
+    const hasScale = isShort
+      ? Math.round(value * unit) / unit === value
+      : Number.isSafeInteger(value)
+    return hasScale && Math.abs(value) < this.#wholeLimit
+  }
+
   /** Widens the numeric type. Returns false if the text is not a number. */
   #addDigits(text: string): boolean {
     const found = NUMBER.exec(text)
@@ -126,12 +137,12 @@ export class JsonShape {
     this.#scale = Math.max(this.#scale, fraction.length - Number(exponent))
     if (wholeDigits > this.#wholeDigits) {
       this.#wholeDigits = wholeDigits
-      this.#wholeLimit = 10 ** Math.min(wholeDigits, 15)
+      this.#wholeLimit = 10 ** Math.min(wholeDigits, DOUBLE_DIGITS)
     }
     if (wholeDigits > 18) {
       this.#fitsLong &&= whole.length === 19 && wholeDigits === 19 && BigInt(whole) < LONG_LIMIT
     }
-    if (whole.length + fraction.length > 15 || Math.abs(Number(exponent)) > 290) {
+    if (whole.length + fraction.length > DOUBLE_DIGITS || Math.abs(Number(exponent)) > 290) {
       this.#fitsDouble &&= significantDigits(String(Number(text))) === significantDigits(text)
     }
     return true

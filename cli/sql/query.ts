@@ -131,7 +131,7 @@ export class Query {
     const range = table.isLatest ? ALL_TIME : this.#range
     await readTopic(this.#cluster, table, ends, { ...range, untilMs: this.#keptUntilMs(range) })
     table.dropBefore(range.sinceMs)
-    await this.#database.connection.run(table.view(range.sinceMs, range.untilMs))
+    await this.#database.connection.run(table.view(range, this.#options.sql.toLowerCase()))
   }
 
   /** The end of a watch's range can advance, so it keeps the later records too. */

@@ -37,8 +37,11 @@ export interface SchemaSources {
 }
 
 /** Text stays as it is, and binary data gets the notation of a BLOB. */
-export const textOf = (bytes: Buffer): string =>
-  isUtf8(bytes) && !bytes.includes(0) ? bytes.toString() : blobText(bytes)
+export function textOf(bytes: Buffer): string {
+  const text = bytes.toString()
+  const isBinary = text.includes('\0') || (text.includes('\ufffd') && !isUtf8(bytes))
+  return isBinary ? blobText(bytes) : text
+}
 
 export class RecordDecoder {
   #sources: SchemaSources | undefined

@@ -6,6 +6,11 @@ import { UserError } from '../../base/errors.ts'
 import { lookUpOffsets } from '../../libraries/client/admin/offset-lookup.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
+import {
+  BatchReader,
+  type ConsumedRecord,
+  type FetchedBatches,
+} from '../../libraries/client/fetched-batches.ts'
 import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { counted } from '../../node/diagnosis/units.ts'
 import { isWithin, type TimeRange } from '../client/time-range.ts'
@@ -47,10 +52,7 @@ export async function readTopic(
   try {
     for (let pending = unread(); pending.length > 0; pending = unread()) {
       await fetcher.assign(pending.map(([partition, offset]) => ({ topic, partition, offset })))
-      const records = await fetcher.poll()
-      await table.append(
-        records.filter((one) => one.offset < ends.get(one.partition)! && isWithin(range, one)),
-      )
+      await table.append(recordsIn(await fetcher.pollBatches(), ends, range))
       for (const { partition, offset } of fetcher.positions()) {
         positions.set(partition, Math.min(offset, ends.get(partition)!))
       }
@@ -58,6 +60,19 @@ export async function readTopic(
     }
   } finally {
     progress.end()
+  }
+}
+
+/** Decodes one record at a time, so that each is garbage before the next collection. */
+function* recordsIn(
+  fetched: readonly FetchedBatches[],
+  ends: Offsets,
+  range: TimeRange,
+): Generator<ConsumedRecord> {
+  for (const batches of fetched) {
+    const reader = new BatchReader(batches)
+    const end = ends.get(batches.partition)!
+    while (reader.next() && reader.offset < end) if (isWithin(range, reader)) yield reader.record()
   }
 }
 

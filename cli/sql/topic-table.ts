@@ -2,15 +2,18 @@
  * Copies the records of a topic to temporary files, and defines the view through which DuckDB reads
  * them. The types of the columns are known only after the last record, so the files hold JSON.
  */
+
 import { appendFileSync, rmSync } from 'node:fs'
 import { UserError } from '../../base/errors.ts'
 import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
+import type { TimeRange } from '../client/time-range.ts'
 import { type RecordDecoder, type Row, textOf } from './record-decoder.ts'
 import { identifier, literal, sqlTypeOf, structNames } from './sql-types.ts'
 
 /** A watch deletes whole files, once all their records have left the range. */
 const FILE_BYTES = 32 * 1024 * 1024
+const WRITE_LENGTH = 64 * 1024
 const BUFFER_BYTES_MIN = 4 * 1024 * 1024
 const SEPARATOR = '\x1f'
 const UNSAFE = new RegExp(`[\\0\\n\\r${SEPARATOR}]`)
@@ -23,8 +26,6 @@ const CELLS = `{p: 'INTEGER', o: 'BIGINT', t: 'BIGINT',
   k: 'VARCHAR', h: 'VARCHAR', v: 'VARCHAR', f: 'VARCHAR'}`
 const HEADERS: ValueType = { kind: 'map', items: { kind: 'string' } }
 const OWN_COLUMNS = ['_key', '_time', '_partition', '_offset', '_headers', '_value']
-
-type Fields = ReadonlyMap<string, ValueType>
 
 interface StagedFile {
   readonly path: string
@@ -60,7 +61,7 @@ export class TopicTable {
     this.#write('', Number.NEGATIVE_INFINITY)
   }
 
-  async append(records: readonly ConsumedRecord[]): Promise<void> {
+  async append(records: Iterable<ConsumedRecord>): Promise<void> {
     let text = ''
     let newestMs = Number.NEGATIVE_INFINITY
     for (const record of records) {
@@ -69,6 +70,9 @@ export class TopicTable {
       this.#lineLengthMax = Math.max(this.#lineLengthMax, line.length)
       newestMs = Math.max(newestMs, record.timestampMs)
       text += line
+      if (text.length < WRITE_LENGTH) continue
+      this.#write(text, newestMs)
+      text = ''
     }
     this.#write(text, newestMs)
   }
@@ -79,8 +83,8 @@ export class TopicTable {
     this.#files = this.#files.filter((file) => !isOld(file))
   }
 
-  /** Returns the statement that creates the view, with the records in [sinceMs, untilMs). */
-  view(sinceMs: number, untilMs: number): string {
+  /** Returns the statement that creates the view. `sql` is only a hint for its speed. */
+  view({ sinceMs, untilMs }: TimeRange, sql: string): string {
     const paths = this.#files.map(({ path }) => literal(path)).join(', ')
     // A character takes up to three bytes in UTF-8.
     const lineBytes = Math.max(BUFFER_BYTES_MIN, 3 * this.#lineLengthMax + 1)
@@ -90,9 +94,14 @@ export class TopicTable {
     const bounds = [`t >= ${sinceMs}`, `t < ${untilMs}`].filter((one) => !one.includes('Infinity'))
     const condition = this.isLatest ? isNewest(staged) : bounds.join(' AND ') || 'true'
     const fields = this.decoder.fields()
-    // One parse of each row serves all fields that can be members of a STRUCT.
-    const shared = new Map(structNames([...fields.keys()]).map((name) => [name, fields.get(name)!]))
-    const struct = fromJson('j', { kind: 'record', fields: shared })
+    // One parse serves all fields of a STRUCT, and DuckDB skips a STRUCT that the query does not
+    // use.
+    const structOf = (name: string) => (sql.includes(name.toLowerCase()) ? 'named' : 'other')
+    const shared = new Map(structNames([...fields.keys()]).map((name) => [name, structOf(name)]))
+    const structs = ['named', 'other'].map((struct) => {
+      const members = new Map([...fields].filter(([name]) => shared.get(name) === struct))
+      return `${fromJson('j', { kind: 'record', fields: members })} AS ${struct}`
+    })
     const columns = [
       ...fieldColumns(fields, shared),
       `${textIn('k')} AS _key`,
@@ -104,7 +113,7 @@ export class TopicTable {
     ]
     const json = `CASE WHEN f = '${SAME_AS_VALUE}' THEN ${textIn('v')} ELSE ${textIn('f')} END`
     return `CREATE OR REPLACE VIEW ${identifier(this.topic)} AS SELECT ${columns.join(', ')}
-      FROM (SELECT *, ${struct} AS s FROM (
+      FROM (SELECT *, ${structs.join(', ')} FROM (
         SELECT *, ${json} AS j FROM ${staged} WHERE ${condition}))`
   }
 
@@ -129,12 +138,14 @@ export class TopicTable {
 
 function lineOf(record: ConsumedRecord, { key, value, fields }: Row): string {
   const { partition, offset, timestampMs, headers } = record
-  const pairs = headers.map((one) => [one.key, one.value && textOf(one.value)])
-  const headerCell = pairs.length === 0 ? '' : cellOf(JSON.stringify(Object.fromEntries(pairs)))
+  const headerCell = headers.length === 0 ? '' : cellOf(jsonOfHeaders(record))
   const fieldsCell = fields !== null && fields === value ? SAME_AS_VALUE : cellOf(fields)
-  const cells = [partition, offset, timestampMs, cellOf(key), headerCell, cellOf(value), fieldsCell]
-  return `${cells.join(SEPARATOR)}\n`
+  const place = `${partition}\x1f${offset}\x1f${timestampMs}`
+  return `${place}\x1f${cellOf(key)}\x1f${headerCell}\x1f${cellOf(value)}\x1f${fieldsCell}\n`
 }
+
+const jsonOfHeaders = ({ headers }: ConsumedRecord): string =>
+  JSON.stringify(Object.fromEntries(headers.map(({ key, value }) => [key, value && textOf(value)])))
 
 function cellOf(text: string | null): string {
   if (text === null) return ''
@@ -157,7 +168,10 @@ const isNewest = (staged: string): string => `v IS NOT NULL AND {p: p, o: o} IN 
   ) GROUP BY k)`
 
 /** Column names ignore case, so a name that is taken gets underscores appended. */
-function fieldColumns(fields: Fields, shared: Fields): string[] {
+function fieldColumns(
+  fields: ReadonlyMap<string, ValueType>,
+  shared: ReadonlyMap<string, string>,
+): string[] {
   const names = [...fields.keys()].filter((name) => !name.includes('\0'))
   const taken = new Set(['', ...OWN_COLUMNS])
   return names.map((name) => {
@@ -166,7 +180,7 @@ function fieldColumns(fields: Fields, shared: Fields): string[] {
     taken.add(column.toLowerCase())
     const pointer = literal(`/${name.replaceAll('~', '~0').replaceAll('/', '~1')}`)
     const value = shared.has(name)
-      ? `struct_extract(s, ${literal(name)})`
+      ? `struct_extract(${shared.get(name)}, ${literal(name)})`
       : fromJson(`json_extract(j, ${pointer})`, fields.get(name)!)
     return `${value} AS ${identifier(column)}`
   })
