@@ -2,9 +2,11 @@
  * Lists the nodes for the HTTP service discovery of Prometheus. A node that is down stays in the
  * list for as long as it is registered, because its failing scrapes are what raises the alert.
  */
+
 import { type Address, hostPort } from '../base/address.ts'
 import type { Settings } from '../kafka/config/settings.ts'
 import type { NodeQuery } from './cluster/user-cluster.ts'
+import { isLoopbackHost } from './server/exposure.ts'
 import type { Handlers } from './server/handlers.ts'
 
 const MONITORING = 'http.monitoring.address'
@@ -36,7 +38,9 @@ export function scrapeTargetHandlers(): Handlers {
       return [...image.brokers.values()].flatMap(({ id, endpoints: [first] }) => {
         const address = known.has(id) ? known.get(id) : { host: '', port: portOf(id) + distance }
         if (!address || first === undefined) return []
-        const host = WILDCARDS.includes(address.host) ? first.host : address.host
+        // Another machine's loopback address would lead the scraper to the wrong node.
+        const isLocal = isLoopbackHost(address.host) && !isLoopbackHost(first.host)
+        const host = isLocal || WILDCARDS.includes(address.host) ? first.host : address.host
         const labels = { cluster: node.identity.clusterId }
         return [{ targets: [hostPort({ host, port: address.port })], labels }]
       })

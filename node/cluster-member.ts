@@ -10,6 +10,7 @@ import type { World } from '../base/world.ts'
 import { authorizerOptionsOf } from '../kafka/config/security.ts'
 import type { Settings } from '../kafka/config/settings.ts'
 import { registrationRequest } from '../kafka/metadata/brokers/broker-registrations.ts'
+import { HANG_MS } from '../kafka/metadata/brokers/slowness.ts'
 import { Controller } from '../kafka/metadata/controller/controller.ts'
 import type { Claim } from '../kafka/metadata/identity/meta-properties.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../kafka/metadata/image/image.ts'
@@ -67,7 +68,7 @@ export interface ClusterMemberDeps {
   readonly lastTimeMs: number | undefined
   /** The node's lifecycle state, for status requests. */
   state(): string
-  /** Called about twice a second with whether a hung disk has made the metadata stale. */
+  /** Called about twice a second with whether slowness has made the metadata stale. */
   onStale(isStale: boolean): void
   onFatal(error: unknown): void
 }
@@ -300,14 +301,15 @@ export class ClusterMember {
   }
 
   /**
-   * Whether a hung disk keeps this node from following the metadata. It would then name itself as
+   * Whether this node is too slow to keep following the metadata. It would then name itself as
    * the leader of partitions that have moved, and leave their writes waiting. Only a demotion shows
    * that the other nodes can serve its clients better.
    */
   #isStale(): boolean {
     const { session, meter } = this
     const nowMs = this.#deps.world.clock.monotonicMs()
-    if (meter.hasHungDisk && session.lease.untilMs < nowMs) this.#staleAtMs = nowMs
+    const expiredMs = nowMs - session.lease.untilMs
+    if (expiredMs > (meter.hasHungDisk ? 0 : HANG_MS)) this.#staleAtMs = nowMs
     return session.isDemoted && nowMs - this.#staleAtMs < STALE_FOR_MS
   }
 

@@ -66,8 +66,10 @@ async function install(file: string | undefined, options: InstallOptions): Promi
   expectSystemd()
   process.umask(0o022)
   const installed = installedServices()
-  const isUpgrade = file === undefined && installed.length > 0
-  for (const files of isUpgrade ? installed : [serviceFor(file, installed, options.secrets)]) {
+  // A node that has been removed from the cluster must not be started again.
+  const inUse = installed.filter(({ name }) => installed.length === 1 || isInUse(name))
+  const isUpgrade = file === undefined && inUse.length > 0
+  for (const files of isUpgrade ? inUse : [serviceFor(file, installed, options.secrets)]) {
     await installNode(files, file, options)
   }
 }
@@ -313,6 +315,8 @@ function startFailure(unit: string): UserError {
   return new UserError(`the node did not start. Its log ends with:\n${stdout.trimEnd()}`)
 }
 
+const isInUse = (unit: string): boolean =>
+  property(unit, 'UnitFileState') !== 'disabled' || property(unit, 'MainPID') !== '0'
 const isStarted = (unit: string): boolean => !property(unit, 'StatusText').startsWith('Starting')
 const property = (unit: string, name: string): string =>
   systemctl('show', '--value', '-p', name, unit)

@@ -535,6 +535,24 @@ tests:
       - expr: count(ALERTS{alertname="SinglePointOfFailure", alertstate="firing"}) > bool 0
         eval_time: 1150s
         exp_samples: []
+  - name: RecordsMissing fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_warnings{job="odradek",instance="n1",kind="records-missing"}'
+        values: '1x120'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RecordsMissing", alertstate="firing"}) > bool 0
+        eval_time: 1150s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: RecordsMissing stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_warnings{job="odradek",instance="n1",kind="uneven-placement"}'
+        values: '1x120'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RecordsMissing", alertstate="firing"}) > bool 0
+        eval_time: 1150s
+        exp_samples: []
   - name: UnderReplicated fires
     interval: 10s
     input_series:

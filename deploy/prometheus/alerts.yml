@@ -46,6 +46,14 @@ groups:
           summary: 'The cluster cannot survive the failure of a node, although it has enough nodes to do so.'
           description: 'It has too few voters, or an internal topic has too few replicas.'
           runbook_url: docs/operate/runbooks.md#singlepointoffailure
+      - alert: RecordsMissing
+        expr: 'max by (cluster) (odradek_health_warnings{kind="records-missing"}) > 0'
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Records that may have been acknowledged are missing from their partitions.'
+          description: 'They are in quarantine, or a partition has continued without them.'
+          runbook_url: docs/operate/runbooks.md#recordsmissing
       - alert: OfflinePartitions
         expr: 'sum by (cluster) (odradek_controller_offline_partitions) > 0'
         for: 10s

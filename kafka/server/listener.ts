@@ -452,7 +452,7 @@ export class KafkaServer {
       logger.info('Accepting clients again', { event: 'node.clients_resumed' })
       return
     }
-    logger.warn('Disconnecting clients, because a hung disk keeps the metadata out of date', {
+    logger.warn('Disconnecting clients, because this slow node has outdated metadata', {
       event: 'node.clients_suspended',
     })
     for (const connection of this.#connections) connection.close('stopping')

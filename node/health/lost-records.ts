@@ -1,4 +1,7 @@
-/** Warns about records that may have been acknowledged, and that no partition serves any more. */
+/**
+ * Warns about records that may have been acknowledged, and that no partition serves any more. The
+ * evidence is on disk, so a warning outlasts restarts and ends when the operator deletes it.
+ */
 import type { Clock } from '../../base/clock.ts'
 import type { Disk } from '../../base/disk.ts'
 import { ignoreStorageError } from '../../storage/log/shortage.ts'
@@ -7,27 +10,60 @@ import { listOf } from './placement.ts'
 
 /** A large directory is listed less often, so that listings take a constant share of the time. */
 const PAUSE_MS_PER_ENTRY = 2
+/** Lists the partitions that have continued without some records, one per line. */
+const LOSSES_FILE = 'lost-records'
 
 export interface LostRecordsDeps {
   readonly nodeId: number
   readonly clock: Clock
   readonly disk: Disk
   readonly directories: readonly string[]
-  /** The partitions that have continued without committed records since this node started. */
-  incomplete(): readonly string[]
+  /** Others add partitions to these sets, and this module moves them to the file. */
+  readonly losses: readonly Set<string>[]
 }
 
 export class LostRecords {
   readonly #deps: LostRecordsDeps
+  readonly #path: string
+  #isSaving = false
   #folders: string[] = []
   #listAtMs = 0
 
   constructor(deps: LostRecordsDeps) {
     this.#deps = deps
+    this.#path = `${deps.directories[0]}/${LOSSES_FILE}`
+  }
+
+  /** Called once per second. After a storage error, the next call tries again. */
+  async save(): Promise<void> {
+    const { disk, losses } = this.#deps
+    if (this.#isSaving || losses.every(({ size }) => size === 0)) return
+    this.#isSaving = true
+    try {
+      const names = this.#partitions()
+      await disk.replaceFile(this.#path, Buffer.from(`${names.join('\n')}\n`))
+      for (const set of losses) for (const name of names) set.delete(name)
+    } catch (error) {
+      ignoreStorageError(error)
+    } finally {
+      this.#isSaving = false
+    }
+  }
+
+  #partitions(): string[] {
+    const { disk, losses } = this.#deps
+    let saved = ''
+    try {
+      if (disk.exists(this.#path)) saved = disk.readFile(this.#path).toString()
+    } catch (error) {
+      ignoreStorageError(error)
+    }
+    const names = [...saved.split('\n'), ...losses.flatMap((set) => [...set])]
+    return [...new Set(names)].filter((name) => name !== '')
   }
 
   *warnings(): Generator<Warning> {
-    const { nodeId, clock, incomplete } = this.#deps
+    const { nodeId, clock } = this.#deps
     const shared = { kind: 'records-missing', resource: `node-${nodeId}` } as const
     if (clock.monotonicMs() >= this.#listAtMs) this.#list()
     if (this.#folders.length > 0) {
@@ -37,12 +73,17 @@ export class LostRecords {
         action: 'Run `odradek topic restore FOLDER` if you need them, and then delete the folder.',
       }
     }
-    if (incomplete().length === 0) return
+    const partitions = this.#partitions()
+    if (partitions.length === 0) return
     yield {
       ...shared,
-      resource: `replicas-of-node-${nodeId}`,
-      evidence: `Node ${nodeId} has lost records that no other node has: ${listOf(incomplete())}.`,
-      action: 'Restore a backup, or produce them again. The warning ends when the node restarts.',
+      resource: `partitions-of-node-${nodeId}`,
+      evidence:
+        'These partitions have continued after an unclean election or the loss of their only ' +
+        `copy: ${listOf(partitions)}.`,
+      action:
+        'Restore a backup or produce the records again if you need them, and then delete ' +
+        `${this.#path} on node ${nodeId}.`,
     }
   }
 

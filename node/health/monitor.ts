@@ -73,7 +73,7 @@ export class HealthMonitor {
     })
     this.#lost = new LostRecords({
       ...{ nodeId, clock, disk, directories: settings.logDirectories },
-      incomplete: () => partitions.incomplete,
+      losses: [partitions.incomplete, member.controller.elections.unclean],
     })
     this.tier = new TierHealth({
       ...{ nodeId, clock, tier: deps.tier },
@@ -101,6 +101,7 @@ export class HealthMonitor {
   /** Called once per second. A stall is only visible by comparing one sample with the next. */
   sample(): void {
     this.#shortages.sample()
+    void this.#lost.save()
     this.#symptoms.update(this.#observe(), this.#deps.clock.monotonicMs())
     this.openTransactions.investigate()
     this.#placement.warnings()

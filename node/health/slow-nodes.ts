@@ -9,6 +9,9 @@ import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
 import { placementNodes } from '../../kafka/metadata/placement/cluster-layout.ts'
 import type { Explanation, Symptom } from './findings.ts'
 
+/** The probation begins when the node's measurements no longer include a delay. */
+const WINDOW_MS = 10_000
+
 /** A slow node may not respond, so the first broker that is well reports all demotions. */
 export function reportedDemotions(image: MetadataImage, settings: Settings): Demotions {
   const demoted = demotedNodes(image)
@@ -38,6 +41,6 @@ function explanationOf(id: number, demotion: Demotion): Explanation {
       'only where no other replica can.',
     action:
       `Check ${suspects} on node ${id}. The node returns by itself once it has been well for ` +
-      `${probationMs / 1000} s, or when it restarts.`,
+      `about ${(probationMs + WINDOW_MS) / 1000} s, or when it restarts.`,
   }
 }

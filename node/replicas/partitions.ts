@@ -498,8 +498,8 @@ export class Partitions implements DataPort {
     }
   }
 
-  get incomplete(): string[] {
-    return [...this.#evidence.incomplete]
+  get incomplete(): Set<string> {
+    return this.#evidence.incomplete
   }
 
   /** Returns the end of this node's log of a partition, even if it is not assigned here. */

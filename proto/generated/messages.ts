@@ -180,6 +180,7 @@ export interface MeasuredDelay {
   readonly pendingMs: number
   readonly directory: string
   readonly nodeId: number
+  readonly bytesPerMs: number
 }
 
 export interface HeartbeatResult {

@@ -1,4 +1,5 @@
 /** Tests the commands that rebalance and resize a cluster, on simulated nodes. */
+
 import assert from 'node:assert/strict'
 import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import { healthOf, summaryOf } from '../../../cli/commands/cluster/cluster.ts'
@@ -10,6 +11,7 @@ import { storedPlan } from '../../../kafka/metadata/rebalance/stored-plan.ts'
 import { cancelRebalance, rebalanceStatus } from '../../../libraries/client/admin/rebalance.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
+import { DATA_DIRECTORY } from '../runner/cluster.ts'
 import { Operated } from './operated-cluster.ts'
 
 const NOW = { yes: true, wait: true }
@@ -298,6 +300,27 @@ describe('rebalancing and resizing', () => {
       assert.equal(summaryOf(await all.withClient(healthOf)), 'working, but records may be missing')
     }
     await Operated.play('diverged', play, { nodes: 4 })
+  })
+
+  it('warns of an unclean election across restarts, until its file is deleted', async () => {
+    const play = async (all: Operated) => {
+      await all.make('orders', [4, 5])
+      all.kill(5)
+      await all.write('orders', 1)
+      all.kill(4)
+      await all.start(5)
+      const { id } = all.cluster.controller()!
+      await all.until('it is elected', () => all.partition('orders')?.leader === 5)
+      await all.cluster.sim.runFor(1500)
+      all.kill(id)
+      await all.start(id)
+      const isWarned = async () => (await warningsOf(all)).some((one) => /^records-/.test(one))
+      assert.equal(await isWarned(), true)
+      await all.ask(all.node(id).host.world.disk.remove(`${DATA_DIRECTORY}/lost-records`))
+      assert.equal(await isWarned(), false)
+    }
+    const settingsOf = () => ({ 'unclean.leader.election.enable': 'true' })
+    await Operated.play('unclean', play, { nodes: 5, settingsOf })
   })
 
   it('does not begin to remove a voter that the majority needs', async () => {

@@ -16,6 +16,7 @@ import {
 } from '../../client/session.ts'
 import { ask } from '../../confirm.ts'
 import { type Format, printRows, printStatus } from '../../output.ts'
+import { obstaclesOf, STALLED_MS } from '../placement/progress.ts'
 import { awaited, movesOf, progressOf } from '../placement/reassignments.ts'
 import { addSkipCorruptCommand } from './skip-corrupt.ts'
 
@@ -135,10 +136,16 @@ async function follow(
   isWaiting: boolean,
 ): Promise<void> {
   let last = ''
+  let obstacles = ''
+  let askAtMs = cluster.clock.monotonicMs() + STALLED_MS
   for (;;) {
     const move = (await movesOf(cluster, topic)).find(({ partition }) => partition === index)
     if (move === undefined) return
-    const text = progressOf(move)
+    if (cluster.clock.monotonicMs() >= askAtMs) {
+      obstacles = await obstaclesOf(cluster)
+      askAtMs = cluster.clock.monotonicMs() + STALLED_MS
+    }
+    const text = progressOf(move) + obstacles
     if (text !== last) printStatus(`${topic}:${index} ${text}`)
     if (!isWaiting) return
     last = text

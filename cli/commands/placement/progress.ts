@@ -16,7 +16,8 @@ const POLL_MS = 250
 const REPORT_MS_MIN = 2000
 const REPORT_MS_MAX = 30_000
 /** After this long without progress, the reason replaces the estimate. */
-const STALLED_MS = 4000
+export const STALLED_MS = 4000
+const THROTTLE_HINT = '; check that --throttle exceeds the rate of the producers'
 const OBSTACLES_MAX = 3
 /** A move takes about as long as copying this many bytes, even if the partition is empty. */
 const MOVE_OVERHEAD_BYTES = 1_000_000
@@ -47,7 +48,8 @@ export async function followRebalance(
       let outlook = `about ${durationText(leftMs)} left`
       if (downIds.length > 0) outlook = `waiting for nodes that are down: ${downIds.join(', ')}`
       else if (stalledMs >= STALLED_MS) {
-        outlook = `no progress for ${durationText(stalledMs)}${await obstaclesOf(cluster)}`
+        const reasons = (await obstaclesOf(cluster)) || THROTTLE_HINT
+        outlook = `no progress for ${durationText(stalledMs)}${reasons}`
       }
       const { moveCount, moves } = status
       const done = `${moveCount - moves.length} of ${counted(moveCount, 'move')} done`
@@ -59,13 +61,12 @@ export async function followRebalance(
 }
 
 /** Lists the health findings that may hold up a move, one per line. */
-async function obstaclesOf(cluster: Cluster): Promise<string> {
+export async function obstaclesOf(cluster: Cluster): Promise<string> {
   const { brokers } = await cluster.metadata([])
   const asked = brokers.map(({ nodeId: brokerId, host, port }) =>
     healthOfNode(cluster, { brokerId, host, port, isFenced: false }),
   )
   const findings = (await Promise.all(asked)).flatMap((one) => one.findings)
-  if (findings.length === 0) return '; check that --throttle exceeds the rate of the producers'
   return findings
     .slice(0, OBSTACLES_MAX)
     .map(

@@ -9,6 +9,8 @@ export type ElectionKind = 'preferred' | 'failover' | 'reassign' | 'unclean'
 export class ElectionCounts {
   /** Totals since the node started. */
   readonly counts: Readonly<Record<ElectionKind, number>>
+  /** The partitions, as `topic:index`, with an unclean election that health has not taken yet. */
+  readonly unclean = new Set<string>()
   readonly #counts = { preferred: 0, failover: 0, reassign: 0, unclean: 0 }
   readonly #logger: Logger
 
@@ -32,6 +34,7 @@ export class ElectionCounts {
         const message = 'Elected the last known leader, because every replica was truncated'
         this.#logger.warn(message, { event: 'controller.last_known_leader_elected', ...fields })
       } else {
+        this.unclean.add(`${topic}:${record.partitionId}`)
         const message =
           'Unclean leader election: the new leader may be missing acknowledged records'
         this.#logger.warn(message, { event: 'controller.unclean_election', ...fields })

@@ -94,7 +94,7 @@ export class LogReader {
   /** Corrupt positions that have already been logged. Allocated lazily. */
   #logged: Set<string> | undefined = undefined
   /** The segment whose last read failed, and the monotonic time at which to report that. */
-  #failing: { readonly segment: Segment; readonly dueMs: number } | undefined = undefined
+  #failing: { segment: Segment; atMs: number; dueMs: number } | undefined = undefined
 
   constructor(state: LogState) {
     this.#state = state
@@ -266,8 +266,11 @@ export class LogReader {
     const { integrity, deps } = this.#state
     if (!isShortage(error)) integrity.suspect(segment)
     const nowMs = deps.clock.monotonicMs()
-    const { dueMs = nowMs + FAILING_MS } = this.#failing ?? {}
-    this.#failing = { segment, dueMs: nowMs < dueMs ? dueMs : nowMs + FAILING_AGAIN_MS }
+    const last = this.#failing
+    const continues = last !== undefined && nowMs - last.atMs < FAILING_AGAIN_MS
+    const dueMs = continues ? last.dueMs : nowMs + FAILING_MS
+    const nextMs = nowMs < dueMs ? dueMs : nowMs + FAILING_AGAIN_MS
+    this.#failing = { segment, atMs: nowMs, dueMs: nextMs }
     if (nowMs >= dueMs) integrity.report({ kind: 'read-failed', error })
   }
 

@@ -117,8 +117,8 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   readonly #logDeps: ReadonlyMap<LogDirectory, LogDeps>
   readonly #directories: readonly LogDirectory[]
   readonly #logs = new Map<string, PartitionLog>()
-  /** Logs that no longer belong to a partition on this node and are kept unchanged. */
   readonly #choice = new DirectoryChoice((name) => this.#logs.get(name)?.sizeBytes())
+  /** Logs that no longer belong to a partition on this node and are kept unchanged. */
   readonly #retired = new Map<string, PartitionLog>()
   readonly #openings: LogOpener
   readonly #listing: LogListing
