@@ -143,12 +143,18 @@ export class ClusterTopics implements TopicFacts {
 
   /** Returns false if the keys in the external topic do not tell yet. */
   async #readPartitioner(part: Part, { name, key: codec }: Source['topic']): Promise<boolean> {
-    // A schema may not be loaded yet, so such keys are taken as they were written.
-    const isPlain = codec !== undefined && codec.framing === undefined
-    const rules = await this.#sample(name, (key) => (isPlain ? ownKeyOf(codec, key, []) : key))
+    let isOwnEncoding = true
+    const rules = await this.#sample(name, (key) => {
+      // A schema may not be loaded yet, so such keys are not decoded.
+      if (codec?.framing === undefined)
+        isOwnEncoding &&= !codec || ownKeyOf(codec, key, []).equals(key)
+      return key
+    })
     const { isDecided, other } = rules
     const changelogs = part.stores.map(({ store }) => store!.changelog)
-    if (rules.name === undefined) for (const topic of changelogs) this.#unplaced.add(topic)
+    if (rules.name === undefined || !isOwnEncoding) {
+      for (const topic of changelogs) this.#unplaced.add(topic)
+    }
     if (other === undefined) return isDecided || this.partitionCount(name) < 2
     if (part.sources.some((node) => node.source!.isOwn)) await this.#checkState(part, name)
     for (const topic of [...topicsOf(part), ...changelogs]) this.#partitioners.set(topic, other)

@@ -350,8 +350,8 @@ export class Table extends Vertex {
     const due = new Map<string, number>()
     let nowMs = -1
     this.take((key, values, timestampMs) => {
-      // An old timestamp does not shorten the life of a row, and a future one is not inherited.
-      const dueMs = Math.max(timestampMs + ttlMs, Math.min(due.get(idOf(key)) ?? -1, nowMs + ttlMs))
+      // An old timestamp does not shorten the life of a row.
+      const dueMs = Math.max(timestampMs + ttlMs, due.get(idOf(key)) ?? -1)
       const after = dueMs > nowMs ? (values as unknown[])[1] : undefined
       this.flow.set(due, idOf(key), after === undefined ? after : dueMs)
       kept.#follow(key, after, timestampMs)

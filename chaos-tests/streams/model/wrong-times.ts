@@ -32,9 +32,11 @@ export function withWrongTimes(
   // The interpreter defines sliding windows only for records that are not late.
   const mayBeLate = !program.operators.includes('sliding')
   return [...partitions.values()].flatMap((records) => {
-    if (program.topics.get(records[0]!.topic) === 'timed table') return records
     const copy = (timestampMs: number) => {
       return { ...random.pick(records), value: random.below(1000), timestampMs }
+    }
+    if (program.topics.get(records[0]!.topic) === 'timed table') {
+      return records.toSpliced(random.below(records.length), 0, copy(0))
     }
     const firstAfterGap = records.findIndex(({ timestampMs }) => timestampMs > GAP_MS)
     const lastAhead = records.length - FOLLOWERS
@@ -44,7 +46,9 @@ export function withWrongTimes(
       const aheadMs = AHEAD_MS + (mayWait && random.chance(0.5) ? 0 : START_MS)
       const length = at === aheadAt ? random.pick([1, 1, 2, 3]) : 0
       const ahead = Array.from({ length }, (_, index) => copy(aheadMs + index))
-      return [...ahead, ...(at === behindAt ? [copy(0)] : []), one]
+      const mayStraggle = at === firstAfterGap && at < lastAhead && mayWait && mayBeLate
+      const stragglers = Array.from({ length: mayStraggle ? random.below(3) : 0 }, () => copy(100))
+      return [...ahead, ...(at === behindAt ? [copy(0)] : []), one, ...stragglers]
     })
   })
 }

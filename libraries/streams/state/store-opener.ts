@@ -202,7 +202,7 @@ export class StoreOpener {
     { changelog, start, end }: Opening,
     ageMsMax: number,
   ): string | undefined {
-    if (id !== changelog.id) return 'belongs to an earlier changelog topic or kind of store'
+    if (id !== changelog.id) return 'belongs to an earlier changelog topic or store format'
     // Without topic IDs, a changelog that was deleted and written again looks the same.
     if (id.includes(`/${ZERO_UUID}`)) return 'cannot be verified, as the brokers have no topic IDs'
     if (offset > end) return 'is ahead of its changelog, which has lost records'

@@ -1,5 +1,7 @@
 /** Tests that keys which are placed in different ways either meet or stop the application. */
 import assert from 'node:assert/strict'
+import { gzipSync } from 'node:zlib'
+import { partitionForKey } from '../../client/partitioner.ts'
 import { app, type Builder, json, type Stream, string, topic, tumbling } from '../app.ts'
 import { driver } from '../testing/driver.ts'
 
@@ -82,6 +84,32 @@ describe('JSON keys', () => {
       }
     })
   }
+
+  const crc32Of = (key: string) => gzipSync(key).readUInt32LE(gzipSync(key).length - 8)
+  const murmur2Of = (key: string) => partitionForKey(Buffer.from(key), 2 ** 31)
+
+  /** Writes keys with spaces. The topics share none, as in a process that has one partition. */
+  async function lookUp(hashOfRows: (key: string) => number, hashOfOrders: typeof hashOfRows) {
+    const orders = { ...rows, name: 'orders' }
+    for (const field of ['id', 'user', 'user_id', 'customer']) {
+      const shop = app('shop', (t) => t.stream(orders).lookup(t.table('rows', rows), () => 1))
+      const d = driver(shop, { partitions: 4 })
+      for (const [name, firstId, hashOf] of [
+        ['rows', 100, hashOfRows],
+        ['orders', 1000, hashOfOrders],
+      ] as const) {
+        for (let id = firstId; id < firstId + 15; id++) {
+          const key = `{"${field}": ${id}}`
+          await d.send(withKeys(name, string), key, 1, { partition: hashOf(key) % 4 })
+        }
+      }
+    }
+  }
+
+  it('are judged by the partitioner of the bytes that were written', async () => {
+    await lookUp(crc32Of, crc32Of)
+    await assert.rejects(lookUp(murmur2Of, crc32Of), /not co-partitioned/)
+  })
 
   it('stop the application if two orders are common', async () => {
     const d = driver(counting)

@@ -88,7 +88,11 @@ class Orders {
 
 /** What this process has seen of the keys of one topic. */
 class TopicKeys {
+  /** The partitioners that fit its keys as they were written, and as the codec encodes them. */
   readonly rules = new KeyRules()
+  readonly ownRules = new KeyRules()
+  /** Whether the sampled records have the encoding of the codec. Undefined before the first. */
+  hasOwnEncoding: boolean | undefined
   /** The partition in which each key was last seen. */
   readonly homes = new Map<string, number>()
   /** The orders of the properties in its records, and in those and the stored keys together. */
@@ -105,8 +109,18 @@ class TopicKeys {
     const before = this.homes.get(text)
     const hasRoom = this.homes.size < HOMES_MAX && key.length <= HOME_KEY_BYTES_MAX
     if (before !== undefined || hasRoom) this.homes.set(text, partition)
-    this.rules.sample(key, partition, count)
+    this.ownRules.sample(key, partition, count)
     return before ?? partition
+  }
+
+  /** Whether the samples show that two topics place equal keys differently. */
+  contradicts(other: TopicKeys, count: number): boolean {
+    const differ = (a: KeyRules, b: KeyRules) => a.excludes(b, count) || b.excludes(a, count)
+    // A partitioner can fit keys by chance once they are encoded again, as CRC-32 is linear.
+    const isComparable = this.hasOwnEncoding === true || other.hasOwnEncoding === true
+    return (
+      differ(this.rules, other.rules) || (isComparable && differ(this.ownRules, other.ownRules))
+    )
   }
 }
 
@@ -114,6 +128,7 @@ class TopicKeys {
 interface Found {
   readonly input: Input
   readonly key: Buffer
+  readonly written?: Buffer
   readonly offset: number
 }
 
@@ -142,6 +157,7 @@ export class CoPartitioning {
     this.#compare({
       input,
       key: ownKeyOf(codec, written, record.rawHeaders),
+      written,
       offset: record.offset,
     })
   }
@@ -206,10 +222,14 @@ export class CoPartitioning {
 
   /** Topics of other programs may have any partitioner, as long as it is the same. */
   #compareHomes(found: Found, count: number): void {
-    const { key, input } = found
+    const { key, written, input } = found
     const keys = this.#keysOf(input.topic)
     const { rules } = keys
     const isSampled = !rules.isKnown
+    if (isSampled && written !== undefined) {
+      rules.sample(written, input.index, count)
+      keys.hasOwnEncoding = keys.hasOwnEncoding !== false && written.equals(key)
+    }
     const before = keys.onHome(key, input.index, count)
     // Adding partitions to a topic has this effect too, so the application continues.
     if (before !== input.index) {
@@ -217,9 +237,10 @@ export class CoPartitioning {
     }
     for (const { name } of input.plan.meets!) {
       const other = this.#keysOf(name)
-      if (isSampled && (rules.excludes(other.rules, count) || other.rules.excludes(rules, count))) {
+      if (isSampled && keys.contradicts(other, count)) {
+        const theirs = (other.hasOwnEncoding === undefined ? other.ownRules : other.rules).name
         throw new UserError(
-          `topics ${name} (${other.rules.name ?? 'custom'}) and ${input.topic} ` +
+          `topics ${name} (${theirs ?? 'custom'}) and ${input.topic} ` +
             `(${rules.name ?? 'custom'}) are not co-partitioned, because their producers use ` +
             `different partitioners or encode keys differently; ${remedyFor(input)}`,
         )
@@ -264,10 +285,10 @@ function remedyFor({ topic, plan }: Input): string {
   const isJson = plan.nodes[0]!.source!.topic.key!.name === 'json'
   const order = isJson ? ', listing the properties of each key in one order' : ''
   return (
-    `repartition ${topic} and the topics that it meets${order}. For a stream, use keyBy. For a ` +
-    'table that is only looked up, use { global: true } and a new name. For any other table, run ' +
-    'a second application that copies its topic with t.table(...).updates().to(copy), and read ' +
-    'the copy under a new name'
+    `repartition ${topic} and the topics that it is joined with${order}. For a stream, use ` +
+    'keyBy. For a table that is only looked up, use { global: true } and a new name. For any ' +
+    'other table, run a second application that copies its topic with ' +
+    't.table(...).updates().to(copy), and read the copy under a new name'
   )
 }
 

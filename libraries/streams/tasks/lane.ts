@@ -159,7 +159,8 @@ export class Lane {
     if (this.#settledAt === undefined) {
       const due = this.#dueBefore(moment)
       if (due !== END) return this.inputs.some((one) => one.timeMs < due.ms && one.readOn())
-      const skipped = this.#nextDue(this.#stages[0]!.clocks, moment)
+      const isNewMs = moment.ms > progress.reached.ms
+      const skipped = isNewMs ? this.#nextDue(this.#stages[0]!.clocks, moment) : undefined
       assert(skipped === undefined, 'the results that are due before a record have been emitted')
     }
     if (!progress.start(moment) && input?.isWaiting === false) {

@@ -197,9 +197,13 @@ describe('a record that is far behind its partition', () => {
     )
   }
 
-  for (const at of [0, 5]) {
-    it(`does not make a timer repeat since 1970, at offset ${at}`, async () => {
-      const d = await backlog(ticking, every(11, MINUTE).toSpliced(at, 0, ['old', 0]))
+  for (const [at, oldMs] of [
+    [0, 0],
+    [5, 0],
+    [0, NOW_MS - 5000 * DAY],
+  ] as const) {
+    it(`does not make a timer repeat since ${oldMs}, at offset ${at}`, async () => {
+      const d = await backlog(ticking, every(11, MINUTE).toSpliced(at, 0, ['old', oldMs]))
       const ticks = d.read(out)
       assert.equal(ticks.filter(({ key }) => key === 'a').length, 10)
       assert.equal(ticks.filter(({ value }) => value < NOW_MS).length, 10)
@@ -241,17 +245,22 @@ describe('a record that is far behind its partition', () => {
     assert.equal(sumOf(d), 101)
   })
 
-  it('does not delete a live row of a table with expire', async () => {
-    const d = driver(
-      app('shop', (t) => ({ live: t.table('rows', events).expire('live', '1h') })),
-      { partitions: 1, startMs: NOW_MS + DAY },
-    )
-    await d.send(events, 'a', 1, { timestampMs: NOW_MS })
-    await d.send(events, 'a', 2, { timestampMs: 0 })
-    await d.crash()
-    await d.send(events, 'b', 1, { timestampMs: NOW_MS + HOUR - 1 })
-    assert.equal(await d.stores.live.get('a'), 2)
-    await d.send(events, 'b', 1, { timestampMs: NOW_MS + HOUR })
-    assert.equal(await d.stores.live.get('a'), undefined)
-  })
+  for (const options of [{}, { time: (ms: number) => ms }]) {
+    it(`does not delete a live row of expire, with [${Object.keys(options)}]`, async () => {
+      const d = driver(
+        app('shop', (t) => ({ live: t.table('rows', events, options).expire('live', '1h') })),
+        { partitions: 1, startMs: NOW_MS + DAY },
+      )
+      const send = (key: string, ms: number) => d.send(events, key, ms, { timestampMs: ms })
+      for (const key of ['a', 'b']) await send(key, NOW_MS)
+      await send('a', 5)
+      await d.crash()
+      await send('a', 6)
+      await send('b', NOW_MS + HOUR - 1)
+      assert.equal(await d.stores.live.get('a'), 6)
+      assert.ok(logged(d, 'streams.time_outlier').length > 0)
+      await send('b', NOW_MS + HOUR)
+      assert.equal(await d.stores.live.get('a'), undefined)
+    })
+  }
 })

@@ -279,11 +279,11 @@ export class Operators {
         ((key, row, timestampMs) => {
           const { ms, tie, seenMs } = steps.moment
           if (!isUnordered(node)) history.add({ ms, tie }, seenMs, key, row)
-          else
-            this.#onRow(
-              timestampMs,
-              history.add({ ms: Number(timestampMs), tie }, seenMs, key, row),
-            )
+          else {
+            // The history may have forgotten the previous change, but the row has its time.
+            const stamp = { ms: Math.max(timestampMs, row.timestampMs), tie }
+            this.#onRow(timestampMs, history.add(stamp, seenMs, key, row))
+          }
         }),
       drop: (owner, reason) => steps.drop(owner, reason),
       awaitRow: (waitMs) => this.#host.awaitRow(waitMs),

@@ -57,6 +57,10 @@ interface Arrival {
 const REPEATS_MIN = 10
 const REPEATS_MAX = 1000
 
+/** A gap is also doubted if it is this long, and a timer would fire this often in it. */
+const LONG_GAP_MS = 30 * 86_400_000
+const GAP_REPEATS_MAX = 1_000_000
+
 /** The state and timers of one handler in one task. */
 class Keys implements Handler, Keeper {
   readonly name: string
@@ -185,12 +189,14 @@ class Keys implements Handler, Keeper {
    */
   limitRepeats(id: string, attempt: Attempt, setAtMs: number, origin: Ticket): void {
     const { dueMs, timestampMs: firedMs } = attempt
-    const horizonMs = this.#task.horizonMs()
-    const presentMs = setAtMs === -1 && horizonMs - firedMs > GAP_MS_MAX ? horizonMs : setAtMs
     const firedCount = (this.#repeats.get(id) ?? 0) + 1
     this.#repeats.delete(id)
-    if (typeof dueMs !== 'number' || dueMs > presentMs) return
+    if (typeof dueMs !== 'number') return
     const periodMs = dueMs - firedMs
+    const gapMsMax = Math.min(GAP_MS_MAX, Math.max(LONG_GAP_MS, GAP_REPEATS_MAX * periodMs))
+    const horizonMs = this.#task.horizonMs()
+    const presentMs = setAtMs === -1 && horizonMs - firedMs > gapMsMax ? horizonMs : setAtMs
+    if (dueMs > presentMs) return
     const count = Math.floor((presentMs - dueMs) / periodMs) + 1
     if (firedCount < REPEATS_MIN || firedCount + count <= REPEATS_MAX) {
       this.#repeats.set(id, firedCount)

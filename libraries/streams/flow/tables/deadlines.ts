@@ -130,8 +130,8 @@ export function expiry(changes: Edge, store: Store, ttlMs: number): Node {
       task.keep(node, deadlines)
       return (key, change, timestampMs) => {
         const [id, nowMs] = [deadlines.cells.textOf(key), task.eventMs()]
-        // An old timestamp does not shorten the life of a row, and a future one is not inherited.
-        const beforeMs = Math.min((deadlines.get(id) ?? -1) - ttlMs, nowMs)
+        // An old timestamp does not shorten the life of a row.
+        const beforeMs = (deadlines.get(id) ?? -1) - ttlMs
         // Mutation test: streams-expire-early
         const changedMs = Math.max(timestampMs, beforeMs)
         const { after } = change as RowChange
