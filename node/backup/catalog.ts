@@ -60,10 +60,19 @@ export interface Summary extends Omit<Backup, 'clusterId' | 'directory' | 'isOwn
   /** The renewal of the cluster's claim that preceded this document. */
   readonly stamp?: Stamp
   readonly isComplete?: boolean
+  /** Whether the cluster knew of another writer in its directory. */
+  readonly isContested?: boolean
 }
 
 export function describeBackup(summary: Summary, isOwn: boolean): Backup {
-  const { clusterId: directory, originId, stamp: _, isComplete, ...others } = summary
+  const {
+    clusterId: directory,
+    originId,
+    stamp: _,
+    isContested: __,
+    isComplete,
+    ...others
+  } = summary
   const states = { isOwn, isComplete: isComplete ?? summary.error === undefined }
   return { ...others, clusterId: originId ?? directory, directory, ...states }
 }

@@ -1,7 +1,7 @@
 /** Chooses the backup for a command that names none. A restore never guesses between histories. */
 import { isObjectError } from '../../base/object-store.ts'
 import { POLICY_VIOLATION, RESOURCE_NOT_FOUND } from '../../base/wire/errors.ts'
-import { hasStamp, type Writers } from '../../kafka/metadata/tier/store-claim.ts'
+import { hasStamp } from '../../kafka/metadata/tier/store-claim.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import { type BackupDeps, failed } from './calls.ts'
 import { type Catalog, listBackups, nameOf, readCatalog, type Summary } from './catalog.ts'
@@ -86,7 +86,7 @@ async function historiesOf(
 ): Promise<History[]> {
   const histories: History[] = []
   const needsCatalog = (backup: Summary) =>
-    topics.length > 0 || !histories.some((history) => isInHistory(history, backup) === true)
+    topics.length > 0 || !histories.some((history) => isInHistory(deps, history, backup) === true)
   for (let at = 0; at < backups.length && histories.length < CHOICES_MAX; at += CONCURRENT_READS) {
     const some = backups.slice(at, at + CONCURRENT_READS).filter(needsCatalog)
     const reads = await Promise.allSettled(some.map((backup) => catalogOf(deps, backup)))
@@ -106,7 +106,7 @@ async function historiesOf(
       const continued = histories.find(
         (one) => deps.tier.isOwn(one.backup) && isRestoredFrom(one.base, backup, topics),
       )
-      const history = continued ?? histories.find((one) => isPredecessor(chosen, one, topics))
+      const history = continued ?? histories.find((one) => isPredecessor(deps, chosen, one, topics))
       if (history === undefined) histories.push({ ...chosen, base: chosen, topicIds })
       else Object.assign(history, { topicIds }, continued && { base: chosen })
     }
@@ -115,20 +115,28 @@ async function historiesOf(
 }
 
 /** Undefined if either backup was taken by release 0.2.0, which does not record its writers. */
-function isInHistory({ base: { backup, catalog } }: History, { clusterId, stamp }: Summary) {
-  const writers: Writers | undefined = catalog.writers
-  if (clusterId !== backup.clusterId) return false
-  return writers && stamp && hasStamp(writers, stamp)
+function isInHistory({ tier }: BackupDeps, { base }: History, older: Summary) {
+  const { backup, catalog } = base
+  if (older.clusterId !== backup.clusterId) return false
+  // A copy of a cluster also continues the backups from before it was made.
+  const mayBeCopy = tier.isOwn(older) || (backup.isContested && !older.isContested)
+  if (mayBeCopy && !tier.isOwn(backup)) return false
+  return catalog.writers && older.stamp && hasStamp(catalog.writers, older.stamp)
 }
 
 const isRestoredFrom = ({ catalog }: Chosen, { id }: Summary, topics: readonly string[]) =>
   topics.length > 0 && topics.every((name) => topicIn(catalog, name)!.restoredFrom === id)
 
-function isPredecessor({ backup, catalog }: Chosen, history: History, topics: readonly string[]) {
+function isPredecessor(
+  deps: BackupDeps,
+  { backup, catalog }: Chosen,
+  history: History,
+  topics: readonly string[],
+) {
   const isSame = (name: string) =>
     topicIn(catalog, name)!.id === topicIn(history.base.catalog, name)!.id
   const isRelated =
-    isInHistory(history, backup) ?? catalog.topics.some(({ id }) => history.topicIds.has(id))
+    isInHistory(deps, history, backup) ?? catalog.topics.some(({ id }) => history.topicIds.has(id))
   return isRelated && topics.every(isSame)
 }
 

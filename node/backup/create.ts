@@ -67,7 +67,7 @@ export async function createBackup(
       const catalog = { ...catalogOf(image, reports), writers: writersOf(member.quorum.image) }
       const { topics, warnings } = catalog
       const backup: Summary = {
-        ...{ originId: tier.clusterId, stamp },
+        ...{ originId: tier.clusterId, stamp, isContested: tier.rivalKey !== undefined },
         isComplete: reports.every((report) => report.warnings.length === 0),
         ...{ id: backupId, clusterId, createdMs, uploadedBytes: job.doneBytes },
         ...{ topicCount: topics.length, groupCount: countGroups(topics) },

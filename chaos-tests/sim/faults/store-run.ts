@@ -99,12 +99,13 @@ export class StoreRun {
     const client = clientOn(context.connect(TIMEOUT_MS), context.random, { log: () => {} })
     const names = this.#plan.topics.map(({ name }) => name)
     const misuse = async () => {
-      if (kind === 'rebuilt') await client.admin.createTopics(names)
-      await client.admin.createBackup()
-      await client.admin.deleteTopics(names)
-      await client.admin.createBackup()
+      while (twin.running.length < twin.nodes.length) await context.pause(100)
+      if (kind === 'rebuilt') await client.admin.createTopics(names).catch(ignoreFailure)
+      await client.admin.createBackup().catch(ignoreFailure)
+      await client.admin.deleteTopics(names).catch(ignoreFailure)
+      await client.admin.createBackup().catch(ignoreFailure)
     }
-    misuse().catch(() => {}) // The twin may be stopped at any point.
+    void misuse()
     await operator.pause(forMs)
     for (const node of twin.nodes) twin.kill(node)
     twin.sim.host(context.name).kill()

@@ -40,7 +40,7 @@ export function withStore<P extends PlanWithoutStore>(plan: P, random: SimRandom
   const storeSteps = [
     ...steps('backup', random.between(2, 4), 1),
     ...(['outage', 'lossy', 'slow'] as const).flatMap((name) => steps(name, random.below(2), 8000)),
-    ...(['clone', 'rebuilt'] as const).flatMap((name) => steps(name, random.below(2), 20_000)),
+    ...(['clone', 'rebuilt'] as const).flatMap((name) => steps(name, random.below(2), 30_000)),
   ]
   return { ...plan, topics, settings, storeSteps }
 }

@@ -38,10 +38,16 @@ describe('chaos-tests/sim/scenarios/store-ownership', () => {
         assert.deepEqual(await one.values('tiered'), ['a', 'b'])
         assert.equal((await one.wait(one.admin.verifyBackup({ id: first.id }))).problemCount, 0)
 
+        const choice = { topics: ['plain'], as: 'restored' }
+        const expectQuestion = (on: BackedUp) =>
+          assert.rejects(on.wait(on.admin.restoreBackup(choice)), /Pass the ID/)
+        await expectQuestion(one)
+        const rebuilt = await one.twin('rebuilt')()
+        await expectQuestion(rebuilt)
+        rebuilt.all.kill(1, 2, 3)
         await one.send('plain', 'b')
         const { id } = await one.wait(one.admin.createBackup())
-        const choice = { topics: ['plain'], as: 'restored' }
-        await assert.rejects(one.wait(one.admin.restoreBackup(choice)), /Pass the ID/)
+        await expectQuestion(one)
         await one.wait(one.admin.restoreBackup({ ...choice, id }))
         assert.deepEqual(await one.values('restored'), ['a', 'b'])
 

@@ -145,7 +145,8 @@ async function restore(
   const plan = await restoreBackup(requests, { ...choice, id, dryRun: true })
   const { backup } = plan
   const others = entriesOf(plan)
-  printStatus(`backup ${backup.id} of cluster ${backup.clusterId}, ${timeText(backup.createdMs)}`)
+  const origin = `${backup.clusterId}${backup.isOwn === false ? ' (not this cluster)' : ''}`
+  printStatus(`backup ${backup.id} of cluster ${origin}, ${timeText(backup.createdMs)}`)
   if (isText(format)) printTopics(plan, format)
   else if (dryRun === true) printResult(plan, format, '')
   if (others.length > 0) printStatus(`also restoring ${others.join(', ')}`)
