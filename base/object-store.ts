@@ -35,6 +35,8 @@ export interface ByteRange {
 export interface ObjectPage {
   /** The keys of a directory are adjacent, also across pages. */
   readonly keys: readonly string[]
+  /** The size of each object, if it was asked for and is known. An archived object has size 0. */
+  readonly sizes?: ReadonlyMap<string, number>
   /** The token for the next page, or undefined on the last one. */
   readonly next: string | undefined
 }
@@ -52,7 +54,7 @@ export interface ObjectStore {
   /** The caller owns the result. It is shorter than `range` if the object ends earlier. */
   get(key: string, range?: ByteRange): Promise<Buffer>
   /** Lists all keys below `prefix`, which ends with a slash. */
-  list(prefix: string, token?: string): Promise<ObjectPage>
+  list(prefix: string, token?: string, withSizes?: boolean): Promise<ObjectPage>
   /** Succeeds if the object does not exist. */
   delete(key: string): Promise<void>
   /** Ends the operations in flight. */

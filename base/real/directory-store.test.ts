@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { EventEmitter, once } from 'node:events'
 import { mkdtempSync, promises, readdirSync, rmSync } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
+import { skip } from '../testing/skip.ts'
 import { DirectoryStore } from './directory-store.ts'
 
 describe('base/real/directory-store', () => {
@@ -20,6 +22,7 @@ describe('base/real/directory-store', () => {
     assert.equal(String(await store.get('a/1/x', { position: 3, sizeBytes: 9 })), 'lo')
     assert.deepEqual((await store.list('a/')).keys, ['a/z', 'a/1/x', 'a/10/y'])
     assert.deepEqual((await store.list('a/', 'a/1/')).keys, ['a/10/y'])
+    assert.deepEqual([...(await store.list('b/', '', true)).sizes!], [['b/x', 5]])
     await store.delete('a/z')
     await assert.rejects(store.get('a/z'), { code: 'missing' })
   })
@@ -69,6 +72,12 @@ describe('base/real/directory-store', () => {
     }
     await store.put('x', bytes)
     assert.ok(bytes.equals(await store.get('x')))
+  })
+
+  it('does not wait for a named pipe in place of an object', async function () {
+    if (process.platform === 'win32') skip(this, 'Windows has no named pipes in directories')
+    execFileSync('mkfifo', [join(root, 'x')])
+    await assert.rejects(new DirectoryStore(root).get('x'), { code: 'rejected' })
   })
 
   it('does not take a missing root for a missing object', async () => {

@@ -112,7 +112,23 @@ export class DirectoryStore implements ObjectStore {
   }
 
   /** A page consists of whole directories, and its token is the last of them. */
-  list(prefix: string, token = ''): Promise<ObjectPage> {
+  async list(prefix: string, token = '', withSizes = false): Promise<ObjectPage> {
+    const page = await this.#list(prefix, token)
+    if (!withSizes) return page
+    const sizes = new Map<string, number>()
+    for (const key of page.keys) {
+      // A file that cannot be examined counts as empty, so that the caller tries to read it.
+      const sizeOf = () =>
+        stat(join(this.#root, key)).then(
+          ({ size }) => size,
+          () => 0,
+        )
+      sizes.set(key, await this.#run(`read ${key} from`, sizeOf).catch(() => 0))
+    }
+    return { ...page, sizes }
+  }
+
+  #list(prefix: string, token: string): Promise<ObjectPage> {
     return this.#run(`list ${prefix} in`, async () => {
       await this.#checkRoot()
       const keys: string[] = []

@@ -195,6 +195,16 @@ describe('base/real/s3-store', () => {
     assert.equal(failure.code, 'unavailable')
   })
 
+  it('lists the sizes of objects, and an archived one as empty', async () => {
+    const entry = (key: string, storageClass: string) =>
+      `<Contents><Key>${key}</Key><Size>7</Size>` +
+      `<StorageClass>${storageClass}</StorageClass></Contents>`
+    const entries = entry('a/b', 'STANDARD') + entry('a/c', 'GLACIER')
+    respond = (_, response) => response.end(`<ListBucketResult>${entries}</ListBucketResult>`)
+    const { sizes } = await open().list('a/', undefined, true)
+    assert.deepEqual(Object.fromEntries(sizes!), { 'a/b': 7, 'a/c': 0 })
+  })
+
   it('checksums a put, follows a list, and cuts out a range that was ignored', async () => {
     const store = open()
     await store.put('a=b/c', Buffer.from('abc'))

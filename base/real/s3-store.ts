@@ -70,6 +70,18 @@ const encryptionHeaders = (kmsKeyId: string) => ({
   'x-amz-server-side-encryption-aws-kms-key-id': kmsKeyId,
 })
 
+function sizesIn(xml: string): Map<string, number> {
+  const sizes = new Map<string, number>()
+  for (const entry of xml.split('<Contents>')) {
+    const [key, size, storageClass] = ['Key', 'Size', 'StorageClass'].map(
+      (it) => elements(entry, it)[0],
+    )
+    const isArchived = storageClass === 'GLACIER' || storageClass === 'DEEP_ARCHIVE'
+    if (key !== undefined && size !== undefined) sizes.set(key, isArchived ? 0 : Number(size))
+  }
+  return sizes
+}
+
 export class S3Store implements ObjectStore {
   readonly name: string
   readonly #url: URL
@@ -122,7 +134,7 @@ export class S3Store implements ObjectStore {
     return status === 206 ? body : Buffer.from(body.subarray(range.position, end))
   }
 
-  async list(prefix: string, token?: string): Promise<ObjectPage> {
+  async list(prefix: string, token?: string, withSizes = false): Promise<ObjectPage> {
     const action = `list ${prefix} in`
     const query = { 'list-type': '2', prefix, ...(token && { 'continuation-token': token }) }
     const xml = (await this.#send({ action, method: 'GET', key: '', query })).body.toString()
@@ -134,7 +146,7 @@ export class S3Store implements ObjectStore {
     }
     // Some services list a placeholder for each directory.
     const keys = elements(xml, 'Key').filter((key) => !key.endsWith('/'))
-    return { keys, next: isTruncated ? next : undefined }
+    return { keys, next: isTruncated ? next : undefined, ...(withSizes && { sizes: sizesIn(xml) }) }
   }
 
   async delete(key: string): Promise<void> {

@@ -114,7 +114,8 @@ export class SimBucket {
   #list(prefix: string, after: string): ObjectPage {
     const all = [...this.objects.keys()].filter((key) => key.startsWith(prefix) && key > after)
     const keys = all.sort().slice(0, PAGE_KEYS)
-    return { keys, next: all.length > keys.length ? keys.at(-1) : undefined }
+    const sizes = new Map(keys.map((key) => [key, this.objects.get(key)!.length]))
+    return { keys, sizes, next: all.length > keys.length ? keys.at(-1) : undefined }
   }
 
   #failure(code: 'unavailable' | 'rejected', what = 'request'): ObjectStoreError {

@@ -10,7 +10,7 @@ import type {
   CreatedBackup,
 } from '../../base/wire/messages/backup-results.ts'
 import type { StartRequest } from '../../base/wire/messages/backups.ts'
-import { leaderOf, topicById } from '../../kafka/metadata/image/image.ts'
+import { isTiered, leaderOf, RESOURCE, topicById } from '../../kafka/metadata/image/image.ts'
 import { NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
 import { isRestoring } from '../../kafka/metadata/tier/restores.ts'
 import { claimOf } from '../../kafka/metadata/tier/store-claim.ts'
@@ -64,6 +64,8 @@ export class BackupService {
   #newest:
     | { readonly epoch: number; any?: Dated | undefined; complete?: Dated | undefined }
     | undefined
+  /** The backups without a stamp that this epoch has seen. */
+  #unstamped: { readonly epoch: number; readonly ids: ReadonlySet<string> } | undefined
   #listAtMs = 0
 
   constructor(deps: BackupDeps) {
@@ -76,15 +78,13 @@ export class BackupService {
       ...{ bucket: tier.bucket, logger, clock },
       namespace: () => tier.namespace,
       mayDelete: () => owner.mayDelete,
-      onForeignUpload: (key, version) =>
-        owner.noteUpload(key, version).catch((error: unknown) => {
-          throw new Superseded(failureOf(error).message)
-        }),
+      onForeignUpload: (key, version) => this.#noteUpload(key, version),
       image: () => member.quorum.image,
       expiryTimeMs: () => member.mesh.time.nowMs(),
       delayMs: () => member.settings().number('remote.log.delete.delay.ms'),
       references: () => this.#references(),
     })
+    this.#watchTiers()
   }
 
   /** The time of the newest complete backup, or undefined if this node knows none. */
@@ -110,6 +110,24 @@ export class BackupService {
   get #isListed(): boolean {
     const { controller, quorum } = this.#deps.member
     return controller.leads && this.#newest?.epoch === quorum.leaderEpoch
+  }
+
+  /** Passes the pointers that a change of the metadata removes to the sweep. */
+  #watchTiers(): void {
+    const { quorum, controller } = this.#deps.member
+    let before = quorum.image
+    quorum.onApplied((image, { removedTopics, changedConfigs }) => {
+      // Only a leader applies one batch at a time, so only its `before` has the last pointers.
+      if (controller.leads && before.epoch === image.epoch) {
+        const changed = changedConfigs.filter(({ type }) => type === RESOURCE.topic)
+        for (const { name } of [...removedTopics, ...changed]) {
+          const topic = before.topics.get(name)
+          const isKept = image.topics.get(name)?.id === topic?.id && isTiered(image, name)
+          if (topic !== undefined && !isKept) this.#sweeper.onTiersRemoved(topic)
+        }
+      } else this.#sweeper.forgetTiers()
+      before = image
+    })
   }
 
   /** Starts the work that is due. */
@@ -144,7 +162,7 @@ export class BackupService {
   async start(request: StartRequest): Promise<unknown> {
     const { kind, validateOnly, isFull } = request
     this.#checkLeads()
-    if (kind === 'claim') return this.#add(() => this.#owner.takeOver().then(() => null)).id
+    if (kind === 'claim') return this.#add(() => this.#claim()).id
     if (kind !== 'create') await this.#learnNamespace()
     if (validateOnly) return (await prepareRestore(this.#deps, request)).plan
     if (kind === 'create') return this.#create(isFull).id
@@ -160,6 +178,16 @@ export class BackupService {
   async #learnNamespace(): Promise<void> {
     // A cluster that may only read the store can still list and restore.
     if (!claimOf(this.#deps.member.quorum.image)) await this.#owner.renew().catch(failureOf)
+  }
+
+  async #claim(): Promise<null> {
+    // The operator dismisses only the uploads that are known.
+    if (claimOf(this.#deps.member.quorum.image)) await this.#sweeper.survey()
+    await this.#owner.takeOver()
+    // The store may be another one.
+    this.#newest = undefined
+    this.#unstamped = undefined
+    return null
   }
 
   #checkLeads(): void {
@@ -250,6 +278,7 @@ export class BackupService {
   async #retained(): Promise<Summary[]> {
     const { member, tier, logger } = this.#deps
     const backups = await listBackups(tier.bucket, tier.namespace)
+    await this.#checkUnstamped(backups.filter(({ stamp, error }) => !stamp && !error))
     const retentionMs = member.settings().number('backup.retention.ms')
     const nowMs = member.mesh.time.nowMs()
     if (retentionMs < 0 || nowMs === undefined) return backups
@@ -269,10 +298,27 @@ export class BackupService {
     return retained
   }
 
+  /** A backup of release 0.2.0 that appears while this node is the controller is another's. */
+  async #checkUnstamped(backups: readonly Summary[]): Promise<void> {
+    const epoch = this.#deps.member.quorum.leaderEpoch
+    if (!this.#owner.mayDelete) return
+    const known = this.#unstamped?.epoch === epoch ? this.#unstamped.ids : undefined
+    const foreign = backups.find(({ id }) => known?.has(id) === false)
+    if (foreign !== undefined) await this.#noteUpload(summaryKey(foreign))
+    this.#unstamped = { epoch, ids: new Set([...(known ?? []), ...backups.map(({ id }) => id)]) }
+  }
+
+  #noteUpload(key: string, version?: number): Promise<void> {
+    return this.#owner.noteUpload(key, version).catch((error: unknown) => {
+      throw new Superseded(failureOf(error).message)
+    })
+  }
+
   /** Returns false if the backup stays, because it may be another cluster's or is protected. */
   async #expire(backup: Summary): Promise<boolean> {
     const { member, tier } = this.#deps
-    if (!this.#owner.mayDelete) return false
+    if (!this.#owner.mayDelete || (backup.stamp === undefined && !this.#sweeper.hasRun))
+      return false
     try {
       if (backup.stamp === undefined || !tier.isOwn(backup)) {
         const catalog = await readCatalog(tier.bucket, nameOf(backup)).catch((error: unknown) => {

@@ -54,7 +54,8 @@ export async function createBackup(
   await tier.checkStore()
   const { bucket, namespace: clusterId } = tier
   // A copy of this cluster has other records at the same offsets and leader epochs.
-  const previous = (isFull ? [] : await listBackups(bucket, clusterId)).find((it) => tier.isOwn(it))
+  const isOwn = (one: Summary) => tier.isOwn(one) && (one.stamp || tier.rivalKey === undefined)
+  const previous = (isFull ? [] : await listBackups(bucket, clusterId)).find(isOwn)
   const createdMs = clock.nowMs()
   const backupId = newBackupId(createdMs, random)
   for (let attempt = 1; ; attempt++) {

@@ -4,7 +4,7 @@ import { POLICY_VIOLATION } from '../../base/wire/errors.ts'
 import type { RestoredTopic, RestorePlan } from '../../base/wire/messages/backup-results.ts'
 import { isInternalTopic, SCHEMA_REGISTRY_TOPIC } from '../../base/wire/topic-names.ts'
 import { topicLogConfig } from '../../kafka/config/topic-log-config.ts'
-import { levelFor } from '../../kafka/metadata/image/features.ts'
+import { levelFor, RECORDS_FEATURE, STORE_LEVEL } from '../../kafka/metadata/image/features.ts'
 import type { MetadataImage, TopicImage } from '../../kafka/metadata/image/image.ts'
 import { decodeRecord, type MetadataRecord } from '../../kafka/metadata/image/records.ts'
 import { canOpen, isAbsent, isUser } from '../../kafka/metadata/tier/restored-metadata.ts'
@@ -13,6 +13,7 @@ import {
   isRestoring,
   restoredReplicas,
 } from '../../kafka/metadata/tier/restores.ts'
+import { isNewCluster } from '../../kafka/metadata/tier/store-claim.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import type { BackupDeps } from './calls.ts'
 import {
@@ -176,13 +177,15 @@ function checkTopic(deps: BackupDeps, backup: Summary, topic: SavedTopic, replic
     warnings.push(`Topic ${name} had ${topic.replicationFactor} replicas, and gets ${replicas}`)
   }
   const { log } = topicLogConfig(new Map(Object.entries(configs)), view.settings)
+  const mayRollBack =
+    (image.features.get(RECORDS_FEATURE) ?? 0) < STORE_LEVEL && !isNewCluster(image)
   const hasExpired = partitions.some(
     ({ copy }) => copy.sizeBytes > 0 && clock.nowMs() - copy.oldestTimestampMs > log.retentionMs,
   )
   if (log.isDeleted && log.retentionMs >= 0 && hasExpired) {
     warnings.push(
       `Topic ${name} has records older than its retention.ms of ${log.retentionMs}; they are ` +
-        'kept for that long after the restore',
+        `kept for that long after the restore${mayRollBack ? ', except by release 0.2.0' : ''}`,
     )
   }
   const isLarger = partitions.some(({ copy }) => copy.sizeBytes > log.retentionBytes)

@@ -9,6 +9,7 @@ import {
   claimOf,
   claimRecord,
   hasStamp,
+  isNewCluster,
   namespaceOf,
   namespaceRecord,
   rivalOf,
@@ -133,11 +134,15 @@ export class StoreOwner {
     return this.#lock.run(() => this.#renew(false))
   }
 
-  /** Records an upload that continues a tier in a way that the metadata lacks. */
-  async noteUpload(key: string, version: number): Promise<void> {
+  /**
+   * Records an object of a copy of the cluster that makes no claim. `version` is that in the name
+   * of an upload, and keeps a dismissed upload from being reported again.
+   */
+  async noteUpload(key: string, version?: number): Promise<void> {
     await this.#change((claim) => {
-      const knownVersion = Math.max(claim.dismissedVersion, claim.rivalUpload?.version ?? -1)
-      return version > knownVersion ? { ...claim, rivalUpload: { key, version } } : claim
+      const known = Math.max(claim.dismissedVersion, claim.rivalUpload?.version ?? -1)
+      if (version !== undefined && version <= known) return claim
+      return { ...claim, rivalUpload: { key, version: version ?? known } }
     })
   }
 
@@ -147,9 +152,18 @@ export class StoreOwner {
     const epoch = quorum.leaderEpoch
     await quorum.whenApplied(await quorum.readIndex(), APPLY_TIMEOUT_MS)
     const before = claimOf(this.#image) ?? UNCLAIMED
-    const namespace = before.isEstablished ? tier.namespace : await this.#chooseNamespace()
     const listedAtMs = clock.monotonicMs()
-    const found = await listRenewals(tier.bucket, namespace)
+    let { namespace } = tier
+    let found = await listRenewals(tier.bucket, namespace)
+    const isUnused = !before.isEstablished && !hasTieredRecords(this.#image)
+    if ((isUnused || isTakeOver) && !showsClaim(found, before) && (await this.#mustMove(found))) {
+      namespace = `${tier.clusterId}_${this.#deps.random.bytes(4).toString('hex')}`
+      found = []
+      this.#deps.logger.info('The store has data of another cluster with this ID', {
+        event: 'tier.directory_chosen',
+        directory: namespace,
+      })
+    }
     const isSameStore = showsClaim(found, before)
     if (!isSameStore && !isTakeOver) await tier.checkUnused(before)
     const renewal = await this.#reserve(namespace, found, { isSameStore, isTakeOver })
@@ -251,27 +265,16 @@ export class StoreOwner {
     this.#deps.logger.error(message, { event: 'tier.store_contested', key })
   }
 
-  /** A cluster that was rebuilt with the ID of another one gets a directory of its own. */
-  async #chooseNamespace(): Promise<string> {
-    const { tier, random, logger } = this.#deps
-    const image = this.#image
-    // A cluster that has restored a topic without a claim was upgraded, and may be rolled back.
-    const hasRestored = [...image.topics.values()].some(({ partitions }) => partitions[0]?.restore)
-    if (hasOlderBrokers(image) || hasTieredRecords(image) || hasRestored) return tier.namespace
-    if (!(await this.#isAnothers(tier.namespace))) return tier.namespace
-    const directory = `${tier.clusterId}_${random.bytes(4).toString('hex')}`
-    logger.info('The store has data of another cluster with this ID; using a new directory', {
-      event: 'tier.directory_chosen',
-      directory,
-    })
-    return directory
-  }
-
-  /** Whether the directory has data, and none of it belongs to a topic that the metadata knows. */
-  async #isAnothers(namespace: string): Promise<boolean> {
-    const { bucket } = this.#deps.tier
+  /**
+   * Whether the cluster needs a new directory, because the present one has only the data of another
+   * cluster with its ID. `found` are the renewals in that directory.
+   */
+  async #mustMove(found: readonly Renewal[]): Promise<boolean> {
+    const { bucket, namespace } = this.#deps.tier
     const writers = writersOf(this.#image)
-    let hasData = (await listRenewals(bucket, namespace)).some((one) => !hasStamp(writers, one))
+    let hasData = found.some((one) => !hasStamp(writers, one))
+    // A new directory prevents a rollback, so an upgraded cluster moves only for another claim.
+    if (hasOlderBrokers(this.#image) || !(hasData || isNewCluster(this.#image))) return false
     for (const backup of await listBackups(bucket, namespace)) {
       hasData ||= backup.topicCount > 0 || backup.error !== undefined
       const catalog = await readCatalog(bucket, nameOf(backup)).catch((error: unknown) => {

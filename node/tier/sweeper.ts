@@ -5,19 +5,30 @@
  * refer to it. It runs only while the cluster is the only writer in its directory.
  */
 import { isObjectError, ObjectStoreError } from '../../base/object-store.ts'
-import { isTiered, type MetadataImage, topicById } from '../../kafka/metadata/image/image.ts'
-import { historyOf, parseName, type Writer } from '../../storage/tier/format.ts'
+import {
+  isTiered,
+  type MetadataImage,
+  type TopicImage,
+  topicById,
+} from '../../kafka/metadata/image/image.ts'
+import {
+  historyOf,
+  isUnclaimed,
+  parseName,
+  type TierPointer,
+  type Writer,
+} from '../../storage/tier/format.ts'
 import type { TierAccess } from '../../storage/tier/reader.ts'
 import { StoredLog } from '../../storage/tier/stored-log.ts'
 import { Superseded } from '../../storage/tier/upload.ts'
-import { knowsTopic } from './claim-objects.ts'
+import { hasOlderBrokers, knowsTopic } from './claim-objects.ts'
 
 const INTERVAL_MS_MAX = 86_400_000
 /** A cluster whose nodes restart every day still sweeps. */
 const FIRST_MS_MAX = 600_000
 /** Says since when each object in its directory has been garbage. */
 const MARKS = 'garbage'
-const PAUSED = 'the cluster may not be the only writer'
+const TIER_DIRECTORY = /^[^/]+\/([\w-]{22})\/(\d+)\/$/
 
 type Named = NonNullable<ReturnType<typeof parseName>>
 
@@ -50,10 +61,28 @@ export class Sweeper {
   #sinceMs: number
   #isComplete = false
   #isRunning = false
+  #hasRun = false
+  /** The last pointers of the tiers that were removed since the last sweep, by partition. */
+  readonly #removed = new Map<string, TierPointer>()
 
   constructor(deps: SweeperDeps) {
     this.#deps = deps
     this.#sinceMs = deps.clock.monotonicMs()
+  }
+
+  /** Whether a sweep has looked for the uploads of other clusters. */
+  get hasRun(): boolean {
+    return this.#hasRun
+  }
+
+  /** Remembers the pointers of a topic that was deleted, or whose tiering was turned off. */
+  onTiersRemoved({ id, partitions }: TopicImage): void {
+    for (const { index, tier } of partitions) if (tier) this.#removed.set(`${id}/${index}`, tier)
+  }
+
+  /** Called when changes may have been missed, which would make those pointers outdated. */
+  forgetTiers(): void {
+    this.#removed.clear()
   }
 
   /** Sweeps if that is due. */
@@ -65,8 +94,10 @@ export class Sweeper {
     this.#isRunning = true
     this.#isComplete = false
     try {
+      const removed = [...this.#removed.keys()]
       await this.#sweep()
-      this.#isComplete = true
+      this.#isComplete = mayDelete()
+      for (const key of removed) this.#removed.delete(key)
     } catch (error) {
       if (!(error instanceof ObjectStoreError || error instanceof Superseded)) throw error
       // Nothing can be deleted while the catalog of a backup is unreadable.
@@ -79,25 +110,56 @@ export class Sweeper {
       )
     } finally {
       this.#isRunning = false
+      this.#hasRun = true
       this.#sinceMs = clock.monotonicMs()
     }
   }
 
   async #sweep(): Promise<void> {
-    const { bucket, namespace } = this.#deps
     const backups = await this.#deps.references()
+    for await (const [directory, names] of this.#directories()) {
+      await this.#reportForeign(directory, names)
+      await this.#sweepDirectory(directory, names, backups)
+    }
+  }
+
+  /** Reports all uploads of other clusters. Rejects with ObjectStoreError or Superseded. */
+  async survey(): Promise<void> {
+    for await (const directory of this.#directories()) await this.#reportForeign(...directory)
+  }
+
+  async *#directories(): AsyncGenerator<[directory: string, names: string[]]> {
+    const { bucket, namespace } = this.#deps
     let directory = ''
     let names: string[] = []
     for await (const key of bucket.list(`${namespace()}/`)) {
       const nameAt = key.lastIndexOf('/') + 1
       if (key.slice(0, nameAt) !== directory) {
-        await this.#sweepDirectory(directory, names, backups)
+        yield [directory, names]
         directory = key.slice(0, nameAt)
         names = []
       }
       names.push(key.slice(nameAt))
     }
-    await this.#sweepDirectory(directory, names, backups)
+    yield [directory, names]
+  }
+
+  /** A cluster of release 0.2.0 makes no claim, and shows only in its uploads. */
+  async #reportForeign(directory: string, names: readonly string[]): Promise<void> {
+    const [, topicId = '', index] = TIER_DIRECTORY.exec(directory) ?? []
+    const image = this.#deps.image()
+    const current = topicById(image, topicId)?.partitions[Number(index)]?.tier
+    const tier = current ?? this.#removed.get(`${topicId}/${index}`)
+    if (tier?.recoveryId !== (image.recoveryId ?? '')) return
+    const isUpgraded = !hasOlderBrokers(image)
+    let newest = { name: '', version: -1 }
+    for (const name of names) {
+      const one = parseName(name)
+      if (one?.history !== historyOf(tier.recoveryId) || one.version <= newest.version) continue
+      const isUnknown = isUpgraded && isUnclaimed(name) && isAheadOf(tier, one, name)
+      if (one.version > tier.version || isUnknown) newest = { name, version: one.version }
+    }
+    if (newest.name) await this.#deps.onForeignUpload(directory + newest.name, newest.version)
   }
 
   async #sweepDirectory(
@@ -108,7 +170,7 @@ export class Sweeper {
     const { bucket, expiryTimeMs, delayMs } = this.#deps
     const garbage = await this.#garbage(directory, names, backups).catch(ifDamaged(undefined))
     const nowMs = expiryTimeMs()
-    if (garbage === undefined || nowMs === undefined) return
+    if (garbage === undefined || nowMs === undefined || !this.#deps.mayDelete()) return
     const hasMarks = names.includes(MARKS)
     const known = hasMarks
       ? await bucket.getDocument<[string, number][]>(directory + MARKS).catch(ifDamaged([]))
@@ -120,15 +182,14 @@ export class Sweeper {
       const isDue = nowMs - markedMs >= delayMs() && markedMs < backups.completeUntilMs
       if (!isDue || !(await this.#delete(directory + name))) marks.push([name, markedMs])
     }
-    if (!this.#deps.mayDelete()) throw new Superseded(PAUSED)
     if (marks.length > 0) await bucket.putDocument(directory + MARKS, marks)
     else if (hasMarks) await this.#delete(directory + MARKS)
   }
 
-  /** Returns false if the store does not let this object be deleted. */
+  /** Returns false if deletion has stopped, or the store protects this object. */
   async #delete(key: string): Promise<boolean> {
     const { bucket, logger, mayDelete } = this.#deps
-    if (!mayDelete()) throw new Superseded(PAUSED)
+    if (!mayDelete()) return false
     try {
       await bucket.delete(key)
       return true
@@ -163,7 +224,7 @@ export class Sweeper {
 
   /** Returns the objects in a partition's directory that its tier can no longer use. */
   async #untiered(directory: string, names: readonly string[]): Promise<string[] | undefined> {
-    const [, topicId, index] = /^[^/]+\/([\w-]{22})\/(\d+)\/$/.exec(directory) ?? []
+    const [, topicId, index] = TIER_DIRECTORY.exec(directory) ?? []
     if (topicId === undefined) return undefined
     const image = this.#deps.image()
     const written = (isOver: (writer: Named, name: string) => boolean) =>
@@ -172,39 +233,24 @@ export class Sweeper {
         return writer !== undefined && isOver(writer, name)
       })
     const topic = topicById(image, topicId)
+    const tier = topic?.partitions[Number(index)]?.tier
+    const { recoveryId = '' } = image
+    const isComparable = ({ history }: Writer) => history === historyOf(recoveryId)
     if (topic === undefined) {
       return image.deletedTopicIds.includes(topicId) ? written(() => true) : undefined
     }
-    const partition = topic.partitions[Number(index)]
-    if (partition === undefined) return undefined
-    const { tier } = partition
-    const { recoveryId = '' } = image
     if (tier === undefined) {
-      if (isTiered(image, topic.name)) return undefined
+      if (Number(index) >= topic.partitions.length || isTiered(image, topic.name)) return undefined
       // Tiering was turned off, unless a forced recovery has only forgotten that it is on.
-      return written((one) => one.history === historyOf(recoveryId) && one.version <= image.offset)
+      return written((one) => isComparable(one) && one.version <= image.offset)
     }
     if (tier.recoveryId !== recoveryId) return undefined
     const { endOffset } = tier.range
-    const isComparable = ({ history }: Writer) => history === historyOf(recoveryId)
-    const namesOf = (manifest: string) =>
-      new StoredLog(this.#deps.bucket, directory, manifest).names()
-    // A copy of the cluster that runs release 0.2.0 makes no claim, and shows only in its uploads.
-    const report = async (isForeign: (one: Named, name: string) => boolean) => {
-      const name = written((one, it) => isComparable(one) && isForeign(one, it)).at(-1)
-      if (name) await this.#deps.onForeignUpload(directory + name, parseName(name)!.version)
-    }
-    await report(({ version }) => version > tier.version)
-    const own = await namesOf(tier.range.manifest)
-    // Own uploads begin at the tier's end. Older ones are from before tiering was last turned off.
-    const oldest = parseName(own.find((name) => name.endsWith('.log')) ?? '')?.version ?? Infinity
-    await report(
-      ({ offset, version }, name) =>
-        name.endsWith('.log') && offset > endOffset && version > oldest && version < tier.version,
-    )
-    const referenced = new Set(own)
-    for (const name of written((one, it) => it.endsWith('.manifest') && one.offset > endOffset)) {
-      for (const other of await namesOf(name.split('.')[0]!)) referenced.add(other)
+    const referenced = new Set<string>()
+    const ahead = written((one, name) => isAheadOf(tier, one, name))
+    for (const name of [tier.range.manifest, ...ahead]) {
+      const stored = new StoredLog(this.#deps.bucket, directory, name.split('.')[0]!)
+      for (const other of await stored.names()) referenced.add(other)
     }
     return written((one, name) => {
       // Mutation test: sweep-referenced-object
@@ -214,6 +260,9 @@ export class Sweeper {
     })
   }
 }
+
+const isAheadOf = ({ range }: TierPointer, { offset }: Named, name: string): boolean =>
+  name.endsWith('.manifest') && offset > range.endOffset
 
 function ifDamaged<T>(fallback: T): (error: unknown) => T {
   return (error) => {

@@ -10,6 +10,7 @@ import {
   type ByteRange,
   isMissing,
   isObjectError,
+  type ObjectPage,
   type ObjectStore,
   ObjectStoreError,
 } from '../../base/object-store.ts'
@@ -117,11 +118,29 @@ export class Bucket {
 
   /** Yields the keys below `directory`. */
   async *list(directory: string): AsyncGenerator<string> {
-    const { store, prefix } = this.#deps
+    for await (const { keys } of this.#pages(directory, false)) {
+      for (const key of keys) yield key.slice(this.#deps.prefix.length)
+    }
+  }
+
+  /** Returns the names of the objects in `directory`, with their `ObjectPage.sizes`. */
+  async sizes(directory: string): Promise<Map<string, number | undefined>> {
+    const found = new Map<string, number | undefined>()
+    const { length } = this.fullKey(directory)
+    for await (const { keys, sizes } of this.#pages(directory, true)) {
+      for (const key of keys) found.set(key.slice(length), sizes?.get(key))
+    }
+    return found
+  }
+
+  async *#pages(directory: string, withSizes: boolean): AsyncGenerator<ObjectPage> {
+    const { store } = this.#deps
     let token: string | undefined
     do {
-      const page = await this.#retried('list', () => store.list(prefix + directory, token))
-      for (const key of page.keys) yield key.slice(prefix.length)
+      const page = await this.#retried('list', () =>
+        store.list(this.fullKey(directory), token, withSizes),
+      )
+      yield page
       token = page.next
     } while (token !== undefined)
   }

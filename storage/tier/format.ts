@@ -123,10 +123,16 @@ const hex = (value: number): string => value.toString(16).padStart(8, '0')
 /** Abbreviates a recovery ID. Epochs and versions are comparable only within one history. */
 export const historyOf = (recoveryId: string): string => hex(crc32c(Buffer.from(recoveryId)))
 
+/** Begins the random part of a name, if the writer's release claims the store. */
+const CLAIMED = 'c1a1'
+
+/** Whether release 0.2.0 wrote the object. */
+export const isUnclaimed = (name: string): boolean => !name.split('-')[4]?.startsWith(CLAIMED)
+
 /** Returns a name that is never used again. */
 export function newName(offset: number, writer: Writer, random: Random): string {
   const { leaderEpoch, version, history } = writer
-  const unique = random.bytes(8).toString('hex')
+  const unique = CLAIMED + random.bytes(6).toString('hex')
   return [String(offset).padStart(20, '0'), leaderEpoch, version, history, unique].join('-')
 }
 

@@ -99,24 +99,26 @@ export class Scrubber {
   }
 
   /**
-   * Finds the missing objects by listing the directory, and checks the known damage again. Rejects
-   * with ObjectStoreError if the store fails.
+   * Finds the missing, truncated and archived objects by listing the directory, and checks the
+   * known damage again. Rejects with ObjectStoreError if the store fails.
    */
   async inspect(): Promise<void> {
     const log = this.storedLog('uncached')
     const pointer = this.#partition.pointer()
     if (!pointer?.range.manifest) return
     for (const { offset } of this.damages) await this.scrub(offset)
-    const present = new Set<string>()
-    for await (const key of this.#deps.bucket.list(log.directory)) {
-      present.add(key.slice(log.directory.length))
-    }
+    const sizes = await this.#deps.bucket.sizes(log.directory)
+    const sizeOf = (name: string, usual: number) =>
+      sizes.has(name) ? (sizes.get(name) ?? usual) : 0
     let offset = pointer.earliestOffset
     try {
-      for await (const { name, endOffset } of log.objects((one) => one.endOffset > offset)) {
-        const isPresent = present.has(`${name}.log`) && present.has(`${name}.meta`)
-        if (!isPresent && this.#damages.size < DAMAGES_MAX) {
-          await this.#read(offset, log, ({ object, entry }) => log.read(object, entry))
+      for await (const { name, endOffset, sizeBytes } of log.objects(
+        (it) => it.endOffset > offset,
+      )) {
+        const isWhole =
+          sizeOf(`${name}.log`, sizeBytes) === sizeBytes && sizeOf(`${name}.meta`, 1) > 0
+        if (!isWhole && this.#damages.size < DAMAGES_MAX) {
+          await this.#read(endOffset - 1, log, ({ object, entry }) => log.read(object, entry))
         }
         offset = endOffset
       }

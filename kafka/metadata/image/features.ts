@@ -71,7 +71,7 @@ const QUEUE_LEVEL = 4
 /** The level of the nodes that honour and end the demotion of a slow node. */
 const DEMOTION_LEVEL = 5
 /** The level for a directory in the object store that is not named after the cluster ID. */
-const STORE_LEVEL = 5
+export const STORE_LEVEL = 5
 const RECORDS_VERSION = Math.max(
   DEMOTION_LEVEL,
   STORE_LEVEL,
