@@ -220,6 +220,11 @@ describe('http/registry: a real node', function () {
       records.map(({ value }) => value?.text),
       templates,
     )
+    const settings = [{ name: 'confluent.key.subject.name.strategy', value: 'RecordNameStrategy' }]
+    await api.call('createTopic', { topic: 'named', partitionCount: 1, settings })
+    const framed = { encoding: 'hex', data: long.toString('hex') } as const
+    await api.call('produce', { topic: 'named', record: { key: framed, value: null } })
+    assert.equal((await api.call('records', { topic: 'named' })).records[0]!.key!.type, 'Moved')
     const { key, value } = records[2]!
     assert.deepEqual(
       [key?.reading?.text, value?.subject, value?.version],

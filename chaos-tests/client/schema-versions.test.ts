@@ -1,11 +1,17 @@
 /** Tests the codecs against a real registry, as its subjects and permissions change. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import fc from 'fast-check'
 import { type ApiCluster, startApiCluster } from '../../http/testing/api-cluster.ts'
 import { bytes, type Client, connect, topic } from '../../libraries/client/client.ts'
 import { type Codec, whenReady } from '../../libraries/client/topics/codec.ts'
 import { queue } from '../../libraries/queue/queue.ts'
-import { idFrame } from '../../libraries/schemas/framing.ts'
+import { Catalog } from '../../libraries/schemas/catalog.ts'
+import type { ParsedSchema } from '../../libraries/schemas/formats.ts'
+import { idFrame, PARTS } from '../../libraries/schemas/framing.ts'
+import { serialize } from '../../libraries/schemas/history.ts'
 import { httpTransport } from '../../libraries/schemas/http-transport.ts'
+import { parseJson, printJson } from '../../libraries/schemas/json-text.ts'
 import { RestClient } from '../../libraries/schemas/rest-client.ts'
 import {
   anyOf,
@@ -14,6 +20,8 @@ import {
   protobuf,
   schemaRegistry,
 } from '../../libraries/schemas/schemas.ts'
+import { chains } from '../../libraries/schemas/testing/chains.ts'
+import { TopicJson } from '../../libraries/schemas/topic-json.ts'
 import { app, string } from '../../libraries/streams/app.ts'
 
 const record = (name: string, ...fields: object[]) => ({ type: 'record', name, fields })
@@ -75,6 +83,10 @@ describe('odradek/schemas: versions, types and permissions', function () {
     assert.deepEqual(await read(await start(), key), { payment: { id: 1 } })
     assert.deepEqual((await start()).encode({ payment: { id: 1 } }), key)
     assert.deepEqual(await read(await start({ version: 2 }), key), { payment: { Card: { id: 1 } } })
+    await admin.call('DELETE', '/subjects/orders-key/versions/1')
+    const warned = once(process, 'warning')
+    assert.deepEqual((await start()).encode({ payment: { id: 1 } }), key)
+    assert.match((await warned)[0].message, /earlier form of Order\.payment and schema ID 1/)
     await admin.call('PUT', '/config/orders-key', { compatibility: 'NONE' })
     await register('orders-key', record('Other', ID))
     await assert.rejects(read(await start(), key), /cannot be read as record Other/)
@@ -86,6 +98,47 @@ describe('odradek/schemas: versions, types and permissions', function () {
     assert.deepEqual(await read(await protobuf(registryOf(), { subject: 'p-value' }), written), {
       id: 1,
     })
+  })
+
+  it('starts with the version that programs used before an import', async () => {
+    const keyOf = (...more: object[]) =>
+      record('K', ID, ...more.map((one) => ({ type: 'int', default: 0, ...one })))
+    await admin.call('PUT', '/mode/old-key', { mode: 'IMPORT' })
+    await register('old-key', keyOf(), { id: 100 })
+    await register('old-key', keyOf({ name: 'a' }), { id: 101 })
+    await admin.call('DELETE', '/mode/old-key')
+    await register('old-key', keyOf({ name: 'a' }, { name: 'b' }))
+    const codec = await avro(registryOf(), { subject: 'old-key' })
+    assert.deepEqual(codec.encode({ id: 1 }), Buffer.concat([idFrame(101), Buffer.of(2, 0)]))
+  })
+
+  it('produces what it shows as the same key and the same data, with any version', async () => {
+    const catalog = new Catalog(admin)
+    for (const format of ['AVRO', 'PROTOBUF'] as const) {
+      for (const [at, chain] of fc.sample(chains(format), { numRuns: 3, seed: 1 }).entries()) {
+        for (const part of PARTS) {
+          const subject = `${format}${at}-${part}`
+          await admin.call('PUT', `/config/${subject}`, { compatibility: 'NONE' })
+          const ids = []
+          for (const { text } of chain)
+            ids.push((await admin.register(subject, { schemaType: format, schema: text })).id)
+          const json = new TopicJson(catalog, `${format}${at}`, part)
+          for (const [version, id] of ids.entries()) {
+            const schema = (await catalog.schema(id))!
+            const options = { style: 'json', message: 'Order' } as const
+            const bytes = serialize([{ id, schema }], part, chain[version]!.values[0], options)
+            const again = (await json.encode(
+              parseJson(printJson((await json.find(bytes, []))!.decode().data)),
+            ))!
+            if (part === 'key') assert.deepEqual(again, bytes)
+            const writer = (await catalog.schema(again.readInt32BE(1)))!
+            const valueIn = (data: Buffer, from: ParsedSchema) =>
+              writer.decode(data.subarray(5), from, { ...options, style: 'native' })
+            assert.deepEqual(valueIn(again, writer), valueIn(bytes, schema))
+          }
+        }
+      }
+    }
   })
 
   it('has several types in a topic, whose subjects it validates and authorizes', async () => {

@@ -233,7 +233,7 @@ describe('operations/schema-registry: three nodes', function () {
 })
 
 describe('operations/schema-registry: a rolling upgrade', () => {
-  it('writes nothing until every node supports the registry', async function () {
+  it('keeps IDs and keys, and rejects a strategy until all nodes have it', async function () {
     const program = await prepareRelease(PREVIOUS_RELEASE.commit).catch((error) => {
       return error instanceof Unavailable ? skip(this, error.message) : Promise.reject(error)
     })
@@ -247,21 +247,24 @@ describe('operations/schema-registry: a rolling upgrade', () => {
       await node.start()
     }
     try {
-      for (const at of [0, 1]) {
-        await restart(at, undefined)
-        assert.deepEqual(await client.subjects(), [])
-        await assert.rejects(client.register('s', INT), /all nodes must be upgraded/)
-      }
+      const proto = 'message M { optional int32 a = 1 [default = 0x10]; }'
+      const register = () => client.register('p', { schemaType: 'PROTOBUF', schema: proto }, true)
+      const keyOf = async () =>
+        (await avro(schemaRegistry({ url: urls }), { subject: 'k-key' })).encode(1)
+      const { id } = await register()
+      for (const schema of ['"int"', '"long"']) await client.register('k-key', { schema })
+      const key = await keyOf()
+      for (const at of [0, 1]) await restart(at, undefined)
       const kafka = await connect({ brokers: group.bootstrap, log() {} })
-      const configs = { 'confluent.value.schema.validation': 'true' }
+      const configs = { 'confluent.value.subject.name.strategy': 'RecordNameStrategy' }
       await assert.rejects(
         kafka.admin.createTopics(['t'], { configs }).finally(() => kafka.close()),
       )
-      // The rejected requests have left a rollback possible.
+      // The rejected request has left a rollback possible.
       await restart(1, program)
       for (const at of [1, 2]) await restart(at, undefined)
-      const { id } = await client.register('s', INT)
-      for (const url of urls) assert.equal((await clientOf(url).schema(id))?.schema, INT.schema)
+      await client.register('k-key', { schema: '["null","long"]' })
+      assert.deepEqual([(await register()).id, await keyOf()], [id, key])
     } finally {
       await group.remove()
     }

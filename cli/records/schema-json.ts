@@ -1,5 +1,8 @@
 /** Converts between JSON and the schemas of a topic, for `--schema`. */
 import { messageOf, UserError } from '../../base/errors.ts'
+import { readConfigs } from '../../libraries/client/admin/configs.ts'
+import { remoteRequests } from '../../libraries/client/admin/requests.ts'
+import type { Cluster } from '../../libraries/client/cluster.ts'
 import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
 import type { ProducerRecord } from '../../libraries/client/producer.ts'
 import { Catalog } from '../../libraries/schemas/catalog.ts'
@@ -7,17 +10,17 @@ import { HEADER_NAMES, type Part } from '../../libraries/schemas/framing.ts'
 import { parseJson, printJson } from '../../libraries/schemas/json-text.ts'
 import { InvalidValueError, type MapEntries } from '../../libraries/schemas/schema.ts'
 import { subjectOf } from '../../libraries/schemas/subjects.ts'
-import { splitType, TopicJson } from '../../libraries/schemas/topic-json.ts'
+import { splitType, TopicJson, type TopicOptions } from '../../libraries/schemas/topic-json.ts'
 import { type RegistryOptions, userErrorOf, withRegistry } from '../client/registry.ts'
 import { EXIT } from '../client/session.ts'
 
 const UTF8 = new TextDecoder('utf-8', { fatal: true })
 
-function partsOf(urls: string, topic: string, mapEntries: MapEntries | undefined) {
+function partsOf(urls: string, topic: string, options: TopicOptions) {
   return withRegistry(urls, async (client) => {
     const catalog = new Catalog(client)
     const [key, value] = (['key', 'value'] as const).map(
-      (part) => new TopicJson(catalog, topic, part, mapEntries),
+      (part) => new TopicJson(catalog, topic, part, options),
     )
     return { key: key!, value: value! }
   })
@@ -36,7 +39,7 @@ export async function jsonEncoder(
   topic: string,
   options: RegistryOptions & { type?: string; mapEntries?: MapEntries },
 ) {
-  const parts = await partsOf(options.registry, topic, options.mapEntries)
+  const parts = await partsOf(options.registry, topic, options)
   const keyVersions = await withRegistry(options.registry, (client) =>
     client.versions(subjectOf(topic, 'key')),
   )
@@ -67,7 +70,16 @@ export async function jsonEncoder(
 }
 
 /** The function leaves data without a schema as it is. It rejects with UserError. */
-export function jsonDecoder(urls: string, topic: string, mapEntries: MapEntries | undefined) {
+export function jsonDecoder(
+  cluster: Cluster,
+  topic: string,
+  options: RegistryOptions & TopicOptions,
+) {
+  const hasRecordKeys = async () => {
+    // A consumer need not have the permission to read the settings.
+    const configs = await readConfigs(remoteRequests(cluster), { topic }).catch(() => undefined)
+    return /RecordName/.test(configs?.get('confluent.key.subject.name.strategy')?.value ?? '')
+  }
   let parts: Record<Part, TopicJson> | undefined
   const decode = async (record: ConsumedRecord, part: Part): Promise<Buffer | null> => {
     const bytes = record[part]
@@ -84,7 +96,7 @@ export function jsonDecoder(urls: string, topic: string, mapEntries: MapEntries 
   }
   const names: string[] = Object.values(HEADER_NAMES)
   return async (records: readonly ConsumedRecord[]): Promise<ConsumedRecord[]> => {
-    parts ??= await partsOf(urls, topic, mapEntries)
+    parts ??= await partsOf(options.registry, topic, { ...options, hasRecordKeys })
     const decoded: ConsumedRecord[] = []
     try {
       for (const record of records) {

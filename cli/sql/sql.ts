@@ -110,8 +110,8 @@ async function decoderOf(topic: string, options: SqlOptions, isRequired: boolean
   }
   return withRegistry(options.registry, async (client) => {
     const catalog = new Catalog(client)
-    const key = new TopicJson(catalog, topic, 'key', options.mapEntries)
-    const value = new TopicJson(catalog, topic, 'value', options.mapEntries)
+    const key = new TopicJson(catalog, topic, 'key', { ...options, omitsIds: true })
+    const value = new TopicJson(catalog, topic, 'value', { ...options, omitsIds: true })
     return new RecordDecoder({ key, value, isRequired })
   })
 }

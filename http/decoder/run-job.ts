@@ -78,7 +78,7 @@ function* recordsOf(job: Job): Generator<LogRecord> {
 
 function contentReader(job: Job, schemas: Schemas, part: 'key' | 'value', decoder: Decoder) {
   const usesSchema = decoder !== 'text' && decoder !== 'hex'
-  const find = usesSchema ? schemas.finderOf(job.sources, job.topic, part) : undefined
+  const find = usesSchema ? schemas.finderOf(job, part) : undefined
   return (record: LogRecord): Content | null | Promise<Content> => {
     const bytes = record[part]
     if (bytes === null) return null

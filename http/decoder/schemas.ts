@@ -9,7 +9,7 @@ import { RestClient } from '../../libraries/schemas/rest-client.ts'
 import { RegistryError, type Transport } from '../../libraries/schemas/rest-types.ts'
 import { subjectOf } from '../../libraries/schemas/subjects.ts'
 import { type Decoded, type Found, TopicJson } from '../../libraries/schemas/topic-json.ts'
-import type { SchemaSources } from './jobs.ts'
+import type { Job } from './jobs.ts'
 import { SchemaFile } from './schema-files.ts'
 
 /** A schema together with the data that it applies to. */
@@ -111,7 +111,8 @@ export class Schemas {
     this.#periodEndsMs = 0
   }
 
-  #sourceOf({ directory, registryScope }: SchemaSources, topic: string, part: Part): Source {
+  #sourceOf({ sources, topic, hasRecordKeys = false }: Job, part: Part): Source {
+    const { directory, registryScope } = sources
     const catalog = this.catalogFor(registryScope)
     if (performance.now() > this.#periodEndsMs) {
       this.#sources.clear()
@@ -121,7 +122,8 @@ export class Schemas {
     const subject = subjectOf(topic, part)
     const known = this.#sources.get(subject)
     if (known !== undefined && !known.registry === !catalog) return known
-    const registry = catalog && new TopicJson(catalog, topic, part)
+    const registry =
+      catalog && new TopicJson(catalog, topic, part, { hasRecordKeys: () => hasRecordKeys })
     const source = {
       file: SchemaFile.of(directory, subject),
       registry,
@@ -133,8 +135,8 @@ export class Schemas {
   }
 
   /** Returns a function that finds the schema for the keys or values of a topic. */
-  finderOf(sources: SchemaSources, topic: string, part: Part) {
-    const { file, registry, failures, misses } = this.#sourceOf(sources, topic, part)
+  finderOf(job: Job, part: Part) {
+    const { file, registry, failures, misses } = this.#sourceOf(job, part)
     type Result = Schema | undefined
     return (bytes: Buffer, headers: readonly Header[]): Result | Promise<Result> => {
       const framed = unframe(bytes, part, headers)

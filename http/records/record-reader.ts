@@ -82,6 +82,7 @@ export class RecordReader {
     const view = {
       topic,
       filter,
+      hasRecordKeys: cluster.node.schemas.strategyOf(topic, 'key') !== 'TopicNameStrategy',
       keyDecoder,
       valueDecoder,
       times: selection.times,

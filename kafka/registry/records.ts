@@ -70,6 +70,8 @@ export interface VersionValue {
   readonly id: number
   readonly isDeleted: boolean
   readonly timeMs: number
+  /** As in `VersionBody`. It is missing in the records of earlier releases. */
+  readonly keepsForms?: boolean | undefined
 }
 
 export type RegistryRecord =

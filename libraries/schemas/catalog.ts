@@ -3,7 +3,7 @@ import { type ParsedSchema, parseSchema } from './formats.ts'
 import type { SchemaKey } from './framing.ts'
 import { areCompatible, type WriterSchema } from './history.ts'
 import type { FetchedVersions, RestClient } from './rest-client.ts'
-import { hasRules, isPermanent, type SchemaBody, type VersionBody } from './rest-types.ts'
+import { hasRules, type SchemaBody, type VersionBody } from './rest-types.ts'
 import { InvalidSchemaError } from './schema.ts'
 
 const CACHED_BYTES_MAX = 16 * 1024 * 1024
@@ -56,11 +56,16 @@ export class Catalog {
   }
 
   /**
-   * Returns the versions of a subject since its last incompatible change, oldest first. With
-   * `isLast`, the history ends at the newest version that passes this test.
+   * Returns the versions of a subject since its last incompatible change, oldest first. It starts
+   * no earlier than the last version without `keepsForms`.
    */
-  async history(subject: string, isLast = (_: WriterSchema) => true): Promise<WriterSchema[]> {
-    const numbers = (await this.client.versions(subject)).toSorted((a, b) => b - a)
+  async history(subject: string): Promise<WriterSchema[]> {
+    const live = await this.client.versions(subject)
+    if (live.length === 0) return []
+    // Deleting the oldest versions is tidying up, which must not change what programs read.
+    const oldest = live.reduce((a, b) => Math.min(a, b))
+    const deleted = oldest === 1 ? [] : await this.client.versions(subject, true)
+    const numbers = [...live, ...deleted.filter((one) => one < oldest)].sort((a, b) => b - a)
     const fetched: FetchedVersions = new Map()
     const history: WriterSchema[] = []
     while (numbers.length > 0) {
@@ -68,11 +73,15 @@ export class Catalog {
       for (const body of (await Promise.all(next)).filter((one) => one !== undefined)) {
         const later = history[0]
         const version = await this.writer(body, fetched).catch((error: unknown) => {
-          if (later && (error instanceof InvalidSchemaError || isPermanent(error))) return undefined
+          if (later && error instanceof InvalidSchemaError) return undefined
           throw error
         })
         if (!version || (later && !areCompatible(later.schema, version.schema))) return history
-        if (later || isLast(version)) history.unshift(version)
+        history.unshift({
+          ...version,
+          isUnstable: body.keepsForms === undefined && live.length > 1,
+        })
+        if (body.keepsForms !== true) return history
       }
     }
     return history

@@ -55,7 +55,7 @@ export async function codecOf(
   const isPinned = body !== undefined || options.version !== undefined
   const { reader, writers } = isPinned
     ? { reader: versions[0]!.schema, writers: versions }
-    : merged(versions)
+    : mergedFor(subject, part, versions)
   const values = { style: 'native', message, mapEntries } as const
   // Otherwise each record would fail, and be taken for undecodable.
   reader.checkUsable(values)
@@ -88,6 +88,25 @@ export async function codecOf(
     ids: [...known.keys()],
     typeOf: ({ key, payload }) => loaded.get(key).typeIn(payload, mapEntries),
   }
+}
+
+/** A program that was written for the latest version cannot be told from an older one. */
+function mergedFor(subject: string, part: Part, versions: readonly WriterSchema[]) {
+  const result = merged(versions)
+  const { changed } = result
+  const kept = [
+    ...(changed.length > 0 ? [`the earlier form of ${changed.slice(0, 5).join(', ')}`] : []),
+    ...(part === 'key' && versions.length > 1 ? [`schema ID ${versions[0]!.id} for its keys`] : []),
+  ]
+  if (kept.length === 0 && !versions[0]!.isUnstable) return result
+  const problem =
+    kept.length === 0
+      ? `the codec for ${subject} takes the latest version, so a restart can change its values`
+      : `the codec for ${subject} keeps ${kept.join(' and ')}, unlike the latest version`
+  process.emitWarning(`${problem}; pass { version } to choose one`, {
+    code: 'ODRADEK_SCHEMA_VERSION',
+  })
+  return result
 }
 
 function subjectIn(options: ProtobufOptions, part: Part, schema: ParsedSchema | undefined): string {

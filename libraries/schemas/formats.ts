@@ -38,6 +38,7 @@ import { printProto } from './protobuf/print.ts'
 import { protobufTemplate } from './protobuf/template.ts'
 import type { Message } from './protobuf/types.ts'
 import {
+  Differences,
   type Format,
   type Incompatibility,
   InvalidSchemaError,
@@ -79,7 +80,7 @@ export interface ParsedSchema {
    * Returns a schema that writes the bytes of this one, and whose values have the names and forms
    * of `earlier` wherever that has them. It also reads the records of both.
    */
-  inFormOf(earlier: ParsedSchema): ParsedSchema
+  inFormOf(earlier: ParsedSchema, differences?: Differences): ParsedSchema
   /** Returns the canonical text, which is the same for schemas that differ only in layout. */
   print(isNormalized: boolean): string
   /** Returns a Protobuf descriptor in base64, or an Avro schema with its references inlined. */
@@ -146,8 +147,12 @@ class Avro implements ParsedSchema {
     return avroValueType(this.#schema.type)
   }
 
-  inFormOf(earlier: Avro): Avro {
-    return new Avro(this.#schema, this.#shadowed, avroInFormOf(this.#schema.type, earlier.#form))
+  inFormOf(earlier: Avro, differences = new Differences()): Avro {
+    return new Avro(
+      this.#schema,
+      this.#shadowed,
+      avroInFormOf(this.#schema.type, earlier.#form, differences),
+    )
   }
 
   print(isNormalized: boolean): string {
@@ -263,7 +268,7 @@ class Json implements ParsedSchema {
     const isEarlier = this.#earlier.includes(writer.#schema) && writer.#schema.isUsable
     const schema = isEarlier ? writer.#schema : this.#schema
     schema.check(JSON.parse(text))
-    return parseNative(text)
+    return parseNative(text, (document) => schema.withNumbers(document))
   }
 }
 
@@ -296,8 +301,8 @@ class Protobuf implements ParsedSchema {
     return protobufValueType(messageNamed(this.#schema.file, type))
   }
 
-  inFormOf(earlier: Protobuf): Protobuf {
-    const merger = new MessageMerger()
+  inFormOf(earlier: Protobuf, differences = new Differences()): Protobuf {
+    const merger = new MessageMerger(differences)
     const forms = new Map(earlier.#forms)
     for (const name of this.types) {
       const [own, old] = [this.#schema.symbols.types.get(name) as Message, forms.get(name)]

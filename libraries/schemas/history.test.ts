@@ -39,6 +39,10 @@ function restricted(value: unknown, known: unknown): unknown {
   )
 }
 
+/** The Avro fields that have a default. */
+const defaulted = (text: string): { name: string }[] =>
+  text.startsWith('{') ? JSON.parse(text).fields.filter((one: object) => 'default' in one) : []
+
 const record = (name: string, ...fields: object[]) => ({ type: 'record', name, fields })
 
 describe('libraries/schemas/history', () => {
@@ -66,6 +70,13 @@ describe('libraries/schemas/history', () => {
               const before = deployed.read(bytes)
               assert.deepEqual(restricted(value, before), before)
               assert.deepEqual(restricted(restarted.read(restarted.write(before)), before), before)
+              for (const { name } of defaulted(chain[known - 1]!.text)) {
+                const partial = Object.fromEntries(
+                  Object.entries(before).filter(([one]) => one !== name),
+                )
+                const [then, now] = [deployed, restarted].map((one) => one.read(one.write(partial)))
+                assert.deepEqual(now![name], then![name])
+              }
               assert.deepEqual(restarted.write(before, 'key'), deployed.write(before, 'key'))
               assert.deepEqual(restarted.write(value, 'key'), deployed.write(before, 'key'))
               compared += Number(known < all.length)
@@ -120,15 +131,19 @@ describe('libraries/schemas/history', () => {
     assert.throws(() => read(write({ a: 1 }))['b'], /no field b/)
   })
 
-  it('validates a JSON document with its own version', () => {
-    const { read, write } = programOf(versionsOf('JSON', { type: 'number' }, { type: 'integer' }))
-    assert.deepEqual(
-      [0.5, 1].map((one) => [write(one)[4], read(write(one))]),
-      [
-        [1, 0.5],
-        [2, 1],
-      ],
-    )
-    assert.throws(() => write('a'), { name: 'InvalidValueError' })
+  it('reads a JSON document with its own version, and writes only what the latest allows', () => {
+    const all = versionsOf('JSON', { type: 'number' }, { type: 'integer' })
+    assert.equal(programOf(all).read(programOf(all, 1).write(0.5)), 0.5)
+    assert.throws(() => programOf(all).write(0.5), { name: 'InvalidValueError' })
+  })
+
+  it('does not guess the unit of a count', () => {
+    const types = ['millis', 'micros'].map((unit) => ({
+      type: 'long',
+      logicalType: `timestamp-${unit}`,
+    }))
+    const all = versionsOf('AVRO', ...types.map((type) => record('R', { name: 'at', type })))
+    assert.throws(() => programOf(all).write({ at: 5 }), /could be a count of/)
+    assert.deepEqual(merged(all).changed, ['R.at'])
   })
 })

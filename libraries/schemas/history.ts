@@ -7,12 +7,14 @@
 import { ByteWriter } from './bytes.ts'
 import type { ParsedSchema, ValueOptions } from './formats.ts'
 import { idFrame, type Part } from './framing.ts'
-import { InvalidValueError } from './schema.ts'
+import { Differences, InvalidValueError } from './schema.ts'
 
 /** A schema with which records are written. */
 export interface WriterSchema {
   readonly id: number
   readonly schema: ParsedSchema
+  /** The subject has several versions, and its registry does not say which one programs use. */
+  readonly isUnstable?: boolean
 }
 
 const ROLES = { reader: 'one', writer: 'the other', isReaderNew: true, isLenient: true }
@@ -21,6 +23,15 @@ const ROLES = { reader: 'one', writer: 'the other', isReaderNew: true, isLenient
 export const areCompatible = (a: ParsedSchema, b: ParsedSchema): boolean =>
   a.format === b.format &&
   (a.problemsReading(b, ROLES).length === 0 || b.problemsReading(a, ROLES).length === 0)
+
+/** Whether the JSON of each record of `earlier` is valid in `later`, and means the same there. */
+export function takesJsonOf(later: ParsedSchema, earlier: ParsedSchema): boolean {
+  if (later.format !== earlier.format) return false
+  if (later.problemsReading(earlier, { ...ROLES, isLenient: false }).length > 0) return false
+  const differences = new Differences()
+  later.inFormOf(earlier, differences)
+  return differences.changed.size + differences.narrowed.size === 0
+}
 
 /** Returns the full name of a Protobuf message, whose name may lack the package. */
 export function fullNameIn(versions: readonly WriterSchema[], name: string): string | undefined {
@@ -31,7 +42,8 @@ export function fullNameIn(versions: readonly WriterSchema[], name: string): str
 
 /**
  * Returns a key or value in Confluent's wire format. A value is written with the newest version
- * that can hold it, and a key with the oldest. Throws the newest version's InvalidValueError.
+ * that can hold it, and a key with the oldest. An earlier JSON Schema would only validate less, so
+ * a JSON value needs the newest. Throws the newest version's InvalidValueError.
  */
 export function serialize(
   versions: readonly WriterSchema[],
@@ -52,15 +64,21 @@ export function serialize(
       // An earlier version may also be unusable, for example because of a pattern.
       if (at === last && !(error instanceof InvalidValueError)) throw error
       if (at === last) failure = error
+      const isFinal = part === 'value' && versions[at]!.schema.format === 'JSON'
+      if (isFinal || (error as InvalidValueError).isAmbiguous) throw error
     }
   }
+  if (last > 0) (failure as Error).message += ' (in the latest version; no earlier one fits either)'
   throw failure
 }
 
 /** Returns the schema that reads all versions, and each version as it writes the values of that. */
 export function merged(versions: readonly WriterSchema[]) {
   const schemas = versions.map(({ schema }) => schema)
-  const reader = schemas.reduce((earlier, one) => one.inFormOf(earlier))
+  const differences = new Differences()
+  const reader = schemas.reduce((earlier, one, at) =>
+    one.inFormOf(earlier, at === schemas.length - 1 ? differences : undefined),
+  )
   const writers = versions.map(({ id, schema: declared }, at): WriterSchema => {
     let schema = at === versions.length - 1 ? reader : undefined
     return {
@@ -71,5 +89,5 @@ export function merged(versions: readonly WriterSchema[]) {
       },
     }
   })
-  return { reader, writers }
+  return { reader, writers, changed: [...differences.changed] }
 }

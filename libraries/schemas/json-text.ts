@@ -88,10 +88,12 @@ export function parseJson(text: string, exact = exactNumber): unknown {
   return JSON.parse(indexed, (_, value) => (typeof value === 'number' ? numbers[value] : value))
 }
 
-/** Like JSON.parse, but an integer that a number would round becomes a bigint. */
-export function parseNative(text: string): unknown {
+/** Like JSON.parse, but an integer that a number would round becomes a bigint, for `revise`. */
+export function parseNative(text: string, revise = (document: unknown) => document): unknown {
   if (!/\d{16}/.test(text)) return JSON.parse(text)
-  return parseJson(text, (token) => (/^-?\d{16,1000}$/.test(token) ? BigInt(token) : Number(token)))
+  return revise(
+    parseJson(text, (token) => (/^-?\d{16,1000}$/.test(token) ? BigInt(token) : Number(token))),
+  )
 }
 
 /** Like JSON.stringify, but it also prints a bigint. */

@@ -61,16 +61,14 @@ export class RestClient {
     return this.find(`/schemas/${typeof key === 'number' ? 'ids' : 'guids'}/${key}`)
   }
 
+  async idOf(key: SchemaKey): Promise<number | undefined> {
+    if (typeof key === 'number') return key
+    return (await this.find<{ id: number }[]>(`/schemas/guids/${key}/ids`))?.[0]?.id
+  }
+
   /** The versions that have a schema, as far as the user may see them. */
-  async usersOf(key: SchemaKey): Promise<Pick<VersionBody, 'subject' | 'version'>[]> {
-    const ids =
-      typeof key === 'number'
-        ? [{ id: key }]
-        : await this.find<{ id: number }[]>(`/schemas/guids/${key}/ids`)
-    const id = ids?.[0]?.id
-    return (
-      (id && (await this.find<VersionBody[]>(`/schemas/ids/${id}/versions?deleted=true`))) || []
-    )
+  async usersOf(id: number): Promise<Pick<VersionBody, 'subject' | 'version'>[]> {
+    return (await this.find<VersionBody[]>(`/schemas/ids/${id}/versions?deleted=true`)) ?? []
   }
 
   subjects(withDeleted = false): Promise<string[]> {

@@ -28,6 +28,12 @@ export interface VersionBody extends SchemaBody {
   /** When it was registered, in milliseconds since 1970. */
   readonly ts?: number | undefined
   readonly deleted?: boolean | undefined
+  /**
+   * Whether codecs keep the forms of the version before this one. It is false if an earlier release
+   * or another registry has registered it, because programs have then taken it as the latest. Other
+   * registries do not report it.
+   */
+  readonly keepsForms?: boolean | undefined
 }
 
 export const hasRules = (ruleSet: unknown): boolean =>

@@ -43,6 +43,8 @@ export class InvalidSchemaError extends Error {
 /** A value that does not fit its schema. */
 export class InvalidValueError extends Error {
   override readonly name = 'InvalidValueError'
+  /** Another version of the schema might accept the value, but with another meaning. */
+  isAmbiguous = false
   readonly #problem: string
   #path = ''
 
@@ -58,6 +60,14 @@ export class InvalidValueError extends Error {
     error.message = `${error.#path.replace(/^\./, '')} ${error.#problem}`
     return error
   }
+}
+
+/** The fields in which a version differs from the earlier ones, whose forms it is given. */
+export class Differences {
+  /** These have another name, representation or default. */
+  readonly changed = new Set<string>()
+  /** These have lost values, or are gone. */
+  readonly narrowed = new Set<string>()
 }
 
 /** A reason why one schema (the reader) cannot read all data of another (the writer). */

@@ -116,7 +116,7 @@ describe('libraries/schemas/spellings: Protobuf', () => {
     const any = { '@type': 'type.googleapis.com/google.protobuf.Duration', value: '-0.500s' }
     const same = { value: null, any, duration: '10s' }
     const given = {
-      theStruct: { a: [1, null, {}] },
+      theStruct: { fields: { a: { stringValue: 'x' } } },
       ...same,
       wrapper: '7',
       mask: 'a.userName',
@@ -136,7 +136,7 @@ describe('libraries/schemas/spellings: Protobuf', () => {
     assert.throws(() => readBack({ theStruct: {}, the_struct: {} }), INVALID)
   })
 
-  it('can produce whatever it shows of a Struct, in both notations', () => {
+  it('can produce whatever it shows of a Struct', () => {
     const { encode, decode } = codecOf('PROTOBUF', KNOWN, 'json')
     const name = fc.constantFrom('fields', 'values', 'stringValue', 'bool_value', 'a')
     const { value } = fc.letrec((tie) => ({
@@ -157,9 +157,7 @@ describe('libraries/schemas/spellings: Protobuf', () => {
     const native = codecOf('PROTOBUF', KNOWN)
     const check = fc.property(value, fc.dictionary(name, value, { maxKeys: 2 }), (one, fields) => {
       const bytes = native.encode({ value: one, the_struct: { fields }, values: fields })
-      for (const notation of ['json', 'stored'] as const) {
-        assert.deepEqual(encode(parseJson(printJson(decode(bytes), false, notation))), bytes)
-      }
+      assert.deepEqual(encode(parseJson(printJson(decode(bytes)))), bytes)
     })
     fc.assert(check, { numRuns: 200, seed: 1 })
   })
@@ -225,6 +223,12 @@ describe('libraries/schemas/spellings: encoding never rounds', () => {
     fc.assert(check, { numRuns: 200, seed: 1 })
   })
 
+  it('reads a large JSON number as it was written', () => {
+    const { readBack } = codecOf('JSON', { properties: { x: { items: { type: 'number' } } } })
+    const value = { x: [2 ** 60], y: 1e20, z: 1700000000123000000n }
+    assert.deepEqual(readBack(value), value)
+  })
+
   it('rejects other values that it would change', () => {
     const cases = [
       ['"long"', 2 ** 60],
@@ -273,6 +277,12 @@ describe('libraries/schemas/spellings: files', () => {
       { $id: '/root/1', properties: { a: fragment, b: fragment } },
       { $id: 'urn:x:y', properties: { b: fragment, a: { $ref: '/fragment/1' } } },
       { properties: { a: { ...fragment, $defs: {} } }, $defs: fragment.$defs },
+      { properties: { a: { $ref: '/fragment/1' } }, other: [{ fragment, sloppy: { $ref: 'x' } }] },
+      {
+        ...named('A', '#/components/A'),
+        allOf: [{ properties: { b: { $ref: '#/x' } } }],
+        x: { required: true },
+      },
       ...['Map<a,b>', 'a b', 'é', '100%', 'a:b'].flatMap((name) =>
         [name, encodeURIComponent(name)].map((one) => named(name, `#/components/${one}`)),
       ),

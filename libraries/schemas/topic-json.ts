@@ -6,10 +6,10 @@
 import type { Catalog } from './catalog.ts'
 import type { ParsedSchema } from './formats.ts'
 import { type Framed, type Header, type Part, type SchemaKey, unframe } from './framing.ts'
-import { fullNameIn, serialize, type WriterSchema } from './history.ts'
+import { fullNameIn, merged, serialize, takesJsonOf, type WriterSchema } from './history.ts'
 import { isRecord } from './json-text.ts'
-import { RegistryError } from './rest-types.ts'
-import { InvalidValueError, type MapEntries, shown } from './schema.ts'
+import { isPermanent, RegistryError } from './rest-types.ts'
+import { InvalidSchemaError, InvalidValueError, type MapEntries, shown } from './schema.ts'
 import { subjectBy, subjectOf } from './subjects.ts'
 import { Typed } from './typed.ts'
 
@@ -48,6 +48,16 @@ interface Lookup {
   /** The topic's own subject comes first. */
   readonly places: readonly Place[]
   readonly hasRecordSubject: boolean
+  /** The schema's ID, if JSON without it would be encoded as other data or as another key. */
+  readonly neededId: number | undefined
+}
+
+export interface TopicOptions {
+  readonly mapEntries?: MapEntries | undefined
+  /** Leaves out `@schemaId`, for JSON that will not be encoded again. */
+  readonly omitsIds?: boolean
+  /** Whether the topic's settings say that the subjects of its keys are named after records. */
+  readonly hasRecordKeys?: () => boolean | Promise<boolean>
 }
 
 /** Whether a value of this type needs no `@type`. */
@@ -55,21 +65,35 @@ export function isOnlyType({ types }: ParsedSchema, type: string | undefined): b
   return type === types[0] && types.every((one) => one === type || one.startsWith(`${type}.`))
 }
 
-/** Adds the type of a value in `@type`, as Protobuf's JSON does for an Any. */
-export function withType(type: string | undefined, data: unknown): unknown {
-  if (type === undefined) return data
-  const isMerged =
-    isRecord(data) && !(data instanceof Typed) && !('@type' in data) && !('@value' in data)
-  return new Typed({ '@type': type, ...(isMerged ? data : { '@value': data }) }, data)
+const MARKS = ['@type', '@schemaId', '@value']
+
+/** Adds the type of a value in `@type`, as Protobuf's JSON does for an Any, and its schema's ID. */
+export function withType(type: string | undefined, data: unknown, id?: number): unknown {
+  if ((type ?? id) === undefined) return data
+  const isMerged = isRecord(data) && !(data instanceof Typed) && !MARKS.some((one) => one in data)
+  return new Typed(
+    {
+      ...(type && { '@type': type }),
+      ...(id && { '@schemaId': id }),
+      ...(isMerged ? data : { '@value': data }),
+    },
+    data,
+  )
 }
 
 /** The inverse of `withType`. */
-export function splitType(json: unknown): { type: string | undefined; data: unknown } {
-  if (!isRecord(json) || typeof json['@type'] !== 'string') return { type: undefined, data: json }
-  const { '@type': url, ...rest } = json
+export function splitType(json: unknown): {
+  type?: string | undefined
+  id?: number | undefined
+  data: unknown
+} {
+  if (!isRecord(json)) return { data: json }
+  const { '@type': url, '@schemaId': given, ...rest } = json
   // The JSON of a Protobuf Any has a URL.
-  const type = (url as string).replace(/^type\.googleapis\.com\//, '')
-  return { type, data: '@value' in rest ? rest['@value'] : rest }
+  const type = typeof url === 'string' ? url.replace(/^type\.googleapis\.com\//, '') : undefined
+  const id = Number.isSafeInteger(given) ? (given as number) : undefined
+  if ((type ?? id) === undefined) return { data: json }
+  return { type, id, data: '@value' in rest ? rest['@value'] : rest }
 }
 
 function succeeds(attempt: () => unknown): boolean {
@@ -95,18 +119,18 @@ export class TopicJson {
   readonly #topic: string
   readonly #part: Part
   readonly #subject: string
-  readonly #mapEntries: MapEntries | undefined
+  readonly #options: TopicOptions
   readonly #lookups = new Map<SchemaKey, Lookup>()
   readonly #histories = new Map<string, Promise<WriterSchema[]>>()
   #hasSubject: boolean | undefined
   #latest: ParsedSchema | undefined
 
-  constructor(catalog: Catalog, topic: string, part: Part, mapEntries?: MapEntries) {
+  constructor(catalog: Catalog, topic: string, part: Part, options: TopicOptions = {}) {
     this.#catalog = catalog
     this.#topic = topic
     this.#part = part
     this.#subject = subjectOf(topic, part)
-    this.#mapEntries = mapEntries
+    this.#options = options
   }
 
   /** Returns false if the data is known to have no frame, although it starts like one. */
@@ -153,21 +177,41 @@ export class TopicJson {
       .catch(orElse(undefined))
     // Older records stay readable even if the latest version is not.
     this.#latest = body && (await this.#catalog.parse(body).catch(() => undefined))
-    this.#hasSubject = body !== undefined
+    const { hasRecordKeys } = this.#part === 'key' ? this.#options : ({} as TopicOptions)
+    this.#hasSubject = body !== undefined || (await hasRecordKeys?.()) === true
   }
 
   async #lookUp(key: SchemaKey, isGuess: boolean): Promise<Lookup> {
     const loading = this.#catalog.schema(key)
     const schema = await (isGuess ? loading.catch(orElse(undefined)) : loading)
-    const users = schema ? await this.#catalog.client.usersOf(key).catch(orElse([])) : []
-    const places = users.toSorted(
-      (a, b) => Number(b.subject === this.#subject) - Number(a.subject === this.#subject),
-    )
-    const hasRecordSubject = schema?.types.some((type) => this.#placeOf(places, type)) === true
-    const lookup = { schema, places, hasRecordSubject }
+    const id = schema && (await this.#catalog.client.idOf(key).catch(orElse(undefined)))
+    const users = id ? await this.#catalog.client.usersOf(id).catch(orElse([])) : []
+    const isOwn = (place: Place) => Number(place.subject === this.#subject)
+    const places = users.toSorted((a, b) => isOwn(b) - isOwn(a))
+    const byName = schema?.types.flatMap((type) => this.#placeOf(places, type) ?? []) ?? []
+    let neededId: number | undefined
+    for (const { subject } of places[0] && isOwn(places[0]) ? [places[0]] : byName) {
+      if (!(await this.#isImplied(subject, { id: id!, schema: schema! }))) neededId = id
+    }
+    const lookup = { schema, places, hasRecordSubject: byName.length > 0, neededId }
     if (this.#lookups.size >= LOOKUPS_MAX) this.#lookups.clear()
     this.#lookups.set(key, lookup)
     return lookup
+  }
+
+  /** Whether the JSON of this version needs no ID. */
+  async #isImplied(subject: string, { id, schema }: WriterSchema): Promise<boolean> {
+    if (this.#options.omitsIds) return true
+    try {
+      if (this.#part === 'key') return (await this.#history(subject))[0]?.id === id
+      const latest = await this.#catalog.client.version(subject, 'latest')
+      if (latest === undefined || latest.id === id) return true
+      const parsed = await this.#catalog.schema(latest.id)
+      return parsed !== undefined && takesJsonOf(parsed, schema)
+    } catch (error) {
+      if (error instanceof InvalidSchemaError || isPermanent(error)) return false
+      throw error
+    }
   }
 
   #recordSubjects(type: string): string[] {
@@ -179,9 +223,9 @@ export class TopicJson {
     return subjects.flatMap((name) => places.findLast(({ subject }) => subject === name) ?? [])[0]
   }
 
-  #decode({ schema, places }: Lookup, { payload }: Framed): Decoded {
+  #decode({ schema, places, neededId }: Lookup, { payload }: Framed): Decoded {
     if (schema === undefined) throw new Error('the registry has no such schema')
-    const mapEntries = this.#mapEntries
+    const { mapEntries } = this.#options
     const type = schema.typeIn(payload, mapEntries)
     const byName = places[0]?.subject === this.#subject ? undefined : this.#placeOf(places, type)
     const data = schema.decode(payload, schema, { style: 'json', mapEntries })
@@ -189,40 +233,57 @@ export class TopicJson {
       schema.format === 'JSON' ||
       [schema, this.#latest ?? schema].every((one) => isOnlyType(one, type))
     return {
-      data: byName || !isImplied ? withType(type, data) : data,
+      data: withType(byName || !isImplied ? type : undefined, data, neededId),
       type,
       place: byName ?? places[0],
     }
   }
 
-  /** With `type`, returns the last versions that have that type. */
-  #history(subject: string, type?: string): Promise<WriterSchema[]> {
-    const key = JSON.stringify([subject, type])
-    const isLast = (one: WriterSchema) =>
-      type === undefined || fullNameIn([one], type) !== undefined
-    if (!this.#histories.has(key)) this.#histories.set(key, this.#catalog.history(subject, isLast))
-    return this.#histories.get(key)!
+  /** Keys are written as a codec writes them, and values as the versions declare them. */
+  #history(subject: string): Promise<WriterSchema[]> {
+    const load = async () => {
+      const versions = await this.#catalog.history(subject)
+      return this.#part === 'key' && versions.length > 0 ? merged(versions).writers : versions
+    }
+    if (!this.#histories.has(subject)) this.#histories.set(subject, load())
+    return this.#histories.get(subject)!
+  }
+
+  /** Returns undefined unless the schema belongs to this topic. The JSON may come from another. */
+  async #versionWith(id: number): Promise<WriterSchema | undefined> {
+    const { schema, places, hasRecordSubject } =
+      this.#lookups.get(id) ?? (await this.#lookUp(id, true))
+    return schema && (hasRecordSubject || places[0]?.subject === this.#subject)
+      ? { id, schema }
+      : undefined
   }
 
   /**
-   * Encodes JSON with the subject that its `@type`, or else `defaultType`, selects. Resolves to
-   * undefined if it has no type and the topic has no subject. Also rejects with InvalidValueError.
+   * Encodes JSON with the version that its `@schemaId` names, or with the subject that its `@type`,
+   * or else `defaultType`, selects. Resolves to undefined if it has no type and the topic has no
+   * subject. Also rejects with InvalidValueError.
    */
   async encode(json: unknown, defaultType?: string): Promise<Buffer | undefined> {
-    const { type = defaultType, data } = splitType(json)
+    const { type = defaultType, id, data } = splitType(json)
+    const named = id === undefined ? undefined : await this.#versionWith(id)
+    if (named !== undefined)
+      return this.#write([named], type && (fullNameIn([named], type) ?? type), data)
     const own = await this.#history(this.#subject)
     const latest = own.at(-1)?.schema
     const isJson = latest?.format === 'JSON'
     if (type === undefined) {
       // A new first message does not change what a value without a type is.
       const source = latest && (isOnlyType(latest, latest.types[0]) ? latest : own[0]!.schema)
-      return source && this.#write(own, source.types[0], json)
+      return source && this.#write(own, source.types[0], data)
     }
-    const having = fullNameIn(own, type) || isJson ? own : await this.#history(this.#subject, type)
-    const declared = fullNameIn(having, type)
-    if (declared !== undefined) return this.#write(having, declared, isJson ? json : data)
+    const declared = fullNameIn(own, type)
+    if (declared !== undefined) return this.#write(own, declared, isJson && !id ? json : data)
     let denial: unknown
-    for (const subject of this.#recordSubjects(type)) {
+    // The `@type` of a document may happen to be the name of any subject.
+    for (const subject of this.#recordSubjects(type).slice(
+      0,
+      isJson && !defaultType ? 1 : undefined,
+    )) {
       const versions = await this.#history(subject).catch((error: unknown) => {
         denial ??= error
         return orElse([])(error)
@@ -243,7 +304,13 @@ export class TopicJson {
   #write(all: readonly WriterSchema[], type: string | undefined, data: unknown): Buffer {
     const message = all[0]!.schema.format === 'PROTOBUF' ? type : undefined
     const having = all.filter(({ schema }) => schema.types.includes(message!))
-    const options = { style: 'json', message, mapEntries: this.#mapEntries } as const
-    return serialize(having.length > 0 ? having : all, this.#part, data, options)
+    const options = { style: 'json', message, mapEntries: this.#options.mapEntries } as const
+    const versions = having.length > 0 ? having : all
+    return serialize(
+      this.#part === 'key' ? versions : versions.slice(-1),
+      this.#part,
+      data,
+      options,
+    )
   }
 }

@@ -159,9 +159,11 @@ function checkSame(
   log: Log,
 ) {
   if (before.form !== own.form) {
+    const id = /keys of schema (\d+)$/.exec(before.form)?.[1]
+    const pin = id === undefined ? '' : `pass its key codec the version that has ID ${id}, or `
     throw new UserError(
       `store ${name} was written as ${before.form} but is now declared as ${own.form}; ` +
-        'give the store a new name',
+        `${pin}give the store a new name`,
     )
   }
   if (before.isRemoved && node.follows !== undefined) {

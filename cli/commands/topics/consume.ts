@@ -113,11 +113,7 @@ async function consume(
   const countMax =
     options.count === undefined ? Number.POSITIVE_INFINITY : wholeNumber(options.count, '--count')
   const decode = options.schema
-    ? (await import('../../records/schema-json.ts')).jsonDecoder(
-        options.registry,
-        topic,
-        options.mapEntries,
-      )
+    ? (await import('../../records/schema-json.ts')).jsonDecoder(cluster, topic, options)
     : undefined
   const range = checkedRange(options, cluster.clock.nowMs())
   const subscription = await subscriptionOf(cluster, topic, options, range)

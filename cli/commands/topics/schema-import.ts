@@ -18,9 +18,11 @@ import {
 } from '../../../libraries/schemas/rest-types.ts'
 import { InvalidSchemaError, type Reference } from '../../../libraries/schemas/schema.ts'
 import { userErrorOf } from '../../client/registry.ts'
+import { EXIT } from '../../client/session.ts'
 import { printStatus } from '../../output.ts'
 
 const PROBLEMS_SHOWN_MAX = 50
+const ADVICE = 'run the command again to import the rest'
 /** A schema that is registered and deleted, so that no new schema gets its ID or a lower one. */
 const PLACEHOLDER = {
   subject: '__import_highest_id',
@@ -53,9 +55,10 @@ class Planner {
   readonly problems: string[] = []
   readonly steps: Step[] = []
   /** Each version comes after those that it refers to. */
-  readonly versions: VersionBody[] = []
+  readonly versions = new Set<VersionBody>()
   /** The versions that are not soft-deleted, by subject. */
   readonly live = new Map<string, number[]>()
+  readonly #all: VersionBody[] = []
   readonly #fetched: FetchedVersions = new Map()
   readonly #source: RestClient
   readonly #target: RestClient
@@ -71,7 +74,10 @@ class Planner {
       for (const version of await this.#source.versions(subject, true))
         await this.#read({ subject, version })
     }
-    await this.#reserveIds()
+    // With the highest ID first, a failed import leaves none that a new schema could get.
+    const highest = this.#all.reduce((a, b) => (b.id > a.id ? b : a), this.#all[0]!)
+    for (const version of highest ? [highest, ...this.#all] : []) this.#order(version)
+    await this.#reserveIds(highest?.id ?? 0)
     const deletions: Step[] = []
     for (const version of this.versions) {
       await this.#checking(nameOf(version), () => this.#planVersion(version, deletions))
@@ -101,12 +107,21 @@ class Planner {
     const body = await this.#source.version(place.subject, place.version)
     this.#fetched.set(key, body)
     for (const reference of body?.references ?? []) await this.#read(reference)
-    if (body !== undefined) this.versions.push(body)
+    if (body !== undefined) this.#all.push(body)
+  }
+
+  #order(body: VersionBody, pending = new Set<VersionBody>()): void {
+    if (this.versions.has(body) || pending.has(body)) return
+    pending.add(body)
+    for (const { subject, version } of body.references ?? []) {
+      const target = this.#fetched.get(`${version} ${subject}`)
+      if (target !== undefined) this.#order(target, pending)
+    }
+    this.versions.add(body)
   }
 
   /** Old records may have the ID of a schema that the source has deleted permanently. */
-  async #reserveIds(): Promise<void> {
-    const highest = this.versions.reduce((most, { id }) => Math.max(most, id), 0)
+  async #reserveIds(highest: number): Promise<void> {
     if (highest === 0) return
     const found = await this.#source.find<{ maxId?: number }>(
       `/schemas/ids/${highest}?fetchMaxId=true`,
@@ -137,7 +152,7 @@ class Planner {
   }
 
   async #planVersion(given: VersionBody, deletions: Step[]): Promise<void> {
-    const { subject, version, id, schema, schemaType, references, metadata } = given
+    const { subject, version, id, schema, schemaType, references, metadata, keepsForms } = given
     const target = this.#target
     subjectIn(subject)
     const wanted = submissionIn(given)
@@ -169,7 +184,7 @@ class Planner {
         what,
         method: 'POST',
         path,
-        body: { id, version, schema, schemaType, references, metadata },
+        body: { id, version, schema, schemaType, references, metadata, keepsForms },
       })
     }
     if (!isLive(given) && (isAdded || wasLive))
@@ -180,7 +195,8 @@ class Planner {
     const path = subject === undefined ? '/config' : subjectPath(subject, 'config')
     const given = await this.#source.find<object>(path)
     if (given === undefined) return
-    const config = configIn(given)
+    // Accepting invalid schemas is not a promise to any client.
+    const config = configIn({ ...given, validateNewSchemas: true })
     const current = (await this.#target.find<Record<string, unknown>>(path)) ?? {}
     const isSet = Object.entries(config).every(([name, value]) => current[name] === value)
     const { compatibilityLevel: compatibility, ...others } = config
@@ -212,22 +228,30 @@ export async function importRegistry(source: RestClient, target: RestClient): Pr
   if (problems.length > 0) {
     const count = problems.length === 1 ? 'this problem' : `${problems.length} problems`
     const lines = problems.slice(0, PROBLEMS_SHOWN_MAX).map((one) => `\n  ${one}`)
-    throw new UserError(`nothing was imported, because of ${count}:${lines.join('')}`)
+    throw new UserError(
+      `nothing was imported, because of ${count} to resolve first:${lines.join('')}`,
+    )
   }
   const mode = await modeOf(target)
   await target.call('PUT', '/mode?force=true', { mode: 'IMPORT' })
+  let isInterrupted = false
+  const interrupt = () => {
+    isInterrupted = true
+  }
+  process.once('SIGINT', interrupt).once('SIGTERM', interrupt)
   try {
     for (const { what, method, path, body } of steps) {
+      if (isInterrupted)
+        throw new UserError(`interrupted before ${what}; ${ADVICE}`, EXIT.interrupted)
       try {
         await target.call(method, path, body)
       } catch (cause) {
         const { message, exitCode } = userErrorOf(cause) as UserError
-        const advice =
-          'run the command again to import the rest, before any client registers a schema'
-        throw new UserError(`failed to import ${what}: ${message}; ${advice}`, exitCode, { cause })
+        throw new UserError(`failed to import ${what}: ${message}; ${ADVICE}`, exitCode, { cause })
       }
     }
   } finally {
+    process.off('SIGINT', interrupt).off('SIGTERM', interrupt)
     const restoring = mode?.startsWith('READONLY')
       ? target.call('PUT', '/mode', { mode })
       : target.call('DELETE', '/mode')
@@ -238,5 +262,5 @@ export async function importRegistry(source: RestClient, target: RestClient): Pr
       process.exitCode = 1
     })
   }
-  return `imported ${versions.length} versions of ${live.size} subjects`
+  return `imported ${versions.size} versions of ${live.size} subjects`
 }

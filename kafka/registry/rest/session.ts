@@ -124,7 +124,8 @@ export function schemaBody(schema: Schema): SchemaBody & { readonly guid: string
 
 export function versionBody(schema: Schema, found: Version): VersionBody {
   const { subject, version, id, timeMs, isDeleted } = found
-  return { subject, version, id, ...schemaBody(schema), ts: timeMs, deleted: isDeleted }
+  const keepsForms = found.keepsForms === true
+  return { subject, version, id, ...schemaBody(schema), ts: timeMs, deleted: isDeleted, keepsForms }
 }
 
 /** Applies the parameter `format`. A form that the schema's type lacks is ignored. */

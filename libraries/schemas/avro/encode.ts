@@ -12,6 +12,7 @@ import {
 import { isMap, isRecord, type JsonObject, parseJson, printJson } from '../json-text.ts'
 import { fieldValue, notAField, own } from '../properties.ts'
 import { InvalidValueError, mismatch, NESTING_MAX, type Style } from '../schema.ts'
+import { isDate } from '../times.ts'
 import { defaultedOf, defaultValue } from './decode.ts'
 import { inUnitOf, isCount, logicalTypeOf } from './logical-types.ts'
 import {
@@ -64,6 +65,14 @@ function fromForm(type: AvroType, form: AvroType, value: unknown): unknown {
   if (ours === undefined || theirs === undefined) return theirs?.encode(value) ?? value
   if (theirs.unitNanos === undefined || !isCount(value)) return value
   const count = expectInteger(value, 64)
+  // A program that reads a Date has nothing that shows in which unit it counts.
+  if (ours.unitNanos !== theirs.unitNanos && isDate(theirs.decode(0 as never, 'native'))) {
+    const units = [form, type].map(({ properties }) => properties['logicalType']).join(' or ')
+    const error = new InvalidValueError(
+      `could be a count of ${units}; pass a Date, or name a version`,
+    )
+    throw Object.assign(error, { isAmbiguous: true })
+  }
   const converted = inUnitOf(ours, theirs, count)
   if (BigInt(inUnitOf(theirs, ours, converted)) === BigInt(count)) return converted
   throw new InvalidValueError(`is more precise than ${type.properties['logicalType']}`)
@@ -159,9 +168,11 @@ class Encoder {
           continue
         throw notAField(name, type.name)
       }
-      if (given === undefined && declared.default !== undefined) {
+      const defaulted = given === undefined ? defaultedOf(field) : undefined
+      if (defaulted === undefined) this.#within(name, field.type, given, depth)
+      else if (isDeepStrictEqual(defaulted.default, declared.default)) {
         this.#within(name, declared.type, this.#default(declared), depth)
-      } else this.#within(name, field.type, given, depth)
+      } else this.#within(name, field.type, this.#default(defaulted), depth)
     }
   }
 

@@ -1,5 +1,7 @@
 /** Gives a version of an Avro schema the forms that its values had in earlier versions. */
+import { isDeepStrictEqual } from 'node:util'
 import { printJson } from '../json-text.ts'
+import type { Differences } from '../schema.ts'
 import { defaultedOf } from './decode.ts'
 import { logicalTypeOf } from './logical-types.ts'
 import {
@@ -17,8 +19,11 @@ import { areConfusable, wrapperOf } from './unions.ts'
  * Returns a type that writes the bytes of `type`, and reads those of both. Whatever `earlier` has
  * keeps its name, its representation and its default.
  */
-export const avroInFormOf = (type: AvroType, earlier: AvroType): AvroType =>
-  new Merger().merge(type, earlier)
+export const avroInFormOf = (
+  type: AvroType,
+  earlier: AvroType,
+  differences: Differences,
+): AvroType => new Merger(differences).merge(type, earlier, 'the value')
 
 type Test<T> = (own: T, earlier: T) => boolean
 
@@ -68,15 +73,24 @@ const distinct = (...names: readonly (readonly string[])[]) => [...new Set(names
 class Merger {
   /** A recursive type reaches the same pair again. */
   readonly #records = new Map<AvroType, Map<AvroType, AvroRecord>>()
+  readonly #differences: Differences
 
-  merge(type: AvroType, earlier: AvroType): AvroType {
+  constructor(differences: Differences) {
+    this.#differences = differences
+  }
+
+  /** `path` names the field that has the type. */
+  merge(type: AvroType, earlier: AvroType, path: string): AvroType {
     const { pairs, left } = pair(branchesOf(type), branchesOf(earlier), BRANCH_TESTS)
     const wrappers = new Map<AvroType, string | undefined>()
     for (const branch of branchesOf(type)) {
       const old = pairs.get(branch)
       const isConfusable = () => branchesOf(earlier).some((one) => areConfusable(one, branch))
-      if (old !== undefined) wrappers.set(this.#branch(branch, old), wrapperOf(earlier, old))
-      else wrappers.set(branch, isConfusable() ? nameOf(branch) : wrapperOf(type, branch))
+      const own = wrapperOf(type, branch)
+      const wrapper = old ? wrapperOf(earlier, old) : isConfusable() ? nameOf(branch) : own
+      const merged = old ? this.#branch(branch, old, path) : branch
+      if (wrapper !== own || merged.form !== undefined) this.#differences.changed.add(path)
+      wrappers.set(merged, wrapper)
     }
     for (const old of left) wrappers.set(old, wrapperOf(earlier, old))
     const branches = [...wrappers.keys()]
@@ -84,9 +98,9 @@ class Merger {
     return { kind: 'union', branches, properties: {}, history: { declared: type, wrappers } }
   }
 
-  #branch(type: AvroType, earlier: AvroType): AvroType {
+  #branch(type: AvroType, earlier: AvroType, path: string): AvroType {
     if ('items' in type)
-      return { ...type, items: this.merge(type.items, (earlier as typeof type).items) }
+      return { ...type, items: this.merge(type.items, (earlier as typeof type).items, path) }
     const form = earlier.form ?? earlier
     const isSame = representationOf(type) === representationOf(form)
     if (!('name' in type)) return isSame ? { ...type } : { ...type, form }
@@ -95,6 +109,7 @@ class Merger {
     if (type.kind === 'record') return this.#record(type, old as AvroRecord, aliases)
     if (type.kind === 'fixed') return { ...type, aliases, ...(!isSame && { form }) }
     const { readable, symbols, default: fallback = type.default } = old as typeof type
+    if (symbols.some((one) => !type.indexes.has(one))) this.#differences.narrowed.add(path)
     return {
       ...{ ...type, aliases, default: fallback },
       readable: new Set([...type.symbols, ...(readable ?? symbols)]),
@@ -116,23 +131,28 @@ class Merger {
       }
     }
     const fields = own.map((field) =>
-      pairs.has(field) ? this.#field(field, pairs.get(field)!) : alone(field, field),
+      pairs.has(field) ? this.#field(field, pairs.get(field)!, type) : alone(field, field),
     )
+    for (const { name } of left) this.#differences.narrowed.add(`${type.name}.${name}`)
     for (const field of [...fields, ...left.map((one) => alone(one, undefined))]) {
       record.fields.set(field.name, field)
     }
     return record
   }
 
-  #field(declared: AvroField, earlier: AvroField): AvroField {
+  #field(declared: AvroField, earlier: AvroField, record: AvroRecord): AvroField {
+    const path = `${record.name}.${declared.name}`
     const { name } = earlier
     const laterNames = distinct(
       laterNamesOf(earlier),
       declared.name === name ? [] : [declared.name],
     )
     const defaulted = defaultedOf(earlier) ?? defaultedOf(declared)
+    const hasOtherDefault =
+      declared.default !== undefined && !isDeepStrictEqual(declared.default, defaulted!.default)
+    if (declared.name !== name || hasOtherDefault) this.#differences.changed.add(path)
     return {
-      ...{ ...declared, name, type: this.merge(declared.type, earlier.type) },
+      ...{ ...declared, name, type: this.merge(declared.type, earlier.type, path) },
       aliases: distinct(laterNames, earlier.aliases, declared.aliases),
       history: { declared, defaulted, laterNames, isPartial: earlier.history?.isPartial === true },
     }

@@ -2,9 +2,10 @@
 import { type Schema, type SchemaDraft, validate } from '@cfworker/json-schema'
 import { messageOf } from '../../../base/errors.ts'
 import { isObject, type JsonObject, parseJson, schemaJson } from '../json-text.ts'
+import { own } from '../properties.ts'
 import { type Import, InvalidSchemaError, InvalidValueError, shown } from '../schema.ts'
 import { portable } from './patterns.ts'
-import { type JsonNode, References } from './references.ts'
+import { type JsonNode, MAPS, References } from './references.ts'
 
 export const TYPES = ['null', 'boolean', 'integer', 'number', 'string', 'array', 'object']
 /** The keywords whose value is a schema or a list of schemas, and those that have one per name. */
@@ -13,9 +14,6 @@ const APPLICATORS = `additionalItems additionalProperties allOf anyOf contains e
 /** The applicators that apply to the same value as their parent. */
 const IN_PLACE = ['allOf', 'anyOf', 'oneOf', 'not', 'if', 'then', 'else']
 const LISTS = ['allOf', 'anyOf', 'oneOf', 'prefixItems']
-const MAPS = '$defs definitions dependencies dependentSchemas patternProperties properties'.split(
-  ' ',
-)
 const BOUNDS = [
   ['minimum', 'exclusiveMinimum'],
   ['maximum', 'exclusiveMaximum'],
@@ -43,7 +41,8 @@ export class JsonSchema {
       const references = new References(this.root, documents, childrenOf)
       const nodes = [...references.nodes.keys()]
       this.#lookup = references.lookup as Record<string, Schema | boolean>
-      this.#obstacle = (nodes as Schema[]).flatMap(adapt)[0] ?? this.#loopIn(nodes)
+      this.#obstacle =
+        (nodes as Schema[]).flatMap(adapt)[0] ?? this.#loopIn([...references.checked])
     } catch (cause) {
       if (cause instanceof InvalidSchemaError) throw cause
       throw new InvalidSchemaError(`it cannot be read as a JSON Schema: ${messageOf(cause)}`)
@@ -57,6 +56,40 @@ export class JsonSchema {
   targetOf(node: JsonObject): JsonNode | undefined {
     const uri = (node as Schema).__absolute_ref__
     return uri === undefined ? undefined : this.#lookup[uri]
+  }
+
+  /**
+   * Turns the bigints of a document back into numbers where the schema says `number`, and the
+   * number prints as the same digits. That is how JSON.stringify writes a large double.
+   */
+  withNumbers(document: unknown, nodes: readonly unknown[] = [this.root]): unknown {
+    if (typeof document !== 'bigint' && (typeof document !== 'object' || document === null))
+      return document
+    const all = new Set(nodes.filter(isObject))
+    for (const node of all) {
+      const inPlace = [this.targetOf(node), ...IN_PLACE.flatMap((keyword) => node[keyword])]
+      for (const one of inPlace.filter(isObject)) all.add(one)
+    }
+    const under = (pick: (node: JsonObject) => unknown) => [...all].flatMap(pick)
+    if (typeof document === 'bigint') {
+      const types = under((node) => node['type'])
+      const isDouble =
+        !types.includes('integer') &&
+        (types.includes('number') || BigInt.asIntN(65, document) !== document)
+      return isDouble && String(Number(document)) === String(document) ? Number(document) : document
+    }
+    if (Array.isArray(document)) {
+      const items = under((node) => node['items'])
+      return document.map((one) => this.withNumbers(one, items))
+    }
+    const entries = Object.entries(document).map(([name, one]) => {
+      const named = under(
+        (node) =>
+          own((node['properties'] ?? {}) as JsonObject, name) ?? node['additionalProperties'],
+      )
+      return [name, this.withNumbers(one, named)]
+    })
+    return Object.fromEntries(entries)
   }
 
   get isUsable(): boolean {

@@ -24,6 +24,10 @@ interface Resource {
 const BASE = 'schema://registry/root'
 /** A property that holds a schema refers to a meta-schema, which no registry has as a subject. */
 const META_SCHEMA = /^https?:\/\/json-schema\.org\/(draft[-/][\w-]+\/)?schema$/
+/** The keywords that have a subschema for each name, and those whose objects are not schemas. */
+export const MAPS =
+  '$defs definitions dependencies dependentSchemas patternProperties properties'.split(' ')
+const DATA_KEYWORDS = ['const', 'default', 'enum', 'examples']
 const KEYWORDS = { $ref: '__absolute_ref__', $recursiveRef: '__absolute_recursive_ref__' }
 
 /** Returns the address of a reference, and its fragment as it is written. */
@@ -57,6 +61,8 @@ export class References {
   readonly lookup: Record<string, JsonNode> = Object.create(null)
   /** Every subschema, with the resource that it belongs to. */
   readonly nodes = new Map<JsonObject, Resource>()
+  /** The subschemas that keywords of JSON Schema lead to. Only these must be valid. */
+  readonly checked = new Set<JsonObject>()
   readonly #resources = new Map<string, Resource>()
   readonly #children: Children
 
@@ -79,7 +85,15 @@ export class References {
     for (const [node, resource] of this.nodes) {
       for (const [keyword, property] of Object.entries(KEYWORDS)) {
         if (typeof node[keyword] !== 'string') continue
-        this.lookup[`#${++count}`] = this.#resolve(node[keyword], resource, named)
+        const target = this.#resolve(node[keyword], resource, named)
+        if (target === undefined && keyword === '$ref' && this.checked.has(node)) {
+          const problem = `the $ref ${shown(node[keyword])} cannot be resolved`
+          throw new InvalidSchemaError(
+            `${problem}; another document needs a reference with that name`,
+          )
+        }
+        if (target === undefined) continue
+        this.lookup[`#${++count}`] = target
         Object.defineProperty(node, property, { value: `#${count}` })
       }
     }
@@ -97,7 +111,8 @@ export class References {
     if (!this.#resources.has(address)) this.#resources.set(address, resource)
   }
 
-  #add(node: JsonNode, parent: Resource, path: string): void {
+  /** `path` is undefined below an unknown keyword, such as OpenAPI's `components`. */
+  #add(node: unknown, parent: Resource, path: string | undefined): void {
     if (!isObject(node) || this.nodes.has(node)) return
     const id = node['$id'] ?? node['id']
     const [base, fragment] = split(typeof id === 'string' ? id : '', parent.base)
@@ -109,14 +124,23 @@ export class References {
         resource.anchors.set(anchor, node)
     }
     this.nodes.set(node, resource)
-    for (const [child, at] of this.#children(node, path)) this.#add(child, resource, at)
+    if (path !== undefined) {
+      this.checked.add(node)
+      for (const [child, at] of this.#children(node, path)) this.#add(child, resource, at)
+    }
+    for (const [keyword, value] of Object.entries(node)) {
+      if (DATA_KEYWORDS.includes(keyword)) continue
+      const children =
+        MAPS.includes(keyword) && isObject(value) ? Object.values(value) : [value].flat()
+      for (const child of children) this.#add(child, resource, undefined)
+    }
   }
 
   /**
    * Tools that inline a fragment leave its references as they are, so a reference that its own
    * resource cannot resolve is tried in the enclosing ones.
    */
-  #resolve(reference: string, from: Resource, named: ReadonlyMap<string, JsonNode>): JsonNode {
+  #resolve(reference: string, from: Resource, named: ReadonlyMap<string, JsonNode>) {
     for (let scope: Resource | undefined = from; scope !== undefined; scope = scope.parent) {
       const [address, fragment] = split(reference, scope.base)
       const resource =
@@ -126,10 +150,9 @@ export class References {
       const target =
         resource && (targetIn(resource, decoded(fragment)) ?? targetIn(resource, fragment))
       if (typeof target !== 'boolean' && !isObject(target)) continue
-      this.#add(target, resource!, reference)
+      this.#add(target, resource!, undefined)
       return target
     }
-    const problem = `the $ref ${shown(reference)} cannot be resolved`
-    throw new InvalidSchemaError(`${problem}; another document needs a reference with that name`)
+    return undefined
   }
 }

@@ -230,8 +230,6 @@ export function decodeProtobuf(
     const field = isAnyInteger ? { ...declared, type: written.type } : declared
     const { target } = field
     const name = isJson && message.fullName === JSON_VALUE ? camelCase(field.name) : field.name
-    // A later version has given the name of a removed field to another number.
-    if (values === undefined && field.history && Object.hasOwn(data, name)) continue
     if (written !== field && values !== undefined) checkFit(message, field, written, values)
     const source = written.target?.kind === 'message' ? written.target : undefined
     const convert = (value: WireField['value']) => {

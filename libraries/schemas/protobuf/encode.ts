@@ -4,6 +4,7 @@ import { ByteWriter, expectBytes, expectFloat, expectInteger, expectText } from 
 import { exactNumber, isMap, isRecord, type JsonObject } from '../json-text.ts'
 import { fieldValue, notAField, own, visible } from '../properties.ts'
 import { InvalidValueError, mismatch, type Style } from '../schema.ts'
+import { written } from '../typed.ts'
 import { checkFit, DEPTH_MAX, valuesIn, wireFieldsOf, wireTypeOf, zeroOf } from './decode.ts'
 import { fromStandardJson, isStructPart, takesNull } from './standard-json.ts'
 import {
@@ -66,14 +67,17 @@ export function encodeProtobuf(
 
 function namesOf(field: Field, style: Style): string[] {
   const { name, history, extendee } = field
-  if (style === 'native') return [name, ...(history?.laterNames ?? [])]
-  return [...new Set([name, extendee === undefined ? jsonNameOf(field) : `[${name.slice(1)}]`])]
+  const names = [name, ...(history?.laterNames ?? [])]
+  if (style === 'native') return names
+  if (extendee !== undefined) return [name, `[${name.slice(1)}]`]
+  return [...new Set([...names, jsonNameOf(field), jsonNameOf(history?.declared ?? field)])]
 }
 
 /** Returns undefined if the field is not set. */
 function givenFor(field: Field, value: JsonObject, style: Style): unknown {
   const { name, history, options } = field
-  if (history !== undefined) return fieldValue(value, name, history.laterNames) ?? undefined
+  if (style === 'native' && history !== undefined)
+    return fieldValue(value, name, history.laterNames) ?? undefined
   if (style === 'native') return (options.length > 0 ? visible : own)(value, name) ?? undefined
   const [one, other] = namesOf(field, style)
     .map((key) => own(value, key))
@@ -86,15 +90,10 @@ function givenFor(field: Field, value: JsonObject, style: Style): unknown {
 function writeInForm(target: Target, declared: Field | undefined, value: unknown): void {
   const { output, message, field, style } = target
   if (declared === undefined) {
-    const isReused = message.fields.some((one) => one !== field && one.name === field.name)
-    const zero =
-      field.label === 'repeated'
-        ? field.form === 'map'
-          ? {}
-          : []
-        : !hasPresence(field, message) && zeroOf(field, style, 0)
-    const hasZero = field.label === 'repeated' || !hasPresence(field, message)
-    if (isReused || (hasZero && isDeepStrictEqual(value, zero))) return
+    const isList = field.label === 'repeated'
+    const hasZero = isList || !hasPresence(field, message)
+    const zero = () => (isList ? (field.form === 'map' ? {} : []) : zeroOf(field, style, 0))
+    if (hasZero && isDeepStrictEqual(value, written(zero(), 'json'))) return
     throw new InvalidValueError(`is not a field of ${message.fullName}`)
   }
   const start = output.length

@@ -11,7 +11,7 @@ import {
   wireTypeOf,
 } from './decode.ts'
 import { writeScalar, writeSized } from './encode.ts'
-import { lookUp, type Symbols } from './link.ts'
+import { type Extension, lookUp, type Symbols } from './link.ts'
 import {
   type Constant,
   type Field,
@@ -29,6 +29,9 @@ export type OptionsOf = string
 const messageOf = (symbols: Symbols, of: OptionsOf) =>
   symbols.message(`.google.protobuf.${of}Options`, '', 'options')
 
+const extensionOf = ({ fullName }: Message, found: Extension | undefined) =>
+  found?.extended.fullName === fullName ? found.field : undefined
+
 /** An option that does not match a declaration has no encoding. It is reported, and left out. */
 export function encodeOptions(
   symbols: Symbols,
@@ -44,7 +47,7 @@ export function encodeOptions(
       const field =
         extension === undefined
           ? message.fields.find((one) => one.name === plain)
-          : lookUp(symbols.extensions, extension, scope)?.field
+          : extensionOf(message, lookUp(symbols.extensions, extension, scope))
       const whole = rest === '' ? value : { fields: [{ name: rest!, value }] }
       for (const one of [whole].flat() as Constant[]) {
         if (typeof one === 'string' && field && writeToken(output, field, one)) continue

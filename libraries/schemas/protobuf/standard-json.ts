@@ -1,6 +1,8 @@
 /**
  * The special forms that Protobuf's JSON mapping gives to well-known types. Each also has a plain
  * form, as an object of its fields, which the `stored` notation uses and the encoder accepts too.
+ * An object is a plain Struct or Value only if it has the kinds of Value in snake case, because
+ * `stringValue` is common in data such as OpenTelemetry's.
  *
  * Invariant: a value is shown in its special form only if that form is read back as the same value.
  */
@@ -13,7 +15,7 @@ import { camelCase, type Field, type Message } from './types.ts'
 const NANOS = 10n ** 9n
 const STRUCT_PART = /^google\.protobuf\.(Struct(\.FieldsEntry)?|Value|ListValue)$/
 const SPECIAL = /^google\.protobuf\.(Any|Timestamp|Duration|FieldMask|Struct|(?!Enum)\w*Value)$/
-const VALUE_KIND = /^(null|number|string|bool|struct|list)(_v|V)alue$/
+const VALUE_KIND = /^(null|number|string|bool|struct|list)_value$/
 
 /** The messages within a Struct are converted together with the outermost one. */
 export const isStructPart = ({ fullName }: Message): boolean => STRUCT_PART.test(fullName)
@@ -75,11 +77,16 @@ export function toStandardJson(
     case 'Any': {
       const type = packedType(message, data['type_url'])
       if (type === undefined) return data
-      const inner = unpack(type, Buffer.from(data['value'] as string, 'base64')) as object
-      return new Typed(
-        { '@type': data['type_url'], ...(specialName(type) ? { value: inner } : inner) },
-        data,
-      )
+      try {
+        const inner = unpack(type, Buffer.from(data['value'] as string, 'base64')) as object
+        return new Typed(
+          { '@type': data['type_url'], ...(specialName(type) ? { value: inner } : inner) },
+          data,
+        )
+      } catch {
+        // The contents do not fit their type, but the message around them is valid.
+        return data
+      }
     }
     case 'Struct':
     case 'Value':
@@ -89,7 +96,7 @@ export function toStandardJson(
         name === 'Value' ? data : { [name === 'Struct' ? 'structValue' : 'listValue']: data },
         faults,
       )
-      return faults.length > 0 || isPlainForm(name, json) ? data : new Typed(json, data)
+      return new Typed(faults.length > 0 || isPlainForm(name, json) ? plainOf(data) : json, data)
     }
     default:
       return new Typed(data['value'], data)
@@ -105,6 +112,15 @@ function jsonOfValue(value: JsonObject, faults: unknown[]): unknown {
   if (kind === 'listValue') return ((content as JsonObject)['values'] as JsonObject[]).map(inner)
   if (kind === undefined || content instanceof Typed) faults.push(value)
   return content
+}
+
+/** Spells the kinds of Value in snake case, which the `stored` notation does not. */
+function plainOf(data: JsonObject | Typed): unknown {
+  const [key, content] = (data instanceof Typed ? undefined : Object.entries(data)[0]) ?? []
+  if (key === undefined) return {}
+  if (key === 'fields') return { fields: mapValues(content, plainOf) }
+  if (key === 'values') return { values: (content as JsonObject[]).map(plainOf) }
+  return { [snakeCase(key)]: /^(struct|list)/.test(key) ? plainOf(content as JsonObject) : content }
 }
 
 function isPlainForm(name: string, value: unknown): boolean {

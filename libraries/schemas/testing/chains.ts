@@ -136,7 +136,16 @@ function protobufText(fields: readonly Field[], step: number): string {
     enum Other { X = 0; Y = 1; Z = 2; }`
 }
 
-const CHANGES = ['advance', 'advance', 'advance', 'add', 'remove', 'rename', 'reorder'] as const
+const CHANGES = [
+  'advance',
+  'advance',
+  'advance',
+  'add',
+  'remove',
+  'rename',
+  'reorder',
+  'reuse',
+] as const
 
 /** Some changes are not compatible, so the caller must check each step. */
 export function chains(format: 'AVRO' | 'PROTOBUF'): fc.Arbitrary<Version[]> {
@@ -169,7 +178,9 @@ export function chains(format: 'AVRO' | 'PROTOBUF'): fc.Arbitrary<Version[]> {
           name: `${field.name}x`,
           oldNames: [...field.oldNames, field.name],
         }
+        const reused = { ...newField(track), name: field.name }
         if (change === 'add') all.push([newField(track), ...fields])
+        else if (change === 'reuse' && format === 'PROTOBUF') all.push(fields.with(at, reused))
         else if (change === 'remove' && fields.length > 1) all.push(fields.toSpliced(at, 1))
         else if (change === 'reorder') all.push(fields.toReversed())
         else all.push(fields.with(at, change === 'rename' ? renamed : { ...field, stage }))
