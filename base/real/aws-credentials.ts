@@ -32,38 +32,35 @@ export class CredentialSource {
 
   /** Rejects with ObjectStoreError. */
   current(): Promise<AwsCredentials> {
+    const issued = this.#issued
+    const leftMs = (issued?.expiresAtMs ?? 0) - Date.now()
+    if (issued?.isRejected === false && leftMs > RENEW_BEFORE_MS) {
+      return Promise.resolve(issued.credentials)
+    }
     if (this.#loaded === undefined || performance.now() - this.#loadedAtMs > RELOAD_MS) {
       this.#loadedAtMs = performance.now()
       this.#loaded = this.#role === undefined ? this.#load() : this.#renew(this.#role)
-      // The file may have been read while it was being replaced.
       this.#loaded.catch(() => {
-        this.#loaded = undefined
+        // The file may have been read while it was being replaced.
+        if (this.#role === undefined) this.#loaded = undefined
       })
     }
-    return this.#loaded
+    // No request waits for a renewal while the role's credentials are valid.
+    return issued !== undefined && leftMs > 0 ? Promise.resolve(issued.credentials) : this.#loaded
   }
 
   /** Called when the store has rejected a request, which newer credentials may fix. */
   forget(): void {
     // A role is renewed with the next reload, so that rejected requests do not flood its service.
-    if (this.#issued === undefined) this.#loaded = undefined
-    else this.#issued.isRejected = true
+    if (this.#role === undefined) this.#loaded = undefined
+    else if (this.#issued !== undefined) this.#issued.isRejected = true
   }
 
   async #renew(role: Role): Promise<AwsCredentials> {
-    const old = this.#issued
-    if (old?.isRejected === false && Date.now() < old.expiresAtMs - RENEW_BEFORE_MS) {
-      return old.credentials
-    }
-    try {
-      const { AccessKeyId, SecretAccessKey, Token, Expiration = '' } = await role.fetch()
-      const credentials = checked(role.name, AccessKeyId, SecretAccessKey, Token)
-      this.#issued = { credentials, expiresAtMs: Date.parse(Expiration), isRejected: false }
-      return credentials
-    } catch (error) {
-      if (old !== undefined && Date.now() < old.expiresAtMs) return old.credentials
-      throw error
-    }
+    const { AccessKeyId, SecretAccessKey, Token, Expiration = '' } = await role.fetch()
+    const credentials = checked(role.name, AccessKeyId, SecretAccessKey, Token)
+    this.#issued = { credentials, expiresAtMs: Date.parse(Expiration), isRejected: false }
+    return credentials
   }
 
   async #load(): Promise<AwsCredentials> {

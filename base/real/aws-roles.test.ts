@@ -7,7 +7,9 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { inspect } from 'node:util'
+import { until } from '../testing/until.ts'
 import type { Environment } from './aws-service.ts'
 import { S3Store } from './s3-store.ts'
 
@@ -20,9 +22,9 @@ describe('base/real/aws-roles', () => {
   let tokenFile: string
   let issued: number
   let lifetimeMs: number
-  let failure: [status: number, body: string] | undefined
+  let failure: [status: number, body: string] | 'hang' | undefined
+  let skippedMs = 0
   const stores: S3Store[] = []
-  const { now } = performance
 
   /** Returns undefined for a request that lacks its token. S3 returns the credentials it got. */
   function respond({ method, url, headers }: IncomingMessage, body: string): string | undefined {
@@ -51,12 +53,19 @@ describe('base/real/aws-roles', () => {
     const location = { kind: 's3', ...place, ...keys, usesInstanceProfile } as const
     const store = new S3Store(location, { ...mocks, ...variables })
     stores.push(store)
-    return async () => String(await store.get('key'))
+    return async () => {
+      // The age of the credentials is checked before the first await.
+      const { now } = performance
+      const nowMs = performance.now() + skippedMs
+      performance.now = () => nowMs
+      const response = store.get('key')
+      performance.now = now
+      return String(await response)
+    }
   }
 
   function passReloadInterval(): void {
-    const before = performance.now.bind(performance)
-    performance.now = () => before() + 6000
+    skippedMs += 6000
   }
 
   const sources: Record<string, () => Environment> = {
@@ -82,6 +91,7 @@ describe('base/real/aws-roles', () => {
     server = createServer(async (request, response) => {
       const body = await text(request)
       const failed = request.url!.startsWith('/logs/') ? undefined : failure
+      if (failed === 'hang') return
       const result = failed?.[1] ?? respond(request, body)
       response.writeHead(failed?.[0] ?? (result ? 200 : 401), { connection: 'close' }).end(result)
     })
@@ -90,7 +100,6 @@ describe('base/real/aws-roles', () => {
   })
 
   afterEach(async () => {
-    performance.now = now
     for (const store of stores.splice(0)) store.close()
     server.closeAllConnections()
     await once(server.close(), 'close')
@@ -102,15 +111,19 @@ describe('base/real/aws-roles', () => {
       const used = open(variables(), name === 'an instance')
       lifetimeMs = 60_000
       assert.deepEqual(await Promise.all([used(), used()]), ['KEY1 token', 'KEY1 token'])
-      failure = [503, '']
+      failure = 'hang'
       passReloadInterval()
-      assert.equal(await used(), 'KEY1 token')
+      assert.equal(await Promise.race([used(), sleep(4000, 'late', { ref: false })]), 'KEY1 token')
       failure = undefined
       lifetimeMs = 3_600_000
-      for (const _ of [1, 2]) {
-        passReloadInterval()
-        assert.equal(await used(), 'KEY2 token')
-      }
+      await until('they are renewed', async () => {
+        if (issued === 1) passReloadInterval()
+        return (await used()) !== 'KEY1 token'
+      })
+      const count = issued
+      passReloadInterval()
+      await used()
+      assert.equal(issued, count)
     })
 
     it(`reports a failure for ${name}, and quotes no secret`, async () => {
@@ -122,6 +135,7 @@ describe('base/real/aws-roles', () => {
         [200, '{"SecretAccessKey":"hush"}', 'rejected'],
       ] as const) {
         failure = [status, body]
+        passReloadInterval()
         const error = await used().catch((error) => error)
         assert.equal(error.code, code, body)
         assert.doesNotMatch(inspect(error, { depth: 10 }), /hush/)

@@ -78,7 +78,7 @@ export class BackupService {
       ...{ bucket: tier.bucket, logger, clock },
       namespace: () => tier.namespace,
       mayDelete: () => owner.mayDelete,
-      onForeignUpload: (key, version) => this.#noteUpload(key, version),
+      onForeignUpload: (key, version) => owner.noteUpload(key, version).catch(supersede),
       image: () => member.quorum.image,
       expiryTimeMs: () => member.mesh.time.nowMs(),
       delayMs: () => member.settings().number('remote.log.delete.delay.ms'),
@@ -288,10 +288,16 @@ export class BackupService {
       const usable = some.find((one) => one.topicCount > 0 && isComplete(one))
       kept.add(some[0]?.id ?? '').add(usable?.id ?? '')
     }
+    const owner = this.#owner
+    const expired = backups.filter((it) => nowMs - it.createdMs > retentionMs && !kept.has(it.id))
+    const cutoffMs =
+      owner.mayDelete && !expired.every(({ stamp }) => owner.hasMade(stamp))
+        ? await owner.delayedCutoff(nowMs - retentionMs, nowMs).catch(supersede)
+        : 0
+    const due = new Set(expired.filter((it) => owner.hasMade(it.stamp) || it.createdMs < cutoffMs))
     const retained: Summary[] = []
     for (const backup of backups) {
-      const isExpired = nowMs - backup.createdMs > retentionMs && !kept.has(backup.id)
-      if (isExpired && (await this.#expire(backup))) {
+      if (due.has(backup) && (await this.#expire(backup))) {
         logger.info('Deleted an expired backup', { event: 'backup.expired', backupId: backup.id })
       } else retained.push(backup)
     }
@@ -304,21 +310,14 @@ export class BackupService {
     if (!this.#owner.mayDelete) return
     const known = this.#unstamped?.epoch === epoch ? this.#unstamped.ids : undefined
     const foreign = backups.find(({ id }) => known?.has(id) === false)
-    if (foreign !== undefined) await this.#noteUpload(summaryKey(foreign))
+    if (foreign !== undefined) await this.#owner.noteUpload(summaryKey(foreign)).catch(supersede)
     this.#unstamped = { epoch, ids: new Set([...(known ?? []), ...backups.map(({ id }) => id)]) }
-  }
-
-  #noteUpload(key: string, version?: number): Promise<void> {
-    return this.#owner.noteUpload(key, version).catch((error: unknown) => {
-      throw new Superseded(failureOf(error).message)
-    })
   }
 
   /** Returns false if the backup stays, because it may be another cluster's or is protected. */
   async #expire(backup: Summary): Promise<boolean> {
     const { member, tier } = this.#deps
-    if (!this.#owner.mayDelete || (backup.stamp === undefined && !this.#sweeper.hasRun))
-      return false
+    if (!this.#owner.mayDelete) return false
     try {
       if (backup.stamp === undefined || !tier.isOwn(backup)) {
         const catalog = await readCatalog(tier.bucket, nameOf(backup)).catch((error: unknown) => {
@@ -401,6 +400,11 @@ export class BackupService {
     const place = { topic: topic.name, index, offset, backupId: this.#newestId }
     await calls.call(nodeId, 'scrub', place).catch(failureOf)
   }
+}
+
+/** Makes a failed change of the metadata interrupt a sweep. */
+function supersede(error: unknown): never {
+  throw new Superseded(failureOf(error).message)
 }
 
 const isComplete = (backup: Summary): boolean => describeBackup(backup, true).isComplete

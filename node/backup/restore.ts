@@ -108,7 +108,7 @@ export class Restores {
     if (obstacle?.isDamaged) {
       throw failed(
         `${obstacle.obstacle}. The restore continues if the object is put back. Otherwise ` +
-          'restore another backup, or skip its offsets with the topic setting corrupt.skip.ranges',
+          'delete the topic and restore another backup',
       )
     }
     job.doneBytes = Math.max(job.doneBytes, doneBytes)

@@ -146,6 +146,24 @@ export class StoreOwner {
     })
   }
 
+  /** Whether this process made the renewal, which no copy of its disks can have done. */
+  hasMade(stamp: Stamp | undefined): boolean {
+    return stamp?.writerId === this.#writerId
+  }
+
+  /**
+   * Notes that the backups from before `cutoffMs` have expired, and returns the cutoff that was
+   * noted at least the delete delay ago, or 0. The delay protects an original that is stopped while
+   * a copy with a shorter retention runs.
+   */
+  async delayedCutoff(cutoffMs: number, nowMs: number): Promise<number> {
+    const delayMs = this.#deps.member.settings().number('remote.log.delete.delay.ms')
+    const { expiry } = claimOf(this.#image)!
+    if (expiry !== undefined && nowMs - expiry.sinceMs < delayMs) return 0
+    await this.#change((claim) => ({ ...claim, expiry: { cutoffMs, sinceMs: nowMs } }))
+    return expiry?.cutoffMs ?? 0
+  }
+
   async #renew(isTakeOver: boolean): Promise<Stamp> {
     const { member, tier, clock } = this.#deps
     const { quorum } = member

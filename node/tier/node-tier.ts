@@ -215,11 +215,12 @@ export class NodeTier implements TierAccess {
 
   #wrongStore(): ObjectStoreError {
     const { bucket, namespace } = this
+    const isUsed = claimOf(this.#image)?.isEstablished !== false
     return bucket.onWrongStore(
       `The ${bucket.name} lacks the cluster's latest claim in ${bucket.fullKey(namespace)}/, so ` +
-        'it is not the store that the cluster uses, or is an older copy. Give every node the ' +
-        'same store and key prefix. If the store was replaced on purpose, run ' +
-        '`odradek cluster claim-store`',
+        "it is not the controller's store, or is an older copy. Give every node the same store " +
+        'and key prefix; a directory must be one shared file system' +
+        (isUsed ? '. If you replaced the store on purpose, run `odradek cluster claim-store`' : ''),
     )
   }
 

@@ -61,18 +61,12 @@ export class Sweeper {
   #sinceMs: number
   #isComplete = false
   #isRunning = false
-  #hasRun = false
   /** The last pointers of the tiers that were removed since the last sweep, by partition. */
   readonly #removed = new Map<string, TierPointer>()
 
   constructor(deps: SweeperDeps) {
     this.#deps = deps
     this.#sinceMs = deps.clock.monotonicMs()
-  }
-
-  /** Whether a sweep has looked for the uploads of other clusters. */
-  get hasRun(): boolean {
-    return this.#hasRun
   }
 
   /** Remembers the pointers of a topic that was deleted, or whose tiering was turned off. */
@@ -110,7 +104,6 @@ export class Sweeper {
       )
     } finally {
       this.#isRunning = false
-      this.#hasRun = true
       this.#sinceMs = clock.monotonicMs()
     }
   }

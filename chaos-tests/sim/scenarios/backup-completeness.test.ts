@@ -56,6 +56,31 @@ describe('chaos-tests/sim/scenarios/backup-completeness', () => {
       await one.untilOnlyTiered('compacted')
     }))
 
+  it('keeps its cut although an application purges a tiered topic all the time', () =>
+    BackedUp.play('purged tier', async (one) => {
+      await one.create('tiered')
+      await one.send('tiered', 'first')
+      await one.untilOnlyTiered()
+      await alter(one, 'tiered', { 'local.retention.ms': '-2' })
+      one.bucket.latencyMsMax = 200
+      await one.send('tiered', 'second')
+      const obstacles = new Set<string | null>([null])
+      let isOver = false
+      const created = one.admin
+        .createBackup({ onProgress: ({ obstacle }) => obstacles.add(obstacle) })
+        .finally(() => {
+          isOver = true
+        })
+      for (let offset = 2; !isOver; offset++) {
+        await one.send('tiered', 'next')
+        await one.runFor(100)
+        await deleteBefore(one, 'tiered', offset)
+      }
+      const { id } = await created
+      assert.deepEqual([...obstacles], [null])
+      assert.notDeepEqual(await restoredValues(one, 'tiered', id), [])
+    }))
+
   it('builds no backup on an object that is missing, corrupt or forbidden', () =>
     BackedUp.play('lost objects', async (one) => {
       const { bucket } = one

@@ -62,6 +62,28 @@ describe('chaos-tests/sim/scenarios/store-copies', () => {
       }))
   }
 
+  it("delays the expiry of a stopped original's backups, also across restarts", () =>
+    BackedUp.play(
+      'cold copy',
+      async (one) => {
+        await one.create('plain')
+        const { id } = await one.wait(one.admin.createBackup())
+        one.all.kill(1, 2, 3)
+        const clone = await one.twin('clone', { 'backup.retention.ms': '1' })()
+        const isKept = () => one.keys(new RegExp(`^backups/.*${id}`)).length > 0
+        const startMs = one.all.cluster.nowMs
+        while (isKept()) {
+          assert.ok(one.all.cluster.nowMs - startMs < 90_000, 'the backup expires')
+          await one.runFor(12_000)
+          await clone.wait(clone.admin.createBackup())
+          clone.all.kill(1, 2, 3)
+          await clone.all.start(1, 2, 3)
+        }
+        assert.ok(one.all.cluster.nowMs - startMs > 30_000)
+      },
+      { 'remote.log.delete.delay.ms': '30000' },
+    ))
+
   it('dismisses all uploads of a clone with one claim', () =>
     BackedUp.play('one claim', async (one) => {
       const names = ['a', 'b', 'c']

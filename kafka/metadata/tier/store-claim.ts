@@ -41,6 +41,8 @@ export interface StoreClaim {
   /** The other writers, and the versions of their uploads, that the operator has declared gone. */
   readonly dismissed: Writers
   readonly dismissedVersion: number
+  /** Since `sinceMs`, the backups of earlier writers from before `cutoffMs` have been expired. */
+  readonly expiry?: { readonly cutoffMs: number; readonly sinceMs: number }
 }
 
 const parsed = new WeakMap<ConfigOverrides, StoreClaim>()

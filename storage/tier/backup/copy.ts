@@ -21,7 +21,7 @@ import { type RepairDeps, repair } from '../repair.ts'
 import { Scrubber } from '../scrubber.ts'
 import { type NewObject, StoredLog } from '../stored-log.ts'
 import type { Tiering } from '../tiering.ts'
-import { checkCurrent, storedBytesFrom, uploadObject } from '../upload.ts'
+import { checkCurrent, Superseded, storedBytesFrom, uploadObject } from '../upload.ts'
 
 /** A failed copy repeats at most this many uploads. */
 const CHECKPOINT_OBJECTS = 64
@@ -84,7 +84,13 @@ async function updatedTier(job: CopyJob): Promise<StoredRange | undefined> {
     range.endOffset < upTo || range.startOffset < earliestOffset
   for (let isChanged = true; isChanged && isOutdated(current()); ) {
     const before = current()?.sizeBytes ?? 0
-    isChanged = await uploads.run(() => tiering.step(upTo))
+    isChanged = await uploads
+      .run(() => tiering.step(upTo))
+      .catch((error: unknown) => {
+        // A deletion has overtaken the upload. The hold has kept the records that the tier lacks.
+        if (error instanceof Superseded) return false
+        throw error
+      })
     onProgress(Math.max(0, (current()?.sizeBytes ?? 0) - before))
   }
   const directory = tierDirectory(job.namespace, term.topicId, term.index)

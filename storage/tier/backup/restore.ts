@@ -140,7 +140,10 @@ async function* blocksOf(
 
 function withOffsets({ code, message }: ObjectStoreError, object: Span): ObjectStoreError {
   const offsets = `${object.startOffset}-${object.endOffset - 1}`
-  return new ObjectStoreError(code, `${message} (offsets ${offsets})`)
+  return new ObjectStoreError(
+    code,
+    `${message} (corrupt.skip.ranges can skip its offsets ${offsets})`,
+  )
 }
 
 /** Returns the batches of the offsets [fromOffset, toOffset), after changing them in place. */
