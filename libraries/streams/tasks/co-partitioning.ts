@@ -14,9 +14,9 @@ import type { Store } from '../stores/store.ts'
 import type { Input } from './input.ts'
 import { isPlacedByRule, KeyRules, type Partitioner } from './key-rules.ts'
 
-/** The rows of a table are all checked. Of a stream, the first ones are, and then a sample. */
+/** The first records of a topic are all checked, and then a sample. */
 const FIRST_RECORDS = 2000
-const RECORDS_PER_SAMPLE = 17
+const RECORDS_PER_SAMPLE = 101
 /** The limits on the keys and on the sets of property names that are remembered for each topic. */
 const HOMES_MAX = 5000
 const HOME_KEY_BYTES_MAX = 256
@@ -147,7 +147,7 @@ export class CoPartitioning {
     const { topic, plan, record } = input
     const keys = this.#keysOf(topic)
     const isDue = ++keys.recordCount <= FIRST_RECORDS || keys.recordCount % RECORDS_PER_SAMPLE === 0
-    const written = isDue || plan.isTable ? record.keyBytes : null
+    const written = isDue ? record.keyBytes : null
     const codec = plan.nodes[0]!.source!.topic.key
     if (written === null || codec === undefined) return
     const count = this.#facts.partitionCount(topic)
