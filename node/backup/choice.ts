@@ -57,7 +57,10 @@ export async function chooseBackup(
   // Only a cluster that has never had a topic has nothing but empty backups.
   const filled = all.filter(({ topicCount, error }) => topicCount > 0 || error)
   const histories = await historiesOf(deps, filled.length > 0 ? filled : all.slice(0, 1), topics)
+  const [own, ...others] = histories.filter((one) => !isNeighbour(deps, one.backup, all))
+  const isOwnTopic = topics.length > 0 && own !== undefined && deps.tier.isOwn(own.backup)
   if (histories.length === 1) return histories[0]!
+  if (isOwnTopic && others.length === 0 && histories.length < CHOICES_MAX) return own
   const what = `${topics.length === 1 ? 'the topic' : 'all of the topics'} ${topics.join(', ')}`
   if (histories.length === 0) throw notFound(`No backup in ${bucket.name} has ${what}`)
   const subject =
@@ -70,6 +73,12 @@ export async function chooseBackup(
     POLICY_VIOLATION,
     `${subject}. Pass the ID of the one to restore: ${choices}`,
   )
+}
+
+/** A cluster with another ID that took backups while this one did is not its predecessor. */
+function isNeighbour({ tier }: BackupDeps, backup: Summary, all: readonly Summary[]): boolean {
+  const oldestMs = all.findLast((one) => tier.isOwn(one))?.createdMs ?? Number.POSITIVE_INFINITY
+  return (backup.originId ?? backup.clusterId) !== tier.clusterId && backup.createdMs > oldestMs
 }
 
 function catalogOf({ tier }: BackupDeps, backup: Summary): Promise<Catalog> {

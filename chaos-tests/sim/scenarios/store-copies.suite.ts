@@ -84,6 +84,18 @@ describe('chaos-tests/sim/scenarios/store-copies', () => {
       { 'remote.log.delete.delay.ms': '30000' },
     ))
 
+  it('restores its own topic although a neighbour in the store has one of that name', () =>
+    BackedUp.play('neighbour', async (one) => {
+      const neighbour = await one.twin('rebuilt', { 'cluster.id': 'b2RyYWRlay1zdG9yZS0xMg' })()
+      for (const each of [one, neighbour]) {
+        await each.create('plain')
+        await each.send('plain', each === one ? 'own' : 'other')
+        await each.wait(each.admin.createBackup())
+      }
+      await one.wait(one.admin.restoreBackup({ topics: ['plain'], as: 'restored' }))
+      assert.deepEqual(await one.values('restored'), ['own'])
+    }))
+
   it('dismisses all uploads of a clone with one claim', () =>
     BackedUp.play('one claim', async (one) => {
       const names = ['a', 'b', 'c']
