@@ -243,7 +243,6 @@ describe('operations/schema-registry: a rolling upgrade', () => {
       const node = group.nodes[at]!
       await node.stop()
       node.options.program = to
-      configure(node, urls[at]!)
       await node.start()
     }
     try {

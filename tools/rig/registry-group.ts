@@ -8,11 +8,9 @@ export interface RegistryGroup {
   readonly urls: readonly string[]
 }
 
-/** Applies from the next start. Another build gets no address, since it may reject the setting. */
+/** Applies from the next start. */
 export function configure({ options }: ServerProcess, url: string): void {
-  const { 'schema.registry.address': _, ...others } = options.properties ?? {}
-  const address = { 'schema.registry.address': new URL(url).host }
-  options.properties = { ...others, ...(options.program === undefined && address) }
+  options.properties = { ...options.properties, 'schema.registry.address': new URL(url).host }
 }
 
 export async function startRegistryGroup(options: GroupOptions): Promise<RegistryGroup> {
