@@ -12,15 +12,8 @@ export const requestHeader = struct({
   clientId: nullableString({ flexible: false }),
 })
 
-export const responseHeader = struct({ correlationId: int32() })
-
 /** Codecs by header version. Version 2 is flexible and has tagged fields. */
 export const requestHeaderCodecs = {
   1: compile(requestHeader, { version: 1, isFlexible: false }),
   2: compile(requestHeader, { version: 2, isFlexible: true }),
-}
-
-export const responseHeaderCodecs = {
-  0: compile(responseHeader, { version: 0, isFlexible: false }),
-  1: compile(responseHeader, { version: 1, isFlexible: true }),
 }

@@ -24,7 +24,7 @@ export interface NodeHealth {
   readonly node: number
   /**
    * `isolated`: the node responds, but is cut off from a quorum that works.
-   * `unsupported`: the node runs a release that lacks the health API.
+   * `unsupported`: the node lacks the health API, as Apache Kafka does.
    * `denied`: an ACL is missing.
    * `no-listener`: the node is alive, but does not have the listener that the client uses.
    */

@@ -3,6 +3,7 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { messageOf } from '../../base/errors.ts'
+import { counted } from '../../base/units.ts'
 import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
 import type { ParsedSchema } from '../../libraries/schemas/formats.ts'
 import { type Part, unframe } from '../../libraries/schemas/framing.ts'
@@ -11,7 +12,6 @@ import { RegistryError, UNAVAILABLE } from '../../libraries/schemas/rest-types.t
 import type { Decoded, Found, TopicJson } from '../../libraries/schemas/topic-json.ts'
 import { Typed, written } from '../../libraries/schemas/typed.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
-import { counted } from '../../node/diagnosis/units.ts'
 import { userErrorOf } from '../client/registry.ts'
 import { JsonShape } from './json-shape.ts'
 import { blobText, mergeTypes } from './sql-types.ts'

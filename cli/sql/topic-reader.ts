@@ -3,6 +3,7 @@
  */
 
 import { UserError } from '../../base/errors.ts'
+import { counted } from '../../base/units.ts'
 import { lookUpOffsets } from '../../libraries/client/admin/offset-lookup.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
@@ -12,7 +13,6 @@ import {
   type FetchedBatches,
 } from '../../libraries/client/fetched-batches.ts'
 import { Fetcher } from '../../libraries/client/fetcher.ts'
-import { counted } from '../../node/diagnosis/units.ts'
 import { isWithin, type TimeRange } from '../client/time-range.ts'
 import { printStatus } from '../output.ts'
 import type { TopicTable } from './topic-table.ts'

@@ -14,7 +14,7 @@ COPY . .
 RUN NODE_OPTIONS=--max-semi-space-size=16 npm run build \
  && npm prune --omit=dev --ignore-scripts \
  && chmod 755 dist/node/odradek.cjs \
- && rm -rf dist/bench dist/chaos-tests dist/compat dist/tools \
+ && rm -rf dist/chaos-tests dist/tools \
  && find dist \( -name '*.test.*' -o -name '*.d.ts' -o -name '*.map' -o -path '*/.tsbuildinfo*' \) -delete
 
 FROM ${RUNTIME}

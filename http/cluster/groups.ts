@@ -1,5 +1,6 @@
 /** Lists, describes and deletes groups of every type. */
 
+import { counted } from '../../base/units.ts'
 import {
   COORDINATOR_LOAD_IN_PROGRESS,
   GROUP_ID_NOT_FOUND,
@@ -7,7 +8,6 @@ import {
 } from '../../base/wire/errors.ts'
 import { leaderOf } from '../../kafka/metadata/image/image.ts'
 import * as groups from '../../libraries/client/admin/groups.ts'
-import { counted } from '../../node/diagnosis/units.ts'
 import type { Change } from '../api/common.ts'
 import type { GroupDetail } from '../api/groups.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'

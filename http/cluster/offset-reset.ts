@@ -1,6 +1,7 @@
 /** Previews and applies a reset of a group's offsets. */
 
 import { UserError } from '../../base/errors.ts'
+import { counted } from '../../base/units.ts'
 import {
   COORDINATOR_NOT_AVAILABLE,
   errorName,
@@ -15,7 +16,6 @@ import {
   type ResetTarget,
 } from '../../libraries/client/admin/offsets.ts'
 import { GROUP_KEY } from '../../libraries/client/coordinator.ts'
-import { counted } from '../../node/diagnosis/units.ts'
 import type { OffsetReset } from '../api/groups.ts'
 import type { RequestOf } from '../api/routes.ts'
 import { expectPermission, HttpError, invalidRequest, kafkaError } from '../server/errors.ts'

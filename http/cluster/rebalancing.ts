@@ -1,8 +1,8 @@
 /** Plans, starts and cancels a rebalance of the cluster's replicas and leaders. */
 
 import { UserError } from '../../base/errors.ts'
+import { counted } from '../../base/units.ts'
 import * as admin from '../../libraries/client/admin/rebalance.ts'
-import { counted } from '../../node/diagnosis/units.ts'
 import { expectPermission, HttpError } from '../server/errors.ts'
 import type { Handlers } from '../server/handlers.ts'
 import { adminRequests } from './admin-requests.ts'

@@ -3,9 +3,9 @@
  * console, `odradek service install` and the Kubernetes operator all use this rule.
  */
 
+import { counted } from '../../base/units.ts'
 import type { PartitionImage } from '../../kafka/metadata/image/image.ts'
 import { requiredIsr } from '../../kafka/metadata/partitions/partition-change.ts'
-import { counted } from '../../node/diagnosis/units.ts'
 import type { NodeSummary, RestartCheck } from '../api/cluster.ts'
 
 const LISTED_MAX = 100

@@ -1,9 +1,9 @@
 /** Reads the topic settings of a request, and previews what changing them does. */
 
+import { counted } from '../../base/units.ts'
 import { effectiveValue, topicSetting } from '../../kafka/config/topic-log-config.ts'
 import { overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
 import { durationMs } from '../../libraries/client/options/duration.ts'
-import { counted } from '../../node/diagnosis/units.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'
 import { invalidRequest } from '../server/errors.ts'
 import { lookUpOffsets } from './admin-requests.ts'

@@ -1,13 +1,13 @@
 /** Lists, describes, creates, configures and deletes topics. */
 
 import type { Operation } from '../../base/security/acls.ts'
+import { counted } from '../../base/units.ts'
 import { replicationFactorOf } from '../../base/wire/replication-factor.ts'
 import { isInternalTopic } from '../../base/wire/topic-names.ts'
 import { describeTopic } from '../../kafka/config/describe.ts'
 import { overridesOf, RESOURCE, type TopicImage } from '../../kafka/metadata/image/image.ts'
 import { alterConfigs } from '../../libraries/client/admin/configs.ts'
 import * as admin from '../../libraries/client/admin/topics.ts'
-import { counted } from '../../node/diagnosis/units.ts'
 import type { PartitionDetail, Setting, TopicDetail, TopicSummary } from '../api/cluster.ts'
 import type { Change } from '../api/common.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'

@@ -4,12 +4,12 @@
  */
 
 import { groupBy } from '../../base/group-by.ts'
+import { counted } from '../../base/units.ts'
 import { COORDINATOR_NOT_AVAILABLE } from '../../base/wire/errors.ts'
 import { TRANSACTIONS_TOPIC } from '../../kafka/coordinator/transaction/records.ts'
 import { findOrphans, writeAbortMarker } from '../../libraries/client/admin/hanging.ts'
 import { abortTransaction as abortById } from '../../libraries/client/admin/transactions.ts'
 import { coordinatedTransactions } from '../../node/coordination/transaction-views.ts'
-import { counted } from '../../node/diagnosis/units.ts'
 import type { Transaction } from '../api/cluster.ts'
 import type { Change } from '../api/common.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'

@@ -1,6 +1,7 @@
 /** Gathers the findings of all nodes, and applies the rules that need more than one node's data. */
 
 import { groupBy } from '../../base/group-by.ts'
+import { durationText } from '../../base/units.ts'
 import { groupedByCause } from '../../node/diagnosis/causes.ts'
 import { availabilityFindings } from '../../node/diagnosis/rules/availability.ts'
 import { DISK_HISTORY_MIN_MS } from '../../node/diagnosis/rules/disk-filling.ts'
@@ -13,7 +14,6 @@ import {
 import { STUCK_MS } from '../../node/diagnosis/rules/stuck-consumer.ts'
 import type { Sampler } from '../../node/diagnosis/sampler.ts'
 import { MINUTE_MS } from '../../node/diagnosis/series.ts'
-import { durationText } from '../../node/diagnosis/units.ts'
 import { LISTED_PER_KIND_MAX } from '../../node/health/findings.ts'
 import { detailsOf, visible } from '../../node/health/visibility.ts'
 import type { Finding, Findings } from '../api/diagnosis.ts'

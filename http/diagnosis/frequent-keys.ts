@@ -1,8 +1,8 @@
 /** Finds the most frequent keys among the newest records of a hot partition. */
 
 import { groupBy } from '../../base/group-by.ts'
+import { nameText } from '../../base/units.ts'
 import { MINUTE_MS } from '../../node/diagnosis/series.ts'
-import { nameText } from '../../node/diagnosis/units.ts'
 import { settled } from '../cluster/retries.ts'
 import { readPage } from '../records/browse.ts'
 import type { RecordReader } from '../records/record-reader.ts'

@@ -3,7 +3,7 @@
  * whether a last stable offset is stuck; this rule names the transaction and the blocked groups.
  */
 
-import { counted, nameText } from '../../node/diagnosis/units.ts'
+import { counted, nameText } from '../../base/units.ts'
 import { detailsOf } from '../../node/health/visibility.ts'
 import type { NodeView } from '../../node/node-view.ts'
 import type { Transaction } from '../api/cluster.ts'

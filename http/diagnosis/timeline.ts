@@ -1,10 +1,11 @@
 /** Merges the events of all nodes into one timeline. */
+
+import { durationText, nameText } from '../../base/units.ts'
 import type { GroupSnapshot } from '../../kafka/coordinator/group/group-reads.ts'
 import { type Authorship, withAuthor } from '../../node/diagnosis/authors.ts'
 import type { EventLog, Step } from '../../node/diagnosis/event-log.ts'
 import { FILTERS } from '../../node/diagnosis/metadata-events.ts'
 import { causeText } from '../../node/diagnosis/rebalance-causes.ts'
-import { durationText, nameText } from '../../node/diagnosis/units.ts'
 import { detailsOf, visible } from '../../node/health/visibility.ts'
 import type { Timeline, TimelineEvent } from '../api/diagnosis.ts'
 import type { RequestOf } from '../api/routes.ts'

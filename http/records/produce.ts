@@ -1,5 +1,6 @@
 /** Produces single records as the user. */
 
+import { counted } from '../../base/units.ts'
 import { encodeBatch, type LogRecord } from '../../base/wire/batch/records.ts'
 import { MESSAGE_TOO_LARGE } from '../../base/wire/errors.ts'
 import { isInternalTopic } from '../../base/wire/topic-names.ts'
@@ -10,7 +11,6 @@ import { type Part, unframe } from '../../libraries/schemas/framing.ts'
 import { RestClient } from '../../libraries/schemas/rest-client.ts'
 import { RegistryError, type Transport } from '../../libraries/schemas/rest-types.ts'
 import { subjectOf } from '../../libraries/schemas/subjects.ts'
-import { counted } from '../../node/diagnosis/units.ts'
 import type { NewPayload, NewRecord } from '../api/records.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'
 import { topicValue } from '../cluster/placement.ts'

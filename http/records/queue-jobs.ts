@@ -1,11 +1,11 @@
 /** Counts the jobs of a share group's queues, pauses them, and discards their failed jobs. */
 
+import { counted } from '../../base/units.ts'
 import { lookUpRanges } from '../../libraries/client/admin/offset-lookup.ts'
 import { countJobs, isQueuePaused, pauseQueue } from '../../libraries/client/admin/queues.ts'
 import { ReplayMarks } from '../../libraries/client/admin/replay.ts'
 import { isLetterOf, originOf } from '../../libraries/client/share/dead-letters.ts'
 import type { ReplayProgress } from '../../libraries/client/share/replay-progress.ts'
-import { counted } from '../../node/diagnosis/units.ts'
 import { adminRequests } from '../cluster/admin-requests.ts'
 import { deadLetterTopicOf } from '../cluster/group-queries.ts'
 import { findGroup } from '../cluster/groups.ts'

@@ -1,6 +1,7 @@
 /** Lists queues, and reads and replays the failed jobs in their dead-letter topics (KIP-1191). */
 
 import { groupBy } from '../../base/group-by.ts'
+import { counted } from '../../base/units.ts'
 import {
   addAgain,
   type QueueAccess,
@@ -10,7 +11,6 @@ import {
 } from '../../libraries/client/admin/replay.ts'
 import { originOf } from '../../libraries/client/share/dead-letters.ts'
 import type { ReplayProgress } from '../../libraries/client/share/replay-progress.ts'
-import { counted } from '../../node/diagnosis/units.ts'
 import type { FailedJob, Replay } from '../api/groups.ts'
 import type { TopicRecord } from '../api/records.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'

@@ -2,8 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { FrameHeader, responseHeaderBytes, writeResponseHeader } from '../../base/wire/frame.ts'
-import { requestHeaderCodecs, responseHeaderCodecs } from '../../base/wire/header.ts'
+import { requestHeaderCodecs } from '../../base/wire/header.ts'
 import { readLines } from '../../base/wire/testing/golden.ts'
+import { responseHeaderCodecs } from '../../base/wire/testing/response-header.ts'
 import { definitionOf } from './definitions.ts'
 
 interface GoldenHeader {

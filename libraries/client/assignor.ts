@@ -1,4 +1,5 @@
 /** The interface for partition assignors, and their view of subscriptions and assignments. */
+import { groupBy } from '../../base/group-by.ts'
 import {
   type AssignedTopic,
   assignedTopics,
@@ -79,11 +80,8 @@ function flat(topics: Iterable<AssignedTopic>): Assigned[] {
 }
 
 function byTopic(assigned: readonly Assigned[]): AssignedTopic[] {
-  const topics = new Map<string, number[]>()
-  for (const { topic, partition } of assigned) {
-    const row = topics.get(topic)
-    if (row === undefined) topics.set(topic, [partition])
-    else row.push(partition)
-  }
-  return [...topics].map(([topic, partitions]) => ({ topic, partitions }))
+  return [...groupBy(assigned, ({ topic }) => topic)].map(([topic, some]) => ({
+    topic,
+    partitions: some.map(({ partition }) => partition),
+  }))
 }

@@ -6,8 +6,10 @@
  * Leader changes and node failures only cause delays: a position advances only inside a poll,
  * together with the records that are returned.
  */
+
 import { assert } from '../../base/assert.ts'
 import type { Timer } from '../../base/clock.ts'
+import { groupBy } from '../../base/group-by.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
@@ -613,12 +615,7 @@ export class Fetcher {
 
   #topicsOf(positions: readonly Position[], version: number) {
     const isById = version > BY_NAME
-    const topics = new Map<string, Position[]>()
-    for (const position of positions) {
-      const row = topics.get(position.topic)
-      if (row === undefined) topics.set(position.topic, [position])
-      else row.push(position)
-    }
+    const topics = groupBy(positions, ({ topic }) => topic)
     return [...topics].map(([topic, row]) => ({
       ...(isById ? { topicId: row[0]!.topicId } : { topic }),
       partitions: row.map(({ partition, offset, epochs }) => ({

@@ -28,7 +28,10 @@ export interface TaskAssignorOptions {
   readonly had?: readonly Assigned[]
 }
 
-/** Later versions may append fields, such as racks or the state lag of each task. */
+/**
+ * Later versions may append fields, such as racks or the state lag of each task. An application is
+ * upgraded independently of the nodes, so a group can have members of any earlier version.
+ */
 const VERSION = 3
 /** Members of an earlier version would fail at a watermark record in a repartition topic. */
 const WATERMARKS_SINCE = 2

@@ -1,9 +1,9 @@
 /** Describes the administrative changes of groups and records, which are not in the metadata. */
 
 import { groupBy } from '../../base/group-by.ts'
+import { counted, nameText } from '../../base/units.ts'
 import { describeGroup, describeTopic, detailsOf } from '../health/visibility.ts'
 import { adminEvent, type Occurrence } from './metadata-events.ts'
-import { counted, nameText } from './units.ts'
 
 const PARTITIONS_LISTED_MAX = 5
 

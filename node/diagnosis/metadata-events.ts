@@ -3,6 +3,7 @@
 import { groupBy } from '../../base/group-by.ts'
 import { aclWords } from '../../base/security/acls.ts'
 import { parseQuotaKey } from '../../base/security/quotas.ts'
+import { counted, nameText } from '../../base/units.ts'
 import {
   type BrokerImage,
   type ConfigResource,
@@ -23,7 +24,6 @@ import {
   type Permission,
 } from '../health/visibility.ts'
 import type { TimelineEvent } from './timeline-event.ts'
-import { counted, nameText } from './units.ts'
 
 /** An event that has not been given its time yet. */
 export type Occurrence = Guarded<Omit<TimelineEvent, 'atMs'>>

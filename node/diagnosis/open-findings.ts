@@ -1,8 +1,9 @@
 /** Keeps a finding open until it has had no symptoms for a minute, so that it does not flap. */
+
+import { durationText } from '../../base/units.ts'
 import type { Finding } from '../health/findings.ts'
 import type { Guarded } from '../health/visibility.ts'
 import { MINUTE_MS } from './series.ts'
-import { durationText } from './units.ts'
 
 interface Open {
   readonly finding: Guarded<Finding>

@@ -1,4 +1,5 @@
 /** Opens the partitions of job queues that this node leads, and routes QueueJobs to them. */
+
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import { RECORDS_AT } from '../../base/wire/batch/batch-layout.ts'
@@ -9,11 +10,14 @@ import {
   COORDINATOR_LOAD_IN_PROGRESS,
   errorName,
   INVALID_TOPIC_EXCEPTION,
+  INVALID_UPDATE_VERSION,
   NONE,
   NOT_LEADER_OR_FOLLOWER,
   POLICY_VIOLATION,
   REQUEST_TIMED_OUT,
+  UNSUPPORTED_VERSION,
 } from '../../base/wire/errors.ts'
+import { UPGRADE } from '../../base/wire/messages/57-update-features.ts'
 import {
   ADD,
   DECLARE,
@@ -26,6 +30,7 @@ import {
 } from '../../base/wire/messages/1000-queue-jobs.ts'
 import { isInternalTopic } from '../../base/wire/topic-names.ts'
 import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
+import { updateFeatures } from '../../kafka/api/57-update-features.ts'
 import type { Failure } from '../../kafka/api/spec.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
 import { effectiveValue, topicSetting } from '../../kafka/config/topic-log-config.ts'
@@ -39,6 +44,7 @@ import {
   QueuePartition,
   type QueueSettings,
 } from '../../kafka/coordinator/share/queue/queue-partition.ts'
+import { QUEUE_LEVEL, RECORDS_FEATURE } from '../../kafka/metadata/image/features.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
 import { groupsByQueue } from '../../kafka/metadata/image/queues.ts'
 import type { QueuesPort } from '../../kafka/share-ports.ts'
@@ -57,6 +63,7 @@ export interface QueuesDeps {
 }
 
 const ENABLE = 'queue.enable'
+const CONTROLLER_TIMEOUT_MS = 10_000
 const UPKEEP_MS_MAX = 10_000
 /** A follower deletes only what its leader has deleted. */
 const FOLLOWING: RetentionHold = { offset: 0, firmOffset: 0, bytesMax: 0, onHeld() {} }
@@ -204,10 +211,28 @@ export class Queues implements QueuesPort {
 
   /** Makes sure that every later leader of the partition will look for its delayed jobs. */
   async #enable(replica: Partition): Promise<Failure | undefined> {
+    const { partitions, controller } = this.#deps
     const { topic } = replica
+    // After a rollback, release 0.2.0 accepts delays only at this level.
+    const hasLevel = (partitions.image.features.get(RECORDS_FEATURE) ?? 0) >= QUEUE_LEVEL
     const wasEnabled = this.#isEnabled(topic)
     const failure = await this.#declare(replica)
-    if (failure !== undefined || wasEnabled) return failure
+    if (failure !== undefined || (hasLevel && wasEnabled)) return failure
+    if (!hasLevel) {
+      const featureUpdates = [
+        {
+          feature: RECORDS_FEATURE,
+          maxVersionLevel: QUEUE_LEVEL,
+          upgradeType: UPGRADE,
+          allowDowngrade: false,
+        },
+      ]
+      const request = { featureUpdates, timeoutMs: CONTROLLER_TIMEOUT_MS, validateOnly: false }
+      const { errorCode, errorMessage } = await controller.ask(updateFeatures, request)
+      if (errorCode === INVALID_UPDATE_VERSION) {
+        return { errorCode: UNSUPPORTED_VERSION, message: errorMessage ?? errorName(errorCode) }
+      }
+    }
     return {
       errorCode: COORDINATOR_LOAD_IN_PROGRESS,
       message: `Topic ${topic} is becoming a queue.`,

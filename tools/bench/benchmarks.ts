@@ -12,7 +12,6 @@ import { authorizationBenchmark } from './broker/authorization.ts'
 import { connectionsBenchmark, tlsConnectionsBenchmark } from './broker/connections.ts'
 import { consoleBenchmark } from './broker/console.ts'
 import { deletionsBenchmark } from './broker/deletions.ts'
-import { manyGroupsBenchmark } from './broker/many-groups.ts'
 import { recordSearch } from './broker/record-search.ts'
 import { registryBenchmarks } from './broker/schema-registry.ts'
 import { scrapeBenchmark } from './broker/scrape.ts'
@@ -507,13 +506,6 @@ export const BENCHMARKS: readonly Benchmark[] = [
   },
   alternating({ name: 'transactions', prepare: prepareTransactions }),
   { name: 'group-join', startsOwnServers: true, runs: 1, inShort: false, run: groupJoinBenchmark },
-  {
-    name: 'many-groups',
-    startsOwnServers: true,
-    runs: 1,
-    inShort: false,
-    run: manyGroupsBenchmark,
-  },
   streams('streams-json', { work: 'json', guarantee: 'at-least-once' }),
   streams('streams-json-once', { work: 'json', guarantee: 'exactly-once' }),
   streams('streams-count', { work: 'count', guarantee: 'at-least-once' }),

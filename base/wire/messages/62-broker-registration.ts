@@ -18,8 +18,6 @@ import {
   type Written,
 } from '../schema.ts'
 
-/** An Odradek extension, far above Kafka's own tags. Receivers ignore unknown tags. */
-
 const request = struct({
   brokerId: int32(),
   clusterId: string(),

@@ -10,7 +10,12 @@ interface BuildPaths {
 
 type Resolve = (specifier: string, context: object) => Promise<{ url: string }>
 
-const SHARED: ReadonlySet<string> = new Set(['base/assert.js', 'base/errors.js', 'base/rpc.js'])
+const SHARED: ReadonlySet<string> = new Set([
+  'base/assert.js',
+  'base/errors.js',
+  'base/object-store.js',
+  'base/rpc.js',
+])
 
 let paths: BuildPaths | undefined
 

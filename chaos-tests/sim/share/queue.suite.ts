@@ -451,6 +451,14 @@ function accessTests(): void {
   }
   scenario('needs Write to change jobs, and Describe to see them', acls, { settings: ACLS })
 
+  const level = async (all: Operated) => {
+    const q = await SimQueue.open(all)
+    await grant(all, ['cluster', 'kafka-cluster', 'clusterAction', 'allow'])
+    await all.ask(q.add('job', { id: 'a' }))
+    assert.ok(all.image!.features.get('odradek.version')! >= 4)
+  }
+  scenario('raises the level that release 0.2.0 needs for job IDs', level, { settings: ACLS })
+
   scenario('applies the produce quota to delayed jobs', async (all) => {
     const q = await SimQueue.open(all)
     await all.ask(q.add('job', { delay: '1h' }))

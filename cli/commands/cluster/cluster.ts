@@ -185,7 +185,7 @@ export function summaryOf({ isHealthy, problems, warnings, nodes }: ClusterHealt
   const unlisted = idsOf(nodes, 'no-listener')
   const gaps = [
     ...(unlisted !== '' ? [`nodes not checked (they do not have this listener): ${unlisted}`] : []),
-    ...(old !== '' ? [`nodes not checked (their release reports no findings): ${old}`] : []),
+    ...(old !== '' ? [`nodes not checked (they report no findings): ${old}`] : []),
     ...(denied !== '' ? [`nodes not checked (needs Describe on the cluster): ${denied}`] : []),
   ]
   if (!isHealthy) return [...problems, ...gaps].join('; ')

@@ -1,7 +1,7 @@
 /** Prints a rebalance plan: its moves, its bytes and the resulting spread. */
 
+import { bytesText, counted, durationText } from '../../../base/units.ts'
 import type { RebalancePlan } from '../../../base/wire/messages/rebalance.ts'
-import { bytesText, durationText } from '../../../node/diagnosis/units.ts'
 import { type Format, print, printRows, printStatus, yamlOf } from '../../output.ts'
 
 /** `-o wide` lists all moves. */
@@ -25,9 +25,6 @@ export function copyTimeMs(copies: readonly Copy[], bytesPerSecond: number): num
   }
   return (Math.max(0, ...loads.values()) / bytesPerSecond) * 1000
 }
-
-export const counted = (count: number, noun: string): string =>
-  `${count} ${noun}${count === 1 ? '' : 's'}`
 
 export function printPlan(plan: RebalancePlan, bytesPerSecond: number, format: Format): void {
   const { moves, nodes, omittedCount } = plan

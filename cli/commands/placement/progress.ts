@@ -1,15 +1,15 @@
 /** Follows a rebalance to its end, and reports the progress and the time that is left. */
 
 import { UserError } from '../../../base/errors.ts'
+import { bytesText, counted, durationText } from '../../../base/units.ts'
 import type { RebalanceChange, RebalanceStatus } from '../../../base/wire/messages/rebalance.ts'
 import { diskUsage, rebalanceStatus } from '../../../libraries/client/admin/rebalance.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
-import { bytesText, durationText } from '../../../node/diagnosis/units.ts'
 import { expectNotIsolated } from '../../client/brokers.ts'
 import { healthOfNode } from '../../client/node-health.ts'
 import { printStatus } from '../../output.ts'
-import { type Copy, copyTimeMs, counted, totalBytes } from './plan-output.ts'
+import { type Copy, copyTimeMs, totalBytes } from './plan-output.ts'
 
 const POLL_MS = 250
 /** The interval between progress lines grows with the time that has passed. */

@@ -4,6 +4,7 @@
 
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
+import { counted } from '../../../base/units.ts'
 import type { RebalancePlan, RebalanceStatus } from '../../../base/wire/messages/rebalance.ts'
 import { planVoters } from '../../../kafka/metadata/placement/voters.ts'
 import {
@@ -25,7 +26,7 @@ import {
 } from '../../client/session.ts'
 import { ask } from '../../confirm.ts'
 import { type Format, printStatus } from '../../output.ts'
-import { counted, printPlan } from './plan-output.ts'
+import { printPlan } from './plan-output.ts'
 import { followRebalance, keyOf } from './progress.ts'
 import { changeVoters, nodesOf, voterIdsOf, without } from './voter.ts'
 

@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
+import { counted } from '../../../base/units.ts'
 import type { RebalancePlan } from '../../../base/wire/messages/rebalance.ts'
 import { planVoters, type VoterGoal } from '../../../kafka/metadata/placement/voters.ts'
 import {
@@ -16,7 +17,6 @@ import { registeredNodes } from '../../client/brokers.ts'
 import { EXIT, int32, type SharedOptions, withCluster } from '../../client/session.ts'
 import { ask } from '../../confirm.ts'
 import { type Format, printStatus } from '../../output.ts'
-import { counted } from './plan-output.ts'
 import {
   type MoveOptions,
   Moves,

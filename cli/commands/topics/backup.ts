@@ -1,6 +1,8 @@
 /** odradek backup create|list|restore|verify */
+
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
+import { bytesText, counted, durationText } from '../../../base/units.ts'
 import type { BackupProgress, RestorePlan } from '../../../libraries/client/admin/backup-types.ts'
 import {
   createBackup,
@@ -10,11 +12,9 @@ import {
 } from '../../../libraries/client/admin/backups.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
-import { bytesText, durationText } from '../../../node/diagnosis/units.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
 import { ask } from '../../confirm.ts'
 import { type Format, print, printRows, printStatus, yamlOf } from '../../output.ts'
-import { counted } from '../placement/plan-output.ts'
 import { splitSetting } from './topic.ts'
 
 /** The interval between progress lines grows with the time that has passed. */

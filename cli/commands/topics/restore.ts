@@ -7,6 +7,7 @@ import { basename, resolve } from 'node:path'
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import { realRandom } from '../../../base/real/random.ts'
+import { counted } from '../../../base/units.ts'
 import { TOPIC_AUTHORIZATION_FAILED } from '../../../base/wire/errors.ts'
 import { lookUpRange } from '../../../libraries/client/admin/offset-lookup.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
@@ -21,7 +22,6 @@ import { originalTopicOf } from '../../restore/original-topic.ts'
 import { presentRanges } from '../../restore/present-records.ts'
 import { partitionOf, type Selection, StoredLog, type Target } from '../../restore/stored-log.ts'
 import { assess, configOption, type Source } from '../../restore/target-topic.ts'
-import { counted } from '../placement/plan-output.ts'
 
 interface RestoreOptions extends Selection {
   readonly force?: boolean

@@ -66,8 +66,8 @@ const SCHEMA_VALIDATION = /^confluent\.(key|value)\.schema\.validation$/
 /** Earlier releases would validate and authorize a topic's subjects by the default strategy. */
 const STRATEGY_LEVEL = 5
 const SUBJECT_STRATEGY = /^confluent\.(key|value)\.subject\.name\.strategy$/
-/** The level required for the pauses and rate limits of queues. */
-const QUEUE_LEVEL = 4
+/** The level required for the delays, pauses and rate limits of queues. */
+export const QUEUE_LEVEL = 4
 /** The level of the nodes that honour and end the demotion of a slow node. */
 const DEMOTION_LEVEL = 5
 /** The level for a directory in the object store that is not named after the cluster ID. */

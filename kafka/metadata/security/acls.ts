@@ -1,4 +1,5 @@
 /** Controller logic for CreateAcls and DeleteAcls, and the DescribeAcls response. */
+import { groupBy } from '../../../base/group-by.ts'
 import type { Random } from '../../../base/random.ts'
 import {
   type Acl,
@@ -147,12 +148,7 @@ const deletionOf = ([, acl]: Entry) => ({ errorCode: NONE, errorMessage: null, .
 function indexAcls(image: MetadataImage): (filter: AclFilter) => readonly Entry[] {
   const all: Entry[] = [...image.acls.entries()]
   const indexBy = (field: 'principal' | 'resourceName') => {
-    const index = new Map<string, Entry[]>()
-    for (const entry of all) {
-      const list = index.get(entry[1][field])
-      if (list === undefined) index.set(entry[1][field], [entry])
-      else list.push(entry)
-    }
+    const index = groupBy(all, ([, acl]) => acl[field])
     return index
   }
   const byPrincipal = indexBy('principal')

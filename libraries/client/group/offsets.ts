@@ -1,5 +1,6 @@
 /** Commits and fetches a consumer group's offsets. Both group protocols use the same requests. */
 
+import { groupBy } from '../../../base/group-by.ts'
 import { COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR } from '../../../base/wire/errors.ts'
 import { COMMIT_BY_NAME, offsetCommit } from '../../../base/wire/messages/08-offset-commit.ts'
 import type { Assigned } from '../assignor.ts'
@@ -100,11 +101,5 @@ export function isCoordinatorElsewhere(error: number): boolean {
 }
 
 export function byTopic<T extends { readonly topic: string }>(rows: readonly T[]): [string, T[]][] {
-  const topics = new Map<string, T[]>()
-  for (const row of rows) {
-    const known = topics.get(row.topic)
-    if (known === undefined) topics.set(row.topic, [row])
-    else known.push(row)
-  }
-  return [...topics]
+  return [...groupBy(rows, ({ topic }) => topic)]
 }

@@ -1,6 +1,7 @@
 /** The problems that the metadata shows: nodes that are down, and the partitions they affect. */
 
 import { groupBy } from '../../../base/group-by.ts'
+import { counted } from '../../../base/units.ts'
 import { isUnderReplicated } from '../../../base/wire/replication-factor.ts'
 import {
   leaderOf,
@@ -9,7 +10,6 @@ import {
 } from '../../../kafka/metadata/image/image.ts'
 import type { Finding } from '../../health/findings.ts'
 import { detailsOf } from '../../health/visibility.ts'
-import { counted } from '../units.ts'
 
 const NAMED_PARTITIONS = 10
 
@@ -80,7 +80,7 @@ function nodeDown(node: number, isFenced: boolean, durationMs: number): Finding 
     subject: { node },
     evidence: isFenced
       ? 'The controller has fenced it, so it serves no clients.'
-      : 'It did not report its findings. It may be down, or run a release without diagnosis.',
+      : 'It did not report its findings. It may be down or overloaded.',
     action: `Check that node ${node} is running, and that the other nodes can reach it.`,
     details: [],
     durationMs: Math.round(durationMs),

@@ -1,4 +1,6 @@
 /** The rule for a disk that is nearly full, or that will fill before retention limits its logs. */
+
+import { bytesText, durationText } from '../../../base/units.ts'
 import type { Finding } from '../../health/findings.ts'
 import {
   DESCRIBE_CLUSTER,
@@ -7,7 +9,6 @@ import {
   type Guarded,
 } from '../../health/visibility.ts'
 import { HOUR_MS, MINUTE_MS, type Series } from '../series.ts'
-import { bytesText, durationText } from '../units.ts'
 
 export const DISK_TREND_MS = 30 * MINUTE_MS
 export const DISK_HISTORY_MIN_MS = 10 * MINUTE_MS

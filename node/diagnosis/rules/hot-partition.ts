@@ -1,8 +1,9 @@
 /** The rule for a partition that receives much more than the others of its topic. */
+
+import { bytesText } from '../../../base/units.ts'
 import type { Finding } from '../../health/findings.ts'
 import { detailsOf } from '../../health/visibility.ts'
 import { MINUTE_MS } from '../series.ts'
-import { bytesText } from '../units.ts'
 
 export const HOT_MINUTES = 5
 const HOT_BYTES_PER_SECOND = 100_000

@@ -1,11 +1,11 @@
 /** The rule for a group that keeps rebalancing for other reasons than a deployment. */
 
+import { counted, durationText, nameText } from '../../../base/units.ts'
 import type { RebalanceEntry } from '../../../kafka/coordinator/group/group-reads.ts'
 import type { Finding } from '../../health/findings.ts'
 import { describeGroup, detailsOf, type Guarded } from '../../health/visibility.ts'
 import { causeText } from '../rebalance-causes.ts'
 import { MINUTE_MS } from '../series.ts'
-import { counted, durationText, nameText } from '../units.ts'
 
 export const STORM_WINDOW_MS = 10 * MINUTE_MS
 const STORM_COUNT = 5

@@ -1,8 +1,9 @@
 /** The rule for consumers, or the workers of a queue, that have work and do not advance. */
+
+import { counted, durationText, nameText } from '../../../base/units.ts'
 import type { Finding } from '../../health/findings.ts'
 import { describeGroup, describeTopic, detailsOf, type Guarded } from '../../health/visibility.ts'
 import { MINUTE_MS } from '../series.ts'
-import { counted, durationText, nameText } from '../units.ts'
 
 export const STUCK_MS = 2 * MINUTE_MS
 /** A job usually takes longer than the interval between two commits. */

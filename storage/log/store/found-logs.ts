@@ -9,6 +9,7 @@
 
 import { assert } from '../../../base/assert.ts'
 import type { Disk } from '../../../base/disk.ts'
+import { groupBy } from '../../../base/group-by.ts'
 import { LEADER_EPOCHS, readChecked, readTopicIdFile } from '../files/checkpoints.ts'
 import { removedStem } from '../files/names.ts'
 import { LeaderEpochs } from '../state/leader-epochs.ts'
@@ -25,13 +26,7 @@ export interface Copies {
 
 /** Picks the newest copy of each log: by rank, then by the later log end, then the first listed. */
 export function newestCopies(disk: Disk, listed: readonly ListedLog[], rank: CopyRank): Copies {
-  const byName = new Map<string, ListedLog[]>()
-  for (const one of listed) {
-    const name = `${one.topic}-${one.partition}`
-    const copies = byName.get(name)
-    if (copies === undefined) byName.set(name, [one])
-    else copies.push(one)
-  }
+  const byName = groupBy(listed, ({ topic, partition }) => `${topic}-${partition}`)
   const newest: ListedLog[] = []
   const older: ListedLog[] = []
   for (const copies of byName.values()) {

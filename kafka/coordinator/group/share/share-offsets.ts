@@ -1,5 +1,6 @@
 /** Describes, resets and deletes the start offsets of share groups. */
 
+import { groupBy } from '../../../../base/group-by.ts'
 import {
   GROUP_ID_NOT_FOUND,
   INVALID_REQUEST,
@@ -126,12 +127,7 @@ export class ShareOffsets {
       coordinatorFailure,
     )
     if ('errorCode' in topics) return topics
-    const byTopic = new Map<string, SharePosition[]>()
-    for (const position of await this.positions(groupId, topics, asked)) {
-      const positions = byTopic.get(position.topic) ?? []
-      byTopic.set(position.topic, positions)
-      positions.push(position)
-    }
+    const byTopic = groupBy(await this.positions(groupId, topics, asked), ({ topic }) => topic)
     return [...byTopic].map(([topicName, positions]) => ({
       topicName,
       topicId: positions[0]!.topicId,

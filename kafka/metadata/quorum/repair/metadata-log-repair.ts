@@ -48,7 +48,7 @@ export interface RepairPeers {
   meet(brokers: MetadataImage['brokers']): void
   /**
    * Downloads the metadata files of a node, and returns the same object while they are unchanged.
-   * Resolves to undefined if the node is down or runs a release that does not serve them.
+   * Resolves to undefined if the node is down.
    */
   fetch(nodeId: number): Promise<LogFiles | undefined>
   /** Resolves to true if the node reports that it leads the quorum. */

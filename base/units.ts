@@ -1,4 +1,4 @@
-/** Formats quantities and names for the sentences of findings and events. */
+/** Formats quantities and names for messages. */
 
 const BYTE_UNITS = ['B', 'KB', 'MB', 'GB', 'TB']
 const NAME_LENGTH_MAX = 120
