@@ -11,10 +11,13 @@ import { EXIT } from '../client/session.ts'
 
 export const DUCKDB_PACKAGE = '@duckdb/node-api'
 export const DUCKDB_VERSION = '2.0.0-r.1'
+/** Earlier versions round the numbers in JSON. */
+const MAJOR_VERSION_MIN = 2
 /** Beyond this, DuckDB spills to the temporary directory. */
 const MEMORY_LIMIT = '512MB'
 /** Each thread needs its own buffers within the memory limit. */
 const THREADS_MAX = 4
+const COPY = /^(\s*copy\b.*\bto\s+)('[^']*')\s*(?:\((.*)\))?[\s;]*$/is
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
 export interface Database {
@@ -39,13 +42,14 @@ function load(): typeof DuckDb {
       throw error
     }
     try {
-      return require(path)
+      const duckDb: typeof DuckDb = require(path)
+      if (Number.parseInt(duckDb.version().slice(1), 10) >= MAJOR_VERSION_MIN) return duckDb
     } catch (cause) {
       throw new UserError(`cannot load DuckDB from ${path}: ${messageOf(cause)}`, 1, { cause })
     }
   }
   throw new UserError(
-    'this command needs DuckDB, which is not installed. Install it with:\n' +
+    `this command needs DuckDB ${MAJOR_VERSION_MIN} or later. Install it with:\n` +
       `  npm install --prefix "${own}" ${DUCKDB_PACKAGE}@${DUCKDB_VERSION}`,
   )
 }
@@ -60,7 +64,7 @@ export async function openDatabase(): Promise<Database> {
     connection?.interrupt()
     rmSync(directory, { recursive: true, force: true, maxRetries: 3 })
   })
-  for (const signal of SIGNALS) process.once(signal, () => process.exit(EXIT.interrupted))
+  for (const signal of SIGNALS) process.on(signal, () => process.exit(EXIT.interrupted))
   const instance = await duckDb.DuckDBInstance.create(':memory:', {
     autoinstall_known_extensions: 'false',
     autoload_known_extensions: 'false',
@@ -71,6 +75,18 @@ export async function openDatabase(): Promise<Database> {
   connection = await instance.connect()
   await connection.run("SET TimeZone = 'UTC'")
   return { connection, directory }
+}
+
+/**
+ * DuckDB keeps a whole row group of a Parquet file in memory, and limits only its number of rows.
+ * No setting changes that, so this adds a limit in bytes to a COPY that has none.
+ */
+export function withBoundedRowGroups(sql: string): string {
+  const [, head, file, options] = COPY.exec(sql) ?? []
+  const isParquet = /\.parquet'$/i.test(file ?? '') || /format\W+parquet/i.test(options ?? '')
+  const hasOwnChoice = /row_group|format\W+(?!parquet)\w/i.test(options ?? '')
+  if (!isParquet || hasOwnChoice) return sql
+  return `${head}${file} (${options ? `${options}, ` : ''}ROW_GROUP_SIZE_BYTES '32MB')`
 }
 
 function temporaryDirectory(): string {

@@ -4,21 +4,35 @@
  */
 import { isObject } from '../../libraries/schemas/json-text.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
-import { DECIMAL_DIGITS_MAX } from './sql-types.ts'
+import { DECIMAL_DIGITS_MAX, isColumnName, mergeTypes, NUMBERS } from './sql-types.ts'
 
 /** An object with more names than this is probably a map, whose keys are data. */
 const FIELDS_MAX = 1000
 const DEPTH_MAX = 16
-/**
- * Numbers with a longer fraction are measurements, and exact as doubles if they were written so.
- */
+/** If most numbers have a longer fraction, they are measurements and were written as doubles. */
 const DECIMAL_SCALE_MAX = 9
 const NUMBER = /^-?(?=\d)0*(\d*)(?:\.(\d*?)0*)?(?:e([+-]?\d+))?$/i
 /** A double holds any number of this many digits. */
 const DOUBLE_DIGITS = 15
+const UNKNOWN: ValueType = { kind: 'unknown' }
 const LONG_LIMIT = 2n ** 63n
 
-type Kind = 'object' | 'array' | 'number' | 'boolean' | 'string'
+export type Kind = 'object' | 'array' | 'number' | 'boolean' | 'string'
+
+export interface Misfit {
+  readonly path: readonly string[]
+  readonly count: number
+  readonly problem: string
+}
+
+/** Returns the kind of JSON value that a type holds, or undefined if it holds any. */
+export function kindOf({ kind }: ValueType): Kind | undefined {
+  if (kind === 'json' || kind === 'unknown') return undefined
+  if (kind === 'record' || kind === 'map') return 'object'
+  if (kind === 'list') return 'array'
+  if (NUMBERS.includes(kind)) return 'number'
+  return kind === 'boolean' ? kind : 'string'
+}
 
 export class JsonShape {
   readonly #depth: number
@@ -26,8 +40,9 @@ export class JsonShape {
   readonly #fields = new Map<string, JsonShape>()
   #items: JsonShape | undefined
   #omittedCount = 0
-  /** Strings such as "12.5", which a numeric column converts. */
-  #numericStrings = 0
+  /** Strings that start like a date or a time. */
+  #timeStrings = 0
+  #longFractions = 0
   #wholeDigits = 0
   #scale = 0
   /** No number below this needs more than `#wholeDigits`. */
@@ -43,8 +58,7 @@ export class JsonShape {
   add(value: unknown): void {
     if (typeof value === 'string') {
       this.#counts.string++
-      const first = value.charCodeAt(0)
-      if (first >= 0x2d && first <= 0x39 && this.#addDigits(value)) this.#numericStrings++
+      if (value[4] === '-' || value[2] === ':') this.#timeStrings++
     } else if (typeof value === 'number') {
       this.#counts.number++
       if (!this.#holds(value)) this.#addDigits(String(value))
@@ -57,31 +71,46 @@ export class JsonShape {
     }
   }
 
-  type(): ValueType {
-    const kind = this.#kind()
-    if (kind === undefined) return { kind: 'unknown' }
-    if (kind === 'string' || kind === 'boolean') return { kind }
-    if (kind === 'number') return this.#numberType()
-    if (this.#isOpaque) return { kind: 'json' }
-    if (kind === 'array') return { kind: 'list', items: this.#items!.type() }
-    const fields = [...this.#fields].map(([name, shape]) => [name, shape.type()] as const)
-    return { kind: 'record', fields: new Map(fields) }
+  /** `declared` is the type that registered schemas give this place. Its kind takes precedence. */
+  type(declared: ValueType = UNKNOWN): ValueType {
+    const kind = declared.kind === 'unknown' ? this.#kind() : kindOf(declared)
+    if (kind === undefined || this.#counts[kind] === 0 || declared.kind === 'map') return declared
+    if (kind === 'number') return mergeTypes(declared, this.#numberType())
+    if (kind === 'string' || kind === 'boolean')
+      return declared.kind === 'unknown' ? { kind } : declared
+    if (this.#isOpaque) return declared.kind === 'unknown' ? { kind: 'json' } : declared
+    if (kind === 'array') {
+      return {
+        kind: 'list',
+        items: this.#items!.type('items' in declared ? declared.items : UNKNOWN),
+      }
+    }
+    const fields = new Map(declared.kind === 'record' ? declared.fields : [])
+    for (const [name, shape] of this.#fields) fields.set(name, shape.type(fields.get(name)))
+    return { kind: 'record', fields }
   }
 
-  /** Yields each place whose type does not hold all its values. */
-  *misfits(path = ''): Generator<{ path: string; count: number; problem: string }> {
-    const kind = this.#kind()
+  /** Yields each place at which `type` does not hold all values as they are. */
+  *misfits(type: ValueType, path: readonly string[] = []): Generator<Misfit> {
+    const kind = kindOf(type)
     // Text holds any value, as its JSON.
-    if (kind === undefined || kind === 'string' || this.#isOpaque) return
+    if (kind === undefined || type.kind === 'string') return
     const all = Object.values(this.#counts).reduce((sum, count) => sum + count)
-    const count = all - this.#counts[kind] - (kind === 'number' ? this.#numericStrings : 0)
-    if (count > 0) yield { path, count, problem: `not of type ${kind}` }
+    const isTime = kind === 'string' && type.kind !== 'bytes'
+    const count = all - (isTime ? this.#timeStrings : this.#counts[kind])
+    if (count > 0) yield { path, count, problem: `not of type ${isTime ? type.kind : kind}` }
+    if (type.kind === 'decimal' && type.precision > DECIMAL_DIGITS_MAX) {
+      const problem = `kept as text, because they need more than ${DECIMAL_DIGITS_MAX} digits`
+      yield { path, count: this.#counts.number, problem }
+    }
+    if (type.kind === 'list') yield* this.#items?.misfits(type.items, [...path, '*']) ?? []
+    if (type.kind !== 'record') return
     if (this.#omittedCount > 0) {
       yield { path, count: this.#omittedCount, problem: 'in fields that have no column' }
     }
-    if (kind === 'array') yield* this.#items!.misfits(`${path}[]`)
-    if (kind !== 'object') return
-    for (const [name, shape] of this.#fields) yield* shape.misfits(path ? `${path}.${name}` : name)
+    for (const [name, shape] of this.#fields) {
+      yield* shape.misfits(type.fields.get(name) ?? UNKNOWN, [...path, name])
+    }
   }
 
   /** Whether objects and arrays are left as JSON. The top level always has columns. */
@@ -108,7 +137,7 @@ export class JsonShape {
     if (this.#isOpaque) return
     for (const name in object) {
       let shape = this.#fields.get(name)
-      if (shape === undefined && this.#fields.size < FIELDS_MAX && !name.includes('\0')) {
+      if (shape === undefined && this.#fields.size < FIELDS_MAX && isColumnName(name)) {
         shape = new JsonShape(this.#depth + 1)
         this.#fields.set(name, shape)
       }
@@ -121,20 +150,20 @@ export class JsonShape {
   /** A quick test that may miss. The division is exact only for a number that has the scale. */
   #holds(value: number): boolean {
     const unit = 10 ** this.#scale
-    const isShort = this.#wholeDigits + this.#scale <= DOUBLE_DIGITS
+    const isShort =
+      this.#scale <= DECIMAL_SCALE_MAX && this.#wholeDigits + this.#scale <= DOUBLE_DIGITS
     const hasScale = isShort
       ? Math.round(value * unit) / unit === value
       : Number.isSafeInteger(value)
     return hasScale && Math.abs(value) < this.#wholeLimit
   }
 
-  /** Widens the numeric type. Returns false if the text is not a number. */
-  #addDigits(text: string): boolean {
-    const found = NUMBER.exec(text)
-    if (found === null) return false
-    const [, whole = '', fraction = '', exponent = '0'] = found
+  /** Widens the numeric type. */
+  #addDigits(text: string): void {
+    const [, whole = '', fraction = '', exponent = '0'] = NUMBER.exec(text) ?? []
     const wholeDigits = whole.length + Number(exponent)
     this.#scale = Math.max(this.#scale, fraction.length - Number(exponent))
+    if (fraction.length - Number(exponent) > DECIMAL_SCALE_MAX) this.#longFractions++
     if (wholeDigits > this.#wholeDigits) {
       this.#wholeDigits = wholeDigits
       this.#wholeLimit = 10 ** Math.min(wholeDigits, DOUBLE_DIGITS)
@@ -145,14 +174,13 @@ export class JsonShape {
     if (whole.length + fraction.length > DOUBLE_DIGITS || Math.abs(Number(exponent)) > 290) {
       this.#fitsDouble &&= significantDigits(String(Number(text))) === significantDigits(text)
     }
-    return true
   }
 
   #numberType(): ValueType {
     const scale = this.#scale
     const precision = this.#wholeDigits + scale
     if (scale === 0 && this.#fitsLong) return { kind: 'long' }
-    const isWide = scale > DECIMAL_SCALE_MAX || precision > DECIMAL_DIGITS_MAX
+    const isWide = 2 * this.#longFractions > this.#counts.number || precision > DECIMAL_DIGITS_MAX
     return isWide && this.#fitsDouble ? { kind: 'double' } : { kind: 'decimal', precision, scale }
   }
 }

@@ -1,16 +1,19 @@
 /** Runs SQL in which topics are tables, and reads each topic when a statement first needs it. */
+
 import { join } from 'node:path'
 import type { DuckDBPreparedStatement, DuckDBResult } from '@duckdb/node-api'
 import { messageOf, UserError } from '../../base/errors.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { readMetadata } from '../../libraries/client/admin/topics.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
+import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
+import type { ValueType } from '../../libraries/schemas/value-type.ts'
 import { EXIT } from '../client/session.ts'
 import { ALL_TIME, type TimeRange } from '../client/time-range.ts'
 import type { Database } from './duckdb.ts'
 import type { RecordDecoder } from './record-decoder.ts'
 import { printResult, type ResultFormat } from './result-output.ts'
-import { endsOf, type Offsets, readTopic } from './topic-reader.ts'
+import { endsOf, type Offsets, readTopic, sampleStarts } from './topic-reader.ts'
 import { TopicTable } from './topic-table.ts'
 
 const MISSING_TABLE = /Table with name "?(.+?)"? does not exist/
@@ -32,6 +35,7 @@ export class Query {
   readonly #tables = new Map<string, TopicTable>()
   /** The topics that the SQL could name, with their ends at the start of this run. */
   #ends = new Map<string, Promise<Offsets>>()
+  readonly #topicIds = new Map<string, string>()
   #range = ALL_TIME
 
   constructor(cluster: Cluster, database: Database, options: QueryOptions) {
@@ -58,10 +62,22 @@ export class Query {
         EXIT.usage,
       )
     }
-    for (const name of connection.getTableNames(sql, false)) await this.#add(name)
+    // DuckDB would take a name such as "events.json" for a file.
+    const dotted = [...this.#ends.keys()].filter(
+      (one) => one.includes('.') && sql.includes(`"${one}"`),
+    )
+    for (const name of [...connection.getTableNames(sql, false), ...dotted]) await this.#add(name)
     for (let at = 0; at < count - 1; at++) await this.#execute(at, 'run')
     const result = await this.#execute(count - 1, 'stream')
     return printResult(result, format, prefix).catch(rethrow(EXIT.failure))
+  }
+
+  /** The topics whose columns are not known, because none of their records has fields. */
+  fieldless(): string[] {
+    const tables = [...this.#tables.values()]
+    return tables
+      .filter((one) => one.lacksFields && !one.usualFields?.size)
+      .map(({ topic }) => topic)
   }
 
   warnings(): string[] {
@@ -74,6 +90,13 @@ export class Query {
   async #findEnds(): Promise<void> {
     const requests = remoteRequests(this.#cluster)
     const { topics } = await requests.retried(() => readMetadata(requests, null))
+    for (const { name, topicId } of topics) {
+      const isRead = this.#tables.get(name!.toLowerCase())?.topic === name
+      if (isRead && this.#topicIds.get(name!) !== topicId) {
+        throw new UserError(`topic ${name} was deleted and created again`, EXIT.notFound)
+      }
+      this.#topicIds.set(name!, topicId)
+    }
     const sql = this.#options.sql.toLowerCase()
     const names = topics.map(({ name }) => name!).filter((one) => sql.includes(one.toLowerCase()))
     this.#ends = new Map(names.map((topic) => [topic, endsOf(this.#cluster, topic)]))
@@ -94,7 +117,9 @@ export class Query {
         const name = MISSING_TABLE.exec(messageOf(error))?.[1]
         if (name === undefined) rethrow(prepared ? EXIT.failure : EXIT.usage)(error)
         else if (!(await this.#add(name))) {
-          const message = `topic ${name} does not exist, or you may not describe it`
+          const message = this.#ends.has(name)
+            ? `write the name of topic ${name} in double quotes`
+            : `topic ${name} does not exist, or you may not describe it`
           throw new UserError(message, EXIT.notFound, { cause: error })
         }
       } finally {
@@ -131,7 +156,22 @@ export class Query {
     const range = table.isLatest ? ALL_TIME : this.#range
     await readTopic(this.#cluster, table, ends, { ...range, untilMs: this.#keptUntilMs(range) })
     table.dropBefore(range.sinceMs)
-    await this.#database.connection.run(table.view(range, this.#options.sql.toLowerCase()))
+    if (table.lacksFields && !table.usualFields?.size) {
+      table.usualFields = await this.#usualFields(table.topic, ends)
+    }
+    await table.define(this.#database.connection, range, this.#options.sql)
+  }
+
+  /** A range without records has the columns of the newest records or of the latest schema. */
+  async #usualFields(topic: string, ends: Offsets): Promise<ReadonlyMap<string, ValueType>> {
+    const decoder = await this.#options.decoderOf(topic)
+    const positions = new Map(await sampleStarts(this.#cluster, topic, ends))
+    const append = async (records: Iterable<ConsumedRecord>) => {
+      for (const record of records) await decoder.decode(record)
+    }
+    await readTopic(this.#cluster, { topic, positions, append }, ends, ALL_TIME)
+    if (decoder.fields().size === 0) await decoder.addLatestSchema()
+    return decoder.fields()
   }
 
   /** The end of a watch's range can advance, so it keeps the later records too. */

@@ -3,30 +3,35 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { messageOf } from '../../base/errors.ts'
-import { counted } from '../../base/units.ts'
+import { counted, nameText } from '../../base/units.ts'
 import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
 import type { ParsedSchema } from '../../libraries/schemas/formats.ts'
 import { type Part, unframe } from '../../libraries/schemas/framing.ts'
-import { isObject, numberOf, parseJson, printJson } from '../../libraries/schemas/json-text.ts'
+import { isObject, parseJson, printJson } from '../../libraries/schemas/json-text.ts'
 import { RegistryError, UNAVAILABLE } from '../../libraries/schemas/rest-types.ts'
 import type { Decoded, Found, TopicJson } from '../../libraries/schemas/topic-json.ts'
 import { Typed, written } from '../../libraries/schemas/typed.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
 import { userErrorOf } from '../client/registry.ts'
-import { JsonShape } from './json-shape.ts'
-import { blobText, mergeTypes } from './sql-types.ts'
+import { JsonShape, type Misfit } from './json-shape.ts'
+import { blobText, mergeTypes, withFewLeaves } from './sql-types.ts'
 
-/** Matches JSON that DuckDB could round or reject: long numbers, huge exponents and surrogates. */
-const NEEDS_CARE = /\d[\d.]{15}|\d[eE][+-]?\d{3,}\s*[,}\]]|\\u[dD]/
-const ESCAPE = /\\(?:ud[89a-f]..|.)/g
-const OBJECT_START = /^\ufeff?\s*\{/
+/** Matches the numbers that `JSON.parse` could round. */
+const INEXACT = /\d[\d.]{15}|\d[eE][+-]?\d{3,}\s*[,}\]]/
+/** Matches a surrogate pair, a lone surrogate, which DuckDB rejects, or any other escape. */
+const ESCAPE = /\\ud[89ab]..\\ud[c-f]..|\\ud[89a-f]..|\\./gi
+const OBJECT_START = /^\s*\{/
 const MISFITS_MAX = 10
+
+type Place = Pick<ConsumedRecord, 'partition' | 'offset'>
 
 export interface Row {
   readonly key: string | null
   readonly value: string | null
   /** The JSON object from which the fields are read, or null if the value has no fields. */
   readonly fields: string | null
+  /** Whether the types of the fields come from a schema, and not from their values. */
+  readonly isTyped: boolean
 }
 
 export interface SchemaSources {
@@ -45,11 +50,12 @@ export function textOf(bytes: Buffer): string {
 
 export class RecordDecoder {
   #sources: SchemaSources | undefined
-  readonly #shape = new JsonShape()
+  #shape = new JsonShape()
   readonly #declared = new Map<ParsedSchema, Map<string | undefined, ValueType>>()
   #hasTypeField = false
   #fieldless = { count: 0, first: '' }
   #framed = { count: 0, first: '' }
+  #unrepresentable = { count: 0, first: '' }
   #undecodable = { count: 0, first: '' }
 
   constructor(sources: SchemaSources | undefined) {
@@ -64,28 +70,64 @@ export class RecordDecoder {
     return Promise.all([key, value]).then(
       (found) => this.#row(record, ...found),
       (error: unknown) => {
-        const isUnreachable = error instanceof RegistryError && error.code === UNAVAILABLE
-        if (!isUnreachable || this.#sources!.isRequired) throw userErrorOf(error)
-        this.#sources = undefined
+        this.#dropRegistry(error)
         return this.decode(record)
       },
     )
   }
 
+  /** Forgets the plain JSON values, so that `infer` can be given only some of them again. */
+  resetInference(): void {
+    this.#shape = new JsonShape()
+    this.#fieldless = { count: 0, first: '' }
+  }
+
+  /** Learns from a value without a schema. Returns its `fields`. */
+  infer(text: string, place: Place): string | null {
+    let json = text[0] === '\ufeff' ? text.slice(1) : text
+    let value: unknown
+    try {
+      if (OBJECT_START.test(json)) value = INEXACT.test(json) ? parseJson(json) : JSON.parse(json)
+    } catch {
+      // The record is counted below.
+    }
+    if (value === undefined) {
+      if (this.#fieldless.count++ === 0) this.#fieldless.first = placeOf(place)
+      return null
+    }
+    if (json.includes('\\u')) {
+      const whole = json.replace(ESCAPE, (one) => (one.length === 6 ? '\ufffd' : one))
+      if (whole !== json) [json, value] = [whole, parseJson(whole)]
+    }
+    this.#shape.add(value)
+    return json
+  }
+
+  /** Adds the columns of the subject's latest schema, if there is one. */
+  async addLatestSchema(): Promise<void> {
+    const schema = await this.#sources?.value.latest().catch((error) => this.#dropRegistry(error))
+    if (schema) this.#declaredType(schema, schema.types[0])
+  }
+
   /** The columns of all records so far. */
   fields(): ReadonlyMap<string, ValueType> {
     const declared = [...this.#declared.values()].flatMap((types) => [...types.values()])
-    const records = [...declared, this.#shape.type()].filter(({ kind }) => kind === 'record')
+    const records = declared.filter(({ kind }) => kind === 'record')
     const fields = new Map(this.#hasTypeField ? [['@type', { kind: 'string' } as const]] : [])
-    const merged = records.reduce(mergeTypes, { kind: 'record', fields })
-    return merged.kind === 'record' ? merged.fields : fields
+    const merged = this.#shape.type(records.reduce(mergeTypes, { kind: 'record', fields }))
+    return merged.kind === 'record' ? withFewLeaves(merged.fields) : fields
+  }
+
+  misfits(): Misfit[] {
+    return [...this.#shape.misfits({ kind: 'record', fields: this.fields() })]
   }
 
   /** Describes what the columns do not show. */
   warnings(): string[] {
-    const misfits = [...this.#shape.misfits()].sort((a, b) => b.count - a.count)
+    const misfits = this.misfits().sort((a, b) => b.count - a.count)
     const lines = misfits.slice(0, MISFITS_MAX).map(({ path, count, problem }) => {
-      return `${counted(count, 'value')}${path && ` of ${path}`} ${problem}`
+      const name = path.length === 0 ? '' : ` of ${nameText(path.join('.'))}`
+      return `${counted(count, 'value')}${name} ${problem}`
     })
     if (misfits.length > MISFITS_MAX) {
       lines.push(
@@ -97,24 +139,40 @@ export class RecordDecoder {
     }
     if (this.fields().size > 0) note(this.#fieldless, 'whose value is not a JSON object')
     note(this.#undecodable, 'that the registered schema cannot decode')
+    note(this.#unrepresentable, 'with a date or time that is out of range')
     note(this.#framed, 'that may have a schema, for which --registry is needed')
     return lines
+  }
+
+  /** Throws unless the records can be read without the registry. */
+  #dropRegistry(error: unknown): undefined {
+    const isUnreachable = error instanceof RegistryError && error.code === UNAVAILABLE
+    if (!isUnreachable || this.#sources?.isRequired) throw userErrorOf(error)
+    this.#sources = undefined
   }
 
   #row(record: ConsumedRecord, foundKey?: Found | null, found?: Found | null): Row {
     const decodedKey = foundKey?.schema && this.#decoded(record, 'key', foundKey)
     const key = decodedKey ? textOfData(decodedKey.data) : record.key && textOf(record.key)
-    if (record.value === null) return { key, value: null, fields: null }
+    if (record.value === null) return { key, value: null, fields: null, isTyped: false }
     const isFramed = !this.#sources && unframe(record.value, 'value', record.headers)
     if (isFramed && this.#framed.count++ === 0) this.#framed.first = placeOf(record)
     const decoded = found && this.#decoded(record, 'value', found)
     const value = decoded ? textOfData(decoded.data) : textOf(record.value)
-    if (found && !decoded) return { key, value, fields: null }
-    const type = decoded ? this.#typeOf(found.schema!, decoded) : undefined
-    const isTyped = type?.kind === 'record' && found!.schema!.format !== 'JSON'
-    const fields = isTyped ? printFields(converted(decoded!.data, type)) : this.#infer(value)
-    if (fields === null && this.#fieldless.count++ === 0) this.#fieldless.first = placeOf(record)
-    return { key, value, fields }
+    if (!found) return { key, value, fields: this.infer(value, record), isTyped: false }
+    if (!decoded) return { key, value, fields: null, isTyped: true }
+    const { data } = decoded
+    this.#hasTypeField ||= data instanceof Typed && isObject(data.json) && '@type' in data.json
+    const type = this.#declaredType(found.schema!, decoded.type)
+    if (type.kind !== 'record' || found.schema!.format === 'JSON') {
+      return { key, value, fields: this.infer(value, record), isTyped: false }
+    }
+    const faults: unknown[] = []
+    const fields = printJson(converted(data, type, faults))
+    if (faults.length > 0 && this.#unrepresentable.count++ === 0) {
+      this.#unrepresentable.first = placeOf(record)
+    }
+    return { key, value, fields, isTyped: true }
   }
 
   #decoded(record: ConsumedRecord, part: Part, found: Found): Decoded | undefined {
@@ -127,29 +185,14 @@ export class RecordDecoder {
     }
   }
 
-  #typeOf(schema: ParsedSchema, { type, data }: Decoded): ValueType {
-    this.#hasTypeField ||= data instanceof Typed && isObject(data.json) && '@type' in data.json
+  #declaredType(schema: ParsedSchema, type: string | undefined): ValueType {
     const types = this.#declared.get(schema) ?? new Map<string | undefined, ValueType>()
     if (!types.has(type)) this.#declared.set(schema, types.set(type, schema.valueType(type)))
     return types.get(type)!
   }
-
-  /** Returns null unless the text is a JSON object. */
-  #infer(text: string): string | null {
-    const isPlain = text[0] === '{' && !NEEDS_CARE.test(text)
-    if (!isPlain && !OBJECT_START.test(text)) return null
-    let value: unknown
-    try {
-      value = isPlain ? JSON.parse(text) : parseJson(text.replace(/^\ufeff/, ''))
-    } catch {
-      return null
-    }
-    this.#shape.add(value)
-    return isPlain ? text : printFields(value)
-  }
 }
 
-const placeOf = ({ partition, offset }: ConsumedRecord) => `partition ${partition} offset ${offset}`
+const placeOf = ({ partition, offset }: Place) => `partition ${partition} offset ${offset}`
 
 /** A string has no quotes, so that a key with a schema equals the same string in a field. */
 function textOfData(data: unknown): string {
@@ -157,27 +200,25 @@ function textOfData(data: unknown): string {
   return typeof value === 'string' ? value : printJson(value)
 }
 
-/** Resolves a decoded value to plain JSON, with bytes in the notation of a BLOB. */
-function converted(data: unknown, type: ValueType | undefined): unknown {
+/**
+ * Resolves a decoded value to plain JSON, with bytes in the notation of a BLOB. Times beyond the
+ * year 9999 become null, and are added to `faults`.
+ */
+function converted(data: unknown, type: ValueType | undefined, faults: unknown[]): unknown {
   // A proto2 field that is absent has its default only in the second notation.
   const value = written(data, 'json') ?? written(data, 'stored')
   if (typeof value === 'string' && type?.kind === 'bytes')
     return blobText(Buffer.from(value, 'base64'))
+  const isTime = type !== undefined && /date|time/.test(type.kind)
+  if (isTime && value != null && !(typeof value === 'string' && /^\d/.test(value))) {
+    faults.push(value)
+    return null
+  }
   const items = type !== undefined && 'items' in type ? type.items : undefined
-  if (Array.isArray(value)) return value.map((item) => converted(item, items))
+  if (Array.isArray(value)) return value.map((item) => converted(item, items, faults))
   if (!isObject(value)) return value
   const typeOf = (name: string) => (type?.kind === 'record' ? type.fields.get(name) : items)
   return Object.fromEntries(
-    Object.entries(value).map(([name, one]) => [name, converted(one, typeOf(name))]),
+    Object.entries(value).map(([name, one]) => [name, converted(one, typeOf(name), faults)]),
   )
-}
-
-/** Long numbers become strings, which DuckDB converts exactly. Lone surrogates are replaced. */
-function printFields(value: unknown): string {
-  const json = JSON.stringify(value, (_name, one: unknown) => {
-    if (numberOf(one) === undefined) return one
-    const text = String(one)
-    return text.length > 15 || !Number.isFinite(Number(text)) ? text : Number(text)
-  })
-  return json.replace(ESCAPE, (one) => (one.length === 6 ? '\ufffd' : one))
 }

@@ -2,6 +2,8 @@
 import type { ScalarKind, ValueType } from '../../libraries/schemas/value-type.ts'
 
 export const DECIMAL_DIGITS_MAX = 38
+/** DuckDB needs buffers for each scalar in a row, however rarely it is present. */
+const LEAVES_MAX = 500
 
 const SCALARS: Readonly<Record<ScalarKind | 'json' | 'unknown', string>> = {
   boolean: 'BOOLEAN',
@@ -20,12 +22,14 @@ const SCALARS: Readonly<Record<ScalarKind | 'json' | 'unknown', string>> = {
   unknown: 'JSON',
 }
 /** Each type holds the values of those before it. */
-const NUMBERS = ['int', 'long', 'decimal', 'float', 'double']
+export const NUMBERS = ['int', 'long', 'decimal', 'float', 'double']
 const TIMES = ['date', 'local-timestamp', 'timestamp', 'timestamp-nanos']
 
 /** Text from records enters SQL only through these two functions, and never with a NUL. */
 export const identifier = (name: string): string => `"${name.replaceAll('"', '""')}"`
 export const literal = (text: string): string => `'${text.replaceAll("'", "''")}'`
+
+export const isColumnName = (name: string): boolean => name !== '' && !name.includes('\0')
 
 /** Returns a type that holds the values of both. */
 export function mergeTypes(a: ValueType, b: ValueType): ValueType {
@@ -53,6 +57,28 @@ export function mergeTypes(a: ValueType, b: ValueType): ValueType {
   if (kind !== undefined) return { kind: kind === 'float' ? 'double' : (kind as ScalarKind) }
   const isScalar = (type: ValueType) => !['record', 'list', 'map', 'json'].includes(type.kind)
   return { kind: isScalar(a) && isScalar(b) ? 'string' : 'json' }
+}
+
+/**
+ * Makes the largest columns JSON until the table is narrow enough. Their keys are probably data.
+ */
+export function withFewLeaves(
+  fields: ReadonlyMap<string, ValueType>,
+): ReadonlyMap<string, ValueType> {
+  const sizes = [...fields].map(([name, type]) => ({ name, leaves: leavesOf(type) }))
+  let excess = sizes.reduce((sum, { leaves }) => sum + leaves, -LEAVES_MAX)
+  const result = new Map(fields)
+  for (const { name, leaves } of sizes.sort((a, b) => b.leaves - a.leaves)) {
+    if (excess <= 0 || leaves <= 1) break
+    result.set(name, { kind: 'json' })
+    excess -= leaves - 1
+  }
+  return result
+}
+
+function leavesOf(type: ValueType): number {
+  if (type.kind !== 'record') return 'items' in type ? leavesOf(type.items) : 1
+  return [...type.fields.values()].reduce((sum, one) => sum + leavesOf(one), 0)
 }
 
 function digitsOf(type: ValueType): { whole: number; scale: number } {
@@ -89,7 +115,9 @@ export function structNames(names: readonly string[]): string[] {
   const counts = new Map<string, number>()
   for (const name of names)
     counts.set(name.toLowerCase(), (counts.get(name.toLowerCase()) ?? 0) + 1)
-  return names.filter((name) => /^[^\0]+$/.test(name) && counts.get(name.toLowerCase()) === 1)
+  return names.filter(
+    (name) => isColumnName(name) && name !== '__proto__' && counts.get(name.toLowerCase()) === 1,
+  )
 }
 
 /** Spells bytes as a BLOB literal does, so that a cast to BLOB restores them. */

@@ -14,7 +14,7 @@ import { avro, protobuf, schemaRegistry } from '../../libraries/schemas/schemas.
 import { PROGRAM } from '../../node/version.ts'
 import { startCluster, type TestCluster } from '../../testing/start-cluster.ts'
 import { PACKAGE_ROOT } from '../deploy/package-copy.ts'
-import { DUCKDB_PACKAGE, DUCKDB_VERSION } from './duckdb.ts'
+import { DUCKDB_PACKAGE, DUCKDB_VERSION, withBoundedRowGroups } from './duckdb.ts'
 
 interface Sent {
   key?: string | Buffer
@@ -75,6 +75,17 @@ describe('cli/sql', () => {
     assert.equal(devDependencies[DUCKDB_PACKAGE], DUCKDB_VERSION)
   })
 
+  it('limits the row groups of Parquet files, and changes no other statement', () => {
+    const limit = "ROW_GROUP_SIZE_BYTES '32MB')"
+    assert.equal(withBoundedRowGroups("copy t to 'a.parquet';"), `copy t to 'a.parquet' (${limit}`)
+    const partitioned = "COPY (from t) TO 'a' (FORMAT parquet, PARTITION_BY (c)"
+    assert.equal(withBoundedRowGroups(`${partitioned})`), `${partitioned}, ${limit}`)
+    const ends = ["'a.csv'", "'a.parquet' (format csv)", "'a.parquet' (row_group_size 9)"]
+    for (const sql of ["from 'a.parquet'", ...ends.map((end) => `copy t to ${end}`)]) {
+      assert.equal(withBoundedRowGroups(sql), sql)
+    }
+  })
+
   it('infers types from all records, and reports those that do not fit', async () => {
     const early = Array.from({ length: 3000 }, (_, at) => ({ value: `{"n":${at % 2}}` }))
     const late = ['{"n":0.25,"tags":["a"],\n"geo":{"x":1}}', '{"n":"many"}', 'no JSON', null]
@@ -84,6 +95,36 @@ describe('cli/sql', () => {
     const { out, err } = await run('-o', 'ndjson', query)
     assert.equal(out, '{"n":1500.25,"t":["a"],"x":1,"c":3004,"v":3003}\n')
     assert.match(err, /1 value of n not of type number.*\n.*1 record whose value .* offset 3002/)
+  })
+
+  it('gives NULL for a value of another kind at any depth, and converts none', async () => {
+    const odd = ['true', '"0x10"', '"1e99"', '[1]', '{}']
+    const values = [...odd, ...Array(6).fill('12345678901234567.25')]
+    await fill(
+      'mixed',
+      values.map((n) => ({ value: `{"n":${n},"o":{"l":[${n}],"__p":1}}` })),
+    )
+    const { out, err } = await run('-o', 'csv', 'select sum(n) n, sum(o.l[1]) l from mixed')
+    assert.equal(out, 'n,l\n74074073407407403.50,74074073407407403.50\n')
+    assert.match(err, /5 values of n not.*\n.*5 values of o.l.\* not/)
+  })
+
+  it('keeps objects whose keys are data as JSON, with exact numbers', async () => {
+    const valueAt = (at: number) => `{"o":{"sku${at}":{"a":12345678901234567.25,"b":2}}}`
+    await fill(
+      'sparse',
+      Array.from({ length: 400 }, (_, at) => ({ value: valueAt(at) })),
+    )
+    const { out } = await run('-o', 'ndjson', 'select o from sparse where _offset = 7')
+    assert.equal(out, `${valueAt(7)}\n`)
+  })
+
+  it('has the usual columns if the range has no records', async () => {
+    await fill('quiet', [{ value: '{"country":"NO"}', timestampMs: 1 }])
+    assert.deepEqual(
+      await rows('--since', '15m', 'select country, count(*) from quiet group by all'),
+      [],
+    )
   })
 
   it('keeps generated numbers exact', async () => {
@@ -116,7 +157,7 @@ describe('cli/sql', () => {
       'ndjson',
       "select columns('^c') from numbers order by _offset",
     )
-    assert.equal(err, '')
+    assert.match(err, /^warning: numbers: 300 values of c7 kept as text[^\n]*\n$/)
     const found = out
       .trim()
       .split('\n')
@@ -146,7 +187,7 @@ describe('cli/sql', () => {
       [first._key, first._headers, first._value],
       ['00FF5C', { h: 'one\ntwo' }, value],
     )
-    assert.deepEqual([first._time, second.id_, second._], ['1970-01-01 00:00:01.5+00', '\ufffd', 1])
+    assert.deepEqual([first._time, second.id_], ['1970-01-01 00:00:01.5+00', '\ufffd'])
     assert.doesNotMatch((await run(query)).out, /[^\P{Cc}\n]|\u202e/u)
   })
 
@@ -168,6 +209,10 @@ describe('cli/sql', () => {
       hex(blobs['a']) b, typeof(note) n from paid`
     const row = { p: price, t: 1000, b: '005C', n: 'BIGINT' }
     assert.deepEqual(await rows(query), [row, row])
+    await fill('paid', [{ value: '{"price":"n/a","at":5}' }])
+    const mixed = await run('-o', 'csv', 'select count(price) p, typeof(max("at")) t from paid')
+    assert.equal(mixed.out, 'p,t\n2,TIMESTAMP WITH TIME ZONE\n')
+    assert.match(mixed.err, /1 value of price not.*\n.*1 value of at not/)
 
     const schema =
       'syntax = "proto3"; message V { uint64 user_id = 1; repeated sint32 n = 2; bool b = 3; }'
@@ -185,6 +230,10 @@ describe('cli/sql', () => {
       ...[customer('a', 'old', 9), customer('a', 'Ann', 1), customer('b', 'Bob', 1)],
       ...[customer('b', null, 2), customer('c', 'Cy', 5, 1), customer('c', 'old', 4)],
     ])
+    await fill(
+      'customers',
+      [...Array(9).fill('{"name":1}'), null].map((value) => ({ key: 'z', value })),
+    )
     const times = [1000, 2000, 1999, 3000, 2999, 2500]
     await fill(
       'orders',

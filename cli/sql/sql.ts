@@ -1,6 +1,6 @@
 /** odradek sql QUERY: runs SQL over topics, with DuckDB in this process. */
 import type { Command } from 'commander'
-import { UserError } from '../../base/errors.ts'
+import { messageOf, UserError } from '../../base/errors.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { Catalog } from '../../libraries/schemas/catalog.ts'
 import type { MapEntries } from '../../libraries/schemas/schema.ts'
@@ -27,7 +27,7 @@ import {
   untilOption,
 } from '../client/time-range.ts'
 import { escaped, formatOf, printStatus } from '../output.ts'
-import { openDatabase } from './duckdb.ts'
+import { openDatabase, withBoundedRowGroups } from './duckdb.ts'
 import { Query } from './query.ts'
 import { RecordDecoder } from './record-decoder.ts'
 
@@ -72,7 +72,7 @@ async function runSql(cluster: Cluster, sql: string, options: SqlOptions, hasReg
   checkedRange(options, clock.nowMs())
   if (/^[\s;]*$/.test(sql)) throw new UserError('the query is empty', EXIT.usage)
   const query = new Query(cluster, await openDatabase(), {
-    sql,
+    sql: withBoundedRowGroups(sql),
     format,
     latest: options.latest ?? [],
     isRepeated: everyMs !== undefined,
@@ -82,12 +82,19 @@ async function runSql(cluster: Cluster, sql: string, options: SqlOptions, hasReg
   let shown: readonly string[] = []
   for (;;) {
     const startMs = clock.monotonicMs()
-    let isOpen: boolean
+    let isOpen = true
+    const notes: string[] = []
     try {
       isOpen = await query.run(timeRangeOf(options, clock.nowMs()), isRedrawn ? CLEAR_SCREEN : '')
+    } catch (error) {
+      const topics =
+        error instanceof UserError && /^Binder Error/.test(error.message) ? query.fieldless() : []
+      notes.push(...topics.map((topic) => `warning: ${topic} has no record with fields yet`))
+      if (topics.length === 0 || everyMs === undefined) throw error
+      notes.push(`waiting for one, because of: ${messageOf(error).split('\n')[0]}`)
     } finally {
       // A warning often explains an error, such as a missing column.
-      const warnings = query.warnings()
+      const warnings = [...query.warnings(), ...notes]
       for (const line of warnings)
         if (isRedrawn || !shown.includes(line)) printStatus(escaped(line))
       shown = warnings

@@ -17,6 +17,7 @@ import { isWithin, type TimeRange } from '../client/time-range.ts'
 import { printStatus } from '../output.ts'
 import type { TopicTable } from './topic-table.ts'
 
+const SAMPLE_RECORDS = 1000
 const POLL_BYTES = 8 * 1024 * 1024
 const PROGRESS_AFTER_MS = 2000
 /** A log file gets a line less often than a terminal is updated. */
@@ -31,10 +32,22 @@ export async function endsOf(cluster: Cluster, topic: string): Promise<Offsets> 
   return lookUpOffsets(requests, { topic, partitions, at: 'latest', isReadCommitted: true })
 }
 
+/** Returns the offsets from which to read a sample of the newest records. */
+export async function sampleStarts(
+  cluster: Cluster,
+  topic: string,
+  ends: Offsets,
+): Promise<Offsets> {
+  const lookup = { topic, partitions: [...ends.keys()], at: 'earliest' } as const
+  const starts = [...(await lookUpOffsets(remoteRequests(cluster), lookup))]
+  const count = Math.max(SAMPLE_RECORDS / 100, Math.ceil(SAMPLE_RECORDS / ends.size))
+  return new Map(starts.map(([one, start]) => [one, Math.max(start, ends.get(one)! - count)]))
+}
+
 /** Timestamps can be out of order, so only the start of the range shortens the read. */
 export async function readTopic(
   cluster: Cluster,
-  table: TopicTable,
+  table: Pick<TopicTable, 'topic' | 'positions' | 'append'>,
   ends: Offsets,
   range: TimeRange,
 ): Promise<void> {

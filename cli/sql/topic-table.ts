@@ -4,28 +4,32 @@
  */
 
 import { appendFileSync, rmSync } from 'node:fs'
+import type { DuckDBConnection } from '@duckdb/node-api'
 import { UserError } from '../../base/errors.ts'
 import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
 import type { TimeRange } from '../client/time-range.ts'
+import { fieldColumns, fromJson } from './field-columns.ts'
 import { type RecordDecoder, type Row, textOf } from './record-decoder.ts'
-import { identifier, literal, sqlTypeOf, structNames } from './sql-types.ts'
+import { identifier, literal } from './sql-types.ts'
 
-/** A watch deletes whole files, once all their records have left the range. */
-const FILE_BYTES = 32 * 1024 * 1024
+/**
+ * DuckDB processes 2,048 rows at a time whatever their size, but only from one file, so this bounds
+ * its memory. A watch deletes whole files, once all their records have left the range.
+ */
+const FILE_BYTES = 4 * 1024 * 1024
 const WRITE_LENGTH = 64 * 1024
-const BUFFER_BYTES_MIN = 4 * 1024 * 1024
+const BUFFER_BYTES_MIN = 1024 * 1024
 const SEPARATOR = '\x1f'
 const UNSAFE = new RegExp(`[\\0\\n\\r${SEPARATOR}]`)
 /** The first character of a text cell says how to read it. An empty cell is NULL. */
 const PLAIN = '='
 const BASE64 = '~'
 const SAME_AS_VALUE = '^'
-/** The partition, offset, time, key, headers, value and fields. */
+/** The partition, offset, time, key, headers, value and fields, and `Row.isTyped`. */
 const CELLS = `{p: 'INTEGER', o: 'BIGINT', t: 'BIGINT',
-  k: 'VARCHAR', h: 'VARCHAR', v: 'VARCHAR', f: 'VARCHAR'}`
+  k: 'VARCHAR', h: 'VARCHAR', v: 'VARCHAR', f: 'VARCHAR', is_typed: 'BOOLEAN'}`
 const HEADERS: ValueType = { kind: 'map', items: { kind: 'string' } }
-const OWN_COLUMNS = ['_key', '_time', '_partition', '_offset', '_headers', '_value']
 
 interface StagedFile {
   readonly path: string
@@ -48,6 +52,8 @@ export class TopicTable {
   readonly decoder: RecordDecoder
   /** The next offset to read in each partition. */
   readonly positions = new Map<number, number>()
+  /** The columns to use while no record in the range has fields. */
+  usualFields: ReadonlyMap<string, ValueType> | undefined
   readonly #prefix: string
   #files: StagedFile[] = []
   #fileCount = 0
@@ -83,27 +89,19 @@ export class TopicTable {
     this.#files = this.#files.filter((file) => !isOld(file))
   }
 
-  /** Returns the statement that creates the view. `sql` is only a hint for its speed. */
-  view({ sinceMs, untilMs }: TimeRange, sql: string): string {
-    const paths = this.#files.map(({ path }) => literal(path)).join(', ')
-    // A character takes up to three bytes in UTF-8.
-    const lineBytes = Math.max(BUFFER_BYTES_MIN, 3 * this.#lineLengthMax + 1)
-    const staged = `read_csv([${paths}], columns = ${CELLS}, delim = ${literal(SEPARATOR)},
-      quote = '', escape = '', new_line = '\\n', header = false, auto_detect = false,
-      hive_partitioning = false, max_line_size = ${lineBytes}, buffer_size = ${2 * lineBytes})`
-    const bounds = [`t >= ${sinceMs}`, `t < ${untilMs}`].filter((one) => !one.includes('Infinity'))
-    const condition = this.isLatest ? isNewest(staged) : bounds.join(' AND ') || 'true'
-    const fields = this.decoder.fields()
-    // One parse serves all fields of a STRUCT, and DuckDB skips a STRUCT that the query does not
-    // use.
-    const structOf = (name: string) => (sql.includes(name.toLowerCase()) ? 'named' : 'other')
-    const shared = new Map(structNames([...fields.keys()]).map((name) => [name, structOf(name)]))
-    const structs = ['named', 'other'].map((struct) => {
-      const members = new Map([...fields].filter(([name]) => shared.get(name) === struct))
-      return `${fromJson('j', { kind: 'record', fields: members })} AS ${struct}`
-    })
-    const columns = [
-      ...fieldColumns(fields, shared),
+  /** Whether no record that was read has fields. */
+  get lacksFields(): boolean {
+    return this.decoder.fields().size === 0
+  }
+
+  /** Creates the view. `query` is only a hint for its speed. */
+  async define(connection: DuckDBConnection, range: TimeRange, query: string): Promise<void> {
+    const rows = this.#rows(range)
+    if (this.isLatest) await this.#inferFrom(connection, rows)
+    const fields = this.lacksFields ? this.usualFields : this.decoder.fields()
+    const mixed = new Set(this.decoder.misfits().map(({ path }) => path[0]))
+    const { structs, columns } = fieldColumns(fields ?? new Map(), mixed, query.toLowerCase())
+    const own = [
       `${textIn('k')} AS _key`,
       'make_timestamptz(CASE WHEN t BETWEEN 0 AND 9e15 THEN t * 1000 END) AS _time',
       'p AS _partition',
@@ -112,9 +110,35 @@ export class TopicTable {
       `${textIn('v')} AS _value`,
     ]
     const json = `CASE WHEN f = '${SAME_AS_VALUE}' THEN ${textIn('v')} ELSE ${textIn('f')} END`
-    return `CREATE OR REPLACE VIEW ${identifier(this.topic)} AS SELECT ${columns.join(', ')}
-      FROM (SELECT *, ${structs.join(', ')} FROM (
-        SELECT *, ${json} AS j FROM ${staged} WHERE ${condition}))`
+    await connection.run(`CREATE OR REPLACE VIEW ${identifier(this.topic)} AS
+      SELECT ${[...columns, ...own].join(', ')}
+      FROM (SELECT *, ${structs.join(', ')} FROM (SELECT *, ${json} AS j FROM ${rows}))`)
+  }
+
+  /** Records that were replaced must not decide the types, or compaction would change them. */
+  async #inferFrom(connection: DuckDBConnection, rows: string): Promise<void> {
+    this.decoder.resetInference()
+    const result = await connection.stream(
+      `SELECT ${textIn('v')}, p, o FROM ${rows} AND NOT is_typed`,
+    )
+    for await (const chunk of result.yieldRows()) {
+      for (const [value, partition, offset] of chunk) {
+        this.decoder.infer(String(value), { partition: Number(partition), offset: Number(offset) })
+      }
+    }
+  }
+
+  /** Returns the FROM and WHERE clauses that select the table's lines. */
+  #rows({ sinceMs, untilMs }: TimeRange): string {
+    const paths = this.#files.map(({ path }) => literal(path)).join(', ')
+    // A character takes up to three bytes in UTF-8.
+    const lineBytes = Math.max(BUFFER_BYTES_MIN, 3 * this.#lineLengthMax + 1)
+    const staged = `read_csv([${paths}], columns = ${CELLS}, delim = ${literal(SEPARATOR)},
+      quote = '', escape = '', new_line = '\\n', header = false, auto_detect = false,
+      hive_partitioning = false, max_line_size = ${lineBytes}, buffer_size = ${2 * lineBytes})`
+    const bounds = [`t >= ${sinceMs}`, `t < ${untilMs}`].filter((one) => !one.includes('Infinity'))
+    const condition = this.isLatest ? isNewest(staged) : bounds.join(' AND ') || 'true'
+    return `${staged} WHERE ${condition}`
   }
 
   #write(text: string, newestMs: number): void {
@@ -136,52 +160,32 @@ export class TopicTable {
   }
 }
 
-function lineOf(record: ConsumedRecord, { key, value, fields }: Row): string {
+function lineOf(record: ConsumedRecord, { key, value, fields, isTyped }: Row): string {
   const { partition, offset, timestampMs, headers } = record
   const headerCell = headers.length === 0 ? '' : cellOf(jsonOfHeaders(record))
   const fieldsCell = fields !== null && fields === value ? SAME_AS_VALUE : cellOf(fields)
+  // A binary key must differ from the text that spells it.
+  const keyCell = cellOf(key, key?.includes('\\x') && key !== record.key!.toString())
+  const rest = `${cellOf(value)}\x1f${fieldsCell}\x1f${Number(isTyped)}`
   const place = `${partition}\x1f${offset}\x1f${timestampMs}`
-  return `${place}\x1f${cellOf(key)}\x1f${headerCell}\x1f${cellOf(value)}\x1f${fieldsCell}\n`
+  return `${place}\x1f${keyCell}\x1f${headerCell}\x1f${rest}\n`
 }
 
 const jsonOfHeaders = ({ headers }: ConsumedRecord): string =>
   JSON.stringify(Object.fromEntries(headers.map(({ key, value }) => [key, value && textOf(value)])))
 
-function cellOf(text: string | null): string {
+function cellOf(text: string | null, isBinary = false): string {
   if (text === null) return ''
-  return UNSAFE.test(text) ? BASE64 + Buffer.from(text).toString('base64') : PLAIN + text
+  return isBinary || UNSAFE.test(text)
+    ? BASE64 + Buffer.from(text).toString('base64')
+    : PLAIN + text
 }
 
 const textIn = (cell: string): string =>
   `CASE WHEN prefix(${cell}, '${PLAIN}') THEN ${cell}[2:] ELSE decode(from_base64(${cell}[2:])) END`
-
-/** Only a cast from text reads the escapes of a BLOB. */
-function fromJson(json: string, type: ValueType): string {
-  const structure = literal(JSON.stringify(sqlTypeOf(type, 'VARCHAR')))
-  return `CAST(from_json(${json}, ${structure}) AS ${sqlTypeOf(type)})`
-}
 
 /** Within a partition the offset decides, as in compaction. Between partitions the time does. */
 const isNewest = (staged: string): string => `v IS NOT NULL AND {p: p, o: o} IN (
   SELECT arg_max({p: p, o: o}, (t, p)) FROM (
     SELECT k, p, max(o) AS o, arg_max(t, o) AS t FROM ${staged} WHERE k IS NOT NULL GROUP BY k, p
   ) GROUP BY k)`
-
-/** Column names ignore case, so a name that is taken gets underscores appended. */
-function fieldColumns(
-  fields: ReadonlyMap<string, ValueType>,
-  shared: ReadonlyMap<string, string>,
-): string[] {
-  const names = [...fields.keys()].filter((name) => !name.includes('\0'))
-  const taken = new Set(['', ...OWN_COLUMNS])
-  return names.map((name) => {
-    let column = name
-    while (taken.has(column.toLowerCase())) column += '_'
-    taken.add(column.toLowerCase())
-    const pointer = literal(`/${name.replaceAll('~', '~0').replaceAll('/', '~1')}`)
-    const value = shared.has(name)
-      ? `struct_extract(${shared.get(name)}, ${literal(name)})`
-      : fromJson(`json_extract(j, ${pointer})`, fields.get(name)!)
-    return `${value} AS ${identifier(column)}`
-  })
-}

@@ -171,6 +171,12 @@ export class TopicJson {
     return known ? bound(known) : this.#lookUp(framed.key, isGuess).then(bound)
   }
 
+  /** Returns the latest schema of the topic's own subject, if it has one. */
+  async latest(): Promise<ParsedSchema | undefined> {
+    if (this.#hasSubject === undefined) await this.#findSubject()
+    return this.#latest
+  }
+
   async #findSubject(): Promise<void> {
     const body = await this.#catalog.client
       .version(this.#subject, 'latest')

@@ -1,0 +1,93 @@
+/**
+ * Builds the SQL that reads the fields of a row from its JSON. It uses only `from_json`, because
+ * DuckDB's other JSON functions round long numbers.
+ */
+import type { ValueType } from '../../libraries/schemas/value-type.ts'
+import { type Kind, kindOf } from './json-shape.ts'
+import { identifier, isColumnName, literal, sqlTypeOf, structNames } from './sql-types.ts'
+
+const OWN_COLUMNS = ['_key', '_time', '_partition', '_offset', '_headers', '_value']
+const JSON_TYPES: Readonly<Record<Kind, string>> = {
+  object: "'OBJECT'",
+  array: "'ARRAY'",
+  number: "'BIGINT', 'UBIGINT', 'DOUBLE'",
+  boolean: "'BOOLEAN'",
+  string: "'VARCHAR'",
+}
+const JSON_TYPE: ValueType = { kind: 'json' }
+
+export interface FieldColumns {
+  /** Expressions over the JSON `j`, which the columns refer to. */
+  readonly structs: readonly string[]
+  readonly columns: readonly string[]
+}
+
+/**
+ * `mixed` names the fields with values that do not fit. Those are checked unless the row
+ * `is_typed`. `query` is in lower case, and only affects the speed.
+ */
+export function fieldColumns(
+  fields: ReadonlyMap<string, ValueType>,
+  mixed: ReadonlySet<string | undefined>,
+  query: string,
+): FieldColumns {
+  const names = [...fields.keys()].filter(isColumnName)
+  // One parse serves all fields of a STRUCT, and DuckDB skips a STRUCT that the query does not use.
+  const structOf = (name: string) => (query.includes(name.toLowerCase()) ? 'named' : 'other')
+  const shared = new Map(structNames(names).map((name) => [name, structOf(name)]))
+  const structs = ['named', 'other'].map((struct) => {
+    const members = new Map([...fields].filter(([name]) => shared.get(name) === struct))
+    return `${fromJson('j', { kind: 'record', fields: members })} AS ${struct}`
+  })
+  const taken = new Set(OWN_COLUMNS)
+  const columns = names.map((name) => {
+    // Column names ignore case, so a name that is taken gets underscores appended.
+    let column = name
+    while (taken.has(column.toLowerCase())) column += '_'
+    taken.add(column.toLowerCase())
+    const type = fields.get(name)!
+    const json = memberOf(parsed('j', `STRUCT(${identifier(name)} JSON)`), name)
+    const value = shared.has(name) ? memberOf(shared.get(name)!, name) : fromJson(json, type)
+    const checked = `CASE WHEN is_typed THEN ${value} ELSE ${strictly(json, type, 0)} END`
+    return `${mixed.has(name) ? checked : value} AS ${identifier(column)}`
+  })
+  return { structs, columns }
+}
+
+const memberOf = (struct: string, name: string) => `struct_extract(${struct}, ${literal(name)})`
+
+/** `from_json` keeps all digits of any number only if its structure has a DECIMAL somewhere. */
+function parsed(json: string, sqlType: string): string {
+  const structure = literal(JSON.stringify(`STRUCT(value ${sqlType}, unused DECIMAL)`))
+  return memberOf(`from_json('{"value":' || ${json} || '}', ${structure})`, 'value')
+}
+
+/** Only a cast from text reads the escapes of a BLOB. */
+export const fromJson = (json: string, type: ValueType): string =>
+  `TRY_CAST(${parsed(json, sqlTypeOf(type, 'VARCHAR'))} AS ${sqlTypeOf(type)})`
+
+/** Gives NULL for a value of another kind, which `from_json` would convert, as `true` to 1. */
+function strictly(json: string, type: ValueType, depth: number): string {
+  const kind = kindOf(type)
+  if (kind === undefined || ['VARCHAR', 'JSON'].includes(sqlTypeOf(type)))
+    return fromJson(json, type)
+  const [value, part] = [`value${depth}`, `part${depth}`]
+  const named = (name: string, expression: string, body: string) =>
+    `list_transform([${expression}], lambda ${name}: ${body})[1]`
+  let converted = fromJson(value, type)
+  if (type.kind === 'list') {
+    const items = fromJson(value, { kind: 'list', items: JSON_TYPE })
+    converted = `list_transform(${items}, lambda ${part}: ${strictly(part, type.items, depth + 1)})`
+  } else if (type.kind === 'record') {
+    const fields = new Map([...type.fields.keys()].map((name) => [name, JSON_TYPE]))
+    const members = [...type.fields].map(
+      ([name, one]) => `${literal(name)}: ${strictly(memberOf(part, name), one, depth + 1)}`,
+    )
+    converted = named(part, fromJson(value, { kind: 'record', fields }), `{${members.join(', ')}}`)
+  }
+  return named(
+    value,
+    json,
+    `CASE WHEN json_type(${value}) IN (${JSON_TYPES[kind]}) THEN ${converted} END`,
+  )
+}
