@@ -46,7 +46,10 @@ describe('chaos-tests/sim/scenarios/backup-completeness', () => {
       await deleteBefore(one, 'tiered', 3)
       await alter(one, 'compacted', { 'retention.ms': '1' })
       assert.deepEqual(await one.values('plain'), [])
-      await one.runFor(5000)
+      await one.all.until('a follower has deleted its segment', () =>
+        one.replicas('compacted').some(({ log }) => log.reader.firstStoredOffset === 2),
+      )
+      await one.runFor(6000)
       isStalled = false
       const { id } = await one.wait(created)
       for (const name of names) {
