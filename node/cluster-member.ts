@@ -310,7 +310,15 @@ export class ClusterMember {
     const nowMs = this.#deps.world.clock.monotonicMs()
     const expiredMs = nowMs - session.lease.untilMs
     if (expiredMs > (meter.hasHungDisk ? 0 : HANG_MS)) this.#staleAtMs = nowMs
-    return session.isDemoted && nowMs - this.#staleAtMs < STALE_FOR_MS
+    return session.isDemoted && nowMs - this.#staleAtMs < STALE_FOR_MS && !this.#isIndispensable()
+  }
+
+  /** Whether this node is the only in-sync replica of a partition, whose clients need it. */
+  #isIndispensable(): boolean {
+    const { nodeId } = this.self
+    return [...this.quorum.image.topics.values()].some(({ partitions }) =>
+      partitions.some(({ isr }) => isr.length === 1 && isr[0] === nodeId),
+    )
   }
 
   #createQuorum(): RaftQuorum {

@@ -4,7 +4,7 @@
  * thread cannot act, and even SIGKILL does not close its sockets, so another thread watches it.
  *
  * It acts only once another node has given up on this one, which shows as a new connection that is
- * not accepted. A cluster whose nodes are all blocked therefore keeps its clients. It needs /proc.
+ * not accepted. It acts once for each stall, so a mistake costs a reconnection. It needs /proc.
  */
 import { Worker } from 'node:worker_threads'
 

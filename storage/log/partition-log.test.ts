@@ -188,18 +188,22 @@ describe('storage/log/partition-log', () => {
     assert.ok(promised > 100, `${promised} reads of a known size`)
   })
 
-  it('accepts a producer that is older than the empty log after a short wait', async () => {
+  it('makes each producer retry a batch that may have overtaken its first', async () => {
     const bench = new Bench(1)
     await bench.open()
     const nowMs = bench.clock.nowMs()
     const record = { timestampMs: nowMs, key: null, value: Buffer.from('v') }
-    const batch = encodeBatch([record], { producerId: 7, producerEpoch: 0, baseSequence: 9 })
     const context = { leaderEpoch: bench.epoch, nowMs, origin: 'client', allowsZstd: true } as const
-    for (const error of [6, 6, 0]) {
-      bench.log.append(batch, 0, batch.length, context, bench.outcome)
-      assert.equal(bench.outcome.error, error)
-      await bench.scheduler.runFor(1500)
-    }
+    const send = (producerId: number, ...sequences: number[]) =>
+      sequences.map((baseSequence) => {
+        const batch = encodeBatch([record], { producerId, producerEpoch: 0, baseSequence })
+        bench.log.append(batch, 0, batch.length, context, bench.outcome)
+        return bench.outcome.error
+      })
+    assert.deepEqual(send(7, 9, 10, 9, 10), [6, 6, 0, 0], 'it is older than the log')
+    assert.deepEqual(send(8, 1, 2, 0, 1, 2), [6, 6, 0, 0, 0])
+    await bench.scheduler.runFor(61_000)
+    assert.deepEqual(send(9, 5), [0])
   })
 
   it('returns the original offsets for a duplicate batch, also after a crash', async () => {

@@ -1,5 +1,7 @@
 /** Tests that a slow node does no more harm than a dead one, and an even load evicts nobody. */
+
 import assert from 'node:assert/strict'
+import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import { healthOf } from '../../../cli/commands/cluster/cluster.ts'
 import { demotedNodes } from '../../../kafka/metadata/image/demoted-nodes.ts'
 import { SLOWNESSES, type Slowness, slowDown, starve } from '../faults/slowness.ts'
@@ -77,6 +79,29 @@ describe('chaos-tests/sim/scenarios/slow-nodes', () => {
     repair()
     await day.until('it accepts clients', () => countOf(day, 'node.clients_resumed') === 1, 8000)
   })
+
+  scenario(
+    'keeps the clients of a stale node that has the only replica of a topic',
+    async (day) => {
+      const node = day.leader
+      const assignments = [{ partitionIndex: 0, brokerIds: [node.id] }]
+      const topic = {
+        name: 'one',
+        numPartitions: -1,
+        replicationFactor: -1,
+        assignments,
+        configs: [],
+      }
+      const request = { topics: [topic], timeoutMs: 3000, validateOnly: false }
+      await day.ask(day.client.request(undefined, createTopics, request))
+      await cast(day, node, false)
+      const repair = slowDown(day.cluster, node, 'hung disk')
+      await day.runFor(8000)
+      assert.ok(demotions(day).has(node.id))
+      assert.equal(countOf(day, 'node.clients_suspended'), 0)
+      repair()
+    },
+  )
 
   scenario('demotes one end of a single slow link', async (day) => {
     const ends = [day.leader.name, day.followers[0]!.name]

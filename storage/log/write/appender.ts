@@ -30,6 +30,7 @@ import { checkBatch } from '../../../base/wire/batch/batch-validation.ts'
 import { placeholderBatch } from '../../../base/wire/batch/empty-batch.ts'
 import { KAFKA_STORAGE_ERROR, NONE, NOT_LEADER_OR_FOLLOWER } from '../../../base/wire/errors.ts'
 import { GatherBufferPool } from '../files/shared-resources.ts'
+import { FirstBatches } from '../producers/first-batches.ts'
 import { abortedBy, type ProducerBatch, replayBatch } from '../producers/producer-state.ts'
 import { type Marker, readMarker } from '../producers/transaction-index.ts'
 import { rollAfterMs } from '../retention.ts'
@@ -61,15 +62,13 @@ interface Mark {
 
 /** The CRC does not cover a batch's offset. A gap of this size takes 65,536 segments to bridge. */
 const GAP_MAX = 2 ** 47
-const FIRST_BATCH_WAIT_MS = 2000
 
 export class Appender {
   readonly #state: LogState
   #gather: Buffer | undefined = undefined
   #gathered = 0
   #appendedMs = Number.NEGATIVE_INFINITY
-  /** When the empty log first received a batch whose sequence is not 0. */
-  #overtakenMs: number | undefined = undefined
+  #firstBatches: FirstBatches | undefined = undefined
   /** A failed write may have left bytes past the end of the active segment. */
   isTorn = false
   /** The producer state includes batches that a failed write removed from the log. */
@@ -202,22 +201,17 @@ export class Appender {
       deps.probe.duplicateBatches++
       return false
     }
-    const mustWait = isClient && this.#mayHaveOvertaken(batch.baseSequence)
+    const mustWait = isClient && this.#mayHaveOvertaken(batch)
     outcome.error = mustWait ? NOT_LEADER_OR_FOLLOWER : producers.check(batch, isClient)
     if (outcome.error !== NONE) deps.probe.rejectedBatches++
     return outcome.error === NONE
   }
 
-  /**
-   * Sequences start at 0, so an empty log makes the producer retry a later one after its first
-   * batch. It does so only briefly: the producer may be older than the log, as after its topic was
-   * recreated, and most clients do not recover from OUT_OF_ORDER_SEQUENCE_NUMBER.
-   */
-  #mayHaveOvertaken(baseSequence: number): boolean {
-    if (baseSequence <= 0 || this.#state.logEndOffset > 0) return false
-    const nowMs = this.#state.deps.clock.monotonicMs()
-    this.#overtakenMs ??= nowMs
-    return nowMs - this.#overtakenMs < FIRST_BATCH_WAIT_MS
+  #mayHaveOvertaken(batch: ProducerBatch): boolean {
+    const { producers, logEndOffset, deps } = this.#state
+    if (producers.has(batch.producerId)) return false
+    this.#firstBatches ??= new FirstBatches()
+    return this.#firstBatches.mustRetry(batch, logEndOffset === 0, deps.clock.monotonicMs())
   }
 
   #isMarkerAllowed(marker: Marker, outcome: AppendOutcome): boolean {
