@@ -38,6 +38,8 @@ const PROBE_FILE = '.disk-probe'
 /** A whole block, because the file system would have to read the rest of a partial one. */
 const BLOCK = Buffer.alloc(4096)
 const PING = Buffer.alloc(0)
+/** An echo that waits behind records arriving at this rate shows a busy link, not a slow one. */
+const BUSY_BYTES_PER_MS = 5000
 /** Writes that block the event loop for this share of the time explain why it is late. */
 const BLOCKED_SHARE = 0.2
 
@@ -99,8 +101,8 @@ interface DiskProbe {
 interface LinkProbe {
   readonly series: Series
   stream: RpcStream | undefined
-  /** The bytes that had arrived from the node at each of the last rounds. */
-  readonly received: { readonly atMs: number; readonly bytes: number }[]
+  /** The bytes that had arrived from the node when the pending ping was sent. */
+  receivedBytes: number
 }
 
 export class DelayMeter {
@@ -150,14 +152,9 @@ export class DelayMeter {
         const delay = series.summary(nowMs)
         return delay === undefined ? [] : { ...delay, directory }
       }),
-      links: [...this.#links].flatMap(([nodeId, { series, received }]) => {
+      links: [...this.#links].flatMap(([nodeId, { series }]) => {
         const delay = series.summary(nowMs)
-        const [from, to] = [received[0]!, received.at(-1)!]
-        const bytesPerMs = Math.max(
-          0,
-          Math.round((to.bytes - from.bytes) / (to.atMs - from.atMs || 1)),
-        )
-        return delay === undefined ? [] : { ...delay, nodeId, bytesPerMs }
+        return delay === undefined ? [] : { ...delay, nodeId }
       }),
     }
   }
@@ -217,23 +214,25 @@ export class DelayMeter {
     const { peers } = this.#deps
     let probe = this.#links.get(nodeId)
     if (probe === undefined) {
-      probe = { series: new Series(), stream: undefined, received: [] }
+      probe = { series: new Series(), stream: undefined, receivedBytes: 0 }
       this.#links.set(nodeId, probe)
     }
-    const { series, received } = probe
-    const total = { atMs: nowMs, bytes: peers.receivedBytes(nodeId) }
-    if (received.push(total) > SAMPLE_COUNT) received.shift()
+    const { series } = probe
     series.sample(nowMs)
     if (series.isPending && probe.stream !== undefined) return
+    if (!series.isPending) probe.receivedBytes = peers.receivedBytes(nodeId)
     series.begin(nowMs)
-    probe.stream ??= peers.peer(nodeId).stream(REPLICATION_ECHO, this.#echoHandler(probe))
+    probe.stream ??= peers.peer(nodeId).stream(REPLICATION_ECHO, this.#echoHandler(nodeId, probe))
     probe.stream.send(PING)
   }
 
-  #echoHandler(probe: LinkProbe): RpcStreamHandler {
-    const { clock } = this.#deps.world
+  #echoHandler(nodeId: number, probe: LinkProbe): RpcStreamHandler {
+    const { world, peers } = this.#deps
     return {
-      onMessage: () => probe.series.end(clock.monotonicMs()),
+      onMessage() {
+        const busyMs = (peers.receivedBytes(nodeId) - probe.receivedBytes) / BUSY_BYTES_PER_MS
+        probe.series.end(world.clock.monotonicMs() - Math.max(0, busyMs))
+      },
       onDrain() {},
       onClose(error) {
         probe.stream = undefined

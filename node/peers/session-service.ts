@@ -136,7 +136,7 @@ export function heartbeatRequest(nodeId: number, heartbeat: Heartbeat): BrokerHe
 
 export function delaysMessage(delays: NodeDelays): Delays {
   const { loop, cpuPercent, disks, links, blockingDirectory = '' } = delays
-  const measured = (delay: Delay) => ({ directory: '', nodeId: 0, bytesPerMs: 0, ...delay })
+  const measured = (delay: Delay) => ({ directory: '', nodeId: 0, ...delay })
   return {
     loop: measured(loop),
     cpuPercent,

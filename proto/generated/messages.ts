@@ -180,7 +180,6 @@ export interface MeasuredDelay {
   readonly pendingMs: number
   readonly directory: string
   readonly nodeId: number
-  readonly bytesPerMs: number
 }
 
 export interface HeartbeatResult {

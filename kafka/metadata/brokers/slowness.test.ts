@@ -10,8 +10,6 @@ interface Shape {
   readonly cpuPercent?: number
   readonly diskMs?: number
   readonly linkMs?: number
-  /** The bytes per millisecond that arrive from each node. */
-  readonly bytesFrom?: readonly number[]
   readonly blockingDirectory?: string
 }
 
@@ -24,13 +22,7 @@ function slowestOf(reports: ReadonlyMap<number, NodeDelays>): string {
 function judge(...shapes: Shape[]): string {
   const reports = shapes.map(({ loopMs = 1, cpuPercent = 10, diskMs = 2, linkMs = 1 }, id) => {
     const links = shapes.flatMap((other, nodeId) =>
-      nodeId === id
-        ? []
-        : {
-            ...steady(Math.max(linkMs, other.linkMs ?? 1)),
-            nodeId,
-            bytesPerMs: shapes[id]!.bytesFrom?.[nodeId] ?? 0,
-          },
+      nodeId === id ? [] : { ...steady(Math.max(linkMs, other.linkMs ?? 1)), nodeId },
     )
     const disks = [{ ...steady(diskMs), directory: '/data' }]
     return [id, { ...shapes[id], loop: steady(loopMs), cpuPercent, disks, links }] as const
@@ -61,13 +53,6 @@ describe('kafka/metadata/brokers/slowness', () => {
     assert.equal(judge({ loopMs: 300, cpuPercent: 95, diskMs: 600, linkMs: 900 }, {}, {}), 'nobody')
     const idle = { loopMs: 15, cpuPercent: 5 }
     assert.equal(judge({ loopMs: 200, cpuPercent: 20 }, idle, idle), 'nobody')
-  })
-
-  it('takes a link for busy only if no other carries as much', () => {
-    const follower = { bytesFrom: [12_000] }
-    assert.equal(judge({}, follower, { ...follower, linkMs: 500 }), '2 link')
-    assert.equal(judge({ linkMs: 500 }, follower, follower), 'nobody')
-    assert.equal(judge({}, follower, { bytesFrom: [90_000], linkMs: 500 }), 'nobody')
   })
 
   it('finds two slow nodes among five, but leaves an overloaded replica set alone', () => {

@@ -29,8 +29,8 @@ export interface NodeDelays {
   readonly blockingDirectory?: string
   /** The time to write and fsync one block. */
   readonly disks: readonly (Delay & { readonly directory: string })[]
-  /** The round trip on the connection that carries records, and the rate at which they arrive. */
-  readonly links: readonly (Delay & { readonly nodeId: number; readonly bytesPerMs: number })[]
+  /** The round trip on the connection that carries records. */
+  readonly links: readonly (Delay & { readonly nodeId: number })[]
 }
 
 export interface Slowness {
@@ -55,10 +55,6 @@ const OUTLIER_FACTOR = 1.5
 const TURNS_PER_MEASUREMENT = 4
 /** An event loop that is late although it gets this much CPU time is busy, not starved. */
 const BUSY_PERCENT = 25
-/** From this rate on, an echo may be waiting behind the records. */
-const BUSY_BYTES_PER_MS = 2000
-/** A link that carries this share of another's records has as much work. */
-const SAME_WORK_SHARE = 0.8
 /** Differences in CPU usage below this are noise. */
 const IDLE_PERCENT = 5
 /** From this many peers on, two nodes may be slow together. Three are an overloaded replica set. */
@@ -166,7 +162,7 @@ export class Comparison {
     }
     for (const [otherId, other] of reports) {
       const link = isDemoted(otherId) ? undefined : this.#link(nodeId, otherId)
-      if (link === undefined || (isSuspect(link) && this.#isBusiest(nodeId))) continue
+      if (link === undefined) continue
       add('link', String(otherId), without(without(link, loop), other.loop), (_, peerId) => {
         const links = [...reports.keys()].flatMap((id) => {
           return (id === nodeId ? undefined : this.#link(peerId, id)) ?? []
@@ -184,19 +180,6 @@ export class Comparison {
       return (id !== nodeId && isPeer(nodeId, id) ? ofPeer(report, id) : undefined) ?? []
     })
     return longest(delays, demotionsMax(delays.length + 1) - 1)
-  }
-
-  /** Whether a link of the node carries many records, and more than any between other nodes. */
-  #isBusiest(nodeId: number): boolean {
-    let own = 0
-    let others = 0
-    for (const [from, { links }] of this.#deps.reports) {
-      for (const { nodeId: to, bytesPerMs } of links) {
-        if (from !== nodeId && to !== nodeId) others = Math.max(others, bytesPerMs)
-        else own = Math.max(own, bytesPerMs)
-      }
-    }
-    return own >= BUSY_BYTES_PER_MS && others < SAME_WORK_SHARE * own
   }
 
   /** Records queue in one direction, so both ends measure a link and the longer delay applies. */
