@@ -100,6 +100,23 @@ describe('odradek/schemas: versions, types and permissions', function () {
     })
   })
 
+  it('keeps the forms of a deleted version only for the versions that followed it', async () => {
+    const [card, bank] = [record('Card', ID), record('Bank', ID)]
+    const order = (...type: unknown[]) =>
+      record('O', { name: 'p', type: ['null', ...type], default: null })
+    const start = () => avro<object>(registryOf(), { subject: 'gaps-value' })
+    for (const schema of [record('O'), order(card), order(card, bank)])
+      await register('gaps-value', schema)
+    const written = (await start()).encode({ p: { id: 1 } })
+    await admin.call('DELETE', '/subjects/gaps-value/versions/2')
+    assert.deepEqual(await read(await start(), written), { p: { id: 1 } })
+    await admin.call('DELETE', '/subjects/gaps-value')
+    await register('gaps-value', order(bank, card))
+    assert.deepEqual(await read(await start(), written), { p: { Card: { id: 1 } } })
+    const json = new TopicJson(new Catalog(admin), 'gaps', 'value')
+    await assert.rejects(json.encode({ '@schemaId': 99_999 }), /not a schema of this topic/)
+  })
+
   it('starts with the version that programs used before an import', async () => {
     const keyOf = (...more: object[]) =>
       record('K', ID, ...more.map((one) => ({ type: 'int', default: 0, ...one })))

@@ -29,7 +29,7 @@ export interface Registration {
   /** Set only for an import. */
   readonly id: number | undefined
   readonly version: number | undefined
-  readonly keepsForms?: boolean
+  readonly follows?: number | undefined
 }
 
 export type Command =
@@ -147,7 +147,9 @@ function register(state: RegistryState, command: Registration, limits: Limits): 
   if (state.sizeBytes + (stored === undefined ? sizeOf(schema) : 0) > limits.bytesMax) {
     throw notPermitted('The registry is full; delete schemas, or raise schema.registry.max.bytes')
   }
-  const value = { id, isDeleted: false, timeMs: limits.nowMs, keepsForms: command.keepsForms }
+  const follows =
+    command.id === undefined ? state.versions(subject).at(-1)?.version : command.follows
+  const value = { id, isDeleted: false, timeMs: limits.nowMs, follows }
   const guid =
     stored?.guid ??
     (state.idsWithGuid(schema.guid).every(isSame) ? schema.guid : spareGuidOf(schema))
@@ -204,8 +206,8 @@ function remove(state: RegistryState, command: Command & { type: 'delete' }): De
     const message = `Schema IDs ${ids.slice(0, 20).join(', ')} have a reference to ${target}`
     throw new RegistryError(REFERENCE_EXISTS, `${message}; delete them first`)
   }
-  const records = [...versions].map(({ version, id, timeMs, keepsForms }): RegistryRecord => {
-    const value = isPermanent ? null : { id, timeMs, keepsForms, isDeleted: true }
+  const records = [...versions].map(({ version, id, timeMs, follows }): RegistryRecord => {
+    const value = isPermanent ? null : { id, timeMs, follows, isDeleted: true }
     return { key: ['version', subject, version], value }
   })
   for (const id of new Set(isPermanent ? named.map((one) => one.id) : [])) {

@@ -71,7 +71,7 @@ export interface VersionValue {
   readonly isDeleted: boolean
   readonly timeMs: number
   /** As in `VersionBody`. It is missing in the records of earlier releases. */
-  readonly keepsForms?: boolean | undefined
+  readonly follows?: number | undefined
 }
 
 export type RegistryRecord =

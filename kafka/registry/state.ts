@@ -163,8 +163,8 @@ export class RegistryState {
       this.versionCount--
     }
     if (value !== null) {
-      const { id, isDeleted, timeMs, keepsForms } = value
-      const added = { subject, version, id, isDeleted, timeMs, keepsForms }
+      const { id, isDeleted, timeMs, follows } = value
+      const added = { subject, version, id, isDeleted, timeMs, follows }
       versions.splice(at, 0, added)
       this.#users.add(id, added)
       this.sizeBytes += OVERHEAD_BYTES

@@ -56,32 +56,29 @@ export class Catalog {
   }
 
   /**
-   * Returns the versions of a subject since its last incompatible change, oldest first. It starts
-   * no earlier than the last version without `keepsForms`.
+   * Returns the latest version of a subject and those that it follows, since the last incompatible
+   * change, oldest first. A later soft deletion does not take a version out of that chain.
    */
   async history(subject: string): Promise<WriterSchema[]> {
     const live = await this.client.versions(subject)
-    if (live.length === 0) return []
-    // Deleting the oldest versions is tidying up, which must not change what programs read.
-    const oldest = live.reduce((a, b) => Math.min(a, b))
-    const deleted = oldest === 1 ? [] : await this.client.versions(subject, true)
-    const numbers = [...live, ...deleted.filter((one) => one < oldest)].sort((a, b) => b - a)
+    let wanted = live.reduce((a, b) => Math.max(a, b), 0)
+    const all = wanted === live.length ? live : await this.client.versions(subject, true)
+    const numbers = all.filter((one) => one <= wanted).sort((a, b) => b - a)
     const fetched: FetchedVersions = new Map()
     const history: WriterSchema[] = []
-    while (numbers.length > 0) {
-      const next = numbers.splice(0, REQUESTS_MAX).map((one) => this.client.version(subject, one))
-      for (const body of (await Promise.all(next)).filter((one) => one !== undefined)) {
+    while (wanted > 0 && numbers.length > 0) {
+      const batch = numbers.splice(0, history.length === 0 ? 1 : REQUESTS_MAX)
+      for (const body of await Promise.all(batch.map((one) => this.client.version(subject, one)))) {
+        if (body === undefined || body.version > wanted) continue
         const later = history[0]
         const version = await this.writer(body, fetched).catch((error: unknown) => {
           if (later && error instanceof InvalidSchemaError) return undefined
           throw error
         })
         if (!version || (later && !areCompatible(later.schema, version.schema))) return history
-        history.unshift({
-          ...version,
-          isUnstable: body.keepsForms === undefined && live.length > 1,
-        })
-        if (body.keepsForms !== true) return history
+        const isUnstable = body.follows === undefined && live.length > 1
+        history.unshift({ ...version, isUnstable, isDeleted: !live.includes(body.version) })
+        wanted = body.follows ?? 0
       }
     }
     return history

@@ -48,8 +48,7 @@ export async function codecOf(
     : await versionsOf(catalog, subject, options)
   const found = all[0]!.schema.format
   if (found !== format) throw new UserError(`${subject} has a ${found} schema`)
-  const message =
-    format === 'PROTOBUF' ? messageIn(all as WriterSchema[], subject, options) : undefined
+  const message = format === 'PROTOBUF' ? messageIn(all as WriterSchema[], options) : undefined
   const having = all.filter(({ schema }) => schema.types.includes(message!))
   const versions = (having.length > 0 ? having : all) as WriterSchema[]
   const isPinned = body !== undefined || options.version !== undefined
@@ -127,12 +126,9 @@ function subjectIn(options: ProtobufOptions, part: Part, schema: ParsedSchema | 
   )
 }
 
-/** A subject that is named after a message is for that message. */
-function messageIn(versions: readonly WriterSchema[], subject: string, options: ProtobufOptions) {
-  const { message } = options
+function messageIn(versions: readonly WriterSchema[], { message }: ProtobufOptions) {
   if (message !== undefined) return fullNameIn(versions, message) ?? message
-  const types = versions.flatMap(({ schema }) => schema.types)
-  return types.find((one) => `-${subject}`.endsWith(`-${one}`)) ?? types[0]
+  return versions.flatMap(({ schema }) => schema.types)[0]
 }
 
 async function idOf(

@@ -266,8 +266,13 @@ class Json implements ParsedSchema {
     const text = UTF8.decode(payload)
     if (style !== 'native') return parseJson(text)
     const isEarlier = this.#earlier.includes(writer.#schema) && writer.#schema.isUsable
-    const schema = isEarlier ? writer.#schema : this.#schema
-    schema.check(JSON.parse(text))
+    const document: unknown = JSON.parse(text)
+    // The version at which the history starts has accepted the documents of those before it.
+    const [first] = this.#earlier
+    const fitsFirst = () => first?.isUsable && first.accepts(first.root as JsonObject, document)
+    const isOther = writer.#schema !== this.#schema && !isEarlier
+    const schema = isEarlier ? writer.#schema : isOther && fitsFirst() ? first! : this.#schema
+    schema.check(document)
     return parseNative(text, (document) => schema.withNumbers(document))
   }
 }

@@ -137,6 +137,15 @@ describe('libraries/schemas/history', () => {
     assert.throws(() => programOf(all).write(0.5), { name: 'InvalidValueError' })
   })
 
+  it('still reads the JSON documents from before its history', () => {
+    const all = versionsOf('JSON', { title: 'a' }, { title: 'b' }, { required: ['b'] })
+    const payload = Buffer.from('{}')
+    assert.deepEqual(
+      merged(all.slice(1)).reader.decode(payload, all[0]!.schema, { style: 'native' }),
+      {},
+    )
+  })
+
   it('does not guess the unit of a count', () => {
     const types = ['millis', 'micros'].map((unit) => ({
       type: 'long',

@@ -15,6 +15,8 @@ export interface WriterSchema {
   readonly schema: ParsedSchema
   /** The subject has several versions, and its registry does not say which one programs use. */
   readonly isUnstable?: boolean
+  /** A soft-deleted version still writes keys, whose bytes must not change, but no values. */
+  readonly isDeleted?: boolean | undefined
 }
 
 const ROLES = { reader: 'one', writer: 'the other', isReaderNew: true, isLenient: true }
@@ -55,6 +57,7 @@ export function serialize(
   let failure: unknown
   for (let tried = 0; tried <= last; tried++) {
     const at = part === 'key' ? tried : last - tried
+    if (part === 'value' && at < last && versions[at]!.isDeleted) continue
     try {
       const output = new ByteWriter()
       output.raw(idFrame(versions[at]!.id))
@@ -79,10 +82,11 @@ export function merged(versions: readonly WriterSchema[]) {
   const reader = schemas.reduce((earlier, one, at) =>
     one.inFormOf(earlier, at === schemas.length - 1 ? differences : undefined),
   )
-  const writers = versions.map(({ id, schema: declared }, at): WriterSchema => {
+  const writers = versions.map(({ id, isDeleted, schema: declared }, at): WriterSchema => {
     let schema = at === versions.length - 1 ? reader : undefined
     return {
       id,
+      isDeleted,
       get schema() {
         schema ??= declared.inFormOf(reader)
         return schema

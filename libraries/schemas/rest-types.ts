@@ -29,11 +29,11 @@ export interface VersionBody extends SchemaBody {
   readonly ts?: number | undefined
   readonly deleted?: boolean | undefined
   /**
-   * Whether codecs keep the forms of the version before this one. It is false if an earlier release
-   * or another registry has registered it, because programs have then taken it as the latest. Other
-   * registries do not report it.
+   * The latest version at the time when this one was registered, whose forms codecs keep. It is
+   * 0 if there was none, or if an earlier release or another registry has registered this one,
+   * because programs have then taken it as the latest. Other registries do not report it.
    */
-  readonly keepsForms?: boolean | undefined
+  readonly follows?: number | undefined
 }
 
 export const hasRules = (ruleSet: unknown): boolean =>

@@ -224,7 +224,9 @@ describe('libraries/schemas/spellings: encoding never rounds', () => {
   })
 
   it('reads a large JSON number as it was written', () => {
-    const { readBack } = codecOf('JSON', { properties: { x: { items: { type: 'number' } } } })
+    const { readBack } = codecOf('JSON', {
+      patternProperties: { '^x': { prefixItems: [{ type: 'number' }] } },
+    })
     const value = { x: [2 ** 60], y: 1e20, z: 1700000000123000000n }
     assert.deepEqual(readBack(value), value)
   })

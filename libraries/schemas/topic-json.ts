@@ -255,13 +255,15 @@ export class TopicJson {
     return this.#histories.get(subject)!
   }
 
-  /** Returns undefined unless the schema belongs to this topic. The JSON may come from another. */
-  async #versionWith(id: number): Promise<WriterSchema | undefined> {
+  /** The JSON may come from another topic or cluster, where the ID means something else. */
+  async #versionWith(id: number): Promise<WriterSchema> {
     const { schema, places, hasRecordSubject } =
       this.#lookups.get(id) ?? (await this.#lookUp(id, true))
-    return schema && (hasRecordSubject || places[0]?.subject === this.#subject)
-      ? { id, schema }
-      : undefined
+    if (schema && (hasRecordSubject || places[0]?.subject === this.#subject)) return { id, schema }
+    const advice = 'register that schema for this topic and give its ID, or remove the property'
+    throw new InvalidValueError(
+      `has "@schemaId": ${id}, which is not a schema of this topic; ${advice}`,
+    )
   }
 
   /**
@@ -283,7 +285,7 @@ export class TopicJson {
       return source && this.#write(own, source.types[0], data)
     }
     const declared = fullNameIn(own, type)
-    if (declared !== undefined) return this.#write(own, declared, isJson && !id ? json : data)
+    if (declared !== undefined) return this.#write(own, declared, isJson ? json : data)
     let denial: unknown
     // The `@type` of a document may happen to be the name of any subject.
     for (const subject of this.#recordSubjects(type).slice(

@@ -152,7 +152,7 @@ class Planner {
   }
 
   async #planVersion(given: VersionBody, deletions: Step[]): Promise<void> {
-    const { subject, version, id, schema, schemaType, references, metadata, keepsForms } = given
+    const { subject, version, id, schema, schemaType, references, metadata, follows } = given
     const target = this.#target
     subjectIn(subject)
     const wanted = submissionIn(given)
@@ -184,7 +184,7 @@ class Planner {
         what,
         method: 'POST',
         path,
-        body: { id, version, schema, schemaType, references, metadata, keepsForms },
+        body: { id, version, schema, schemaType, references, metadata, follows },
       })
     }
     if (!isLive(given) && (isAdded || wasLive))

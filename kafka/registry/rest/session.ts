@@ -124,8 +124,8 @@ export function schemaBody(schema: Schema): SchemaBody & { readonly guid: string
 
 export function versionBody(schema: Schema, found: Version): VersionBody {
   const { subject, version, id, timeMs, isDeleted } = found
-  const keepsForms = found.keepsForms === true
-  return { subject, version, id, ...schemaBody(schema), ts: timeMs, deleted: isDeleted, keepsForms }
+  const follows = found.follows ?? 0
+  return { subject, version, id, ...schemaBody(schema), ts: timeMs, deleted: isDeleted, follows }
 }
 
 /** Applies the parameter `format`. A form that the schema's type lacks is ignored. */

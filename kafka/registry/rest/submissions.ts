@@ -165,7 +165,8 @@ export async function register(session: Session, input: Input): Promise<VersionB
   const { id, version } = submission
   // IDs belong to the whole cluster.
   if (id !== undefined) authorize(session, 'alterConfigs', GLOBAL)
-  const keepsForms = id === undefined || (input.body as VersionBody).keepsForms === true
+  const given = (input.body as VersionBody).follows
+  const follows = Number.isSafeInteger(given) ? given : undefined
   const untilMs = registry.clock.monotonicMs() + CONFLICTS_MS
   do {
     const state = await registry.current()
@@ -182,7 +183,7 @@ export async function register(session: Session, input: Input): Promise<VersionB
     const basis = basisOf(state, subject, schema)
     if (id === undefined) await expectCompatible(session, state, subject, { schema, source })
     const command = { type: 'register', subject, schema, isNormalized, basis, id, version } as const
-    const [added] = (await change(session, 'RegisterSchema', { ...command, keepsForms })).versions
+    const [added] = (await change(session, 'RegisterSchema', { ...command, follows })).versions
     if (added === undefined) continue
     return versionBody(registry.state.schema(added.id) ?? { ...schema, guid: added.guid! }, added)
   } while (registry.clock.monotonicMs() < untilMs)

@@ -79,14 +79,25 @@ export class JsonSchema {
       return isDouble && String(Number(document)) === String(document) ? Number(document) : document
     }
     if (Array.isArray(document)) {
-      const items = under((node) => node['items'])
-      return document.map((one) => this.withNumbers(one, items))
+      return document.map((one, at) => {
+        const items = under(({ items, prefixItems, additionalItems }) => {
+          const [first, rest] = Array.isArray(items)
+            ? [items, additionalItems]
+            : [prefixItems, items]
+          return (first as unknown[] | undefined)?.[at] ?? rest
+        })
+        return this.withNumbers(one, items)
+      })
     }
     const entries = Object.entries(document).map(([name, one]) => {
-      const named = under(
-        (node) =>
-          own((node['properties'] ?? {}) as JsonObject, name) ?? node['additionalProperties'],
-      )
+      const named = under(({ properties = {}, patternProperties = {}, additionalProperties }) => {
+        const patterns = Object.entries(patternProperties as JsonObject)
+        const matching = patterns.flatMap(([pattern, node]) =>
+          new RegExp(pattern, 'u').test(name) ? [node] : [],
+        )
+        const nodes = [own(properties as JsonObject, name) ?? [], matching].flat()
+        return nodes.length > 0 ? nodes : additionalProperties
+      })
       return [name, this.withNumbers(one, named)]
     })
     return Object.fromEntries(entries)
