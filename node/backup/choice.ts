@@ -28,6 +28,8 @@ interface History extends Chosen {
   base: Chosen
   /** The IDs of the topics in the oldest backup that has been read. */
   topicIds: ReadonlySet<string>
+  /** The time of that backup. */
+  oldestMs: number
 }
 
 const notFound = (message: string) => new Unavailable(RESOURCE_NOT_FOUND, message)
@@ -57,10 +59,11 @@ export async function chooseBackup(
   // Only a cluster that has never had a topic has nothing but empty backups.
   const filled = all.filter(({ topicCount, error }) => topicCount > 0 || error)
   const histories = await historiesOf(deps, filled.length > 0 ? filled : all.slice(0, 1), topics)
-  const [own, ...others] = histories.filter((one) => !isNeighbour(deps, one.backup, all))
-  const isOwnTopic = topics.length > 0 && own !== undefined && deps.tier.isOwn(own.backup)
   if (histories.length === 1) return histories[0]!
-  if (isOwnTopic && others.length === 0 && histories.length < CHOICES_MAX) return own
+  const own = histories.find(({ backup }) => deps.tier.isOwn(backup))
+  if (own !== undefined && topics.length > 0 && histories.length < CHOICES_MAX) {
+    if (histories.every((one) => one === own || isNeighbour(deps, one.backup, own))) return own
+  }
   const what = `${topics.length === 1 ? 'the topic' : 'all of the topics'} ${topics.join(', ')}`
   if (histories.length === 0) throw notFound(`No backup in ${bucket.name} has ${what}`)
   const subject =
@@ -75,10 +78,9 @@ export async function chooseBackup(
   )
 }
 
-/** A cluster with another ID that took backups while this one did is not its predecessor. */
-function isNeighbour({ tier }: BackupDeps, backup: Summary, all: readonly Summary[]): boolean {
-  const oldestMs = all.findLast((one) => tier.isOwn(one))?.createdMs ?? Number.POSITIVE_INFINITY
-  return (backup.originId ?? backup.clusterId) !== tier.clusterId && backup.createdMs > oldestMs
+/** The topic of another cluster that outlived the first backup of this one's is not its origin. */
+function isNeighbour({ tier }: BackupDeps, backup: Summary, own: History): boolean {
+  return (backup.originId ?? backup.clusterId) !== tier.clusterId && backup.createdMs > own.oldestMs
 }
 
 function catalogOf({ tier }: BackupDeps, backup: Summary): Promise<Catalog> {
@@ -111,13 +113,14 @@ async function historiesOf(
       if (topics.some((name) => topicIn(catalog, name) === undefined)) continue
       const topicIds = new Set(catalog.topics.map(({ id }) => id))
       const chosen = { backup, catalog }
+      const oldest = { topicIds, oldestMs: backup.createdMs }
       // Only its own restore continues a topic; that of another cluster may have been a drill.
       const continued = histories.find(
         (one) => deps.tier.isOwn(one.backup) && isRestoredFrom(one.base, backup, topics),
       )
       const history = continued ?? histories.find((one) => isPredecessor(deps, chosen, one, topics))
-      if (history === undefined) histories.push({ ...chosen, base: chosen, topicIds })
-      else Object.assign(history, { topicIds }, continued && { base: chosen })
+      if (history === undefined) histories.push({ ...chosen, base: chosen, ...oldest })
+      else Object.assign(history, oldest, continued && { base: chosen })
     }
   }
   return histories

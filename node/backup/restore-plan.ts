@@ -13,7 +13,6 @@ import {
   isRestoring,
   restoredReplicas,
 } from '../../kafka/metadata/tier/restores.ts'
-import { isNewCluster } from '../../kafka/metadata/tier/store-claim.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import type { BackupDeps } from './calls.ts'
 import {
@@ -177,8 +176,7 @@ function checkTopic(deps: BackupDeps, backup: Summary, topic: SavedTopic, replic
     warnings.push(`Topic ${name} had ${topic.replicationFactor} replicas, and gets ${replicas}`)
   }
   const { log } = topicLogConfig(new Map(Object.entries(configs)), view.settings)
-  const mayRollBack =
-    (image.features.get(RECORDS_FEATURE) ?? 0) < STORE_LEVEL && !isNewCluster(image)
+  const mayRollBack = (image.features.get(RECORDS_FEATURE) ?? 0) < STORE_LEVEL
   const hasExpired = partitions.some(
     ({ copy }) => copy.sizeBytes > 0 && clock.nowMs() - copy.oldestTimestampMs > log.retentionMs,
   )

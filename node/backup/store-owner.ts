@@ -9,7 +9,6 @@ import {
   claimOf,
   claimRecord,
   hasStamp,
-  isNewCluster,
   namespaceOf,
   namespaceRecord,
   rivalOf,
@@ -291,8 +290,11 @@ export class StoreOwner {
     const { bucket, namespace } = this.#deps.tier
     const writers = writersOf(this.#image)
     let hasData = found.some((one) => !hasStamp(writers, one))
-    // A new directory prevents a rollback, so an upgraded cluster moves only for another claim.
-    if (hasOlderBrokers(this.#image) || !(hasData || isNewCluster(this.#image))) return false
+    // A cluster that has restored a topic before its first claim was upgraded. It moves only for
+    // another cluster's claim, because a new directory prevents a rollback.
+    const image = this.#image
+    const hasRestored = [...image.topics.values()].some(({ partitions }) => partitions[0]?.restore)
+    if (hasOlderBrokers(image) || (hasRestored && !hasData && !claimOf(image))) return false
     for (const backup of await listBackups(bucket, namespace)) {
       hasData ||= backup.topicCount > 0 || backup.error !== undefined
       const catalog = await readCatalog(bucket, nameOf(backup)).catch((error: unknown) => {

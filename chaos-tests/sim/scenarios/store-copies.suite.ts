@@ -94,6 +94,9 @@ describe('chaos-tests/sim/scenarios/store-copies', () => {
       }
       await one.wait(one.admin.restoreBackup({ topics: ['plain'], as: 'restored' }))
       assert.deepEqual(await one.values('restored'), ['own'])
+      // The first cluster has taken no backup since, so it may be the neighbour's predecessor.
+      const restore = neighbour.admin.restoreBackup({ topics: ['plain'], as: 'restored' })
+      await assert.rejects(neighbour.wait(restore), /Pass the ID/)
     }))
 
   it('dismisses all uploads of a clone with one claim', () =>

@@ -1,12 +1,10 @@
 /** The bootstrap records of a new cluster: its ID, its features and the settings they require. */
 import type { Random } from '../../../base/random.ts'
 import type { Founding } from '../../../raft/election.ts'
-import { storeConfigOf } from '../../config/object-store.ts'
 import { newUuid } from '../identity/meta-properties.ts'
 import { FIRST_FEATURES } from '../image/features.ts'
 import { overridesOf, parseConfigKey, RESOURCE } from '../image/image.ts'
 import { type MetadataRecord, noOpRecord } from '../image/records.ts'
-import { NEW_CLUSTER_RECORD } from '../tier/store-claim.ts'
 import type { View } from './decision.ts'
 
 /** `clusterId` comes from this node's settings or directories. If undefined, one is generated. */
@@ -19,7 +17,6 @@ export function bootstrapRecords(
   const records: MetadataRecord[] = []
   if (image.clusterId === undefined) {
     records.push(noOpRecord({ clusterId: clusterId ?? newUuid(random) }))
-    if (storeConfigOf(view.settings) !== undefined) records.push(NEW_CLUSTER_RECORD)
   }
   if (image.features.size === 0) {
     for (const [name, featureLevel] of FIRST_FEATURES) {

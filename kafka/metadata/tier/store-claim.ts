@@ -84,12 +84,6 @@ function record(resourceName: string, name: string, value: string | null): Metad
 export const claimRecord = (claim: StoreClaim): MetadataRecord =>
   record('claim', 'state', JSON.stringify(claim))
 
-/** Marks a cluster that was created with a store, and that release 0.2.0 has therefore not run. */
-export const NEW_CLUSTER_RECORD = record('claim', 'isNew', 'true')
-
-export const isNewCluster = (image: MetadataImage): boolean =>
-  overridesOf(image, RESOURCE_TYPE, 'claim').has('isNew')
-
 export const namespaceRecord = (namespace: string): MetadataRecord =>
   record('claim', 'namespace', namespace)
 
