@@ -116,8 +116,7 @@ function reminders(
           const { state, timer, timestampMs } = context
           const value = mix(state.get(), timestampMs)
           put(context, value)
-          // A timer that a record from 1970 has set repeats often enough to be skipped.
-          if (value % 3 === 0 || timestampMs < 60) timer.at(timestampMs + 1 + (n % 5))
+          if (value % 3 === 0) timer.at(timestampMs + 1 + (n % 5))
         }),
     },
     (value, context) =>

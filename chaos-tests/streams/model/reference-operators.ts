@@ -35,17 +35,17 @@ const COUNT: Fold = {
   merge: (a, b) => Number(a) + Number(b),
 }
 
-/** Moves a timer that a record has set far in the past to the present, after ten firings. */
+/** Moves a timer that a record has set far in the past to the present, after 1,000 firings. */
 function skipRepeats(
   timer: { dueMs?: number | undefined },
   firedMs: number,
   nowMs: number,
   firedCount: number,
 ): void {
-  if (timer.dueMs === undefined || timer.dueMs > nowMs || firedCount < 10) return
+  if (timer.dueMs === undefined || timer.dueMs > nowMs || firedCount < 1000) return
   const periodMs = timer.dueMs - firedMs
   const missedCount = Math.floor((nowMs - timer.dueMs) / periodMs) + 1
-  if (firedCount + missedCount > 1000) timer.dueMs += missedCount * periodMs
+  timer.dueMs += missedCount * periodMs
 }
 
 export class Stream extends Vertex {
@@ -351,7 +351,8 @@ export class Table extends Vertex {
     let nowMs = -1
     this.take((key, values, timestampMs) => {
       // An old timestamp does not shorten the life of a row.
-      const dueMs = Math.max(timestampMs + ttlMs, due.get(idOf(key)) ?? -1)
+      const beforeMs = this.flow.inherited((due.get(idOf(key)) ?? 0) - ttlMs)
+      const dueMs = Math.max(timestampMs, beforeMs) + ttlMs
       const after = dueMs > nowMs ? (values as unknown[])[1] : undefined
       this.flow.set(due, idOf(key), after === undefined ? after : dueMs)
       kept.#follow(key, after, timestampMs)

@@ -111,12 +111,10 @@ describe('JSON keys', () => {
     await assert.rejects(lookUp(murmur2Of, crc32Of), /not co-partitioned/)
   })
 
-  it('stop the application if two orders are common', async () => {
+  it('are reported if a topic has two orders', async () => {
     const d = driver(counting)
-    const write = async () => {
-      for (let id = 0; id < 60; id++) await d.send(rows, id % 3 ? { id, a: 1 } : { a: 1, id }, 1)
-    }
-    await assert.rejects(write(), /another order/)
+    for (let id = 0; id < 60; id++) await d.send(rows, id % 3 ? { id, a: 1 } : { a: 1, id }, 1)
+    assert.equal(d.logFields[0]!.event, 'streams.key_misplaced')
   })
 
   it('keep separate states in a handler if they are integers that decoding rounds', async () => {

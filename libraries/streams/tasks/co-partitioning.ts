@@ -21,10 +21,9 @@ const RECORDS_PER_SAMPLE = 101
 const HOMES_MAX = 5000
 const HOME_KEY_BYTES_MAX = 256
 const ORDERS_MAX = 100
-/** The application stops if this fraction of the recent keys are strays, and more than one. */
+/** The application stops if this fraction of the recent keys are strays, and this many. */
 const STRAY_FRACTION = 1 / 4
-/** Within one topic, the first keys can be the wrong ones, so it takes more. */
-const MIXED_KEYS_MIN = 12
+const STRAYS_MIN = 12
 const RECENT_KEYS = 1000
 const KEY_CHARACTERS_MAX = 200
 
@@ -41,11 +40,6 @@ class Strays {
   #checkedCount = 0
   #strayCount = 0
   readonly #strays = new Set<string>()
-  readonly #leastCount: number
-
-  constructor(leastCount = 2) {
-    this.#leastCount = leastCount
-  }
 
   /** Returns true if the key is a stray, and strays are common. */
   add(key: Buffer, isStray: boolean): boolean {
@@ -53,7 +47,7 @@ class Strays {
     if (!isStray) return false
     if (!this.#strays.has(textOf(key))) this.#strayCount++
     this.#strays.add(textOf(key))
-    return this.#strayCount >= Math.max(this.#leastCount, STRAY_FRACTION * this.#checkedCount)
+    return this.#strayCount >= Math.max(STRAYS_MIN, STRAY_FRACTION * this.#checkedCount)
   }
 
   #forget(): void {
@@ -98,7 +92,6 @@ class TopicKeys {
   /** The orders of the properties in its records, and in those and the stored keys together. */
   readonly recordOrders = new Orders()
   readonly allOrders = new Orders()
-  readonly mixing = new Strays(MIXED_KEYS_MIN)
   readonly ordering = new Strays()
   readonly placement = new Strays()
   recordCount = 0
@@ -205,7 +198,8 @@ export class CoPartitioning {
     this.#judge(found, keys.ordering, problemWith(other?.name))
     keys.recordOrders.add(objects)
     const isRare = other === undefined && keys.recordOrders.isOutnumbered(objects, 1)
-    this.#judge(found, keys.mixing, problemWith(isRare ? topic : undefined))
+    // The keys of one topic can have two orders without any key having both.
+    if (isRare) this.#report(found, problemWith(topic)!)
   }
 
   /** A key that meets repartitioned ones must be where the application itself would put it. */

@@ -139,7 +139,7 @@ export class Input {
     const { timeMs = -1, reachedMs = -1 } = position
     this.arrivedMs = deps.wallClock.nowMs()
     const clockMs = reachedMs !== -1 || plan.isSorted ? reachedMs : timeMs
-    const options = { graceMs: plan.graceMs, waitMs: this.#jumpWaitMs }
+    const options = { jumpMs: plan.jumpMs, waitMs: this.#jumpWaitMs }
     this.#clock = new PartitionClock(clockMs, deps.clock.nowMs(), this.arrivedMs, options)
     if (!plan.isSorted || (!this.isOwn && reachedMs !== -1)) this.#feed = new Feed(timeMs)
   }
@@ -271,7 +271,7 @@ export class Input {
       if (one.timeMs < clockMs) continue
       const timeMs = this.#mayBeOutlier(one.timeMs)
         ? this.#settle(
-            judge(clockMs, one.timeMs, (index) => tail[at + 1 + index]),
+            judge(clockMs, one.timeMs, this.plan.jumpMs, (index) => tail[at + 1 + index]),
             one.arrivedMs,
           )
         : one.timeMs
@@ -434,7 +434,7 @@ export class Input {
     if (this.plan.mayLoop) this.#checkLoop(reader)
     this.#feed ??= new Feed(-1)
     const clockMs = Math.max(0, this.#clock.reachedMs)
-    const isJump = this.#validMs > clockMs + JUMP_MS && this.#mayBeOutlier(this.#validMs)
+    const isJump = this.#validMs > clockMs + this.plan.jumpMs && this.#mayBeOutlier(this.#validMs)
     const timeMs = isJump ? this.#judge(clockMs, isEndKnown) : this.#validMs
     if (timeMs === undefined) {
       this.#state = 'undecided'
@@ -466,7 +466,7 @@ export class Input {
   #judge(clockMs: ProgressMs, isEndKnown: boolean): number | undefined {
     const witnesses = this.#witnesses
     while ((witnesses[0]?.offset ?? Infinity) <= this.record.offset) witnesses.shift()
-    const judgement = judge(clockMs, this.#validMs, (at) => {
+    const judgement = judge(clockMs, this.#validMs, this.plan.jumpMs, (at) => {
       const reader = at < witnesses.length ? undefined : this.#queue.peek()
       if (reader !== undefined) witnesses.push(this.#witnessOf(reader))
       return witnesses[at]

@@ -55,7 +55,7 @@ export class KeyRules {
       const misplaced = [...other.#keys].filter(
         ([key, at]) => partitionOf(bytesOf(key), count) !== at,
       )
-      return misplaced.length > Math.max(1, other.#keys.size / 4)
+      return misplaced.length > KEYS / 4
     })
   }
 }

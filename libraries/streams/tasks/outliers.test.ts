@@ -140,6 +140,35 @@ describe('a record that is ahead of its partition', () => {
     )
   })
 
+  it('keeps its place if the records that follow are within the grace period', async () => {
+    const rows = [0, 20, 5, 6].map((minutes): Row => ['a', NOW_MS + minutes * MINUTE])
+    const windows = tumbling('1m', { grace: '19m' })
+    const d = await backlog(
+      (t) =>
+        t
+          .stream(events)
+          .window(windows)
+          .count('n')
+          .final()
+          .to(out, () => 'n'),
+      rows,
+    )
+    assert.equal(sumOf(d), 1)
+    assert.deepEqual(d.log, [])
+  })
+
+  it('does not keep a row of expire alive after a later update', async () => {
+    const rows = [
+      ...every(5, SECOND).toSpliced(2, 0, ['a', NOW_MS + 9 * DAY]),
+      ['b', NOW_MS + DAY] as const,
+    ]
+    const d = await backlog(
+      (t) => t.table('rows', events).expire('live', '1h').updates().to(out),
+      rows,
+    )
+    assert.equal(d.read(out).findLast(({ key }) => key === 'a')!.value, null)
+  })
+
   it('fails for maxAhead on any day, if its time is in a field', async () => {
     const options = { time: (value: unknown) => value as number, deadLetter: dead.name }
     const rows = every(10, SECOND).map(([key, ms], at): Row => [key, ms, at === 5 ? ms + DAY : ms])
@@ -206,7 +235,7 @@ describe('a record that is far behind its partition', () => {
       const d = await backlog(ticking, every(11, MINUTE).toSpliced(at, 0, ['old', oldMs]))
       const ticks = d.read(out)
       assert.equal(ticks.filter(({ key }) => key === 'a').length, 10)
-      assert.equal(ticks.filter(({ value }) => value < NOW_MS).length, 10)
+      assert.equal(ticks.filter(({ value }) => value < NOW_MS).length, 1000)
       assert.equal(ticks.findLast(({ key }) => key === 'old')!.value, NOW_MS + 10 * MINUTE)
       assert.equal(logged(d, 'streams.timer_skipped').length, 1)
       assert.equal(logged(d, 'streams.time_outlier')[0]!['offset'], at)

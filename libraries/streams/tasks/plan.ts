@@ -10,6 +10,7 @@ import { type Node, type Part, type Source, topicsOf } from '../graph/graph.ts'
 import { isUnordered, type Stage, stagesOf } from '../graph/stages.ts'
 import { isExact } from '../stores/foreign-records.ts'
 import { hasPlainKeys } from '../stores/store.ts'
+import { JUMP_MS } from '../time/partition-clock.ts'
 import { type EventMs, PHASES_MAX, type ProgressMs } from '../time/stamp.ts'
 
 /** Returns the event time that an operator has reached at a position of the clock. */
@@ -49,8 +50,8 @@ export interface InputPlan {
   readonly isFollowed: boolean
   /** Whether some operator depends on its clock, so that a jump in time has to be judged. */
   readonly hasOutliers: boolean
-  /** The disorder that all the windows which it reaches first accept. */
-  readonly graceMs: number
+  /** A step in time up to this size is no jump, because the first windows all accept it. */
+  readonly jumpMs: number
   readonly eventMsAt: TimeMapping
   /** The lowest `maxAhead` among the nodes, and that of a handler which does not set one. */
   readonly maxAheadMs: number
@@ -242,7 +243,7 @@ function inputPlanner(
       isSorted,
       mayLoop,
       hasOutliers: hasOrder && (isFollowed || mayLoop || nodes.some(flow.needsOrder)),
-      graceMs: graceMsOf(flow, nodes),
+      jumpMs: Math.max(JUMP_MS, graceMsOf(flow, nodes)),
       isTimed,
       isFollowed,
       eventMsAt: timeOf(first),

@@ -39,7 +39,7 @@ export class Warnings {
     const outcome =
       kind === 'outlier'
         ? '; it is processed with that time, but does not move the clock'
-        : ', and the clock has followed it, but later records have returned to the earlier time ' +
+        : ', and the clock has followed it, but a later record has returned to the earlier time ' +
           'and can be late; check the clocks of the producers'
     const event = kind === 'outlier' ? 'streams.time_outlier' : 'streams.clock_misled'
     this.warn(what + outcome, { event, topic, partition, offset, timestampMs, clockMs })

@@ -1,9 +1,9 @@
 /**
  * Decides which timestamps move the clock of an input partition (decision 34).
  *
- * A jump is a timestamp that is more than `JUMP_MS` ahead of the clock. The records that follow are
- * its witnesses: they stay with a real gap, and return from an outlier. An outlier is processed
- * like any record, but does not move the clock.
+ * A jump is a timestamp that is ahead of the clock by more than the program's grace and `JUMP_MS`.
+ * The records that follow are its witnesses: they stay with a real gap, and return from an outlier.
+ * An outlier is processed like any record, but does not move the clock.
  *
  * The verdict depends on the wall clock only if the partition ends before its witnesses decide.
  */
@@ -43,9 +43,10 @@ export interface Judgement {
 export function judge(
   clockMs: ProgressMs,
   timeMs: EventMs,
+  jumpMs: number,
   witnessAt: (index: number) => Witness | undefined,
 ): Judgement {
-  if (timeMs <= clockMs + JUMP_MS) return { timeMs, isFinal: true }
+  if (timeMs <= clockMs + jumpMs) return { timeMs, isFinal: true }
   // Without a clock, a witness that returns may itself be the outlier.
   const margin = clockMs > 0 ? 0 : 2
   let [confirming, returning, sizeBytes] = [0, 0, 0]
@@ -55,15 +56,15 @@ export function judge(
     if (witness === undefined) return { timeMs, isFinal: false }
     sizeBytes += witness.sizeBytes
     // Mutation test: streams-past-witness
-    if (witness.timeMs < Math.max(0, clockMs - JUMP_MS)) continue
+    if (witness.timeMs < Math.max(0, clockMs - jumpMs)) continue
     if (witness.timeMs < lowest.timeMs) lowest = { at, timeMs: witness.timeMs }
-    if (witness.timeMs < timeMs - JUMP_MS) returning++
+    if (witness.timeMs < timeMs - jumpMs) returning++
     else if (++confirming === CONFIRMATIONS) break
     // Mutation test: streams-follow-outlier
     if (returning < Math.max(RETURNS, confirming + margin)) continue
     // Witnesses that have made most of the jump show a real gap, as far as they have come.
     if (lowest.timeMs - clockMs <= timeMs - lowest.timeMs) return { timeMs: clockMs, isFinal: true }
-    return judge(clockMs, lowest.timeMs, (index) => witnessAt(lowest.at + 1 + index))
+    return judge(clockMs, lowest.timeMs, jumpMs, (index) => witnessAt(lowest.at + 1 + index))
   }
   return { timeMs, isFinal: true }
 }
@@ -78,8 +79,7 @@ export interface TimeFinding {
 }
 
 export interface ClockOptions {
-  /** Disorder up to this much is expected by the program, and is not reported. */
-  readonly graceMs: number
+  readonly jumpMs: number
   /** How long a jump at the end of the partition waits for witnesses. */
   readonly waitMs: number
 }
@@ -96,9 +96,8 @@ export class PartitionClock {
   /** The outliers since the clock last moved, and the time of the last one. */
   #outlierCount = 0
   #outlierMs: EventMs = -1
-  /** The last jump that moved the clock, and how many records have returned from it. */
+  /** The last jump that moved the clock, until a record returns from it. */
   #jump: TimeFinding | undefined
-  #returnCount = 0
 
   /** `startMs` is the time that the partition is taken to have at `nowMs`, if it has no clock. */
   constructor(reachedMs: ProgressMs, startMs: number, nowMs: WallMs, options: ClockOptions) {
@@ -116,7 +115,7 @@ export class PartitionClock {
   settle(timeMs: EventMs, arrivedMs: WallMs, nowMs: WallMs, isFuture: boolean): Verdict {
     // Time that has kept pace with the wall clock has not jumped, so sparse traffic does not wait.
     const aheadMs = timeMs - (arrivedMs - this.#lagMs)
-    if ((this.#reachedMs > 0 ? aheadMs : Math.abs(aheadMs)) <= JUMP_MS) return 'real'
+    if ((this.#reachedMs > 0 ? aheadMs : Math.abs(aheadMs)) <= this.#options.jumpMs) return 'real'
     if (nowMs - arrivedMs < this.#options.waitMs) return 'undecided'
     return isFuture && this.#outlierCount < CONFIRMATIONS ? 'outlier' : 'real'
   }
@@ -151,25 +150,24 @@ export class PartitionClock {
       this.#outlierCount++
       this.#outlierMs = timeMs
     }
-    const usualMs = Math.max(JUMP_MS, this.#options.graceMs)
-    if (Math.abs(timeMs - clockMs) <= usualMs) return undefined
+    const { jumpMs } = this.#options
+    if (Math.abs(timeMs - clockMs) <= jumpMs) return undefined
     const finding = { kind: 'outlier', offset, timestampMs: timeMs, clockMs } as const
     if (timeMs > placeMs) return finding
-    if (timeMs < placeMs) return this.#onBehind(finding, usualMs)
+    if (timeMs < placeMs) return this.#onBehind(finding, jumpMs)
     this.#jump = { ...finding, kind: 'followed' }
-    this.#returnCount = 0
     if (movedAt === -1 || timeMs - clockMs <= gapMsMax) return undefined
     return { kind: 'outlier', offset: movedAt, timestampMs: Number(clockMs), clockMs: placeMs }
   }
 
-  #onBehind(finding: TimeFinding, usualMs: number): TimeFinding | undefined {
+  #onBehind(finding: TimeFinding, jumpMs: number): TimeFinding | undefined {
     const { timestampMs, clockMs } = finding
     const jump = this.#jump
     const hasReturned =
       jump !== undefined &&
-      timestampMs >= jump.clockMs - JUMP_MS &&
-      timestampMs < jump.timestampMs - usualMs
-    if (!hasReturned || ++this.#returnCount < RETURNS) {
+      timestampMs >= jump.clockMs - jumpMs &&
+      timestampMs < jump.timestampMs - jumpMs
+    if (!hasReturned) {
       return clockMs - timestampMs > FAR_BEHIND_MS ? finding : undefined
     }
     this.#jump = undefined

@@ -53,8 +53,7 @@ interface Arrival {
   readonly timestampMs: number
 }
 
-/** A timer that is behind fires this often before it can skip, and at most this often otherwise. */
-const REPEATS_MIN = 10
+/** A timer that is behind fires this often before it skips, so that a finite series completes. */
 const REPEATS_MAX = 1000
 
 /** A gap is also doubted if it is this long, and a timer would fire this often in it. */
@@ -198,7 +197,7 @@ class Keys implements Handler, Keeper {
     const presentMs = setAtMs === -1 && horizonMs - firedMs > gapMsMax ? horizonMs : setAtMs
     if (dueMs > presentMs) return
     const count = Math.floor((presentMs - dueMs) / periodMs) + 1
-    if (firedCount < REPEATS_MIN || firedCount + count <= REPEATS_MAX) {
+    if (firedCount < REPEATS_MAX) {
       this.#repeats.set(id, firedCount)
       return
     }

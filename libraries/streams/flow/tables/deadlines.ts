@@ -1,6 +1,8 @@
 /** Operators that remember a key until a deadline in event time: `distinct` and `expire`. */
 import { bytesOf } from '../../../../base/byte-text.ts'
+import { reachable } from '../../graph/dataflow.ts'
 import type { Edge, Keeper, Node, TaskContext } from '../../graph/graph.ts'
+import { isUnordered } from '../../graph/stages.ts'
 import { dueText, indexPrefix, TIME_BYTES, timeAt } from '../../state/layout.ts'
 import { KeyIndex } from '../../stores/key-index.ts'
 import { SortedKeys } from '../../stores/sorted-keys.ts'
@@ -115,6 +117,9 @@ export function distinct(input: Edge, store: Store, { by, untilMs, isByDeadline 
 
 /** Creates a node that passes on the changes of a table, and deletes rows that have not changed. */
 export function expiry(changes: Edge, store: Store, ttlMs: number): Node {
+  // In a table with `time`, an old row is also processed at its old time.
+  const upstream = reachable([changes.node], ({ inputs }) => inputs.map((edge) => edge.node))
+  const hasOwnTime = [...upstream].some(isUnordered)
   const node: Node = {
     kind: 'expiry',
     name: store.name,
@@ -132,8 +137,9 @@ export function expiry(changes: Edge, store: Store, ttlMs: number): Node {
         const [id, nowMs] = [deadlines.cells.textOf(key), task.eventMs()]
         // An old timestamp does not shorten the life of a row.
         const beforeMs = (deadlines.get(id) ?? -1) - ttlMs
+        const isInherited = hasOwnTime || !task.isOutlier(beforeMs)
         // Mutation test: streams-expire-early
-        const changedMs = Math.max(timestampMs, beforeMs)
+        const changedMs = Math.max(timestampMs, isInherited ? beforeMs : -1)
         const { after } = change as RowChange
         const isKept = after !== undefined && changedMs + ttlMs > nowMs
         deadlines.set(id, isKept ? changedMs + ttlMs : undefined, changedMs)
