@@ -18,7 +18,7 @@ import { Unavailable } from '../../kafka/unavailable.ts'
 import { allOf, Slots } from '../../storage/log/concurrency.ts'
 import { verifyCopy } from '../../storage/tier/backup/verify.ts'
 import { Superseded } from '../../storage/tier/upload.ts'
-import { knowsTopic } from '../tier/claim-objects.ts'
+import { hasOlderBrokers, knowsTopic } from '../tier/claim-objects.ts'
 import { type BackupReferences, Sweeper } from '../tier/sweeper.ts'
 import { type BackupDeps, failed, failureOf } from './calls.ts'
 import {
@@ -126,6 +126,7 @@ export class BackupService {
           if (topic !== undefined && !isKept) this.#sweeper.onTiersRemoved(topic)
         }
       } else this.#sweeper.forgetTiers()
+      if (hasOlderBrokers(image)) this.#sweeper.forgetTiers()
       before = image
     })
   }

@@ -172,8 +172,8 @@ export class StoreOwner {
     const listedAtMs = clock.monotonicMs()
     let { namespace } = tier
     let found = await listRenewals(tier.bucket, namespace)
-    const isUnused = !before.isEstablished && !hasTieredRecords(this.#image)
-    if ((isUnused || isTakeOver) && !showsClaim(found, before) && (await this.#mustMove(found))) {
+    const mayMove = (!before.isEstablished || isTakeOver) && !hasTieredRecords(this.#image)
+    if (mayMove && !showsClaim(found, before) && (await this.#mustMove(found))) {
       namespace = `${tier.clusterId}_${this.#deps.random.bytes(4).toString('hex')}`
       found = []
       this.#deps.logger.info('The store has data of another cluster with this ID', {

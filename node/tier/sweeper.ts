@@ -47,7 +47,7 @@ export interface SweeperDeps extends Pick<TierAccess, 'bucket' | 'clock' | 'logg
   namespace(): string
   mayDelete(): boolean
   /** Reports an upload that does not fit the history of its tier. Rejects with Superseded. */
-  onForeignUpload(key: string, version: number): Promise<void>
+  onForeignUpload(key: string, version?: number): Promise<void>
   image(): MetadataImage
   expiryTimeMs(): number | undefined
   delayMs(): number
@@ -61,8 +61,11 @@ export class Sweeper {
   #sinceMs: number
   #isComplete = false
   #isRunning = false
-  /** The last pointers of the tiers that were removed since the last sweep, by partition. */
+  /** The last pointers of the tiers that were removed and still have objects, by partition. */
   readonly #removed = new Map<string, TierPointer>()
+
+  /** The manifests of release 0.2.0 at the last listing, unless a broker has run it since. */
+  #unclaimed: { keys?: ReadonlySet<string> } = {}
 
   constructor(deps: SweeperDeps) {
     this.#deps = deps
@@ -74,9 +77,10 @@ export class Sweeper {
     for (const { index, tier } of partitions) if (tier) this.#removed.set(`${id}/${index}`, tier)
   }
 
-  /** Called when changes may have been missed, which would make those pointers outdated. */
+  /** Called when changes may have been missed, or a broker runs release 0.2.0. */
   forgetTiers(): void {
     this.#removed.clear()
+    this.#unclaimed = {}
   }
 
   /** Sweeps if that is due. */
@@ -88,10 +92,8 @@ export class Sweeper {
     this.#isRunning = true
     this.#isComplete = false
     try {
-      const removed = [...this.#removed.keys()]
       await this.#sweep()
       this.#isComplete = mayDelete()
-      for (const key of removed) this.#removed.delete(key)
     } catch (error) {
       if (!(error instanceof ObjectStoreError || error instanceof Superseded)) throw error
       // Nothing can be deleted while the catalog of a backup is unreadable.
@@ -125,15 +127,29 @@ export class Sweeper {
     const { bucket, namespace } = this.#deps
     let directory = ''
     let names: string[] = []
+    const last: { keys?: ReadonlySet<string> } = hasOlderBrokers(this.#deps.image())
+      ? {}
+      : this.#unclaimed
+    const unclaimed = new Set<string>()
+    const emptied = new Set(this.#removed.keys())
     for await (const key of bucket.list(`${namespace()}/`)) {
+      const name = key.slice(key.lastIndexOf('/') + 1)
+      emptied.delete(key.split('/', 3).slice(1).join('/'))
+      if (name.endsWith('.manifest') && isUnclaimed(name)) {
+        unclaimed.add(key)
+        const isNew = last === this.#unclaimed && last.keys?.has(key) === false
+        if (isNew) await this.#deps.onForeignUpload(key)
+      }
       const nameAt = key.lastIndexOf('/') + 1
       if (key.slice(0, nameAt) !== directory) {
         yield [directory, names]
         directory = key.slice(0, nameAt)
         names = []
       }
-      names.push(key.slice(nameAt))
+      names.push(name)
     }
+    last.keys = unclaimed
+    for (const key of emptied) this.#removed.delete(key)
     yield [directory, names]
   }
 

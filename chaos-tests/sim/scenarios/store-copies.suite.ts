@@ -99,6 +99,20 @@ describe('chaos-tests/sim/scenarios/store-copies', () => {
       await assert.rejects(neighbour.wait(restore), /Pass the ID/)
     }))
 
+  it('takes a manifest of release 0.2.0 that appears between two sweeps for a rival', () =>
+    BackedUp.play('late manifest', async (one) => {
+      await one.create('tiered')
+      await one.send('tiered', 'a')
+      await one.untilOnlyTiered()
+      await one.runFor(SWEPT_MS)
+      const key = one.keys(/\.manifest$/)[0]!
+      one.bucket.objects.set(key.replace('-c1a1', '-0000'), Buffer.alloc(0))
+      await one.all.until('health reports it', () => one.findings.includes(CONTESTED))
+      await claim(one)
+      await one.runFor(SWEPT_MS)
+      assert.deepEqual(one.findings, [])
+    }))
+
   it('dismisses all uploads of a clone with one claim', () =>
     BackedUp.play('one claim', async (one) => {
       const names = ['a', 'b', 'c']
