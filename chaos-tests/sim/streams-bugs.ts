@@ -60,7 +60,7 @@ export const STREAMS_BUGS = [
     name: 'keys in the wrong partition go unnoticed',
     file: 'libraries/streams/tasks/co-partitioning.js',
     mutation: never,
-    test: FOREIGN,
+    test: 'libraries/streams/tasks/co-partitioning.test.js',
   },
   {
     id: 'streams-skip-merge',

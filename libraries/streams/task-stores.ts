@@ -1,13 +1,14 @@
 /** Restores the state stores of a task. */
+import { bytesOf } from '../../base/byte-text.ts'
 import { UserError } from '../../base/errors.ts'
 import type { Log } from '../client/observe/log.ts'
 import type { Definition } from './graph/definition.ts'
-import type { Backfill, LoadedStore, Node } from './graph/graph.ts'
+import type { Backfill, LoadedStore, Node, Source } from './graph/graph.ts'
 import type { Position } from './partition.ts'
 import type { CommittedStore, StoredValue, StoreSource } from './state/committed-store.ts'
 import { isRowCodec, topicSourceOf } from './stores/foreign-records.ts'
 import { RowSample, type Verdict } from './stores/row-sample.ts'
-import type { SchemaWaiter } from './stores/schema-codecs.ts'
+import { notReadyIn, type SchemaWaiter } from './stores/schema-codecs.ts'
 import { hasPlainKeys, type Store } from './stores/store.ts'
 import { sourceOf } from './stores/store-form.ts'
 import { loadStore } from './tasks/load.ts'
@@ -174,12 +175,13 @@ async function wholeRowsOf(
   inTopic: ReadonlyMap<string, StoredValue | null>,
 ): Promise<Map<string, StoredValue>> {
   const nodes = app.parts.flatMap((part) => part.nodes)
-  const hasTime = nodes.some((node) => node.store === store && node.source?.time !== undefined)
+  const { time } = nodes.find((node) => node.store === store)!.source!
   const whole = new Map<string, StoredValue>()
   for await (const [key, { value, timestampMs }] of committed.entries()) {
     const row = inTopic.get(key)
-    // A row with another timestamp has been dead-lettered.
-    if (!row || row.value === value || !(hasTime || row.timestampMs === timestampMs)) continue
+    if (!row || row.value === value) continue
+    const isSame = () => isSameRow(store, time, key, { value, timestampMs }, row)
+    if (!(await access.waiter.run(isSame))) continue
     whole.set(key, { value: row.value, timestampMs })
   }
   const followers = nodes.filter(({ follows, inputs }) => {
@@ -196,6 +198,31 @@ async function wholeRowsOf(
   return followers.some(({ kind }) => kind === 'subscribe' || kind === 'groupBy')
     ? new Map()
     : whole
+}
+
+/** Whether a stored row came from a record, which may instead have been dead-lettered. */
+function isSameRow(
+  store: Store,
+  time: Source['time'],
+  key: string,
+  stored: StoredValue,
+  record: StoredValue,
+): boolean {
+  try {
+    const row = store.value.decode(bytesOf(record.value))
+    const info = { timestampMs: record.timestampMs, headers: [] }
+    const timeMs = time?.(row, store.key.decode(bytesOf(key)), info) ?? record.timestampMs
+    if (Math.floor(timeMs) !== stored.timestampMs) return false
+    if (store.value.name !== 'json') return true
+    // Objects can lack fields, and a schema can have added defaults.
+    const [kept, written] = [stored, record].map(({ value }) => JSON.parse(value))
+    return Object.entries(kept).every(([name, one]) => {
+      return typeof one === 'object' || (written[name] ?? one) === one
+    })
+  } catch (error) {
+    if (notReadyIn(error) !== undefined) throw error
+    return false
+  }
 }
 
 /**

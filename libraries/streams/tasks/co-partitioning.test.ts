@@ -111,6 +111,18 @@ describe('JSON keys', () => {
     await assert.rejects(lookUp(murmur2Of, crc32Of), /not co-partitioned/)
   })
 
+  it('stop the application if keyBy cannot reach the rows of a table', async () => {
+    const shop = app('shop', (t) => {
+      const keyed = t.stream(out).keyBy('by-key', (_, key) => key, json<unknown>())
+      keyed.lookup(t.table('rows', rows), () => 1)
+    })
+    const d = driver(shop)
+    const write = async () => {
+      for (let id = 0; id < 60; id++) await d.send(rows, { id }, 1, { partition: 0 })
+    }
+    await assert.rejects(write(), /not co-partitioned/)
+  })
+
   it('are reported if a topic has two orders', async () => {
     const d = driver(counting)
     for (let id = 0; id < 60; id++) await d.send(rows, id % 3 ? { id, a: 1 } : { a: 1, id }, 1)

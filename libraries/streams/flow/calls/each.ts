@@ -115,13 +115,17 @@ class Keys implements Handler, Keeper {
   }
 
   /** Returns the key under which the state of a record's key is stored. */
-  idOf({ record: { key, headers }, topic }: Undecoded): string | undefined {
+  idOf({ record: { key, headers }, topic, from }: Undecoded): string | undefined {
     if (key === null) return undefined
     const own = topic.key === undefined ? key : ownKeyOf(topic.key, key, headers)
     const written = textOf(key)
     if (own === key || own.equals(key)) return written
-    // Version 0.2 has stored state under the bytes of the record's key.
-    return (this.stateOf(written) ?? this.dueMsOf(written)) === undefined ? textOf(own) : written
+    // Version 0.2 finds state only under the bytes of the record's key, unless it has a schema.
+    // So those are kept, except where the keys of several topics must match.
+    const hasState = (id: string) => (this.stateOf(id) ?? this.dueMsOf(id)) !== undefined
+    if (topic.key!.framing !== undefined) return textOf(own)
+    if (hasState(written)) return written
+    return from !== undefined || hasState(textOf(own)) ? textOf(own) : written
   }
 
   stateOf(id: string): string | undefined {
