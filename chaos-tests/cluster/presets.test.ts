@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { CLUSTER_FAULTS } from './faults.ts'
 import { runsOf } from './presets.ts'
-import { lagging } from './progress.ts'
+import { LASTING_FAULTS, lagging } from './progress.ts'
 
 const faultsOf = (flags: readonly string[]) => flags[flags.indexOf('--faults') + 1]!.split(',')
 
@@ -19,11 +19,11 @@ describe('chaos-tests/cluster/presets', () => {
     }
   })
 
-  it('distributes every fault except the longest over six short runs', () => {
+  it('distributes every fault except the lasting ones over six short runs', () => {
     const runs = runsOf('short', 7, () => true)
     assert.equal(runs.length, 6)
     const drawn = new Set(runs.flatMap(faultsOf))
-    assert.equal(drawn.size, CLUSTER_FAULTS.length - 1)
+    assert.equal(drawn.size, CLUSTER_FAULTS.length - Object.keys(LASTING_FAULTS).length)
   })
 
   it('omits faults that the machine does not support', () => {

@@ -81,7 +81,8 @@ describe('cli/sql', () => {
     const partitioned = "COPY (from t) TO 'a' (FORMAT parquet, PARTITION_BY (c)"
     assert.equal(withBoundedRowGroups(`${partitioned})`), `${partitioned}, ${limit}`)
     const ends = ["'a.csv'", "'a.parquet' (format csv)", "'a.parquet' (row_group_size 9)"]
-    for (const sql of ["from 'a.parquet'", ...ends.map((end) => `copy t to ${end}`)]) {
+    const copies = ends.map((end) => `copy t to ${end}`)
+    for (const sql of ["select 'a.parquet'", ...copies]) {
       assert.equal(withBoundedRowGroups(sql), sql)
     }
   })

@@ -32,6 +32,8 @@ const OF_CERTIFICATES = 'odradek_certificate_'
 const OF_FINDINGS = 'odradek_health_finding_seconds gauge'
 /** Exported only while the object store is unavailable. */
 const OF_OUTAGES = 'odradek_store_outage_disk_seconds gauge'
+/** Exported only while a node is demoted. */
+const OF_DEMOTIONS = 'odradek_node_demoted gauge'
 const TOO_LARGE_BYTES = 2_000_000
 
 /** Returns the name and type of each metric family in docs/reference/metrics.md. */
@@ -161,7 +163,9 @@ describe('tools/deploy/live-metrics', () => {
     process.kill(lastPid, 'SIGKILL')
     const wanted = listed().filter((family) => !family.startsWith(OF_CERTIFICATES))
     assert.ok(wanted.length > 100)
-    const lasting = wanted.filter((family) => ![OF_FINDINGS, OF_OUTAGES].includes(family))
+    const lasting = wanted.filter(
+      (family) => ![OF_FINDINGS, OF_OUTAGES, OF_DEMOTIONS].includes(family),
+    )
     const missing = () => lasting.filter((family) => !families.has(family))
     await eventually('all families', LIMIT_MS, async () => {
       for (const family of await shown(ports.slice(0, -1))) families.add(family)

@@ -3,10 +3,12 @@
  * transactional producers, markers, retries and fetched batches. Rejected appends are tracked too,
  * because a batch that failed on a full disk may stay in the file until the log cleans it up.
  */
+
 import assert from 'node:assert/strict'
 import { CONTROL_ABORT, CONTROL_COMMIT } from '../../../base/wire/batch/batch-layout.ts'
 import type { Codec } from '../../../base/wire/batch/compression.ts'
 import { encodeBatch, type NewRecord } from '../../../base/wire/batch/records.ts'
+import { NOT_LEADER_OR_FOLLOWER } from '../../../base/wire/errors.ts'
 import type { ModelBatch, ModelRecord } from './model.ts'
 import { isRefusal, type ModelBench } from './model-bench.ts'
 import type { ModelComparisons } from './model-comparisons.ts'
@@ -165,12 +167,19 @@ export class ModelAppends {
       sender.sequence = 0
     }
     const records = this.records(this.#bench.random.between(1, 4), this.#bench.random.below(40))
-    const sent = this.#send(records, {
+    const header = {
       producerId: sender.producerId,
       producerEpoch: sender.epoch,
       baseSequence: sender.sequence,
       isTransactional,
-    })
+    }
+    const isLateStart =
+      sender.sequence > 0 && this.#bench.model.cached(sender.producerId).length === 0
+    let sent = this.#send(records, header)
+    // A new log turns such a batch away once, in case it has overtaken the producer's first.
+    if (sent === undefined && isLateStart && this.#bench.outcome.error === NOT_LEADER_OR_FOLLOWER) {
+      sent = this.#send(records, header)
+    }
     if (sent === undefined) {
       assert.equal(
         this.#bench.outcome.error,
