@@ -13,6 +13,7 @@ import { SimRandom } from '../sim/random.ts'
 import { SimWorld } from '../sim/world.ts'
 import { skipWithoutIpv6 } from '../testing/ipv6.ts'
 import { skip } from '../testing/skip.ts'
+import { until } from '../testing/until.ts'
 import { asStorageError, RealDisk, withRetries } from './disk.ts'
 import { spaceOf } from './disk-space.ts'
 import { realKvStores } from './kv.ts'
@@ -217,6 +218,9 @@ describe('base/real', () => {
           }),
         )
       }
+      // LevelDB writes the table in the background, and then deletes the first log.
+      const logs = () => fs.readdirSync(store).filter((name) => name.endsWith('.log'))
+      await until('the table is written', () => logs().length === 1)
       // Copy the open store, to get the state that a killed process leaves behind.
       const killed = join(directory, 'killed')
       fs.cpSync(store, killed, { recursive: true })
