@@ -188,7 +188,7 @@ export function checkFit(
   }
 }
 
-/** Of the members of a oneof, only the last one on the wire has values. */
+/** Groups the encoded values by field. If a oneof has several members set, the last one wins. */
 function valuesByField(bytes: Buffer, message: Message, added: readonly Field[]) {
   const found = new Map<Field, WireField['value'][]>()
   const chosen = new Map<string, Field>()
