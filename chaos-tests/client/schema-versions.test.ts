@@ -1,6 +1,9 @@
 /** Tests the codecs against a real registry, as its subjects and permissions change. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import fc from 'fast-check'
 import { type ApiCluster, startApiCluster } from '../../http/testing/api-cluster.ts'
 import { bytes, type Client, connect, topic } from '../../libraries/client/client.ts'
@@ -40,6 +43,11 @@ describe('odradek/schemas: versions, types and permissions', function () {
   let cluster: ApiCluster
   let client: Client
   let admin: RestClient
+  let state: string
+  before(() => {
+    state = mkdtempSync(join(tmpdir(), 'odradek-'))
+  })
+  after(() => rmSync(state, { recursive: true, force: true }))
   const brokers = () => `127.0.0.1:${cluster.nodes[0]!.node.endpoints[0]!.port}`
   const urlOf = (user: string) =>
     cluster.nodes[0]!.registryUrl.replace('//', `//${user}:${user}-secret@`)
@@ -235,7 +243,7 @@ describe('odradek/schemas: versions, types and permissions', function () {
     const starts = [
       () => client.consume(hers, { group: 'g', from: 'earliest', deadLetter: 'dead' }, () => {}),
       () => queue('jobs', value, client).work({}, () => {}),
-      () => copy.start({ brokers: brokers(), log() {}, handleSignals: false, state: 'memory' }),
+      () => copy.start({ brokers: brokers(), log() {}, handleSignals: false, state }),
     ]
     for (const start of starts) {
       await assert.rejects(async () => {
