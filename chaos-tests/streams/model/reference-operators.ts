@@ -169,11 +169,16 @@ export class Stream extends Vertex {
     untilMs: ((timestampMs: number) => number) | undefined,
   ): Stream {
     const seen = new Map<string, number>()
+    const dueMsOf = (timestampMs: number) => untilMs?.(timestampMs) ?? Infinity
     let nowMs = -1
     const first = this.filter((value, key, record) => {
       const id = idOf([key, by(value, key, record)])
-      if ((seen.get(id) ?? -1) > nowMs) return false
-      this.flow.set(seen, id, untilMs?.(record.timestampMs) ?? Infinity)
+      const seenMs = seen.get(id)
+      // An outlier hides only the records that are near it.
+      const isNear =
+        this.flow.inherited(seenMs) === seenMs || seenMs! <= dueMsOf(record.timestampMs)
+      if (seenMs !== undefined && dueMsOf(seenMs) > nowMs && isNear) return false
+      this.flow.set(seen, id, record.timestampMs)
       return true
     })
     const pass = (eventMs: number) => {
@@ -224,7 +229,10 @@ export class Stream extends Vertex {
         state: {
           get: () => entry.state,
           set: (state: unknown) =>
-            Object.assign(entry, { state, setMs: Math.max(entry.setMs, timestampMs) }),
+            Object.assign(entry, {
+              state,
+              setMs: Math.max(flow.inherited(entry.setMs), timestampMs),
+            }),
           delete: () => Object.assign(entry, { state: undefined, setMs: -1 }),
         },
         timer: {

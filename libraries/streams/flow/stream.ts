@@ -671,7 +671,11 @@ export class Flow {
           }
           const span = spanOf(windows)
           const untilMs = (ms: number) => closesAtMs(span, firstStartMs(windows, ms))
-          const first = this.#distinct(from, `${name}-seen`, { by, untilMs, isByDeadline: true })
+          const first = this.#distinct(from, `${name}-seen`, {
+            by,
+            untilMs,
+            graceMs: windows.graceMs,
+          })
           // The values that have been seen are stored under the time at which their window closes.
           const detail = `of distinct counts with a grace of ${windows.graceMs} ms`
           return this.#windowed(first, windows, { detail }).count(name)

@@ -111,16 +111,61 @@ describe('JSON keys', () => {
     await assert.rejects(lookUp(murmur2Of, crc32Of), /not co-partitioned/)
   })
 
-  it('stop the application if keyBy cannot reach the rows of a table', async () => {
-    const shop = app('shop', (t) => {
-      const keyed = t.stream(out).keyBy('by-key', (_, key) => key, json<unknown>())
-      keyed.lookup(t.table('rows', rows), () => 1)
-    })
-    const d = driver(shop)
-    const write = async () => {
-      for (let id = 0; id < 60; id++) await d.send(rows, { id }, 1, { partition: 0 })
+  for (const keyCount of [10, 60]) {
+    for (const updateCount of [1, 8]) {
+      it(`stop if keyBy cannot reach ${keyCount} rows with ${updateCount} updates`, async () => {
+        const shop = app('shop', (t) => {
+          const keyed = t.stream(out).keyBy('by-key', (_, key) => key, json<unknown>())
+          keyed.lookup(t.table('rows', rows), () => 1)
+        })
+        const d = driver(shop, { partitions: 6 })
+        const write = async () => {
+          for (let at = 0; at < keyCount * updateCount; at++) {
+            await d.send(rows, { id: Math.floor(at / updateCount) }, 1, { partition: 0 })
+          }
+        }
+        await assert.rejects(write(), /not co-partitioned/)
+      })
     }
-    await assert.rejects(write(), /not co-partitioned/)
+  }
+
+  it('are reported if two orders are equally common', async () => {
+    const d = driver(counting, { partitions: 1 })
+    await d.send(rows, { id: 1, a: 1 }, 1)
+    await d.send(rows, { a: 1, id: 1 }, 1)
+    assert.equal(d.logFields[0]?.event, 'streams.key_misplaced')
+  })
+
+  const handlerOf = (key: typeof rows.key) =>
+    app('shop', (t) => {
+      const from = topic('rows', { key: key!, value: json<number>() })
+      const { state } = t.each('count', from, { state: json<number>() }, (_, { state }) => {
+        state.set((state.get() ?? 0) + 1)
+      })
+      return { state }
+    })
+
+  it('share the state of a handler in any spelling', async () => {
+    const d = driver(handlerOf(json()), { partitions: 1 })
+    for (const key of ['{"id": 1}', '{"id":1}', '{"id":1.0}', '{"id": 1}']) {
+      await d.send(withKeys('rows', string), key, 1)
+      await d.restart()
+    }
+    assert.equal(await d.stores.state.get({ id: 1 }), 4)
+  })
+
+  it('keep their spelling in the state of a handler that version 0.2 has written', async () => {
+    const asWritten = handlerOf({ ...string, name: 'json' } as never)
+    const d = driver(asWritten, { partitions: 1 })
+    const send = (key: string) => d.send(withKeys('rows', string), key, 1)
+    await send('{"id": 1}')
+    await d.upgrade(handlerOf(json()))
+    for (const key of ['{"id": 1}', '{"id": 2}']) await send(key)
+    const { stores } = await d.upgrade(asWritten)
+    assert.deepEqual(
+      [await stores.state.get('{"id": 1}'), await stores.state.get('{"id": 2}')],
+      [2, 1],
+    )
   })
 
   it('are reported if a topic has two orders', async () => {

@@ -21,9 +21,9 @@ const RECORDS_PER_SAMPLE = 101
 const HOMES_MAX = 5000
 const HOME_KEY_BYTES_MAX = 256
 const ORDERS_MAX = 100
-/** The application stops if this fraction of the recent keys are strays, and this many. */
+/** The application stops if this fraction of the recent keys are strays, and this many more. */
 const STRAY_FRACTION = 1 / 4
-const STRAYS_MIN = 12
+const STRAYS_MARGIN = 3
 const RECENT_KEYS = 1000
 const KEY_CHARACTERS_MAX = 200
 
@@ -35,24 +35,28 @@ export interface PlacementFacts {
   isUndecidedFor?(topic: string): boolean
 }
 
-/** Counts the strays among the keys that could be compared with others. */
+/** Counts the strays among the distinct keys that could be compared with others. */
 class Strays {
   #checkedCount = 0
   #strayCount = 0
+  readonly #checked = new Set<string>()
   readonly #strays = new Set<string>()
 
   /** Returns true if the key is a stray, and strays are common. */
   add(key: Buffer, isStray: boolean): boolean {
-    if (++this.#checkedCount >= RECENT_KEYS) this.#forget()
+    const text = textOf(key)
+    if (!this.#checked.has(text) && ++this.#checkedCount >= RECENT_KEYS) this.#forget()
+    this.#checked.add(text)
     if (!isStray) return false
-    if (!this.#strays.has(textOf(key))) this.#strayCount++
-    this.#strays.add(textOf(key))
-    return this.#strayCount >= Math.max(STRAYS_MIN, STRAY_FRACTION * this.#checkedCount)
+    if (!this.#strays.has(text)) this.#strayCount++
+    this.#strays.add(text)
+    return this.#strayCount >= STRAY_FRACTION * this.#checkedCount + STRAYS_MARGIN
   }
 
   #forget(): void {
     this.#checkedCount /= 2
     this.#strayCount /= 2
+    this.#checked.clear()
     this.#strays.clear()
   }
 }
@@ -71,11 +75,12 @@ class Orders {
     }
   }
 
-  /** Whether another order has occurred more than once, and this many times as often. */
-  isOutnumbered(objects: readonly string[][], factor: number): boolean {
+  /** Whether another order has occurred `countMin` times, and over `factor` times as often. */
+  isOutnumbered(objects: readonly string[][], factor: number, countMin: number): boolean {
     return objects.some((names) => {
       const counts = this.#sets.get(String(names.toSorted())) ?? new Map<string, number>()
-      return Math.max(0, ...counts.values()) > Math.max(1, factor * (counts.get(`${names}`) ?? 0))
+      const highest = Math.max(0, ...counts.values())
+      return highest >= countMin && highest > factor * (counts.get(`${names}`) ?? 0)
     })
   }
 }
@@ -193,11 +198,11 @@ export class CoPartitioning {
     if (found.offset < 0) return
     // The first keys of a store are no fair sample, so only a clear majority counts.
     const other = plan.meets!.find(({ name }) => {
-      return this.#keysOf(name).allOrders.isOutnumbered(objects, 1 / STRAY_FRACTION)
+      return this.#keysOf(name).allOrders.isOutnumbered(objects, 1 / STRAY_FRACTION, 2)
     })
     this.#judge(found, keys.ordering, problemWith(other?.name))
+    const isRare = other === undefined && keys.recordOrders.isOutnumbered(objects, 1, 1)
     keys.recordOrders.add(objects)
-    const isRare = other === undefined && keys.recordOrders.isOutnumbered(objects, 1)
     // The keys of one topic can have two orders without any key having both.
     if (isRare) this.#report(found, problemWith(topic)!)
   }

@@ -169,6 +169,45 @@ describe('a record that is ahead of its partition', () => {
     assert.equal(d.read(out).findLast(({ key }) => key === 'a')!.value, null)
   })
 
+  const TIMED: Record<string, Build> = {
+    'a timer': (t) => {
+      t.each('timer', events, { onTimer: ({ key, send }) => send(out, key, 1) }, (_, { timer }) => {
+        timer.in('10m')
+      })
+    },
+    'a ttl': (t) => {
+      t.each('ttl', events, { state: json<number>(), ttl: '10m' }, (_, { key, state, send }) => {
+        state.set((state.get() ?? 0) + 1)
+        send(out, key, state.get()!)
+      })
+    },
+    distinct: (t) => t.stream(events).distinct('first', { within: '10m' }).to(out),
+  }
+
+  for (const [name, build] of Object.entries(TIMED)) {
+    const resultsOf = async (own: Build, rows: readonly Row[]) => {
+      return (await backlog(own, rows)).read(out).filter(({ key }) => key === 'a')
+    }
+
+    it(`does not move the clock of ${name} beside a window with a long grace`, async () => {
+      const withWindow: Build = (t) => {
+        build(t)
+        t.stream(events)
+          .window(tumbling('1h', { grace: '1h' }))
+          .count('hours')
+      }
+      const rows = every(10, SECOND)
+      const wrong = rows.toSpliced(5, 0, ['b', NOW_MS + 30 * MINUTE])
+      assert.deepEqual(await resultsOf(withWindow, wrong), await resultsOf(build, rows))
+    })
+
+    it(`does not postpone the deadline of ${name} for later records of its key`, async () => {
+      const rows: Row[] = [['b', NOW_MS], ...every(3, SECOND), ...every(3, HOUR, NOW_MS + DAY)]
+      const wrong = await resultsOf(build, rows.toSpliced(1, 0, ['a', NOW_MS + 9 * DAY]))
+      assert.deepEqual(wrong.slice(-3), (await resultsOf(build, rows)).slice(-3))
+    })
+  }
+
   it('fails for maxAhead on any day, if its time is in a field', async () => {
     const options = { time: (value: unknown) => value as number, deadLetter: dead.name }
     const rows = every(10, SECOND).map(([key, ms], at): Row => [key, ms, at === 5 ? ms + DAY : ms])
@@ -241,6 +280,16 @@ describe('a record that is far behind its partition', () => {
       assert.equal(logged(d, 'streams.time_outlier')[0]!['offset'], at)
     })
   }
+
+  it('is not blamed on the first record of a live partition', async () => {
+    const d = driver(app('shop', counting()), { startMs: NOW_MS, partitions: 1 })
+    await d.advance('1s')
+    for (const [key, timestampMs] of [...every(5, SECOND), ['a', 1] as const]) {
+      await d.send(events, key, 1, { timestampMs })
+    }
+    assert.deepEqual(logged(d, 'streams.clock_misled'), [])
+    assert.equal(logged(d, 'streams.time_outlier')[0]?.['offset'], 5)
+  })
 
   it('is reported if it is the first one and years behind the rest', async () => {
     const d = await backlog(counting(), [['a', NOW_MS - 1000 * DAY], ...every(5, SECOND)])

@@ -50,7 +50,7 @@ export interface InputPlan {
   readonly isFollowed: boolean
   /** Whether some operator depends on its clock, so that a jump in time has to be judged. */
   readonly hasOutliers: boolean
-  /** A step in time up to this size is no jump, because the first windows all accept it. */
+  /** A step in time up to this size is no jump, because the first timed operators all accept it. */
   readonly jumpMs: number
   readonly eventMsAt: TimeMapping
   /** The lowest `maxAhead` among the nodes, and that of a handler which does not set one. */
@@ -259,13 +259,14 @@ function inputPlanner(
   }
 }
 
+/** Returns the lowest grace among the first timed operators. Timers and deadlines have none. */
 function graceMsOf(flow: Dataflow, sources: readonly Node[]): number {
   const reached = reachable(sources, (node) => {
-    if (node.timing?.graceMs !== undefined) return []
+    if (node.timing !== undefined) return []
     const readers = flow.writtenBy(node).flatMap((topic) => flow.sourcesOf(topic))
     return [...flow.takers(node).map((taker) => taker.node), ...readers]
   })
-  const all = [...reached].flatMap(({ timing }) => timing?.graceMs ?? [])
+  const all = [...reached].flatMap(({ timing }) => (timing ? [timing.graceMs ?? 0] : []))
   return all.length === 0 ? 0 : Math.min(...all)
 }
 

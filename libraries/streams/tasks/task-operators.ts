@@ -10,7 +10,7 @@ import { MemoryStore } from '../state/memory-store.ts'
 import { type Entry, entryCodec } from '../stores/pending.ts'
 import { SortedKeys } from '../stores/sorted-keys.ts'
 import type { Store } from '../stores/store.ts'
-import { JUMP_MS } from '../time/partition-clock.ts'
+import { isAheadOfClock, JUMP_MS } from '../time/partition-clock.ts'
 import { beforePhases, END, earlier, Moment, type ProgressMs, type WallMs } from '../time/stamp.ts'
 import { withLoopStamp, withStamp } from '../time/stamp-headers.ts'
 import type { WallClock } from '../time/wall-clock.ts'
@@ -252,7 +252,7 @@ export class Operators {
       eventMs: () => (steps.moment.tie === '' ? -1 : clock!.eventMsAt(steps.moment)),
       horizonMs: () =>
         clock!.plan.eventMsAt(this.#host.lanes.get(plan.stageOf(node).lane)!.passedMs),
-      isOutlier: (ms) => !hasKafkaTime && steps.moment.ms > 0 && ms > steps.moment.ms + JUMP_MS,
+      isOutlier: (ms) => !hasKafkaTime && isAheadOfClock(ms, steps.moment.ms),
       warn: this.#deps.warn,
       momentOf: (dueMs) => {
         const { ms, tie } = clock!.stampOf(dueMs)

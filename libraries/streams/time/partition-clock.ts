@@ -24,6 +24,11 @@ const RETURNS = 2
 /** A partition's first record is reported if the next one is this much later. */
 const FIRST_GAP_MS_MAX = 365 * 86_400_000
 
+/** Whether a stored timestamp came from an outlier, so that later records must not inherit it. */
+export function isAheadOfClock(timestampMs: EventMs, clockMs: ProgressMs): boolean {
+  return clockMs > 0 && timestampMs > clockMs + JUMP_MS
+}
+
 export type Verdict = 'real' | 'outlier' | 'undecided'
 
 export interface Witness {
@@ -163,13 +168,13 @@ export class PartitionClock {
   #onBehind(finding: TimeFinding, jumpMs: number): TimeFinding | undefined {
     const { timestampMs, clockMs } = finding
     const jump = this.#jump
+    const isFarBehind = clockMs - timestampMs > FAR_BEHIND_MS
+    // A partition's first record has left no earlier time, so later records vouch for it instead.
     const hasReturned =
       jump !== undefined &&
-      timestampMs >= jump.clockMs - jumpMs &&
+      (jump.clockMs >= 0 ? timestampMs >= jump.clockMs - jumpMs : this.#isAlone || !isFarBehind) &&
       timestampMs < jump.timestampMs - jumpMs
-    if (!hasReturned) {
-      return clockMs - timestampMs > FAR_BEHIND_MS ? finding : undefined
-    }
+    if (!hasReturned) return isFarBehind ? finding : undefined
     this.#jump = undefined
     return jump
   }

@@ -17,7 +17,7 @@ import { dueText } from '../../state/layout.ts'
 import { ownKeyOf } from '../../stores/foreign-records.ts'
 import type { Store } from '../../stores/store.ts'
 import type { Change } from '../../stores/store-cache.ts'
-import { GAP_MS_MAX } from '../../time/partition-clock.ts'
+import { GAP_MS_MAX, isAheadOfClock } from '../../time/partition-clock.ts'
 import { isBefore, type Moment } from '../../time/stamp.ts'
 import { RESULTS_PER_STEP } from '../windows/window-clock.ts'
 import { Attempt, type Handler } from './attempt.ts'
@@ -78,6 +78,8 @@ class Keys implements Handler, Keeper {
   /** How often each timer has fired in a row while it was behind. */
   readonly #repeats = new Map<string, number>()
   readonly #forward: Forward | undefined
+  /** Whether the stores have keys in a producer's encoding, as version 0.2 has written them. */
+  #hasWrittenKeys = false
   timeMs = -1
 
   constructor(node: Node, spec: EachSpec, task: TaskContext, forward: Forward | undefined) {
@@ -97,7 +99,10 @@ class Keys implements Handler, Keeper {
   }
 
   #open(store: Store): HandlerStore {
-    const { committed, index } = this.#task.load(store)
+    const { committed, index, firstKeys = [] } = this.#task.load(store)
+    this.#hasWrittenKeys ||=
+      store.key.framing === undefined &&
+      firstKeys.some((id) => textOf(ownKeyOf(store.key, bytesOf(id), [])) !== id)
     if (index !== undefined) this.#checks.moveFrom(index)
     return new HandlerStore(committed)
   }
@@ -121,11 +126,12 @@ class Keys implements Handler, Keeper {
     const written = textOf(key)
     if (own === key || own.equals(key)) return written
     // Version 0.2 finds state only under the bytes of the record's key, unless it has a schema.
-    // So those are kept, except where the keys of several topics must match.
+    // So its stores keep those for a rollback, except where the keys of several topics must match.
     const hasState = (id: string) => (this.stateOf(id) ?? this.dueMsOf(id)) !== undefined
     if (topic.key!.framing !== undefined) return textOf(own)
     if (hasState(written)) return written
-    return from !== undefined || hasState(textOf(own)) ? textOf(own) : written
+    const isKept = this.#hasWrittenKeys && from === undefined && !hasState(textOf(own))
+    return isKept ? written : textOf(own)
   }
 
   stateOf(id: string): string | undefined {
@@ -173,8 +179,9 @@ class Keys implements Handler, Keeper {
       ticket.resume(() => this.#forward?.(key, value, timestampMs), { headers, moment })
     }
     if (change !== undefined) {
-      // A record that is out of order must not bring the expiry forward.
-      const beforeMs = (this.expiryMsOf(id) ?? -1) - (this.spec.ttlMs ?? 0)
+      // A record that is out of order must not bring the expiry forward, unless an outlier set it.
+      const setMs = (this.expiryMsOf(id) ?? -1) - (this.spec.ttlMs ?? 0)
+      const beforeMs = isAheadOfClock(setMs, attempt.moment.ms) ? -1 : setMs
       const value = change === null ? null : textOf(change)
       this.#state!.set(id, value, Math.max(timestampMs, beforeMs), ticket)
     }

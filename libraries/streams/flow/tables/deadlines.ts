@@ -82,18 +82,18 @@ export interface Distinct {
   readonly by: RecordFunction<unknown> | undefined
   /** Returns when a record stops hiding equal ones. Undefined means never. */
   readonly untilMs: ((timestampMs: number) => number) | undefined
-  /** Whether records with different deadlines are different, as in different windows. */
-  readonly isByDeadline?: boolean
+  /** The grace of the windows, if each has its own records. Their deadlines tell them apart. */
+  readonly graceMs?: number
 }
 
 /** Creates a node that passes on only the first of equal records. */
-export function distinct(input: Edge, store: Store, { by, untilMs, isByDeadline }: Distinct): Node {
+export function distinct(input: Edge, store: Store, { by, untilMs, graceMs }: Distinct): Node {
   const node: Node = {
     kind: 'distinct',
     name: store.name,
     inputs: [input],
     store,
-    ...(untilMs !== undefined && { timing: { outputs: {} } }),
+    ...(untilMs !== undefined && { timing: { graceMs: graceMs ?? 0, outputs: {} } }),
     open(task, out) {
       const seen = new Deadlines(task, store, () => {})
       const forward = out('results')
@@ -103,10 +103,14 @@ export function distinct(input: Edge, store: Store, { by, untilMs, isByDeadline 
         const info = { timestampMs, headers: task.headers() }
         const identity = by === undefined ? '' : textOfIdentity(by(value, key, info), store.name)
         const dueMs = untilMs?.(timestampMs) ?? NEVER
-        const scope = isByDeadline === true ? dueText(dueMs) : ''
+        const scope = graceMs === undefined ? '' : dueText(dueMs)
         const id = indexPrefix(seen.cells.textOf(key)) + scope + identity
         const nowMs = untilMs === undefined ? -1 : task.eventMs()
-        if ((seen.get(id) ?? -1) > nowMs) return
+        if ((seen.get(id) ?? -1) > nowMs) {
+          // An outlier hides only the records that are near it.
+          const seenMs = seen.cells.at(id, undefined, false).timestampMs
+          if (seenMs <= dueMs || !task.isOutlier(seenMs)) return
+        }
         if (dueMs > nowMs) seen.set(id, dueMs, timestampMs)
         forward?.(key, value, timestampMs)
       }
