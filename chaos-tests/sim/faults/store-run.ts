@@ -120,6 +120,8 @@ export class StoreRun {
     const { sim, nodes } = this.#cluster
     const twin = this.#cluster.twin('rebuilt', 'restore')
     for (const node of nodes) this.#cluster.kill(node)
+    // Restoring under another name needs this release on all nodes, whichever took the backup.
+    for (const node of twin.nodes) node.isUpgraded = false
     for (const node of twin.nodes) twin.start(node)
     await sim.runUntil(() => twin.running.length === nodes.length, RESTORE_LIMIT_MS)
     const violations: Violation[] = []
