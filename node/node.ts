@@ -542,7 +542,11 @@ export class Node {
     this.#producerExpiration.close()
     await this.#diskGenerations.close()
     await member.stop()
-    await this.store.close()
+    // A replica that has not been compared with the others since a crash must still wait for them
+    // after the next start.
+    // Mutation test: restart-forgets-crash
+    const mayMarkClean = ![...this.partitions.all()].some((one) => one.isUnconfirmed)
+    await this.store.close({ mayMarkClean })
     this.#deps.metadataLock?.release()
     this.state = 'stopped'
     const tookMs = Math.round(clock.monotonicMs() - startedMs)

@@ -149,6 +149,17 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     return !this.isLeader && this.#handover.hasGivenUpEnd
   }
 
+  /** Whether this replica is eligible although a crash may have lost records that others have. */
+  get isUnconfirmed(): boolean {
+    const { replicas, isr, eligible = [] } = this.#leadership
+    if (!this.#handover.isUnconfirmed || replicas.length === 1) return false
+    return isr.includes(this.#deps.nodeId) || eligible.includes(this.#deps.nodeId)
+  }
+
+  isHandoverPending(): boolean {
+    return this.#handover.isPending()
+  }
+
   /** Whether other nodes may read the log and ask where it ends. */
   get isLogReadable(): boolean {
     const { state } = this
@@ -229,7 +240,11 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     else if (isNewEpoch) this.hold.note(known.leaderId, known.leaderEpoch, next.leaderEpoch)
     if (isNewEpoch) this.following.forgetWatermark()
     const isIn = (isr: readonly number[]) => isr.includes(this.#deps.nodeId)
-    if (isIn(next.isr) && !isIn(known.isr)) this.watermark.join(this.log.writtenOffset)
+    if (isIn(next.isr) && !isIn(known.isr)) {
+      this.watermark.join(this.log.writtenOffset)
+      const isFollower = next.leaderId >= 0 && next.leaderId !== this.#deps.nodeId
+      if (isFollower && known !== NOBODY) this.#handover.onJoined()
+    }
     if (isNewEpoch) this.log.integrity.onNewEpoch()
     if (known === NOBODY) this.remedies.begin()
     if (isNewEpoch) this.#changeRole()
@@ -279,11 +294,10 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     }
     this.#leader = new Leader(term, this, this.#deps)
     this.remedies.onLeading()
-    if (this.#deps.hasCrashed === true) {
-      this.#handover.onLeadingAfterCrash(this.#leadership, this.minIsr)
-    }
+    this.#handover.onLeading(this.#leadership, this.minIsr)
     this.wake()
-    if (this.hold.check()) this.#deps.onWatch(this)
+    const isPending = this.#handover.isPending()
+    if (this.hold.check() || isPending) this.#deps.onWatch(this)
     // The controller has elected a replica whose storage has failed, so report the failure again.
     if (this.#failure !== undefined) this.#deps.onFailure(this, this.#failure)
   }
@@ -331,7 +345,8 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     const wasHeldBack = this.hold.isOn
     const isHeldBack = this.hold.check()
     if (wasHeldBack && !isHeldBack) this.wake()
-    return leader.watch(nowMs) || isHeldBack
+    const isPending = this.#handover.isPending()
+    return leader.watch(nowMs) || isHeldBack || isPending
   }
 
   /** The effective min.insync.replicas, capped at the number of replicas (KIP-966). */

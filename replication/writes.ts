@@ -80,7 +80,7 @@ export class ReplicaWrites {
     if (this.#replica.leader === undefined) return NOT_LEADER_OR_FOLLOWER
     if (this.#replica.state === 'failed' || this.#replica.log.integrity.rejectsWrites)
       return KAFKA_STORAGE_ERROR
-    if (this.#parts.handover.holdsWrites()) return NOT_ENOUGH_REPLICAS
+    if (this.#parts.handover.isPending()) return NOT_ENOUGH_REPLICAS
     if (acks === -1 && this.#replica.leader.isr.committed.length < this.#replica.minIsr) {
       this.#deps.probe.rejectedNotEnoughReplicas++
       return NOT_ENOUGH_REPLICAS

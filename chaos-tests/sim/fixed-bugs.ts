@@ -108,4 +108,18 @@ export const FIXED_BUGS: readonly Bug[] = [
     mutation: rewrite('.catch(', '.then('),
     test: 'node/peers/session.test.js',
   },
+  {
+    id: 'join-before-replicas-return',
+    name: 'the first leader after a crash expands the ISR before the others return',
+    file: 'replication/leader/leader.js',
+    mutation: never,
+    test: 'replication/follower/objection.test.js',
+  },
+  {
+    id: 'restart-forgets-crash',
+    name: 'a clean restart ends the wait for the other replicas after a crash',
+    file: 'node/node.js',
+    mutation: value('true'),
+    test: 'chaos-tests/sim/scenarios/recent-copy.test.js',
+  },
 ]

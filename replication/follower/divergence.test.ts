@@ -186,7 +186,7 @@ describe('replication of divergent logs', () => {
     await world.runUntil(() => {
       assert.equal(follower.highWatermark, 6)
       return follower.watermark.isWhole
-    }, 5000)
+    }, 10_000) // The leader first waits for node 1.
     await cluster.boot(1)
     await cluster.settled()
   })

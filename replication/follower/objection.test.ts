@@ -107,11 +107,14 @@ describe('a leader that lacks committed records', () => {
     await cluster.world.complete(putBack(cluster.node(2).host.disk, 'data', old.disk))
     for (const nodeId of [0, 1]) await cluster.boot(nodeId)
     controller.isReachable = false
+    // Node 2 must neither catch up before it is elected, nor hear of a longer log before the write.
+    for (const other of ['n0', 'n1']) world.links.cut('n2', other)
     await cluster.boot(2)
     controller.decree(0, { leaderId: 2, isr: [0, 1, 2] })
     await world.runUntil(() => cluster.leaderOf() !== undefined, 1000)
     const before = cluster.leaderOf()!
     const lost = send(before, ['instead'])
+    world.links.healAll()
     await cluster.run(900) // replica.lag.time.max.ms
     assert.deepEqual([before.highWatermark, lost.ack], [5, undefined])
     assert.equal(cluster.node(0).partition().logEndOffset, 20)
@@ -262,12 +265,84 @@ describe('the first leader after a full cluster outage', () => {
     stopAll(cluster)
     await cluster.world.complete(putBack(cluster.node(2).host.disk, 'data', old))
     for (const nodeId of [2, 1]) await cluster.boot(nodeId)
-    await cluster.world.runUntil(() => cluster.leaderOf()?.isr.length === 2, 2000)
+    await cluster.run(1000)
+    assert.deepEqual(cluster.leaderOf()!.isr, [2])
     assert.equal(await acked(cluster, send(cluster.leaderOf()!, ['early'])), NOT_ENOUGH_REPLICAS)
     await cluster.boot(0)
     await cluster.run(2000)
     await write(cluster, 10, 11)
     checkSame(cluster, values(0, 11))
+  })
+
+  /** Node 2 is restored with 5 of 10 records, node 1 lags with `lagging`, and node 0 has all. */
+  async function outage(seed: number, lagging: number): Promise<TestCluster> {
+    const cluster = await TestCluster.start({ seed, minInsyncReplicas: 2, checkpointMs: 1e6 })
+    await write(cluster, 0, 5)
+    const old = copyOf(cluster.node(2).host.disk, 'data')
+    if (lagging > 5) await write(cluster, 5, lagging)
+    cluster.node(1).kill()
+    cluster.controller.fence(1)
+    assert.equal(await acked(cluster, send(cluster.leaderOf()!, values(lagging, 10))), 0)
+    stopAll(cluster)
+    await cluster.world.complete(putBack(cluster.node(2).host.disk, 'data', old))
+    return cluster
+  }
+
+  /** Offers a record for `durationMs`, and fails if it is accepted. */
+  async function checkHeld(cluster: TestCluster, durationMs: number): Promise<void> {
+    for (let atMs = 0; atMs < durationMs; atMs += 100) {
+      await cluster.run(100)
+      const leader = cluster.leaderOf()
+      if (leader !== undefined) assert.notEqual(await acked(cluster, send(leader, ['early'])), 0)
+    }
+  }
+
+  async function checkKept(cluster: TestCluster): Promise<void> {
+    for (const node of cluster.nodes) if (!node.isRunning) await cluster.boot(node.nodeId)
+    await cluster.run(2000)
+    await write(cluster, 10, 11)
+    checkSame(cluster, values(0, 11))
+  }
+
+  for (const lagging of [5, 7]) {
+    it(`loses nothing if it fails beside a follower with ${lagging} of 10 records`, async () => {
+      const cluster = await outage(41, lagging)
+      for (const nodeId of [2, 1]) await cluster.boot(nodeId)
+      await checkHeld(cluster, 1000)
+      cluster.node(2).kill()
+      cluster.controller.fence(2)
+      await checkHeld(cluster, 500)
+      await checkKept(cluster)
+    })
+  }
+
+  // The longer that node 0 is up, the further node 2 gets in yielding to it and following it.
+  for (let upMs = 0; upMs <= 20; upMs++) {
+    it(`waits again if the complete replica fails ${upMs} ms after its return`, async () => {
+      const cluster = await outage(42, 5)
+      for (const nodeId of [2, 1]) await cluster.boot(nodeId)
+      await cluster.run(500)
+      await cluster.boot(0)
+      await cluster.run(upMs)
+      cluster.node(0).kill()
+      cluster.controller.fence(0)
+      if (cluster.controller.partitions[0]!.leaderId < 0) {
+        cluster.controller.decree(0, { leaderId: 2, isr: [2] })
+      }
+      await cluster.run(10)
+      if (cluster.leaderOf()!.logEndOffset < 10) await checkHeld(cluster, 1000)
+      await checkKept(cluster)
+    })
+  }
+
+  it('continues with a lagging follower if the eligible one stays down', async () => {
+    const cluster = await outage(43, 5)
+    for (const nodeId of [2, 1]) await cluster.boot(nodeId)
+    await checkHeld(cluster, 4500)
+    assert.equal(cluster.node(2).partition().isUnconfirmed, true)
+    await cluster.run(1000)
+    assert.equal(cluster.node(2).partition().isUnconfirmed, false)
+    assert.equal(await acked(cluster, send(cluster.leaderOf()!, ['late'])), 0)
   })
 
   it('stays the leader if the other log is longer but lacks some records', async () => {

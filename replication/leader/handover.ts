@@ -1,14 +1,16 @@
 /**
  * After a full cluster outage, no node knows which records were committed last, and the first
- * leader may have lost some of them. A leader that has not been a follower since it started
- * therefore hands leadership over to any follower that has all of its records and more. After a
- * crash, the leader first gives the other replicas time to reconnect.
+ * leader may have lost some of them. A leader that has not been an in-sync follower since it
+ * started therefore hands leadership over to any follower that has all of its records and more.
+ * After a crash, the leader first gives the other replicas time to reconnect. If it loses the
+ * leadership during that time, it waits again when it is re-elected.
  *
  * Such a leader also hands over if followers cannot get past a hole in records that were never
  * committed, because no repair can fill it. The leader then truncates those records as a follower.
  *
  * Invariant: the leader accepts no writes until the handover is decided, so the follower that takes
- * over has every record that the leader may have acknowledged.
+ * over has every record that the leader may have acknowledged. The ISR does not grow until then
+ * either, so the metadata keeps listing the replicas that may have more.
  */
 
 import { assert } from '../../base/assert.ts'
@@ -20,8 +22,6 @@ const REPORT_TIMEOUT_MS = 5000
 /** The replicas that have not reported their log end since a crash, and their deadline. */
 interface Awaited {
   readonly ids: Set<number>
-  /** True if every replica in `ids` has all acknowledged records, so one report is enough. */
-  readonly isOneEnough: boolean
   readonly untilMs: number
 }
 
@@ -29,6 +29,7 @@ export class Handover {
   readonly #owner: Replica
   readonly #deps: ReplicaDeps
   readonly #onRejected: () => void
+  /** The replica has been an in-sync follower since the process started. */
   #hasFollowed = false
   /** The epoch in which the nodes in `#asked` were offered the leadership. */
   #epoch = -1
@@ -39,7 +40,8 @@ export class Handover {
   #questionedMs = 0
   /** The epoch in which this leader offered to give up the records after a hole. */
   #givenUpEpoch: number | undefined
-  #hasLed = false
+  /** The replica has led until the others had reported or their deadline had passed. */
+  #hasWaited = false
   #awaited: Awaited | undefined
 
   /** `onRejected` is called if the replica remains the leader, so that followers can proceed. */
@@ -77,56 +79,61 @@ export class Handover {
     return !this.isInProgress && nowMs - this.#questionedMs >= REPORT_TIMEOUT_MS
   }
 
-  /** Starts waiting for other replicas, since a crash may have lost the latest records here. */
-  onLeadingAfterCrash(leadership: Leadership, minIsr: number): void {
+  /** Whether a crash may have lost records here that no comparison with others has ruled out. */
+  get isUnconfirmed(): boolean {
+    return this.#deps.hasCrashed === true && !this.#hasFollowed && !this.#hasWaited
+  }
+
+  /** Starts waiting for other replicas, if a crash may have lost the latest records here. */
+  onLeading(leadership: Leadership, minIsr: number): void {
     const { leaderId, leaderEpoch, replicas, isr, eligible = [] } = leadership
-    const isFirst = !this.#hasLed && !this.#hasFollowed
-    this.#hasLed = true
-    if (!isFirst || leaderEpoch === 0 || isr.length > 1) return
+    this.#awaited = undefined
+    if (leaderEpoch === 0 || isr.length > 1) this.#hasWaited = true
+    if (!this.isUnconfirmed) return
     const others = replicas.filter((id) => id !== leaderId)
     // With min.insync.replicas=1, the metadata does not record which replicas have everything.
-    let ids = new Set(minIsr > 1 ? eligible : others)
-    let isOneEnough = minIsr > 1
+    let ids = minIsr > 1 ? eligible : others
     // No replica is known to be complete, so any that is running may have what this one has lost.
-    if (ids.size === 0 && this.#owner.log.integrity.has('uncertain-end')) {
-      ids = new Set(others.filter((id) => this.#deps.isServing?.(id)))
-      isOneEnough = false
+    if (ids.length === 0 && this.#owner.log.integrity.has('uncertain-end')) {
+      ids = others.filter((id) => this.#deps.isServing?.(id))
     }
-    this.#awaited = {
-      ids,
-      isOneEnough,
-      untilMs: this.#deps.clock.monotonicMs() + REPORT_TIMEOUT_MS,
-    }
+    const untilMs = this.#deps.clock.monotonicMs() + REPORT_TIMEOUT_MS
+    this.#awaited = { ids: new Set(ids), untilMs }
   }
 
   /** Called on the leader when a follower reports its log end offset. */
   onEndReported(followerId: number): void {
-    const awaited = this.#awaited
-    if (awaited?.ids.delete(followerId) === true && awaited.isOneEnough) awaited.ids.clear()
+    this.#awaited?.ids.delete(followerId)
   }
 
   /**
-   * Whether writes must be rejected, because they could reuse offsets that another replica has, or
-   * would rule out a handover at a hole that the followers have yet to reach.
+   * Whether the leader must neither accept writes nor expand the ISR. A write could reuse offsets
+   * that another replica has, or rule out a handover at a hole that the followers have yet to
+   * reach. A larger ISR would make an incomplete follower eligible, and clear the ELR.
    */
-  holdsWrites(): boolean {
+  isPending(): boolean {
+    if (this.isInProgress) return true
     const awaited = this.#awaited
-    if (awaited !== undefined) {
-      const { log, watermark } = this.#owner
-      const isUndecided =
-        awaited.ids.size > 0 || log.integrity.readLimit(watermark.sure) < log.logEndOffset
-      // Mutation test: ack-before-replicas-return
-      if (isUndecided && this.#deps.clock.monotonicMs() < awaited.untilMs) return true
-      this.#awaited = undefined
-    }
-    return this.isInProgress
+    if (awaited === undefined) return false
+    const { log, watermark } = this.#owner
+    const isUndecided =
+      awaited.ids.size > 0 || log.integrity.readLimit(watermark.sure) < log.logEndOffset
+    // Mutation test: ack-before-replicas-return
+    if (isUndecided && this.#deps.clock.monotonicMs() < awaited.untilMs) return true
+    this.#awaited = undefined
+    this.#hasWaited = true
+    return false
   }
 
   /** Called once this replica's log has been checked against a leader's. */
   onFollowed(): void {
-    this.#hasFollowed = true
     this.#givenUpEpoch = undefined
-    this.#awaited = undefined
+    if (!this.#hasFollowed && this.#owner.isr.includes(this.#deps.nodeId)) this.onJoined()
+  }
+
+  /** Called when this replica is an in-sync follower. Until then, it may still be catching up. */
+  onJoined(): void {
+    this.#hasFollowed = true
   }
 
   /** Returns true if the follower has to wait because it may become the leader. */

@@ -52,6 +52,8 @@ export interface Led {
   readonly logEndOffset: number
   /** The number of in-sync replicas that acks=all requires. */
   readonly minIsr: number
+  /** See `Handover.isPending`. */
+  isHandoverPending(): boolean
   /** Called when a position or the ISR changes, so that the high watermark can advance. */
   wake(): void
   /** Requests periodic calls to `Leader.watch`. */
@@ -257,6 +259,8 @@ export class Leader {
   }
 
   #mayJoin(remote: RemoteReplica): boolean {
+    // Mutation test: join-before-replicas-return
+    if (this.#led.isHandoverPending()) return false
     return (
       remote.feed !== undefined &&
       !remote.isFailed &&

@@ -23,11 +23,6 @@ const CHECKPOINT = /\/(leader-epoch-checkpoint|[a-z-]+-offset-checkpoint)(\.sum)
 const RECENT_BACKUP_MS = 6000
 /** The files that hold a node's metadata log and its Raft votes. */
 const METADATA = [`${METADATA_TOPIC}-0`, QUORUM_STATE, VOTER_ID]
-/**
- * Within this time, a stale replica has either caught up or been reported as stale by the other
- * replicas.
- */
-const SETTLED_MS = 15_000
 
 /** A backup that the operator has taken. */
 export interface SavedFiles {
@@ -157,7 +152,7 @@ export class DiskWork {
     const { disk } = node.host
     const isOf = (path: string) => disk.exists(`${path}/${QUORUM_STATE}`)
     if ([...targets.keys()].some(isOf)) this.#rolledBack.add(node)
-    if (this.#nowMs() - saved.atMs < RECENT_BACKUP_MS) this.#markStale(node, act)
+    if (this.#nowMs() - saved.atMs < RECENT_BACKUP_MS) node.recentLosses++
     const paths = [...targets.keys()].join(', ')
     return { what: `restored ${paths} from a backup taken at ${act.ofMs} ms` }
   }
@@ -179,12 +174,8 @@ export class DiskWork {
     const loss = { node, has: isOf(act), isMetadataLost: false, isHidden: act.what === 'segment' }
     if (act.what !== 'checkpoint' && !this.#copies.admit(loss)) return SPARED_COPY
     // Checkpoints lag by a few seconds, so they cannot reveal the loss of more recent data.
-    if (act.isShorter || !hasRecoveryPoint(node, directory, act)) this.#markStale(node, act)
+    if (act.isShorter || !hasRecoveryPoint(node, directory, act)) node.recentLosses++
     return { what: remove(node, path, act) }
-  }
-
-  #markStale(node: SimNode, { forMs }: DiskAct): void {
-    node.mayBeStaleUntilMs = this.#nowMs() + forMs + SETTLED_MS
   }
 
   /** Removes `meta.properties`. The node reports it as missing, and the operator puts it back. */

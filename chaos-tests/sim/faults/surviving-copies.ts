@@ -47,7 +47,10 @@ export class SurvivingCopies {
       const isInSync = partition?.isr.includes(Number(node))
       if (isInSync === undefined) this.#incomplete.delete(key)
       else if (!isInSync && state === 'in sync still') this.#incomplete.set(key, 'out of sync')
-      else if (isInSync && state === 'out of sync') this.#incomplete.delete(key)
+      // A replica that is alone in the ISR may have been elected from the ELR without catching up.
+      else if (isInSync && state === 'out of sync' && partition!.isr.length > 1) {
+        this.#incomplete.delete(key)
+      }
     }
   }
 

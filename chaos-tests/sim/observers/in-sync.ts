@@ -44,6 +44,8 @@ export class InSync {
   /** By topic id, then by partition. */
   readonly #watermarks = new Map<string, Shown[]>()
   readonly #noted = new Set<string>()
+  /** The `recentLosses` of each replica's node when the replica was last seen complete. */
+  readonly #recoveredLosses = new Map<string, number>()
   /** Called with each metadata image that is newer than all earlier ones. */
   onNewest: (image: MetadataImage) => void = () => {}
   /** The highest metadata offset that any node has applied. */
@@ -136,10 +138,7 @@ export class InSync {
         known[index] = { highWatermark, shownAtMs: this.#recorder.nowMs }
       }
     }
-    // Skip the check while a node may have been restored from a recent backup. Its replica may
-    // become the leader and make the others truncate before a more complete replica returns.
-    const { nowMs, nodes } = this.#cluster
-    if (nodes.some(({ mayBeStaleUntilMs }) => nowMs < mayBeStaleUntilMs)) return
+    const { nodes } = this.#cluster
     const { image } = newest.quorum
     for (const { id, replicas } of hosts) {
       // A restarted broker may have lost data, so it is checked only once it is unfenced.
@@ -159,7 +158,9 @@ export class InSync {
   #compare(node: number, one: Replica, partition: PartitionImage): void {
     const shown = this.#watermarksOf(one)[one.index]
     const { logEndOffset: endOffset } = one
-    if (shown === undefined || one.state === 'failed' || endOffset >= shown.highWatermark) return
+    if (one.state === 'failed') return
+    const isBehind = shown !== undefined && endOffset < shown.highWatermark
+    if (this.#isExcused(node, one, partition, isBehind) || !isBehind) return
     const sign = `${one.topicId}/${one.index} ${node} ${endOffset}`
     if (this.#noted.has(sign)) return
     this.#noted.add(sign)
@@ -167,6 +168,19 @@ export class InSync {
     const atMs = this.#recorder.nowMs
     const eligible = eligibleOf(partition)
     this.#recorder.add({ op: 'behind', scope, node, eligible, endOffset, ...shown, atMs })
+  }
+
+  /**
+   * A replica cannot know of a recent loss, so it may be behind until it has been complete once.
+   * Meanwhile it may wait in the ELR or lead alone, but must not share the ISR with others.
+   */
+  #isExcused(node: number, one: Replica, { isr }: PartitionImage, isBehind: boolean): boolean {
+    const { recentLosses } = this.#cluster.node(node)
+    if (recentLosses === 0) return false
+    const key = `${one.topicId}/${one.index} ${node}`
+    if (!isBehind) this.#recoveredLosses.set(key, recentLosses)
+    const isShared = isr.length > 1 && isr.includes(node)
+    return !isShared && this.#recoveredLosses.get(key) !== recentLosses
   }
 
   #watermarksOf({ topicId }: Replica): Shown[] {

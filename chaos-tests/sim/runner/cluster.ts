@@ -99,11 +99,11 @@ export class SimNode {
   /** Incremented whenever the disk may lose state, by being replaced or corrupted. */
   diskLife = 1
   /**
-   * Until this time, the node may be in the ISR although it is missing records. The node was
-   * restored from a backup that is too recent to be detected at startup
-   * (node/replicas/disk-generations.ts), so the loss is found only when other replicas report it.
+   * Counts the losses of records that are too recent to be detected at startup
+   * (node/replicas/disk-generations.ts). The node's replicas stay eligible after such a loss, which
+   * is found only when they are compared with the others.
    */
-  mayBeStaleUntilMs = 0
+  recentLosses = 0
 
   constructor(
     id: number,

@@ -851,9 +851,10 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
 
   /**
    * Fsyncs and closes all logs, writes the checkpoints and clean shutdown markers, and releases the
-   * locks. A failed log does not block the shutdown, but prevents the markers.
+   * locks. A failed log does not block the shutdown, but prevents the markers. Without them,
+   * the next process treats this shutdown as a crash.
    */
-  async close(): Promise<void> {
+  async close({ mayMarkClean = true } = {}): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
     this.#timer?.cancel()
@@ -866,7 +867,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     await this.#out.close()
     for (const { journal } of this.#directories) await journal.stop()
     const haveAllClosed = await this.#closeLogs()
-    const isClean = haveAllClosed && !hadFailures
+    const isClean = mayMarkClean && haveAllClosed && !hadFailures
     try {
       const areComplete = await Promise.all(this.#directories.map(({ journal }) => journal.close()))
       await this.checkpoint()

@@ -1,0 +1,44 @@
+/** A node is restored from a copy that is too recent to be detected, and is the first to return. */
+import assert from 'node:assert/strict'
+import { DATA_DIRECTORY } from '../runner/cluster.ts'
+import { Operated } from './operated-cluster.ts'
+
+const [LAGGING, RESTORED, COMPLETE] = [3, 4, 5]
+
+const ENDS: Readonly<Record<string, (all: Operated) => void>> = {
+  'keeps running': () => {},
+  'is killed': (all) => all.kill(RESTORED),
+  'restarts cleanly': (all) => all.cluster.stop(all.node(RESTORED)),
+}
+
+describe('chaos-tests/sim: a recent copy', () => {
+  for (const [name, end] of Object.entries(ENDS)) {
+    it(`loses no record if its node leads beside a lagging follower and ${name}`, async () => {
+      await Operated.play(name, async (all) => {
+        const { sim } = all.cluster
+        const { host } = all.node(RESTORED)
+        await all.make('orders', [RESTORED, COMPLETE, LAGGING], 2)
+        const first = await all.write('orders', 5)
+        const copy = host.copy(DATA_DIRECTORY)
+        all.kill(LAGGING)
+        const second = await all.write('orders', 5)
+        all.kill(COMPLETE, RESTORED)
+        await all.until('there is no leader', () => all.partition('orders')?.leader === -1)
+        host.replace(DATA_DIRECTORY, copy)
+        // A controlled shutdown would wait for a successor, and so outlast the leader's wait.
+        all.node(RESTORED).settings = { 'controlled.shutdown.enable': 'false' }
+        await all.start(RESTORED, LAGGING)
+        assert.equal(all.partition('orders')?.leader, RESTORED, 'the copy was not detected')
+        await sim.runFor(500)
+        end(all)
+        await sim.runFor(500)
+        await all.start(RESTORED)
+        await sim.runFor(1000)
+        assert.deepEqual(all.partition('orders')?.eligibleLeaderReplicas, [COMPLETE])
+        await all.start(COMPLETE)
+        const third = await all.write('orders', 1)
+        assert.deepEqual(await all.read('orders'), [...first, ...second, ...third])
+      })
+    })
+  }
+})
