@@ -369,7 +369,9 @@ export class Node {
       await node?.coordinators.close()
       await node?.partitions.close()
       await member?.stop()
-      await store.close()
+      // The replicas must still be compared with the others if the previous process crashed.
+      // Mutation test: failed-start-forgets-crash
+      await store.close({ mayMarkClean: store.lastEnd !== 'crashed' })
       metadataLock?.release()
       lines.close()
       throw error

@@ -153,6 +153,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
   get isUnconfirmed(): boolean {
     const { replicas, isr, eligible = [] } = this.#leadership
     if (!this.#handover.isUnconfirmed || replicas.length === 1) return false
+    if (this.#leadership === NOBODY) return true
     return isr.includes(this.#deps.nodeId) || eligible.includes(this.#deps.nodeId)
   }
 

@@ -122,4 +122,11 @@ export const FIXED_BUGS: readonly Bug[] = [
     mutation: value('true'),
     test: 'chaos-tests/sim/scenarios/recent-copy.test.js',
   },
+  {
+    id: 'failed-start-forgets-crash',
+    name: 'a start that fails after a crash is recorded as a clean shutdown',
+    file: 'node/node.js',
+    mutation: rewrite('mayMarkClean: @ !==', 'mayMarkClean: true || $1 !=='),
+    test: 'chaos-tests/sim/scenarios/recent-copy.test.js',
+  },
 ]

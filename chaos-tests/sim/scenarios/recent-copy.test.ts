@@ -1,14 +1,26 @@
 /** A node is restored from a copy that is too recent to be detected, and is the first to return. */
 import assert from 'node:assert/strict'
+import { LAST_RUN } from '../../../storage/log/files/checkpoints.ts'
 import { DATA_DIRECTORY } from '../runner/cluster.ts'
 import { Operated } from './operated-cluster.ts'
 
 const [LAGGING, RESTORED, COMPLETE] = [3, 4, 5]
 
-const ENDS: Readonly<Record<string, (all: Operated) => void>> = {
+const ENDS: Readonly<Record<string, (all: Operated) => void | Promise<void>>> = {
   'keeps running': () => {},
   'is killed': (all) => all.kill(RESTORED),
   'restarts cleanly': (all) => all.cluster.stop(all.node(RESTORED)),
+  'then fails to start once': async (all) => {
+    const { disk } = all.node(RESTORED).host
+    all.kill(RESTORED)
+    // This file is written after the logs have been recovered.
+    disk.fault = (operation, path) =>
+      operation === 'write' && path.includes(LAST_RUN) ? 'EIO' : undefined
+    all.boot(RESTORED)
+    await all.until('the start has failed', () => all.cluster.crashes.length > 0)
+    all.cluster.crashes.length = 0
+    disk.fault = () => undefined
+  },
 }
 
 describe('chaos-tests/sim: a recent copy', () => {
@@ -30,7 +42,7 @@ describe('chaos-tests/sim: a recent copy', () => {
         await all.start(RESTORED, LAGGING)
         assert.equal(all.partition('orders')?.leader, RESTORED, 'the copy was not detected')
         await sim.runFor(500)
-        end(all)
+        await end(all)
         await sim.runFor(500)
         await all.start(RESTORED)
         await sim.runFor(1000)
