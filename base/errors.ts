@@ -76,12 +76,27 @@ export class CorruptionError extends Error {
   }
 }
 
+export type UserErrorCode =
+  | 'invalid' // an argument, an option or a definition is wrong
+  | 'closed' // the client or the queue has been closed
+  | 'unreachable' // no broker responds at the given addresses
+  | 'tls' // the TLS handshake failed
+  | 'denied' // authentication failed
+  | 'unauthorized' // an ACL is missing
+  | 'unsupported' // the brokers lack a feature
+  | 'missing' // a topic or another resource does not exist
+  | 'conflict' // the state of the cluster or of another process does not allow the operation
+  | 'oversized' // a record exceeds a size limit
+  | 'timeout'
+
 /** A mistake by the user, with a message that says what to change. The exit code is 1 or 2. */
 export class UserError extends Error {
   override readonly name = 'UserError'
   readonly exitCode: number
-  constructor(message: string, exitCode = 1, options?: { cause?: unknown }) {
+  readonly code: UserErrorCode
+  constructor(message: string, exitCode = 1, options?: { cause?: unknown; code?: UserErrorCode }) {
     super(message, options)
+    this.code = options?.code ?? 'invalid'
     this.exitCode = exitCode
   }
 }

@@ -86,7 +86,7 @@ describe('libraries/client/group-member', () => {
         group: 'g',
         topics: ['orders'],
         assignor,
-        earlierAssignor: RANGE,
+        otherAssignors: [RANGE],
         heartbeatMs: 500,
         onChange: () => changes++,
       })

@@ -24,6 +24,7 @@ export interface ClientDeps {
   readonly cluster: Cluster
   readonly host: Host
   readonly random: Random
+  readonly keepAlive?: ConsumerDeps['keepAlive']
 }
 
 export interface ClientSettings {
@@ -90,6 +91,7 @@ export class ConnectedClient implements Client {
       random,
       rack,
       producer,
+      keepAlive: deps.keepAlive,
       adopt: (child) => this.adopt(child),
     }
     this.#forgetSignals = host.onSignals(() => this.#flush(), 'flush')

@@ -265,6 +265,13 @@ export class Fetcher {
     return this.#positions.get(`${topic}/${partition}`)?.fetchedMs ?? Number.POSITIVE_INFINITY
   }
 
+  /** Names the partitions whose fetches have been failing since this monotonic time or longer. */
+  failingSince(timeMs: number): string[] {
+    return [...this.#positions.values()].flatMap(({ topic, partition, backoff }) =>
+      backoff !== undefined && backoff.sinceMs <= timeMs ? `${topic}-${partition}` : [],
+    )
+  }
+
   /** Makes the poll in progress, or else the next one, return without waiting. */
   wake(): void {
     this.#isWoken = true

@@ -35,6 +35,7 @@ import type { Cluster } from './cluster.ts'
 import type { BrokerConnection } from './connection.ts'
 import { CoordinatorLink, GROUP_KEY } from './coordinator.ts'
 import { ClientError, check, hasCode, KafkaError } from './errors.ts'
+import { Lease, type LeaseOptions } from './group/lease.ts'
 import { isAmong } from './group/membership.ts'
 import {
   type Commit,
@@ -51,7 +52,7 @@ export interface CommittedPosition extends Committed {
   readonly isKept?: true
 }
 
-export interface GroupOptions {
+export interface GroupOptions extends LeaseOptions {
   readonly group: string
   readonly topics: readonly string[]
   readonly sessionTimeoutMs?: number
@@ -64,8 +65,8 @@ export interface GroupOptions {
   readonly instanceId?: string | undefined
   /** Default: `range`. */
   readonly assignor?: Assignor
-  /** A second assignor, used while the group has members that support no other. */
-  readonly earlierAssignor?: Assignor
+  /** Further assignors, used while the group has members that do not support the first. */
+  readonly otherAssignors?: readonly Assignor[]
   /**
    * Called when the member must rejoin, because of a rebalance, because it was removed, or so that
    * the join reports a permanent error. With this callback, heartbeats continue until it rejoins.
@@ -92,6 +93,8 @@ const JOIN_LANE = 'join'
 const MANY_MEMBERS_SINCE = 3
 
 export class GroupMember {
+  readonly lease: Lease
+  readonly #keeper: GroupOptions['keeper']
   readonly #cluster: Cluster
   readonly #options: Required<
     Pick<
@@ -129,17 +132,21 @@ export class GroupMember {
     | undefined
   /** Monotonic time of the last assignment. */
   #joinedMs = 0
+  /** When the SyncGroup request for that assignment was sent. */
+  #syncedMs = 0
   #heartbeat: Timer | undefined
   #isClosed = false
 
   constructor(cluster: Cluster, options: GroupOptions) {
     this.#cluster = cluster
-    const { instanceId = null, assignor = RANGE, earlierAssignor } = options
+    const { instanceId = null, assignor = RANGE, otherAssignors = [] } = options
+    this.lease = new Lease(cluster, options)
+    this.#keeper = options.keeper
     this.#onUnstable = options.onUnstable
     this.#onChange = options.onChange
     this.#instanceId = instanceId
     this.#assignor = assignor
-    this.#assignors = earlierAssignor === undefined ? [assignor] : [assignor, earlierAssignor]
+    this.#assignors = [assignor, ...otherAssignors]
     this.#options = {
       group: options.group,
       topics: options.topics,
@@ -157,6 +164,10 @@ export class GroupMember {
   /** True if `join` must be called before consuming further. */
   get mustRejoin(): boolean {
     return this.#mustRejoin
+  }
+
+  get heartbeatMs(): number {
+    return this.#options.heartbeatMs
   }
 
   /** The member ID and generation, which are '' and -1 before the first join. */
@@ -381,6 +392,7 @@ export class GroupMember {
     }
     this.#memberId = response.memberId
     this.#generation = response.generationId
+    this.#keeper?.set({ kind: 'classic', body: this.#heartbeatBody })
     this.#use(this.#assignors.find(({ name }) => name === response.protocolName))
     this.#isLeader = response.leader === response.memberId
     const assignments = this.#isLeader ? await this.#assignments(response.members) : []
@@ -399,6 +411,7 @@ export class GroupMember {
   async #sync(
     assignments: { memberId: string; assignment: Buffer }[],
   ): Promise<Assigned[] | undefined> {
+    const sentMs = this.#cluster.clock.monotonicMs()
     const response = await this.#joins.ask(
       syncGroup,
       () => ({
@@ -413,6 +426,7 @@ export class GroupMember {
       { timeoutMs: this.#options.rebalanceTimeoutMs + this.#cluster.options.timeoutMs },
     )
     if (response.errorCode === 0) {
+      this.#syncedMs = sentMs
       this.#userData = assignedUserData(response.assignment)
       return decodeAssignment(response.assignment)
     }
@@ -469,6 +483,7 @@ export class GroupMember {
 
   #scheduleHeartbeat(delayMs: number): void {
     this.#heartbeat?.cancel()
+    if (this.#cluster.isClosed) return
     this.#heartbeat = this.#cluster.clock.after(delayMs, () => {
       void this.#beat()
     })
@@ -488,41 +503,62 @@ export class GroupMember {
   /** True if heartbeats should stop, so that a member which never rejoins times out. */
   get #isSilent(): boolean {
     const willRejoin = this.isCooperative || this.#onChange !== undefined
-    return this.#isClosed || this.#isJoining || (this.#mustRejoin && !willRejoin)
+    // A pending join does not show that the coordinator can be reached, so heartbeats continue.
+    const isBlocked = this.#joins === this.#coordinator || this.#generation === -1
+    return this.#isClosed || (this.#isJoining && isBlocked) || (this.#mustRejoin && !willRejoin)
+  }
+
+  get #heartbeatBody() {
+    return {
+      groupId: this.#options.group,
+      generationId: this.#generation,
+      memberId: this.#memberId,
+      groupInstanceId: this.#instanceId,
+    }
+  }
+
+  /** A rebalance can also remove a silent member. */
+  #renew(sentMs: number): void {
+    const { sessionTimeoutMs, rebalanceTimeoutMs } = this.#options
+    this.lease.renew(sentMs, Math.min(sessionTimeoutMs, rebalanceTimeoutMs))
+  }
+
+  /** Starts the lease of a new assignment. Call it after giving up the partitions that are lost. */
+  confirmAssignment(): void {
+    this.#renew(this.#syncedMs)
   }
 
   async #beat(): Promise<void> {
     if (this.#isSilent) return
     const { sessionTimeoutMs } = this.#options
-    const generation = this.#generation
+    const body = this.#heartbeatBody
+    const sentMs = this.#cluster.clock.monotonicMs()
     const timeoutMs = Math.max(sessionTimeoutMs / 3, HEARTBEAT_TIMEOUT_MS_MIN)
     let isMissed = false
     try {
-      const response = await this.#coordinator.ask(
-        heartbeat,
-        () => ({
-          groupId: this.#options.group,
-          generationId: generation,
-          memberId: this.#memberId,
-          groupInstanceId: this.#instanceId,
-        }),
-        { timeoutMs: Math.min(timeoutMs, this.#cluster.options.timeoutMs) },
-      )
-      // Ignore a response for an older generation.
-      if (generation !== this.#generation) return
-      // The join response will supersede this one.
-      if (this.#isJoining && this.isCooperative) return
-      this.#handleError(response.errorCode, 'heartbeat')
+      const { errorCode } = await this.#coordinator.ask(heartbeat, () => body, {
+        timeoutMs: Math.min(timeoutMs, this.#cluster.options.timeoutMs),
+      })
+      // A response for an older generation is ignored.
+      if (body.generationId === this.#generation) this.#onHeartbeat(errorCode, sentMs)
     } catch (error) {
       // Retry soon if the coordinator failed or moved. A join or commit reports other errors.
       isMissed = isTransient(error)
-      if (!isMissed && this.#onChange !== undefined && !this.#isSilent) {
+      if (!isMissed && this.#onChange !== undefined && !this.#isSilent && !this.#isJoining) {
         this.#mustRejoin = true
         this.#onChange()
       }
     }
     const delayMs = this.#heartbeatMs
     if (!this.#isSilent) this.#scheduleHeartbeat(isMissed ? Math.min(RETRY_MS, delayMs) : delayMs)
+  }
+
+  #onHeartbeat(errorCode: number, sentMs: number): void {
+    if (errorCode === 0 || errorCode === REBALANCE_IN_PROGRESS) this.#renew(sentMs)
+    // A join's response supersedes this one.
+    if (!this.#isJoining) this.#handleError(errorCode, 'heartbeat')
+    else if (errorCode === UNKNOWN_MEMBER_ID) this.lease.end()
+    else if (isCoordinatorElsewhere(errorCode)) this.#coordinator.forget()
   }
 
   /**
@@ -558,6 +594,7 @@ export class GroupMember {
 
   /** Records that this member was evicted, so other members may now own its partitions. */
   #markEvicted(): void {
+    this.lease.end()
     this.#lossCount++
     this.#generation = -1
     this.#owned = []

@@ -124,6 +124,25 @@ export interface ConsumeOptions {
   readonly sessionTimeout?: Duration
   /** Makes this a static member (KIP-345), by default with the classic protocol. */
   readonly instanceId?: string
+  /** Called when the consumer gains partitions. Their handlers start when it has finished. */
+  readonly onAssigned?: (partitions: readonly TopicPartition[]) => unknown
+  /**
+   * Called when the consumer gives up partitions: after their handlers and before the last commit,
+   * or with `isLost` when another member may have them already.
+   */
+  readonly onRevoked?: (
+    partitions: readonly TopicPartition[],
+    how: { readonly isLost: boolean },
+  ) => unknown
+}
+
+export interface ConsumerHealth {
+  /** True if the status is 'running', as it also is during a pause or a rebalance. */
+  readonly isReady: boolean
+  /** 'disconnected' from the group's coordinator, or 'stalled' because a partition is offline. */
+  readonly status: 'running' | 'disconnected' | 'stalled' | 'closed' | 'failed'
+  /** Says why the consumer is not ready. */
+  readonly reason?: string
 }
 
 export interface ConsumeBatchesOptions extends ConsumeOptions {
@@ -136,6 +155,8 @@ export interface Consumer {
   readonly done: Promise<void>
   /** The partitions that the consumer has now. */
   readonly assignment: readonly TopicPartition[]
+  /** Reports what the consumer has last observed, for a readiness probe. It sends no request. */
+  health(): ConsumerHealth
   /** Starts no more handlers for all partitions, a topic or one partition, until `resume`. */
   pause(topic?: TopicName, partition?: number): void
   resume(topic?: TopicName, partition?: number): void

@@ -11,6 +11,7 @@ import { realRandom } from '../../base/real/random.ts'
 import { CANCEL, UNSCHEDULE } from '../../base/wire/messages/1000-queue-jobs.ts'
 import type { ReplayOptions, ReplayResult } from '../client/admin/types.ts'
 import type { Cluster } from '../client/cluster.ts'
+import { KeepAlive } from '../client/keep-alive/keep-alive.ts'
 import { type Access, accessOf, clusterOf, startUp } from '../client/options/access.ts'
 import { type Host, hostOf, unknownNestedOptions, warnOfOptions } from '../client/options/host.ts'
 import { type Parent, parentOf } from '../client/parent.ts'
@@ -39,7 +40,6 @@ import type {
   Worker,
   WorkOptions,
 } from './job.ts'
-import { keepLocks, onJobEnded } from './lock-keeper.ts'
 import {
   checkObject,
   checkQueueOptions,
@@ -78,6 +78,9 @@ export type {
   WorkOptions,
 } from './job.ts'
 export { Reject, RetryAfter } from './job.ts'
+
+/** A process is stuck after this many lock durations without an event loop turn or a job's end. */
+const STUCK_LOCKS = 10
 
 /** Declares a queue whose jobs are stored in the topic `name`. It connects on first use. */
 export function queue<T>(
@@ -225,6 +228,8 @@ class TopicQueue<T> implements Queue<T> {
     const { log, tracer, onSignals } = this.#host
     const prepare = (one: Cluster) => prepareGroup(one, asked, log)
     const [cluster, { plan, support }] = await this.#connect(prepare, asked.group)
+    const keeper = this.#keeperOf(support.extendableLockMs)
+    const onJobEnded = () => keeper?.activity.progress()
     const deps = { cluster, random: realRandom, log, tracer, codec: this.#codec, onJobEnded }
     const worker = new QueueWorker(deps, plan, support)
     try {
@@ -233,15 +238,9 @@ class TopicQueue<T> implements Queue<T> {
       await worker.close()
       throw explained(error, cluster, this.name, plan.group)
     }
-    const { extendableLockMs: lockMs } = support
-    const holder = {
-      access: this.#access,
-      topic: this.name,
-      groupId: plan.group,
-      memberId: worker.memberId,
-    }
-    const stopKeeping = lockMs === undefined ? undefined : keepLocks({ ...holder, lockMs }, log)
-    const ended = worker.finished.catch(() => {}).then(stopKeeping)
+    const body = { groupId: plan.group, memberId: worker.memberId }
+    keeper?.set({ kind: 'locks', topic: this.name, body })
+    const ended = worker.finished.catch(() => {}).then(() => keeper?.close())
     const close = () => worker.close().then(() => ended)
     const forget = onSignals(close)
     // If the caller ignores this promise, a rejection ends the process and prints the error.
@@ -250,6 +249,17 @@ class TopicQueue<T> implements Queue<T> {
       onEnd()
     })
     return { finished, close, [Symbol.asyncDispose]: close }
+  }
+
+  #keeperOf(lockMs: number | undefined): KeepAlive | undefined {
+    if (lockMs === undefined) return undefined
+    const onFailure = (error: unknown) => {
+      const text = 'jobs lose their locks if handlers block the event loop for lockDuration'
+      const fields = { event: 'queue.lock_thread_failed', error: String(error) }
+      this.#host.log(`cannot start the lock thread (${String(error)}); ${text}`, fields)
+    }
+    const limits = { sessionTimeoutMs: lockMs, blockedMsMax: STUCK_LOCKS * lockMs }
+    return new KeepAlive(this.#access, { name: this.name, ...limits, onFailure })
   }
 
   #connected(): Promise<{ readonly cluster: Cluster; readonly adder: Adder }> {

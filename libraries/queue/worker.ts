@@ -227,7 +227,9 @@ export class QueueWorker<T> {
     let pauseMs = 0
     for (const delivery of deliveries) {
       if (delivery.lock.isLost) continue
-      const waitMs = this.#guard.waitMs(delivery.lock)
+      // After a pause of the process, the job waits until its lock is renewed or lost.
+      const isInDoubt = clock.monotonicMs() >= delivery.lock.untilMs
+      const waitMs = isInDoubt ? SLICE_MS : this.#guard.waitMs(delivery.lock)
       pauseMs ||= waitMs
       const isFull = isOver || this.#running.size - this.#overdue >= this.#plan.concurrency
       if (waitMs > 0 || isFull || this.#mustRunAlone(delivery)) this.#waiting.push(delivery)

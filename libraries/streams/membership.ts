@@ -22,6 +22,7 @@ export interface MembershipOptions {
   readonly sessionTimeoutMs: number
   readonly retryTimeoutMs: number
   readonly log: Log
+  readonly keeper: ClassicOptions['keeper']
   readonly onJoined: () => void
 }
 
@@ -59,7 +60,8 @@ export class Membership {
         had: options.identity.had,
         together: togetherIn(app),
       }),
-      earlierAssignor: RANGE,
+      otherAssignors: [RANGE],
+      keeper: options.keeper,
       onUnstable: (committers) => this.fence.onHeldUp(committers),
       onJoined: (assigned) => this.#onJoined(assigned),
       onSettled: () => this.#onAssignment?.(),

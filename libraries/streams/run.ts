@@ -15,6 +15,8 @@ import { RepeatedLine } from '../../base/repeated-line.ts'
 import type { Cluster } from '../client/cluster.ts'
 import type { Holder } from '../client/group/membership.ts'
 import type { CommittedPosition } from '../client/group-member.ts'
+import type { KeepAlive, KeepAliveOptions } from '../client/keep-alive/keep-alive.ts'
+import { blockMessage } from '../client/keep-alive/monitor.ts'
 import type { Log } from '../client/observe/log.ts'
 import type { Tracer } from '../client/observe/tracing.ts'
 import { isTransient } from '../client/retry.ts'
@@ -44,8 +46,6 @@ import type { Queries, Remote } from './tasks/queries.ts'
 import { Tasks } from './tasks/task-manager.ts'
 import { Spill } from './time/spill.ts'
 import { TopicWatch } from './topic-watch.ts'
-import { blockMessage } from './watchdog/monitor.ts'
-import type { Watchdog } from './watchdog/watchdog.ts'
 
 export interface RunOptions {
   readonly guarantee: 'exactly-once' | 'at-least-once'
@@ -57,7 +57,7 @@ export interface RunOptions {
   /** See `StartOptions.drain`. */
   readonly isDraining?: boolean
   /** Absent in simulations, where the event loop never blocks. */
-  readonly watchdog?: Watchdog
+  readonly keepAlive?: (options: KeepAliveOptions) => KeepAlive
 }
 
 /** The location of local state. See `StateDirectories` for the directory layout. */
@@ -122,6 +122,7 @@ export class Run implements Holder {
   readonly #topology: StoredTopology
   readonly #identity: Identity
   readonly #membership: Membership
+  readonly #keeper: KeepAlive | undefined
   readonly #committer: Committer
   readonly #purge: Purge
   readonly #opener: StoreOpener
@@ -176,6 +177,7 @@ export class Run implements Holder {
     })
     this.#identity = new Identity({ ...options.disk, app: app.name })
     const ids = { group: app.name, transactionalId: `${app.name}-${this.#identity.id}` }
+    this.#keeper = this.#makeKeeper()
     this.#membership = new Membership(
       cluster,
       app,
@@ -183,10 +185,8 @@ export class Run implements Holder {
         ...options,
         identity: this.#identity,
         retryTimeoutMs: OUTAGE_MS_MAX,
-        onJoined: () => {
-          this.#stats.rebalances++
-          options.watchdog?.onJoined(this.#membership.member.identity)
-        },
+        keeper: this.#keeper,
+        onJoined: () => this.#stats.rebalances++,
       },
       this,
     )
@@ -217,6 +217,7 @@ export class Run implements Holder {
       isEager: false,
       mayCommitInPart: this.#options.guarantee === 'at-least-once',
       groupReports: () => this.#membership.groupReports,
+      isOwner: () => this.#membership.member.lease.isHeld(),
       commitEveryMs: this.#options.commitEveryMs,
       log,
       onFinished: (isUrgent) => this.#scheduleCommit(isUrgent),
@@ -312,7 +313,6 @@ export class Run implements Holder {
   /** Resolves when this instance has its assignment. Errors have messages meant for the user. */
   async start(): Promise<void> {
     await this.prepare()
-    this.#startWatchdog()
     await this.#readGlobals()
     if (this.#options.isDraining === true) await this.#stopClock()
     await this.#committer.open()
@@ -399,14 +399,24 @@ export class Run implements Holder {
     }
   }
 
-  #startWatchdog(): void {
-    if (this.#isClosed) return
-    this.#options.watchdog?.start(this.#tasks.activity, (block) => {
-      this.#stats.lastBlock = block
-      this.#options.log(blockMessage(this.#app.name, block), {
-        event: 'streams.event_loop_blocked',
-        durationMs: block.forMs,
-      })
+  #makeKeeper(): KeepAlive | undefined {
+    const { name } = this.#app
+    const { keepAlive, sessionTimeoutMs, log } = this.#options
+    return keepAlive?.({
+      name,
+      sessionTimeoutMs,
+      activity: this.#tasks.activity,
+      onBlock: (block) => {
+        this.#stats.lastBlock = block
+        const fields = { event: 'streams.event_loop_blocked', durationMs: block.forMs }
+        log(blockMessage(name, block), fields)
+      },
+      onFailure: (error) =>
+        log(
+          `${name} could not start its heartbeat thread (${String(error)}); it will lose its ` +
+            'partitions if a handler blocks for longer than sessionTimeout',
+          { event: 'streams.heartbeat_thread_failed', error: String(error) },
+        ),
     })
   }
 
@@ -447,11 +457,7 @@ export class Run implements Holder {
     this.#isClosed = true
     this.#commitTimer?.cancel()
     this.#tasks.close()
-    await Promise.all([
-      this.#membership.leave(),
-      this.#opener.close(),
-      this.#options.watchdog?.close(),
-    ])
+    await Promise.all([this.#membership.leave(), this.#opener.close(), this.#keeper?.close()])
     await this.#cluster.close()
     await this.#identity.release()
   }
@@ -576,6 +582,14 @@ export class Run implements Holder {
     for (const place of places) this.#fetcher.leaving.delete(keyOf(place))
   }
 
+  /** The tasks keep their state and their results, because the instance may still own them. */
+  onLease(isHeld: boolean): void {
+    if (isHeld || this.#tasks.partitions.length === 0) return
+    this.#tasks.interrupt()
+    const text = `the session of ${this.#app.name} has expired; its handlers wait for the group`
+    this.#options.log(text, { event: 'streams.suspended' })
+  }
+
   lose(): void {
     this.#tickets.clear()
     this.#results = undefined
@@ -688,7 +702,9 @@ export class Run implements Holder {
 
   /** Returns false if another commit is needed, because this one was rejected. */
   async #commitOnce(): Promise<boolean> {
-    if (this.#membership.isLost || !(await this.#claim())) return false
+    const { isLost, member } = this.#membership
+    const isSuspended = !member.lease.isHeld() && this.#tasks.partitions.length > 0
+    if (isLost || isSuspended || !(await this.#claim())) return false
     this.#results ??= this.#gather()
     const results = this.#results
     if (results === undefined) return true

@@ -4,6 +4,7 @@ import { type OptionNames, unknownOptions } from '../../base/option-names.ts'
 import { RealDisk } from '../../base/real/disk.ts'
 import { realKvStores } from '../../base/real/kv.ts'
 import { realRandom } from '../../base/real/random.ts'
+import { KeepAlive } from '../client/keep-alive/keep-alive.ts'
 import { accessOf, clusterOf, startUp } from '../client/options/access.ts'
 import { durationMs } from '../client/options/duration.ts'
 import {
@@ -17,7 +18,6 @@ import type { Definition } from './graph/definition.ts'
 import { cacheDirectory, hostName } from './process.ts'
 import { Run } from './run.ts'
 import type { Running, StartOptions } from './running.ts'
-import { Watchdog } from './watchdog/watchdog.ts'
 
 const COMMIT_EVERY = '100ms'
 const SESSION_TIMEOUT = '10s'
@@ -53,7 +53,7 @@ export async function start<R>(
     commitEveryMs: durationMs(options.commitEvery ?? COMMIT_EVERY),
     sessionTimeoutMs,
     isDraining: options.drain === true,
-    watchdog: new Watchdog({ app: definition.name, access, sessionTimeoutMs }, log),
+    keepAlive: (given) => new KeepAlive(access, given),
     disk: {
       disk: new RealDisk(),
       kv: realKvStores,

@@ -1,6 +1,7 @@
 /** Writes the files that the `exports` of package.json name: the code and the types. */
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
+import { brotliCompressSync } from 'node:zlib'
 import { build } from 'esbuild'
 import { COMMON_JS, ES_MODULES, lazyEntries } from './esbuild-options.ts'
 
@@ -9,6 +10,7 @@ const STREAMS = 'dist/libraries/streams/app.js'
 const DRIVER = 'dist/libraries/streams/testing/driver.js'
 const QUEUE = 'dist/libraries/queue/queue.js'
 const SCHEMAS = 'dist/libraries/schemas/schemas.js'
+const THREAD = 'dist/libraries/client/keep-alive/thread.js'
 const TESTING = 'dist/testing/start-cluster.js'
 const LIBRARIES = {
   client: CLIENT,
@@ -32,14 +34,30 @@ const FOLDER = 'dist/libraries'
 const IMPORTED = /(?:from |import\(|import )['"](\.[^'"]*)\.[jt]s['"]/g
 
 export async function writeLibraries(root: string): Promise<void> {
-  await writeEsModules(root)
-  await writeCommonJs(root)
+  const define = { 'import.meta.keepAliveThread': JSON.stringify(await threadCode(root)) }
+  await writeEsModules(root, define)
+  await writeCommonJs(root, define)
   await writeTesting(root)
   writeTypes(root)
 }
 
+/** Returns the compressed script of the keep-alive thread, which needs no file and no package. */
+async function threadCode(root: string): Promise<string> {
+  const { outputFiles } = await build({
+    ...COMMON_JS,
+    entryPoints: [THREAD],
+    absWorkingDir: root,
+    write: false,
+    minify: true,
+    // The thread reads no records.
+    define: { ...COMMON_JS.define, 'import.meta.libzstd': '""' },
+    banner: { js: `'use strict';const moduleUrl = process.execPath;` },
+  })
+  return brotliCompressSync(outputFiles[0]!.contents).toString('base64')
+}
+
 /** Bundles the libraries, so that they load faster. They share their classes and codecs. */
-async function writeEsModules(root: string): Promise<void> {
+async function writeEsModules(root: string, define: Record<string, string>): Promise<void> {
   // Chunk names contain a content hash, so old chunks would otherwise accumulate. The subfolders
   // are the compiler's output.
   for (const entry of readdirSync(join(root, FOLDER), { withFileTypes: true })) {
@@ -47,12 +65,8 @@ async function writeEsModules(root: string): Promise<void> {
   }
   await build({
     ...ES_MODULES,
-    entryPoints: {
-      ...LIBRARIES,
-      // These must be next to the chunks, which start the threads by these names.
-      'watchdog-thread': 'dist/libraries/streams/watchdog/watchdog-thread.js',
-      'lock-thread': 'dist/libraries/queue/lock-thread.js',
-    },
+    entryPoints: LIBRARIES,
+    define: { ...ES_MODULES.define, ...define },
     absWorkingDir: root,
     outdir: FOLDER,
     chunkNames: 'part-[hash]',
@@ -66,12 +80,12 @@ async function writeEsModules(root: string): Promise<void> {
  * `require` an ES module. Node itself can, and selects the ES modules through the `module-sync`
  * condition, so a program that mixes `import` and `require` gets one copy of each class.
  */
-async function writeCommonJs(root: string): Promise<void> {
+async function writeCommonJs(root: string, define: Record<string, string>): Promise<void> {
   await build({
     ...COMMON_JS,
     stdin: lazyEntries(root, LIBRARIES),
     absWorkingDir: root,
-    // This must be next to the files of the threads, which Node loads in any case.
+    define: { ...COMMON_JS.define, ...define },
     outfile: `${FOLDER}/libraries.cjs`,
     packages: 'external',
     banner: { js: `'use strict';${COMMON_JS.banner.js}` },

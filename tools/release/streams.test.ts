@@ -10,11 +10,10 @@ const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
 const PACKAGE = 'odradek/streams'
 const ENTRIES = [
   'dist/libraries/client/client.js',
-  'dist/libraries/queue/lock-thread.js',
+  'dist/libraries/client/keep-alive/thread.js',
   'dist/libraries/queue/queue.js',
   'dist/libraries/streams/app.js',
   'dist/libraries/streams/testing/driver.js',
-  'dist/libraries/streams/watchdog/watchdog-thread.js',
 ]
 /** The limit on CPU time. The fastest of several runs counts, since the machine may be busy. */
 const LOAD_MS_MAX = { [PACKAGE]: 100, 'odradek/client': 30 }

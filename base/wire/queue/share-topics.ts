@@ -33,3 +33,6 @@ export function topicOverridesOf(
     ),
   )
 }
+
+/** How long a member that keeps its locks has to reconnect and renew them. */
+export const RECONNECT_MS = 2000

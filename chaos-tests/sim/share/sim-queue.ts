@@ -70,8 +70,8 @@ export class SimQueue {
   }
 
   /** Starts a worker on a machine of its own. */
-  async work(options: WorkOptions<string>, handler: Handler<string>) {
-    const cluster = this.#all.connect()
+  async work(options: WorkOptions<string>, handler: Handler<string>, machine?: string) {
+    const cluster = this.#all.connect(machine)
     const asked = planOf(this.name, options, handler)
     const { plan, support } = await this.#all.ask(prepareGroup(cluster, asked, this.#log))
     const deps = { cluster, random: this.#random, log: this.#log, codec: string }

@@ -33,6 +33,8 @@ export class Claim {
   readonly partition: number
   state: State = 'open'
   isPaused = false
+  /** False before the program knows of the partition, and while the member's lease has expired. */
+  isActive = false
   /** Increases whenever the claim moves, which makes earlier fetches and tickets obsolete. */
   serial = 0
   /** The next offset to fetch, or undefined while the place to start is being looked up. */
@@ -87,9 +89,16 @@ export class Claim {
   }
 
   get canRead(): boolean {
-    return (
-      this.#unread.length > 0 && this.state === 'open' && !this.isPaused && this.#obsolete === 0
-    )
+    return this.#unread.length > 0 && this.state === 'open' && this.mayRun && this.#obsolete === 0
+  }
+
+  get mayRun(): boolean {
+    return this.isActive && !this.isPaused
+  }
+
+  setActive(isActive: boolean): void {
+    this.isActive = isActive
+    this.#checkDrained()
   }
 
   /** Forgets all unfinished records. Without an offset, the claim waits for another move. */
@@ -156,7 +165,7 @@ export class Claim {
   }
 
   canStart({ offset }: Ticket): boolean {
-    if (this.isPaused) return false
+    if (!this.mayRun) return false
     return this.state === 'open' || (this.state === 'draining' && offset <= this.#lastStarted)
   }
 

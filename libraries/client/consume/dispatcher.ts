@@ -48,7 +48,7 @@ interface Job {
   readonly queue: Queue
   readonly ticket: Ticket
   /** The record's key, if later records with that key must wait for it. */
-  readonly lane: string | undefined
+  readonly lane: Lane | undefined
   items: Item[]
   /** The other records of a failed batch, which are being tried one at a time. */
   rest: Item[] | undefined
@@ -57,27 +57,48 @@ interface Job {
   outages: number
   /** Set while the handler runs. The outcome of any other attempt is ignored. */
   context: Attempt | undefined
-  /** Set when the running attempt has timed out. */
+  /** Set when the running attempt has timed out, or the consumer has lost its partition. */
   timeout: Error | undefined
-  /** The attempt has timed out because it waited for other transactions or a broker. */
+  /** The attempt was aborted because of other transactions or a broker, and not its record. */
   wasDelayed: boolean
+  /** When the job, and its latest attempt, started. */
+  startMs: number
   sinceMs: number
   backoff: Timer | undefined
   /** The job's index among the pending jobs, or -1. */
   pendingAt: number
 }
 
+/** A key that has a running or ready job. */
+interface Lane {
+  readonly key: string
+  /** The jobs behind that one. */
+  waiting: Job[] | undefined
+  /** How long the key's jobs have recently taken. */
+  jobMs: number | undefined
+}
+
 /** The jobs of one claim that have been read and not started. */
 interface Queue {
   readonly serial: number
   readonly ready: Job[]
-  /** For each key with a running or ready job, the jobs behind it. */
-  readonly lanes: Map<string, Job[] | undefined>
+  readonly lanes: Map<string, Lane>
+  /** The lane in which the last record that was read has to wait. */
+  lastLane: Lane | undefined
   waiting: number
 }
 
 /** How many records of a partition may wait for their keys, for each unit of concurrency. */
 const AHEAD_PER_HANDLER = 16
+/** More than that many can wait for one key only if they take no longer than this together. */
+const LANE_MS = 3000
+/** The limits for a key none of whose jobs has ended yet, and for a consumer without any. */
+const AHEAD_OF_NEW_KEY = 8
+const AHEAD_AT_FIRST = 4
+/** The part of `closeTimeout` that the waiting records may need. */
+const DRAIN_PART = 0.5
+/** The weight of an earlier duration in an estimate falls by this factor with each job. */
+const ESTIMATE_DECAY = 0.9
 /** After starting handlers for this long, yield to the event loop for heartbeats and fetches. */
 const TURN_MS_MAX = 20
 const SWEEP_MS_MAX = 1000
@@ -95,6 +116,8 @@ export class Dispatcher {
    */
   readonly #pending: Job[] = []
   #running = 0
+  /** How long jobs with a key have recently taken. */
+  #jobMs: number | undefined
   #isPumping = false
   /** The claim that is served first. It changes with every turn of the event loop. */
   #cursor = 0
@@ -111,6 +134,7 @@ export class Dispatcher {
   start(): void {
     this.#clock.soon(() => {
       this.#subscription.onChange = () => this.#onChange()
+      this.#subscription.listener.open()
       this.#pump()
     })
   }
@@ -119,10 +143,7 @@ export class Dispatcher {
     for (const job of [...this.#pending]) {
       if (job.pendingAt === -1) continue
       const { claim, context, backoff } = job
-      if (claim.state === 'dropped') {
-        // The slot stays taken until the handler returns or times out.
-        context?.abort(new DOMException('the consumer has given up the partition', 'AbortError'))
-      }
+      if (!claim.isActive && context !== undefined) this.#interrupt(job)
       if (backoff !== undefined && !this.#mayRetry(job)) {
         backoff.cancel()
         this.#end(job, false)
@@ -134,6 +155,14 @@ export class Dispatcher {
     else queueMicrotask(() => this.#pump())
   }
 
+  /** The slot stays taken until the handler returns or times out. */
+  #interrupt(job: Job): void {
+    if (job.timeout !== undefined) return
+    job.timeout = new DOMException('the consumer has given up the partition', 'AbortError')
+    job.wasDelayed = true
+    job.context!.abort(job.timeout)
+  }
+
   #pump(): void {
     if (this.#isPumping) return
     this.#isPumping = true
@@ -141,12 +170,14 @@ export class Dispatcher {
       while (this.#running < this.#options.concurrency) {
         const nowMs = this.#clock.monotonicMs()
         if (nowMs - (this.#turnStartMs ?? nowMs) > TURN_MS_MAX) break
+        if (!this.#subscription.isOwner(nowMs)) break
         const job = this.#nextJob()
         this.#subscription.hasIdleHandler = job === undefined
         if (job === undefined) break
         if (this.#turnStartMs === undefined) this.#beginTurn(nowMs)
         this.#running++
         job.claim.start(job.ticket)
+        job.startMs = nowMs
         this.#attempt(job, nowMs)
       }
     } catch (error) {
@@ -192,7 +223,7 @@ export class Dispatcher {
   #queueOf(claim: Claim): Queue {
     let queue = this.#queues.get(claim)
     if (queue?.serial !== claim.serial) {
-      queue = { serial: claim.serial, ready: [], lanes: new Map(), waiting: 0 }
+      queue = { serial: claim.serial, ready: [], lanes: new Map(), lastLane: undefined, waiting: 0 }
       this.#queues.set(claim, queue)
     }
     return queue
@@ -201,23 +232,42 @@ export class Dispatcher {
   /** Returns the next record whose key is free. Those before it wait behind their keys. */
   #readRecord(claim: Claim, queue: Queue): Job | undefined {
     const { concurrency, topics } = this.#options
-    while (queue.waiting < concurrency * AHEAD_PER_HANDLER) {
+    while (queue.waiting === 0 || this.#canDrain(queue)) {
       const reader = claim.next()
       if (reader === undefined) break
       const { bytes, keyStart, keyLength } = reader
-      const hasLane = concurrency > 1 && keyLength !== -1
-      const lane = hasLane ? bytes.toString('latin1', keyStart, keyStart + keyLength) : undefined
       const item = new Item(reader, topics.get(claim.topic)!, claim.partition)
-      const job = newJob(claim, queue, item, lane)
-      if (lane === undefined) return job
-      if (!queue.lanes.has(lane)) {
-        queue.lanes.set(lane, undefined)
+      if (concurrency === 1 || keyLength === -1) return newJob(claim, queue, item, undefined)
+      const key = bytes.toString('latin1', keyStart, keyStart + keyLength)
+      const busy = queue.lanes.get(key)
+      const job = newJob(claim, queue, item, busy ?? newLane(key))
+      if (busy === undefined) {
+        queue.lanes.set(key, job.lane!)
         return job
       }
-      if (queue.lanes.get(lane)?.push(job) === undefined) queue.lanes.set(lane, [job])
+      busy.waiting ??= []
+      busy.waiting.push(job)
+      queue.lastLane = busy
       queue.waiting++
     }
     return undefined
+  }
+
+  /**
+   * Starting a record obliges a drain to run all that wait before it, or else the next owner would
+   * repeat it. So reading stops while those of one key, or all together, would take too long.
+   */
+  #canDrain({ waiting, lastLane }: Queue): boolean {
+    const { concurrency, closeTimeoutMs } = this.#options
+    if (waiting >= concurrency * AHEAD_PER_HANDLER) return false
+    const drainMs = closeTimeoutMs * DRAIN_PART
+    const depth = lastLane?.waiting?.length ?? 0
+    if (this.#jobMs === undefined) return depth <= AHEAD_AT_FIRST
+    if ((waiting * this.#subscription.claims.length * this.#jobMs) / concurrency > drainMs)
+      return false
+    if (lastLane?.jobMs === undefined && depth > AHEAD_OF_NEW_KEY) return false
+    const laneMs = depth * (lastLane?.jobMs ?? this.#jobMs)
+    return laneMs <= (depth > AHEAD_PER_HANDLER ? Math.min(LANE_MS, drainMs) : drainMs)
   }
 
   /** A record that cannot be decoded ends the batch, and forms a job of its own after it. */
@@ -230,10 +280,10 @@ export class Dispatcher {
       if (reader === undefined) break
       sizeBytes += reader.sizeBytes
       const item = new Item(reader, topic, claim.partition)
-      if (job === undefined) job = newJob(claim, queue, item, '')
+      if (job === undefined) job = newJob(claim, queue, item, newLane(''))
       else if (item.error === undefined) job.items.push(item)
       else {
-        queue.lanes.set('', [newJob(claim, queue, item, '')])
+        job.lane!.waiting = [newJob(claim, queue, item, job.lane)]
         queue.waiting++
       }
       if (item.error !== undefined) break
@@ -272,6 +322,8 @@ export class Dispatcher {
       return
     }
     this.#addPending(job)
+    // The handler may have made the consumer notice that its lease has expired.
+    if (!claim.isActive) this.#interrupt(job)
     this.#sweep ??= this.#clock.after(Math.min(timeoutMs, SWEEP_MS_MAX), () => this.#expire())
     result.then(
       () => {
@@ -310,7 +362,7 @@ export class Dispatcher {
     )
     if (!isWanted) return
     job.backoff = undefined
-    this.#attempt(job, this.#clock.monotonicMs())
+    this.#attemptAgain(job)
   }
 
   /** One timer checks all attempts, because a timer for each would cost more than a handler. */
@@ -406,14 +458,15 @@ export class Dispatcher {
     const where = `${topic}-${partition} ${offsets}`
     const often = job.attempts === 1 || job.rest ? '' : ` ${job.attempts} times`
     const text = `the handler failed${often} at ${where}: ${messageOf(cause)}`
-    const fault = job.wasDelayed && isTimeout(cause) ? 'outage' : faultOf(cause)
+    const fault =
+      job.wasDelayed && (isTimeout(cause) || cause === job.timeout) ? 'outage' : faultOf(cause)
     const fields = { event: 'client.handler_failed', ...at, error: cause }
     if (fault === 'outage') job.outages++
     if (isCommitted && this.#canContinue(job)) {
       log(`${text}; continuing, because its transaction has committed`, fields)
       this.#onSuccess(job)
     } else if (fault === 'outage' || job.attempts - job.outages < attempts) {
-      log(`${text}; retrying`, fields)
+      if (claim.isActive) log(`${text}; retrying`, fields)
       this.#retryAfter(job, attemptDelayMs(job.attempts))
     } else if (fault === 'client') this.#stop(job, new ProcessingError(text, at, cause))
     else if (deadLetter !== undefined && items.length > 1) {
@@ -440,14 +493,14 @@ export class Dispatcher {
     })
   }
 
-  /** The job of a paused partition gives up its slot, and is the first to start after `resume`. */
+  /** The job of a paused or inactive claim gives up its slot, and is the first to start later. */
   #attemptAgain(job: Job): void {
     const { claim, queue, items } = job
     // The last attempt may have changed its records. A batch has only records that can be decoded.
     for (const item of items) item.decode()
     if (items.length > 1 && items.some(({ error }) => error !== undefined))
       job.rest = items.splice(1)
-    if (!claim.isPaused) {
+    if (this.#subscription.isOwner() && claim.mayRun) {
       this.#attempt(job, this.#clock.monotonicMs())
       return
     }
@@ -500,8 +553,11 @@ export class Dispatcher {
     this.#removePending(job)
     this.#running--
     if (lane !== undefined && isFinished) {
-      const next = queue.lanes.get(lane)?.shift()
-      if (next === undefined) queue.lanes.delete(lane)
+      const tookMs = this.#clock.monotonicMs() - job.startMs
+      this.#jobMs = (this.#jobMs ?? tookMs) * ESTIMATE_DECAY + tookMs * (1 - ESTIMATE_DECAY)
+      lane.jobMs = Math.max(tookMs, (lane.jobMs ?? 0) * ESTIMATE_DECAY)
+      const next = lane.waiting?.shift()
+      if (next === undefined) queue.lanes.delete(lane.key)
       else queue.ready.push(next)
     }
     job.claim.end(job.ticket, isFinished)
@@ -513,7 +569,11 @@ function isTimeout(error: unknown): boolean {
   return (error as Error | undefined)?.name === 'TimeoutError'
 }
 
-function newJob(claim: Claim, queue: Queue, item: Item, lane: string | undefined): Job {
+function newLane(key: string): Lane {
+  return { key, waiting: undefined, jobMs: undefined }
+}
+
+function newJob(claim: Claim, queue: Queue, item: Item, lane: Lane | undefined): Job {
   return {
     claim,
     queue,
@@ -526,6 +586,7 @@ function newJob(claim: Claim, queue: Queue, item: Item, lane: string | undefined
     context: undefined,
     timeout: undefined,
     wasDelayed: false,
+    startMs: 0,
     sinceMs: 0,
     backoff: undefined,
     pendingAt: -1,

@@ -7,6 +7,7 @@ import type { Cluster } from '../cluster.ts'
 import { hasCode, type ProcessingError } from '../errors.ts'
 import type { ConsumedRecord } from '../fetched-batches.ts'
 import { joinerOf } from '../group/join.ts'
+import type { KeepAlive, KeepAliveOptions } from '../keep-alive/keep-alive.ts'
 import type { Host } from '../options/host.ts'
 import { between, offsetSpecOf } from '../options/values.ts'
 import type { Child } from '../parent.ts'
@@ -18,6 +19,7 @@ import type { Attempt } from './attempt.ts'
 import type { Claim } from './claim.ts'
 import { deadLetterOf } from './dead-letter.ts'
 import { Dispatcher, type DispatcherOptions } from './dispatcher.ts'
+import { placesOf } from './listener.ts'
 import { type ConsumeArguments, type ConsumePlan, planOf } from './plan.ts'
 import { Subscription } from './subscription.ts'
 
@@ -28,6 +30,8 @@ export interface ConsumerDeps {
   readonly rack: string | undefined
   /** Writes dead letters. */
   readonly producer: Producer
+  /** Absent in simulations, where the event loop never blocks. */
+  readonly keepAlive?: ((options: KeepAliveOptions) => KeepAlive) | undefined
   readonly adopt: (child: Child) => () => void
 }
 
@@ -57,6 +61,15 @@ export async function startConsumer(
   const { group, deadLetter } = plan
   const cluster = deps.cluster.sibling()
   const topics = [...plan.topics.keys()]
+  const keeper = deps.keepAlive?.({
+    name: group,
+    sessionTimeoutMs: plan.sessionTimeoutMs,
+    onFailure: (error) => {
+      const text = `the consumer of group ${group} could not start its heartbeat thread`
+      const fields = { event: 'client.heartbeat_thread_failed', error: String(error) }
+      host.log(`${text} (${String(error)}); handlers must not block the event loop`, fields)
+    },
+  })
   const subscription = new Subscription(cluster, {
     topics,
     from: plan.from,
@@ -65,10 +78,12 @@ export async function startConsumer(
     group: {
       name: group,
       commitEveryMs: plan.commitEveryMs,
-      join: joinerOf(cluster, random, { ...plan, topics, rack }),
+      join: joinerOf(cluster, random, { ...plan, topics, rack, keeper }),
+      onLeft: () => keeper?.close(),
     },
     drainTimeoutMs: plan.closeTimeoutMs,
     outlastsOutages: true,
+    callbacks: plan.callbacks,
     log: host.log,
   })
   const close = () => subscription.close()
@@ -180,8 +195,9 @@ function controlsOf(subscription: Subscription, topics: readonly string[]): Cons
     // If the caller ignores this promise, a rejection ends the process and prints the error.
     done: subscription.done.then(),
     get assignment() {
-      return subscription.claims.map(({ topic, partition }) => ({ topic, partition }))
+      return subscription.isOwner() ? placesOf(subscription.claims) : []
     },
+    health: () => subscription.health(),
     pause: setPaused(true),
     resume: setPaused(false),
     async seek(topic, partition, to) {

@@ -1,7 +1,7 @@
 /** Validates the arguments of `consume` and `consumeBatches`, and applies the defaults. */
 import { UserError } from '../../../base/errors.ts'
 import { checkOptionNames, type OptionNames } from '../../../base/option-names.ts'
-import { between, offsetSpecOf, oneOf, text, wholeMs } from '../options/values.ts'
+import { between, callback, offsetSpecOf, oneOf, text, wholeMs } from '../options/values.ts'
 import { checkTopicName, expectTopic, type Topic } from '../topics/topic.ts'
 import type { ConsumeBatchesOptions, ConsumeOptions, HandlerContext, Isolation } from '../types.ts'
 
@@ -29,6 +29,8 @@ const CONSUME_OPTIONS: OptionNames<ConsumeOptions> = {
   protocol: true,
   sessionTimeout: true,
   instanceId: true,
+  onAssigned: true,
+  onRevoked: true,
 }
 const BATCH_OPTIONS: OptionNames<ConsumeBatchesOptions> = { ...CONSUME_OPTIONS, batch: true }
 
@@ -72,6 +74,10 @@ export function planOf({ isBatched, topics: given, options, handler }: ConsumeAr
     protocol,
     sessionTimeoutMs: wholeMs('sessionTimeout', sessionTimeout ?? '45s', 1),
     instanceId: instanceId === undefined ? undefined : text('instanceId', instanceId),
+    callbacks: {
+      onAssigned: callback('onAssigned', options.onAssigned),
+      onRevoked: callback('onRevoked', options.onRevoked),
+    },
   }
 }
 

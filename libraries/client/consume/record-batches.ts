@@ -21,7 +21,7 @@ export async function* recordBatches(
     await subscription.start()
     for (let turn = 0; !subscription.isClosing && limit() > 0; turn++) {
       const { claims } = subscription
-      const taken = takeFromOne(claims, turn, limit())
+      const taken = subscription.isOwner() ? takeFromOne(claims, turn, limit()) : undefined
       if (taken !== undefined) {
         const { claim, ticket, records } = taken
         let isFinished = false

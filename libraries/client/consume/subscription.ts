@@ -18,9 +18,11 @@ import { publishCommits } from '../observe/channels.ts'
 import type { Log } from '../observe/log.ts'
 import type { OffsetSpec } from '../options/values.ts'
 import { isTransient, persist } from '../retry.ts'
+import type { ConsumerHealth } from '../types.ts'
 import { within } from '../within.ts'
 import { Claim } from './claim.ts'
 import { FirstCounts } from './first-counts.ts'
+import { type Callbacks, Listener } from './listener.ts'
 
 export interface SubscriptionOptions {
   readonly topics: readonly string[]
@@ -36,6 +38,7 @@ export interface SubscriptionOptions {
   readonly drainTimeoutMs: number
   /** If true, outages are logged and outlasted. Otherwise they fail after the client's timeout. */
   readonly outlastsOutages: boolean
+  readonly callbacks?: Callbacks
   readonly log: Log
 }
 
@@ -48,6 +51,8 @@ export interface GroupPlan {
     onMember: (one: Membership) => void,
     onOutage?: (error: unknown) => void,
   ): Promise<void>
+  /** Called when the subscription has left the group. */
+  onLeft?(): unknown
 }
 
 /**
@@ -64,14 +69,20 @@ const PARTITIONS_EVERY_MS = 5000
 /** How long `start` waits for the position of a partition that is offline. */
 const OPEN_MS = 5000
 const LAST_COMMIT_MS = 5000
+const ON_REVOKED_MS = 15_000
+/** A failure or a late heartbeat affects the health only after this long, unlike a failover. */
+const UNHEALTHY_MS = 5000
 /** A date that is at most this far ahead means the present. */
 const CLOCK_SKEW_MS = 100
+
+type Change = 'assigned' | 'revoked' | 'lost' | 'suspended' | 'resumed'
 
 export class Subscription {
   /** Resolves after `close`, and rejects with the error that was passed to `fail`. */
   readonly done: Promise<void>
   claims: readonly Claim[] = []
   membership: Membership | undefined
+  readonly listener: Listener
   /** Called when a claim may have records to take, has changed its state, or has ended. */
   onChange: () => void = () => {}
   /** Set by the dispatcher when a handler is free and no fetched record can start. */
@@ -92,7 +103,8 @@ export class Subscription {
   readonly #firstCounts = new FirstCounts()
   readonly #starts = new Map<string, Promise<number>>()
   readonly #ends = new Map<string, Promise<number>>()
-  readonly #openings = new Set<Promise<void>>()
+  /** The lookups of positions, each with the time at which it began. */
+  readonly #openings = new Map<Promise<void>, number>()
   readonly #pauses: {
     isPaused: boolean
     topic: string | undefined
@@ -108,6 +120,11 @@ export class Subscription {
   constructor(cluster: Cluster, options: SubscriptionOptions) {
     this.#cluster = cluster
     this.#options = options
+    this.listener = new Listener(options.callbacks ?? {}, {
+      isOwner: () => this.isOwner(),
+      onActivated: () => this.onChange(),
+      fail: (error) => this.fail(error),
+    })
     this.#wholeLog = new Fetcher(cluster, { startAt: 'earliest' })
     this.#fetcher = new Fetcher(cluster, {
       pollBytes: POLL_BYTES,
@@ -132,6 +149,30 @@ export class Subscription {
     return this.#closing !== undefined
   }
 
+  /** False while other members may have the partitions. The claims are then inactive. */
+  isOwner(nowMs?: number): boolean {
+    return this.membership?.lease.isHeld(nowMs) ?? true
+  }
+
+  health(): ConsumerHealth {
+    const unready = (status: ConsumerHealth['status'], reason: string) => {
+      return { isReady: false, status, reason }
+    }
+    if (this.#failure !== undefined) return unready('failed', messageOf(this.#failure.error))
+    if (this.isClosing) return unready('closed', 'the consumer has been closed')
+    const { lease, heartbeatMs } = this.membership!
+    const lateMs = this.#cluster.clock.monotonicMs() - UNHEALTHY_MS
+    if (!lease.isHeld() || lease.renewedMs + heartbeatMs < lateMs) {
+      const text = `the coordinator of group ${this.#options.group!.name} has not confirmed`
+      return unready('disconnected', `${text} the consumer's membership`)
+    }
+    const failing = this.#fetcher.failingSince(lateMs)
+    if (failing.length > 0) return unready('stalled', `cannot fetch ${failing.join(', ')}`)
+    if ([...this.#openings.values()].some((sinceMs) => sinceMs < lateMs))
+      return unready('stalled', 'cannot look up the offsets at which to start')
+    return { isReady: true, status: 'running' }
+  }
+
   get #claimBytes(): number {
     return Math.min(BUFFER_BYTES / this.claims.length, CLAIM_BYTES_MAX)
   }
@@ -154,7 +195,7 @@ export class Subscription {
       )
       if (group === undefined) this.#take(places)
       else if (!this.isClosing) await this.#join(group)
-      await within(this.#cluster.clock, limitMs, Promise.all(this.#openings))
+      await within(this.#cluster.clock, limitMs, Promise.all(this.#openings.keys()))
     } catch (error) {
       this.#failUnlessClosing(error)
     }
@@ -290,6 +331,7 @@ export class Subscription {
           'revoked',
         ),
       lose: () => this.#drop(this.claims, 'lost'),
+      onLease: (isHeld) => this.#onLease(isHeld),
       fail: (error) => this.fail(error),
     }
     const onMember = (membership: Membership) => {
@@ -297,6 +339,15 @@ export class Subscription {
     }
     const onOutage = (error: unknown) => this.#onOutage(error)
     return group.join(holder, onMember, this.#options.outlastsOutages ? onOutage : undefined)
+  }
+
+  /** The claims keep their records and positions, because the member may still own them. */
+  #onLease(isHeld: boolean): void {
+    if (this.claims.length === 0) return
+    if (isHeld) this.listener.assign(this.claims)
+    else void this.listener.revoke(this.claims, true)
+    this.#logClaims(isHeld ? 'resumed' : 'suspended', this.claims)
+    this.onChange()
   }
 
   #take(places: readonly Assigned[]): void {
@@ -312,6 +363,7 @@ export class Subscription {
     this.claims = [...this.#byName.values()]
     this.#logClaims('assigned', claims)
     this.#open(claims)
+    this.listener.assign(claims)
   }
 
   readonly #onRoom = ({ sizeBytes }: Claim, freedBytes: number): void => {
@@ -334,7 +386,7 @@ export class Subscription {
     const opening = this.#position(claims)
       .catch((error) => this.#failUnlessClosing(error))
       .finally(() => this.#openings.delete(opening))
-    this.#openings.add(opening)
+    this.#openings.set(opening, this.#cluster.clock.monotonicMs())
   }
 
   async #position(claims: readonly Claim[]): Promise<void> {
@@ -381,6 +433,9 @@ export class Subscription {
       const text = `aborting the handlers of ${topic}-${partition} after ${drainTimeoutMs} ms`
       log(text, { event: 'client.handlers_aborted', topic, partition })
     }
+    const told = this.listener.revoke(claims, false)
+    this.onChange()
+    await within(this.#cluster.clock, ON_REVOKED_MS, told)
     const committed = this.#commit(claims).catch((error) => {
       if (!isTransient(error)) this.fail(error)
     })
@@ -395,6 +450,7 @@ export class Subscription {
 
   #drop(claims: readonly Claim[], reason?: 'revoked' | 'lost'): void {
     const held = claims.filter(({ state }) => state !== 'dropped')
+    void this.listener.revoke(held, true)
     for (const claim of held) {
       claim.drop()
       this.#byName.delete(nameOf(claim))
@@ -511,7 +567,7 @@ export class Subscription {
     this.membership?.stop()
     await this.#release(this.claims)
     await this.membership?.leave().catch(() => {})
-    await this.#cluster.close()
+    await Promise.all([this.#cluster.close(), this.#options.group?.onLeft?.()])
     if (this.#failure === undefined) this.#settle!.resolve()
     else this.#settle!.reject(this.#failure.error)
     this.onChange()
@@ -551,12 +607,13 @@ export class Subscription {
     })
   }
 
-  #logClaims(change: 'assigned' | 'revoked' | 'lost', claims: readonly Claim[]): void {
+  #logClaims(change: Change, claims: readonly Claim[]): void {
     const group = this.#options.group?.name
     if (group === undefined) return
     const partitions = claims.map(({ topic, partition }) => `${topic}-${partition}`)
     const { protocol } = this.membership!
-    const text = `partitions ${change} in group ${group}: ${partitions.join(', ')}`
+    const why = change === 'suspended' ? ', whose session has expired' : ''
+    const text = `partitions ${change} in group ${group}${why}: ${partitions.join(', ')}`
     this.#options.log(text, { event: `client.${change}`, group, protocol, partitions })
   }
 }

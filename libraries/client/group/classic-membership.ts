@@ -9,6 +9,7 @@ import type { Assigned } from '../assignor.ts'
 import type { Cluster } from '../cluster.ts'
 import { GroupMember, type GroupOptions } from '../group-member.ts'
 import { persist } from '../retry.ts'
+import type { Lease } from './lease.ts'
 import {
   type Holder,
   isAmong,
@@ -19,7 +20,7 @@ import {
 import type { Commit, CommittedPosition } from './offsets.ts'
 
 export interface ClassicOptions
-  extends Omit<GroupOptions, 'onChange'>,
+  extends Omit<GroupOptions, 'onChange' | 'onLease'>,
     Pick<MembershipOptions, 'onOutage'> {
   /** Called with each generation's assignment, before the holder learns of it. */
   readonly onJoined?: (assigned: readonly Assigned[]) => void
@@ -43,7 +44,19 @@ export class ClassicMembership implements Membership {
     this.#cluster = cluster
     this.#options = options
     this.#holder = holder
-    this.member = new GroupMember(cluster, { ...options, onChange: () => this.#follow() })
+    this.member = new GroupMember(cluster, {
+      ...options,
+      onChange: () => this.#follow(),
+      onLease: (isHeld) => holder.onLease(isHeld),
+    })
+  }
+
+  get lease(): Lease {
+    return this.member.lease
+  }
+
+  get heartbeatMs(): number {
+    return this.member.heartbeatMs
   }
 
   get assignment(): readonly Assigned[] {
@@ -88,6 +101,7 @@ export class ClassicMembership implements Membership {
   }
 
   #follow(): void {
+    if (this.#isLost) this.#lose()
     if (this.#isFollowing || this.#isStopped) return
     this.#isFollowing = true
     const { onOutage } = this.#options
@@ -117,6 +131,7 @@ export class ClassicMembership implements Membership {
     const before = this.#assignment
     this.#assignment = assigned
     this.#options.onJoined?.(assigned)
+    this.member.confirmAssignment()
     this.#holder.take(assigned.filter((one) => !isAmong(before, one)))
     const revoked = before.filter((one) => !isAmong(assigned, one))
     if (revoked.length > 0) await this.#holder.release(revoked)

@@ -14,11 +14,14 @@ import {
   UNSUPPORTED_VERSION,
 } from '../../../base/wire/errors.ts'
 import { consumerGroupHeartbeat } from '../../../base/wire/messages/68-consumer-group-heartbeat.ts'
+import { readConfigs } from '../admin/configs.ts'
+import { once, remoteRequests } from '../admin/requests.ts'
 import type { Assigned } from '../assignor.ts'
 import type { Cluster } from '../cluster.ts'
 import { CoordinatorLink } from '../coordinator.ts'
 import { ClientError, hasCode, KafkaError } from '../errors.ts'
 import { delayMs, isTransient, persist } from '../retry.ts'
+import { Lease } from './lease.ts'
 import {
   type Holder,
   isAmong,
@@ -52,6 +55,10 @@ const HEARTBEAT_PART = 1 / 4
 const COMMIT_ATTEMPTS = 3
 /** How long to wait for an instance ID. By default, a session has at most 60 s. */
 const INSTANCE_ID_MS = 90_000
+const SESSION_SETTING = 'consumer.session.timeout.ms'
+const SESSION_READ_EVERY_MS = 60_000
+/** If the setting cannot be read, a session is taken to last this many heartbeat intervals. */
+const SESSION_HEARTBEATS = 3
 
 /** Returns true if `start` failed because the broker or the group needs the classic protocol. */
 export function needsClassicProtocol(error: unknown): boolean {
@@ -61,6 +68,7 @@ export function needsClassicProtocol(error: unknown): boolean {
 
 export class ConsumerMembership implements Membership {
   readonly protocol = 'consumer'
+  readonly lease: Lease
   readonly #cluster: Cluster
   readonly #options: MembershipOptions
   readonly #holder: Holder
@@ -71,9 +79,13 @@ export class ConsumerMembership implements Membership {
   /** The coordinator's latest assignment, until reconciliation begins with it. */
   #target: Assignment | undefined
   #isReconciling = false
+  #isRevoking = false
   #lossCount = 0
   #state: 'member' | 'stopped' | 'left' = 'member'
   #intervalMs = HEARTBEAT_MS_MIN
+  /** No heartbeat response has the session timeout, so it is read from the group's settings. */
+  #sessionMs: number | undefined
+  #readSessionAtMs = 0
   #changedMs = 0
   #failures = 0
   #timer: Timer | undefined
@@ -86,6 +98,12 @@ export class ConsumerMembership implements Membership {
     this.#options = options
     this.#holder = holder
     this.#coordinator = new CoordinatorLink(cluster, options.group)
+    const onLease = (isHeld: boolean) => holder.onLease(isHeld)
+    this.lease = new Lease(cluster, { keeper: options.keeper, onLease })
+  }
+
+  get heartbeatMs(): number {
+    return this.#intervalMs
   }
 
   get identity(): MemberIdentity {
@@ -97,6 +115,7 @@ export class ConsumerMembership implements Membership {
   }
 
   async start(): Promise<void> {
+    await this.#readSession()
     await this.#join()
     this.#changedMs = this.#cluster.clock.monotonicMs()
     this.#schedule(HEARTBEAT_MS_MIN)
@@ -140,7 +159,24 @@ export class ConsumerMembership implements Membership {
     return false
   }
 
-  async checkPartitions(): Promise<void> {}
+  /** The coordinator notices added partitions, but only the member notices a new timeout. */
+  checkPartitions(): Promise<void> {
+    return this.#readSession()
+  }
+
+  async #readSession(): Promise<void> {
+    const nowMs = this.#cluster.clock.monotonicMs()
+    if (nowMs < this.#readSessionAtMs) return
+    try {
+      const { group } = this.#options
+      const configs = await readConfigs(once(remoteRequests(this.#cluster)), { group })
+      this.#sessionMs = Number(configs.get(SESSION_SETTING)?.value) || undefined
+      this.#readSessionAtMs = nowMs + SESSION_READ_EVERY_MS
+    } catch (error) {
+      // The member may lack the ACL DescribeConfigs.
+      if (!isTransient(error)) this.#readSessionAtMs = Number.POSITIVE_INFINITY
+    }
+  }
 
   stop(): void {
     if (this.#state === 'member') this.#state = 'stopped'
@@ -213,26 +249,15 @@ export class ConsumerMembership implements Membership {
     else if (delayMs(this.#failures) >= delayMs(Infinity)) this.#options.onOutage?.(error)
   }
 
-  /** Every request has all fields, so the coordinator repeats an assignment that was lost. */
   async #heartbeat(): Promise<void> {
-    const { group, topics, instanceId = null, rack = null, rebalanceTimeoutMs } = this.#options
+    const { group, rebalanceTimeoutMs } = this.#options
     const connection = await this.#coordinator.connection()
     if (connection.version(consumerGroupHeartbeat as never) < VERSION_MIN) {
       throw new ClientError('unsupported', 'the broker does not support the consumer protocol')
     }
     if (this.#state === 'left' || (this.#state === 'stopped' && this.#epoch === JOINING)) return
-    const body = {
-      groupId: group,
-      memberId: this.#memberId,
-      memberEpoch: this.#epoch,
-      instanceId,
-      rackId: rack,
-      rebalanceTimeoutMs,
-      subscribedTopicNames: topics,
-      topicPartitions: byTopic(this.#owned).map(([, row]) => {
-        return { topicId: row[0]!.topicId, partitions: row.map(({ partition }) => partition) }
-      }),
-    }
+    const [body, owned] = [this.#heartbeatBody, this.#owned]
+    const sentMs = this.#cluster.clock.monotonicMs()
     const { timeoutMs } = this.#cluster.options
     const response = await this.#coordinator.ask(consumerGroupHeartbeat, () => body, { timeoutMs })
     const { errorCode, errorMessage, assignment } = response
@@ -251,6 +276,33 @@ export class ConsumerMembership implements Membership {
     this.#epoch = response.memberEpoch
     this.#intervalMs = response.heartbeatIntervalMs
     if (assignment !== null) this.#target = assignment.topicPartitions
+    // The coordinator fences a member that has not reported a revocation in the rebalance timeout.
+    const isReported = this.#target === undefined || !isAnyOutside(owned, this.#target)
+    if (isReported && !this.#isRevoking && owned === this.#owned) this.lease.limitMs = Infinity
+    else {
+      const sinceMs = this.lease.isHeld() ? this.lease.renewedMs : sentMs
+      this.lease.limitMs = Math.min(this.lease.limitMs, sinceMs + rebalanceTimeoutMs)
+    }
+    const sessionMs = this.#sessionMs ?? SESSION_HEARTBEATS * this.#intervalMs
+    this.lease.renew(sentMs, Math.min(sessionMs, rebalanceTimeoutMs))
+    this.#options.keeper?.set({ kind: 'consumer', body: this.#heartbeatBody })
+  }
+
+  /** Every request has all fields, so the coordinator repeats an assignment that was lost. */
+  get #heartbeatBody() {
+    const { group, topics, instanceId = null, rack = null, rebalanceTimeoutMs } = this.#options
+    return {
+      groupId: group,
+      memberId: this.#memberId,
+      memberEpoch: this.#epoch,
+      instanceId,
+      rackId: rack,
+      rebalanceTimeoutMs,
+      subscribedTopicNames: topics,
+      topicPartitions: byTopic(this.#owned).map(([, row]) => {
+        return { topicId: row[0]!.topicId, partitions: row.map(({ partition }) => partition) }
+      }),
+    }
   }
 
   #lose(): void {
@@ -259,6 +311,7 @@ export class ConsumerMembership implements Membership {
     this.#owned = []
     this.#target = undefined
     this.#holder.lose()
+    this.lease.end()
   }
 
   /** Brings the holder to the latest assignment. Heartbeats continue meanwhile. */
@@ -283,7 +336,9 @@ export class ConsumerMembership implements Membership {
     const added = wanted.filter((one) => !isIn(this.#owned, one))
     if (revoked.length + added.length === 0) return
     const lossCount = this.#lossCount
-    if (revoked.length > 0) await this.#holder.release(revoked)
+    this.#isRevoking = revoked.length > 0
+    if (this.#isRevoking) await this.#holder.release(revoked)
+    this.#isRevoking = false
     if (lossCount !== this.#lossCount) return
     this.#owned = wanted
     this.#holder.take(added)
@@ -305,4 +360,9 @@ export class ConsumerMembership implements Membership {
         : [...partitions].map((partition) => ({ topic, topicId, partition }))
     })
   }
+}
+
+function isAnyOutside(owned: readonly Owned[], target: Assignment): boolean {
+  const wanted = new Map(target.map(({ topicId, partitions }) => [topicId, new Set(partitions)]))
+  return owned.some(({ topicId, partition }) => wanted.get(topicId)?.has(partition) !== true)
 }

@@ -1,11 +1,15 @@
 /** Joins a group with the best protocol that the broker and the group support. */
+import { UserError } from '../../../base/errors.ts'
 import type { Random } from '../../../base/random.ts'
+import { INCONSISTENT_GROUP_PROTOCOL } from '../../../base/wire/errors.ts'
 import type { Cluster } from '../cluster.ts'
 import type { GroupPlan } from '../consume/subscription.ts'
+import { hasCode } from '../errors.ts'
 import { RANGE } from '../range-assignor.ts'
 import { ClassicMembership } from './classic-membership.ts'
 import { ConsumerMembership, needsClassicProtocol } from './consumer-membership.ts'
 import type { MembershipOptions } from './membership.ts'
+import { ROUND_ROBINS } from './round-robin-assignor.ts'
 import { COOPERATIVE_STICKY } from './sticky-assignor.ts'
 
 export interface JoinOptions extends Omit<MembershipOptions, 'rebalanceTimeoutMs' | 'onOutage'> {
@@ -25,10 +29,10 @@ export function joinerOf(
   random: Random,
   options: JoinOptions,
 ): GroupPlan['join'] {
-  const { group, topics, instanceId, rack, protocol, sessionTimeoutMs } = options
+  const { group, topics, instanceId, rack, protocol, sessionTimeoutMs, keeper } = options
   const rebalanceTimeoutMs = Math.min(options.closeTimeoutMs, 2 ** 30) + REBALANCE_SLACK_MS
   return async (holder, onMember, onOutage) => {
-    const common = { group, topics, instanceId, rebalanceTimeoutMs, onOutage }
+    const common = { group, topics, instanceId, rebalanceTimeoutMs, keeper, onOutage }
     if (protocol !== 'classic') {
       const memberId = random.bytes(16).toString('base64url')
       const membership = new ConsumerMembership(cluster, memberId, { ...common, rack }, holder)
@@ -40,13 +44,20 @@ export function joinerOf(
       }
     }
     const heartbeatMs = Math.min(sessionTimeoutMs / 5, HEARTBEAT_MS_MAX)
-    const assignors = { assignor: COOPERATIVE_STICKY, earlierAssignor: RANGE }
+    const assignors = { assignor: COOPERATIVE_STICKY, otherAssignors: [RANGE, ...ROUND_ROBINS] }
     const membership = new ClassicMembership(
       cluster,
       { ...common, ...assignors, sessionTimeoutMs, heartbeatMs },
       holder,
     )
     onMember(membership)
-    return membership.start()
+    return membership.start().catch((cause) => {
+      if (!hasCode(cause, [INCONSISTENT_GROUP_PROTOCOL])) throw cause
+      const names = [assignors.assignor, ...assignors.otherAssignors].map(({ name }) => name)
+      const text =
+        `cannot join group ${group}, because it is not a consumer group, or its members have no ` +
+        `assignor in common with this client; add one of ${names.join(', ')} to theirs`
+      throw new UserError(text, 1, { code: 'conflict', cause })
+    })
   }
 }

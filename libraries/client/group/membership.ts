@@ -1,5 +1,7 @@
 /** What a consumer needs from its group, whichever protocol the group uses. */
 import type { Assigned } from '../assignor.ts'
+import type { Keeper } from '../keep-alive/beats.ts'
+import type { Lease } from './lease.ts'
 import type { Commit, CommittedPosition } from './offsets.ts'
 
 /** Callbacks for assignment changes, like Kafka's ConsumerRebalanceListener. */
@@ -10,6 +12,11 @@ export interface Holder {
   release(places: readonly Assigned[]): Promise<void>
   /** Called when all partitions are lost. Nothing more may be committed for them. */
   lose(): void
+  /**
+   * Called when the member's session has expired by its own clock, so that others may have its
+   * partitions, and again when the coordinator has confirmed the member.
+   */
+  onLease(isHeld: boolean): void
   /** Called when the member cannot stay in the group. */
   fail(error: unknown): void
 }
@@ -21,6 +28,7 @@ export interface MembershipOptions {
   readonly rack?: string | undefined
   /** How long the group waits for this member to release partitions. */
   readonly rebalanceTimeoutMs: number
+  readonly keeper?: Keeper | undefined
   /** If set, a running member outlasts any outage of its coordinator, and reports it here. */
   readonly onOutage?: ((error: unknown) => void) | undefined
 }
@@ -37,6 +45,9 @@ export interface Membership {
   /** Undefined while the holder has partitions that the member has lost. */
   readonly identity: MemberIdentity | undefined
   readonly isRebalancing: boolean
+  readonly lease: Lease
+  /** The longest pause between two heartbeats. */
+  readonly heartbeatMs: number
   /** Joins the group. Resolves when the holder has the first assignment, which may be empty. */
   start(): Promise<void>
   committed(places: readonly Assigned[]): Promise<CommittedPosition[]>

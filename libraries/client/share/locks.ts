@@ -8,11 +8,14 @@
  * would otherwise extend those of a lost response along with the others.
  */
 import { INVALID_RECORD_STATE } from '../../../base/wire/errors.ts'
+import { RECONNECT_MS } from '../../../base/wire/queue/share-topics.ts'
 import type { ConsumedRecord } from '../fetched-batches.ts'
 
 /** The acknowledgement types of KIP-932 and KIP-1222. Disowning is a kind of release. */
 const TYPES = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4, disown: 2 } as const
 
+/** How long the member may need to notice a closed connection, and an expired lock. */
+const NOTICE_MS = 250
 const OFFSET_LIMIT = Number.MAX_SAFE_INTEGER
 
 export type Outcome = 'accept' | 'release' | 'reject'
@@ -39,6 +42,8 @@ export interface Grant {
 export interface Lock extends Grant {
   readonly offset: number
   readonly isLost: boolean
+  /** The monotonic time from which another member may have the record, unless it is renewed. */
+  readonly untilMs: number
   /** Called once if the lock is lost before `acknowledge` is called. */
   onLost: (() => void) | undefined
   /** Resolves with true when the broker confirms, or with false if the lock is lost first. */
@@ -76,6 +81,8 @@ class HeldLock implements Lock {
   lease: Lease
   /** The part of the lease in which the member could not have renewed it. */
   excusedMs = 0
+  /** When the leader releases the record because the connection has closed. */
+  reconnectByMs = Number.POSITIVE_INFINITY
   isLost = false
   onLost: (() => void) | undefined
   /** Defined once `acknowledge` has been called. */
@@ -93,6 +100,10 @@ class HeldLock implements Lock {
     this.wasAbandoned = grant.wasAbandoned
     this.lease = lease
     this.#enqueue = enqueue
+  }
+
+  get untilMs(): number {
+    return Math.min(this.lease.sinceMs + this.lease.durationMs, this.reconnectByMs)
   }
 
   acknowledge(type: Outcome, release?: Release): Promise<boolean> {
@@ -186,7 +197,7 @@ export class PartitionLocks {
       if (lock.confirm !== undefined) continue
       const { sinceMs, durationMs } = lock.lease
       lock.excusedMs += Math.min(excusedMs, nowMs - sinceMs)
-      if (nowMs - sinceMs - lock.excusedMs >= durationMs) {
+      if (nowMs - lock.excusedMs >= lock.untilMs) {
         this.#hasFailed = true
         this.#lose(lock)
       } else if (nowMs - sinceMs >= durationMs / 3) this.#isRenewalDue = true
@@ -243,6 +254,7 @@ export class PartitionLocks {
       else if (type === 'renew') {
         lock.lease = lease
         lock.excusedMs = 0
+        lock.reconnectByMs = Number.POSITIVE_INFINITY
       } else {
         this.#held.delete(lock.offset)
         lock.confirm!(true)
@@ -262,6 +274,18 @@ export class PartitionLocks {
     )
     this.#suspects = []
     this.#isRenewalDue = this.#held.size > 0
+  }
+
+  /** Called when the connection to the leader has closed. The leader may have seen that too. */
+  onDisconnected(nowMs: number): void {
+    for (const lock of this.#held.values()) {
+      lock.reconnectByMs = Math.min(lock.reconnectByMs, nowMs + RECONNECT_MS - NOTICE_MS)
+    }
+  }
+
+  /** Called when that leader has been replaced. Its successor restores the locks. */
+  onLeaderGone(): void {
+    for (const lock of this.#held.values()) lock.reconnectByMs = Number.POSITIVE_INFINITY
   }
 
   loseAll(): void {

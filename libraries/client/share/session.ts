@@ -131,8 +131,10 @@ export class ShareSession {
       partition.isWanted = isAssigned
       partition.isLed = true
       if (!this.#owns(partition)) partition.locks.interrupt()
+      if (!this.#owns(partition)) partition.locks.onLeaderGone()
       partition.locks.nodeId = this.#options.nodeId
     }
+    for (const { locks, isLed } of this.#owned()) if (!isLed) locks.onLeaderGone()
   }
 
   /** Notices lost and expired locks, and those that are due for renewal. */
@@ -157,6 +159,8 @@ export class ShareSession {
       }
       const disownments = new Map(all.map((one) => [one, one.locks.disownments]))
       const sentAtMs = this.#cluster.clock.monotonicMs()
+      // A response can be delayed for longer than its locks last, so they count from the request.
+      const grantedMs = sentAtMs + this.throttleMs
       const body = {
         ...this.#header(),
         maxWaitMs,
@@ -178,7 +182,7 @@ export class ShareSession {
         this.#settle(partition, answer.acknowledgeErrorCode, sentAtMs, result)
         const isDisowned = partition.locks.disownments !== disownments.get(partition)
         if (answer.errorCode !== 0) this.#onError(partition, answer.errorCode, result)
-        else if (!isDisowned) this.#acquire(partition, answer, result)
+        else if (!isDisowned) this.#acquire(partition, answer, grantedMs, result)
       }
     })
   }
@@ -242,6 +246,10 @@ export class ShareSession {
 
   /** Drops the connection, and the locks that the broker does not keep. */
   end(): void {
+    const nowMs = this.#cluster.clock.monotonicMs()
+    for (const { locks, isLed } of this.#connection === undefined ? [] : this.#owned()) {
+      if (isLed) locks.onDisconnected(nowMs)
+    }
     this.#connection?.abort(new ClientError('closed', 'the share session has ended'))
     this.#connection = undefined
     this.#epoch = OPENING
@@ -344,9 +352,14 @@ export class ShareSession {
     result.errors.push(new KafkaError(code, `${topic}-${partition}`))
   }
 
-  #acquire(place: Partition, answer: FetchedPartition, { deliveries }: SessionResult): void {
+  #acquire(
+    place: Partition,
+    answer: FetchedPartition,
+    sinceMs: number,
+    { deliveries }: SessionResult,
+  ): void {
     const { topic, partition, locks } = place
-    const lease = { sinceMs: this.#cluster.clock.monotonicMs(), durationMs: this.#lockMs }
+    const lease = { sinceMs, durationMs: this.#lockMs }
     const acquire = (offset: number, { deliveryCount, wasAbandoned }: AcquiredRange) =>
       locks.acquire(offset, { deliveryCount, wasAbandoned, isKept: this.#keepsLocks }, lease)
     visitAcquired(answer.records ?? Buffer.alloc(0), answer.acquiredRecords, {

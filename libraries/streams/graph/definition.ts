@@ -1,5 +1,6 @@
 /** The definition of an application. */
 
+import type { Reader } from '../../client/keep-alive/activity.ts'
 import type { Store } from '../stores/store.ts'
 import { type Part, type Source, topicsOf } from './graph.ts'
 import type { ValueGuard } from './value-guard.ts'
@@ -46,12 +47,6 @@ export function startAtOf({ parts }: Definition, topic: string): NonNullable<Sou
 /** Returns the name of a store's changelog topic, following the Kafka Streams convention. */
 export function changelogOf(app: string, store: string): string {
   return `${app}-${store}-changelog`
-}
-
-/** An input topic and the name of its reader: an asynchronous operator, or the application. */
-export interface Reader {
-  readonly name: string
-  readonly topic: string
 }
 
 export function allReadersOf({ name: app, parts }: Definition): Reader[] {

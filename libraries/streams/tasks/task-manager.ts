@@ -7,6 +7,7 @@ import type { Clock, Timer } from '../../../base/clock.ts'
 import { messageOf } from '../../../base/errors.ts'
 import type { RecordHeader } from '../../../base/wire/batch/records.ts'
 import { BatchReader, type FetchedBatches } from '../../client/fetched-batches.ts'
+import { Activity } from '../../client/keep-alive/activity.ts'
 import type { Log } from '../../client/observe/log.ts'
 import type { Observer } from '../../client/observe/observed.ts'
 import type { NotReadyError } from '../../client/topics/codec.ts'
@@ -24,7 +25,6 @@ import { Spill } from '../time/spill.ts'
 import type { ProgressMs, WallMs } from '../time/stamp.ts'
 import { withoutStamp } from '../time/stamp-headers.ts'
 import { type WallClock, wallClockOf } from '../time/wall-clock.ts'
-import { Activity } from '../watchdog/activity.ts'
 import { CoPartitioning, type PlacementFacts } from './co-partitioning.ts'
 import { Drops } from './drops.ts'
 import { GlobalTables } from './global-tables.ts'
@@ -63,6 +63,8 @@ export interface TasksDeps extends Pick<InputDeps, 'jumpWaitMs' | 'isClockStoppe
   /** Whether a crash can leave only the first records of a commit in a changelog. */
   readonly mayCommitInPart?: boolean
   readonly groupReports: () => GroupReports
+  /** No call starts while this returns false. */
+  readonly isOwner?: () => boolean
   /** Replaces the default for sources that do not set `quiet`. */
   readonly quietMs?: number
   /** How often a task waits for all its calls in order to commit. */
@@ -478,6 +480,11 @@ export class Tasks {
       return framed.map((topic) => this.waiter.prepare(new BatchReader(batches), topic))
     })
     return loading.length === 0 ? undefined : Promise.all(loading)
+  }
+
+  /** Aborts the running calls. They are repeated when `isOwner` is true again. */
+  interrupt(): void {
+    this.#calls.interrupt()
   }
 
   /** Stops starting new work. Running calls continue. */

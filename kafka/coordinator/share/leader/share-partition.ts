@@ -11,8 +11,10 @@
  *
  * Invariants: a record has at most one holder, and a finished record stays finished.
  */
+
 import type { Clock } from '../../../../base/clock.ts'
 import { INVALID_RECORD_STATE } from '../../../../base/wire/errors.ts'
+import { RECONNECT_MS } from '../../../../base/wire/queue/share-topics.ts'
 import type { Failure } from '../../../api/spec.ts'
 import {
   ABANDONED,
@@ -59,8 +61,6 @@ export interface StoredState {
 const WAITING_MAX = 50_000
 /** Limits the time for which one acquisition blocks the event loop while it withholds records. */
 const KEYS_PER_ACQUISITION = 4000
-/** How long a member that keeps its locks has to reconnect and renew them. */
-const RECONNECT_MS = 2000
 
 export class SharePartition {
   readonly #deps: SharePartitionDeps

@@ -1,13 +1,13 @@
 /** Runs the asynchronous calls of all tasks, with bounded concurrency, timeouts and retries. */
 import type { Clock, Timer } from '../../../../base/clock.ts'
 import type { RecordHeader } from '../../../../base/wire/batch/records.ts'
+import type { Activity } from '../../../client/keep-alive/activity.ts'
 import type { Log } from '../../../client/observe/log.ts'
 import { isObserved, isPromise, type Observer, observed } from '../../../client/observe/observed.ts'
 import { attemptDelayMs } from '../../../client/retry.ts'
 import type { CallPolicy, Job } from '../../graph/call.ts'
 import { Unreadable, UnreadableState } from '../../record-error.ts'
 import { notReadyIn } from '../../stores/schema-codecs.ts'
-import type { Activity } from '../../watchdog/activity.ts'
 import { Lanes } from './lanes.ts'
 
 export interface CallsDeps {
@@ -16,6 +16,8 @@ export interface CallsDeps {
   readonly timeoutClock?: Clock | undefined
   readonly activity: Activity
   readonly observer?: Observer | undefined
+  /** No attempt starts while this returns false, because others may have the tasks. */
+  readonly isOwner?: () => boolean
   readonly log: Log
 }
 
@@ -52,6 +54,8 @@ interface Entry {
   /** The monotonic start time of the current attempt, or undefined between attempts. */
   sinceMs: number | undefined
   controller: AbortController | undefined
+  /** The outcome of the current attempt is ignored, and the attempt is not counted. */
+  isInterrupted: boolean
   isReported: boolean
 }
 
@@ -64,6 +68,7 @@ interface Waiter {
 /** A call that takes longer than this is reported as slow. */
 const SLOW_MS = 30_000
 const POLL_EVERY_MS = 5000
+const OWNER_EVERY_MS = 100
 /** After running calls for this long, yield to the event loop for heartbeats and commits. */
 const BUSY_MS_MAX = 50
 
@@ -116,6 +121,7 @@ export class Calls {
       origin,
       sinceMs: undefined,
       controller: undefined,
+      isInterrupted: false,
       isReported: false,
     })
   }
@@ -144,7 +150,16 @@ export class Calls {
 
   /** Aborts the signals of the calls whose tasks have been dropped. */
   abortDropped(): void {
-    for (const { owner, controller } of this.#entries) if (owner.isDropped) controller?.abort()
+    for (const entry of this.#entries) if (entry.owner.isDropped) abort(entry)
+  }
+
+  /** Aborts the running attempts. They are repeated when `isOwner` is true again. */
+  interrupt(): void {
+    for (const entry of this.#entries) {
+      if (entry.sinceMs === undefined) continue
+      entry.isInterrupted = true
+      abort(entry)
+    }
   }
 
   close(): void {
@@ -161,6 +176,7 @@ export class Calls {
   /** Avoids creating a promise for a synchronous call; it would dominate a small one's cost. */
   #work(entry: Entry): void | Promise<void> {
     while (!entry.owner.isHalted) {
+      if (this.#deps.isOwner?.() === false) return this.#rest(entry, this.#again(entry))
       let result: unknown
       try {
         result = this.#attempt(entry)
@@ -185,7 +201,9 @@ export class Calls {
       } catch (cause) {
         failure = { cause }
       }
-      if (owner.isDropped || (failure !== undefined && owner.isHalted)) break
+      const { isInterrupted } = entry
+      if (owner.isDropped || ((failure !== undefined || isInterrupted) && owner.isHalted)) break
+      if (isInterrupted) continue
       const canRetry = count < (job.attempts ?? policy.attempts)
       if (failure !== undefined && canRetry && !isPermanent(failure.cause)) {
         await this.#pause(attemptDelayMs(count++))
@@ -202,7 +220,10 @@ export class Calls {
   /** A job with many calls lets the event loop run between them. */
   async #again(entry: Entry): Promise<unknown> {
     if (this.isYielding) await new Promise<void>((resolve) => this.#deps.clock.soon(resolve))
-    return this.#attempt(entry)
+    while (this.#deps.isOwner?.() === false && !entry.owner.isHalted)
+      await this.#pause(OWNER_EVERY_MS)
+    entry.isInterrupted = entry.owner.isHalted
+    return entry.isInterrupted ? undefined : this.#attempt(entry)
   }
 
   /** Makes one attempt. Returns its result or a promise of it, or throws its error. */
@@ -248,7 +269,7 @@ export class Calls {
           const error = new Error(`the call did not finish within ${timeoutMs} ms`)
           error.name = 'TimeoutError'
           reject(error)
-          entry.controller?.abort(error)
+          abort(entry, error)
         })
         returned.then(resolve, reject)
       })
@@ -318,6 +339,12 @@ export class Calls {
         ? undefined
         : this.#deps.clock.after(POLL_EVERY_MS, () => this.#reportSlowCalls())
   }
+}
+
+/** A handler may ask for its signal only later. */
+function abort(entry: Entry, reason?: Error): void {
+  entry.controller ??= new AbortController()
+  entry.controller.abort(reason)
 }
 
 /** A retry would read the same bytes. */

@@ -1,9 +1,14 @@
 /**
- * Records what the application's event loop is doing, in memory shared with the watchdog thread.
- * Each record costs four plain writes. There are no locks, so the watchdog trusts a value only
- * after it has been unchanged for a second.
+ * Records what the application's event loop is doing, in memory shared with the keep-alive thread.
+ * Each record costs four plain writes. There are no locks, so the thread trusts a call only after
+ * it has been unchanged for a second.
  */
-import type { Reader } from '../graph/definition.ts'
+
+/** A handler, or the operators of an application, with one of the topics that it reads. */
+export interface Reader {
+  readonly name: string
+  readonly topic: string
+}
 
 /** A handler, or the application's operators, processing one record. */
 export interface Call extends Reader {
@@ -14,7 +19,10 @@ export interface Call extends Reader {
 /** The maximum number of concurrent async handler calls that are tracked. */
 const AWAITED_MAX = 256
 const PULSE_AT = 0
-const RUNNING_AT = 1
+const PROGRESS_AT = 1
+const ACCEPTED_AT = 2
+const EVICTED_AT = 3
+const RUNNING_AT = 4
 /** A call takes three cells: the reader (numbered from 1, or 0 for none), partition and offset. */
 const CALL_CELLS = 3
 const AWAITED_AT = RUNNING_AT + CALL_CELLS
@@ -47,6 +55,33 @@ export class Activity {
 
   get pulseCount(): number {
     return this.#cells[PULSE_AT]!
+  }
+
+  /** Signals that a handler has ended, although the event loop may not have turned. */
+  progress(): void {
+    this.#cells[PROGRESS_AT] = this.progressCount + 1
+  }
+
+  get progressCount(): number {
+    return this.#cells[PROGRESS_AT]!
+  }
+
+  /** When the thread sent the last heartbeat that the coordinator accepted. */
+  get acceptedMs(): number {
+    return this.#cells[ACCEPTED_AT] || Number.NEGATIVE_INFINITY
+  }
+
+  set acceptedMs(sentMs: number) {
+    this.#cells[ACCEPTED_AT] = sentMs
+  }
+
+  /** When the thread sent the last heartbeat that found the member removed from its group. */
+  get evictedMs(): number {
+    return this.#cells[EVICTED_AT] || Number.NEGATIVE_INFINITY
+  }
+
+  set evictedMs(sentMs: number) {
+    this.#cells[EVICTED_AT] = sentMs
   }
 
   enter(reader: number, partition: number, offset: number): void {

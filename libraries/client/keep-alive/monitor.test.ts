@@ -27,7 +27,7 @@ class Bench {
   }
 }
 
-describe('libraries/streams/watchdog/monitor', () => {
+describe('libraries/client/keep-alive/monitor', () => {
   let bench: Bench
   beforeEach(() => {
     bench = new Bench()

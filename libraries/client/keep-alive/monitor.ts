@@ -16,6 +16,7 @@ export interface Block {
 export interface MonitorOptions {
   readonly app: string
   readonly sessionTimeoutMs: number
+  readonly blockedMsMax?: number
   readonly sendHeartbeat: () => void
   /** Logs a message while the event loop is blocked. */
   readonly log: (line: string) => void
@@ -39,6 +40,7 @@ export class Monitor {
   readonly #activity: Activity
   readonly #options: MonitorOptions
   #pulseCount = -1
+  #progressCount = 0
   /** The time since the last pulse, during which several calls may have blocked in turn. */
   #silentMs = 0
   #block: Block | undefined
@@ -50,7 +52,7 @@ export class Monitor {
 
   /** Checks the event loop. `elapsedMs` is the time since the last check. */
   check(elapsedMs: number): void {
-    const { pulseCount } = this.#activity
+    const { pulseCount, progressCount } = this.#activity
     if (pulseCount !== this.#pulseCount) {
       this.#pulseCount = pulseCount
       this.#silentMs = 0
@@ -58,17 +60,20 @@ export class Monitor {
       return
     }
     const { app, sessionTimeoutMs, sendHeartbeat, log } = this.#options
+    const { blockedMsMax = BLOCKED_MS_MAX } = this.#options
+    if (progressCount !== this.#progressCount) this.#silentMs = Math.min(this.#silentMs, PULSE_MS)
+    this.#progressCount = progressCount
     const stepMs = Math.min(elapsedMs, STEP_MS_MAX)
     const block = this.#extend(stepMs)
     const beforeMs = this.#silentMs
     this.#silentMs += stepMs
     // A single missed pulse only means that the two timers have drifted.
-    if (beforeMs > 0 && this.#silentMs < BLOCKED_MS_MAX) sendHeartbeat()
+    if (beforeMs > 0 && this.#silentMs < blockedMsMax) sendHeartbeat()
     const passes = (limitMs: number) => beforeMs < limitMs && this.#silentMs >= limitMs
     const text = `${app} has been blocked for ${seconds(this.#silentMs)} ${causeOf(block)}`
-    if (passes(BLOCKED_MS_MAX)) log(`${text}; giving up its partitions`)
+    if (passes(blockedMsMax)) log(`${text}; giving up its partitions`)
     else if (passes(sessionTimeoutMs)) {
-      log(`${text}; keeping its partitions for up to ${BLOCKED_MS_MAX / 60_000} minutes`)
+      log(`${text}; keeping its partitions for up to ${blockedMsMax / 60_000} minutes`)
     }
   }
 

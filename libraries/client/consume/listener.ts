@@ -1,0 +1,72 @@
+/**
+ * Activates a subscription's claims, and tells the program when it gains and gives up partitions.
+ *
+ * Invariants: the callbacks run one at a time, and alternate for each partition. A claim is active
+ * only between the end of its `onAssigned` and the start of its `onRevoked`.
+ */
+import type { ConsumeOptions } from '../types.ts'
+import type { Claim } from './claim.ts'
+
+export type Callbacks = { [Name in 'onAssigned' | 'onRevoked']?: ConsumeOptions[Name] | undefined }
+
+export interface ListenerDeps {
+  isOwner(): boolean
+  onActivated(): void
+  fail(error: unknown): void
+}
+
+export class Listener {
+  /** Allows the first callback, once the program has its consumer. */
+  open: () => void = () => {}
+  readonly #callbacks: Callbacks
+  readonly #deps: ListenerDeps
+  readonly #announced = new Set<Claim>()
+  #last = new Promise<void>((resolve) => {
+    this.open = resolve
+  })
+
+  constructor(callbacks: Callbacks, deps: ListenerDeps) {
+    this.#callbacks = callbacks
+    this.#deps = deps
+  }
+
+  assign(claims: readonly Claim[]): void {
+    const { onAssigned, onRevoked } = this.#callbacks
+    if (onAssigned === undefined && onRevoked === undefined) {
+      if (this.#deps.isOwner()) this.#activate(claims)
+      return
+    }
+    void this.#enqueue(async () => {
+      const added = claims.filter((one) => one.state === 'open' && !this.#announced.has(one))
+      if (added.length === 0 || !this.#deps.isOwner()) return
+      for (const claim of added) this.#announced.add(claim)
+      await onAssigned?.(placesOf(added))
+      this.#activate(added.filter((one) => this.#announced.has(one)))
+    })
+  }
+
+  /** Never rejects. */
+  async revoke(claims: readonly Claim[], isLost: boolean): Promise<void> {
+    for (const claim of claims) claim.setActive(false)
+    const removed = claims.filter((one) => this.#announced.delete(one))
+    if (removed.length === 0) return
+    await this.#enqueue(() => this.#callbacks.onRevoked?.(placesOf(removed), { isLost }))
+  }
+
+  #activate(claims: readonly Claim[]): void {
+    for (const claim of claims) claim.setActive(true)
+    this.#deps.onActivated()
+  }
+
+  #enqueue(call: () => unknown): Promise<void> {
+    this.#last = this.#last.then(call).then(
+      () => {},
+      (error: unknown) => this.#deps.fail(error),
+    )
+    return this.#last
+  }
+}
+
+export function placesOf(claims: readonly Claim[]) {
+  return claims.map(({ topic, partition }) => ({ topic, partition }))
+}
