@@ -3,9 +3,10 @@
  * use slice-by-8 in JavaScript, as do all inputs if the native module cannot be loaded. Long inputs
  * are folded first (`crc32c-fold.ts`). Only this module imports @node-rs/crc32.
  */
-import { createRequire } from 'node:module'
+
 import { assert } from './assert.ts'
 import { Folder } from './crc32c-fold.ts'
+import { ownRequire } from './real/modules.ts'
 
 /** A native call costs about as much as this many bytes in JavaScript. */
 const NATIVE_FROM_BYTES = 200
@@ -118,7 +119,7 @@ function makeTables(): Tables {
 /** Returns undefined on a platform without a prebuilt module, which then uses JavaScript. */
 function loadNative(): NativeCrc32c | undefined {
   try {
-    const loaded = createRequire(import.meta.url)('@node-rs/crc32') as { crc32c: NativeCrc32c }
+    const loaded = ownRequire()('@node-rs/crc32') as { crc32c: NativeCrc32c }
     return loaded.crc32c
   } catch {
     return undefined

@@ -12,6 +12,7 @@ import { crc32c } from '../crc32c.ts'
 import { CorruptionError, isError, type StorageCode, StorageError } from '../errors.ts'
 import type { Kv, KvRange, KvStores, KvWrite } from '../kv.ts'
 import { corruptionIn } from './level-files.ts'
+import { ownRequire } from './modules.ts'
 
 const CRC_BYTES = 4
 /** The number of keys processed per event loop turn. */
@@ -134,7 +135,7 @@ let lack: string | undefined | null = null
  */
 function whyMissing(): string | undefined {
   try {
-    const level = createRequire(createRequire(import.meta.url).resolve('level'))
+    const level = createRequire(ownRequire().resolve('level'))
     const native = level.resolve('classic-level')
     const loader = createRequire(native)('node-gyp-build') as { path(folder: string): string }
     loader.path(dirname(native))
@@ -151,9 +152,9 @@ function whyNot(error: unknown): string {
 }
 
 /** Loads level on demand, because it takes time and 7 MB, and most nodes never need it. */
-async function loadLevel(directory: string): Promise<typeof import('level')> {
+function loadLevel(directory: string): typeof import('level') {
   try {
-    return await import('level')
+    return ownRequire()('level')
   } catch (error) {
     lack = whyNot(error)
     throw new StorageError('UNKNOWN', directory, 'open', { cause: error, reason: lack })
@@ -166,7 +167,7 @@ export const realKvStores: KvStores = {
     return lack
   },
   async open(directory, { isChecked = false } = {}) {
-    const { Level } = await loadLevel(directory)
+    const { Level } = loadLevel(directory)
     try {
       await mkdir(directory, { recursive: true })
       const damage = isChecked ? await corruptionIn(directory) : undefined

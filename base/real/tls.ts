@@ -3,6 +3,7 @@ import { constants } from 'node:crypto'
 import net from 'node:net'
 import tls from 'node:tls'
 import { hostPort } from '../address.ts'
+import { messageOf } from '../errors.ts'
 import type { CertificateDemand, ListenOptions } from '../network.ts'
 import { asTrustAnchors } from '../pem.ts'
 import type { OnBytes } from './receive.ts'
@@ -24,6 +25,13 @@ export interface TlsTrust {
   readonly checksHost: boolean
   /** The client certificate, for servers that request one. */
   readonly identity?: Pick<TlsCertificate, 'chain' | 'key'> | undefined
+  /** Further options of `tls.connect`, which replace our defaults. */
+  readonly options?: tls.ConnectionOptions
+  /**
+   * The hosts and certificates that `options.checkServerIdentity` has accepted. They stand in for
+   * that function in another thread.
+   */
+  readonly accepted?: Set<string>
 }
 
 export interface TlsOptions {
@@ -223,13 +231,14 @@ export class TlsClient {
 
   /** Returns a socket that is usable after 'secureConnect'. It may emit an error before that. */
   connect(target: net.TcpNetConnectOpts, onBytes: OnBytes): tls.TLSSocket {
-    const { authorities, checksHost, identity } = this.#trust
+    const { authorities, checksHost, identity, options, accepted } = this.#trust
     const { host = '' } = target
     this.#context ??= tls.createSecureContext({
       ...(authorities !== undefined && { ca: asTrustAnchors(authorities) }),
       ...(identity !== undefined && { cert: identity.chain, key: identity.key }),
       ecdhCurve: CURVES,
-      minVersion: 'TLSv1.2',
+      ...(options?.secureProtocol === undefined && { minVersion: 'TLSv1.2' }),
+      ...options,
     })
     const socket = tls.connect({
       ...target,
@@ -237,9 +246,27 @@ export class TlsClient {
       // SNI does not allow IP addresses.
       ...(net.isIP(host) === 0 && { servername: host }),
       ...(!checksHost && { checkServerIdentity: () => undefined }),
+      ...options,
+      ...(accepted && { checkServerIdentity: identityCheck(options, accepted) }),
     })
     socket.on('data', (chunk: Buffer) => onBytes(chunk, 0, chunk.length))
     return socket
+  }
+}
+
+function identityCheck(options: TlsTrust['options'], accepted: Set<string>) {
+  return (host: string, certificate: tls.PeerCertificate): Error | undefined => {
+    const name = `${host} ${certificate.fingerprint256}`
+    if (options?.checkServerIdentity === undefined)
+      return accepted.has(name) ? undefined : new Error(`the certificate of ${host} is unknown`)
+    try {
+      const error = options.checkServerIdentity(host, certificate)
+      if (error) throw error
+      accepted.add(name)
+      return undefined
+    } catch (cause) {
+      return new Error(`checkServerIdentity rejected the certificate: ${messageOf(cause)}`)
+    }
   }
 }
 

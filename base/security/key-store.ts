@@ -3,8 +3,8 @@
  * The format is detected from the file's contents.
  */
 import { createHash, createPrivateKey, timingSafeEqual, X509Certificate } from 'node:crypto'
-import { createRequire } from 'node:module'
 import { normalizePem } from '../pem.ts'
+import { ownRequire } from '../real/modules.ts'
 import { DerError, itemsOf } from './der.ts'
 
 export interface KeyStore {
@@ -207,7 +207,7 @@ interface Forge {
 let forge: Forge | undefined
 
 function readPkcs12(bytes: Buffer, { store = '' }: StorePasswords): Entries {
-  forge ??= createRequire(import.meta.url)('node-forge') as Forge
+  forge ??= ownRequire()('node-forge') as Forge
   const { asn1, pki, pkcs12 } = forge
   const derOf = (value: Asn1) => Buffer.from(asn1.toDer(value).getBytes(), 'latin1')
   const { safeContents } = pkcs12.pkcs12FromAsn1(asn1.fromDer(bytes.toString('latin1')), store)

@@ -16,6 +16,7 @@ import { groupTests, handlerTests } from './testing/consuming.ts'
 import { eventually, fixture, range } from './testing/fixture.ts'
 import { failureTests, positionTests } from './testing/guarantees.ts'
 import { lostResponseTests } from './testing/lost-responses.ts'
+import { kafkaJsTests, migrationTests } from './testing/migrating.ts'
 import { adminTests, sendTests, transactionTests } from './testing/producing.ts'
 import { CLIENT_TEST_SETTINGS } from './testing/settings.ts'
 
@@ -68,6 +69,8 @@ for (const peer of ['odradek', 'kafka'] satisfies Peer[]) {
     describe('attempts', () => attemptTests(brokers))
     describe('admin', () => adminTests(brokers))
     describe('lost responses', () => lostResponseTests(brokers))
+    describe('migration', () => migrationTests(brokers))
+    describe('KafkaJS', () => kafkaJsTests(brokers))
     describe('other processes', processTests)
 
     it('does not retry a record that exceeds the request size limit', async () => {

@@ -12,6 +12,7 @@ import { groupTests, handlerTests } from './testing/consuming.ts'
 import { eventually, fixture, gate, range, sorted } from './testing/fixture.ts'
 import { failureTests, positionTests } from './testing/guarantees.ts'
 import { lostResponseTests } from './testing/lost-responses.ts'
+import { migrationTests } from './testing/migrating.ts'
 import { adminTests, sendTests, transactionTests } from './testing/producing.ts'
 import { CLIENT_TEST_SETTINGS } from './testing/settings.ts'
 
@@ -33,6 +34,7 @@ describe('odradek/client', function () {
   describe('failures', () => failureTests(brokers))
   describe('attempts', () => attemptTests(brokers))
   describe('admin', () => adminTests(brokers))
+  describe('migration', () => migrationTests(brokers))
   describe('lost responses', () => lostResponseTests(brokers))
 
   it('dead-letters no record whose send waits for a frozen broker', async () => {

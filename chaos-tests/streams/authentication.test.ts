@@ -13,6 +13,7 @@ import { until } from '../../base/testing/until.ts'
 import { metadata } from '../../base/wire/messages/03-metadata.ts'
 import { transportsOf } from '../../cli/server/transports.ts'
 import { loadSettings } from '../../kafka/config/load.ts'
+import { connect, type TlsOptions } from '../../libraries/client/client.ts'
 import { accessOf, clusterOf } from '../../libraries/client/options/access.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { isTransient } from '../../libraries/client/retry.ts'
@@ -103,6 +104,20 @@ describe('chaos-tests/streams: client certificates and OAUTHBEARER', () => {
 
   it('processes records with a client certificate', async () => {
     await countsRecords('tls', { brokers: mutualTls, tls: { ca, ...issue('alice', authority) } })
+  })
+
+  it("takes Node's TLS options, also for a certificate that names another host", async () => {
+    const tls = { ca: [ca], ...issue('alice', authority), servername: 'other.example' }
+    const reach = async (more: TlsOptions) => {
+      const options = { brokers: mutualTls, tls: { ...tls, ...more } }
+      await (await connect({ ...options, connectTimeout: '5s', log() {} })).close()
+    }
+    await assert.rejects(reach({}), { code: 'tls', message: /servername/ })
+    await assert.rejects(reach({ checkServerIdentity: () => new Error('no') }), { code: 'tls' })
+    await assert.rejects(reach({ ciphers: 'none' }), { code: 'invalid' })
+    await reach({ rejectUnauthorized: false, minVersion: 'TLSv1.3' })
+    const checkServerIdentity = () => undefined
+    await countsRecords('named', { brokers: mutualTls, tls: { ...tls, checkServerIdentity } })
   })
 
   it('processes records with a token from a file', async () => {

@@ -4,8 +4,8 @@ import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
+import { deadLettersOf } from '../../libraries/client/dead-letters.ts'
 import { Producer } from '../../libraries/client/producer.ts'
-import { deadLetterOf } from '../../libraries/client/share/dead-letters.ts'
 import { PROGRAM } from '../../node/version.ts'
 import { startCluster, type TestCluster } from '../../testing/cluster.ts'
 import { withCluster } from '../client/session.ts'
@@ -40,8 +40,9 @@ describe('cli/commands/queue', () => {
           value,
           headers: [],
         }
-        const place = { topic: queue, partition: 0, offset, group: queue }
-        const letter = deadLetterOf(copy, { ...place, deliveryCount: 1, message: 'failed' })
+        const position = { topic: queue, partition: 0, offset }
+        const failure = { record: copy, position, group: queue, deliveryCount: 1, thrown: 'failed' }
+        const letter = deadLettersOf(failure)[0]!
         await producer.send(`dlq.${queue}`, [letter])
       }
       const topics = [{ name: queue, partitions: [{ partitionIndex: 0, offset: expired }] }]

@@ -2,7 +2,7 @@
  * Verifies where a dead letter claims to come from. Anybody who may write to a dead-letter topic
  * can set its headers, and a replay must not carry their records into a topic of their choice.
  */
-import type { Origin } from '../../libraries/client/share/dead-letters.ts'
+import type { Origin } from '../../libraries/client/dead-letters.ts'
 import { type CoordinatedGroup, deadLetterTopicOf } from '../cluster/group-queries.ts'
 import { findGroup } from '../cluster/groups.ts'
 import { settled } from '../cluster/retries.ts'

@@ -6,9 +6,9 @@ import { shareFetch } from '../../kafka/api/78-share-fetch.ts'
 import { alterConfigs } from '../../libraries/client/admin/configs.ts'
 import { DeadLetters } from '../../libraries/client/admin/dead-letters.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
+import { deadLettersOf } from '../../libraries/client/dead-letters.ts'
 import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { Producer } from '../../libraries/client/producer.ts'
-import { deadLetterOf } from '../../libraries/client/share/dead-letters.ts'
 import { type ApiCluster, startApiCluster } from '../testing/api-cluster.ts'
 
 const DEAD = 'errors.deadletterqueue.topic.name'
@@ -43,15 +43,15 @@ describe('http/records/queue-jobs', () => {
         failedIn.map((_, at) => ({ value: Buffer.from(`${at}`) })),
       )
       await consumer.assign([{ topic, partition: 0 }])
-      const letters = (await consumer.poll()).map((job) =>
-        deadLetterOf(job, {
-          topic,
-          partition: 0,
-          offset: job.offset,
-          group: failedIn[job.offset]!,
-          deliveryCount: 1,
-          message: '',
-        }),
+      const letters = (await consumer.poll()).map(
+        (job) =>
+          deadLettersOf({
+            record: job,
+            position: job,
+            group: failedIn[job.offset]!,
+            deliveryCount: 1,
+            thrown: '',
+          })[0]!,
       )
       await producer.send(`dlq.${topic}`, letters)
     }

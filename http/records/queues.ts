@@ -9,7 +9,7 @@ import {
   ReplayPlanner,
   type ReplayWriter,
 } from '../../libraries/client/admin/replay.ts'
-import { originOf } from '../../libraries/client/share/dead-letters.ts'
+import { originOf } from '../../libraries/client/dead-letters.ts'
 import type { ReplayProgress } from '../../libraries/client/share/replay-progress.ts'
 import type { FailedJob, Replay } from '../api/groups.ts'
 import type { TopicRecord } from '../api/records.ts'

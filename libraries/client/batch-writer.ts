@@ -70,14 +70,20 @@ const BATCH_BYTES_MAX = 100 * 1024 * 1024 - 1024
 export class BatchWriter {
   readonly #cluster: Cluster
   readonly #options: BatchWriterOptions
-  readonly #topicOptions: TopicOptions
+  readonly #topicOptions: (topic: string) => TopicOptions
   readonly #requests: ProduceRequests
   #identity: Promise<Identity> | undefined
 
-  constructor(cluster: Cluster, options: BatchWriterOptions) {
+  constructor(
+    cluster: Cluster,
+    options: BatchWriterOptions,
+    isCreatedByCaller: (topic: string) => boolean,
+  ) {
     this.#cluster = cluster
     this.#options = options
-    this.#topicOptions = { allowAutoTopicCreation: options.createsTopics ?? true }
+    this.#topicOptions = (topic) => ({
+      allowAutoTopicCreation: (options.createsTopics ?? true) && !isCreatedByCaller(topic),
+    })
     this.#requests = new ProduceRequests(cluster, {
       acks: options.acks ?? -1,
       transactionalId: options.transaction?.transactionalId ?? null,
@@ -86,7 +92,7 @@ export class BatchWriter {
 
   /** Fetches a topic's metadata, which may create the topic. */
   refresh(topic: string): Promise<TopicView> {
-    return this.#cluster.refresh(topic, this.#topicOptions)
+    return this.#cluster.refresh(topic, this.#topicOptions(topic))
   }
 
   /**
@@ -159,11 +165,11 @@ export class BatchWriter {
     const { topic, topicId, partition } = batch
     try {
       for (let hops = 1; ; hops++) {
-        if ((await this.#cluster.topic(topic, this.#topicOptions)).id !== topicId) {
+        if ((await this.#cluster.topic(topic, this.#topicOptions(topic))).id !== topicId) {
           const text = `topic ${topic} was deleted and created again`
           throw new KafkaError(UNKNOWN_TOPIC_ID, text, true)
         }
-        const { leaderId } = await this.#cluster.leader(topic, partition, this.#topicOptions)
+        const { leaderId } = await this.#cluster.leader(topic, partition, this.#topicOptions(topic))
         const { isInDoubt } = batch
         const onSent = () => {
           batch.isInDoubt = true

@@ -8,9 +8,16 @@
  */
 import type { Client, ClientOptions } from './types.ts'
 
+export { UserError, type UserErrorCode } from '../../base/errors.ts'
 export type * from './admin/backup-types.ts'
 export type * from './admin/types.ts'
-export { ClientError, KafkaError, ProcessingError, SendError } from './errors.ts'
+export {
+  ClientError,
+  type ClientErrorCode,
+  KafkaError,
+  ProcessingError,
+  SendError,
+} from './errors.ts'
 export type { DiagnosticEvents } from './observe/channels.ts'
 export type { LogFields } from './observe/log.ts'
 export type {

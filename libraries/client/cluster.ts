@@ -45,6 +45,7 @@ export class Cluster {
   readonly deps: ClientDeps
   readonly options: ClusterOptions
   readonly #nodes: Nodes
+  readonly #ownsNodes: boolean
   readonly #majority: Majority | undefined
   readonly #topics = new TopicTable()
   /** In-flight metadata requests, shared by all callers that need the same topic. */
@@ -56,10 +57,11 @@ export class Cluster {
   #writeFailedMs = Number.NEGATIVE_INFINITY
   #isClosed = false
 
-  constructor(deps: ClientDeps, options: ClusterOptions) {
+  constructor(deps: ClientDeps, options: ClusterOptions, parent?: Cluster) {
     this.deps = deps
     this.options = options
-    this.#nodes = new Nodes(deps, options)
+    this.#nodes = parent === undefined ? new Nodes(deps, options) : parent.#nodes
+    this.#ownsNodes = parent === undefined
     const { onIsolated } = options
     this.#majority = onIsolated && new Majority(deps, options, this.#nodes, onIsolated)
   }
@@ -69,6 +71,11 @@ export class Cluster {
     const sibling = new Cluster(this.deps, this.options)
     sibling.#nodes.learnFrom(this.#nodes)
     return sibling
+  }
+
+  /** Returns a client that uses the connections of this one, and never closes them. */
+  guest(): Cluster {
+    return new Cluster(this.deps, this.options, this)
   }
 
   get clock(): Clock {
@@ -106,7 +113,7 @@ export class Cluster {
 
   /** Connects to any node except `exceptId`. Throws ClientError 'unreachable' if none responds. */
   any(exceptId?: number): Promise<BrokerConnection> {
-    return (this.#majority ?? this.#nodes).any(exceptId)
+    return this.#isClosed ? closed() : (this.#majority ?? this.#nodes).any(exceptId)
   }
 
   knowsNode(nodeId: number): boolean {
@@ -115,7 +122,12 @@ export class Cluster {
 
   /** See Nodes.node. */
   node(nodeId: number, lane?: string): Promise<BrokerConnection> {
-    return this.#nodes.node(nodeId, lane)
+    return this.#isClosed ? closed() : this.#nodes.node(nodeId, lane)
+  }
+
+  /** Closes the connections of a lane that is no longer used. */
+  closeLane(lane: string): Promise<void> {
+    return this.#nodes.closeLane(lane)
   }
 
   /** Connects to the controller if it is known, otherwise to any node. */
@@ -380,9 +392,11 @@ export class Cluster {
       resolve()
     }
     this.#pauses.clear()
-    await this.#nodes.close()
+    if (this.#ownsNodes) await this.#nodes.close()
   }
 }
+
+const closed = () => Promise.reject(new ClientError('closed', 'the client is closed'))
 
 function leadersOf(topic: ClusterMetadata['topics'][number]): PartitionLeader[] {
   const leaders: PartitionLeader[] = []

@@ -8,8 +8,10 @@ import { KeepAlive, type KeepAliveOptions } from './keep-alive/keep-alive.ts'
 import { accessOf, clusterOf, startUp } from './options/access.ts'
 import { explainConnection } from './options/connection-errors.ts'
 import { hostOf, LIBRARY_OPTIONS, unknownNestedOptions } from './options/host.ts'
+import { interruptibly } from './options/signals.ts'
 import { between, oneOf, text, wholeMs } from './options/values.ts'
 import { registerParent } from './parent.ts'
+import { PARTITIONERS } from './partitioner.ts'
 import type { Client, ClientOptions } from './types.ts'
 
 const CLIENT_OPTIONS: OptionNames<ClientOptions> = {
@@ -18,6 +20,7 @@ const CLIENT_OPTIONS: OptionNames<ClientOptions> = {
   compression: true,
   deliveryTimeout: true,
   maxBufferedBytes: true,
+  partitioner: true,
   rack: true,
 }
 
@@ -30,6 +33,7 @@ export async function connect(options: ClientOptions): Promise<Client> {
     compression = DEFAULT_SETTINGS.compression,
     deliveryTimeout = DEFAULT_SETTINGS.deliveryTimeoutMs,
     maxBufferedBytes = DEFAULT_SETTINGS.bufferBytes,
+    partitioner = 'java',
     rack,
   } = options
   const access = accessOf(text('clientId', clientId), options)
@@ -38,18 +42,23 @@ export async function connect(options: ClientOptions): Promise<Client> {
     compression: oneOf('compression', compression, CODECS),
     deliveryTimeoutMs: wholeMs('deliveryTimeout', deliveryTimeout, 1),
     bufferBytes: between('maxBufferedBytes', maxBufferedBytes, 1, Number.MAX_SAFE_INTEGER),
+    partitioner: PARTITIONERS[oneOf('partitioner', partitioner, Object.keys(PARTITIONERS))]!,
     rack: rack === undefined ? undefined : text('rack', rack),
   }
   const cluster = clusterOf(access, settings.deliveryTimeoutMs)
   const onWaiting = (line: string) => host.log(line, { event: 'client.brokers_unavailable' })
   try {
-    await startUp(cluster, access, onWaiting, () => cluster.metadata([]))
+    await interruptibly(
+      host,
+      startUp(cluster, access, onWaiting, () => cluster.metadata([])),
+    )
   } catch (error) {
     await cluster.close()
     throw explainConnection(error, cluster) ?? error
   }
   const keepAlive = (given: KeepAliveOptions) => new KeepAlive(access, given)
   const client = new ConnectedClient({ cluster, host, random: realRandom, keepAlive }, settings)
-  registerParent(client, { access, host, adopt: (child) => client.adopt(child) })
+  const { producer } = client
+  registerParent(client, { access, host, cluster, producer, adopt: (child) => client.adopt(child) })
   return client
 }

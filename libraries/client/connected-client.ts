@@ -13,6 +13,7 @@ import { read } from './consume/read.ts'
 import { ClientError, SendError } from './errors.ts'
 import type { Host } from './options/host.ts'
 import type { Child } from './parent.ts'
+import type { Partitioner } from './partitioner.ts'
 import { senderOf } from './produce/sender.ts'
 import { Transactions } from './produce/transactions.ts'
 import { BUFFER_BYTES, Producer, type ProducerOptions } from './producer.ts'
@@ -32,6 +33,7 @@ export interface ClientSettings {
   readonly deliveryTimeoutMs: number
   readonly bufferBytes: number
   readonly rack: string | undefined
+  readonly partitioner?: Partitioner
   /** Whether a send may make the broker create a missing topic. Default: true. */
   readonly createsTopics?: boolean
 }
@@ -64,7 +66,8 @@ export class ConnectedClient implements Client {
   readonly #deps: ClientDeps
   readonly #consumerDeps: ConsumerDeps
   readonly #producerOptions: ProducerOptions
-  readonly #producer: Producer
+  /** The client's queues use it too. */
+  readonly producer: Producer
   readonly #children = new Set<Child>()
   /** The transactions that have not ended, each with a function that aborts it. */
   readonly #transactions = new Map<Promise<unknown>, (reason: Error) => void>()
@@ -84,7 +87,7 @@ export class ConnectedClient implements Client {
         new SendError(topic, mayHaveBeenWritten, cause),
     }
     const producer = new Producer(cluster, this.#producerOptions)
-    this.#producer = producer
+    this.producer = producer
     this.#consumerDeps = {
       cluster,
       host,
@@ -102,7 +105,7 @@ export class ConnectedClient implements Client {
     })
   }
 
-  readonly ready = (): Promise<void> => this.#producer.ready()
+  readonly ready = (): Promise<void> => this.producer.ready()
 
   readonly consume: Client['consume'] = (topics, options, handler) => {
     return startConsumer(this.#consumerDeps, { isBatched: false, topics, options, handler })
@@ -159,7 +162,7 @@ export class ConnectedClient implements Client {
 
   /** Runs before a signal ends the process. The program may still send, or close the client. */
   async #flush(): Promise<void> {
-    await Promise.all([this.#producer.flush(), this.#awaitTransactions(CLOSE_TIMEOUT_MS)])
+    await Promise.all([this.producer.flush(), this.#awaitTransactions(CLOSE_TIMEOUT_MS)])
     await nextTurn(this.#deps.cluster.clock)
     await this.#closing
   }
@@ -181,7 +184,7 @@ export class ConnectedClient implements Client {
     for (const abort of this.#transactions.values()) abort(closedError())
     await Promise.all([
       ...this.#transactions.keys(),
-      this.#producer.flush(),
+      this.producer.flush(),
       ...[...this.#children].map((child) => child.close()),
     ])
     await this.#deps.cluster.close()
@@ -191,5 +194,8 @@ export class ConnectedClient implements Client {
 
 function closedError(): UserError {
   const text = 'the client is closed'
-  return new UserError(text, 1, { cause: new ClientError('closed', text, { isFinal: true }) })
+  return new UserError(text, 1, {
+    code: 'closed',
+    cause: new ClientError('closed', text, { isFinal: true }),
+  })
 }

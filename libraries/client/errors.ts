@@ -59,6 +59,7 @@ export class ClientError extends Error {
 /** A failed `send`. Its `cause` is a KafkaError or a ClientError. */
 export class SendError extends Error {
   override readonly name = 'SendError'
+  readonly code = 'send_failed'
   readonly topic: string
   /** False if none of the call's records was written, so that sending them again is safe. */
   readonly mayHaveBeenWritten: boolean
@@ -73,6 +74,7 @@ export class SendError extends Error {
 /** A record that a codec could not decode, or for which a handler failed. See `cause`. */
 export class ProcessingError extends Error {
   override readonly name = 'ProcessingError'
+  readonly code: 'undecodable' | 'handler_failed'
   readonly topic: string
   readonly partition: number
   /** The offset of the record, or of the first record of a batch. */
@@ -81,8 +83,10 @@ export class ProcessingError extends Error {
     message: string,
     at: { readonly topic: string; readonly partition: number; readonly offset: number },
     cause: unknown,
+    code: ProcessingError['code'] = 'handler_failed',
   ) {
     super(message, { cause })
+    this.code = code
     this.topic = at.topic
     this.partition = at.partition
     this.offset = at.offset

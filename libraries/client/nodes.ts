@@ -185,11 +185,19 @@ export class Nodes {
     if (address !== undefined) this.#fail(address)
   }
 
-  async close(): Promise<void> {
+  close(): Promise<void> {
     this.#isClosed = true
-    const all = await Promise.allSettled([...this.#places.values()].map(({ made }) => made))
+    return this.#closeAll([...this.#places])
+  }
+
+  closeLane(lane: string): Promise<void> {
+    return this.#closeAll([...this.#places].filter(([key]) => key.endsWith(` ${lane}`)))
+  }
+
+  async #closeAll(places: readonly [string, ConnectionSlot][]): Promise<void> {
+    const all = await Promise.allSettled(places.map(([, { made }]) => made))
     for (const result of all) if (result.status === 'fulfilled') result.value.close()
-    this.#places.clear()
+    for (const [key] of places) this.#places.delete(key)
   }
 
   #candidates(exceptId: number | undefined): string[] {

@@ -1,6 +1,8 @@
-/** Lets `odradek/queue` use the settings and the life cycle of a client. */
+/** Lets `odradek/queue` use the settings, the connections and the life cycle of a client. */
+import type { Cluster } from './cluster.ts'
 import type { Access } from './options/access.ts'
 import type { Host } from './options/host.ts'
+import type { Producer } from './producer.ts'
 
 /** A client closes in two steps, because the handlers of one child may send through another. */
 export interface Child {
@@ -15,6 +17,8 @@ export interface Child {
 export interface Parent {
   readonly access: Access
   readonly host: Host
+  readonly cluster: Cluster
+  readonly producer: Producer
   /** Closes the child together with the client. Returns a function that cancels this. */
   adopt(child: Child): () => void
 }

@@ -1,4 +1,4 @@
-/** Maps a key to a partition with murmur2, like the Java client, so that all clients agree. */
+/** Maps a key to a partition: by default like the Java client, or else like another client. */
 import { assert } from '../../base/assert.ts'
 
 const SEED = 0x9747b28c
@@ -29,4 +29,45 @@ function murmur2(key: Uint8Array): number {
 export function partitionForKey(key: Uint8Array, count: number): number {
   assert(count > 0, 'a topic has partitions')
   return (murmur2(key) & 0x7fff_ffff) % count
+}
+
+/** Returns undefined for a key that can go to any partition. */
+export type Partitioner = (key: Uint8Array, count: number) => number | undefined
+
+export const PARTITIONERS: Readonly<Record<string, Partitioner>> = {
+  java: partitionForKey,
+  librdkafka: (key, count) => (key.length === 0 ? undefined : crc32(key) % count),
+  'kafkajs-legacy': (key, count) => (legacyMurmur2(key) & 0x7fff_ffff) % count,
+}
+
+/**
+ * The hash of KafkaJS before 2.0. It differs from murmur2 in two ways: products are rounded to
+ * floating-point numbers, and a partial last word is mixed in twice.
+ */
+function legacyMurmur2(key: Uint8Array): number {
+  const { length } = key
+  let [hash, last] = [SEED ^ length, 0]
+  for (let at = 0; at < length; at += 4) {
+    last = 0
+    for (let byte = 0; byte < 4; byte++) last |= (key[at + byte] ?? 0) << (8 * byte)
+    const word = last * MULTIPLIER
+    hash = (hash * MULTIPLIER) ^ ((word ^ (word >>> ROTATION)) * MULTIPLIER)
+  }
+  if (length % 4 !== 0) hash = (hash ^ last) * MULTIPLIER
+  hash = (hash ^ (hash >>> 13)) * MULTIPLIER
+  return hash ^ (hash >>> 15)
+}
+
+const CRC32_POLYNOMIAL = 0xedb88320
+
+const CRC32_TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
+  let crc = byte
+  for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? CRC32_POLYNOMIAL : 0)
+  return crc
+})
+
+export function crc32(bytes: Uint8Array): number {
+  let crc = -1
+  for (const byte of bytes) crc = (crc >>> 8) ^ CRC32_TABLE[(crc ^ byte) & 0xff]!
+  return ~crc >>> 0
 }

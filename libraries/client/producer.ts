@@ -15,26 +15,31 @@ import {
 import { BatchWriter, type BatchWriterOptions, type OutgoingBatch } from './batch-writer.ts'
 import type { Cluster } from './cluster.ts'
 import { ClientError, hasCode, KafkaError } from './errors.ts'
-import { partitionForKey } from './partitioner.ts'
+import { type Partitioner, partitionForKey } from './partitioner.ts'
 import { type ProducerRecord, sizeOf } from './producer-record.ts'
 import { isOfRecord, isTransient, persist } from './retry.ts'
 import type { TopicView } from './topic-table.ts'
 
 export { type ProducerRecord, sizeOf }
 
-export interface ProducerOptions extends BatchWriterOptions {
-  /** How long a send may be retried, measured from the call. */
-  readonly deliveryTimeoutMs?: number
+/** The options that can differ between topics. */
+export interface TopicOptions {
   /** The limits of one batch. A larger record is sent alone. */
   readonly batch?: { readonly records: number; readonly sizeBytes: number }
+  readonly partitioner?: Partitioner
+  /** Creates the topic, in place of the broker, when it does not exist or has been deleted. */
+  readonly createTopic?: (topic: string) => Promise<void>
+}
+
+export interface ProducerOptions extends BatchWriterOptions, TopicOptions {
+  /** How long a send may be retried, measured from the call. */
+  readonly deliveryTimeoutMs?: number
   /** `ready` waits while this much is unacknowledged. */
   readonly bufferBytes?: number
   /** A call is rejected if it arrives while this much is unacknowledged. Default: no limit. */
   readonly bufferBytesMax?: number
   /** Where the round-robin starts, so that short-lived processes do not all use partition 0. */
   readonly firstTurn?: number
-  /** Creates the topic when it does not exist, also after it has been deleted. */
-  readonly createTopic?: (topic: string) => Promise<void>
   /** Returns the error with which a call is rejected. Default: the cause. */
   readonly errorFor?: (cause: Error, topic: string, mayHaveBeenWritten: boolean) => unknown
 }
@@ -101,9 +106,10 @@ const DEADLINE_SPREAD = 0.1
 const LEADERLESS_REFRESH_MS = 1000
 
 export class Producer {
+  readonly deliveryTimeoutMs: number
   readonly #cluster: Cluster
   readonly #options: ProducerOptions
-  readonly #deliveryTimeoutMs: number
+  readonly #topicOptions = new Map<string, TopicOptions[]>()
   readonly #writer: BatchWriter
   readonly #topics = new Map<string, TopicQueue>()
   #bufferedBytes = 0
@@ -117,9 +123,28 @@ export class Producer {
   constructor(cluster: Cluster, options: ProducerOptions = {}) {
     this.#cluster = cluster
     this.#options = options
-    this.#deliveryTimeoutMs = options.deliveryTimeoutMs ?? 120_000
+    this.deliveryTimeoutMs = options.deliveryTimeoutMs ?? 120_000
     this.#turn = options.firstTurn ?? 0
-    this.#writer = new BatchWriter(cluster, options)
+    this.#writer = new BatchWriter(
+      cluster,
+      options,
+      (topic) => this.#optionsOf(topic).createTopic !== undefined,
+    )
+  }
+
+  /** Gives a topic options of its own. Returns a function that removes them. */
+  configure(topic: string, options: TopicOptions): () => void {
+    const own = this.#topicOptions.get(topic) ?? []
+    this.#topicOptions.set(topic, [...own, options])
+    return () => {
+      const rest = this.#topicOptions.get(topic)?.filter((one) => one !== options) ?? []
+      if (rest.length > 0) this.#topicOptions.set(topic, rest)
+      else this.#topicOptions.delete(topic)
+    }
+  }
+
+  #optionsOf(topic: string): TopicOptions {
+    return this.#topicOptions.get(topic)?.[0] ?? this.#options
   }
 
   /**
@@ -166,7 +191,7 @@ export class Producer {
         serial: ++this.#callCount,
         topic,
         records,
-        deadlineMs: this.#cluster.clock.monotonicMs() + this.#deliveryTimeoutMs,
+        deadlineMs: this.#cluster.clock.monotonicMs() + this.deliveryTimeoutMs,
         sizeBytes,
         result,
         resolve,
@@ -249,12 +274,12 @@ export class Producer {
 
   /** Returns the deadline of the last call that may expire together with one at `deadlineMs`. */
   #lastDeadlineMs(deadlineMs: number): number {
-    return deadlineMs + this.#deliveryTimeoutMs * DEADLINE_SPREAD
+    return deadlineMs + this.deliveryTimeoutMs * DEADLINE_SPREAD
   }
 
   /** Runs `attempt`, and once more after creating the topic if that is missing. */
   async #withTopic<T>(topic: string, attempt: () => Promise<T>): Promise<T> {
-    const { createTopic } = this.#options
+    const { createTopic } = this.#optionsOf(topic)
     try {
       return await attempt()
     } catch (error) {
@@ -267,14 +292,19 @@ export class Producer {
 
   #place(call: Call, view: TopicView, queue: TopicQueue): void {
     const { records, deadlineMs } = call
-    const limits = this.#options.batch ?? BATCH_LIMITS
+    const { batch: limits = BATCH_LIMITS, partitioner = partitionForKey } = this.#optionsOf(
+      call.topic,
+    )
     const displaced = call.displaced?.sort((a, b) => a - b)
     call.displaced = undefined
     queue.id = view.id
     for (let at = 0; at < (displaced ?? records).length; at++) {
       const index = displaced?.[at] ?? at
       const record = records[index]!
-      const partition = record.partition ?? this.#choose(record, view)
+      const partition =
+        record.partition ??
+        (record.key == null ? undefined : partitioner(record.key, view.partitions.length)) ??
+        this.#choose(view)
       let batches = queue.batches.get(partition)
       if (batches === undefined) {
         batches = []
@@ -297,9 +327,8 @@ export class Producer {
     }
   }
 
-  #choose({ key }: ProducerRecord, { name, partitions, learnedMs }: TopicView): number {
+  #choose({ name, partitions, learnedMs }: TopicView): number {
     const count = partitions.length
-    if (key != null) return partitionForKey(key, count)
     // A record without a key can go anywhere, so skip partitions that have no leader.
     for (let tried = 1; tried < count; tried++) {
       const partition = this.#turn++ % count

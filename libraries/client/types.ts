@@ -13,6 +13,11 @@ export interface ClientOptions extends LibraryOptions {
   readonly deliveryTimeout?: Duration
   /** `ready` waits while this many bytes are unacknowledged. Default: 32 MiB. */
   readonly maxBufferedBytes?: number
+  /**
+   * Whose placement of keys to follow. 'java' is also that of KafkaJS 2, and 'kafkajs-legacy' that
+   * of its earlier versions and its `LegacyPartitioner`. Default: 'java'.
+   */
+  readonly partitioner?: 'java' | 'librdkafka' | 'kafkajs-legacy'
   /** The client's rack, for fetching from a follower in that rack (KIP-392). */
   readonly rack?: string
 }

@@ -5,7 +5,7 @@
  * Invariants: operations take effect in the order of the calls, and so do jobs with the same key.
  */
 
-import { UserError } from '../../base/errors.ts'
+import { UserError, type UserErrorCode } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import { nextTurn } from '../../base/slices.ts'
 import {
@@ -20,9 +20,12 @@ import {
   ADD,
   type CANCEL,
   DECLARE,
+  ENABLE_TICK_IDS,
+  ID_HEADER,
   type JobOperation,
   queueJobs,
   SCHEDULE,
+  tickIdOf,
   type UNSCHEDULE,
 } from '../../base/wire/messages/1000-queue-jobs.ts'
 import {
@@ -37,11 +40,11 @@ import {
 import type { Cluster } from '../client/cluster.ts'
 import { ClientError, hasCode } from '../client/errors.ts'
 import type { Log } from '../client/observe/log.ts'
-import type { Producer, ProducerRecord } from '../client/producer.ts'
+import type { ProducerRecord } from '../client/producer.ts'
 import { isTransient, persist } from '../client/retry.ts'
 import { explained } from './error-messages.ts'
 import type { AddedJob } from './job.ts'
-import { DELIVERY_TIMEOUT_MS, jobProducer } from './job-producer.ts'
+import { type Connection, JobProducer } from './job-producer.ts'
 import type { Terms } from './options.ts'
 
 interface Call extends JobCall {
@@ -58,20 +61,20 @@ const DECLARE_MS = 5000
 /** Clients that contend for an ID wait up to this long, so that one of them gets it. */
 const CONTENTION_MS = 50
 /** The broker's messages for these errors say what to do. */
-const OF_USER = [
-  CLUSTER_AUTHORIZATION_FAILED,
-  INVALID_REQUEST,
-  INVALID_TOPIC_EXCEPTION,
-  POLICY_VIOLATION,
-  UNSUPPORTED_VERSION,
-]
+const OF_USER = new Map<number, UserErrorCode>([
+  [CLUSTER_AUTHORIZATION_FAILED, 'unauthorized'],
+  [INVALID_REQUEST, 'invalid'],
+  [INVALID_TOPIC_EXCEPTION, 'conflict'],
+  [POLICY_VIOLATION, 'conflict'],
+  [UNSUPPORTED_VERSION, 'unsupported'],
+])
 
 export class Adder {
   readonly #cluster: Cluster
   readonly #topic: string
   readonly #random: Random
   readonly #createTopic: () => Promise<void>
-  readonly #producer: Producer
+  readonly #producer: JobProducer
   readonly #log: Log
   readonly #idPrefix: string
   #calls: Call[] = []
@@ -83,18 +86,18 @@ export class Adder {
   #progressAtMs = Number.NEGATIVE_INFINITY
 
   constructor(
-    cluster: Cluster,
+    connection: Connection,
     topic: string,
     random: Random,
     createTopic: () => Promise<void>,
     log: Log,
   ) {
     this.#log = log
-    this.#cluster = cluster
+    this.#cluster = connection.cluster
     this.#topic = topic
     this.#random = random
     this.#createTopic = createTopic
-    this.#producer = jobProducer(cluster, createTopic)
+    this.#producer = new JobProducer(connection, topic, createTopic)
     this.#idPrefix = random.bytes(12).toString('base64url')
   }
 
@@ -102,7 +105,7 @@ export class Adder {
     this.#declared ??= this.#declare()
     const hasKey = record.key != null
     if (terms === undefined && !(hasKey && this.#pendingWithKeys > 0)) {
-      return (await this.#producer.send(this.#topic, [record]))[0]!
+      return this.#producer.send(record)
     }
     const { id = `${this.#idPrefix}-${this.#serial++}`, delayMs, runAtMs } = terms ?? IMMEDIATE
     const fields = { ...contentsOf(record), delayMs, runAtMs, token: this.#random.uint32() | 0 }
@@ -117,8 +120,16 @@ export class Adder {
     }
   }
 
-  async schedule(id: string, timing: Partial<JobOperation>, record: ProducerRecord): Promise<void> {
-    await this.#call({ ...BLANK, kind: SCHEDULE, id, ...timing, ...contentsOf(record) }, true)
+  async schedule(
+    id: string,
+    timing: Partial<JobOperation>,
+    record: ProducerRecord,
+    jobId?: string,
+  ): Promise<void> {
+    const { key, value, headers } = contentsOf(record)
+    const named = jobId === undefined ? [] : [{ key: ID_HEADER, value: Buffer.from(jobId) }]
+    const contents = { key, value, headers: [...headers, ...named] }
+    await this.#call({ ...BLANK, kind: SCHEDULE, id, ...timing, ...contents }, true)
   }
 
   async remove(kind: typeof CANCEL | typeof UNSCHEDULE, id: string): Promise<boolean> {
@@ -130,8 +141,13 @@ export class Adder {
     await Promise.allSettled([this.#producer.flush(), this.#last, this.#declared])
   }
 
+  async close(): Promise<void> {
+    await this.flush()
+    this.#producer.close()
+  }
+
   #call(operation: JobOperation, mayExist: boolean): Promise<JobOutcome> {
-    const deadlineMs = this.#cluster.clock.monotonicMs() + DELIVERY_TIMEOUT_MS
+    const deadlineMs = this.#cluster.clock.monotonicMs() + this.#producer.deliveryTimeoutMs
     const result = new Promise<JobOutcome>((resolve, reject) => {
       this.#calls.push({ operation, mayExist, deadlineMs, resolve, reject })
     })
@@ -160,7 +176,10 @@ export class Adder {
 
   async #perform(calls: readonly Call[]): Promise<(JobOutcome | Error)[]> {
     // The time that a call has waited behind successful ones does not shorten its retries.
-    const deadlineMs = Math.max(calls[0]!.deadlineMs, this.#progressAtMs + DELIVERY_TIMEOUT_MS)
+    const deadlineMs = Math.max(
+      calls[0]!.deadlineMs,
+      this.#progressAtMs + this.#producer.deliveryTimeoutMs,
+    )
     await this.#declared
     if (calls.some((one) => one.operation.key !== null)) await this.#producer.flush()
     const send = (partition: number, operations: JobOperation[]) =>
@@ -168,8 +187,18 @@ export class Adder {
     let attempts = 0
     return this.#retried(deadlineMs, async () => {
       if (attempts++ > 0) await this.#cluster.pause(this.#random.below(CONTENTION_MS))
+      if (calls.some(({ operation }) => operation.kind === SCHEDULE && tickIdOf(operation)))
+        await this.#enableTickIds()
       return performJobs({ count: await this.#partitionCount(), send }, calls)
     })
+  }
+
+  /** An earlier broker would accept the schedule and ignore its ID, but it rejects this. */
+  async #enableTickIds(): Promise<void> {
+    const [outcome] = await this.#send(0, [{ ...BLANK, kind: ENABLE_TICK_IDS, id: '-' }])
+    if (!(outcome instanceof Error) && outcome?.existed) return
+    const text = 'a schedule with an id needs Odradek 0.3 or later on every broker'
+    throw new UserError(text, 1, { code: 'unsupported' })
   }
 
   /** Has the broker keep unfinished jobs, also in a topic that somebody else has created. */
@@ -180,7 +209,7 @@ export class Adder {
       await this.#retried(deadlineMs, () => this.#send(0, operations))
     } catch (error) {
       if (isTransient(error)) this.#declared = undefined
-      else if (hasCode(error, OF_USER)) {
+      else if (hasCode(error, [...OF_USER.keys()])) {
         const text = `retention may delete jobs of ${this.#topic} (${textOf(error)})`
         this.#log(text, { event: 'queue.no_retention_hold', queue: this.#topic })
       }
@@ -225,10 +254,11 @@ export class Adder {
   #explained(cause: Error): unknown {
     if (cause instanceof ClientError && cause.code === 'unsupported') {
       const text = 'job IDs, delays and schedules need Odradek 0.2 or later on every broker'
-      return new UserError(`${text} (${cause.message})`, 1, { cause })
+      return new UserError(`${text} (${cause.message})`, 1, { code: 'unsupported', cause })
     }
-    if (!hasCode(cause, OF_USER)) return explained(cause, this.#cluster, this.#topic)
-    return new UserError(`queue ${this.#topic}: ${textOf(cause)}`, 1, { cause })
+    if (!hasCode(cause, [...OF_USER.keys()])) return explained(cause, this.#cluster, this.#topic)
+    const code = OF_USER.get(cause.code)!
+    return new UserError(`queue ${this.#topic}: ${textOf(cause)}`, 1, { code, cause })
   }
 }
 

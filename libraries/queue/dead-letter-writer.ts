@@ -6,15 +6,12 @@
  * by a rejection that makes the broker write it.
  */
 import { RepeatedLine } from '../../base/repeated-line.ts'
-import { MESSAGE_TOO_LARGE } from '../../base/wire/errors.ts'
 import type { Cluster } from '../client/cluster.ts'
-import { hasCode } from '../client/errors.ts'
+import { sendDeadLetter } from '../client/dead-letters.ts'
 import type { Log } from '../client/observe/log.ts'
-import type { Producer, ProducerRecord } from '../client/producer.ts'
-import { deadLetterOf } from '../client/share/dead-letters.ts'
 import type { Delivery, Outcome } from '../client/share/locks.ts'
 import { messageOf } from './error-messages.ts'
-import { jobProducer } from './job-producer.ts'
+import { type Connection, JobProducer } from './job-producer.ts'
 import type { GroupPlan } from './options.ts'
 import { type BrokerSupport, prepareDeadLetters } from './setup.ts'
 
@@ -26,10 +23,10 @@ export class DeadLetterWriter {
   readonly #log: Log
   readonly #plan: GroupPlan
   readonly #support: BrokerSupport
-  readonly #producer: Producer | undefined
+  readonly #producer: JobProducer | undefined
   readonly #failureLine = new RepeatedLine()
 
-  constructor(deps: { cluster: Cluster; log: Log }, plan: GroupPlan, support: BrokerSupport) {
+  constructor(deps: Connection & { log: Log }, plan: GroupPlan, support: BrokerSupport) {
     const { cluster, log } = deps
     this.#cluster = cluster
     this.#log = log
@@ -37,8 +34,12 @@ export class DeadLetterWriter {
     this.#support = support
     const { deadLetter } = plan
     if (deadLetter === undefined) return
-    const create = () => prepareDeadLetters(cluster, deadLetter, support)
-    this.#producer = jobProducer(cluster, create)
+    const create = () => prepareDeadLetters(cluster, plan, support)
+    this.#producer = new JobProducer(deps, deadLetter, create)
+  }
+
+  close(): void {
+    this.#producer?.close()
   }
 
   /** Returns the acknowledgement that finishes the job, or undefined if its lock was lost. */
@@ -49,18 +50,18 @@ export class DeadLetterWriter {
     const fields = { queue: topic, partition, offset, attempt }
     const message = reason.slice(0, MESSAGE_LENGTH_MAX)
     const text = `job ${topic}-${partition}@${offset} failed on attempt ${attempt} (${message})`
-    if (this.#producer === undefined) {
+    const producer = this.#producer
+    if (producer === undefined) {
       this.#log(`${text}; it is not retried, and the worker has no deadLetter topic`, {
         event: 'queue.job_discarded',
         ...fields,
       })
       return 'reject'
     }
-    const origin = { topic, partition, offset, group, deliveryCount: attempt, message }
-    let letter: ProducerRecord = deadLetterOf(record, origin)
+    const failure = { record, position: record, group, deliveryCount: attempt, thrown: message }
     while (!lock.isLost) {
       try {
-        await this.#producer.send(deadLetter!, [letter])
+        await sendDeadLetter(failure, (letter) => producer.send(letter))
         this.#log(`${text}; it was sent to ${deadLetter}`, {
           event: 'queue.dead_lettered',
           ...fields,
@@ -69,12 +70,6 @@ export class DeadLetterWriter {
         // A rejection would make the broker write a second dead letter.
         return this.#support.mayWriteDeadLetters ? 'accept' : 'reject'
       } catch (error) {
-        if (letter.value !== null && hasCode((error as Error).cause, [MESSAGE_TOO_LARGE])) {
-          // The headers still lead to the job, which stays in the queue's topic.
-          const empty = { ...record, key: null, value: null, headers: [] }
-          letter = deadLetterOf(empty, { ...origin, timestampMs: record.timestampMs })
-          continue
-        }
         if (lock.isLost) break
         this.#logFailure(text, error, fields)
         if (this.#support.hasDeadLetters) return 'reject'

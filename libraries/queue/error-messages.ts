@@ -1,5 +1,5 @@
 /** Turns the errors of the Kafka client into messages that say what to do. */
-import { isError, UserError } from '../../base/errors.ts'
+import { isError, UserError, type UserErrorCode } from '../../base/errors.ts'
 import {
   GROUP_AUTHORIZATION_FAILED,
   GROUP_ID_NOT_FOUND,
@@ -20,26 +20,38 @@ const NO_SHARE_GROUPS =
 export function explained(error: unknown, cluster: Cluster, topic: string, group = topic): unknown {
   const advice = adviceFor(error, topic, group)
   if (advice === undefined) return explainConnection(error, cluster) ?? error
-  return new UserError(`${advice} (${messageOf(error)})`, 1, { cause: error })
+  const [code, text] = advice
+  return new UserError(`${text} (${messageOf(error)})`, 1, { code, cause: error })
 }
 
-function adviceFor(error: unknown, topic: string, group: string): string | undefined {
+function adviceFor(
+  error: unknown,
+  topic: string,
+  group: string,
+): [UserErrorCode, string] | undefined {
   if (error instanceof UserError) return undefined
-  if (error instanceof ClientError && error.code === 'unsupported') return NO_SHARE_GROUPS
+  if (error instanceof ClientError && error.code === 'unsupported')
+    return ['unsupported', NO_SHARE_GROUPS]
   if (!(error instanceof KafkaError)) return undefined
   switch (error.code) {
     case UNSUPPORTED_VERSION:
-      return NO_SHARE_GROUPS
+      return ['unsupported', NO_SHARE_GROUPS]
     case GROUP_ID_NOT_FOUND:
-      return `group ${group} exists and is not a share group; choose another with { group: 'NAME' }`
+      return [
+        'conflict',
+        `group ${group} exists and is not a share group; choose another with { group: 'NAME' }`,
+      ]
     case GROUP_AUTHORIZATION_FAILED:
-      return `a worker needs the ACLs Read and DescribeConfigs on group ${group}`
+      return ['unauthorized', `a worker needs the ACLs Read and DescribeConfigs on group ${group}`]
     case TOPIC_AUTHORIZATION_FAILED:
-      return `adding jobs needs the ACL Write on topic ${topic}, and a worker needs Read`
+      return [
+        'unauthorized',
+        `adding jobs needs the ACL Write on topic ${topic}, and a worker needs Read`,
+      ]
     case UNKNOWN_TOPIC_OR_PARTITION:
-      return `topic ${topic} has been deleted; the next add() creates it again`
+      return ['missing', `topic ${topic} has been deleted; the next add() creates it again`]
     case MESSAGE_TOO_LARGE:
-      return `the job is too large for topic ${topic}; raise its max.message.bytes`
+      return ['oversized', `the job is too large for topic ${topic}; raise its max.message.bytes`]
     default:
       return undefined
   }

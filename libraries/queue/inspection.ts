@@ -14,8 +14,8 @@ import {
 import { type AdminRequests, remoteRequests } from '../client/admin/requests.ts'
 import type { ReplayOptions, ReplayResult } from '../client/admin/types.ts'
 import type { Cluster } from '../client/cluster.ts'
+import { withoutOrigin } from '../client/dead-letters.ts'
 import { between, text, wholeMs } from '../client/options/values.ts'
-import { withoutOrigin } from '../client/share/dead-letters.ts'
 import type { Codec } from '../client/topics/codec.ts'
 import { headerOf, headersOf } from './context.ts'
 import type {
@@ -99,6 +99,8 @@ export class Inspection {
         throw new UserError(
           `queue ${this.#source.queue} did not drain in ${timeoutMs} ms: ${waiting} jobs are ` +
             `waiting, ${delayed} delayed and ${running ?? 'some of those'} running`,
+          1,
+          { code: 'timeout' },
         )
       }
       emptyAt = isEmpty ? ends : undefined

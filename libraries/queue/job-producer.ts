@@ -1,19 +1,68 @@
-/** The producer settings with which jobs and dead letters are written. */
+/** Writes jobs or dead letters to one topic, with a client's producer if the queue has one. */
 import type { Cluster } from '../client/cluster.ts'
-import { Producer } from '../client/producer.ts'
+import { SendError } from '../client/errors.ts'
+import { type Delivered, Producer, type ProducerRecord } from '../client/producer.ts'
 import { explained } from './error-messages.ts'
 
-/** How long adding a job is retried. */
-export const DELIVERY_TIMEOUT_MS = 60_000
+export interface Connection {
+  readonly cluster: Cluster
+  readonly producer?: Producer | undefined
+}
 
-export function jobProducer(cluster: Cluster, createTopic: () => Promise<void>): Producer {
-  return new Producer(cluster, {
-    deliveryTimeoutMs: DELIVERY_TIMEOUT_MS,
-    // Batches are small, because a worker receives the whole batch of each job that it takes.
-    batch: { records: 200, sizeBytes: 64 * 1024 },
-    firstTurn: cluster.clock.nowMs(),
-    createsTopics: false,
-    createTopic,
-    errorFor: (cause, topic) => explained(cause, cluster, topic),
-  })
+/** How long a queue without a client retries adding a job. */
+const DELIVERY_TIMEOUT_MS = 60_000
+/** Batches are small, because a worker receives the whole batch of each job that it takes. */
+const BATCH = { records: 200, sizeBytes: 64 * 1024 }
+
+export class JobProducer {
+  /** Returns the topic to the producer's own options. */
+  readonly close: () => void
+  readonly #cluster: Cluster
+  readonly #producer: Producer
+  readonly #topic: string
+  /** The sends since the last flush. */
+  #round = new Round()
+  #flushed: Promise<unknown> = Promise.resolve()
+
+  constructor({ cluster, producer }: Connection, topic: string, createTopic: () => Promise<void>) {
+    const options = { deliveryTimeoutMs: DELIVERY_TIMEOUT_MS, firstTurn: cluster.clock.nowMs() }
+    this.#cluster = cluster
+    this.#producer = producer ?? new Producer(cluster, options)
+    this.#topic = topic
+    // Keys go by the default partitioner, as those of delayed jobs and schedules do.
+    this.close = this.#producer.configure(topic, { batch: BATCH, createTopic })
+  }
+
+  get deliveryTimeoutMs(): number {
+    return this.#producer.deliveryTimeoutMs
+  }
+
+  async send(record: ProducerRecord): Promise<Delivered> {
+    const round = this.#round
+    round.pending++
+    try {
+      return (await this.#producer.send(this.#topic, [record]))[0]!
+    } catch (error) {
+      throw explained(error instanceof SendError ? error.cause : error, this.#cluster, this.#topic)
+    } finally {
+      if (--round.pending === 0) round.onSettled()
+    }
+  }
+
+  /** Resolves when all earlier sends have settled. Those to other topics do not delay it. */
+  flush(): Promise<unknown> {
+    const round = this.#round
+    if (round.pending === 0) return this.#flushed
+    this.#round = new Round()
+    const settled = new Promise<void>((resolve) => {
+      round.onSettled = resolve
+    })
+    this.#flushed = this.#flushed.then(() => settled)
+    return this.#flushed
+  }
+}
+
+class Round {
+  pending = 0
+  onSettled = () => {}
 }

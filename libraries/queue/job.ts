@@ -11,7 +11,7 @@ export interface QueueOptions extends LibraryOptions {
   readonly partitions?: number
 }
 
-/** The options of a queue that uses the settings of a client, and closes with it. */
+/** The options of a queue that uses a client's producer and connections, and closes with it. */
 export interface ClientQueueOptions extends Pick<QueueOptions, 'partitions'> {
   readonly client: Client
 }
@@ -61,7 +61,9 @@ export interface AddOptions {
   readonly timeout?: Duration
 }
 
-export interface ScheduleOptions extends Pick<AddOptions, 'headers' | 'timeout'> {
+export interface ScheduleOptions extends Pick<AddOptions, 'key' | 'headers' | 'timeout'> {
+  /** The ID of each tick's job. A tick is skipped while a job with this ID is unfinished. */
+  readonly id?: string
   /** A cron expression with five fields, or six if it starts with the second. */
   readonly cron?: string
   /** The IANA time zone of `cron`. Default: 'UTC'. */
@@ -134,7 +136,7 @@ export interface JobId {
 export interface JobContext extends JobId {
   /** The number of this attempt, from 1. An attempt that was interrupted by a crash counts too. */
   readonly attempt: number
-  /** The ID that the job was added with or was given, or `NAME@TIME` for a schedule's tick. */
+  /** The ID that the job was added with or was given, by default `NAME@TIME` for a tick. */
   readonly id: string | null
   /** Aborted when the worker loses the job's lock, or `timeout` or `closeTimeout` has passed. */
   readonly signal: AbortSignal
@@ -147,6 +149,7 @@ export interface JobContext extends JobId {
 /** Returning completes the job. Throwing `Reject` fails it, and any other error retries it. */
 export type Handler<T> = (job: T, context: JobContext) => unknown
 
+/** Of the options that the broker enforces, one that is left out keeps the queue's value. */
 export interface WorkOptions<T = unknown> {
   /** How many jobs the worker runs at the same time. Default: 1. */
   readonly concurrency?: number
@@ -160,8 +163,8 @@ export interface WorkOptions<T = unknown> {
   readonly jitter?: number
   /** How long an attempt may take before it is aborted and fails. Default: no limit. */
   readonly timeout?: Duration
-  /** The most attempts that all workers together start in any interval. Odradek only. */
-  readonly rateLimit?: { readonly max: number; readonly per: Duration }
+  /** The most attempts that all workers start in any interval, or false for none. Odradek only. */
+  readonly rateLimit?: { readonly max: number; readonly per: Duration } | false
   /** The topic for jobs that fail for good, or false for none. Default: `dlq.QUEUE`. */
   readonly deadLetter?: string | false
   /** The share group. Each group receives every job. Default: the name of the queue. */

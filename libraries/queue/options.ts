@@ -43,9 +43,20 @@ export interface GroupPlan {
   readonly lockMs: number | undefined
 }
 
+const GROUP_OPTIONS = [
+  'attempts',
+  'backoff',
+  'maxBackoff',
+  'deadLetter',
+  'rateLimit',
+  'ordering',
+  'delay',
+] as const
+export type GroupOption = (typeof GROUP_OPTIONS)[number]
+
 export interface Plan<T> extends GroupPlan {
-  /** The options whose defaults may be changed to suit the broker and the ACLs. */
-  readonly isDefault: { readonly attempts: boolean; readonly deadLetter: boolean }
+  /** The options that were left out, which follow the queue's settings, the broker and the ACLs. */
+  readonly isDefault: Readonly<Record<GroupOption, boolean>>
   readonly jitter: number
   readonly timeoutMs: number | undefined
   readonly concurrency: number
@@ -71,6 +82,8 @@ const SCHEDULE_OPTIONS: OptionNames<ScheduleOptions> = {
   cron: true,
   timeZone: true,
   every: true,
+  key: true,
+  id: true,
   headers: true,
   timeout: true,
 }
@@ -207,10 +220,9 @@ export function planOf<T>(topic: string, options: WorkOptions<T>, handler: Handl
     handler,
     onCompleted,
     jitter,
-    isDefault: {
-      attempts: options.attempts === undefined,
-      deadLetter: options.deadLetter === undefined,
-    },
+    isDefault: Object.fromEntries(
+      GROUP_OPTIONS.map((name) => [name, options[name] === undefined]),
+    ) as Plan<T>['isDefault'],
     rateLimit: rateLimitOf(options.rateLimit),
     timeoutMs: timeout === undefined ? undefined : wholeMs('timeout', timeout, 1),
     concurrency: between('concurrency', options.concurrency ?? 1, 1, CONCURRENCY_MAX),
@@ -224,7 +236,7 @@ export function planOf<T>(topic: string, options: WorkOptions<T>, handler: Handl
 }
 
 function rateLimitOf(limit: WorkOptions['rateLimit']): GroupPlan['rateLimit'] {
-  if (limit === undefined) return undefined
+  if (limit === undefined || limit === false) return undefined
   checkObject('rateLimit', limit, "{ max: 100, per: '1s' }")
   checkOptionNames('rateLimit', limit, { max: true, per: true })
   return {

@@ -14,6 +14,7 @@ import type { Cluster } from '../client/cluster.ts'
 import { KeepAlive } from '../client/keep-alive/keep-alive.ts'
 import { type Access, accessOf, clusterOf, startUp } from '../client/options/access.ts'
 import { type Host, hostOf, unknownNestedOptions, warnOfOptions } from '../client/options/host.ts'
+import { interruptibly } from '../client/options/signals.ts'
 import { type Parent, parentOf } from '../client/parent.ts'
 import type { ProducerRecord } from '../client/producer.ts'
 import type { Codec } from '../client/topics/codec.ts'
@@ -52,7 +53,9 @@ import {
 import { prepareGroup, prepareQueue } from './setup.ts'
 import { QueueWorker } from './worker.ts'
 
+export { UserError, type UserErrorCode } from '../../base/errors.ts'
 export type { ReplayOptions, ReplayResult } from '../client/admin/types.ts'
+export { ClientError, KafkaError } from '../client/errors.ts'
 export type { LogFields } from '../client/observe/log.ts'
 export type { ConnectionOptions } from '../client/options/connection-options.ts'
 export type { Duration } from '../client/options/duration.ts'
@@ -105,9 +108,10 @@ class TopicQueue<T> implements Queue<T> {
   readonly #access: Access
   readonly #partitions: number
   readonly #host: Host
+  readonly #parent: Parent | undefined
   readonly #leaveParent: (() => void) | undefined
   readonly #workers = new Set<Promise<Worker>>()
-  /** The connection for everything but workers, which have their own. */
+  /** The connections for everything but workers, which close separately. */
   #connection: Promise<{ readonly cluster: Cluster; readonly adder: Adder }> | undefined
   #forgetSignals: (() => void) | undefined
   #closing: Promise<void> | undefined
@@ -121,6 +125,7 @@ class TopicQueue<T> implements Queue<T> {
     if ('client' in options) {
       const parent: Parent | undefined = parentOf(options.client)
       if (parent === undefined) throw new UserError('client must be the result of await connect()')
+      this.#parent = parent
       this.#access = parent.access
       this.#host = parent.host
       this.#leaveParent = parent.adopt({ drain: () => this.#drain(), close: () => this.close() })
@@ -148,7 +153,8 @@ class TopicQueue<T> implements Queue<T> {
     idOf('the name of a schedule', name)
     const timing = timingOf(options)
     const record = recordOf(this.#codec.encode(job), options)
-    await (await this.#connected()).adder.schedule(name, timing, record)
+    const jobId = options.id === undefined ? undefined : idOf('the ID of a job', options.id)
+    await (await this.#connected()).adder.schedule(name, timing, record, jobId)
   }
 
   async unschedule(name: string): Promise<boolean> {
@@ -193,7 +199,8 @@ class TopicQueue<T> implements Queue<T> {
   }
 
   async work(options: WorkOptions<T>, handler: Handler<T>): Promise<Worker> {
-    if (this.#closing !== undefined) throw new UserError(`queue ${this.name} is closed`)
+    if (this.#closing !== undefined)
+      throw new UserError(`queue ${this.name} is closed`, 1, { code: 'closed' })
     const starting = this.#start(options, handler, () => this.#workers.delete(starting))
     this.#workers.add(starting)
     starting.catch(() => this.#workers.delete(starting))
@@ -217,7 +224,7 @@ class TopicQueue<T> implements Queue<T> {
     await this.#drain()
     this.#isClosed = true
     const connection = await this.#connection?.catch(() => undefined)
-    await connection?.adder.flush()
+    await connection?.adder.close()
     await connection?.cluster.close()
     this.#forgetSignals?.()
     this.#leaveParent?.()
@@ -230,7 +237,16 @@ class TopicQueue<T> implements Queue<T> {
     const [cluster, { plan, support }] = await this.#connect(prepare, asked.group)
     const keeper = this.#keeperOf(support.extendableLockMs)
     const onJobEnded = () => keeper?.activity.progress()
-    const deps = { cluster, random: realRandom, log, tracer, codec: this.#codec, onJobEnded }
+    const producer = this.#parent?.producer
+    const deps = {
+      cluster,
+      producer,
+      random: realRandom,
+      log,
+      tracer,
+      codec: this.#codec,
+      onJobEnded,
+    }
     const worker = new QueueWorker(deps, plan, support)
     try {
       await worker.start()
@@ -263,11 +279,15 @@ class TopicQueue<T> implements Queue<T> {
   }
 
   #connected(): Promise<{ readonly cluster: Cluster; readonly adder: Adder }> {
-    if (this.#isClosed) throw new UserError(`queue ${this.name} is closed`)
+    if (this.#isClosed) throw new UserError(`queue ${this.name} is closed`, 1, { code: 'closed' })
     this.#connection ??= this.#connect(async () => {}).then(
       ([cluster]) => {
         const create = () => prepareQueue(cluster, this.name, this.#partitions)
-        return { cluster, adder: new Adder(cluster, this.name, realRandom, create, this.#host.log) }
+        const connection = { cluster, producer: this.#parent?.producer }
+        return {
+          cluster,
+          adder: new Adder(connection, this.name, realRandom, create, this.#host.log),
+        }
       },
       (error: unknown) => {
         this.#connection = undefined
@@ -294,13 +314,14 @@ class TopicQueue<T> implements Queue<T> {
     prepare: (cluster: Cluster) => Promise<R>,
     group?: string,
   ): Promise<[Cluster, R]> {
-    const cluster = clusterOf(this.#access)
+    const cluster = this.#parent?.cluster.guest() ?? clusterOf(this.#access)
     const onWaiting = (line: string) => this.#host.log(line, { event: 'queue.brokers_unavailable' })
     try {
-      return await startUp(cluster, this.#access, onWaiting, async () => {
+      const started = startUp(cluster, this.#access, onWaiting, async (): Promise<[Cluster, R]> => {
         await prepareQueue(cluster, this.name, this.#partitions)
         return [cluster, await prepare(cluster)]
       })
+      return await interruptibly(this.#host, started)
     } catch (error) {
       await cluster.close()
       throw explained(error, cluster, this.name, group)

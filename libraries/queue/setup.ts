@@ -28,11 +28,28 @@ import {
   writeQueueSettings,
 } from '../client/admin/queue-settings.ts'
 import { remoteRequests } from '../client/admin/requests.ts'
-import { type Configs, createTopic, readConfigs, writeConfigs } from '../client/admin/setup.ts'
+import {
+  type Configs,
+  createTopic,
+  readConfigs,
+  topicExists,
+  writeConfigs,
+} from '../client/admin/setup.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { check, hasCode } from '../client/errors.ts'
 import type { Log } from '../client/observe/log.ts'
+import { INT_MAX } from '../client/options/values.ts'
 import { messageOf } from './error-messages.ts'
+import {
+  BACKOFF,
+  BACKOFF_MAX,
+  DELAY,
+  logDifferences,
+  ORDERING,
+  RATE,
+  RATE_INTERVAL,
+  withStored,
+} from './kept-options.ts'
 import type { GroupPlan, Plan } from './options.ts'
 
 /** What the broker does itself. The worker makes up for the rest. */
@@ -62,10 +79,8 @@ interface Found {
 /** No default is given up to make an option possible. */
 class AttemptsError extends UserError {}
 
-const BACKOFF = 'share.retry.backoff.ms'
 const SPARE = 'share.spare.delivery.count'
 const LOCK = 'share.record.lock.duration.ms'
-const RATE = 'share.rate.limit.records'
 /** A job uses one up whenever its worker dies while the job waits to run alone. */
 const SPARE_DELIVERIES = 20
 /** The highest delivery limit that brokers allow by default, and the limit if none is set. */
@@ -74,6 +89,8 @@ const LIMIT_DEFAULT = 5
 /** The level of `share.version` below which a broker ignores `DEAD_LETTER_TOPIC`. */
 const DEAD_LETTERS_LEVEL = 2
 const TAKES_DEAD_LETTERS = 'errors.deadletterqueue.group.enable'
+const MAX_BYTES = 'max.message.bytes'
+const LETTER_HEADER_BYTES = 8192
 const DENIED = [
   TOPIC_AUTHORIZATION_FAILED,
   GROUP_AUTHORIZATION_FAILED,
@@ -119,7 +136,7 @@ async function prepareTopic(
     const text =
       `this client may not access topic ${name}, or may not create it; grant the ACLs, ` +
       `and if the topic is missing, run: npx odradek topic create ${name}${flags.join('')}`
-    throw new UserError(text, 1, { cause: error })
+    throw new UserError(text, 1, { code: 'unauthorized', cause: error })
   }
 }
 
@@ -140,7 +157,8 @@ export async function prepareGroup<T>(cluster: Cluster, asked: Plan<T>, log: Log
   const isForeign = (name: string) => found.isJoining && !own.has(name)
   const hasForeignLock = asked.lockMs === undefined && isForeign(LOCK)
   const lock = hasForeignLock && (await brokerDefaultOf(remoteRequests(cluster), group, LOCK))
-  const plan = { ...asked, attempts }
+  const kept = await storedOf(found, asked, isForeign)
+  const plan = withStored({ ...asked, attempts }, kept)
   const plans = (deadLetter: string | undefined) =>
     lock
       ? [
@@ -158,6 +176,7 @@ export async function prepareGroup<T>(cluster: Cluster, asked: Plan<T>, log: Log
   for (const candidate of deadLetters.flatMap(plans)) {
     try {
       const configured = await configure(found, candidate)
+      logDifferences(asked, kept, log)
       if (candidate.deadLetter !== undefined || !plan.isDefault.deadLetter) return configured
       log(`the worker cannot use the dead-letter topic ${defaults[0]}: ${messageOf(failures[0])}`, {
         event: 'queue.no_dead_letter_topic',
@@ -171,6 +190,24 @@ export async function prepareGroup<T>(cluster: Cluster, asked: Plan<T>, log: Log
     }
   }
   throw failures.at(-1)
+}
+
+/** Returns the settings that a worker or an administrator has given this queue. */
+async function storedOf(
+  found: Found,
+  { topic, group }: GroupPlan,
+  isForeign: (name: string) => boolean,
+) {
+  const { cluster, current, hasDeadLetters } = found
+  const ofGroup = await configs.readConfigs(remoteRequests(cluster), { group })
+  const own = topicOverridesOf(current.get(SHARE_TOPICS), topic)
+  const isSet = (name: string) =>
+    own.has(name) || (ofGroup.get(name)?.isOverride && !isForeign(name))
+  // Where workers count the attempts, the limit is higher than their number.
+  const isLimitExact = hasDeadLetters && current.has(SPARE)
+  const isKept = (name: string) =>
+    name === RATE_INTERVAL || (isSet(name) && (name !== DELIVERY_LIMIT || isLimitExact))
+  return new Map([...current].filter(([name]) => isKept(name)))
 }
 
 async function findGroup(cluster: Cluster, { topic, group }: GroupPlan, log: Log): Promise<Found> {
@@ -206,7 +243,9 @@ async function fit<T>(cluster: Cluster, { topic, attempts, isDefault }: Plan<T>,
   )
   if (isDefault.attempts) return Math.min(attempts, limit - 1)
   if (attempts > limit)
-    throw new UserError(`attempts can be at most the broker's ${name} of ${limit}`)
+    throw new UserError(`attempts can be at most the broker's ${name} of ${limit}`, 1, {
+      code: 'unsupported',
+    })
   if (attempts === limit) {
     const text = `with ${limit} attempts, this broker drops a job whose last attempt is interrupted`
     log(`${text}; use fewer, or raise ${name}`, { event: 'queue.no_spare_delivery', queue: topic })
@@ -227,7 +266,7 @@ async function configure<T>(found: Found, plan: Plan<T>) {
       : undefined,
   }
   const settings = await withLimit(found, plan, support, settingsOf(plan, support, current))
-  if (plan.deadLetter !== undefined) await prepareDeadLetters(cluster, plan.deadLetter, support)
+  if (plan.deadLetter !== undefined) await prepareDeadLetters(cluster, plan, support)
   await apply(found, plan, settings)
   return { plan, support }
 }
@@ -243,7 +282,8 @@ async function withLimit<T>(
   if (!found.current.has(DELIVERY_LIMIT)) return settings
   // A broker without spare deliveries would silently archive a job whose last attempt is
   // interrupted. With a higher limit, a worker receives it once more and reports it.
-  const higher = [Math.max(LIMIT_MAX, attempts + 1), attempts + 1]
+  const others = plan.isDefault.attempts ? Number(found.current.get(DELIVERY_LIMIT)) : 0
+  const higher = [Math.max(LIMIT_MAX, attempts + 1, others), attempts + 1]
   const isExact = support.hasSpareDeliveries || (support.hasBackoff && deadLetter === undefined)
   const limits = isExact ? [attempts] : deadLetter === undefined ? [...higher, attempts] : higher
   let rejection: UserError | undefined
@@ -287,21 +327,23 @@ function settingsOf<T>(plan: Plan<T>, support: BrokerSupport, current: QueueSett
   if (support.hasSpareDeliveries) settings[SPARE] = `${SPARE_DELIVERIES}`
   if (support.hasBackoff) {
     settings[BACKOFF] = `${plan.backoffMs}`
-    settings['share.retry.backoff.max.ms'] = `${plan.maxBackoffMs}`
+    settings[BACKOFF_MAX] = `${plan.maxBackoffMs}`
   }
   if (support.hasDeadLetters && (deadLetter !== undefined || !plan.isDefault.deadLetter)) {
     settings[DEAD_LETTER_TOPIC] = deadLetter ?? ''
     if (deadLetter !== undefined) settings['errors.deadletterqueue.copy.record.enable'] = 'true'
   }
-  if (rateLimit !== undefined) settings['share.rate.limit.interval.ms'] = `${rateLimit.perMs}`
+  if (rateLimit !== undefined) settings[RATE_INTERVAL] = `${rateLimit.perMs}`
   for (const [option, setting, value, unset] of [
-    ['ordering', 'share.ordering', plan.ordering, 'none'],
-    ['delay', 'share.delivery.delay.ms', `${plan.delayMs}`, '0'],
+    ['ordering', ORDERING, plan.ordering, 'none'],
+    ['delay', DELAY, `${plan.delayMs}`, '0'],
     ['rateLimit', RATE, `${rateLimit?.max ?? 0}`, '0'],
   ] as const) {
     if (current.has(setting)) settings[setting] = value
     else if (value !== unset) {
-      throw new UserError(`the option ${option} needs Odradek; this broker has no ${setting}`)
+      throw new UserError(`the option ${option} needs Odradek; this broker has no ${setting}`, 1, {
+        code: 'unsupported',
+      })
     }
   }
   return settings
@@ -313,13 +355,11 @@ async function apply(found: Found, plan: GroupPlan, settings: Configs, validateO
   const { topic: queue, group } = plan
   const changes = Object.entries(settings).filter(([name, value]) => current.get(name) !== value)
   const list = changes.map(([name, value]) => `${name}=${value}`).join(', ')
-  if (
-    isShared &&
-    !current.has(SHARE_TOPICS) &&
-    changes.some(([name]) => name === 'share.ordering')
-  ) {
+  if (isShared && !current.has(SHARE_TOPICS) && changes.some(([name]) => name === ORDERING)) {
     const text = `group ${group} also serves another queue, whose ordering would change`
-    throw new UserError(`${text}; choose another group with { group: 'NAME' }`)
+    throw new UserError(`${text}; choose another group with { group: 'NAME' }`, 1, {
+      code: 'conflict',
+    })
   }
   try {
     const options = { current, isShared, validateOnly }
@@ -333,29 +373,44 @@ async function apply(found: Found, plan: GroupPlan, settings: Configs, validateO
     if (isWritten && !validateOnly) await untilApplied(cluster, { queue, group }, settings)
   } catch (error) {
     if (!hasCode(error, [...DENIED, ...INVALID])) throw error
-    // An administrator's group may lack spare deliveries, and may have a rate limit.
-    const isOptional = ([name, value]: string[]) =>
-      name === SPARE || (name === RATE && value === '0')
-    if (hasCode(error, DENIED) && changes.every(isOptional)) return
+    // An administrator's group may lack spare deliveries.
+    if (hasCode(error, DENIED) && changes.every(([name]) => name === SPARE)) return
     const text = hasCode(error, [GROUP_AUTHORIZATION_FAILED])
       ? `the worker may not configure group ${group}; grant it AlterConfigs on the group, or set`
       : hasCode(error, DENIED)
         ? `the worker needs the ACL Write on its dead-letter topic ${plan.deadLetter} to set`
         : `the broker rejected the settings of group ${group} (${(error as Error).message}):`
-    throw new UserError(`${text} ${list}`, 1, { cause: error })
+    throw new UserError(`${text} ${list}`, 1, {
+      code: hasCode(error, DENIED) ? 'unauthorized' : 'invalid',
+      cause: error,
+    })
+  }
+}
+
+/** Returns the size limit that lets any job of a queue be a dead letter, if the ACLs show it. */
+async function roomFor(cluster: Cluster, queue: string): Promise<Configs> {
+  try {
+    const limit = (await readConfigs(cluster, { type: 'topic', name: queue })).get(MAX_BYTES)
+    return { [MAX_BYTES]: `${Math.min(Number(limit!.value) + LETTER_HEADER_BYTES, INT_MAX)}` }
+  } catch (error) {
+    if (!hasCode(error, DENIED)) throw error
+    return {}
   }
 }
 
 /** Creates the dead-letter topic, and checks that the broker or the worker can write to it. */
 export async function prepareDeadLetters(
   cluster: Cluster,
-  name: string,
+  plan: GroupPlan,
   { hasDeadLetters }: BrokerSupport,
 ): Promise<void> {
+  const name = plan.deadLetter!
   const optIn = { [TAKES_DEAD_LETTERS]: 'true' }
   await prepareTopic(cluster, name, -1, {
     'cleanup.policy': 'delete',
     ...(hasDeadLetters && optIn),
+    ...(!(await topicExists(cluster, name).catch(() => true)) &&
+      (await roomFor(cluster, plan.topic))),
   })
   if (!hasDeadLetters) {
     const body = {
@@ -365,7 +420,9 @@ export async function prepareDeadLetters(
     }
     const [topic] = (await cluster.askAny(metadata, () => body)).topics
     if (topic?.errorCode !== 0 || (topic.topicAuthorizedOperations & MAY_WRITE) !== 0) return
-    throw new UserError(`the worker needs the ACL Write on its dead-letter topic ${name}`)
+    throw new UserError(`the worker needs the ACL Write on its dead-letter topic ${name}`, 1, {
+      code: 'unauthorized',
+    })
   }
   const resource = { type: 'topic', name } as const
   try {
@@ -377,6 +434,6 @@ export async function prepareDeadLetters(
     const text =
       `the worker needs the ACL DescribeConfigs on its dead-letter topic ${name}, which must ` +
       `have opted in: npx odradek topic alter ${name} --config ${TAKES_DEAD_LETTERS}=true`
-    throw new UserError(text, 1, { cause: error })
+    throw new UserError(text, 1, { code: 'unauthorized', cause: error })
   }
 }

@@ -11,7 +11,6 @@ import type { Random } from '../../base/random.ts'
 import { RepeatedLine } from '../../base/repeated-line.ts'
 import { Slices } from '../../base/slices.ts'
 import { UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION } from '../../base/wire/errors.ts'
-import type { Cluster } from '../client/cluster.ts'
 import { hasCode } from '../client/errors.ts'
 import type { Log } from '../client/observe/log.ts'
 import { observed } from '../client/observe/observed.ts'
@@ -25,11 +24,11 @@ import { CrashGuard } from './crash-guard.ts'
 import { DeadLetterWriter } from './dead-letter-writer.ts'
 import { explained, messageOf } from './error-messages.ts'
 import { Reject, RetryAfter } from './job.ts'
+import type { Connection } from './job-producer.ts'
 import type { Plan } from './options.ts'
 import type { BrokerSupport } from './setup.ts'
 
-export interface WorkerDeps<T> {
-  readonly cluster: Cluster
+export interface WorkerDeps<T> extends Connection {
   readonly random: Random
   readonly log: Log
   readonly tracer?: Tracer | undefined
@@ -165,6 +164,7 @@ export class QueueWorker<T> {
     await this.#until(isSettled, SETTLE_MS + this.#consumer.throttleMs)
     await this.#consumer.close()
     await this.#deps.cluster.close()
+    this.#deadLetters.close()
     await this.#until(() => this.#completing === 0, SETTLE_MS)
     if (this.#failure === undefined) this.#settle!.resolve()
     else this.#settle!.reject(this.#failure.error)

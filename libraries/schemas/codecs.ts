@@ -47,7 +47,8 @@ export async function codecOf(
     ? [{ id: await idOf(catalog, subject, body, options), schema: parsed! }]
     : await versionsOf(catalog, subject, options)
   const found = all[0]!.schema.format
-  if (found !== format) throw new UserError(`${subject} has a ${found} schema`)
+  if (found !== format)
+    throw new UserError(`${subject} has a ${found} schema`, 1, { code: 'conflict' })
   const message = format === 'PROTOBUF' ? messageIn(all as WriterSchema[], options) : undefined
   const having = all.filter(({ schema }) => schema.types.includes(message!))
   const versions = (having.length > 0 ? having : all) as WriterSchema[]
@@ -76,7 +77,11 @@ export async function codecOf(
       name: format === 'JSON' ? 'jsonSchema' : format.toLowerCase(),
       encode: (value) => {
         if (id !== undefined) return serialize(writers, part, value, values)
-        throw new UserError(`the schema is not a version of ${subject}; pass { register: true }`)
+        throw new UserError(
+          `the schema is not a version of ${subject}; pass { register: true }`,
+          1,
+          { code: 'missing' },
+        )
       },
       decode: (bytes) => decodeWithHeaders(bytes, []),
       decodeWithHeaders,
@@ -143,7 +148,9 @@ async function idOf(
     : client.lookUp(subject, body))
   // Ignoring an encryption rule would expose the data.
   if (hasRules((found as { ruleSet?: unknown } | undefined)?.ruleSet)) {
-    throw new UserError(`subject ${subject} has rules, which are not supported`)
+    throw new UserError(`subject ${subject} has rules, which are not supported`, 1, {
+      code: 'unsupported',
+    })
   }
   return found?.id
 }
@@ -152,13 +159,16 @@ async function versionsOf(catalog: Catalog, subject: string, { version }: Protob
   if (version === undefined) {
     const history = await catalog.history(subject)
     if (history.length > 0) return history
-    throw new UserError(`subject ${subject} has no versions; register one, or pass { schema }`)
+    throw new UserError(`subject ${subject} has no versions; register one, or pass { schema }`, 1, {
+      code: 'missing',
+    })
   }
   if (!Number.isInteger(version) || version < 1) {
     throw new UserError(`version must be a whole number from 1, not ${shown(version)}`)
   }
   const body = await catalog.client.version(subject, version)
-  if (body === undefined) throw new UserError(`subject ${subject} has no version ${version}`)
+  if (body === undefined)
+    throw new UserError(`subject ${subject} has no version ${version}`, 1, { code: 'missing' })
   return [await catalog.writer(body)]
 }
 

@@ -38,11 +38,13 @@ export interface SchemaSource {
 
 export class InvalidSchemaError extends Error {
   override readonly name = 'InvalidSchemaError'
+  readonly code = 'invalid_schema'
 }
 
 /** A value that does not fit its schema. */
 export class InvalidValueError extends Error {
   override readonly name = 'InvalidValueError'
+  readonly code = 'invalid_value'
   /** Another version of the schema might accept the value, but with another meaning. */
   isAmbiguous = false
   readonly #problem: string

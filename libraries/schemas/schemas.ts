@@ -15,8 +15,10 @@ import { httpTransport } from './http-transport.ts'
 import { RestClient } from './rest-client.ts'
 import { type Format, MAP_ENTRIES, shown } from './schema.ts'
 
+export { UserError, type UserErrorCode } from '../../base/errors.ts'
 export type { CodecOptions, ProtobufOptions } from './codec-options.ts'
 export { RegistryError } from './rest-types.ts'
+export { InvalidSchemaError, InvalidValueError } from './schema.ts'
 
 export interface RegistryOptions {
   /** One URL, or several that are tried in turn. Each may contain `USER:PASSWORD@`. */

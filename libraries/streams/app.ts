@@ -35,6 +35,8 @@ import { describe } from './graph/describe.ts'
 import type { Running, StartOptions } from './running.ts'
 import { takeUnknownOptions } from './unknown-options.ts'
 
+export { UserError, type UserErrorCode } from '../../base/errors.ts'
+export { ClientError, KafkaError, ProcessingError } from '../client/errors.ts'
 export type { LogFields } from '../client/observe/log.ts'
 export type {
   ConnectionOptions,

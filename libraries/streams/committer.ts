@@ -244,7 +244,10 @@ export class ExactlyOnce implements Committer {
       `a commit of ${this.#group} took ${Math.round(tookMs / 1000)} s, which exceeds its ` +
       `transaction timeout of ${this.#timeoutMs / 1000} s`
     if (this.#timeoutMs >= TRANSACTION_TIMEOUT_MS_MAX) {
-      throw new UserError(`${text}; check the brokers and the network, and restart`, 1, { cause })
+      throw new UserError(`${text}; check the brokers and the network, and restart`, 1, {
+        code: 'timeout',
+        cause,
+      })
     }
     const timeoutMs = Math.min(2 * Math.max(this.#timeoutMs, tookMs), TRANSACTION_TIMEOUT_MS_MAX)
     this.#timeoutMs = Math.ceil(timeoutMs / 1000) * 1000

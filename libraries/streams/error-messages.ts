@@ -16,6 +16,8 @@ export function missingTopic(topic: string, cluster: Cluster, why: string): User
   return new UserError(
     `topic ${topic}, ${why}, does not exist at ${at}. ` +
       `Create it and restart: npx odradek topic create ${topic} --bootstrap ${at}`,
+    1,
+    { code: 'missing' },
   )
 }
 
@@ -23,11 +25,15 @@ export function missingTopic(topic: string, cluster: Cluster, why: string): User
 export function unwritable(topic: string, error: unknown): unknown {
   if (isUnknownTopic(error)) {
     const text = `output topic ${topic} does not exist, and automatic topic creation is disabled`
-    return new UserError(`${text}; run npx odradek topic create ${topic}`, 1, { cause: error })
+    return new UserError(`${text}; run npx odradek topic create ${topic}`, 1, {
+      code: 'missing',
+      cause: error,
+    })
   }
   if (error instanceof KafkaError && error.code === MESSAGE_TOO_LARGE) {
     const text = `a record for ${topic} exceeds the topic's size limit`
     return new UserError(`${text}; send smaller records, or raise max.message.bytes`, 1, {
+      code: 'oversized',
       cause: error,
     })
   }
@@ -75,6 +81,7 @@ export async function withExplanation(
   const reason = messageOf(error)
   const text = `the brokers at ${at} have not responded for minutes (${reason})`
   return new UserError(`${text}; no data is lost, so restart when they are back`, 1, {
+    code: 'unreachable',
     cause: error,
   })
 }

@@ -69,7 +69,7 @@ async function create(
       `the internal topic ${name} does not exist, and the application may not create it. ` +
         `Grant it the Create ACL, or run: npx odradek topic create ${name} ${flags}`,
       1,
-      { cause: error },
+      { code: 'unauthorized', cause: error },
     )
   }
 }
@@ -111,7 +111,8 @@ async function correct(cluster: Cluster, name: string, configs: Configs, log: Lo
       `Run: npx odradek topic alter ${name} ${flagsOf(Object.fromEntries(wrong))}`
     )
   }
-  if (harmful.length > 0) throw new UserError(describe(harmful, 'would cause wrong results'))
+  if (harmful.length > 0)
+    throw new UserError(describe(harmful, 'would cause wrong results'), 1, { code: 'conflict' })
   const limits = differing.filter(([setting]) => setting in UNLIMITED)
   if (limits.length === 0 || !found.get('cleanup.policy')?.value?.includes('delete')) return
   log(describe(limits, 'lets the broker delete records that are still needed'), {

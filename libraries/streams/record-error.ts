@@ -2,6 +2,7 @@
 
 import { messageOf, UserError } from '../../base/errors.ts'
 import type { RecordHeader } from '../../base/wire/batch/records.ts'
+import { ProcessingError } from '../client/errors.ts'
 import type { ConsumedRecord } from '../client/fetched-batches.ts'
 import type { Log } from '../client/observe/log.ts'
 import type { Position } from './partition.ts'
@@ -104,7 +105,9 @@ export function withAdvice({ failed, cause, message }: RecordError, input: strin
   if (cause instanceof Unreadable) advice = 'Read the topic with the codec that it was written with'
   if (cause instanceof BadTime) advice = 'Check the clocks of its producer and of this machine'
   const status = 'It had no effect and will be retried after a restart.'
-  return new Error(`${message}. ${status} ${advice}, ${orElse}`, { cause })
+  const code = cause instanceof Unreadable ? 'undecodable' : 'handler_failed'
+  const at = failed.position ?? { topic: input, partition: -1, offset: -1 }
+  return new ProcessingError(`${message}. ${status} ${advice}, ${orElse}`, at, cause, code)
 }
 
 /** Logs that a record is being sent to the dead-letter topic. */

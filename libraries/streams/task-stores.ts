@@ -90,7 +90,8 @@ export function compareSample(sample: RowSample, position: Position): Verdict {
   const { name, isKey } = sample.probe
   const { samples = {} } = position
   const verdict = Object.hasOwn(samples, name) ? sample.compare(samples[name]!) : 'other rows'
-  if (isKey && verdict === 'other results') throw new UserError(otherResults(sample, position))
+  if (isKey && verdict === 'other results')
+    throw new UserError(otherResults(sample, position), 1, { code: 'conflict' })
   return verdict
 }
 

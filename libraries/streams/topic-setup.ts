@@ -37,6 +37,8 @@ export async function prepareTopics(
     throw new UserError(
       `${mismatchOf(app, name, count, partitions)}, so its keys no longer match. ` +
         `Start over under a new name: app('${app.name}-2', ...)`,
+      1,
+      { code: 'conflict' },
     )
   }
 }

@@ -112,6 +112,8 @@ export async function checkLeftovers(
       `${app.name} no longer reads ${topic}, which has records that were never processed. ` +
         'Run the previous program in one process with start({ drain: true }) until it finishes, ' +
         `or discard the records with: npx odradek topic delete ${topic}`,
+      1,
+      { code: 'conflict' },
     )
   }
   for (const [name, { holdsWork, isRemoved }] of Object.entries(stored)) {
@@ -122,6 +124,8 @@ export async function checkLeftovers(
     throw new UserError(
       `${app.name} no longer has the store ${name}, whose entries its results depend on. ` +
         `${holdsWork.remedy}. To discard the entries, run: npx odradek topic delete ${changelog}`,
+      1,
+      { code: 'conflict' },
     )
   }
 }
@@ -147,6 +151,8 @@ export function missedChanges(name: string, when: string): UserError {
   return new UserError(
     `${name} has missed the changes of its table ${when}; ` +
       'give it and its aggregations new names, so that they are built from the current rows',
+    1,
+    { code: 'conflict' },
   )
 }
 
@@ -164,6 +170,8 @@ function checkSame(
     throw new UserError(
       `store ${name} was written as ${before.form} but is now declared as ${own.form}; ` +
         `${pin}give the store a new name`,
+      1,
+      { code: 'conflict' },
     )
   }
   if (before.isRemoved && node.follows !== undefined) {
@@ -232,6 +240,8 @@ function checkFollowers(
       ? `${odd.name} is new, but ${name} has already grouped the rows of its table; ` +
           'give it a groupBy with a new name'
       : `${name} is new, so it would add all rows to ${odd.name} again; give that a new name too`,
+    1,
+    { code: 'conflict' },
   )
 }
 

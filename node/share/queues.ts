@@ -11,6 +11,7 @@ import {
   errorName,
   INVALID_TOPIC_EXCEPTION,
   INVALID_UPDATE_VERSION,
+  MESSAGE_TOO_LARGE,
   NONE,
   NOT_LEADER_OR_FOLLOWER,
   POLICY_VIOLATION,
@@ -21,12 +22,14 @@ import { UPGRADE } from '../../base/wire/messages/57-update-features.ts'
 import {
   ADD,
   DECLARE,
+  ENABLE_TICK_IDS,
   type JobOperation,
   type JobResult,
   type QueueJobsRequest,
   type QueueJobsResponse,
   REPLAY,
   SCHEDULE,
+  sizeOf,
 } from '../../base/wire/messages/1000-queue-jobs.ts'
 import { isInternalTopic } from '../../base/wire/topic-names.ts'
 import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
@@ -44,7 +47,12 @@ import {
   QueuePartition,
   type QueueSettings,
 } from '../../kafka/coordinator/share/queue/queue-partition.ts'
-import { QUEUE_LEVEL, RECORDS_FEATURE } from '../../kafka/metadata/image/features.ts'
+import { queuedBytesMax } from '../../kafka/coordinator/share/queue/records.ts'
+import {
+  QUEUE_LEVEL,
+  RECORDS_FEATURE,
+  TICK_IDS_LEVEL,
+} from '../../kafka/metadata/image/features.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
 import { groupsByQueue } from '../../kafka/metadata/image/queues.ts'
 import type { QueuesPort } from '../../kafka/share-ports.ts'
@@ -158,6 +166,10 @@ export class Queues implements QueuesPort {
     if (operations.length === 1 && operations[0]!.kind === DECLARE) {
       return (await this.#declare(replica)) ?? { errorCode: NONE, results: absent, schedules: [] }
     }
+    if (operations.length === 1 && operations[0]!.kind === ENABLE_TICK_IDS) {
+      const results = [{ errorCode: NONE, existed: true, offset: -1 }]
+      return (await this.#enable(replica, TICK_IDS_LEVEL)) ?? { errorCode, results, schedules: [] }
+    }
     if (!this.#isQueue(topic) && operations.some(({ kind }) => kind === REPLAY)) {
       return { errorCode: POLICY_VIOLATION, message: `Topic ${topic} is not a job queue.` }
     }
@@ -168,7 +180,10 @@ export class Queues implements QueuesPort {
     if (failure === undefined && (!replica.lease.isHeld || (isAdding && !partition))) {
       return { errorCode: NOT_LEADER_OR_FOLLOWER, message: errorName(NOT_LEADER_OR_FOLLOWER) }
     }
-    const rejections = operations.map((one) => rejectionOf(one, replica.log.config.recordFilter))
+    const { config } = replica.log
+    const rejections = operations.map(
+      (one) => excessOf(one, config.maxMessageBytes) ?? rejectionOf(one, config.recordFilter),
+    )
     const valid = operations.filter((_, at) => rejections[at] === undefined)
     const performed =
       failure ?? partition?.whyUnloaded ?? (await partition?.perform(valid)) ?? absent
@@ -210,11 +225,11 @@ export class Queues implements QueuesPort {
   }
 
   /** Makes sure that every later leader of the partition will look for its delayed jobs. */
-  async #enable(replica: Partition): Promise<Failure | undefined> {
+  async #enable(replica: Partition, level = QUEUE_LEVEL): Promise<Failure | undefined> {
     const { partitions, controller } = this.#deps
     const { topic } = replica
     // After a rollback, release 0.2.0 accepts delays only at this level.
-    const hasLevel = (partitions.image.features.get(RECORDS_FEATURE) ?? 0) >= QUEUE_LEVEL
+    const hasLevel = (partitions.image.features.get(RECORDS_FEATURE) ?? 0) >= level
     const wasEnabled = this.#isEnabled(topic)
     const failure = await this.#declare(replica)
     if (failure !== undefined || (hasLevel && wasEnabled)) return failure
@@ -222,7 +237,7 @@ export class Queues implements QueuesPort {
       const featureUpdates = [
         {
           feature: RECORDS_FEATURE,
-          maxVersionLevel: QUEUE_LEVEL,
+          maxVersionLevel: level,
           upgradeType: UPGRADE,
           allowDowngrade: false,
         },
@@ -277,6 +292,18 @@ export class Queues implements QueuesPort {
     this.#grouped = image.configs
     return isInternalTopic(topic) ? [] : (this.#groups.get(topic) ?? [])
   }
+}
+
+/** A job that could be stored while it waits, but not once it is due, would wait for ever. */
+function excessOf(operation: JobOperation, maxBytes: number): JobResult | undefined {
+  const { kind, headers } = operation
+  // Encoding is skipped for a job that cannot come close to the limit.
+  const isSmall = 4 * sizeOf(operation) + 10 * headers.length + 2000 < maxBytes
+  if (isSmall || ![ADD, SCHEDULE].includes(kind)) return undefined
+  const sizeBytes = queuedBytesMax(operation, kind === SCHEDULE)
+  if (sizeBytes <= maxBytes) return undefined
+  const errorMessage = `With its ID, the job has ${sizeBytes} bytes, and the limit is ${maxBytes}.`
+  return { errorCode: MESSAGE_TOO_LARGE, errorMessage, existed: false, offset: -1 }
 }
 
 /** The leader appends jobs itself, so it must apply the topic's schema validation here. */

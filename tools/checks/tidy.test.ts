@@ -37,8 +37,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['base/testing/closed-address.ts', 'node:events node:net', 'reserves a real port'],
   ['base/testing/until.ts', 'setTimeout performance', 'polls real processes'],
   ['base/testing/clock-suite.ts', 'Date', 'the reference for the clock under test'],
-  ['base/crc32c.ts', 'node:module', 'a native module that may be missing'],
-  ['base/wire/batch/compression.ts', 'node:module node:zlib', 'codecs: synchronous and pure'],
+  ['base/wire/batch/compression.ts', 'node:zlib', 'codecs: synchronous and pure'],
   [
     'base/wire/batch/libzstd-binary.ts',
     'node:fs node:module node:zlib',
@@ -51,7 +50,8 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ],
   ['storage/log/testing/model-run.ts', '*', 'the entry point of a long run'],
   ['kafka/coordinator/share/queue/job-index.ts', 'node:crypto', 'a hash: pure'],
-  ['kafka/coordinator/share/queue/ticks.ts', 'Date', 'only converts a time that is passed in'],
+  ['kafka/coordinator/share/queue/cron.ts', 'Date', 'only converts a time that is passed in'],
+  ['kafka/coordinator/share/queue/cron.test.ts', 'Date', 'the reference calendar'],
   ['kafka/coordinator/share/queue/jobs.test.ts', 'Date', 'parses fixed times'],
   ['libraries/queue/job.ts', 'Date', 'a time that is passed in'],
   ['libraries/queue/inspection.ts', 'Date', 'only converts a time that a broker returns'],
@@ -61,11 +61,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['proto/load.ts', 'node:module node:url', 'loads the .proto files when they are first needed'],
   ['base/security/scram.ts', 'node:crypto', 'digests: pure'],
   ['base/security/scram-exchange.ts', 'node:crypto', 'digests: pure'],
-  [
-    'base/security/key-store.ts',
-    'node:crypto node:module',
-    'parses keys; lazily loads an optional library',
-  ],
+  ['base/security/key-store.ts', 'node:crypto', 'parses keys: pure'],
   ['base/security/tokens.ts', 'Date', 'only converts a time that is passed in'],
   ['base/security/client-identity.ts', 'node:crypto', 'parses keys and certificates: pure'],
   ['base/security/plain.ts', 'node:crypto', 'digests: pure'],
@@ -131,6 +127,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
     'node:async_hooks',
     'only detects a nested transaction',
   ],
+  ['libraries/client/options/connection-options.ts', 'node:tls', 'the types of its options'],
   ['libraries/client/options/host.ts', 'process.stderr', 'the default log'],
   ['libraries/client/observe/channels.ts', 'node:diagnostics_channel', 'only publishes events'],
   ['libraries/client/types.ts', 'Date', 'a time that is passed in'],
@@ -169,7 +166,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'lossless-json': ['http/decoder/', 'libraries/schemas/json-text.ts'],
   '@cfworker/json-schema': ['libraries/schemas/json/load.ts'],
   '@seriousme/openapi-schema-validator': ['http/server/openapi.test.ts'],
-  croner: ['kafka/coordinator/share/queue/ticks.ts'],
+  croner: ['kafka/coordinator/share/queue/cron.ts'],
   re2js: ['base/pattern.ts'],
   '@node-rs/crc32': ['base/crc32c.ts'],
   '@grpc/grpc-js': [
@@ -219,6 +216,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
     'tools/release/libraries.ts',
     'tools/release/program.ts',
     'tools/release/streams.test.ts',
+    'tools/release/bundling.test.ts',
     'chaos-tests/sim/bugs.test.ts',
   ],
 }
@@ -298,7 +296,7 @@ const AMBIENT_NAMES = new RegExp(
   'g',
 )
 const IMPORTED =
-  /(?:\bfrom |\bimport |\bimport\(|\bload\(|\bcreateRequire\([^)]*\)\()'([@.\w][\w./:-]*)'/g
+  /(?:\bfrom |\bimport |\bimport\(|\bload\(|\b(?:create|own)Require\([^)]*\)\()'([@.\w][\w./:-]*)'/g
 const PURE_BUILTINS: ReadonlySet<string> = new Set(['node:assert', 'node:assert/strict'])
 /** The formatter keeps an import of one name on one line, however long it is. */
 const SINGLE_IMPORT = /^import (type )?\{ \w+( as \w+)? \} from /

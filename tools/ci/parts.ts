@@ -104,6 +104,11 @@ export const PARTS: readonly Part[] = [
     description: 'The other stream processing suites',
     suites: /^chaos-tests\/streams\//,
   },
+  {
+    name: 'client',
+    description: 'The client library on real brokers and broken networks',
+    suites: /^chaos-tests\/client\//,
+  },
   { name: 'queue', description: 'Job queues', suites: /^chaos-tests\/queue\// },
   {
     name: 'examples',

@@ -5,11 +5,12 @@
  * the limit and the input, whatever sizes the input declares. All calls are synchronous, because
  * batches are too small to be worth the thread pool.
  */
-import { createRequire } from 'node:module'
 import * as zlib from 'node:zlib'
 import { assert } from '../../assert.ts'
+import { ownRequire } from '../../real/modules.ts'
 import { DecompressionError } from './decompression-error.ts'
 import { decodeLz4, encodeLz4, isPlainLz4, type Lz4Blocks } from './lz4-frame.ts'
+import * as portable from './portable-blocks.ts'
 import { decodeZstdFrames, storeZstd, withoutChecksum, zstdFrames } from './zstd.ts'
 
 export { DecompressionError, type DecompressionFault } from './decompression-error.ts'
@@ -38,18 +39,32 @@ interface ZlibWithZstd {
 /** The ID of the zstd parameter ZSTD_c_compressionLevel. */
 const ZSTD_LEVEL_PARAMETER = 100
 
-const load = createRequire(import.meta.url)
 // The native codecs are loaded on first use, which saves memory and startup time.
 let snappyModule: Snappy | undefined
 let lz4Module: Lz4 | undefined
 
+/** Returns undefined in an application's bundle, or on a platform without a prebuilt module. */
+function load<T>(name: string): T | undefined {
+  try {
+    return ownRequire()(name)
+  } catch {
+    return undefined
+  }
+}
+
 function snappy(): Snappy {
-  snappyModule ??= load('snappy') as Snappy
+  snappyModule ??= load<Snappy>('snappy') ?? {
+    compressSync: (input) => portable.compressSnappy(asBuffer(input)),
+    uncompressSync: (input) => portable.uncompressSnappy(asBuffer(input)),
+  }
   return snappyModule
 }
 
 function lz4(): Lz4 {
-  lz4Module ??= load('lz4-napi') as Lz4
+  lz4Module ??= load<Lz4>('lz4-napi') ?? {
+    compressSync: (input) => portable.compressLz4(asBuffer(input)),
+    uncompressSync: (input, history) => portable.uncompressLz4(asBuffer(input), history),
+  }
   return lz4Module
 }
 

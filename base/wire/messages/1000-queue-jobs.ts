@@ -38,6 +38,8 @@ export const REPLAY = 8
 export const CONFIRM = 9
 /** Sets `queue.enable`, unless the topic has a value for it. */
 export const DECLARE = 10
+/** Raises the feature level, so that every later leader will honour the IDs of ticks. */
+export const ENABLE_TICK_IDS = 11
 
 /** The headers that the broker adds to a job. The receipt is not part of the job's contents. */
 export const ID_HEADER = 'odradek.id'
@@ -101,6 +103,12 @@ export type QueueJobsRequest = Infer<typeof request>
 export type QueueJobsResponse = Written<typeof response>
 export type JobOperation = QueueJobsRequest['operations'][number]
 export type JobResult = QueueJobsResponse['results'][number]
+
+/** Returns the ID that the ticks of a schedule have in common, which is its last header. */
+export function tickIdOf({ headers }: Pick<JobOperation, 'headers'>): string | undefined {
+  const last = headers.at(-1)
+  return last?.key === ID_HEADER ? last.value?.toString() : undefined
+}
 
 export function sizeOf({
   id,

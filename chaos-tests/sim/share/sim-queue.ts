@@ -43,7 +43,7 @@ export class SimQueue {
     this.#all = all
     this.#random = new SimRandom(`${client.options.clientId} ${all.cluster.nowMs}`)
     const create = () => prepareQueue(client, name, partitions)
-    this.adder = new Adder(client, name, this.#random, create, this.#log)
+    this.adder = new Adder({ cluster: client }, name, this.#random, create, this.#log)
   }
 
   static async open(all: Operated, name = 'jobs', partitions = 1): Promise<SimQueue> {

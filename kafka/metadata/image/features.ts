@@ -68,6 +68,8 @@ const STRATEGY_LEVEL = 5
 const SUBJECT_STRATEGY = /^confluent\.(key|value)\.subject\.name\.strategy$/
 /** The level required for the delays, pauses and rate limits of queues. */
 export const QUEUE_LEVEL = 4
+/** Earlier releases would add a schedule's tick although an unfinished job has its ID. */
+export const TICK_IDS_LEVEL = 5
 /** The level of the nodes that honour and end the demotion of a slow node. */
 const DEMOTION_LEVEL = 5
 /** The level for a directory in the object store that is not named after the cluster ID. */
@@ -76,6 +78,7 @@ const RECORDS_VERSION = Math.max(
   DEMOTION_LEVEL,
   STORE_LEVEL,
   QUEUE_LEVEL,
+  TICK_IDS_LEVEL,
   SCHEMAS_LEVEL,
   STRATEGY_LEVEL,
   SEALED_LEVEL,

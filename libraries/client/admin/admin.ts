@@ -48,6 +48,7 @@ import type {
   ConfigResource,
   CreateTopicsOptions,
   HangingFilter,
+  NewTopic,
   OffsetChange,
   PartitionLag,
   ResetOptions,
@@ -60,6 +61,12 @@ const CREATE_OPTIONS: OptionNames<CreateTopicsOptions> = {
   replicationFactor: true,
   configs: true,
   ifNotExists: true,
+}
+const TOPIC_OPTIONS: OptionNames<NewTopic> = {
+  name: true,
+  partitions: true,
+  replicationFactor: true,
+  configs: true,
 }
 const RESET_OPTIONS: OptionNames<ResetOptions> = {
   to: true,
@@ -297,15 +304,31 @@ async function createNamedTopics(
 ): Promise<string[]> {
   checkOptionNames('createTopics()', options, CREATE_OPTIONS)
   checkFlags(options, 'ifNotExists')
-  checkConfigs(options.configs ?? {}, false)
-  const { ifNotExists, ...shape } = options
-  if (shape.partitions !== undefined) between('partitions', shape.partitions, 1)
-  if (shape.replicationFactor !== undefined)
-    between('replicationFactor', shape.replicationFactor, 1, INT16_MAX)
-  const names = [...new Set(list('topics', topics).map(nameOf))]
-  const wanted = names.map((name) => ({ name, ...shape }))
+  const { ifNotExists, ...common } = options
+  checkShape(common)
+  const shaped = list('topics', topics).map((topic): NewTopic => {
+    const name = nameOf(topic)
+    // The result of topic() has its codecs too.
+    const { key: _key, value: _value, ...own } = Object(typeof topic === 'object' ? topic : {})
+    checkOptionNames(`topic ${name}`, own, TOPIC_OPTIONS)
+    checkShape(own)
+    const { partitions = common.partitions, replicationFactor = common.replicationFactor } = own
+    return { name, partitions, replicationFactor, configs: { ...common.configs, ...own.configs } }
+  })
+  const wanted = [...new Map(shaped.map((one) => [JSON.stringify(one), one])).values()]
+  const names = new Set<string>()
+  for (const { name } of wanted) {
+    if (names.has(name)) throw new UserError(`topic ${name} is listed twice with different options`)
+    names.add(name)
+  }
   const created = await createTopics(requests, wanted, { ifNotExists })
   return created.map(({ name }) => name)
+}
+
+function checkShape({ partitions, replicationFactor, configs = {} }: CreateTopicsOptions): void {
+  checkConfigs(configs, false)
+  if (partitions !== undefined) between('partitions', partitions, 1)
+  if (replicationFactor !== undefined) between('replicationFactor', replicationFactor, 1, INT16_MAX)
 }
 
 async function resetOffsets(
@@ -329,7 +352,9 @@ async function resetOffsets(
   const selection = topic === undefined ? undefined : [{ topic: nameOf(topic), partitions }]
   const steps = await planReset(requests, await groupOffsets(requests, group), target, selection)
   if (steps.length === 0)
-    throw new UserError(`group ${name} has no offsets to reset; specify a topic`)
+    throw new UserError(`group ${name} has no offsets to reset; specify a topic`, 1, {
+      code: 'missing',
+    })
   if (!dryRun) await applyWholeReset(requests, group, steps)
   return steps.map((step) => ({
     topic: step.topic,

@@ -32,9 +32,10 @@ const DEFAULTS = { backupId: '', topics: [], isFull: false, validateOnly: false 
 
 function resultOf<T>(response: BackupResponse): T {
   const { errorCode, errorMessage } = response
-  if (errorCode === RESOURCE_NOT_FOUND) throw new UserError(errorMessage!, EXIT_NOT_FOUND)
+  if (errorCode === RESOURCE_NOT_FOUND)
+    throw new UserError(errorMessage!, EXIT_NOT_FOUND, { code: 'missing' })
   if (errorCode === POLICY_VIOLATION || errorCode === UNKNOWN_SERVER_ERROR) {
-    throw new UserError(errorMessage!)
+    throw new UserError(errorMessage!, 1, { code: 'conflict' })
   }
   return JSON.parse(succeeded(response, 'backups').result.toString()) as T
 }
@@ -111,6 +112,8 @@ export async function restoreBackup(
   if (!isRenamed || (configs.length > 0 && plan.configs === undefined)) {
     throw new UserError(
       'a restore with another name or other settings needs release 0.3.0 on all nodes',
+      1,
+      { code: 'unsupported' },
     )
   }
   return dryRun ? plan : runJob(requests, { ...fields, backupId: plan.backup.id }, options)

@@ -1,18 +1,21 @@
 /**
- * Reads and replays the dead letters of one queue and share group, in a topic that others may use.
+ * Reads and replays the dead letters of one topic and group, in a topic that others may use.
  */
 import { UserError } from '../../../base/errors.ts'
 import { checkOptionNames } from '../../../base/option-names.ts'
+import { MESSAGE_TOO_LARGE } from '../../../base/wire/errors.ts'
 import type { Cluster } from '../cluster.ts'
+import { originOf } from '../dead-letters.ts'
+import { hasCode } from '../errors.ts'
 import { type ConsumedRecord, Fetcher } from '../fetcher.ts'
 import { between, checkFlags, text } from '../options/values.ts'
-import { Producer } from '../producer.ts'
-import { isLetterOf, originOf } from '../share/dead-letters.ts'
+import { Producer, sizeOf } from '../producer.ts'
 import { ReplayProgress } from '../share/replay-progress.ts'
 import { DEAD_LETTER_TOPIC, readQueueSettings } from './queue-settings.ts'
 import {
   addAgain,
   type DeadLetter,
+  type Job,
   type Plan,
   type QueueAccess,
   ReplayMarks,
@@ -22,6 +25,7 @@ import {
 import { remoteRequests } from './requests.ts'
 import { topicExists } from './setup.ts'
 import type { ReplayOptions } from './types.ts'
+import { isLetterOf } from './verify-letters.ts'
 
 export type ConsumedLetter = DeadLetter<ConsumedRecord>
 
@@ -46,6 +50,8 @@ const DUPLICATE = {
 } as const
 const WAIT_MS = 100
 const READ_BYTES = 64 * 1024
+/** A larger job is replayed alone, so that it can be sent again without disturbing the order. */
+const ALONE_BYTES = 16 * 1024
 /** The default of `offset.metadata.max.bytes`. */
 const PROGRESS_LENGTH_MAX = 4096
 
@@ -130,7 +136,7 @@ export class DeadLetters {
     const queue = await queueAccess(this.#cluster, name)
     const requests = remoteRequests(this.#cluster)
     const planner = new ReplayPlanner(requests, queue, allowsUnverified)
-    const producer = new Producer(this.#cluster, { createsTopics: false })
+    const produce = producerOf(this.#cluster, name)
     const kept = new Map<ReplayMarks, number[]>()
     let count = 0
     for await (const { letters, marks, progress, nextOffset } of this.pages()) {
@@ -155,10 +161,14 @@ export class DeadLetters {
       }
       const next = progress.withAllBelow(end, except)
       if (next.toCommit().committedMetadata.length > PROGRESS_LENGTH_MAX) {
-        throw new UserError(`too many dead letters in ${this.topic} cannot be verified to continue`)
+        throw new UserError(
+          `too many dead letters in ${this.topic} cannot be verified to continue`,
+          1,
+          { code: 'conflict' },
+        )
       }
       const outcomes = await addAgain(requests, name, jobs, {
-        produce: async (plain) => (await producer.send(name, plain)).map(({ offset }) => offset),
+        produce,
         mark: () => marks.write(next).then(() => true),
       })
       for (const [at, { existed }] of outcomes.entries()) {
@@ -173,6 +183,29 @@ export class DeadLetters {
   #letterOf(record: ConsumedRecord): ConsumedLetter | undefined {
     const origin = originOf(record)
     return isLetterOf(origin, this.#source) ? { record, origin } : undefined
+  }
+}
+
+/** A job may have fitted into its topic only because its producer compressed it. */
+function producerOf(cluster: Cluster, topic: string) {
+  const plain = new Producer(cluster, { createsTopics: false })
+  const compressing = new Producer(cluster, { createsTopics: false, compression: 'gzip' })
+  const send = async (jobs: readonly Job[]) => {
+    const sent = await plain.send(topic, jobs).catch((error) => {
+      if (jobs.length > 1 || !hasCode(error, [MESSAGE_TOO_LARGE])) throw error
+      return compressing.send(topic, jobs)
+    })
+    return sent.map(({ offset }) => offset)
+  }
+  return async (jobs: readonly Job[]) => {
+    const offsets: number[] = []
+    while (offsets.length < jobs.length) {
+      const rest = jobs.slice(offsets.length)
+      const largeAt = rest.findIndex((job) => sizeOf(job) > ALONE_BYTES)
+      for (const offset of await send(largeAt === -1 ? rest : rest.slice(0, largeAt || 1)))
+        offsets.push(offset)
+    }
+    return offsets
   }
 }
 
@@ -216,10 +249,10 @@ export async function replayDeadLetters(cluster: Cluster, queue: string, options
   if (limit !== undefined) between('limit', limit, 1)
   const letters = await DeadLetters.of(cluster, queue, options)
   if (letters === undefined && deadLetter !== undefined) {
-    throw new UserError(`dead-letter topic ${deadLetter} does not exist`)
+    throw new UserError(`dead-letter topic ${deadLetter} does not exist`, 1, { code: 'missing' })
   }
   if (letters === undefined && !(await topicExists(cluster, queue))) {
-    throw new UserError(`queue ${queue} does not exist`)
+    throw new UserError(`queue ${queue} does not exist`, 1, { code: 'missing' })
   }
   const counts = { verified: 0, unverified: 0, held: 0, rejected: 0, gone: 0, duplicate: 0 }
   const allowsUnverified = options.allowUnverified === true

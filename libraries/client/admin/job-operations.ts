@@ -15,7 +15,9 @@ import {
   REPLAY,
   SCHEDULE,
   sizeOf,
+  tickIdOf,
   UNCLAIM,
+  UNSCHEDULE,
 } from '../../../base/wire/messages/1000-queue-jobs.ts'
 import type { Infer } from '../../../base/wire/schema.ts'
 import { check, KafkaError } from '../errors.ts'
@@ -123,9 +125,10 @@ export async function performJobs(queue: JobPartitions, calls: readonly JobCall[
     return calls.map((call) => results.get(call)!)
   }
   const homes = new Map<string, number>()
-  for (const { id, key, home } of calls.map(({ operation }) => operation)) {
-    if (homes.has(id)) continue
-    homes.set(id, home >= 0 ? home : partitionForKey(key ?? Buffer.from(id), queue.count))
+  for (const { operation } of calls) {
+    const { id, home } = operation
+    const placing = placingOf(operation) ?? Buffer.from(id)
+    if (!homes.has(id)) homes.set(id, home >= 0 ? home : partitionForKey(placing, queue.count))
   }
   const shared = queue.count > 1 ? calls.filter(({ mayExist }) => mayExist) : []
   const judges = new Map(
@@ -152,13 +155,39 @@ export async function performJobs(queue: JobPartitions, calls: readonly JobCall[
     const sent = await sendAll(queue, calls, (call, partition) => {
       const other = asked.get(call) ?? claims.get(call)
       if (other instanceof Error || (other?.existed && kind !== SCHEDULE)) return undefined
-      const home = other?.existed ? other.partition : homes.get(call.operation.id)
+      const stays = other?.existed && placingOf(call.operation) === undefined
+      const home = stays ? other.partition : homes.get(call.operation.id)
       return home === partition ? call.operation : undefined
     })
+    if (kind === SCHEDULE) await removeMoved(queue, asked, sent)
     return calls.map((call) => sent.get(call) ?? asked.get(call) ?? claims.get(call)!)
   } finally {
     await claim(UNCLAIM)
   }
+}
+
+/** The ticks of a schedule go to the partition of the jobs that have their key or their ID. */
+function placingOf(operation: JobOperation): Buffer | undefined {
+  const tickId = operation.kind === SCHEDULE ? tickIdOf(operation) : undefined
+  return operation.key ?? (tickId === undefined ? undefined : Buffer.from(tickId))
+}
+
+/** Removes schedules from their old partitions, now that their new ones have them. */
+async function removeMoved(
+  queue: JobPartitions,
+  found: ReadonlyMap<JobCall, JobOutcome | Error>,
+  sent: Map<JobCall, JobOutcome | Error>,
+): Promise<void> {
+  const partitionIn = (outcome?: JobOutcome | Error) =>
+    outcome instanceof Error ? undefined : outcome?.partition
+  const homes = new Map([...sent].map(([call, one]) => [call.operation.id, partitionIn(one)]))
+  const moved = [...found].flatMap(([call, one]) =>
+    !(one instanceof Error) && one.existed ? call : [],
+  )
+  const removed = await sendAll(queue, moved, ({ operation: { id } }, partition) =>
+    (homes.get(id) ?? partition) === partition ? undefined : { ...BLANK, kind: UNSCHEDULE, id },
+  )
+  for (const [call, outcome] of removed) if (outcome instanceof Error) sent.set(call, outcome)
 }
 
 /** Returns each call's outcome: from a partition that had its ID, or else any error. */

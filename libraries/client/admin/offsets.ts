@@ -175,6 +175,8 @@ function wantedOffset(step: Omit<ResetStep, 'next'>, to: ResetTarget, timed: num
   if (step.current !== null) return step.current + to.shift
   throw new UserError(
     `the group has no offset in ${step.topic}-${step.partition} that could be shifted`,
+    1,
+    { code: 'missing' },
   )
 }
 

@@ -87,6 +87,8 @@ export async function expectDefaultGroup(requests: AdminRequests, queue: string)
   if (first?.hasOtherGroup !== true) return
   throw new UserError(
     `the workers of queue ${queue} are not in its default group; specify their group`,
+    1,
+    { code: 'conflict' },
   )
 }
 
@@ -104,7 +106,9 @@ export async function pauseQueue(
   const { queue, group } = source
   const ofGroup = (await readConfigs(requests, { group })).get(PAUSED)?.value?.toLowerCase()
   if (ofGroup === undefined)
-    throw new UserError(`pausing needs Odradek; this broker has no ${PAUSED}`)
+    throw new UserError(`pausing needs Odradek; this broker has no ${PAUSED}`, 1, {
+      code: 'unsupported',
+    })
   // An entry applies to this queue alone, also if another one joins the group later.
   const entry = (value: boolean) => `${queue}:${PAUSED}=${value}`
   const alter = (list: ListChange['list'], item: string) =>

@@ -26,13 +26,15 @@ function supported<T extends { readonly isSupported: boolean }>(response: T): T 
   if (response.isSupported) return response
   throw new UserError(
     'the controller runs a release that cannot rebalance; upgrade all nodes first',
+    1,
+    { code: 'unsupported' },
   )
 }
 
 /** Changes nothing. Throws UserError if the goal cannot be reached. */
 export async function planRebalance(requests: AdminRequests, goal: Goal): Promise<RebalancePlan> {
   const plan = await tryPlanning(requests, goal)
-  if (plan.obstacle !== '') throw new UserError(plan.obstacle)
+  if (plan.obstacle !== '') throw new UserError(plan.obstacle, 1, { code: 'conflict' })
   return plan
 }
 

@@ -22,13 +22,14 @@ import {
   REPLAY,
 } from '../../../base/wire/messages/1000-queue-jobs.ts'
 import { replayGroupOf } from '../../../base/wire/queue/replay-groups.ts'
+import type { Origin } from '../dead-letters.ts'
 import { ClientError, hasCode } from '../errors.ts'
-import { type Origin, replayOf, verify } from '../share/dead-letters.ts'
 import { ReplayProgress } from '../share/replay-progress.ts'
 import { findAcls } from './acls.ts'
 import { BLANK, contentsOf, type JobOutcome, performAll } from './job-operations.ts'
 import { lookUpRange } from './offset-lookup.ts'
 import { type AdminRequests, ask, once, succeeded } from './requests.ts'
+import { replayOf, verify } from './verify-letters.ts'
 
 /** The last version of OffsetFetch that takes a single group. */
 const FETCH_ONE_GROUP = 7

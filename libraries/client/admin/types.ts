@@ -22,7 +22,10 @@ export interface TopicPartition {
 /** Every method retries temporary errors for 15 s, and then throws KafkaError or ClientError. */
 export interface Admin {
   /** Resolves with the names of the topics that it created, once all the topics have leaders. */
-  createTopics(topics: readonly TopicName[], options?: CreateTopicsOptions): Promise<string[]>
+  createTopics(
+    topics: readonly (TopicName | NewTopic)[],
+    options?: CreateTopicsOptions,
+  ): Promise<string[]>
   deleteTopics(
     topics: readonly TopicName[],
     options?: { readonly ifExists?: boolean },
@@ -76,7 +79,7 @@ export interface Admin {
   /** Sets the given limits, removes those that are null, and leaves the others unchanged. */
   alterQuotas(entity: QuotaEntity, changes: QuotaChanges): Promise<void>
 
-  /** Adds a queue's dead letters to it again, once each. */
+  /** Writes the dead letters of a queue, a consumer or an application to their topic again. */
   replayDeadLetters(queue: TopicName, options?: ReplayOptions): Promise<ReplayResult>
 
   listBackups(): Promise<BackupList>
@@ -99,6 +102,11 @@ export interface CreateTopicsOptions {
   readonly configs?: Configs
   /** Leaves a topic that exists as it is, instead of failing. */
   readonly ifNotExists?: boolean
+}
+
+/** A topic whose options replace those of the call. Its `configs` are added to the call's. */
+export interface NewTopic extends Omit<CreateTopicsOptions, 'ifNotExists'> {
+  readonly name: string
 }
 
 export interface TopicDescription {

@@ -109,6 +109,6 @@ function field(
     if (cause instanceof NotReadyError) throw cause
     const where = `${at.topic}-${at.partition} offset ${at.offset}`
     const text = `the ${what} at ${where} is not valid ${codec.name} (${messageOf(cause)})`
-    throw new ProcessingError(text, at, cause)
+    throw new ProcessingError(text, at, cause, 'undecodable')
   }
 }

@@ -36,7 +36,7 @@ export interface DispatcherOptions {
   readonly handle: (items: readonly Item[], claim: Claim, context: Attempt) => unknown
   /** Writes a record that has failed for good to the dead-letter topic. */
   readonly deadLetter:
-    | ((record: ConsumedRecord, error: ProcessingError) => Promise<void>)
+    | ((record: ConsumedRecord, error: ProcessingError, attempts: number) => Promise<void>)
     | undefined
   readonly observer: Observer
   readonly log: Log
@@ -517,7 +517,7 @@ export class Dispatcher {
     const onError = (cause: unknown) => {
       if (faultOf(cause) !== 'outage') {
         const text = `${error.message}; its dead letter could not be written: ${messageOf(cause)}`
-        return this.#stop(job, new ProcessingError(text, error, cause))
+        return this.#stop(job, new ProcessingError(text, error, cause, error.code))
       }
       const text = `waiting for the brokers to accept a dead letter (${messageOf(cause)})`
       log(text, { event: 'client.brokers_unavailable', error: cause })
@@ -526,7 +526,11 @@ export class Dispatcher {
       )
     }
     if (deadLetter === undefined) this.#stop(job, error)
-    else deadLetter(job.items[0]!.raw, error).then(() => this.#onSuccess(job), onError)
+    else
+      deadLetter(job.items[0]!.raw, error, job.attempts || 1).then(
+        () => this.#onSuccess(job),
+        onError,
+      )
   }
 
   #addPending(job: Job): void {

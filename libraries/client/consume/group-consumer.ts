@@ -1,10 +1,11 @@
 /** Assembles the consumer of `consume` and `consumeBatches`. */
 import { messageOf, UserError } from '../../../base/errors.ts'
 import type { Random } from '../../../base/random.ts'
-import { MESSAGE_TOO_LARGE } from '../../../base/wire/errors.ts'
+import { TOPIC_AUTHORIZATION_FAILED } from '../../../base/wire/errors.ts'
 import type { TopicName } from '../admin/types.ts'
 import type { Cluster } from '../cluster.ts'
-import { hasCode, type ProcessingError } from '../errors.ts'
+import { sendDeadLetter } from '../dead-letters.ts'
+import { ClientError, hasCode, type ProcessingError } from '../errors.ts'
 import type { ConsumedRecord } from '../fetched-batches.ts'
 import { joinerOf } from '../group/join.ts'
 import type { KeepAlive, KeepAliveOptions } from '../keep-alive/keep-alive.ts'
@@ -12,12 +13,10 @@ import type { Host } from '../options/host.ts'
 import { between, offsetSpecOf } from '../options/values.ts'
 import type { Child } from '../parent.ts'
 import type { Producer } from '../producer.ts'
-import { sizeOf } from '../producer-record.ts'
 import { persist } from '../retry.ts'
 import type { Batch, Consumer } from '../types.ts'
 import type { Attempt } from './attempt.ts'
 import type { Claim } from './claim.ts'
-import { deadLetterOf } from './dead-letter.ts'
 import { Dispatcher, type DispatcherOptions } from './dispatcher.ts'
 import { placesOf } from './listener.ts'
 import { type ConsumeArguments, type ConsumePlan, planOf } from './plan.ts'
@@ -122,6 +121,11 @@ async function expectWritable(cluster: Cluster, topic: string): Promise<void> {
     cluster.topic(topic, { allowAutoTopicCreation: true }),
   ).catch((cause) => {
     throw new UserError(`cannot use the dead-letter topic ${topic} (${messageOf(cause)})`, 1, {
+      code: hasCode(cause, [TOPIC_AUTHORIZATION_FAILED])
+        ? 'unauthorized'
+        : cause instanceof ClientError
+          ? 'unreachable'
+          : 'missing',
       cause,
     })
   })
@@ -149,30 +153,18 @@ function handlerOf(plan: ConsumePlan, subscription: Subscription): DispatcherOpt
 }
 
 async function writeDeadLetter(
-  { cluster, producer, host }: ConsumerDeps,
+  { producer, host }: ConsumerDeps,
   { group, deadLetter }: ConsumePlan,
   record: ConsumedRecord,
   error: ProcessingError,
+  attempts: number,
 ): Promise<void> {
-  const { topic, partition, offset, timestampMs } = record
-  const failed = { operator: group, position: record, record }
-  // Retention counts from the timestamp, so that of an old record would expire its dead letter.
-  const stamp = { key: 'odradek.timestamp', value: Buffer.from(String(timestampMs)) }
-  const whole = deadLetterOf(failed, error.cause, Infinity)
-  let letter = whole
-  for (;;) {
-    const headers = [...(letter.headers ?? []), stamp]
-    try {
-      await producer.send(deadLetter!, [{ ...letter, headers, timestampMs: cluster.clock.nowMs() }])
-      break
-    } catch (failure) {
-      const smaller = deadLetterOf(failed, error.cause, sizeOf(letter) - 1)
-      const isTooLarge = hasCode((failure as Error).cause, [MESSAGE_TOO_LARGE])
-      if (!isTooLarge || sizeOf(smaller) >= sizeOf(letter)) throw failure
-      letter = smaller
-    }
-  }
-  const isValueOmitted = letter !== whole
+  const { topic, partition, offset } = record
+  const failure = { record, position: record, group, operator: group, thrown: error.cause }
+  // A letter has the time of the failure, because retention would soon delete one with an old time.
+  const isValueOmitted = !(await sendDeadLetter({ ...failure, deliveryCount: attempts }, (letter) =>
+    producer.send(deadLetter!, [letter]),
+  ))
   const caveat = isValueOmitted ? ' without its value and headers, to fit max.message.bytes' : ''
   host.log(`${error.message}; it was sent to ${deadLetter}${caveat}`, {
     event: 'client.dead_lettered',
@@ -205,6 +197,8 @@ function controlsOf(subscription: Subscription, topics: readonly string[]): Cons
       if (claim?.state === 'open') return subscription.seek(claim, offsetSpecOf('the position', to))
       throw new UserError(
         `cannot seek in ${nameOf(topic)}-${partition}, which this consumer does not have`,
+        1,
+        { code: 'conflict' },
       )
     },
     close,

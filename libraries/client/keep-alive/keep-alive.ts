@@ -49,7 +49,7 @@ export class KeepAlive implements Keeper {
   readonly #id = ++lastId
   #thread: Thread | undefined
   #beat = ''
-  #relayedMs = Number.NEGATIVE_INFINITY
+  #relayed = { atMs: Number.NEGATIVE_INFINITY, certificates: 0 }
   #isClosed = false
 
   constructor(access: Access, options: KeepAliveOptions) {
@@ -85,23 +85,23 @@ export class KeepAlive implements Keeper {
 
   pulse(): void {
     this.activity.pulse()
-    const { login } = this.#access
-    const token = login !== undefined && 'token' in login ? login.token : undefined
     const nowMs = performance.now()
-    if (nowMs - this.#relayedMs < TOKEN_EVERY_MS) return
-    this.#relayedMs = nowMs
-    if (typeof token !== 'function') this.#post({ access: this.#access })
-    // The thread cannot call a token function. The member's own connections report one that fails.
-    else this.#relayToken(token).catch(() => {})
+    const certificates = this.#access.trust?.accepted?.size ?? 0
+    if (nowMs - this.#relayed.atMs < TOKEN_EVERY_MS && certificates === this.#relayed.certificates)
+      return
+    this.#relayed = { atMs: nowMs, certificates }
+    // The member's own connections report a token function that fails.
+    this.#relayAccess().catch(() => {})
   }
 
-  async #relayToken(supply: () => string | Promise<string>): Promise<void> {
-    const login = {
-      ...this.#access.login,
-      mechanism: 'OAUTHBEARER',
-      token: await supply(),
-    } as const
-    this.#post({ access: { ...this.#access, login } })
+  /** The thread cannot call functions, so it gets their results. */
+  async #relayAccess(): Promise<void> {
+    let { login, trust } = this.#access
+    if (login !== undefined && 'token' in login && typeof login.token === 'function')
+      login = { ...login, token: await login.token() }
+    const { checkServerIdentity: _, ...options } = trust?.options ?? {}
+    trust &&= { ...trust, options }
+    this.#post({ access: { ...this.#access, login, trust } })
   }
 
   #start(): void {

@@ -5,18 +5,17 @@ import { realClock } from '../../../base/real/clock.ts'
 import { RealNetwork } from '../../../base/real/network.ts'
 import { realRandom } from '../../../base/real/random.ts'
 import type { TlsTrust } from '../../../base/real/tls.ts'
-import { clientIdentity } from '../../../base/security/client-identity.ts'
 import { checkKeysUrl } from '../../../base/security/issuer-keys.ts'
-import { KeyStoreError } from '../../../base/security/key-store.ts'
 import { tokenSupplier } from '../../../base/security/token-source.ts'
 import { awaitBrokers } from '../bootstrap.ts'
 import { Cluster } from '../cluster.ts'
 import type { SaslCredentials } from '../connection.ts'
 import { persist } from '../retry.ts'
-import type { ConnectionOptions, Login, OAuthLogin, TlsOptions } from './connection-options.ts'
+import type { ConnectionOptions, Login, OAuthLogin } from './connection-options.ts'
 import { durationMs } from './duration.ts'
+import { trustOf } from './tls.ts'
 
-/** Apart from a token function, it has only plain values, which a worker thread can receive. */
+/** A worker thread can receive it, apart from a token function and `checkServerIdentity`. */
 export interface Access {
   readonly clientId: string
   readonly bootstrap: readonly string[]
@@ -99,29 +98,6 @@ function addressesOf(brokers: string | readonly string[]): string[] {
   throw new UserError(
     `brokers must be a list of 'HOST:PORT' or '[IPV6]:PORT', not '${invalid ?? ''}'`,
   )
-}
-
-function trustOf(tls: ConnectionOptions['tls'] = false): TlsTrust | undefined {
-  if (typeof tls === 'boolean')
-    return tls ? { authorities: undefined, checksHost: true } : undefined
-  if (typeof tls !== 'object' || tls === null)
-    throw new UserError(`tls must be true, false or an object, not ${JSON.stringify(tls)}`)
-  const identity = identityOf(tls)
-  const authorities = tls.ca === undefined && identity !== undefined ? undefined : String(tls.ca)
-  if (authorities === undefined || authorities.includes('-----BEGIN ')) {
-    return { authorities, checksHost: true, ...(identity && { identity }) }
-  }
-  throw new UserError("tls.ca must contain PEM certificates, as in { ca: readFileSync('ca.pem') }")
-}
-
-function identityOf({ cert, key, passphrase }: TlsOptions): TlsTrust['identity'] {
-  if (cert === undefined && key === undefined) return undefined
-  try {
-    return clientIdentity({ chain: String(cert), key: String(key) }, passphrase)
-  } catch (error) {
-    if (!(error instanceof KeyStoreError)) throw error
-    throw new UserError(`cannot use the pair of tls.cert and tls.key: ${error.message}`)
-  }
 }
 
 function oauthLoginOf(login: OAuthLogin): OAuthLogin {

@@ -10,14 +10,23 @@ export function explainConnection(error: unknown, cluster: Cluster): UserError |
   if (error instanceof ClientError && error.code === 'denied') {
     const { login } = cluster.options
     if (login?.mechanism === 'OAUTHBEARER') {
-      return new UserError(`authentication with an OAuth token failed at ${at} (${error.message})`)
+      return new UserError(
+        `authentication with an OAuth token failed at ${at} (${error.message})`,
+        1,
+        { code: 'denied' },
+      )
     }
     const text = `authentication as ${login?.user} failed at ${at}`
-    return new UserError(`${text} (${error.message}); check the user, password and mechanism`)
+    return new UserError(`${text} (${error.message}); check the user, password and mechanism`, 1, {
+      code: 'denied',
+    })
   }
   if (error instanceof ClientError && error.cause instanceof TokenSourceError) {
     const cause = error.cause.cause ?? error.cause
-    return new UserError(`cannot get an OAuth token for ${at} (${error.message})`, 1, { cause })
+    return new UserError(`cannot get an OAuth token for ${at} (${error.message})`, 1, {
+      code: 'denied',
+      cause,
+    })
   }
   if (error instanceof ClientError && !cluster.hasServed) return unreached(at, error)
   return undefined
@@ -36,14 +45,28 @@ function unreached(at: string, error: ClientError): UserError {
       `the brokers at ${at} closed the connection; if they require TLS or SASL, ` +
         'start with { tls: true, sasl: { user, password } }; if they require a client ' +
         'certificate, pass one that they trust in { tls: { cert, key } }',
+      1,
+      { code: 'unreachable' },
     )
   }
-  if (/certificate|TLS|SSL/.test(reason.message)) {
+  if ((reason as { code?: unknown }).code === 'ERR_TLS_CERT_ALTNAME_INVALID') {
+    return new UserError(
+      `the TLS handshake with ${at} failed (${reason.message}); connect by a name that the ` +
+        "certificate has, or pass that name, as in { tls: { ca, servername: 'NAME' } }",
+      1,
+      { code: 'tls', cause: reason },
+    )
+  }
+  if (/certificate|TLS|SSL/i.test(reason.message)) {
     return new UserError(
       `the TLS handshake with ${at} failed (${reason.message}); check that the brokers serve ` +
         "TLS for this host name, and pass their CA, as in { tls: { ca: readFileSync('ca.pem') } }",
+      1,
+      { code: 'tls' },
     )
   }
   const text = `cannot reach a broker at ${at}; start a cluster with \`npx odradek dev\`, `
-  return new UserError(`${text}or specify yours with { brokers: 'HOST:PORT' }`)
+  return new UserError(`${text}or specify yours with { brokers: 'HOST:PORT' }`, 1, {
+    code: 'unreachable',
+  })
 }

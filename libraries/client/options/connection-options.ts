@@ -1,4 +1,5 @@
 /** The options that all libraries have in common. */
+import type { ConnectionOptions as NodeTlsOptions } from 'node:tls'
 import type { Log } from '../observe/log.ts'
 import type { OpenTelemetryApi } from '../observe/tracing.ts'
 import type { Duration } from './duration.ts'
@@ -60,14 +61,33 @@ export type OAuthLogin = {
     }
 )
 
-/** TLS options. Certificates and keys are in PEM format. */
-export interface TlsOptions {
+type Pem = string | Buffer | readonly (string | Buffer)[]
+
+/** The options of Node's `tls.connect`. Certificates and keys are in PEM format. */
+export interface TlsOptions
+  extends Pick<
+    NodeTlsOptions,
+    | 'servername'
+    | 'checkServerIdentity'
+    | 'rejectUnauthorized'
+    | 'pfx'
+    | 'crl'
+    | 'ciphers'
+    | 'ecdhCurve'
+    | 'sigalgs'
+    | 'minVersion'
+    | 'maxVersion'
+    | 'minDHSize'
+    | 'secureOptions'
+    | 'secureProtocol'
+    | 'ALPNProtocols'
+  > {
   /** The CA certificates to trust. Default: Node's default CAs. */
-  readonly ca?: string | Buffer
+  readonly ca?: Pem
   /** The client certificate, followed by any intermediate CA certificates. */
-  readonly cert?: string | Buffer
+  readonly cert?: Pem
   /** The private key of the client certificate. */
-  readonly key?: string | Buffer
-  /** The password of `key`, if it is encrypted. */
+  readonly key?: Pem
+  /** The password of `key` or `pfx`, if it is encrypted. */
   readonly passphrase?: string
 }

@@ -25,7 +25,12 @@ export const LIBRARY_OPTIONS: OptionNames<LibraryOptions> = {
   handleSignals: true,
   openTelemetry: true,
 }
-const TLS_OPTIONS: OptionNames<TlsOptions> = { ca: true, cert: true, key: true, passphrase: true }
+export const TLS_OPTIONS: OptionNames<TlsOptions> = {
+  ...{ ca: true, cert: true, key: true, passphrase: true, pfx: true, crl: true },
+  ...{ servername: true, checkServerIdentity: true, rejectUnauthorized: true },
+  ...{ ciphers: true, ecdhCurve: true, sigalgs: true, minVersion: true, maxVersion: true },
+  ...{ minDHSize: true, secureOptions: true, secureProtocol: true, ALPNProtocols: true },
+}
 const PASSWORD_OPTIONS: OptionNames<Login> = {
   user: true,
   password: true,

@@ -1,6 +1,8 @@
 /** Closes consumers, applications and workers, and flushes producers, on a signal to stop. */
 
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const
+/** What a shell reports for a process that the signal has ended. */
+const EXIT_CODES: Readonly<Record<string, number>> = { SIGINT: 130, SIGTERM: 143 }
 
 /** A wrapper such as `npm start` forwards the Ctrl-C that the terminal has already sent. */
 const COPY_MS = 1000
@@ -22,6 +24,11 @@ export function onSignals(action: () => Promise<void>, step: Step = 'close'): ()
   if (actions.size === 0) for (const signal of SIGNALS) process.prependListener(signal, onSignal)
   actions.set(action, step)
   return () => forget(action)
+}
+
+/** Lets a signal end process 1 of a container while it waits for the brokers. */
+export async function interruptibly<T>(host: { onSignals: typeof onSignals }, wait: Promise<T>) {
+  return process.pid === 1 ? wait.finally(host.onSignals(async () => {})) : wait
 }
 
 function forget(action: () => Promise<void>): void {
@@ -51,8 +58,10 @@ function onSignal(signal: NodeJS.Signals): void {
   const isHandledOnce = process.rawListeners(signal).some((one) => 'listener' in one)
   const end = () => {
     for (const action of actions.keys()) forget(action)
-    if (!isHandledOnce && process.listenerCount(signal) <= passiveListeners())
-      process.kill(process.pid, signal)
+    if (isHandledOnce || process.listenerCount(signal) > passiveListeners()) return
+    // The kernel does not end process 1 of a container for a signal that it does not handle.
+    if (process.pid === 1) process.exit(EXIT_CODES[signal])
+    process.kill(process.pid, signal)
   }
   // A second signal stops waiting for the graceful shutdown.
   if (closingSinceMs !== undefined) {

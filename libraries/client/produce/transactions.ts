@@ -255,7 +255,9 @@ class Calls {
   add<T>(call: () => Promise<T>): Promise<T> {
     if (this.isOver || this.#failure !== undefined) {
       const text = 'the transaction has ended; await all its work before returning'
-      const rejected = Promise.reject(this.#failure?.error ?? new UserError(text))
+      const rejected = Promise.reject(
+        this.#failure?.error ?? new UserError(text, 1, { code: 'closed' }),
+      )
       // The transaction itself reports the failure.
       if (this.#failure !== undefined) rejected.catch(() => {})
       return rejected

@@ -20,6 +20,7 @@ import { delayMs, isTransient } from '../retry.ts'
 import { type Delivery, PartitionLocks } from './locks.ts'
 import { type ShareAssignment, ShareMember } from './member.ts'
 import {
+  laneOf,
   type SessionPartition,
   type SessionResult,
   type SharePartitionId,
@@ -159,7 +160,7 @@ export class ShareConsumer {
     })
     await Promise.all(closed)
     for (const locks of this.#locks.values()) locks.loseAll()
-    await this.#member.leave()
+    await Promise.all([this.#member.leave(), this.#cluster.closeLane(laneOf(this.memberId))])
   }
 
   #tick(): void {

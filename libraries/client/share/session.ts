@@ -290,7 +290,7 @@ export class ShareSession {
     if (this.#connection?.isOpen === true) return this.#connection
     this.end()
     const { nodeId, memberId } = this.#options
-    const connection = await this.#cluster.leaderNode(nodeId, this.#owned(), `share ${memberId}`)
+    const connection = await this.#cluster.leaderNode(nodeId, this.#owned(), laneOf(memberId))
     this.#connection = connection
     if (connection.version(shareFetch as never) >= VERSION_MIN) return connection
     throw new ClientError('unsupported', `the broker does not support ShareFetch v${VERSION_MIN}`)
@@ -397,6 +397,9 @@ export class ShareSession {
     return [...this.#partitions.values()].filter((one) => this.#owns(one))
   }
 }
+
+/** A member's fetches wait on the broker, so it cannot share their connections. */
+export const laneOf = (memberId: string): string => `share ${memberId}`
 
 /** Disowning waits while a partition has no leader, so that it does not hold up the others. */
 function hasAcknowledgements({ locks, isLed }: Partition): boolean {

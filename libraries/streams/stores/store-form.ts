@@ -52,6 +52,8 @@ export function sourceOf(store: StoreForm): StoreSource & Required<Pick<StoreSou
       throw new UserError(
         `store ${name} was written as ${stored ?? 'another kind of store'} but is now declared ` +
           `as ${form}; give the store a new name`,
+        1,
+        { code: 'conflict' },
       )
     },
   }

@@ -5,7 +5,7 @@
  */
 
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
-import { partitionForKey } from '../../client/partitioner.ts'
+import { crc32, partitionForKey } from '../../client/partitioner.ts'
 
 export type Partitioner = (key: Uint8Array, partitionCount: number) => number
 
@@ -63,18 +63,4 @@ export class KeyRules {
 /** Whether a known partitioner puts a key in a partition. */
 export function isPlacedByRule(key: Uint8Array, partition: number, count: number): boolean {
   return RULES.some(({ partitionOf }) => partitionOf(key, count) === partition)
-}
-
-const CRC32_POLYNOMIAL = 0xedb88320
-
-const CRC32_TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
-  let crc = byte
-  for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? CRC32_POLYNOMIAL : 0)
-  return crc
-})
-
-function crc32(bytes: Uint8Array): number {
-  let crc = -1
-  for (const byte of bytes) crc = (crc >>> 8) ^ CRC32_TABLE[(crc ^ byte) & 0xff]!
-  return ~crc >>> 0
 }

@@ -183,6 +183,8 @@ export class Queries {
       throw new UserError(
         `the keys of ${store.name} follow no known partitioner, so another instance may have ` +
           'this one; query it through allStores',
+        1,
+        { code: 'conflict' },
       )
     }
     const partitioner = this.#places.partitionerOf(store) ?? partitionForKey
@@ -193,6 +195,8 @@ export class Queries {
     throw new UserError(
       `this key of ${store.name} is in partition ${partition}, which another instance owns; ` +
         'query it through allStores',
+      1,
+      { code: 'conflict' },
     )
   }
 

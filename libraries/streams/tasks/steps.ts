@@ -7,7 +7,7 @@
  */
 import { UserError } from '../../../base/errors.ts'
 import type { RecordHeader } from '../../../base/wire/batch/records.ts'
-import { deadLetterOf } from '../../client/consume/dead-letter.ts'
+import { deadLettersOf } from '../../client/dead-letters.ts'
 import type { Log } from '../../client/observe/log.ts'
 import { type ProducerRecord, sizeOf } from '../../client/producer-record.ts'
 import type { Calls, Owner } from '../flow/calls/calls.ts'
@@ -219,7 +219,7 @@ export class Steps {
     const notReady = notReadyIn(cause)
     if (notReady !== undefined) return notReady
     if (cause instanceof UserError && node.calls === undefined) {
-      return new UserError(`${app}: ${cause.message}`, 1, { cause })
+      return new UserError(`${app}: ${cause.message}`, 1, { code: cause.code, cause })
     }
     const error = new RecordError(failed, attempts, cause)
     const topic = this.#deadLetterOf(node)
@@ -228,7 +228,9 @@ export class Steps {
     }
     logDeadLetter(log, topic, error)
     onDrop(node, 'skipped')
-    this.#outputs.push({ topic, record: deadLetterOf(error.failed, error.cause, maxBytes(topic)) })
+    const letters = deadLettersOf({ ...failed, group: app, deliveryCount: attempts, thrown: cause })
+    const letter = letters.find((one) => sizeOf(one) <= maxBytes(topic)) ?? letters.at(-1)!
+    this.#outputs.push({ topic, record: { ...letter, timestampMs: failed.record.timestampMs } })
     this.#recoveries?.some((recover) => this.attempt(recover) === undefined)
     return undefined
   }

@@ -19,11 +19,12 @@ import {
   type JobResult,
   REPLAY,
   SCHEDULE,
+  tickIdOf,
   UNCLAIM,
   UNSCHEDULE,
 } from '../../../../base/wire/messages/1000-queue-jobs.ts'
 import { Claims } from './claims.ts'
-import { JobIndex } from './job-index.ts'
+import { type IndexedJob, JobIndex } from './job-index.ts'
 import type { Progress } from './progress.ts'
 import {
   CANCELLED,
@@ -33,6 +34,7 @@ import {
   REPLAYED,
   SCHEDULED,
   type Step,
+  sharedIdOf,
   stepOf,
   TICKED,
   UNSCHEDULED,
@@ -125,6 +127,9 @@ export class Jobs {
     if (kind === UNSCHEDULED) this.schedules.delete(id)
     const ticked = kind === TICKED && this.schedules.get(id)
     if (ticked) this.schedules.set(id, { ...ticked, nextMs: dueMs })
+    const jobId = kind === TICKED ? sharedIdOf(step) : undefined
+    if (jobId !== undefined)
+      this.index.set(jobId, { offset, token: 0, isDelayed: false, timeMs: timestampMs })
     if (isJob(step)) return
     const last = this.#controlRuns.at(-1)
     if (last?.[1] === offset) last[1]++
@@ -158,15 +163,16 @@ export class Jobs {
     return this.schedules.has(id) ? done(true, stepOf(UNSCHEDULED, id)) : done(false)
   }
 
-  #add(operation: JobOperation, { nowMs, earliestOffset, progress, room }: Situation): Outcome {
+  #add(operation: JobOperation, situation: Situation): Outcome {
+    const { nowMs, room } = situation
     const { kind, id, token, delayMs, runAtMs, key, value, headers } = operation
     const known = this.index.get(id)
     if (known !== undefined) {
-      const { offset, isDelayed } = known
-      const isOver = offset < earliestOffset || (!isDelayed && progress?.isFinished(offset))
+      const { offset } = known
       const isRetry = kind !== FIND && known.token === token
       const existed = !isRetry || kind === REPLAY
-      if (isRetry || !isOver) return { result: { errorCode: NONE, existed, offset } }
+      if (isRetry || !isOver(known, situation))
+        return { result: { errorCode: NONE, existed, offset } }
     }
     if (kind === FIND) return done(false)
     const dueMs = Math.max(nowMs + delayMs, runAtMs)
@@ -203,11 +209,30 @@ export class Jobs {
     return schedule?.offset === offset ? { ...step, dueMs: schedule.nextMs } : undefined
   }
 
-  /** Returns the job that a current delay or schedule becomes, or undefined if it is not due. */
-  fire(step: Step, nowMs: number): Step | undefined {
+  /** Whether firing a delay or schedule depends on the progress of the groups. */
+  needsProgressToFire(step: Step): boolean {
+    const jobId = step.kind === SCHEDULED ? tickIdOf(step) : undefined
+    return jobId !== undefined && this.index.get(jobId)?.isDelayed === false
+  }
+
+  /**
+   * Returns the job that a current delay or schedule becomes, or undefined if it is not due. A tick
+   * whose ID an unfinished job has only stores the schedule with its next time.
+   */
+  fire(step: Step, situation: Omit<Situation, 'room'>): Step | undefined {
+    const { nowMs } = situation
     if (step.dueMs > nowMs || step.dueMs === NEVER) return undefined
     if (step.kind === DELAYED) return { ...step, kind: QUEUED }
     const dueMs = nextTickMs(step, nowMs - step.dueMs > CATCH_UP_MS ? nowMs : step.dueMs)
+    const jobId = tickIdOf(step)
+    if (jobId !== undefined) {
+      const known = this.index.get(jobId)
+      return {
+        ...step,
+        kind: known === undefined || isOver(known, situation) ? TICKED : SCHEDULED,
+        dueMs,
+      }
+    }
     const named = { key: ID_HEADER, value: Buffer.from(`${step.id}@${step.dueMs}`) }
     return { ...step, kind: TICKED, dueMs, headers: [...step.headers, named] }
   }
@@ -247,6 +272,11 @@ export class Jobs {
       0,
     )
   }
+}
+
+function isOver({ offset, isDelayed }: IndexedJob, situation: Omit<Situation, 'room'>): boolean {
+  const { earliestOffset, progress } = situation
+  return offset < earliestOffset || (!isDelayed && progress?.isFinished(offset) === true)
 }
 
 function done(existed: boolean, step?: Step): Outcome {

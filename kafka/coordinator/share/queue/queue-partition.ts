@@ -18,7 +18,11 @@ import {
   NONE,
   NOT_ENOUGH_REPLICAS,
 } from '../../../../base/wire/errors.ts'
-import type { JobOperation, JobResult } from '../../../../base/wire/messages/1000-queue-jobs.ts'
+import {
+  type JobOperation,
+  type JobResult,
+  tickIdOf,
+} from '../../../../base/wire/messages/1000-queue-jobs.ts'
 import type { RetentionHold } from '../../../../storage/log/retention.ts'
 import type { Failure } from '../../../api/spec.ts'
 import { ScheduledTask, type Timers } from '../../timers.ts'
@@ -28,7 +32,7 @@ import { INITIALIZE, operation, type ShareStateClient, SUMMARIZE, WRITE } from '
 import type { ShareKey } from '../records.ts'
 import { Jobs } from './jobs.ts'
 import { Progress } from './progress.ts'
-import type { Step } from './records.ts'
+import { SCHEDULED, type Step } from './records.ts'
 import { type QueueReplica, StepLog } from './step-log.ts'
 
 export interface QueueSettings {
@@ -262,11 +266,26 @@ export class QueuePartition {
     const due = this.jobs.dueOffsets(clock.nowMs(), STEPS_PER_TURN)
     const offsets = due.length > 0 ? due : this.#nextToCarry()
     const found = await this.#log.lookUp(offsets)
+    const needsProgress = (one: Step | string) =>
+      typeof one !== 'string' && this.jobs.needsProgressToFire(one)
+    const isAsked = due.length > 0 && [...found.values()].some(needsProgress)
+    const progress = isAsked ? await this.#readProgress(true) : undefined
     if (!this.isOpen) return
+    const situation = {
+      nowMs: clock.nowMs(),
+      earliestOffset: this.replica.earliestOffset,
+      progress,
+    }
+    const ids = new Set<string>()
     const moved: { readonly step: Step; readonly offset: number }[] = []
     for (const [offset, stored] of found) {
       const current = typeof stored === 'string' ? undefined : this.jobs.current(stored, offset)
-      const step = current && due.length > 0 ? this.jobs.fire(current, clock.nowMs()) : current
+      const jobId = due.length > 0 && current?.kind === SCHEDULED ? tickIdOf(current) : undefined
+      // A later turn decides a tick whose job may have finished, or whose ID was just taken.
+      if (jobId !== undefined && (ids.has(jobId) || (!progress && needsProgress(current!))))
+        continue
+      if (jobId !== undefined) ids.add(jobId)
+      const step = current && due.length > 0 ? this.jobs.fire(current, situation) : current
       if (step !== undefined) moved.push({ step, offset })
       if (due.length === 0) this.#carry.fromOffset = offset + 1
     }

@@ -7,6 +7,7 @@ import { CorruptionError } from '../../../../base/errors.ts'
 import { NO_PRODUCER_ID, producerIdAt } from '../../../../base/wire/batch/batch-layout.ts'
 import {
   decodeBatch,
+  encodeBatch,
   type LogRecord,
   type NewRecord,
   type RecordHeader,
@@ -14,7 +15,9 @@ import {
 import { compile } from '../../../../base/wire/compile.ts'
 import {
   ID_HEADER,
+  type JobOperation,
   RECEIPT_HEADER,
+  tickIdOf,
   timing,
 } from '../../../../base/wire/messages/1000-queue-jobs.ts'
 import { WireError } from '../../../../base/wire/reader.ts'
@@ -76,7 +79,7 @@ export function recordOf(step: Step, offset: number, timestampMs: number): NewRe
   return { timestampMs, key, value, headers: [...headers, ...added] }
 }
 
-/** Returns undefined for any other record. The step of a job has no contents. */
+/** Returns undefined for any other record. The step of a job has no contents but a tick's ID. */
 export function decodeStep(
   { offset, key, value, headers }: LogRecord,
   isControl: boolean,
@@ -107,7 +110,26 @@ export function decodeStep(
   const [, at, kind, text, id = ''] = RECEIPT.exec(String(last.value)) ?? []
   const number = Number(text)
   if (Number(at) !== offset || !Number.isSafeInteger(number)) return undefined
-  return stepOf(Number(kind), id, Number(kind) === TICKED ? { dueMs: number } : { token: number })
+  return stepOf(
+    Number(kind),
+    id,
+    Number(kind) === TICKED ? { dueMs: number, headers: headers.slice(-2, -1) } : { token: number },
+  )
+}
+
+/** Returns the ID of a tick's job, unless it is the `NAME@TIME` that no other job has. */
+export function sharedIdOf(tick: Step): string | undefined {
+  const id = tickIdOf(tick)
+  const isOwn = id?.startsWith(tick.id) && /^@\d{13}$/.test(id.slice(tick.id.length))
+  return isOwn ? undefined : id
+}
+
+/** Returns the size that the batch of a job can have once the leader has added its headers. */
+export function queuedBytesMax(operation: JobOperation, isTick: boolean): number {
+  const most = Number.MAX_SAFE_INTEGER
+  const id = isTick ? `${operation.id}@${most}` : operation.id
+  const step = stepOf(QUEUED, id, { ...operation, token: most })
+  return encodeBatch([recordOf(step, most, 0)]).length
 }
 
 /** Returns the records that can be steps. Unlike most clients, a leader has no producer ID. */

@@ -1,5 +1,5 @@
 /** Computes the ticks of a schedule. */
-import { Cron } from 'croner'
+import { nextCronMs } from './cron.ts'
 
 export interface Timing {
   readonly cron: string
@@ -15,8 +15,7 @@ const CRON_LENGTH_MAX = 250
 /** Returns the first tick after `afterMs`. The timing must have passed `whyInvalid`. */
 export function nextTickMs({ cron, timeZone, everyMs }: Timing, afterMs: number): number {
   if (cron === '') return Math.min(NEVER, (Math.floor(afterMs / everyMs) + 1) * everyMs)
-  const pattern = new Cron(cron, { timezone: timeZone || 'UTC' })
-  return pattern.nextRun(new Date(afterMs))?.getTime() ?? NEVER
+  return Math.min(NEVER, nextCronMs(cron, timeZone || 'UTC', afterMs))
 }
 
 export function whyInvalid(timing: Timing, nowMs: number): string | undefined {
@@ -24,8 +23,7 @@ export function whyInvalid(timing: Timing, nowMs: number): string | undefined {
   if (cron === '') {
     return everyMs >= EVERY_MS_MIN ? undefined : `The interval must be at least ${EVERY_MS_MIN} ms.`
   }
-  // The library would take a text with a colon for a date.
-  if (cron.length > CRON_LENGTH_MAX || cron.includes(':')) return 'The cron expression is invalid.'
+  if (cron.length > CRON_LENGTH_MAX) return 'The cron expression is invalid.'
   try {
     new Intl.DateTimeFormat('en', { timeZone: timeZone || 'UTC' })
   } catch {

@@ -54,8 +54,8 @@ interface Entry {
   /** The monotonic start time of the current attempt, or undefined between attempts. */
   sinceMs: number | undefined
   controller: AbortController | undefined
-  /** The outcome of the current attempt is ignored, and the attempt is not counted. */
   isInterrupted: boolean
+  usesSignal: boolean
   isReported: boolean
 }
 
@@ -122,6 +122,7 @@ export class Calls {
       sinceMs: undefined,
       controller: undefined,
       isInterrupted: false,
+      usesSignal: false,
       isReported: false,
     })
   }
@@ -201,9 +202,10 @@ export class Calls {
       } catch (cause) {
         failure = { cause }
       }
-      const { isInterrupted } = entry
-      if (owner.isDropped || ((failure !== undefined || isInterrupted) && owner.isHalted)) break
-      if (isInterrupted) continue
+      // A handler may return early because its signal was aborted. That attempt is not counted.
+      const isVoid = entry.isInterrupted && entry.usesSignal
+      if (owner.isDropped || ((failure !== undefined || isVoid) && owner.isHalted)) break
+      if (isVoid) continue
       const canRetry = count < (job.attempts ?? policy.attempts)
       if (failure !== undefined && canRetry && !isPermanent(failure.cause)) {
         await this.#pause(attemptDelayMs(count++))
@@ -222,8 +224,8 @@ export class Calls {
     if (this.isYielding) await new Promise<void>((resolve) => this.#deps.clock.soon(resolve))
     while (this.#deps.isOwner?.() === false && !entry.owner.isHalted)
       await this.#pause(OWNER_EVERY_MS)
-    entry.isInterrupted = entry.owner.isHalted
-    return entry.isInterrupted ? undefined : this.#attempt(entry)
+    if (entry.owner.isHalted) throw new Error('the task has stopped')
+    return this.#attempt(entry)
   }
 
   /** Makes one attempt. Returns its result or a promise of it, or throws its error. */
@@ -234,9 +236,11 @@ export class Calls {
     const reader = activity.numberOf({ name: policy.name, topic: origin.topic })
     let isOver = true
     entry.controller = undefined
+    entry.isInterrupted = entry.usesSignal = false
     activity.enter(reader, origin.partition, origin.offset)
     try {
       const signal = () => {
+        entry.usesSignal = true
         entry.controller ??= new AbortController()
         return entry.controller.signal
       }

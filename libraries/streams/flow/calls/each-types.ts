@@ -53,6 +53,8 @@ export interface TimerContext<K, S, O = never> {
   readonly emit: (value: O) => void
   /** The record's event time, or the time at which the timer was due. */
   readonly timestampMs: number
+  /** Aborted when another instance may have taken over the partition. */
+  readonly signal: AbortSignal
 }
 
 /** The context that a handler receives along with the record's value. */

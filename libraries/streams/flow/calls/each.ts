@@ -22,7 +22,8 @@ import { isBefore, type Moment } from '../../time/stamp.ts'
 import { RESULTS_PER_STEP } from '../windows/window-clock.ts'
 import { Attempt, type Handler } from './attempt.ts'
 import { Checks } from './checks.ts'
-import type { EachFunction, SendOptions, TimerContext } from './each-types.ts'
+import { Context, ContextOfRecord } from './context.ts'
+import type { EachFunction, TimerContext } from './each-types.ts'
 import { HandlerStore } from './handler-store.ts'
 
 export interface EachSpec {
@@ -280,20 +281,22 @@ class KeyJob implements Job {
     this.#ticket = ticket
   }
 
-  run(): unknown {
+  run(signal: () => AbortSignal): unknown {
     this.#attempt = undefined
     this.#keys.prepareState(this.#id)
     if (this.#keys.isTimed) {
       const dueMs = this.#keys.dueMsOf(this.#id) ?? Infinity
       const expiryMs = this.#keys.expiryMsOf(this.#id) ?? Infinity
-      if (dueMs <= Math.min(expiryMs, this.#timeMs)) return this.#fire(dueMs)
+      if (dueMs <= Math.min(expiryMs, this.#timeMs)) return this.#fire(dueMs, signal)
       if (expiryMs <= this.#timeMs) {
         this.#attempt = new Attempt(this.#keys, this.#id, expiryMs, [], this.#ticket.moment)
         this.#attempt.change = null
         return undefined
       }
     }
-    return this.#arrival === undefined || this.#isHandled ? undefined : this.#handle(this.#arrival)
+    return this.#arrival === undefined || this.#isHandled
+      ? undefined
+      : this.#handle(this.#arrival, signal)
   }
 
   end(): void {
@@ -346,23 +349,16 @@ class KeyJob implements Job {
     return failedResult(name, this.#arrival!, this.#ticket.headers, this.#ticket)
   }
 
-  #fire(timestampMs: number): unknown {
+  #fire(timestampMs: number, signal: () => AbortSignal): unknown {
     const moment = this.#keys.momentOf(this.#id, timestampMs)
     const attempt = new Attempt(this.#keys, this.#id, timestampMs, undefined, moment)
     this.#attempt = attempt
     this.#key = decodedPart(bytesOf(this.#id), this.#keys.spec.key!, 'key')
-    return this.#keys.spec.onTimer!({
-      key: this.#key,
-      emit: (value) => attempt.emit(value),
-      timestampMs,
-      state: attempt.state(),
-      timer: attempt.timer(),
-      send: senderOf(attempt),
-    })
+    return this.#keys.spec.onTimer!(new Context(this.#key, attempt, signal))
   }
 
-  #handle(arrival: Arrival): unknown {
-    const { topic, partition, offset, headers, moment } = this.#ticket
+  #handle(arrival: Arrival, signal: () => AbortSignal): unknown {
+    const { headers, moment } = this.#ticket
     const { timestampMs } = arrival
     const attempt = new Attempt(this.#keys, this.#id, timestampMs, headers, moment)
     this.#isForRecord = true
@@ -370,24 +366,7 @@ class KeyJob implements Job {
     const { spec } = this.#keys
     const { key, value } = spec.isUndecoded ? decodedRecord(arrival.value as Undecoded) : arrival
     this.#key = key
-    return spec.run(value, {
-      emit: (emitted) => attempt.emit(emitted),
-      key,
-      topic,
-      partition,
-      offset,
-      timestampMs,
-      headers,
-      state: attempt.state(),
-      timer: attempt.timer(),
-      send: senderOf(attempt),
-    })
-  }
-}
-
-function senderOf(attempt: Attempt): TimerContext<unknown, unknown>['send'] {
-  return (to: unknown, key: unknown, value: unknown, options?: SendOptions) => {
-    attempt.send(to as Topic<unknown, unknown>, key, value, options)
+    return spec.run(value, new ContextOfRecord(key, attempt, signal, this.#ticket))
   }
 }
 

@@ -1,58 +1,9 @@
-/** A share group's dead-letter records (KIP-1191): their headers, and what a replay writes. */
+/** Compares dead letters with the records that they name, and says what a replay writes. */
 
 import type { LogRecord } from '../../../base/wire/batch/records.ts'
 import { RECEIPT_HEADER } from '../../../base/wire/messages/1000-queue-jobs.ts'
+import { isOmitted, type Origin, withoutOrigin } from '../dead-letters.ts'
 import { partitionForKey } from '../partitioner.ts'
-import type { ProducerRecord } from '../producer.ts'
-
-const PREFIX = '__dlq.errors.'
-
-/** Where a dead letter comes from, and why it failed. */
-export interface Origin {
-  readonly topic: string
-  readonly partition: number
-  readonly offset: number
-  readonly group: string
-  readonly deliveryCount: number
-  readonly message: string
-  /** The job's timestamp, which identifies the job of a letter that has no copy of it. */
-  readonly timestampMs?: number
-}
-
-/** Returns a copy of a record with the headers that a broker would add. */
-export function deadLetterOf(record: LogRecord, origin: Origin): ProducerRecord {
-  const { deliveryCount, timestampMs, ...named } = origin
-  const stamp = timestampMs === undefined ? {} : { timestamp: timestampMs }
-  const added = Object.entries({ ...named, 'delivery.count': deliveryCount, ...stamp }).map(
-    ([name, text]) => {
-      return { key: PREFIX + name, value: Buffer.from(String(text)) }
-    },
-  )
-  const { key, value, headers } = withoutOrigin(record)
-  return { key, value, headers: [...headers, ...added] }
-}
-
-/** Returns undefined if the record is not a dead letter. */
-export function originOf({ headers }: LogRecord): Origin | undefined {
-  const read = (name: string) =>
-    headers.findLast(({ key }) => key === PREFIX + name)?.value?.toString()
-  const topic = read('topic')
-  const group = read('group')
-  const timestamp = read('timestamp')
-  const isPlaced = [read('partition'), read('offset')].every((text) =>
-    /^\d{1,15}$/.test(text ?? ''),
-  )
-  if (topic === undefined || group === undefined || !isPlaced) return undefined
-  return {
-    topic,
-    partition: Number(read('partition')),
-    offset: Number(read('offset')),
-    group,
-    deliveryCount: Number(read('delivery.count')),
-    message: read('message') ?? '',
-    ...(timestamp !== undefined && { timestampMs: Number(timestamp) }),
-  }
-}
 
 /** Several queues and groups can have the same dead-letter topic. */
 export function isLetterOf(
@@ -97,7 +48,7 @@ function isCopy(letter: LogRecord, original: LogRecord): boolean {
 export function verify(letter: LogRecord, origin: Origin, original: Original): Verdict {
   if (original === 'uncommitted') return { doubt: 'names a record that is not committed' }
   if (original !== undefined && isCopy(letter, original)) return { job: original }
-  const hasCopy = letter.key !== null || letter.value !== null
+  const hasCopy = !isOmitted(letter)
   const { timestampMs } = origin
   // If the topic has been recreated, the offset holds a later job.
   const isThere =
@@ -126,9 +77,4 @@ export function replayOf(job: LogRecord, origin: Origin, partitionCount: number)
     headers: headers.filter((header) => header.key !== RECEIPT_HEADER),
     partition: origin.partition < partitionCount ? origin.partition : fallback,
   }
-}
-
-/** Returns the contents that a dead letter had before it failed. */
-export function withoutOrigin({ key, value, headers }: LogRecord) {
-  return { key, value, headers: headers.filter((header) => !header.key.startsWith(PREFIX)) }
 }

@@ -1,0 +1,189 @@
+/** Tests a queue's stored options, the controls of its schedules, its limits, and its client. */
+import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { SimRandom } from '../../base/sim/random.ts'
+import { readQueueSettings } from '../../libraries/client/admin/queue-settings.ts'
+import { remoteRequests } from '../../libraries/client/admin/requests.ts'
+import { writeConfigs } from '../../libraries/client/admin/setup.ts'
+import type { DiagnosticEvents } from '../../libraries/client/client.ts'
+import { queue, Reject, string, type WorkOptions } from '../../libraries/queue/queue.ts'
+import { startCluster } from '../../testing/cluster.ts'
+import { eventually, fixture, range } from '../client/testing/fixture.ts'
+import type { Operated } from '../sim/scenarios/operated-cluster.ts'
+import { playQueues, SimQueue } from '../sim/share/sim-queue.ts'
+
+const EVERY_SECOND = { everyMs: 1000 }
+const job = (key?: string) => ({ key: key ? Buffer.from(key) : null, value: Buffer.from('tick') })
+const runFor = (all: Operated, ms: number) => all.cluster.sim.runFor(ms)
+const limit = (all: Operated, q: SimQueue, name: string, bytes: number) =>
+  all.ask(writeConfigs(q.client, { type: 'topic', name }, { 'max.message.bytes': `${bytes}` }))
+
+/** The setting of each option, and some options with the values that they store. */
+const STORED: Record<string, [WorkOptions<string>, string][]> = {
+  'share.ordering': [
+    [{ ordering: 'key' }, 'key'],
+    [{ ordering: 'none' }, 'none'],
+  ],
+  'share.rate.limit.records': [
+    [{ rateLimit: { max: 7, per: '1m' } }, '7'],
+    [{ rateLimit: false }, '0'],
+  ],
+  'share.delivery.delay.ms': [
+    [{ delay: 50 }, '50'],
+    [{ delay: 0 }, '0'],
+  ],
+  'share.delivery.count.limit': [
+    [{ attempts: 1 }, '1'],
+    [{ attempts: 8 }, '8'],
+    [{ attempts: 20 }, '20'],
+  ],
+  'share.retry.backoff.ms': [
+    [{ backoff: '7s' }, '7000'],
+    [{ backoff: 10 }, '10'],
+  ],
+  'share.retry.backoff.max.ms': [[{ maxBackoff: '1h' }, '3600000']],
+}
+
+describe('odradek/queue: controls', function () {
+  this.timeout('2m')
+
+  it('changes a stored option only for a worker that has it', () =>
+    playQueues('options', async (all) => {
+      const random = new SimRandom(1)
+      const queues = [await SimQueue.open(all, 'a'), await SimQueue.open(all, 'b')]
+      const expected = queues.map(() => new Map<string, string>())
+      for (let round = 0; round < 30; round++) {
+        const at = round < 8 ? 0 : random.below(2)
+        const q = queues[at]!
+        const options = { group: 'workers' }
+        for (const [name, choices] of Object.entries(STORED)) {
+          if (random.below(3) > 0) continue
+          const [option, value] = random.pick(choices)
+          Object.assign(options, option)
+          expected[at]!.set(name, value)
+        }
+        const worker = await q.work(options, () => {})
+        await runFor(all, 1000)
+        await worker.close()
+        for (const [index, { name, client }] of queues.entries()) {
+          const source = { queue: name, group: 'workers' }
+          const found = await all.ask(readQueueSettings(remoteRequests(client), source))
+          for (const [setting, value] of expected[index]!)
+            assert.equal(found.get(setting), value, `${setting} of ${name} in round ${round}`)
+        }
+      }
+      for (const event of ['queue.option_kept', 'queue.option_changed'])
+        assert.ok(queues[0]!.events.includes(event))
+    }))
+
+  it('skips ticks while a job with their ID is unfinished, also after a restart', () =>
+    playQueues('tick IDs', async (all) => {
+      const q = await SimQueue.open(all, 'jobs', 3)
+      await all.ask(q.adder.schedule('report', EVERY_SECOND, job(), 'one'))
+      await all.ask(q.adder.schedule('other', EVERY_SECOND, job(), 'one'))
+      await runFor(all, 20_000)
+      all.kill(1)
+      await all.start(1)
+      await runFor(all, 20_000)
+      assert.equal((await all.ask(q.add('job', { id: 'one' }))).isDuplicate, true)
+      assert.equal((await q.counts()).waiting, 1)
+      const ids: unknown[] = []
+      await q.work({ concurrency: 9 }, (_, { id }) => ids.push(id))
+      await runFor(all, 10_500)
+      assert.ok(ids.length >= 9 && ids.length <= 23, `${ids.length} jobs`)
+      assert.deepEqual(new Set(ids), new Set(['one']))
+    }))
+
+  it('moves a schedule to the partition of its key', () =>
+    playQueues('tick keys', async (all) => {
+      const q = await SimQueue.open(all, 'jobs', 4)
+      const partitions = new Map<string | null, Set<number>>()
+      await q.work({ ordering: 'key' }, (_, { key, partition }) =>
+        partitions.set(key, (partitions.get(key) ?? new Set()).add(partition)),
+      )
+      for (const key of 'abcdef') {
+        await all.ask(q.adder.schedule('report', EVERY_SECOND, job(key)))
+        await runFor(all, 2500)
+        assert.equal((await all.ask(q.inspect().schedules())).length, 1)
+        const { partition } = await all.ask(q.add('job', { key }))
+        assert.deepEqual(partitions.get(key), new Set([partition]))
+      }
+    }))
+
+  it('runs, dead-letters and replays every job that it has accepted', () =>
+    playQueues('sizes', async (all) => {
+      const q = await SimQueue.open(all)
+      await limit(all, q, 'jobs', 3000)
+      let accepted = 0
+      for (const size of range(0, 45).map((at) => 2560 + at * 10)) {
+        const text = randomBytes(size).toString('base64').slice(0, size)
+        for (const options of [{}, { id: `${size}`.repeat(30), delay: 1000 }])
+          accepted += await all.ask(
+            q.add(text, options).then(
+              () => 1,
+              () => 0,
+            ),
+          )
+      }
+      assert.ok(accepted > 38 && accepted < 80, `${accepted} jobs`)
+      let runs = 0
+      await q.work({ concurrency: 9 }, () => {
+        if (++runs <= accepted) throw new Reject('failed '.repeat(500))
+      })
+      await q.drained()
+      const failed = await all.ask(q.inspect().deadLetters({}, string))
+      assert.equal(failed.filter((one) => one.job !== undefined).length, accepted)
+      assert.equal((await all.ask(q.inspect().replay({}))).replayed, accepted)
+      await q.drained()
+      assert.equal(runs, 2 * accepted)
+    }))
+
+  it('finishes a job that loses its workers and is too large for a dead letter', () =>
+    playQueues('large crash', async (all) => {
+      const q = await SimQueue.open(all)
+      await all.ask(q.add(randomBytes(3000).toString('base64')))
+      for (let round = 0; (await q.counts()).failed === 0; round++) {
+        assert.ok(round < 4, 'the job has no dead letter')
+        await q.work({ attempts: 1 }, () => new Promise(() => {}), `worker-${round}`)
+        await limit(all, q, 'dlq.jobs', 1000)
+        await runFor(all, 3000)
+        all.cluster.sim.links.cut(`worker-${round}`, 'n1')
+        await runFor(all, 50_000)
+      }
+      assert.equal((await all.ask(q.inspect().replay({}))).replayed, 1)
+    }))
+
+  it("uses its client's compression, delivery timeout and connections", async () => {
+    await using cluster = await startCluster({ nodes: 1 })
+    await using f = await fixture(cluster.bootstrap, 1, {
+      compression: 'gzip',
+      deliveryTimeout: 3000,
+    })
+    let sentBytes = 0
+    const onBatch = (batch: unknown) => {
+      sentBytes += (batch as DiagnosticEvents['odradek:produce']).sizeBytes
+    }
+    let sockets = 0
+    const onSocket = () => sockets++
+    subscribe('odradek:produce', onBatch)
+    subscribe('net.client.socket', onSocket)
+    const queues = range(0, 10).map((at) => queue(`jobs-${at}`, string, f.client))
+    let runs = 0
+    await Promise.all(queues.map((one) => one.add('x'.repeat(10_000))))
+    const workers = await Promise.all(queues.map((one) => one.work({}, () => runs++)))
+    await eventually('all have run', () => runs === queues.length)
+    unsubscribe('odradek:produce', onBatch)
+    unsubscribe('net.client.socket', onSocket)
+    assert.ok(sentBytes < 5000, `${sentBytes} bytes`)
+    assert.ok(sockets >= queues.length && sockets <= queues.length + 4, `${sockets} sockets`)
+    await Promise.all([queues[0]!.close(), ...workers.map((one) => one.close())])
+    await f.fill(0, 1)
+    await cluster.nodes[0]!.kill()
+    const startMs = performance.now()
+    await Promise.all(
+      [{}, { delay: 1 }].map((options) => assert.rejects(queues[1]!.add('', options))),
+    )
+    assert.ok(performance.now() - startMs < 30_000)
+  })
+})

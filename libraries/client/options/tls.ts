@@ -1,0 +1,52 @@
+/** Validates the option `tls`. Throws UserError. */
+import { messageOf, UserError } from '../../../base/errors.ts'
+import { secureContextOf, type TlsTrust } from '../../../base/real/tls.ts'
+import { clientIdentity } from '../../../base/security/client-identity.ts'
+import { KeyStoreError } from '../../../base/security/key-store.ts'
+import type { ConnectionOptions, TlsOptions } from './connection-options.ts'
+import { TLS_OPTIONS } from './host.ts'
+import { callback, checkFlags, text } from './values.ts'
+
+export function trustOf(tls: ConnectionOptions['tls'] = false): TlsTrust | undefined {
+  if (typeof tls === 'boolean')
+    return tls ? { authorities: undefined, checksHost: true } : undefined
+  if (typeof tls !== 'object' || tls === null)
+    throw new UserError(`tls must be true, false or an object, not ${JSON.stringify(tls)}`)
+  const { ca, cert: _cert, key: _key, ...rest } = tls
+  const authorities = ca === undefined ? undefined : pemOf(ca)
+  if (authorities?.includes('-----BEGIN ') === false)
+    throw new UserError(
+      "tls.ca must contain PEM certificates, as in { ca: readFileSync('ca.pem') }",
+    )
+  const identity = identityOf(tls)
+  const options = nodeOptionsOf(rest)
+  const accepted = options.checkServerIdentity && { accepted: new Set<string>() }
+  return { authorities, checksHost: true, ...(identity && { identity }), options, ...accepted }
+}
+
+function nodeOptionsOf(given: Omit<TlsOptions, 'ca' | 'cert' | 'key'>): typeof given {
+  const options: typeof given = Object.fromEntries(
+    Object.entries(given).filter(([name, value]) => name in TLS_OPTIONS && value !== undefined),
+  )
+  checkFlags(options, 'rejectUnauthorized')
+  callback('tls.checkServerIdentity', options.checkServerIdentity)
+  if (options.servername) text('tls.servername', options.servername)
+  try {
+    if (Object.keys(options).length > 0) secureContextOf(options)
+  } catch (cause) {
+    throw new UserError(`cannot use the option tls: ${messageOf(cause)}`, 1, { cause })
+  }
+  return options
+}
+
+function identityOf({ cert, key, passphrase }: TlsOptions): TlsTrust['identity'] {
+  if (cert === undefined && key === undefined) return undefined
+  try {
+    return clientIdentity({ chain: pemOf(cert), key: pemOf(key) }, passphrase)
+  } catch (error) {
+    if (!(error instanceof KeyStoreError)) throw error
+    throw new UserError(`cannot use the pair of tls.cert and tls.key: ${error.message}`)
+  }
+}
+
+const pemOf = (value: unknown): string => [value].flat().join('\n')

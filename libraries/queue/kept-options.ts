@@ -1,0 +1,64 @@
+/**
+ * The broker enforces a queue's options for all its workers. A worker that leaves one out therefore
+ * takes the stored value, because its default could remove a guarantee of the others.
+ */
+import { DELIVERY_LIMIT, type QueueSettings } from '../client/admin/queue-settings.ts'
+import type { Log } from '../client/observe/log.ts'
+import type { GroupOption, GroupPlan, Plan } from './options.ts'
+
+export const BACKOFF = 'share.retry.backoff.ms'
+export const BACKOFF_MAX = 'share.retry.backoff.max.ms'
+export const ORDERING = 'share.ordering'
+export const DELAY = 'share.delivery.delay.ms'
+export const RATE = 'share.rate.limit.records'
+export const RATE_INTERVAL = 'share.rate.limit.interval.ms'
+
+type Kept = Exclude<GroupOption, 'deadLetter'>
+
+const FIELDS = {
+  attempts: 'attempts',
+  backoff: 'backoffMs',
+  maxBackoff: 'maxBackoffMs',
+  ordering: 'ordering',
+  delay: 'delayMs',
+  rateLimit: 'rateLimit',
+} as const satisfies Record<Kept, keyof GroupPlan>
+
+/** `stored` has only the settings that have been set for this queue. */
+function valuesIn(stored: QueueSettings): Partial<Record<Kept, unknown>> {
+  const number = (name: string) => (stored.has(name) ? Number(stored.get(name)) : undefined)
+  const max = number(RATE)
+  return {
+    attempts: number(DELIVERY_LIMIT),
+    backoff: number(BACKOFF),
+    maxBackoff: number(BACKOFF_MAX),
+    ordering: stored.get(ORDERING)?.toLowerCase(),
+    delay: number(DELAY),
+    rateLimit: max ? { max, perMs: number(RATE_INTERVAL) } : undefined,
+  }
+}
+
+export function withStored<T>(asked: Plan<T>, stored: QueueSettings): Plan<T> {
+  const kept = Object.entries(valuesIn(stored)).flatMap(([option, value]) =>
+    value !== undefined && asked.isDefault[option as Kept] ? [[FIELDS[option as Kept], value]] : [],
+  )
+  const plan: Plan<T> = { ...asked, ...Object.fromEntries(kept) }
+  return asked.isDefault.maxBackoff
+    ? { ...plan, maxBackoffMs: Math.max(plan.backoffMs, plan.maxBackoffMs) }
+    : { ...plan, backoffMs: Math.min(plan.backoffMs, plan.maxBackoffMs) }
+}
+
+/** Reports the stored values that differ from a worker's defaults, or that it has replaced. */
+export function logDifferences<T>(asked: Plan<T>, stored: QueueSettings, log: Log): void {
+  const { topic: queue, isDefault } = asked
+  for (const [name, before] of Object.entries(valuesIn(stored))) {
+    const option = name as Kept
+    const [old, own] = [before, asked[FIELDS[option]] ?? false].map((one) => JSON.stringify(one))
+    if (old === undefined || old === own) continue
+    const text = isDefault[option]
+      ? `queue ${queue} keeps its ${option} of ${old}, which this worker has left out`
+      : `this worker has changed the ${option} of queue ${queue} from ${old} to ${own}`
+    const event = isDefault[option] ? 'queue.option_kept' : 'queue.option_changed'
+    log(text, { event, queue, option })
+  }
+}
