@@ -10,6 +10,7 @@ import type { Metrics } from './metrics.ts'
 import type { Network } from './network.ts'
 import type { ObjectStore, StoreLocation } from './object-store.ts'
 import type { Random } from './random.ts'
+import type { TlsTrust } from './real/tls.ts'
 import type { Rpc } from './rpc.ts'
 
 export interface World {
@@ -21,6 +22,8 @@ export interface World {
   readonly rpc: Rpc
   readonly logger: Logger
   readonly metrics: Metrics
+  /** Returns a network for connections to another cluster. Without it, `network` is used. */
+  clientNetwork?(trust: TlsTrust | undefined): Network
   /** Returns a client of the object store for tiered storage. */
   openObjectStore?(location: StoreLocation): ObjectStore
   /** The HTTP client for reaching the token issuer. Absent in simulation. */

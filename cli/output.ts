@@ -105,6 +105,13 @@ export function printRows<T extends object>(
     )
 }
 
+/** Prints `text`, or the result in a format for programs. */
+export function printResult(result: object, format: Format, text: string): void {
+  if (format === 'text' || format === 'wide') print(text)
+  else if (format === 'yaml') for (const line of yamlOf(result, '')) print(line)
+  else print(JSON.stringify(result, null, format === 'json' ? 2 : undefined))
+}
+
 function printTable<T>(rows: readonly T[], columns: readonly Column<T>[]): void {
   const cells = rows.map((row) => columns.map((column) => escaped(String(column.value(row)))))
   const widths = columns.map((column, at) =>

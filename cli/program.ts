@@ -29,6 +29,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<(program: Command) => void
   node: async () => (await import('./commands/cluster/node.ts')).addNodeCommands,
   partition: async () => (await import('./commands/cluster/partition.ts')).addPartitionCommands,
   backup: async () => (await import('./commands/topics/backup.ts')).addBackupCommands,
+  mirror: async () => (await import('./mirror/mirror.ts')).addMirrorCommands,
   top: async () => (await import('./commands/cluster/top.ts')).addTopCommand,
   doctor: async () => (await import('./commands/support/doctor.ts')).addDoctorCommand,
   debug: async () => (await import('./commands/support/debug.ts')).addDebugCommands,

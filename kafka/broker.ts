@@ -5,6 +5,7 @@
  */
 
 import type { BackupsPort } from '../base/wire/messages/backups.ts'
+import type { MirrorPort } from '../base/wire/messages/mirror.ts'
 import type { AppendOutcome, ReadPlan } from '../storage/log/partition-log.ts'
 import type {
   AuthorizerPort,
@@ -203,6 +204,7 @@ export interface Broker {
   readonly queues?: QueuesPort | undefined
   /** Undefined if the backup APIs are not served. */
   readonly backups?: BackupsPort | undefined
+  readonly mirror?: MirrorPort | undefined
   readonly transactions: TransactionsPort
   readonly producers: ProducersPort
   readonly controller: ControllerPort

@@ -3,6 +3,7 @@
 import type { Clock } from '../base/clock.ts'
 import type { Disk } from '../base/disk.ts'
 import type { BackupsPort } from '../base/wire/messages/backups.ts'
+import type { MirrorPort } from '../base/wire/messages/mirror.ts'
 import type { Broker, DataPort } from '../kafka/broker.ts'
 import type { Settings } from '../kafka/config/settings.ts'
 import type {
@@ -35,6 +36,7 @@ export class NodeBroker implements Broker {
   readonly shareFetches: ShareFetchesPort
   readonly queues: QueuesPort
   readonly backups: BackupsPort
+  readonly mirror: MirrorPort
   readonly transactions: TransactionsPort
   readonly producers: NodeProducers
   readonly controller: ControllerPort
@@ -56,6 +58,7 @@ export class NodeBroker implements Broker {
     shareFetches: ShareFetchesPort
     queues: QueuesPort
     backups: BackupsPort
+    mirror: MirrorPort
     transactions: TransactionsPort
     producerIds: ProducerIds
     store: LogStore
@@ -76,6 +79,7 @@ export class NodeBroker implements Broker {
     this.shareFetches = deps.shareFetches
     this.queues = deps.queues
     this.backups = deps.backups
+    this.mirror = deps.mirror
     this.transactions = deps.transactions
     this.controller = deps.controller
     this.quotas = new NodeQuotas(deps.quorum)

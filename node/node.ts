@@ -38,6 +38,7 @@ import {
 import { RunMarks, readRunMark } from '../kafka/metadata/identity/run-marks.ts'
 import type { MetadataDelta } from '../kafka/metadata/image/apply.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../kafka/metadata/image/image.ts'
+import { isMirrored } from '../kafka/metadata/image/mirror.ts'
 import type { ElectionKind } from '../kafka/metadata/partitions/election-counts.ts'
 import { knownDirectory } from '../kafka/metadata/partitions/replica-facts.ts'
 import {
@@ -76,6 +77,7 @@ import {
 } from './coordination/schema-registry.ts'
 import { type DescriptorBudget, descriptorBudget } from './descriptor-budget.ts'
 import { HealthMonitor } from './health/monitor.ts'
+import { MIRROR_SERVICE, NodeMirror } from './mirror/node-mirror.ts'
 import { ClusterLags } from './monitoring/cluster-lags.ts'
 import { ClusterThroughput } from './monitoring/cluster-throughput.ts'
 import { PartitionLags } from './monitoring/partition-lags.ts'
@@ -133,6 +135,7 @@ export class Node {
   /** Undefined if the node has no object store. */
   readonly tier: NodeTier | undefined
   readonly backups: NodeBackups
+  readonly mirror: NodeMirror
   readonly #meter: ThroughputMeter
   #justStartedUntilMs = Number.NEGATIVE_INFINITY
   readonly #telemetry: ClientTelemetry | undefined
@@ -230,9 +233,14 @@ export class Node {
     })
     const schemas = this.schemas.writer
     this.coordinators = new Coordinators({ ...common, controller, schemas, lags: this.lags })
+    this.mirror = new NodeMirror({
+      ...{ ...common, coordinators: this.coordinators, ignoresCase: store.ignoresCase },
+      clusterId: identity.clusterId,
+      relay: () => this.relay,
+    })
     this.health = new HealthMonitor({
       ...{ clock: world.clock, disk: world.disk, coordinators: this.coordinators },
-      ...{ settings, store, partitions, member, tier },
+      ...{ settings, store, partitions, member, tier, mirror: this.mirror },
       isRejectingClients: () => this.server.counts.isOutOfDescriptors,
     })
     this.backups = new NodeBackups({
@@ -257,6 +265,7 @@ export class Node {
       shareFetches: this.coordinators.shares.fetches,
       queues: this.coordinators.shares.queues,
       backups: this.backups,
+      mirror: this.mirror,
       transactions: this.coordinators.transactions,
       producerIds,
       store,
@@ -278,6 +287,7 @@ export class Node {
     })
     this.relay.serve(REGISTRY_SERVICE, (_user, request) => this.schemas.serve(request))
     this.relay.serve(BACKUP_SERVICE, (_user, request) => this.backups.serve(request))
+    this.relay.serve(MIRROR_SERVICE, (_user, request) => this.mirror.serve(request))
   }
 
   /**
@@ -365,6 +375,7 @@ export class Node {
       if (node !== undefined) await node.#telemetry?.close()
       node?.schemas.close()
       node?.backups.close()
+      await node?.mirror.close()
       node?.tier?.close()
       await node?.coordinators.close()
       await node?.partitions.close()
@@ -469,11 +480,15 @@ export class Node {
     this.#diskGenerations.start()
     this.#producerExpiration.start()
     this.tier?.start(partitions)
+    this.mirror.start()
     store.startMaintenance((log) => partitions.find(log.topic, log.partition)?.watermark.sure, {
       // Mutation test: retention-by-local-clock
       expiryTimeMs: () => member.mesh.time.nowMs(),
       holdOf: (...log) => queues.holdOf(...log),
-      areAllInSync: (...log) => partitions.find(...log)?.areAllInSync === true,
+      // The source of a mirror is like an offline replica, which `mirror back` brings up to date.
+      areAllInSync: (topic, index) =>
+        partitions.find(topic, index)?.areAllInSync === true &&
+        !isMirrored(partitions.image, partitions.image.topics.get(topic)),
       scrubbing: {
         bytesPerSecond: () => member.settings().number('log.scrub.bytes.per.second'),
         intervalMs: () => member.settings().number('log.scrub.interval.ms'),
@@ -538,6 +553,7 @@ export class Node {
     await this.#telemetry?.close()
     this.schemas.close()
     this.backups.close()
+    await this.mirror.close()
     this.tier?.close()
     await this.coordinators.close()
     await this.partitions.close()

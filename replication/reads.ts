@@ -53,7 +53,7 @@ export class ReplicaReads {
 
   checkReader(currentLeaderEpoch: number, mayFollow = false): number {
     if (this.#replica.state === 'closed') return NOT_LEADER_OR_FOLLOWER
-    if (this.#replica.tier.rejectsClients) return NOT_LEADER_OR_FOLLOWER
+    if (this.#replica.tier.rejectsConsumers) return NOT_LEADER_OR_FOLLOWER
     if (currentLeaderEpoch >= 0) {
       if (currentLeaderEpoch < this.#replica.leaderEpoch) return FENCED_LEADER_EPOCH
       if (currentLeaderEpoch > this.#replica.leaderEpoch) return UNKNOWN_LEADER_EPOCH

@@ -1,6 +1,6 @@
 /**
  * What a replica knows of the object store: the pointer to its tier, its reader, and whether it is
- * being restored from a backup.
+ * being restored from a backup or a mirror's source.
  *
  * Invariants: the local log deletes no record past the tier's end, unless retention has expired it.
  * A leader's log continues the tier, so that an offset means the same record in both.
@@ -21,6 +21,8 @@ interface Restore {
   readonly stage: string
   readonly source: PartitionCopy
   readonly restoredMs: number
+  readonly mirrorId: string
+  readonly hasGaps: boolean
 }
 
 export class ReplicaTier {
@@ -29,6 +31,7 @@ export class ReplicaTier {
   readonly #wakeReaders: () => void
   #pointer: TierPointer | undefined
   #restoring: PartitionCopy | undefined
+  #isMirroring = false
   #isOutdated = false
   #reader: TierReader | undefined
 
@@ -51,6 +54,15 @@ export class ReplicaTier {
   /** The backup that is being copied into the partition. */
   get restoring(): PartitionCopy | undefined {
     return this.#restoring
+  }
+
+  /** Whether the records come from another cluster. Consumers can read them meanwhile. */
+  get isMirroring(): boolean {
+    return this.#isMirroring
+  }
+
+  get rejectsConsumers(): boolean {
+    return this.#isMirroring ? this.#isOutdated : this.rejectsClients
   }
 
   /** Whether the pointer predates a forced recovery, so that the store may have more records. */
@@ -85,6 +97,8 @@ export class ReplicaTier {
     if (pointer?.recoveryId !== this.#pointer?.recoveryId) this.close()
     this.#pointer = pointer
     this.#restoring = restoring
+    this.#isMirroring = restoring !== undefined && restore!.mirrorId !== ''
+    if (restore?.hasGaps) this.#replica.log.upkeep.acceptGaps()
     this.#isOutdated = pointer !== undefined && pointer.recoveryId !== recoveryId
   }
 

@@ -10,7 +10,7 @@ import { descriptorLimit } from './descriptors.ts'
 import { blockedWrites, RealDisk } from './disk.ts'
 import { keepFreedMemory } from './freed-memory.ts'
 import { realKvStores } from './kv.ts'
-import { realNetwork } from './network.ts'
+import { RealNetwork, realNetwork } from './network.ts'
 import { openObjectStore } from './object-stores.ts'
 import { realRandom } from './random.ts'
 import { trackAllocation } from './young.ts'
@@ -41,6 +41,7 @@ export function realWorld(options: {
       const { user, system } = process.cpuUsage()
       return (user + system) / 1000
     },
+    clientNetwork: (trust) => new RealNetwork({ trust }),
     openObjectStore,
     fetch: globalThis.fetch,
     readText: (url) => readFile(url, 'utf8'),

@@ -11,10 +11,11 @@ import { realClock } from '../../base/real/clock.ts'
 import { RealNetwork, realNetwork } from '../../base/real/network.ts'
 import { realRandom } from '../../base/real/random.ts'
 import { clientIdentity } from '../../base/security/client-identity.ts'
+import type { ClientSecurity } from '../../base/security/client-security.ts'
 import { checkKeysUrl } from '../../base/security/issuer-keys.ts'
 import { KeyStoreError, readKeyStore } from '../../base/security/key-store.ts'
 import { isMechanism, MECHANISMS } from '../../base/security/mechanisms.ts'
-import { type TokenSource, tokenSupplier } from '../../base/security/token-source.ts'
+import { tokenSupplier } from '../../base/security/token-source.ts'
 import { parseJaas } from '../../kafka/config/jaas.ts'
 import { parseProperties } from '../../kafka/config/properties.ts'
 import type { SaslCredentials } from '../../libraries/client/connection.ts'
@@ -26,10 +27,26 @@ export interface Access {
 
 const PROTOCOLS: readonly string[] = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL']
 const USAGE = 2
+/** The prefix of the JAAS options that are SASL extensions (KIP-342). */
+const EXTENSION = 'extension_'
 
 /** Loads the file. Throws UserError, whose message never includes a password. */
 export function accessOf(file: string | undefined): Access {
-  if (file === undefined) return { network: realNetwork, login: undefined }
+  const { trust, login } = securityOf(file)
+  const network = trust === undefined ? realNetwork : new RealNetwork({ trust })
+  if (login?.mechanism !== 'OAUTHBEARER') {
+    return { network, login: login && { ...login, random: realRandom } }
+  }
+  const { source, ...rest } = login
+  const token = tokenSupplier(source, { clock: realClock, fetch, readText: textOf })
+  return { network, login: { ...rest, token } }
+}
+
+type Security = ClientSecurity<{ readonly tokenFile: string }>
+
+/** Like `accessOf`, but returns plain data. */
+export function securityOf(file: string | undefined): Security {
+  if (file === undefined) return {}
   const settings = new Map(parseProperties(textOf(file)).map(({ name, value }) => [name, value]))
   const protocol = (settings.get('security.protocol') ?? 'PLAINTEXT').trim().toUpperCase()
   if (!PROTOCOLS.includes(protocol)) {
@@ -37,18 +54,18 @@ export function accessOf(file: string | undefined): Access {
     throw new UserError(`${file}: security.protocol must be one of ${expected}`, USAGE)
   }
   return {
-    network: protocol.endsWith('SSL') ? encrypted(file, settings) : realNetwork,
+    trust: protocol.endsWith('SSL') ? trustIn(file, settings) : undefined,
     login: protocol.startsWith('SASL_') ? loginIn(file, settings) : undefined,
   }
 }
 
 type Properties = ReadonlyMap<string, string>
 
-function encrypted(file: string, settings: Properties): Network {
+function trustIn(file: string, settings: Properties): Security['trust'] {
   const authorities = fromStore(file, 'ssl.truststore', () => authoritiesIn(settings))
   const identity = fromStore(file, 'ssl.keystore', () => identityIn(settings))
   const checksHost = settings.get('ssl.endpoint.identification.algorithm')?.trim() !== ''
-  return new RealNetwork({ trust: { authorities, checksHost, identity } })
+  return { authorities, checksHost, identity }
 }
 
 function fromStore<T>(file: string, store: string, read: () => T): T {
@@ -84,7 +101,7 @@ function identityIn(settings: Properties): { chain: string; key: string } | unde
   return chain === '' && key === '' ? undefined : clientIdentity({ chain, key }, password)
 }
 
-function tokenSourceIn(file: string, settings: Properties, jaas: Properties): TokenSource {
+function tokenSourceIn(file: string, settings: Properties, jaas: Properties) {
   const setting = 'sasl.oauthbearer.token.endpoint.url'
   const url = settings.get(setting)?.trim() ?? ''
   if (url === '') throw new UserError(`${file}: OAUTHBEARER requires ${setting}`, USAGE)
@@ -102,15 +119,22 @@ function tokenSourceIn(file: string, settings: Properties, jaas: Properties): To
   return { tokenEndpoint: url, clientId, clientSecret, scope }
 }
 
-function loginIn(file: string, settings: Properties): SaslCredentials {
+function loginIn(file: string, settings: Properties): Security['login'] {
   const mechanism = settings.get('sasl.mechanism')?.trim() ?? ''
   if (!isMechanism(mechanism)) {
     throw new UserError(`${file}: sasl.mechanism must be one of ${MECHANISMS.join(', ')}`, USAGE)
   }
   const jaas = jaasOptionsIn(file, settings)
   if (mechanism === 'OAUTHBEARER') {
-    const deps = { clock: realClock, fetch, readText: textOf }
-    return { mechanism, token: tokenSupplier(tokenSourceIn(file, settings, jaas), deps) }
+    const extensions = [...jaas].flatMap(([name, value]) =>
+      name.startsWith(EXTENSION) ? [[name.slice(EXTENSION.length), value]] : [],
+    )
+    const source = tokenSourceIn(file, settings, jaas)
+    return {
+      mechanism,
+      source,
+      ...(extensions.length > 0 && { extensions: Object.fromEntries(extensions) }),
+    }
   }
   const user = jaas.get('username')
   const password = jaas.get('password')
@@ -118,7 +142,7 @@ function loginIn(file: string, settings: Properties): SaslCredentials {
     const example = 'sasl.jaas.config=MODULE required username="NAME" password="PASSWORD";'
     throw new UserError(`${file}: no username and password found; set ${example}`, USAGE)
   }
-  return { mechanism, user, password, random: realRandom }
+  return { mechanism, user, password }
 }
 
 function jaasOptionsIn(file: string, settings: Properties): Properties {

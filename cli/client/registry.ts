@@ -8,7 +8,7 @@ import { InvalidSchemaError, MAP_ENTRIES } from '../../libraries/schemas/schema.
 import { EXIT } from './session.ts'
 
 /** The three nodes of `odradek dev`. */
-const DEFAULT_URLS = 'http://127.0.0.1:8081,http://127.0.0.1:8181,http://127.0.0.1:8281'
+export const DEFAULT_URLS = 'http://127.0.0.1:8081,http://127.0.0.1:8181,http://127.0.0.1:8281'
 const TIMEOUT_MS = 30_000
 
 export interface RegistryOptions {

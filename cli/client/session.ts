@@ -99,11 +99,11 @@ export async function withAnyCluster(options: SharedOptions, work: Work): Promis
 }
 
 /** Parses a comma-separated list of broker addresses. Throws UserError. */
-export function addressesOf(bootstrap: string): string[] {
+export function addressesOf(bootstrap: string, name = '--bootstrap'): string[] {
   const addresses = bootstrap.split(',').map((address) => address.trim())
   const odd = addresses.find((address) => !isAddress(address))
   if (odd === undefined) return addresses
-  const message = `--bootstrap must be a comma-separated list of HOST:PORT, not '${odd}'`
+  const message = `${name} must be a comma-separated list of HOST:PORT, not '${odd}'`
   throw new UserError(message, EXIT.usage)
 }
 

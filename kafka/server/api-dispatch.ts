@@ -11,6 +11,8 @@ import { Writer } from '../../base/wire/writer.ts'
 import { queueJobs } from '../api/1000-queue-jobs.ts'
 import { describeBackups } from '../api/1001-describe-backups.ts'
 import { startBackupJob } from '../api/1002-start-backup-job.ts'
+import { describeMirror } from '../api/1003-describe-mirror.ts'
+import { alterMirror } from '../api/1004-alter-mirror.ts'
 import type { Api, FetchQuota, HandlerContext, RequestConnection } from '../api/define.ts'
 import type { Reauthentication } from '../api/reauthentication.ts'
 import { registry } from '../api/registry.ts'
@@ -151,11 +153,12 @@ export class SlowRequests {
   }
 }
 
-function apisOf({ telemetry, queues, backups }: Broker): readonly Api[] {
+function apisOf({ telemetry, queues, backups, mirror }: Broker): readonly Api[] {
   const optional = [
     ...(telemetry ? telemetryApis : []),
     ...(queues ? [queueJobs] : []),
     ...(backups ? [describeBackups, startBackupJob] : []),
+    ...(mirror ? [describeMirror, alterMirror] : []),
   ]
   return [...registry, ...optional].sort((a, b) => a.key - b.key)
 }

@@ -73,6 +73,8 @@ export interface FetcherOptions {
   readonly onEndOffset?: (topic: string, partition: number, end: PartitionEnd) => void
   /** Called when a partition has failed for `retryTimeoutMs`, even if others can be read. */
   readonly onStalled?: (error: unknown) => void
+  /** Called for each failure of a partition, before a permanent one rejects a poll. */
+  readonly onFailure?: (topic: string, partition: number, error: unknown) => void
   /** Backpressure: a partition is not fetched while this returns true. Call `wake` afterwards. */
   readonly isFull?: (topic: string, partition: number) => boolean
 }
@@ -81,6 +83,7 @@ export interface PartitionEnd {
   /** The last stable offset under read_committed, and otherwise the high watermark. */
   readonly endOffset: number
   readonly highWatermark: number
+  readonly logStartOffset: number
   /** The monotonic time at which the fetch was sent. */
   readonly sentMs: number
 }
@@ -448,6 +451,7 @@ export class Fetcher {
   #onFailure(position: Position, error: unknown, found: Fetched<unknown>): void {
     found.unheard.delete(position)
     if (!this.#isAssigned(position)) return
+    this.#options.onFailure?.(position.topic, position.partition, error)
     if (!isTransient(error)) {
       this.#fatal ??= { error }
       return
@@ -671,7 +675,8 @@ export class Fetcher {
       this.#options.isolation === 'committed' ? answer.lastStableOffset : highWatermark
     position.endOffset = endOffset
     position.fetchedMs = sentMs
-    this.#options.onEndOffset?.(topic, partition, { endOffset, highWatermark, sentMs })
+    const end = { endOffset, highWatermark, logStartOffset: answer.logStartOffset, sentMs }
+    this.#options.onEndOffset?.(topic, partition, end)
     if (preferredReadReplica !== -1) {
       position.nearId = preferredReadReplica
       position.nearUntilMs = this.#cluster.clock.monotonicMs() + NEAR_MS

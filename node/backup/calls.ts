@@ -1,5 +1,5 @@
 /**
- * The calls between nodes for backups. They are JSON, and travel through the relay without a user,
+ * The calls between nodes for backups and the mirror. They are JSON, and travel through the relay without a user,
  * because the node that received the client's request has authorized it.
  */
 import type { Clock } from '../../base/clock.ts'
@@ -32,7 +32,7 @@ export interface BackupDeps {
   readonly coordinators: Coordinators
   readonly tier: NodeTier
   readonly ignoresCase: boolean
-  readonly calls: BackupCalls
+  readonly calls: NodeCalls<Methods>
 }
 
 export interface CopyRequest {
@@ -111,22 +111,26 @@ export function failureOf(error: unknown): Unavailable {
   throw error
 }
 
-export class BackupCalls {
-  readonly #relay: () => Relay
+type Handlers<T> = { [M in keyof T]: (argument: never) => Promise<unknown> }
 
-  constructor(relay: () => Relay) {
+export class NodeCalls<T extends Handlers<T>> {
+  readonly #relay: () => Relay
+  readonly #service: string
+
+  constructor(relay: () => Relay, service: string) {
     this.#relay = relay
+    this.#service = service
   }
 
   /** Rejects with Unavailable. */
-  async call<M extends keyof Methods>(
+  async call<M extends keyof T>(
     nodeId: number,
     method: M,
-    argument: Parameters<Methods[M]>[0],
+    argument: Parameters<T[M]>[0],
     timeoutMs = CALL_TIMEOUT_MS,
-  ): Promise<Awaited<ReturnType<Methods[M]>>> {
+  ): Promise<Awaited<ReturnType<T[M]>>> {
     const body = Buffer.from(JSON.stringify([method, argument]))
-    const call = { nodeId, user: NO_USER, service: BACKUP_SERVICE, body, timeoutMs }
+    const call = { nodeId, user: NO_USER, service: this.#service, body, timeoutMs }
     const response = await this.#relay().call(call)
     if (response === undefined) {
       const message = `Node ${nodeId} did not respond in time`
@@ -138,9 +142,12 @@ export class BackupCalls {
   }
 }
 
-/** Handles the call of `BackupCalls`. `methods` may throw Unavailable. */
-export async function serveCall(methods: () => Methods, body: Buffer): Promise<Buffer> {
-  const [method, argument] = JSON.parse(body.toString()) as [keyof Methods, never]
+/** Handles the call of `NodeCalls`. `methods` may throw Unavailable. */
+export async function serveCall<T extends Handlers<T>>(
+  methods: () => T,
+  body: Buffer,
+): Promise<Buffer> {
+  const [method, argument] = JSON.parse(body.toString()) as [keyof T & string, never]
   try {
     const handlers = methods()
     if (!Object.hasOwn(handlers, method)) throw failed(`This release does not support ${method}`)

@@ -162,13 +162,15 @@ function catalogOf(image: MetadataImage, reports: NodeReport[]): Catalog {
     const { name, id, partitions } = topic
     if (COORDINATOR_TOPICS.includes(name)) continue
     if (isRestoring(topic)) {
-      warnings.push(`Topic ${name} is left out: it is being restored`)
+      warnings.push(
+        `Topic ${name} is left out: it is being ${topic.partitions[0]!.restore?.mirrorId ? 'mirrored' : 'restored'}`,
+      )
       continue
     }
     const exists = ({ partition }: { partition: number }) => partition < partitions.length
     const { restore } = partitions[0]!
     topics.push({
-      ...(restore?.sourceTopic === '' && { restoredFrom: restore.backupId }),
+      ...(restore?.sourceTopic === '' && !restore.mirrorId && { restoredFrom: restore.backupId }),
       ...{ name, id, replicationFactor: replicationFactorOf(partitions[0]!) },
       configs: Object.fromEntries(overridesOf(image, RESOURCE.topic, name)),
       partitions: partitions.map(({ index }) => saved.get(partitionKey(id, index))!),

@@ -9,7 +9,14 @@ import type { Relay } from '../relay/relay.ts'
 import { listRenewals, showsClaim } from '../tier/claim-objects.ts'
 import type { NodeTier } from '../tier/node-tier.ts'
 import { BackupService } from './backup-service.ts'
-import { BackupCalls, type BackupDeps, failed, type Methods, serveCall } from './calls.ts'
+import {
+  BACKUP_SERVICE,
+  type BackupDeps,
+  failed,
+  type Methods,
+  NodeCalls,
+  serveCall,
+} from './calls.ts'
 import { Cut, HOLD_MS_MAX, type Stored } from './cut.ts'
 import { NewestCopies } from './newest-copies.ts'
 import { restorePositions } from './positions.ts'
@@ -23,7 +30,7 @@ export interface NodeBackupsDeps extends Omit<BackupDeps, 'clock' | 'random' | '
 
 export class NodeBackups implements BackupsPort {
   readonly #deps: NodeBackupsDeps
-  readonly #calls: BackupCalls
+  readonly #calls: NodeCalls<Methods>
   /** These are undefined if the node has no store. */
   readonly #service: BackupService | undefined
   readonly #methods: Methods | undefined
@@ -33,7 +40,7 @@ export class NodeBackups implements BackupsPort {
 
   constructor(deps: NodeBackupsDeps) {
     const { world, tier } = deps
-    const calls = new BackupCalls(deps.relay)
+    const calls = new NodeCalls<Methods>(deps.relay, BACKUP_SERVICE)
     this.#deps = deps
     this.#calls = calls
     if (tier === undefined) {

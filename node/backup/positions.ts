@@ -4,13 +4,14 @@
  */
 
 import { partitionOf } from '../../base/wire/coordinator-partition.ts'
-import { errorName, NONE } from '../../base/wire/errors.ts'
+import { COORDINATOR_NOT_AVAILABLE, errorName, NONE } from '../../base/wire/errors.ts'
 import { OFFSETS_TOPIC } from '../../kafka/coordinator/group/records.ts'
 import { INITIALIZE, operation, RESET, WRITE } from '../../kafka/coordinator/share/operations.ts'
 import { CHECKPOINT_GROUP } from '../../kafka/coordinator/share/queue/queue-partition.ts'
 import { truncateBatches } from '../../kafka/coordinator/share/state-batches.ts'
 import { leaderOf, type TopicImage, topicById } from '../../kafka/metadata/image/image.ts'
 import { awaitsPositions } from '../../kafka/metadata/tier/restores.ts'
+import { Unavailable } from '../../kafka/unavailable.ts'
 import { allOf, Slots } from '../../storage/log/concurrency.ts'
 import { type BackupDeps, failed, type RestoredPositions } from './calls.ts'
 import type { SavedOffset, SavedShare, SavedTopic } from './catalog.ts'
@@ -19,9 +20,20 @@ import type { SavedOffset, SavedShare, SavedTopic } from './catalog.ts'
 const POSITIONS_PER_CALL = 64
 const CONCURRENT_CALLS = 8
 
+export type PositionDeps = Pick<BackupDeps, 'member' | 'partitions' | 'coordinators'>
+
+/** Returns the node that coordinates a group. Rejects with Unavailable. */
+export async function coordinatorOf({ member, coordinators }: PositionDeps, groupId: string) {
+  if (!member.quorum.image.topics.has(OFFSETS_TOPIC.name)) await coordinators.offsetsTopic.create()
+  const { image } = member.quorum
+  const partitions = image.topics.get(OFFSETS_TOPIC.name)?.partitions
+  const nodeId = partitions && leaderOf(image, partitions[partitionOf(groupId, partitions.length)]!)
+  if (nodeId !== undefined && nodeId >= 0) return nodeId
+  throw new Unavailable(COORDINATOR_NOT_AVAILABLE, `Group ${groupId} has no coordinator`)
+}
+
 /** Runs on the controller. Rejects with Unavailable. */
 export async function sendPositions(deps: BackupDeps, topicId: string, saved: SavedTopic) {
-  const { member, coordinators, calls } = deps
   const groups = new Map<string, { offsets: SavedOffset[]; shares: SavedShare[] }>()
   const of = ({ groupId }: { groupId: string }) => {
     if (!groups.has(groupId)) groups.set(groupId, { offsets: [], shares: [] })
@@ -29,18 +41,12 @@ export async function sendPositions(deps: BackupDeps, topicId: string, saved: Sa
   }
   for (const offset of saved.offsets) of(offset).offsets.push(offset)
   for (const share of saved.shares) of(share).shares.push(share)
-  if (groups.size === 0) return
-  if (!member.quorum.image.topics.has(OFFSETS_TOPIC.name)) await coordinators.offsetsTopic.create()
   const send = async (groupId: string, { offsets, shares }: Omit<RestoredPositions, 'topicId'>) => {
-    const { image } = member.quorum
-    const partitions = image.topics.get(OFFSETS_TOPIC.name)?.partitions
-    const nodeId =
-      partitions && leaderOf(image, partitions[partitionOf(groupId, partitions.length)]!)
-    if (nodeId === undefined || nodeId < 0) throw failed(`Group ${groupId} has no coordinator`)
+    const nodeId = await coordinatorOf(deps, groupId)
     for (let at = 0; at < Math.max(offsets.length, shares.length); at += POSITIONS_PER_CALL) {
       const some = <T>(all: readonly T[]) => all.slice(at, at + POSITIONS_PER_CALL)
       const request = { topicId, offsets: some(offsets), shares: some(shares) }
-      await calls.call(nodeId, 'restorePositions', request)
+      await deps.calls.call(nodeId, 'restorePositions', request)
     }
   }
   const slots = new Slots(CONCURRENT_CALLS)
@@ -48,7 +54,7 @@ export async function sendPositions(deps: BackupDeps, topicId: string, saved: Sa
 }
 
 /** Runs on the coordinator of the one group that the positions belong to. */
-export async function restorePositions(deps: BackupDeps, request: RestoredPositions) {
+export async function restorePositions(deps: PositionDeps, request: RestoredPositions) {
   const { groups, shares } = deps.coordinators
   const { topicId } = request
   const { groupId } = (request.offsets[0] ?? request.shares[0])!
@@ -63,7 +69,10 @@ export async function restorePositions(deps: BackupDeps, request: RestoredPositi
     throw failed(`Cannot restore the position of group ${groupId}: ${errorName(errorCode)}`)
   }
   const { name, partitions } = waitingTopic()
-  const endOf = (partition: number) => partitions[partition]!.restore!.source.endOffset
+  const endOf = (partition: number) => {
+    const { mirrorId, source } = partitions[partition]!.restore!
+    return mirrorId ? Number.MAX_SAFE_INTEGER : source.endOffset
+  }
   const committed = request.offsets.map(({ partition, offset, metadata }) => ({
     partitionIndex: partition,
     committedOffset: Math.min(offset, endOf(partition)),

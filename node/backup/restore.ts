@@ -8,6 +8,7 @@ import type { RestorePlan } from '../../base/wire/messages/backup-results.ts'
 import type { Decision, View } from '../../kafka/metadata/controller/decision.ts'
 import { decideInPortions } from '../../kafka/metadata/controller/portions.ts'
 import { leaderOf, type TopicImage, topicById } from '../../kafka/metadata/image/image.ts'
+import { awaitsPromotion } from '../../kafka/metadata/image/mirror.ts'
 import { isUser, restoredMetadata } from '../../kafka/metadata/tier/restored-metadata.ts'
 import {
   awaitsPositions,
@@ -120,7 +121,9 @@ export class Restores {
   async advance(): Promise<void> {
     const { member, tier, logger } = this.#deps
     if (this.#isAdvancing) return
-    const waiting = [...member.quorum.image.topics.values()].filter(awaitsPositions)
+    const waiting = [...member.quorum.image.topics.values()].filter(
+      (topic) => awaitsPositions(topic) && !awaitsPromotion(topic),
+    )
     const catalogs = new Map<string, Promise<Catalog>>()
     const advanceOne = async ({ id, name, partitions }: TopicImage) => {
       const backup = partitions[0]!.restore!

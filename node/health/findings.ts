@@ -55,6 +55,7 @@ const TITLES = {
   'tier-damaged': (resource) => `Tiered records of ${resource} cannot be read`,
   'backup-damaged': (resource) => `The newest backup of ${resource} cannot be read`,
   'restore-stalled': (resource) => `The restore of ${resource} is stalled`,
+  'mirror-stalled': (resource) => `The mirror cannot copy ${resource}`,
 } satisfies Record<string, (resource: string, node: number) => string>
 
 export type FindingKind = keyof typeof TITLES
@@ -66,6 +67,7 @@ const WARNING_TITLES = {
   'single-point-of-failure': 'The cluster cannot survive the failure of a node',
   'too-few-replicas': 'Some topics cannot survive the failure of a node',
   'uneven-placement': 'The load is spread unevenly over the nodes',
+  'mirror-lag': 'The mirror has not caught up with its source',
   'node-leaving': 'A node is being removed',
 }
 

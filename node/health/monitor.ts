@@ -12,6 +12,7 @@ import type { LogStore } from '../../storage/log/store/store.ts'
 import type { ClusterMember } from '../cluster-member.ts'
 import type { Coordinators } from '../coordination/coordinators.ts'
 import { internalReplicasOf } from '../coordination/internal-replicas.ts'
+import type { NodeMirror } from '../mirror/node-mirror.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 import type { NodeTier } from '../tier/node-tier.ts'
 import {
@@ -23,6 +24,7 @@ import {
   type Warning,
 } from './findings.ts'
 import { LostRecords } from './lost-records.ts'
+import { mirrorSymptoms, mirrorWarnings } from './mirror.ts'
 import { OpenTransactions } from './open-transactions.ts'
 import { PlacementReview } from './placement.ts'
 import { replicaSymptoms, STALL_MS } from './replicas.ts'
@@ -46,6 +48,7 @@ export interface HealthMonitorDeps {
   readonly coordinators: Coordinators
   readonly member: ClusterMember
   readonly tier: NodeTier | undefined
+  readonly mirror: Pick<NodeMirror, 'copies'>
   isRejectingClients(): boolean
 }
 
@@ -109,7 +112,8 @@ export class HealthMonitor {
 
   /** Only the active controller reports the warnings about placement. */
   warnings(): readonly Warning[] {
-    return [...this.#lost.warnings(), ...this.#placement.warnings()]
+    const mirror = mirrorWarnings(this.#deps.settings.nodeId, this.#deps.mirror.copies)
+    return [...this.#lost.warnings(), ...this.#placement.warnings(), ...mirror]
   }
 
   /** The findings of `report`, followed by the warnings. */
@@ -141,6 +145,7 @@ export class HealthMonitor {
     const open = [...partitions.all()].filter(({ tier }) => !tier.rejectsClients)
     yield* this.openTransactions.symptoms(open)
     yield* this.tier.symptoms(partitions.all())
+    yield* mirrorSymptoms(this.#deps.mirror.copies)
   }
 }
 

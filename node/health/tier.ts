@@ -50,7 +50,8 @@ export class TierHealth {
     if (rivalKey !== undefined) yield contestedSymptom(tier!, rivalKey)
     for (const partition of partitions) {
       if (tier !== undefined) yield* backupSymptoms(partition, tier)
-      if ((partition.log.config.tier ?? partition.tier.restoring) === undefined) continue
+      const { restoring, isMirroring } = partition.tier
+      if (partition.log.config.tier === undefined && (!restoring || isMirroring)) continue
       if (partition.tier.isOutdated) effect = AFTER_RECOVERY
       if (tier === undefined) message = `Topic ${partition.topic} needs the store, but ${NO_STORE}`
       else yield* partitionSymptoms(partition, tier)

@@ -7,6 +7,7 @@ import { GroupLags } from './group-lags.ts'
 import { GROUP_FAMILIES } from './groups.ts'
 import { HEALTH_FAMILIES } from './health.ts'
 import { LOG_FAMILIES } from './log.ts'
+import { MIRROR_FAMILIES } from './mirror.ts'
 import { NODE_FAMILIES } from './node.ts'
 import { PARTITION_FAMILIES } from './partitions.ts'
 import { RAFT_FAMILIES } from './raft.ts'
@@ -29,6 +30,7 @@ export const FAMILIES: readonly Family[] = [
   ...RAFT_FAMILIES,
   ...LOG_FAMILIES,
   ...TIER_FAMILIES,
+  ...MIRROR_FAMILIES,
   ...GROUP_FAMILIES,
   ...SHARE_GROUP_FAMILIES,
   ...TRANSACTION_FAMILIES,

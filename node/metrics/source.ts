@@ -7,6 +7,7 @@ import type { Clock } from '../../base/clock.ts'
 import type { Disk, DiskSpace } from '../../base/disk.ts'
 import type { Histogram, Labels, MetricType } from '../../base/metrics.ts'
 import { FixedLabels } from '../../base/real/exposition.ts'
+import type { PartitionStatus } from '../../base/wire/messages/mirror.ts'
 import type { World } from '../../base/world.ts'
 import type { GroupStats } from '../../kafka/coordinator/group/group-reads.ts'
 import type { ShareGroups } from '../../kafka/coordinator/group/share/share-groups.ts'
@@ -93,6 +94,12 @@ export interface ScrapedNode {
     readonly tier?: { readonly diskSecondsLeft: number | undefined }
   }
   readonly backups?: { readonly ageMs: number | undefined; readonly intervalMs: number | undefined }
+  readonly mirror?: {
+    readonly copies: readonly {
+      readonly term: { readonly topic: string }
+      readonly status: PartitionStatus
+    }[]
+  }
   readonly tier?:
     | {
         readonly bucket: { readonly probe: TierProbe }

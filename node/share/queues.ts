@@ -96,7 +96,7 @@ export class Queues implements QueuesPort {
   /** Returns undefined unless the replica leads a queue's partition. */
   open(replica: Partition): QueuePartition | undefined {
     const known = this.#open.get(replica)
-    const isWanted = this.#isQueue(replica.topic) && replica.reads.checkReader(-1) === NONE
+    const isWanted = this.#isQueue(replica.topic) && readerError(replica) === NONE
     if (isWanted && known?.isOpen) return known
     if (isWanted) known?.close()
     else known?.abandon()
@@ -159,7 +159,7 @@ export class Queues implements QueuesPort {
   async perform(request: QueueJobsRequest): Promise<QueueJobsResponse | Failure> {
     const { topic, operations, countedGroup } = request
     const replica = this.#deps.partitions.find(topic, request.partition)
-    const errorCode = replica?.reads.checkReader(-1) ?? NOT_LEADER_OR_FOLLOWER
+    const errorCode = readerError(replica)
     if (replica === undefined || errorCode !== NONE)
       return { errorCode, message: errorName(errorCode) }
     const absent = operations.map(() => ({ errorCode: NONE, existed: false, offset: -1 }))
@@ -326,4 +326,10 @@ function rejectionOf(
       offset: -1,
     }
   )
+}
+
+/** A queue writes to its partition, which a mirrored one does not allow yet. */
+function readerError(replica: Partition | undefined): number {
+  if (replica === undefined || replica.tier.isMirroring) return NOT_LEADER_OR_FOLLOWER
+  return replica.reads.checkReader(-1)
 }

@@ -5,7 +5,7 @@ import { CorruptionError, StorageError } from '../../base/errors.ts'
 import { ObjectStoreError } from '../../base/object-store.ts'
 import type { Slots } from '../../storage/log/concurrency.ts'
 import { continues } from '../../storage/tier/agreement.ts'
-import { restorePartition } from '../../storage/tier/backup/restore.ts'
+import { backupSource, restorePartition } from '../../storage/tier/backup/restore.ts'
 import { copyDirectory, type PartitionCopy, type TierPointer } from '../../storage/tier/format.ts'
 import { repair } from '../../storage/tier/repair.ts'
 import { Scrubber } from '../../storage/tier/scrubber.ts'
@@ -61,7 +61,7 @@ export class LedPartition {
     const { term } = this
     this.#run('restore', async () => {
       try {
-        await restores.run(() => restorePartition(bucket, term, source))
+        await restores.run(() => restorePartition(term, backupSource(bucket, term, source)))
       } finally {
         this.#failedAtOffset = term.log.logEndOffset
       }

@@ -255,7 +255,8 @@ export class NodeTier implements TierAccess {
 
   #restore(partition: Partition): void {
     const { restore } = topicById(this.#image, partition.topicId)?.partitions[partition.index] ?? {}
-    if (restore?.stage === 'copying') this.ledOf(partition)?.restore(restore.source)
+    if (restore?.stage === 'copying' && !restore.mirrorId)
+      this.ledOf(partition)?.restore(restore.source)
   }
 
   /** Finds a wrong or failing store, and objects that a lifecycle rule has removed. */

@@ -60,6 +60,10 @@ export class LeaderTerm implements RestoredTerm {
     return this.#partition.lastStableOffset
   }
 
+  earliestOffset(): number {
+    return this.#partition.earliestOffset
+  }
+
   pointer() {
     return this.#partition.tier.pointer
   }

@@ -63,6 +63,7 @@ export type LogUpkeep = Pick<
   | 'activeBaseOffset'
   | 'holdForCopy'
   | 'retainedSinceMs'
+  | 'acceptGaps'
 >
 
 export class PartitionLog implements CleanableLog {

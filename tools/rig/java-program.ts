@@ -23,10 +23,18 @@ process.on('exit', () => {
 export class JavaProgram {
   readonly #command: readonly string[]
   readonly #name: string
+  readonly #directory: string
   #child: ChildProcess | undefined
   #ended: Promise<void> = Promise.resolve()
 
-  constructor(name: string, kafkaLibs: string, className: string, programArguments: string[]) {
+  constructor(
+    name: string,
+    kafkaLibs: string,
+    className: string,
+    programArguments: string[],
+    directory = LOG_DIRECTORY,
+  ) {
+    this.#directory = directory
     this.#name = name
     const flags = ['-Xmx512M', '-XX:TieredStopAtLevel=1', '-Dlog4j2.level=WARN']
     this.#command = [...flags, '-cp', join(kafkaLibs, '*'), className, ...programArguments]
@@ -37,8 +45,8 @@ export class JavaProgram {
   }
 
   start(): void {
-    const child = spawn('java', this.#command, { cwd: LOG_DIRECTORY })
-    const log = createWriteStream(join(LOG_DIRECTORY, `${this.#name}.log`), { flags: 'a' })
+    const child = spawn('java', this.#command, { cwd: this.#directory })
+    const log = createWriteStream(join(this.#directory, `${this.#name}.log`), { flags: 'a' })
     child.stdout.pipe(log, { end: false })
     child.stderr.pipe(log, { end: false })
     running.add(child)

@@ -7,9 +7,12 @@ import {
   UNAVAILABLE,
 } from '../../../libraries/schemas/rest-types.ts'
 import { startCluster, type TestCluster } from '../../../testing/start-cluster.ts'
-import { importRegistry } from './schema-import.ts'
+import { planImport } from './schema-import.ts'
 
 const fixed = (name: string) => ({ schema: JSON.stringify({ type: 'fixed', name, size: 1 }) })
+
+const importRegistry = async (source: RestClient, target: RestClient) =>
+  (await planImport(source, target)).apply(false)
 
 describe('cli/commands/topics/schema-import', function () {
   this.timeout(60_000)

@@ -220,8 +220,18 @@ class Planner {
   }
 }
 
-/** Resolves with a summary. Rejects with UserError or RegistryError. */
-export async function importRegistry(source: RestClient, target: RestClient): Promise<string> {
+export interface SchemaImport {
+  readonly addsSchemas: boolean
+  /** Resolves with a summary. In import mode, the target gives no ID to a new schema. */
+  apply(staysInImportMode: boolean): Promise<string>
+}
+
+export async function leaveImportMode(registry: RestClient): Promise<void> {
+  if ((await modeOf(registry)) === 'IMPORT') await registry.call('DELETE', '/mode')
+}
+
+/** Changes nothing. This function and `apply` reject with UserError or RegistryError. */
+export async function planImport(source: RestClient, target: RestClient): Promise<SchemaImport> {
   const planner = new Planner(source, target)
   await planner.plan()
   const { problems, steps, versions, live } = planner
@@ -232,6 +242,16 @@ export async function importRegistry(source: RestClient, target: RestClient): Pr
       `nothing was imported, because of ${count} to resolve first:${lines.join('')}`,
     )
   }
+  return {
+    addsSchemas: steps.some(({ method }) => method === 'POST'),
+    async apply(staysInImportMode) {
+      await perform(target, steps, staysInImportMode)
+      return `imported ${versions.size} versions of ${live.size} subjects`
+    },
+  }
+}
+
+async function perform(target: RestClient, steps: readonly Step[], staysInImportMode: boolean) {
   const mode = await modeOf(target)
   await target.call('PUT', '/mode?force=true', { mode: 'IMPORT' })
   let isInterrupted = false
@@ -254,13 +274,14 @@ export async function importRegistry(source: RestClient, target: RestClient): Pr
     process.off('SIGINT', interrupt).off('SIGTERM', interrupt)
     const restoring = mode?.startsWith('READONLY')
       ? target.call('PUT', '/mode', { mode })
-      : target.call('DELETE', '/mode')
-    await restoring.catch((error: unknown) => {
+      : staysInImportMode
+        ? undefined
+        : target.call('DELETE', '/mode')
+    await restoring?.catch((error: unknown) => {
       printStatus(
         `the registry is still in import mode (${messageOf(error)}); run the command again`,
       )
       process.exitCode = 1
     })
   }
-  return `imported ${versions.size} versions of ${live.size} subjects`
 }

@@ -5,6 +5,7 @@ import { type Command, Option } from 'commander'
 import { messageOf, UserError } from '../../../base/errors.ts'
 import { LEVELS } from '../../../kafka/registry/records.ts'
 import { schemaFileText } from '../../../libraries/schemas/file-text.ts'
+import type { RestClient } from '../../../libraries/schemas/rest-client.ts'
 import { subjectPath } from '../../../libraries/schemas/rest-client.ts'
 import type { SchemaBody, VersionBody } from '../../../libraries/schemas/rest-types.ts'
 import type { Format, Reference } from '../../../libraries/schemas/schema.ts'
@@ -55,10 +56,10 @@ export function addSchemaCommands(program: Command): void {
     .action(compatibility)
   add('import <url>', "Copy another registry's schemas, with their IDs and versions").action(
     async (url: string, { registry }: RegistryOptions) => {
-      const { importRegistry } = await import('./schema-import.ts')
-      print(
-        await withRegistry(url, (from) => withRegistry(registry, (to) => importRegistry(from, to))),
-      )
+      const { planImport } = await import('./schema-import.ts')
+      const copy = (from: RestClient) =>
+        withRegistry(registry, async (to) => (await planImport(from, to)).apply(false))
+      print(await withRegistry(url, copy))
     },
   )
 }

@@ -11,6 +11,7 @@ import { Unavailable } from '../../unavailable.ts'
 import { hasSealed } from '../security/secrets.ts'
 import { setsNamespace } from '../tier/store-claim.ts'
 import type { BrokerImage, MetadataImage } from './image.ts'
+import { MIRROR_RESOURCE } from './mirror.ts'
 import { limitsDelivery } from './queues.ts'
 import type { MetadataRecord, RecordName } from './records.ts'
 
@@ -74,7 +75,9 @@ export const TICK_IDS_LEVEL = 5
 const DEMOTION_LEVEL = 5
 /** The level for a directory in the object store that is not named after the cluster ID. */
 export const STORE_LEVEL = 5
+const MIRROR_LEVEL = 5
 const RECORDS_VERSION = Math.max(
+  MIRROR_LEVEL,
   DEMOTION_LEVEL,
   STORE_LEVEL,
   QUEUE_LEVEL,
@@ -190,6 +193,7 @@ function levelOfRecord(record: MetadataRecord): number {
   if (setsNamespace(record) || (record.type === 'RestoreRecord' && record.sourceTopic)) {
     return STORE_LEVEL
   }
+  if (record.type === 'ConfigRecord' && record.resourceType === MIRROR_RESOURCE) return MIRROR_LEVEL
   if (record.type === 'TopicRecord' && record.name === SCHEMA_REGISTRY_TOPIC) return SCHEMAS_LEVEL
   if (record.type === 'ConfigRecord' && SCHEMA_VALIDATION.test(record.name)) {
     if (record.value?.trim().toLowerCase() === 'true') return SCHEMAS_LEVEL

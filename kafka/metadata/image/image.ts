@@ -28,7 +28,7 @@ export interface PartitionImage {
   readonly lastKnownElr: readonly number[]
   /** Set by the leader of a tiered partition. */
   readonly tier?: TierPointer
-  /** Set if the partition was created from a backup. */
+  /** Set if the partition was created from a backup, or by a mirror. */
   readonly restore?: RestoreImage
 }
 
@@ -43,6 +43,15 @@ export interface RestoreImage {
   readonly restoredMs: number
   /** The topic's name in the backup, or '' if it has the same name here. */
   readonly sourceTopic: string
+  /** Not empty if the records come from a mirror's source, whose end is set at the promotion. */
+  readonly mirrorId: string
+  readonly sourceTopicId: string
+  /** The time at which the partition was added to the mirror. */
+  readonly mirroredMs: number
+  /** Whether the source had gaps, although the topic was no longer compacted. */
+  readonly hasGaps: boolean
+  /** Not empty if the copy can never equal the source again. */
+  readonly stopReason: string
 }
 
 export interface TopicImage {

@@ -13,6 +13,7 @@ import {
   parseConfigKey,
   parseUserKey,
 } from '../image/image.ts'
+import { MIRROR_SECRET } from '../image/mirror.ts'
 import { credentialRecord, type MetadataRecord, noOpRecord } from '../image/records.ts'
 
 /** Encodes an encrypted value as base64. Its prefix identifies it as encrypted after decoding. */
@@ -34,7 +35,8 @@ const purposeOfSuccessor = (name: string, mechanism: number) =>
   purposeOfUser(name, otherScramCode(mechanism), PURPOSES.storedKey)
 const purposeOfSetting = (name: string) => JSON.stringify(['setting', name])
 
-const isPassword = (name: string) => brokerSetting(name)?.type === 'PASSWORD'
+const isPassword = (name: string) =>
+  name === MIRROR_SECRET || brokerSetting(name)?.type === 'PASSWORD'
 const isEncryptedPassword = ([name, value]: readonly [string, string]) =>
   isPassword(name) && isSealed(ofText(value))
 

@@ -120,7 +120,8 @@ export function decideFinishRestore({ image }: View, request: FinishRequest): De
     ...restore,
     stage: 'done',
     source,
-    restoredMs,
+    // A mirrored topic keeps the retention that it had in the source.
+    restoredMs: restore.mirrorId ? 0 : restoredMs,
   })
   return { records: [done, newEpoch(topicId, partition)], result: NONE }
 }

@@ -1,5 +1,5 @@
 /** The layouts of a tier's pointer and of a restore, in metadata records and in requests. */
-import { array, int32, int64, string, struct, uuid } from '../../../base/wire/schema.ts'
+import { array, bool, int32, int64, string, struct, uuid } from '../../../base/wire/schema.ts'
 
 const extent = {
   startOffset: int64(),
@@ -44,4 +44,9 @@ export const restoreRecord = struct({
   }),
   restoredMs: int64({ tag: 0 }),
   sourceTopic: string({ tag: 1 }),
+  mirrorId: string({ tag: 2 }),
+  sourceTopicId: string({ tag: 3 }),
+  mirroredMs: int64({ tag: 4 }),
+  hasGaps: bool({ tag: 5 }),
+  stopReason: string({ tag: 6 }),
 })

@@ -40,6 +40,7 @@ import {
   type TopicImage,
   topicById,
 } from '../image/image.ts'
+import { awaitsPromotion } from '../image/mirror.ts'
 import { orderingGroupOf } from '../image/queues.ts'
 import type { MetadataRecord } from '../image/records.ts'
 import { wantedReplicas } from '../partitions/partition-change.ts'
@@ -306,7 +307,9 @@ export function decideCreatePartitions(
     handled.add(growth.name)
     const grown = duplicates.has(growth.name)
       ? DUPLICATE_NAME
-      : grow({ image: view.image, random, layout, partitionsLeft }, growth)
+      : awaitsPromotion(view.image.topics.get(growth.name))
+        ? FOLLOWS_SOURCE
+        : grow({ image: view.image, random, layout, partitionsLeft }, growth)
     const rejection = 'error' in grown ? grown : mutations.change(grown.length)
     if (rejection !== undefined) {
       const { error: errorCode, message: errorMessage } = rejection
@@ -319,6 +322,17 @@ export function decideCreatePartitions(
     results.push({ name: growth.name, errorCode: 0, errorMessage: null })
   }
   return { records: request.validateOnly ? [] : records, result: { results } }
+}
+
+const FOLLOWS_SOURCE = {
+  error: INVALID_PARTITIONS,
+  message: 'The topic is being mirrored; add the partitions in the source.',
+}
+
+/** Adds partitions to one topic, also if it is being mirrored. */
+export function growTopic({ image, settings }: View, random: Random, growth: Growth) {
+  const layout = lazyLayout(image, settings)
+  return grow({ image, random, layout, partitionsLeft: PARTITIONS_PER_REQUEST_MAX }, growth)
 }
 
 function grow(

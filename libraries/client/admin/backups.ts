@@ -30,14 +30,14 @@ import { type AdminRequests, ask, succeeded } from './requests.ts'
 const EXIT_NOT_FOUND = 4
 const DEFAULTS = { backupId: '', topics: [], isFull: false, validateOnly: false }
 
-function resultOf<T>(response: BackupResponse): T {
+export function resultOf<T>(response: BackupResponse, what = 'backups'): T {
   const { errorCode, errorMessage } = response
   if (errorCode === RESOURCE_NOT_FOUND)
     throw new UserError(errorMessage!, EXIT_NOT_FOUND, { code: 'missing' })
   if (errorCode === POLICY_VIOLATION || errorCode === UNKNOWN_SERVER_ERROR) {
     throw new UserError(errorMessage!, 1, { code: 'conflict' })
   }
-  return JSON.parse(succeeded(response, 'backups').result.toString()) as T
+  return JSON.parse(succeeded(response, what).result.toString()) as T
 }
 
 function describe<T>(requests: AdminRequests, jobId: string): Promise<T> {

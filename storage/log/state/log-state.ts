@@ -105,7 +105,7 @@ export class LogState {
   savedRecoveryPoint = 0
   /** The durably checkpointed log start offset. Records below it do not reappear after a crash. */
   savedLogStart = 0
-  /** The cleaner's checkpoint had an offset for this log when it was opened. */
+  /** The cleaner's checkpoint had an offset for this log, or its source was compacted. */
   wasCompacted = false
   /** Replacement segments that are being written, by compaction or by a repair. */
   openReplacements = 0

@@ -161,6 +161,11 @@ export class LogWork {
     return this.#state.active.baseOffset
   }
 
+  /** Declares that the records were compacted before they were copied into this log. */
+  acceptGaps(): void {
+    this.#state.wasCompacted = true
+  }
+
   /** See `LogState.retainedSinceMs`. */
   get retainedSinceMs(): number {
     return this.#state.retainedSinceMs

@@ -1,6 +1,6 @@
 /**
- * Copies a partition's records from a backup into its leader's log, with their offsets. The log end
- * offset is the only progress, so any leader can continue the copy.
+ * Copies a partition's records from a backup or a mirror's source into its leader's log, with their
+ * offsets. The log end offset is the only progress, so any leader can continue the copy.
  */
 import { StorageError } from '../../../base/errors.ts'
 import { isObjectError, ObjectStoreError } from '../../../base/object-store.ts'
@@ -52,37 +52,72 @@ export interface RestoredTerm extends TieredTerm {
   finishRestore(): Promise<void>
 }
 
-/** Rejects with Superseded, ObjectStoreError, CorruptionError or StorageError. */
-export async function restorePartition(
-  bucket: Bucket,
-  term: RestoredTerm,
-  source: PartitionCopy,
-): Promise<void> {
+/** Stands for missing records, which may have included the markers of the open transactions. */
+export const LOST = undefined
+
+/** Verified batches, `LOST`, or the source's new log start offset. */
+export type RestoreStep = Buffer | typeof LOST | { readonly deleteBefore: number }
+
+export interface RestoreSource {
+  /** Continues the log from its present end. */
+  readonly steps: AsyncIterable<RestoreStep>
+  /** Called after the last step. */
+  range(): Pick<PartitionCopy, 'earliestOffset' | 'endOffset'>
+  /** Rejects with Superseded if the node is stopping. */
+  sleep(delayMs: number): Promise<void>
+}
+
+/** Rejects with Superseded, CorruptionError, StorageError, or an error of the source. */
+export async function restorePartition(term: RestoredTerm, source: RestoreSource): Promise<void> {
   const { log, leaderEpoch } = term
-  const { endOffset } = source
   checkCurrent(term)
   const uncommitted: number[] = []
   let offset = log.logEndOffset
-  for await (const block of blocksOf(bucket, source, offset, term.skippable())) {
-    await waitForTier(bucket, term)
-    // A lost object may have had the markers of the transactions that were open before it.
-    if (block === undefined) {
-      offset = abortOpenTransactions(term, offset)
-      continue
+  for await (const step of source.steps) {
+    if (step === LOST) offset = abortOpenTransactions(term, offset)
+    else if ('deleteBefore' in step) {
+      offset = extendTo(term, step.deleteBefore, offset)
+      await deleteBefore(term, step.deleteBefore)
+    } else {
+      offset = append(term, adapt(step, offset, leaderEpoch), offset)
+      uncommitted.push(offset)
+      if (uncommitted.length > UNCOMMITTED_BLOCKS_MAX) await commit(term, uncommitted.shift()!)
+      await waitForTier(term, source)
     }
-    offset = append(term, adapt(block, offset, endOffset, leaderEpoch), offset)
-    uncommitted.push(offset)
-    if (uncommitted.length > UNCOMMITTED_BLOCKS_MAX) await commit(term, uncommitted.shift()!)
   }
-  if (offset < endOffset) {
-    // Compaction has removed the last batches.
-    const last = placeholderBatch(NO_TIMESTAMP, { baseOffset: endOffset - 1, leaderEpoch })
-    offset = append(term, last, offset)
-  }
-  await commit(term, abortOpenTransactions(term, offset))
-  const error = await term.deleteBefore(source.earliestOffset)
-  if (error !== NONE) throw new Superseded(`deleting old records failed: ${errorName(error)}`)
+  const { earliestOffset, endOffset } = source.range()
+  await commit(term, abortOpenTransactions(term, extendTo(term, endOffset, offset)))
+  await deleteBefore(term, earliestOffset)
   await term.finishRestore()
+}
+
+export function backupSource(
+  bucket: Bucket,
+  term: RestoredTerm,
+  copy: PartitionCopy,
+): RestoreSource {
+  return {
+    steps: blocksOf(bucket, copy, term.log.logEndOffset, term.skippable()),
+    range: () => copy,
+    async sleep(delayMs) {
+      if (bucket.isClosed) throw new Superseded('the node is stopping')
+      await bucket.sleep(delayMs)
+    },
+  }
+}
+
+/** Fills the place of last batches that were compacted or deleted. Returns the log end offset. */
+function extendTo(term: RestoredTerm, endOffset: number, offset: number): number {
+  if (offset >= endOffset) return offset
+  const { leaderEpoch } = term
+  const last = placeholderBatch(NO_TIMESTAMP, { baseOffset: endOffset - 1, leaderEpoch })
+  return append(term, last, offset)
+}
+
+async function deleteBefore(term: RestoredTerm, offset: number): Promise<void> {
+  await commit(term, offset)
+  const error = await term.deleteBefore(offset)
+  if (error !== NONE) throw new Superseded(`deleting old records failed: ${errorName(error)}`)
 }
 
 /** Returns the new log end offset. */
@@ -101,7 +136,7 @@ function abortOpenTransactions(term: RestoredTerm, endOffset: number): number {
 
 /**
  * Yields the verified blocks of a copy that end after `offset`, and reads a few ahead. Yields
- * undefined in place of an object that is lost, if one of the skippable ranges covers it.
+ * `LOST` in place of an object that is lost, if one of the skippable ranges covers it.
  */
 async function* blocksOf(
   bucket: Bucket,
@@ -125,10 +160,10 @@ async function* blocksOf(
         if (!maySkip) throw withOffsets(error, object)
       }
       const index = await log.index(object).catch(onError)
-      if (index === undefined) ahead.push(Promise.resolve(undefined))
+      if (index === undefined) ahead.push(Promise.resolve(LOST))
       for (const entry of index?.blocks.filter(isWanted) ?? []) {
         await bucket.pace('fetch', entry.sizeBytes)
-        const read = log.read(object, entry).catch(onError)
+        const read = log.read(object, entry).then((block) => before(block, copy.endOffset), onError)
         read.catch(() => {}) // The error is thrown when the block is due.
         ahead.push(read)
         if (ahead.length > BLOCKS_AHEAD) yield await ahead.shift()!
@@ -146,11 +181,16 @@ function withOffsets({ code, message }: ObjectStoreError, object: Span): ObjectS
   )
 }
 
-/** Returns the batches of the offsets [fromOffset, toOffset), after changing them in place. */
-function adapt(block: Buffer, fromOffset: number, toOffset: number, leaderEpoch: number): Buffer {
-  let start = 0
+function before(block: Buffer, offset: number): Buffer {
   let at = 0
-  for (; at < block.length && baseOffsetAt(block, at) < toOffset; at += batchSizeAt(block, at)) {
+  while (at < block.length && baseOffsetAt(block, at) < offset) at += batchSizeAt(block, at)
+  return block.subarray(0, at)
+}
+
+/** Returns the batches from `fromOffset` on, after changing them in place. */
+export function adapt(block: Buffer, fromOffset: number, leaderEpoch: number): Buffer {
+  let start = 0
+  for (let at = 0; at < block.length; at += batchSizeAt(block, at)) {
     const end = at + batchSizeAt(block, at)
     if (lastOffsetAt(block, at) < fromOffset) start = end
     writeInt32(block, at + LEADER_EPOCH_AT, leaderEpoch)
@@ -160,7 +200,7 @@ function adapt(block: Buffer, fromOffset: number, toOffset: number, leaderEpoch:
     writeInt64(block, at + PRODUCER_ID_AT, producerId + RESTORED_PRODUCER_IDS)
     sealBatch(block, at, end)
   }
-  return block.subarray(start, at)
+  return block.subarray(start)
 }
 
 /** Returns the new log end offset. */
@@ -183,13 +223,12 @@ async function commit(term: RestoredTerm, offset: number): Promise<void> {
   if (term.highWatermark() < offset) throw new Superseded('the followers have not caught up')
 }
 
-async function waitForTier(bucket: Bucket, term: RestoredTerm): Promise<void> {
+async function waitForTier(term: RestoredTerm, source: RestoreSource): Promise<void> {
   for (;;) {
     checkCurrent(term)
     if (term.log.config.tier?.isCopyDisabled !== false) return
     const untiered = localBytesFrom(term.log, term.pointer()?.range.endOffset ?? 0)
     if (untiered - localBytesFrom(term.log, term.lastStableOffset()) < UNTIERED_BYTES_MAX) return
-    if (bucket.isClosed) throw new Superseded('the node is stopping')
-    await bucket.sleep(POLL_MS)
+    await source.sleep(POLL_MS)
   }
 }

@@ -15,7 +15,7 @@ export const KNOWN: readonly Known[] = [
     request: /ApiVersions/,
     path: /^apiKeys\.100[0-2]$/,
     kafka: /^absent$/,
-    reason: 'QueueJobs, DescribeBackups and StartBackupJob are our own APIs',
+    reason: 'the APIs from key 1000 on, such as QueueJobs, are our own',
   },
   {
     request: /ApiVersions/,

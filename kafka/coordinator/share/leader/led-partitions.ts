@@ -48,6 +48,7 @@ export class LedPartitions {
     }
     const replica = this.#deps.replica(topic.name, key.partition)
     if (replica?.topicId !== key.topicId || this.#isClosed) return NOT_LEADER_OR_FOLLOWER
+    if (replica.tier?.isMirroring) return NOT_LEADER_OR_FOLLOWER
     const error = replica.reads.checkReader(-1)
     if (error !== NONE) return error
     const known = this.#partitions.get(keyText(key))

@@ -24,6 +24,8 @@ export interface ShareReplica extends PartitionPort {
   /** `check` returns true while a former leader may still serve requests. */
   readonly hold: { check(): boolean }
   readonly log: Pick<PartitionLog, 'compactions'>
+  /** A share group has no position in a mirrored partition before the promotion. */
+  readonly tier?: { readonly isMirroring: boolean }
 }
 
 const READ_BYTES = 128 * 1024

@@ -1,0 +1,179 @@
+/**
+ * The schemas of DescribeMirror and AlterMirror (docs/internals/decisions/0037-mirror.md). Only
+ * Odradek's own clients send them, so a result is a JSON document.
+ */
+import { defineApiSchema } from '../api-schema.ts'
+import { array, bool, bytes, type Infer, int32, int64, string, struct } from '../schema.ts'
+import { type BackupResponse, describeBackups } from './backups.ts'
+
+const source = struct({
+  clusterId: string(),
+  bootstrap: array(string()),
+  /** The bytes per second that each node may copy, or -1. */
+  throttleRate: int64(),
+  /** The remaining fields are only stored, so that later commands need not be given them again. */
+  include: array(string()),
+  exclude: array(string()),
+  configFile: string(),
+  sourceRegistry: string(),
+  registry: string(),
+})
+
+const topic = struct({
+  name: string(),
+  sourceTopicId: string(),
+  partitionCount: int32(),
+  configs: array({ name: string(), value: string() }),
+  /** The source's range of each partition, in a promotion. */
+  ranges: array({ earliestOffset: int64(), endOffset: int64() }),
+})
+
+/** The positions of one group. A share group's offset is its start offset. */
+const group = struct({
+  groupId: string(),
+  isShare: bool(),
+  topics: array({
+    name: string(),
+    partitions: array({ partition: int32(), offset: int64(), metadata: string() }),
+  }),
+})
+
+const alterRequest = struct({
+  /** A `MirrorAction`. */
+  action: string(),
+  /** The mirror that the command has seen, or '' if it has seen none. */
+  mirrorId: string(),
+  /** Has one element for `connect`. */
+  sources: array(source),
+  /** The TLS and SASL settings for `connect`, as a `ClientSecurity` in JSON. */
+  security: bytes(),
+  topics: array(topic),
+  groups: array(group),
+  /** See `Mirror.back`. */
+  offsetSum: string(),
+})
+
+/**
+ * `connect` creates the mirror or changes its source's settings, `add` creates or grows topics, and
+ * `position` stores the positions of groups. The last three record the progress of the way back.
+ */
+export type MirrorAction =
+  | 'connect'
+  | 'add'
+  | 'position'
+  | 'promote'
+  | 'delete'
+  | 'return'
+  | 'return-renumbered'
+  | 'returned'
+
+export type AlterMirrorRequest = Infer<typeof alterRequest>
+export type MirrorSource = Infer<typeof source>
+export type MirrorTopic = Infer<typeof topic>
+export type MirrorGroup = Infer<typeof group>
+
+export interface Mirror {
+  readonly id: string
+  readonly source: MirrorSource
+  /** Set by `mirror back`. */
+  readonly back?: {
+    readonly isRenumbered: boolean
+    readonly isDone: boolean
+    /** The sum of the end offsets that were moved back, which reveals later writes. */
+    readonly offsetSum: string
+  }
+}
+
+export interface PartitionStatus {
+  readonly partition: number
+  /** A `promoting` partition is promoted, but does not accept writes yet. */
+  readonly state: 'starting' | 'copying' | 'retrying' | 'stopped' | 'promoting' | 'promoted'
+  /** The end of the committed copy, or the offset of the promotion. -1 if it is not known. */
+  readonly copiedOffset: number
+  /** -1 if it is not known. */
+  readonly sourceEndOffset: number
+  readonly hasOpenTransaction: boolean
+  readonly error: string | null
+}
+
+export interface TopicStatus {
+  readonly name: string
+  readonly sourceTopicId: string
+  readonly partitions: readonly PartitionStatus[]
+}
+
+export interface MirrorStatus extends Mirror {
+  readonly topics: readonly TopicStatus[]
+  /** The topics that this cluster had before the mirror. */
+  readonly ownTopics: readonly string[]
+  /** The newer topics that `mirror back` has begun to copy to the source. */
+  readonly returnedTopics: readonly string[]
+  /** Why the controller could not look up the source's end offsets. */
+  readonly sourceError: string | null
+}
+
+export interface MirrorPort {
+  /** The result is a `MirrorStatus`, or null. */
+  describe(checksSource: boolean): Promise<BackupResponse>
+  /** The result is the mirror's ID. */
+  alter(request: AlterMirrorRequest): Promise<BackupResponse>
+}
+
+export const describeMirror = defineApiSchema({
+  key: 1003,
+  name: 'DescribeMirror',
+  versions: [0, 0],
+  flexibleSince: 0,
+  /** Without `checksSource`, the source's end offsets are those of the last fetch. */
+  request: struct({ checksSource: bool() }),
+  response: describeBackups.response,
+})
+
+export const alterMirror = defineApiSchema({
+  key: 1004,
+  name: 'AlterMirror',
+  versions: [0, 0],
+  flexibleSince: 0,
+  request: alterRequest,
+  response: describeBackups.response,
+})
+
+/** The number of offsets that have yet to be copied, or undefined if that is not known. */
+export function lagOf(status: PartitionStatus): number | undefined {
+  const { state, copiedOffset, sourceEndOffset } = status
+  if (isPromoted(state)) return 0
+  if (copiedOffset < 0 || sourceEndOffset < 0) return undefined
+  return Math.max(0, sourceEndOffset - copiedOffset)
+}
+
+export const isPromoted = (state: PartitionStatus['state']): boolean =>
+  state === 'promoting' || state === 'promoted'
+
+/** Describes a partition that needs the operator's attention. */
+export function problemOf({ back }: Mirror, status: PartitionStatus): string | undefined {
+  const { state, copiedOffset, sourceEndOffset, error } = status
+  if (error !== null) return error
+  if (!isPromoted(state) || back !== undefined || sourceEndOffset <= copiedOffset) return undefined
+  return (
+    `A producer has written offsets ${copiedOffset}-${sourceEndOffset - 1} to the source since ` +
+    'the promotion, and they are not in this cluster'
+  )
+}
+
+const STATES_BY_URGENCY = ['stopped', 'retrying', 'starting', 'copying', 'promoting'] as const
+
+/** A topic has the state of its most urgent partition. */
+export function summaryOf(mirror: Mirror, { name, partitions }: TopicStatus) {
+  const lags = partitions.map(lagOf)
+  const urgent = STATES_BY_URGENCY.find((state) => partitions.some((one) => one.state === state))
+  return {
+    name,
+    partitionCount: partitions.length,
+    state: urgent ?? ('promoted' as const),
+    lag: lags.includes(undefined) ? null : lags.reduce((sum: number, lag) => sum + lag!, 0),
+    problems: partitions.flatMap((one) => {
+      const message = problemOf(mirror, one)
+      return message === undefined ? [] : { partition: one.partition, message }
+    }),
+  }
+}

@@ -1,0 +1,98 @@
+/** Reads the groups of a cluster, with their positions in some topics. */
+import { forEachConcurrently } from '../../base/concurrency.ts'
+import { groupBy } from '../../base/group-by.ts'
+import { GROUP_ID_NOT_FOUND } from '../../base/wire/errors.ts'
+import { offsetFetch } from '../../base/wire/messages/09-offset-fetch.ts'
+import type { MirrorGroup } from '../../base/wire/messages/mirror.ts'
+import { describeGroup, groupsOfNode } from '../../libraries/client/admin/groups.ts'
+import { shareOffsets } from '../../libraries/client/admin/offsets.ts'
+import { type AdminRequests, ask, succeeded } from '../../libraries/client/admin/requests.ts'
+import { readMetadata } from '../../libraries/client/admin/topics.ts'
+import type { GroupListing } from '../../libraries/client/admin/types.ts'
+import { committedRequest, committedTopicsOf } from '../../libraries/client/coordinator.ts'
+import { hasCode } from '../../libraries/client/errors.ts'
+
+export const CONCURRENT_REQUESTS = 16
+
+export const isOfType = ({ type }: GroupListing, wanted: string): boolean =>
+  type.toLowerCase() === wanted
+
+/** Fails unless every broker responds, because a missing group would lose its position. */
+export function allGroups(requests: AdminRequests): Promise<GroupListing[]> {
+  return requests.retried(async () => {
+    const { brokers } = await readMetadata(requests, [])
+    const found = await Promise.all(brokers.map(({ nodeId }) => groupsOfNode(requests, nodeId)))
+    return [...new Map(found.flat().map(({ listing }) => [listing.name, listing])).values()]
+  })
+}
+
+/** Returns the groups that have positions in these topics. */
+export async function readPositions(
+  requests: AdminRequests,
+  topics: ReadonlySet<string>,
+): Promise<MirrorGroup[]> {
+  const groups: MirrorGroup[] = []
+  await forEachConcurrently(await allGroups(requests), CONCURRENT_REQUESTS, async (listing) => {
+    const group = await positionsOf(requests, listing, topics, true)
+    if (group.topics.length > 0) groups.push(group)
+  })
+  return groups.sort((a, b) => (a.groupId < b.groupId ? -1 : 1))
+}
+
+async function positionsOf(
+  requests: AdminRequests,
+  listing: GroupListing,
+  wanted: ReadonlySet<string>,
+  requireStable: boolean,
+): Promise<MirrorGroup> {
+  const { name: groupId } = listing
+  const isShare = isOfType(listing, 'share')
+  const read = async () => {
+    if (isShare) {
+      const rows = await shareOffsets(requests, groupId)
+      return rows.map(({ startOffset: offset, ...place }) => ({ ...place, offset, metadata: '' }))
+    }
+    const committed = committedRequest(groupId, null, requireStable)
+    return ask(requests, { to: { group: groupId }, api: offsetFetch, ...committed }, (response) =>
+      committedTopicsOf(response, groupId)
+        .filter(({ name }) => wanted.has(name))
+        .flatMap(({ name: topic, partitions }) =>
+          partitions.map((one) => {
+            const { partitionIndex: partition, committedOffset: offset, metadata } = one
+            succeeded(one, `the offset of group ${groupId} in ${topic}-${partition}`)
+            return { topic, partition, offset, metadata: metadata ?? '' }
+          }),
+        ),
+    )
+  }
+  const rows = (await read().catch(unlessDeleted)) ?? []
+  const known = rows.filter(({ topic, offset }) => wanted.has(topic) && offset >= 0)
+  const topics = [...groupBy(known, ({ topic }) => topic)].map(([name, row]) => ({
+    name,
+    partitions: row.map(({ partition, offset, metadata }) => ({ partition, offset, metadata })),
+  }))
+  return { groupId, isShare, topics }
+}
+
+function unlessDeleted(error: unknown): undefined {
+  if (!hasCode(error, [GROUP_ID_NOT_FOUND])) throw error
+}
+
+export const hasMembers = ({ state }: GroupListing): boolean => !/^(empty|dead)$/i.test(state)
+
+/** Returns the groups that have members, and positions or assignments in these topics. */
+export async function activeGroups(requests: AdminRequests, topics: ReadonlySet<string>) {
+  const active: string[] = []
+  const check = async (listing: GroupListing) => {
+    const { name } = listing
+    let isReading = (await positionsOf(requests, listing, topics, false)).topics.length > 0
+    if (!isReading && !isOfType(listing, 'streams')) {
+      const { members = [] } = (await describeGroup(requests, name).catch(unlessDeleted)) ?? {}
+      isReading = members.some(({ assignment }) => assignment.some((it) => topics.has(it.topic)))
+    }
+    if (isReading) active.push(name)
+  }
+  const candidates = (await allGroups(requests)).filter(hasMembers)
+  await forEachConcurrently(candidates, CONCURRENT_REQUESTS, check)
+  return active.sort()
+}

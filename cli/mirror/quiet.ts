@@ -1,0 +1,94 @@
+/** Waits until the applications have stopped using some topics of a cluster. */
+import type { Clock } from '../../base/clock.ts'
+import { UserError } from '../../base/errors.ts'
+import { lookUpTopics, type TopicOffsets } from '../../libraries/client/admin/mirror.ts'
+import { type Duration, durationMs } from '../../libraries/client/options/duration.ts'
+import { EXIT } from '../client/session.ts'
+import { printStatus } from '../output.ts'
+import { activeGroups } from './groups.ts'
+import { listed, type Side } from './sides.ts'
+
+export const POLL_MS = 500
+const REPORT_MS = 2000
+
+export interface QuietOptions {
+  readonly quietFor: Duration
+  readonly wait: Duration
+}
+
+export type Ends = ReadonlyMap<string, TopicOffsets>
+
+export function limitsOf({ quietFor, wait }: QuietOptions) {
+  try {
+    return { quietMs: durationMs(quietFor), waitMs: durationMs(wait) }
+  } catch (error) {
+    throw error instanceof UserError ? new UserError(error.message, EXIT.usage) : error
+  }
+}
+
+/** Returns a function that prints a line if it is new, and the last one is not too recent. */
+export function progressPrinter(clock: Clock): (line: string) => void {
+  let last = { line: '', atMs: Number.NEGATIVE_INFINITY }
+  return (line) => {
+    if (line === last.line || clock.monotonicMs() - last.atMs < REPORT_MS) return
+    last = { line, atMs: clock.monotonicMs() }
+    printStatus(line)
+  }
+}
+
+export class QuietWatch {
+  /** The high watermarks at the last check. */
+  ends: Ends = new Map()
+  readonly #side: Side
+  readonly #limits: ReturnType<typeof limitsOf>
+  readonly #startedMs: number
+  #changedMs: number
+  #writer: string | undefined
+
+  constructor(side: Side, options: QuietOptions) {
+    this.#side = side
+    this.#limits = limitsOf(options)
+    this.#startedMs = this.#changedMs = side.cluster.clock.monotonicMs()
+  }
+
+  /**
+   * Returns what has to be waited for, or undefined if the topics are quiet. Throws UserError if an
+   * application is still active after the time limit.
+   */
+  async check(names: readonly string[]): Promise<string | undefined> {
+    const { requests, cluster, name: side } = this.#side
+    const { quietMs, waitMs } = this.#limits
+    const stable = await lookUpTopics(requests, names, { at: 'latest', isReadCommitted: true })
+    const groups = await activeGroups(requests, new Set(names))
+    const ends = await lookUpTopics(requests, names, { at: 'latest' })
+    const nowMs = cluster.clock.monotonicMs()
+    const written = differences(ends, this.ends)
+    const open = differences(ends, stable)
+    if (written.length > 0 || ends.size > this.ends.size) this.#changedMs = nowMs
+    if (written.length > 0) this.#writer = `a producer is still writing to ${listed(written)}`
+    this.ends = ends
+    const obstacles = [
+      ...(written.length > 0 ? [this.#writer] : []),
+      ...(open.length > 0 && !written.length ? [`a transaction is open in ${listed(open)}`] : []),
+      ...(groups.length > 0 ? [`these groups still have members: ${listed(groups)}`] : []),
+    ].join(', and ')
+    if (obstacles !== '' && nowMs - this.#startedMs >= waitMs) {
+      const advice = 'Stop the applications, and run the command again'
+      throw new UserError(`in ${side}, ${obstacles}; nothing was changed. ${advice}`, EXIT.timeout)
+    }
+    if (obstacles !== '') return `in ${side}, ${obstacles}`
+    const leftMs = this.#changedMs + quietMs - nowMs
+    if (leftMs <= 0) return undefined
+    return `checking for ${Math.ceil(leftMs / 1000)} s more that nothing is written to ${side}`
+  }
+}
+
+/** Names the partitions of the topics in both maps whose offsets differ. */
+function differences(ends: Ends, others: Ends): string[] {
+  return [...ends].flatMap(([name, { offsets }]) =>
+    offsets.flatMap((offset, at) => {
+      const other = others.get(name)?.offsets
+      return other === undefined || (other[at] ?? 0) === offset ? [] : `${name}-${at}`
+    }),
+  )
+}

@@ -1,0 +1,292 @@
+/**
+ * Writes the records that a partition has gained since its promotion to the mirror's source. The
+ * source's end offset is the only progress, and what an earlier run has written is compared.
+ *
+ * A producer cannot choose offsets, but every transaction marker takes one, and no consumer sees
+ * it. So the offsets without a committed record are filled with abort markers of unused producers.
+ */
+import { UserError } from '../../base/errors.ts'
+import {
+  attributesAt,
+  batchSizeAt,
+  CODEC_MASK,
+  isControlAt,
+} from '../../base/wire/batch/batch-layout.ts'
+import { CODECS, type Codec } from '../../base/wire/batch/compression.ts'
+import { REQUEST_TIMED_OUT, UNKNOWN_TOPIC_OR_PARTITION } from '../../base/wire/errors.ts'
+import { listOffsets } from '../../base/wire/messages/02-list-offsets.ts'
+import { writeTxnMarkers } from '../../base/wire/messages/27-write-txn-markers.ts'
+import { listOffsetsBody } from '../../libraries/client/admin/offset-lookup.ts'
+import { succeeded } from '../../libraries/client/admin/requests.ts'
+import { BatchWriter } from '../../libraries/client/batch-writer.ts'
+import { ClientError, check } from '../../libraries/client/errors.ts'
+import { type ConsumedRecord, recordsOf } from '../../libraries/client/fetched-batches.ts'
+import { Fetcher } from '../../libraries/client/fetcher.ts'
+import { sizeOf } from '../../libraries/client/producer-record.ts'
+import type { Side, Sides } from './sides.ts'
+
+const MARKERS_PER_REQUEST = 500
+/** No cluster hands out IDs this high, and a later mirror can still shift them. */
+const LAST_PRODUCER_ID = 2 ** 52 - 1
+const NO_PARTITION = 0x7fff_ffff
+/** The replica ID with which ListOffsets returns the log end offset. */
+const DEBUGGING_REPLICA = -2
+const BATCH_BYTES = 256 * 1024
+const RECORD_FRAME_BYTES = 32
+const DELIVERY_TIMEOUT_MS = 120_000
+/** After this many polls without progress, the remaining offsets have no batch. */
+const IDLE_POLLS = 20
+
+export interface Backlog {
+  readonly topic: string
+  readonly partition: number
+  readonly sourceTopicId: string
+  /** The offset of the promotion, up to which both clusters have the same records. */
+  readonly fromOffset: number
+  readonly endOffset: number
+  readonly sourceEndOffset: number
+  readonly maxMessageBytes: number
+  /** Whether either side may have deleted records that an earlier run has written. */
+  readonly isCompacted: boolean
+  /** The offsets that groups have committed. */
+  readonly positions: readonly number[]
+}
+
+export interface Returned {
+  readonly writtenCount: number
+  /** The source's offset for each of the positions that differs there. */
+  readonly moved: ReadonlyMap<number, number>
+  readonly isShifted: boolean
+}
+
+interface Batch {
+  readonly records: ConsumedRecord[]
+  readonly codec: Codec
+}
+
+function markersFor(topic: string, partition: number, count: number) {
+  const markers = Array.from({ length: count }, (_, at) => ({
+    ...{ producerId: LAST_PRODUCER_ID - at, producerEpoch: 0, coordinatorEpoch: 0 },
+    transactionResult: false,
+    topics: [{ name: topic, partitionIndexes: [partition] }],
+  }))
+  return { api: writeTxnMarkers, body: { markers }, newestVersion: 1, isChange: true }
+}
+
+/** Asks for a marker in a partition that does not exist, which changes nothing. */
+export async function acceptsMarkers({ requests }: Side, topic: string): Promise<boolean> {
+  try {
+    const request = { to: 'any', ...markersFor(topic, NO_PARTITION, 1) } as const
+    const { markers } = await requests.retried(() => requests.send(request))
+    return markers[0]?.topics[0]?.partitions[0]?.errorCode === UNKNOWN_TOPIC_OR_PARTITION
+  } catch (error) {
+    if (error instanceof ClientError && error.code === 'unsupported') return false
+    throw error
+  }
+}
+
+/** Yields the committed records of the offsets [backlog.fromOffset, endOffset). */
+async function* batchesOf({ cluster }: Side, backlog: Backlog, endOffset: number) {
+  const { topic, partition, fromOffset: offset } = backlog
+  const options = { isolation: 'committed', retryTimeoutMs: DELIVERY_TIMEOUT_MS } as const
+  const fetcher = new Fetcher(cluster, { ...options, startAt: 'earliest' })
+  await fetcher.assign([{ topic, partition, offset }])
+  const position = () => fetcher.positions()[0]!.offset
+  for (let idlePolls = 0; position() < endOffset; ) {
+    const before = position()
+    for (const fetched of await fetcher.pollBatches()) {
+      const { source } = fetched
+      for (let start = fetched.start; start < fetched.end; start += batchSizeAt(source, start)) {
+        if (isControlAt(source, start)) continue
+        const all = recordsOf({ ...fetched, start, end: start + batchSizeAt(source, start) })
+        const records = all.filter((record) => record.offset < endOffset)
+        yield { records, codec: CODECS[attributesAt(source, start) & CODEC_MASK]! } satisfies Batch
+      }
+    }
+    if (position() < before) throw new UserError(`${topic}-${partition} has been truncated`)
+    idlePolls = position() > before ? 0 : idlePolls + 1
+    if (idlePolls < IDLE_POLLS) continue
+    if (backlog.isCompacted && fetcher.positions()[0]!.endOffset >= endOffset) return
+    throw new UserError(`cannot read ${topic}-${partition} past offset ${position()}`)
+  }
+}
+
+async function* recordsIn(side: Side, backlog: Backlog, endOffset: number) {
+  for await (const { records } of batchesOf(side, backlog, endOffset)) yield* records
+}
+
+export class RecordReturn {
+  readonly #sides: Sides
+  readonly #isRenumbered: boolean
+  readonly #onProgress: (offsets: number) => void
+  readonly #writers = new Map<Codec, BatchWriter>()
+
+  constructor(sides: Sides, isRenumbered: boolean, onProgress: (offsets: number) => void) {
+    this.#sides = sides
+    this.#isRenumbered = isRenumbered
+    this.#onProgress = onProgress
+  }
+
+  /** Throws UserError if the source has records that did not come from here. */
+  async run(backlog: Backlog): Promise<Returned> {
+    const { here, source } = this.#sides
+    const { fromOffset, endOffset, sourceEndOffset } = backlog
+    const written = new WrittenRecords(recordsIn(source, backlog, sourceEndOffset), backlog)
+    const positions = backlog.positions.filter((one) => one > fromOffset).sort((a, b) => b - a)
+    const moved = new Map<number, number>()
+    const limitBytes = Math.min(BATCH_BYTES, backlog.maxMessageBytes)
+    /** The source's offset for the next record, if there is no gap before it. */
+    let next = fromOffset
+    let [doneOffset, sourceEnd, writtenCount] = [fromOffset, sourceEndOffset, 0]
+    let pending: (Batch & { readonly firstOffset: number; sizeBytes: number }) | undefined
+    const flush = async () => {
+      if (pending === undefined) return
+      const { firstOffset, records } = pending
+      await this.#fill(backlog, sourceEnd, firstOffset)
+      await this.#write(backlog, pending, firstOffset)
+      sourceEnd = firstOffset + records.length
+      writtenCount += records.length
+      this.#onProgress(records.at(-1)!.offset + 1 - doneOffset)
+      doneOffset = records.at(-1)!.offset + 1
+      pending = undefined
+    }
+    for await (const { records, codec } of batchesOf(here, backlog, endOffset)) {
+      const sizeBytes = records.reduce((sum, one) => sum + sizeOf(one) + RECORD_FRAME_BYTES, 0)
+      // A batch is never split for its size, because its records may fit only when compressed.
+      if (pending && (pending.codec !== codec || pending.sizeBytes + sizeBytes > limitBytes)) {
+        await flush()
+      }
+      for (const record of records) {
+        while ((positions.at(-1) ?? Infinity) <= record.offset) moved.set(positions.pop()!, next)
+        const target = this.#isRenumbered ? next : record.offset
+        if (target < sourceEndOffset) await written.expect(target, record)
+        else {
+          await written.expectEnd()
+          if (target > next) await flush()
+          pending ??= { records: [], codec, firstOffset: target, sizeBytes: 0 }
+          pending.records.push(record)
+          pending.sizeBytes += sizeOf(record) + RECORD_FRAME_BYTES
+        }
+        next = target + 1
+      }
+    }
+    await written.expectEnd()
+    await flush()
+    const lastEnd = this.#isRenumbered ? next : endOffset
+    if (sourceEnd > lastEnd) throw foreignRecord(backlog, lastEnd)
+    await this.#fill(backlog, sourceEnd, lastEnd)
+    this.#onProgress(endOffset - doneOffset)
+    for (const position of positions) moved.set(position, next)
+    const isShifted = lastEnd !== endOffset
+    return { writtenCount, isShifted, moved: isShifted ? moved : new Map() }
+  }
+
+  async #write(backlog: Backlog, { records, codec }: Batch, offset: number): Promise<void> {
+    const { cluster } = this.#sides.source
+    const { topic, partition, sourceTopicId: topicId } = backlog
+    if (!this.#writers.has(codec)) {
+      this.#writers.set(
+        codec,
+        new BatchWriter(cluster, { compression: codec, createsTopics: false }),
+      )
+    }
+    const deadlineMs = cluster.clock.monotonicMs() + DELIVERY_TIMEOUT_MS
+    const batch = { topic, topicId, partition, records, deadlineMs, isInDoubt: false }
+    const firstOffset = await this.#writers.get(codec)!.write(batch)
+    if (firstOffset !== offset && firstOffset !== -1) throw foreignRecord(backlog, offset)
+  }
+
+  /** Markers are not idempotent, so a retry first finds out how many have been appended. */
+  async #fill(backlog: Backlog, fromOffset: number, toOffset: number): Promise<void> {
+    const { requests, cluster } = this.#sides.source
+    const { topic, partition } = backlog
+    let end: number | undefined = fromOffset
+    const attempt = async () => {
+      const wasInDoubt = end === undefined
+      if (wasInDoubt) cluster.suspect(topic)
+      const { leaderId: nodeId } = await cluster.leader(topic, partition)
+      const known = end ?? (await this.#settledEnd(backlog, nodeId))
+      const count = Math.max(0, Math.min(MARKERS_PER_REQUEST, toOffset - known))
+      end = undefined
+      if (count > 0) {
+        const request = { to: { nodeId }, ...markersFor(topic, partition, count) }
+        for (const { topics } of (await requests.send(request)).markers) {
+          succeeded(topics[0]?.partitions[0], `failed to write a marker to ${topic}-${partition}`)
+        }
+      }
+      end = known + count
+    }
+    while (end! < toOffset) await requests.retried(attempt)
+    if (end! > toOffset) throw foreignRecord(backlog, toOffset)
+  }
+
+  /** Returns the source's end offset once all that it has appended is committed. */
+  async #settledEnd({ topic, partition }: Backlog, nodeId: number): Promise<number> {
+    const body = listOffsetsBody({ topic, partitions: [partition], at: 'latest' })
+    const endFor = async (replicaId: number) => {
+      const request = { to: { nodeId }, api: listOffsets, body: { ...body, replicaId } }
+      const { topics } = await this.#sides.source.requests.send(request)
+      return succeeded(topics[0]?.partitions[0], `the end of ${topic}-${partition}`).offset
+    }
+    const [appended, committed] = [await endFor(DEBUGGING_REPLICA), await endFor(body.replicaId)]
+    if (committed < appended) check(REQUEST_TIMED_OUT, `${topic}-${partition} is not replicated`)
+    return committed
+  }
+}
+
+/** The records that the source has gained since the promotion. Each must have come from here. */
+class WrittenRecords {
+  readonly #records: AsyncIterator<ConsumedRecord, void>
+  readonly #backlog: Backlog
+  /** Null at the end. */
+  #head: ConsumedRecord | null | undefined
+  #hasMatched = false
+
+  constructor(records: AsyncIterator<ConsumedRecord, void>, backlog: Backlog) {
+    this.#records = records
+    this.#backlog = backlog
+  }
+
+  async expect(offset: number, ours: ConsumedRecord): Promise<void> {
+    const theirs = await this.#skipTo(offset)
+    if (theirs?.offset === offset) {
+      if (!isSameRecord(ours, theirs)) throw foreignRecord(this.#backlog, offset)
+      this.#head = undefined
+      this.#hasMatched = true
+    } else if (!this.#mayBeDeleted) throw foreignRecord(this.#backlog, offset)
+  }
+
+  async expectEnd(): Promise<void> {
+    if (this.#head !== null) await this.#skipTo(Number.POSITIVE_INFINITY)
+  }
+
+  /** Retention deletes only the first records, and compaction any. */
+  get #mayBeDeleted(): boolean {
+    return this.#backlog.isCompacted || !this.#hasMatched
+  }
+
+  async #skipTo(offset: number): Promise<ConsumedRecord | null> {
+    for (; ; this.#head = undefined) {
+      if (this.#head === undefined) this.#head = (await this.#records.next()).value ?? null
+      if (this.#head === null || this.#head.offset >= offset) return this.#head
+      if (!this.#mayBeDeleted) throw foreignRecord(this.#backlog, this.#head.offset)
+    }
+  }
+}
+
+const isSameBytes = (a: Uint8Array | null, b: Uint8Array | null) =>
+  a === null || b === null ? a === b : Buffer.compare(a, b) === 0
+
+const isSameRecord = (a: ConsumedRecord, b: ConsumedRecord) =>
+  isSameBytes(a.key, b.key) &&
+  isSameBytes(a.value, b.value) &&
+  a.headers.length === b.headers.length &&
+  a.headers.every(({ key, value }, at) => {
+    return key === b.headers[at]!.key && isSameBytes(value, b.headers[at]!.value)
+  })
+
+export const foreignRecord = (place: { topic: string; partition: number }, offset: number) =>
+  new UserError(
+    `another producer has written to ${place.topic}-${place.partition} in the source at offset ` +
+      `${offset}, so this cluster's records cannot follow there. Leave the topic out with --exclude`,
+  )

@@ -1,0 +1,167 @@
+/** Connects a mirror command to both clusters and to their schema registries. */
+import { readFileSync } from 'node:fs'
+import { resolve } from 'node:path'
+import { messageOf, UserError } from '../../base/errors.ts'
+import { realClock } from '../../base/real/clock.ts'
+import type { ClientSecurity } from '../../base/security/client-security.ts'
+import type { MirrorSource, MirrorStatus } from '../../base/wire/messages/mirror.ts'
+import { mirrorStatus } from '../../libraries/client/admin/mirror.ts'
+import { type AdminRequests, remoteRequests } from '../../libraries/client/admin/requests.ts'
+import { Cluster } from '../../libraries/client/cluster.ts'
+import { ClientError } from '../../libraries/client/errors.ts'
+import type { RestClient } from '../../libraries/schemas/rest-client.ts'
+import { accessOf, securityOf } from '../client/client-properties.ts'
+import { DEFAULT_URLS, withRegistry } from '../client/registry.ts'
+import { EXIT, exitCodeOf, type SharedOptions } from '../client/session.ts'
+
+/** Replaces the credentials in a URL that is stored. */
+const HIDDEN = '***@'
+
+export interface SourceOptions extends SharedOptions {
+  readonly yes?: boolean
+  readonly sourceConfig?: string
+  readonly sourceRegistry?: string
+  readonly registry?: string
+}
+
+export interface Side {
+  /** 'the source' or 'this cluster', for messages. */
+  readonly name: string
+  readonly cluster: Cluster
+  readonly requests: AdminRequests
+}
+
+export interface Sides {
+  readonly here: Side
+  readonly source: Side
+  /** The definition to store, which has no credentials. */
+  readonly definition: MirrorSource
+  readonly registries: { readonly here: string; readonly source: string } | undefined
+}
+
+/** Throws UserError if the cluster has no mirror. */
+export async function expectStatus(requests: AdminRequests, checksSource = false) {
+  const status: MirrorStatus | null = await mirrorStatus(requests, checksSource)
+  if (status !== null) return status
+  const hint = 'create one with `odradek mirror create HOST:PORT`'
+  throw new UserError(`this cluster has no mirror; ${hint}`, EXIT.notFound)
+}
+
+/** The options replace what `stored` has. Its cluster ID is '' if the mirror is new. */
+export async function withSides(
+  cluster: Cluster,
+  stored: MirrorSource,
+  options: SourceOptions,
+  work: (sides: Sides) => Promise<void>,
+): Promise<void> {
+  const configFile = options.sourceConfig ? resolve(options.sourceConfig) : stored.configFile
+  const registries = registriesOf(stored, options)
+  const { network, login } = accessFrom(configFile, options)
+  const { bootstrap } = stored
+  const { clientId, timeoutMs } = cluster.options
+  const client = new Cluster(
+    { network, clock: realClock },
+    { login, bootstrap, clientId, timeoutMs },
+  )
+  try {
+    const clusterId = await clusterIdOf(client)
+    if (stored.clusterId !== '' && stored.clusterId !== clusterId) {
+      throw new UserError(
+        `${bootstrap} is cluster ${clusterId}, but the mirror copies cluster ${stored.clusterId}`,
+      )
+    }
+    if (clusterId === (await cluster.metadata([])).clusterId) {
+      throw new UserError(`${bootstrap} is this cluster; name the new cluster with --bootstrap`)
+    }
+    const hide = (urls = '') => urls.replace(/\/\/[^/]*@/g, `//${HIDDEN}`)
+    const urls = { sourceRegistry: hide(registries?.source), registry: hide(registries?.here) }
+    await work({
+      here: { name: 'this cluster', cluster, requests: remoteRequests(cluster) },
+      source: { name: 'the source', cluster: client, requests: remoteRequests(client) },
+      definition: { ...stored, ...urls, clusterId, configFile },
+      registries,
+    })
+  } finally {
+    await client.close()
+  }
+}
+
+function accessFrom(file: string, { sourceConfig }: SourceOptions) {
+  try {
+    return accessOf(file || undefined)
+  } catch (error) {
+    if (sourceConfig !== undefined || !(error instanceof UserError)) throw error
+    const hint = 'the mirror was created with that file, so pass a copy with --source-config'
+    throw new UserError(`${error.message}; ${hint}`, error.exitCode)
+  }
+}
+
+async function clusterIdOf(client: Cluster): Promise<string> {
+  try {
+    return (await client.metadata([])).clusterId ?? ''
+  } catch (error) {
+    if (!(error instanceof ClientError)) throw error
+    const hint = error.code === 'denied' ? '' : '; for TLS or SASL, pass --source-config FILE'
+    throw new UserError(`cannot use the source: ${messageOf(error)}${hint}`, exitCodeOf(error))
+  }
+}
+
+/** Returns the URL of this cluster's registry, if the mirror copies schemas. */
+export function ownRegistryOf(stored: MirrorSource, options: SourceOptions): string | undefined {
+  if (!options.sourceRegistry && stored.sourceRegistry === '') return undefined
+  return revealed(options.registry ?? (stored.registry || DEFAULT_URLS), '--registry')
+}
+
+function registriesOf(stored: MirrorSource, options: SourceOptions): Sides['registries'] {
+  const here = ownRegistryOf(stored, options)
+  if (here === undefined) return undefined
+  const source = revealed(options.sourceRegistry ?? stored.sourceRegistry, '--source-registry')
+  return { here, source }
+}
+
+function revealed(urls: string, option: string): string {
+  if (!urls.includes(HIDDEN)) return urls
+  throw new UserError(`the password of ${urls} is not stored; pass ${option} again`, EXIT.usage)
+}
+
+/** Does nothing unless the mirror copies schemas. */
+export async function withRegistries<T>(
+  { registries }: Sides,
+  work: (source: RestClient, here: RestClient) => Promise<T>,
+): Promise<T | undefined> {
+  if (registries === undefined) return undefined
+  return withRegistry(registries.source, (source) =>
+    withRegistry(registries.here, (here) => work(source, here)),
+  )
+}
+
+/** Returns the settings with which the nodes connect. They read no file that a client names. */
+export function nodeSecurityOf(configFile: string): ClientSecurity {
+  const { trust, login } = securityOf(configFile || undefined)
+  if (login?.mechanism !== 'OAUTHBEARER') return { trust, login }
+  const { source } = login
+  if (!('tokenFile' in source)) return { trust, login: { ...login, source } }
+  const token = readFileSync(source.tokenFile, 'utf8').trim()
+  return { trust, login: { ...login, source: { token } } }
+}
+
+/** Returns a test for topic names. In a pattern, `*` matches any characters. */
+export function matcherOf(patterns: readonly string[]): (name: string) => boolean {
+  const matches = (name: string, pattern: string) => {
+    const [first, ...rest] = pattern.split('*') as [string, ...string[]]
+    const last = rest.pop()
+    if (last === undefined) return name === first
+    let at = name.startsWith(first) ? first.length : Number.POSITIVE_INFINITY
+    for (const part of rest) {
+      at = name.includes(part, at) ? name.indexOf(part, at) + part.length : Number.POSITIVE_INFINITY
+    }
+    return at + last.length <= name.length && name.endsWith(last)
+  }
+  return (name) => patterns.some((pattern) => matches(name, pattern))
+}
+
+/** Joins the first few names. */
+export function listed(names: readonly string[], limit = 5): string {
+  const more = names.length > limit ? ` and ${names.length - limit} more` : ''
+  return `${names.slice(0, limit).join(', ')}${more}`
+}

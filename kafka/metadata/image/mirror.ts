@@ -1,0 +1,69 @@
+/**
+ * The cluster's mirror, as the metadata records it (docs/internals/decisions/0037-mirror.md). Its
+ * definition is stored in config records, and its partitions have a `RestoreImage`.
+ */
+import type { Mirror } from '../../../base/wire/messages/mirror.ts'
+import { type ConfigOverrides, type MetadataImage, overridesOf, type TopicImage } from './image.ts'
+import type { MetadataRecord } from './records.ts'
+
+export const MIRROR_RESOURCE = 103
+/** The name of the records that hold the source's credentials, which are encrypted as passwords. */
+export const MIRROR_SECRET = 'mirror.security'
+/** A longer secret takes several records, so that each fits into a string once it is encrypted. */
+const SECRET_PART_LENGTH = 16_000
+
+/** Why a topic that is not mirrored matters to the way back. */
+export type TopicRole = 'own' | 'returned'
+
+const parsed = new WeakMap<ConfigOverrides, Mirror>()
+
+export function mirrorOf(image: MetadataImage): Mirror | undefined {
+  const values = overridesOf(image, MIRROR_RESOURCE, 'mirror')
+  const json = values.get('state')
+  if (json !== undefined && !parsed.has(values)) parsed.set(values, JSON.parse(json))
+  return parsed.get(values)
+}
+
+/** Whether the topic belongs to the current mirror, before or after its promotion. */
+export function isMirrored(image: MetadataImage, topic: TopicImage | undefined): boolean {
+  const mirrorId = topic?.partitions[0]?.restore?.mirrorId
+  return Boolean(mirrorId) && mirrorId === mirrorOf(image)?.id
+}
+
+export function awaitsPromotion(topic: TopicImage | undefined): boolean {
+  const restore = topic?.partitions[0]?.restore
+  return Boolean(restore?.mirrorId) && restore!.stage === 'positions'
+}
+
+/** By topic ID. */
+export const topicRoles = (image: MetadataImage): ConfigOverrides =>
+  overridesOf(image, MIRROR_RESOURCE, 'topics')
+
+/** The parts of the secret, which may be encrypted. */
+export function secretParts(image: MetadataImage): ConfigOverrides[] {
+  const parts: ConfigOverrides[] = []
+  for (;;) {
+    const part = overridesOf(image, MIRROR_RESOURCE, `secret-${parts.length}`)
+    if (part.size === 0) return parts
+    parts.push(part)
+  }
+}
+
+function record(resourceName: string, name: string, value: string | null): MetadataRecord {
+  return { type: 'ConfigRecord', resourceType: MIRROR_RESOURCE, resourceName, name, value }
+}
+
+export const mirrorRecord = (mirror: Mirror | null): MetadataRecord =>
+  record('mirror', 'state', mirror && JSON.stringify(mirror))
+
+export const roleRecord = (topicId: string, role: TopicRole | null): MetadataRecord =>
+  record('topics', topicId, role)
+
+/** Replaces the secret, which must be ASCII text. */
+export function secretRecords(image: MetadataImage, secret: string): MetadataRecord[] {
+  const length = Math.max(secretParts(image).length, Math.ceil(secret.length / SECRET_PART_LENGTH))
+  return Array.from({ length }, (_, at) => {
+    const part = secret.slice(at * SECRET_PART_LENGTH, (at + 1) * SECRET_PART_LENGTH)
+    return record(`secret-${at}`, MIRROR_SECRET, part || null)
+  })
+}

@@ -1,0 +1,278 @@
+/**
+ * Turns the fetches of one partition into the input of `restorePartition`, and checks that they
+ * continue the log. One reader serves one attempt, which begins at the log's end.
+ */
+import { StorageError } from '../../base/errors.ts'
+import {
+  baseOffsetAt,
+  baseSequenceAt,
+  batchSizeAt,
+  crcAt,
+  deleteHorizonAt,
+  lastOffsetAt,
+  producerEpochAt,
+  recordCountAt,
+} from '../../base/wire/batch/batch-layout.ts'
+import type { RestoreImage } from '../../kafka/metadata/image/image.ts'
+import type { MirrorNote } from '../../kafka/metadata/tier/mirror-changes.ts'
+import type { PartitionEnd, Truncation } from '../../libraries/client/fetcher.ts'
+import { ReadPlan } from '../../storage/log/partition-log.ts'
+import { adapt, LOST, type RestoreStep } from '../../storage/tier/backup/restore.ts'
+import { checkCurrent, Superseded } from '../../storage/tier/upload.ts'
+import type { LeaderTerm } from '../tier/terms.ts'
+import type { Feed, Subscriber } from './feed.ts'
+
+/** After this many polls without any data, the last offsets of a compacted source are a gap. */
+const IDLE_POLLS = 10
+
+/** The source has rejected a fetch, or has sent what cannot be stored. That may change. */
+export class SourceError extends Error {
+  override readonly name = 'SourceError'
+}
+
+/** The copy can never equal the source again. */
+export class Diverged extends Error {
+  override readonly name = 'Diverged'
+}
+
+/** What the attempts of one leader have found out. The times are monotonic. */
+export interface Progress {
+  /** The source's high watermark, or -1. */
+  sourceEndOffset: number
+  /** Whether the source is known to continue this log. */
+  isVerified: boolean
+  /** The source has no batch between the log's end and this offset. */
+  emptyToOffset: number
+  /** The copy has every deletion that the source had applied at this time. */
+  syncedMs: number
+  failure: Failure | undefined
+}
+
+/** An outage ends with the next response. The other failures end when the copy advances. */
+interface Failure {
+  readonly kind: 'outage' | 'source' | 'local'
+  readonly message: string
+  readonly sinceMs: number
+}
+
+export interface ReaderDeps {
+  readonly feed: Feed
+  readonly term: LeaderTerm
+  readonly progress: Progress
+  restore(): RestoreImage
+  /** Resolves once the metadata has the changes. Rejects with Superseded. */
+  note(changes: MirrorNote['changes']): Promise<void>
+}
+
+export class SourceReader implements Subscriber {
+  readonly topic: string
+  readonly partition: number
+  readonly sourceTopicId: string
+  readonly firstOffset: number
+  readonly #deps: ReaderDeps
+  readonly #blocks: Buffer[] = []
+  #end: PartitionEnd | undefined
+  #error: Error | undefined
+  #idlePolls = 0
+  #wake: (() => void) | undefined
+
+  constructor(deps: ReaderDeps) {
+    const { topic, index, log } = deps.term
+    this.#deps = deps
+    this.topic = topic
+    this.partition = index
+    this.sourceTopicId = deps.restore().sourceTopicId
+    // The log lacks the source's leader epochs, so its last batch is fetched again and compared.
+    this.firstOffset = Math.max(log.logEndOffset - 1, log.logStartOffset)
+  }
+
+  get isWaiting(): boolean {
+    return this.#wake !== undefined
+  }
+
+  /** Makes the reader check the metadata and its term. */
+  wake(): void {
+    this.#wake?.()
+  }
+
+  onEnd(end: PartitionEnd): void {
+    const { progress, term } = this.#deps
+    const { log } = term
+    this.#end = end
+    progress.sourceEndOffset = end.highWatermark
+    if (progress.failure?.kind === 'outage') progress.failure = undefined
+    if (log.logEndOffset <= Math.max(log.logStartOffset, end.logStartOffset)) this.#onVerified()
+    const hasValues = log.logEndOffset > log.logStartOffset
+    if (!hasValues || log.logEndOffset >= end.highWatermark) progress.syncedMs = end.sentMs
+    if (progress.isVerified && log.logEndOffset >= end.highWatermark) progress.failure = undefined
+    if (this.#deletableOffset > term.earliestOffset()) this.wake()
+  }
+
+  onBatches(batches: Buffer): void {
+    this.#blocks.push(batches)
+    this.#idlePolls = 0
+    this.#deps.progress.emptyToOffset = 0
+    this.wake()
+  }
+
+  /** Before release 4, Kafka's compaction can remove a partition's last batch. */
+  onIdle(): void {
+    const { progress, term } = this.#deps
+    const isAwaited = this.isWaiting && progress.failure === undefined
+    const isBehind = term.log.logEndOffset < (this.#end?.highWatermark ?? 0)
+    this.#idlePolls = isAwaited && isBehind && term.log.config.isCompacted ? this.#idlePolls + 1 : 0
+    if (this.#idlePolls !== IDLE_POLLS) return
+    this.#error ??= this.#missedDeletions()
+    if (this.#error === undefined) {
+      progress.emptyToOffset = this.#end!.highWatermark
+      this.#onVerified()
+    }
+    this.wake()
+  }
+
+  /** A move forwards skips only records that the source has deleted, and this log will too. */
+  onMoved({ fromOffset, toOffset }: Truncation): void {
+    if (toOffset > fromOffset || fromOffset === 0) return
+    this.#error ??= new Diverged(`The source has lost copied records before offset ${fromOffset}`)
+    this.wake()
+  }
+
+  onFailure(message: string, isTemporary: boolean): void {
+    const { progress, feed } = this.#deps
+    if (isTemporary) {
+      const { kind = 'outage', sinceMs = feed.cluster.clock.monotonicMs() } = progress.failure ?? {}
+      if (kind === 'outage') progress.failure = { kind, message, sinceMs }
+      return
+    }
+    this.#error ??= new SourceError(message)
+    this.wake()
+  }
+
+  /** Ends after the promotion. Throws Superseded, SourceError, Diverged or StorageError. */
+  async *steps(): AsyncGenerator<RestoreStep> {
+    const { feed, term, progress, restore } = this.#deps
+    progress.isVerified = false
+    feed.subscribe(this)
+    try {
+      for (;;) {
+        checkCurrent(term)
+        if (feed.cluster.isClosed) throw new Superseded("the source's settings have changed")
+        const { stage, source } = restore()
+        const copiedOffset = Math.max(term.log.logEndOffset, progress.emptyToOffset)
+        if (stage !== 'positions' && copiedOffset >= source.endOffset) return
+        if (this.#error !== undefined) throw this.#error
+        const block = this.#blocks.shift()
+        if (block !== undefined) yield* this.#stepsOf(block)
+        else if (this.#deletableOffset > term.earliestOffset()) {
+          const deleteBefore = this.#deletableOffset
+          if (deleteBefore > term.log.logEndOffset) yield* this.#skipTo(deleteBefore - 1)
+          yield { deleteBefore }
+        } else {
+          await new Promise<void>((resolve) => {
+            this.#wake = () => {
+              this.#wake = undefined
+              resolve()
+            }
+          })
+        }
+      }
+    } finally {
+      feed.unsubscribe(this)
+    }
+  }
+
+  /** The source's log start, unless it may be inside a batch that has yet to be copied. */
+  get #deletableOffset(): number {
+    const { logStartOffset = 0, highWatermark = 0 } = this.#end ?? {}
+    const isCovered = logStartOffset <= this.#deps.term.log.logEndOffset
+    return isCovered || logStartOffset === highWatermark ? logStartOffset : 0
+  }
+
+  #onVerified(): void {
+    this.#deps.progress.isVerified = true
+  }
+
+  async *#stepsOf(fetched: Buffer): AsyncGenerator<RestoreStep> {
+    const { term, progress, restore, note } = this.#deps
+    const endOffset = term.log.logEndOffset
+    const sourceStart = this.#end!.logStartOffset
+    let block = fetched
+    if (baseOffsetAt(block, 0) < endOffset) {
+      await this.#compareLast(block.subarray(0, batchSizeAt(block, 0)))
+      block = block.subarray(batchSizeAt(block, 0))
+    } else if (!progress.isVerified && !term.log.mayHaveGaps) throw differs(endOffset - 1)
+    this.#onVerified()
+    if (block.length === 0) return
+    if (hasGaps(block, Math.max(endOffset, sourceStart))) {
+      const missed = this.#missedDeletions()
+      if (missed !== undefined) throw missed
+      if (!term.log.config.isCompacted && !restore().hasGaps) await note({ hasGaps: true })
+    }
+    const firstOffset = baseOffsetAt(block, 0)
+    if (endOffset < Math.min(sourceStart, firstOffset)) yield* this.#skipTo(firstOffset)
+    yield block
+    progress.failure = undefined
+  }
+
+  /** The skipped offsets may have had markers, so the open transactions are aborted among them. */
+  *#skipTo(offset: number): Generator<RestoreStep> {
+    const { log } = this.#deps.term
+    const open = log.producers.describe().filter((one) => one.currentTransactionStartOffset >= 0)
+    if (log.logEndOffset + open.length > offset) {
+      throw new Diverged('The source has deleted records of open transactions before their copy')
+    }
+    yield LOST
+  }
+
+  /** A gap may have held tombstones or markers that apply to records which are already copied. */
+  #missedDeletions(): Diverged | undefined {
+    const { feed, term, progress } = this.#deps
+    const { isCompacted, deleteRetentionMs } = term.log.config
+    const behindMs = feed.cluster.clock.monotonicMs() - progress.syncedMs
+    const isEmpty = term.log.logEndOffset === term.log.logStartOffset
+    if (!isCompacted || isEmpty || behindMs <= deleteRetentionMs) return undefined
+    return new Diverged(
+      `The copy was behind for longer than delete.retention.ms (${deleteRetentionMs}), so it may ` +
+        'have missed tombstones; raise that setting in the source',
+    )
+  }
+
+  async #compareLast(theirs: Buffer): Promise<void> {
+    const { term } = this.#deps
+    const { log } = term
+    const offset = log.logEndOffset - 1
+    if (lastOffsetAt(theirs, 0) !== offset) throw differs(offset)
+    if (log.writtenOffset <= offset) await term.committed(offset + 1)
+    checkCurrent(term)
+    const plan = new ReadPlan()
+    log.reader.locate(offset, log.writtenOffset, plan)
+    const ours = Buffer.allocUnsafe(plan.firstBatchBytes)
+    const isFound = plan.error === 0 && ours.length > 0
+    if (!isFound || !(await log.reader.copyAsync(plan, offset + 1, ours, 0, ours.length))) {
+      const reason = `offset ${offset} cannot be read`
+      throw new StorageError('UNKNOWN', log.directory, 'compare', { reason })
+    }
+    adapt(theirs, 0, term.leaderEpoch)
+    const isSame = (read: (batch: Buffer, at: number) => unknown) =>
+      read(ours, 0) === read(theirs, 0)
+    // Compaction on either side rewrites a batch, but keeps its offsets and its sequence numbers.
+    const isRewritten = log.mayHaveGaps && !(isSame(recordCountAt) && isSame(deleteHorizonAt))
+    const fields = isRewritten ? [baseSequenceAt, producerEpochAt] : [crcAt]
+    if (![baseOffsetAt, ...fields].every(isSame)) throw differs(offset)
+  }
+}
+
+const differs = (offset: number) =>
+  new Diverged(`The source has another record at offset ${offset} than the one that was copied`)
+
+/** Whether an offset from `fromOffset` to the block's end has no record. */
+function hasGaps(block: Buffer, fromOffset: number): boolean {
+  let next = fromOffset
+  for (let at = 0; at < block.length; at += batchSizeAt(block, at)) {
+    const baseOffset = baseOffsetAt(block, at)
+    if (baseOffset > next) return true
+    next = lastOffsetAt(block, at) + 1
+    if (recordCountAt(block, at) < next - baseOffset) return true
+  }
+  return false
+}
