@@ -15,6 +15,7 @@ import {
 } from './cluster/group-queries.ts'
 import { deleteGroup, describeGroup, listGroups } from './cluster/groups.ts'
 import { LOG_SIZES } from './cluster/log-sizes.ts'
+import { MIRROR_HANDLERS } from './cluster/mirror.ts'
 import { nodeHandlers, nodeStatusQuery } from './cluster/nodes.ts'
 import { resetOffsets } from './cluster/offset-reset.ts'
 import { overviewHandlers } from './cluster/overview.ts'
@@ -97,6 +98,7 @@ export function clusterApi(
     ...queueHandlers(reader),
     ...REBALANCE_HANDLERS,
     ...BACKUP_HANDLERS,
+    ...MIRROR_HANDLERS,
     exportRecords: exportHandler(reader),
     tail: tailHandler(reader),
     recordStory: storyHandler(reader),

@@ -69,7 +69,7 @@ describe('chaos-tests/mirror: from Apache Kafka and back', function () {
     }
     writeFileSync(file, linesOf(properties))
     const className = 'org.apache.kafka.streams.examples.wordcount.WordCountDemo'
-    program = new JavaProgram('word-count', kafkaLibs, className, [file], directory)
+    program = new JavaProgram('word-count', kafkaLibs, className, [file], { directory })
     program.start()
     for (let at = 0; at < 30; at++) {
       await party.send(LINES, [{ value: Buffer.from('fig'), partition: at % 2 }])

@@ -159,6 +159,24 @@ tests:
       - expr: count(ALERTS{alertname="RestoreStalled", alertstate="firing"}) > bool 0
         eval_time: 200s
         exp_samples: []
+  - name: MirrorStalled fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="mirror-stalled",resource="ledger-0"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="MirrorStalled", alertstate="firing"}) > bool 0
+        eval_time: 200s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: MirrorStalled stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="tier-damaged",resource="ledger-0"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="MirrorStalled", alertstate="firing"}) > bool 0
+        eval_time: 200s
+        exp_samples: []
   - name: SlowNode fires
     interval: 10s
     input_series:

@@ -186,6 +186,14 @@ groups:
           summary: 'The restore of {{ $labels.resource }} from a backup is stalled.'
           description: 'Clients cannot use the partition until it is restored.'
           runbook_url: docs/operate/runbooks.md#restorestalled
+      - alert: MirrorStalled
+        expr: 'odradek_health_finding_seconds{kind="mirror-stalled"}'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The mirror cannot copy {{ $labels.resource }}.'
+          description: 'Its topic cannot be promoted. Run odradek mirror status for the cause.'
+          runbook_url: docs/operate/runbooks.md#mirrorstalled
       - alert: PartitionNotWritable
         expr: 'odradek_health_finding_seconds{kind="partition-not-writable"}'
         for: 30s

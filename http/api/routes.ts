@@ -44,6 +44,7 @@ import {
   QueueJobs,
   Replay,
 } from './groups.ts'
+import { Mirror } from './mirror.ts'
 import {
   DRAIN_HEADER,
   DRAIN_MAX_MS,
@@ -298,6 +299,13 @@ const CLUSTER_ROUTES = {
     needs: ['changes'],
     request: object({ dryRun }),
     response: Change,
+  },
+  mirror: {
+    method: 'GET',
+    path: 'cluster/mirror',
+    summary: 'Describe the lag and the problems of the mirror',
+    request: object({}),
+    response: Mirror,
   },
   transactions: {
     method: 'GET',

@@ -5,6 +5,11 @@ import { defineApi } from './define.ts'
 
 export const describeMirror = defineApi(schema, {
   requiredAcls: { whole: [{ to: 'describe', on: 'cluster' }] },
-  handle: ({ broker }, { checksSource }) => broker.mirror!.describe(checksSource),
+  handle({ broker, permissions }, { checksSource }) {
+    // Whoever may change the mirror must see all of it.
+    const seesAll = permissions.allows('alter', 'cluster')
+    const isVisible = (name: string) => seesAll || permissions.allows('describe', 'topic', name)
+    return broker.mirror!.describe(checksSource, isVisible)
+  },
   errorResponse: (_context, _request, failure) => backupFailure(failure),
 })

@@ -89,8 +89,20 @@ export class NodeMirror implements MirrorPort {
     await this.#disconnect()
   }
 
-  describe(checksSource: boolean): Promise<BackupResponse> {
-    return this.#respond(() => this.#calls.call(this.#controllerId, 'describe', checksSource))
+  describe(checksSource: boolean, isVisible: (topic: string) => boolean): Promise<BackupResponse> {
+    return this.#respond(async () => {
+      const status = await this.#calls.call(this.#controllerId, 'describe', checksSource)
+      if (status === null) return null
+      const [ownTopics, returnedTopics] = [status.ownTopics, status.returnedTopics].map((names) =>
+        names.filter(isVisible),
+      )
+      return {
+        ...status,
+        ownTopics,
+        returnedTopics,
+        topics: status.topics.filter(({ name }) => isVisible(name)),
+      }
+    })
   }
 
   alter(request: AlterMirrorRequest): Promise<BackupResponse> {

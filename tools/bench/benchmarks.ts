@@ -29,6 +29,7 @@ import { groupJoinBenchmark } from './cluster/group-join.ts'
 import { idleBenchmark } from './cluster/idle.ts'
 import { KEYED_BENCHMARKS } from './cluster/keyed.ts'
 import { manyReplicasBenchmark, type Shape } from './cluster/many-replicas.ts'
+import { mirrorBenchmark } from './cluster/mirror.ts'
 import { scaleBenchmark } from './cluster/scale.ts'
 import { SHARE_GROUP_BENCHMARK } from './cluster/share-groups.ts'
 import { prepareTransactions, transactionCostBenchmark } from './cluster/transactions.ts'
@@ -529,6 +530,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   { name: 'sql', startsOwnServers: true, runs: 1, inShort: false, run: sqlBenchmark },
   { name: 'node-clients', startsOwnServers: true, inShort: false, run: nodeClientsBenchmark },
   { name: 'tiers', startsOwnServers: true, runs: 1, inShort: false, run: tiersBenchmark },
+  { name: 'mirror', startsOwnServers: true, runs: 1, inShort: false, run: mirrorBenchmark },
   { name: 'record-search', startsOwnServers: true, runs: 1, inShort: false, run: recordSearch },
   { name: 'console-10000', startsOwnServers: true, runs: 1, inShort: false, run: consoleBenchmark },
   { name: 'scrape-2000', startsOwnServers: true, runs: 1, inShort: false, run: scrapeBenchmark },

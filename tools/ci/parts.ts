@@ -109,6 +109,11 @@ export const PARTS: readonly Part[] = [
     description: 'The client library on real brokers and broken networks',
     suites: /^chaos-tests\/client\//,
   },
+  {
+    name: 'mirror',
+    description: 'Moving in from Apache Kafka, and back',
+    suites: /^chaos-tests\/mirror\//,
+  },
   { name: 'queue', description: 'Job queues', suites: /^chaos-tests\/queue\// },
   {
     name: 'examples',

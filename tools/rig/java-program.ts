@@ -19,6 +19,14 @@ process.on('exit', () => {
   for (const child of running) child.kill('SIGKILL')
 })
 
+const QUICK_START = ['-Xmx512M', '-XX:TieredStopAtLevel=1']
+
+interface JavaOptions {
+  /** The working directory, which also gets the log. */
+  readonly directory?: string
+  readonly flags?: readonly string[]
+}
+
 /** A Java program whose class path is the jars in the `kafkaLibs` directory. */
 export class JavaProgram {
   readonly #command: readonly string[]
@@ -32,12 +40,22 @@ export class JavaProgram {
     kafkaLibs: string,
     className: string,
     programArguments: string[],
-    directory = LOG_DIRECTORY,
+    { directory = LOG_DIRECTORY, flags = QUICK_START }: JavaOptions = {},
   ) {
     this.#directory = directory
     this.#name = name
-    const flags = ['-Xmx512M', '-XX:TieredStopAtLevel=1', '-Dlog4j2.level=WARN']
-    this.#command = [...flags, '-cp', join(kafkaLibs, '*'), className, ...programArguments]
+    this.#command = [
+      ...flags,
+      '-Dlog4j2.level=WARN',
+      '-cp',
+      join(kafkaLibs, '*'),
+      className,
+      ...programArguments,
+    ]
+  }
+
+  get pid(): number {
+    return this.#child!.pid!
   }
 
   get isRunning(): boolean {

@@ -114,7 +114,7 @@ export interface MirrorStatus extends Mirror {
 
 export interface MirrorPort {
   /** The result is a `MirrorStatus`, or null. */
-  describe(checksSource: boolean): Promise<BackupResponse>
+  describe(checksSource: boolean, isVisible: (topic: string) => boolean): Promise<BackupResponse>
   /** The result is the mirror's ID. */
   alter(request: AlterMirrorRequest): Promise<BackupResponse>
 }

@@ -11,6 +11,7 @@ import { Card, Notice, Page, Stat, Stats } from '../ui/layout.tsx'
 import { Freshness, Loaded } from '../ui/resource.tsx'
 import { NodeLink } from '../ui/text.tsx'
 import { FaultButtons, LostRecords, OtherConsoles, useFaults } from './faults.tsx'
+import { Mirror } from './mirror.tsx'
 import { PartitionMap } from './partition-map.tsx'
 
 const HISTORY_MS = 300_000
@@ -56,6 +57,7 @@ export function OverviewPage() {
           <>
             {!resource.error && <Verdict overview={data} />}
             <Totals overview={data} />
+            <Mirror />
             <div class="columns">
               <Card title="Throughput" aside="Records per second">
                 <Chart
