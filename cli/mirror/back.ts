@@ -80,6 +80,7 @@ export async function back(
     plan.warnings.push(`offsets change after transactions and compacted records${reason}`)
   } else if (options.renumber) plan.warnings.push('an earlier run has begun without --renumber')
   const schemas = await withRegistries(sides, (to, from) => planImport(from, to))
+  if (schemas?.addsSchemas) plan.warnings.push("new schemas are added to the source's registry")
   printPlan(plan, format)
   if (options.dryRun) return printResult(plan, format, 'nothing was changed')
   const where = `${sides.definition.bootstrap}`
@@ -106,39 +107,48 @@ export async function back(
     }),
   })
   await prepareTopics(sides, plan.topics, ends)
-  if (schemas !== undefined) {
-    await withRegistries(sides, async (to, from) => {
-      const latest = await planImport(from, to)
-      if (latest.addsSchemas) await latest.apply(false)
-    })
+  await withRegistries(sides, async (to, from) => {
+    const schemas = await planImport(from, to)
+    if (schemas.addsSchemas) await schemas.apply(false)
+  })
+  const results = await returnRecords(sides, { starts, ends, groups }, isRenumbered)
+  await commitPositions(sides, groups, results, Boolean(status.back?.offsetSum))
+  warnOfQueues(groups, ends)
+  if (sumOf(await lookUpTopics(here.requests, names, { at: 'latest' })) !== sumOf(ends)) {
+    throw new UserError('a producer has written to this cluster meanwhile; run the command again')
   }
+  await changeMirror(here.requests, 'returned', { mirrorId, offsetSum: sumOf(ends) })
+  printOutcome(results, groups.length, where, format)
+}
 
-  const backlogs = await backlogsOf(sides, { starts, ends, sourceEnds: await lookUp(), groups })
+async function returnRecords(sides: Sides, offsets: Offsets, isRenumbered: boolean) {
+  const backlogs = await backlogsOf(sides, offsets)
   const total = backlogs.reduce((sum, one) => sum + one.endOffset - one.fromOffset, 0)
+  const report = progressPrinter(sides.here.cluster.clock)
   let done = 0
-  const records = new RecordReturn(sides, isRenumbered, (offsets) => {
-    done += offsets
+  const records = new RecordReturn(sides, isRenumbered, (count) => {
+    done += count
     report(`moved back ${done} of ${counted(total, 'offset')}`)
   })
   const results = new Map<string, Returned>()
   await forEachConcurrently(backlogs, CONCURRENT_REQUESTS, async (backlog) => {
     results.set(placeOf(backlog.topic, backlog.partition), await records.run(backlog))
   })
-  await commitPositions(sides, groups, results)
-  warnOfQueues(groups, ends)
-  if (sumOf(await lookUpTopics(here.requests, names, { at: 'latest' })) !== sumOf(ends)) {
-    throw new UserError('a producer has written to this cluster meanwhile; run the command again')
-  }
-  await changeMirror(here.requests, 'returned', { mirrorId, offsetSum: sumOf(ends) })
+  return results
+}
 
-  const renumbered = [...results]
-    .flatMap(([place, { isShifted }]) => (isShifted ? place : []))
-    .sort()
-  if (renumbered.length > 0) printStatus(`offsets differ in: ${listed(renumbered, Infinity)}`)
+function printOutcome(
+  results: ReadonlyMap<string, Returned>,
+  groupCount: number,
+  where: string,
+  format: Format,
+): void {
+  const renumbered = [...results].flatMap(([place, one]) => (one.isShifted ? place : [])).sort()
+  if (renumbered.length > 0) printStatus(`offsets differ in: ${renumbered.join(', ')}`)
   const recordCount = [...results.values()].reduce((sum, one) => sum + one.writtenCount, 0)
-  const moved = `${counted(recordCount, 'record')} and ${counted(groups.length, 'group')}`
-  const result = { recordCount, groupCount: groups.length, renumbered }
-  printResult(result, format, `moved back ${moved}; start the applications with ${where}`)
+  const moved = `${counted(recordCount, 'record')} and ${counted(groupCount, 'group')}`
+  const text = `moved back ${moved}; start the applications with ${where}`
+  printResult({ recordCount, groupCount, renumbered }, format, text)
 }
 
 /** Offsets only grow, so the sum changes with any of them. */
@@ -215,11 +225,14 @@ async function prepareTopics({ source }: Sides, topics: readonly PlannedTopic[],
 interface Offsets {
   readonly starts: ReadonlyMap<string, number>
   readonly ends: Ends
-  readonly sourceEnds: Ends
   readonly groups: readonly MirrorGroup[]
 }
 
-async function backlogsOf({ source }: Sides, { starts, ends, sourceEnds, groups }: Offsets) {
+async function backlogsOf({ here, source }: Sides, { starts, ends, groups }: Offsets) {
+  const names = [...ends.keys()]
+  const sourceEnds = await lookUpTopics(source.requests, names, { at: 'latest' })
+  const sourceEarliest = await lookUpTopics(source.requests, names, { at: 'earliest' })
+  const earliest = await lookUpTopics(here.requests, names, { at: 'earliest' })
   const positions = new Map<string, number[]>()
   for (const { name, partitions } of groups.flatMap(({ topics }) => topics)) {
     for (const { partition, offset } of partitions) {
@@ -241,7 +254,11 @@ async function backlogsOf({ source }: Sides, { starts, ends, sourceEnds, groups 
         throw new UserError(`the source lacks records of ${place} before offset ${fromOffset}`)
       }
       if (endOffset === fromOffset && sourceEndOffset === fromOffset) return []
-      const range = { fromOffset, endOffset, sourceEndOffset }
+      const range = {
+        ...{ fromOffset, endOffset, sourceEndOffset },
+        earliestOffset: earliest.get(topic)?.offsets[partition] ?? 0,
+        sourceEarliestOffset: sourceEarliest.get(topic)?.offsets[partition] ?? 0,
+      }
       return { topic, partition, ...range, positions: positions.get(place) ?? [] }
     })
     if (ranges.length === 0) return
@@ -255,20 +272,32 @@ async function backlogsOf({ source }: Sides, { starts, ends, sourceEnds, groups 
   return backlogs
 }
 
-function commitPositions(
+/** After a complete run, the groups may have read on in the source, and are not rewound. */
+async function commitPositions(
   { source }: Sides,
   groups: readonly MirrorGroup[],
   results: ReadonlyMap<string, Returned>,
+  isRepeat: boolean,
 ): Promise<void> {
-  return forEachConcurrently(groups, CONCURRENT_REQUESTS, async ({ groupId, isShare, topics }) => {
+  const names = new Set(groups.flatMap(({ topics }) => topics.map(({ name }) => name)))
+  const reached = new Map<string, number>()
+  for (const { groupId, topics } of isRepeat ? await readPositions(source.requests, names) : []) {
+    for (const { name, partitions } of topics) {
+      for (const one of partitions)
+        reached.set(`${placeOf(name, one.partition)} ${groupId}`, one.offset)
+    }
+  }
+  await forEachConcurrently(groups, CONCURRENT_REQUESTS, async ({ groupId, isShare, topics }) => {
     const steps = topics.flatMap(({ name: topic, partitions }) =>
-      partitions.map(({ partition, offset, metadata }) => {
+      partitions.flatMap(({ partition, offset, metadata }) => {
         const next = results.get(placeOf(topic, partition))?.moved.get(offset) ?? offset
+        if ((reached.get(`${placeOf(topic, partition)} ${groupId}`) ?? -1) >= next) return []
         return { topic, partition, metadata, next, current: null, start: 0, end: next }
       }),
     )
     try {
-      await applyWholeReset(source.requests, { name: groupId, isShare }, steps)
+      if (steps.length > 0)
+        await applyWholeReset(source.requests, { name: groupId, isShare }, steps)
     } catch (error) {
       if (!(error instanceof ClientError && error.code === 'unsupported')) throw error
       printStatus(`left out: share group ${groupId}, because the source has no share groups`)

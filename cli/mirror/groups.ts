@@ -2,14 +2,13 @@
 import { forEachConcurrently } from '../../base/concurrency.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { GROUP_ID_NOT_FOUND } from '../../base/wire/errors.ts'
-import { offsetFetch } from '../../base/wire/messages/09-offset-fetch.ts'
 import type { MirrorGroup } from '../../base/wire/messages/mirror.ts'
 import { describeGroup, groupsOfNode } from '../../libraries/client/admin/groups.ts'
+import { committedPositions } from '../../libraries/client/admin/mirror.ts'
 import { shareOffsets } from '../../libraries/client/admin/offsets.ts'
-import { type AdminRequests, ask, succeeded } from '../../libraries/client/admin/requests.ts'
+import type { AdminRequests } from '../../libraries/client/admin/requests.ts'
 import { readMetadata } from '../../libraries/client/admin/topics.ts'
 import type { GroupListing } from '../../libraries/client/admin/types.ts'
-import { committedRequest, committedTopicsOf } from '../../libraries/client/coordinator.ts'
 import { hasCode } from '../../libraries/client/errors.ts'
 
 export const CONCURRENT_REQUESTS = 16
@@ -52,18 +51,7 @@ async function positionsOf(
       const rows = await shareOffsets(requests, groupId)
       return rows.map(({ startOffset: offset, ...place }) => ({ ...place, offset, metadata: '' }))
     }
-    const committed = committedRequest(groupId, null, requireStable)
-    return ask(requests, { to: { group: groupId }, api: offsetFetch, ...committed }, (response) =>
-      committedTopicsOf(response, groupId)
-        .filter(({ name }) => wanted.has(name))
-        .flatMap(({ name: topic, partitions }) =>
-          partitions.map((one) => {
-            const { partitionIndex: partition, committedOffset: offset, metadata } = one
-            succeeded(one, `the offset of group ${groupId} in ${topic}-${partition}`)
-            return { topic, partition, offset, metadata: metadata ?? '' }
-          }),
-        ),
-    )
+    return committedPositions(requests, groupId, wanted, requireStable)
   }
   const rows = (await read().catch(unlessDeleted)) ?? []
   const known = rows.filter(({ topic, offset }) => wanted.has(topic) && offset >= 0)

@@ -25,6 +25,7 @@ import { limitsOf, POLL_MS, progressPrinter } from './quiet.ts'
 import {
   expectStatus,
   listed,
+  movedBack,
   nodeSecurityOf,
   ownRegistryOf,
   type SourceOptions,
@@ -116,10 +117,7 @@ async function create(cluster: Cluster, format: Format, address: string, options
   const bootstrap = addressesOf(address, 'the source')
   const rate = options.throttle === undefined ? undefined : bytesPerSecond(options.throttle)
   const old = await mirrorStatus(requests)
-  if (old?.back !== undefined) {
-    const hint = 'to move in again, run `odradek mirror delete` and delete the topics here'
-    throw new UserError(`the mirror has been moved back; ${hint}`)
-  }
+  if (old?.back !== undefined) throw movedBack()
   const stored = old?.source ?? NEW_SOURCE
   const { topics: include = stored.include, exclude = stored.exclude } = options
   const throttleRate = rate === Number.MAX_SAFE_INTEGER ? -1 : (rate ?? stored.throttleRate)

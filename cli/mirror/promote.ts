@@ -29,6 +29,7 @@ import {
   expectStatus,
   listed,
   matcherOf,
+  movedBack,
   ownRegistryOf,
   type Sides,
   type SourceOptions,
@@ -51,6 +52,7 @@ export async function promote(cluster: Cluster, format: Format, options: Promote
   const requests = remoteRequests(cluster)
   limitsOf(options)
   const before = await expectStatus(requests)
+  if (before.back !== undefined) throw movedBack()
   const isChosen = matcherOf(options.topics ?? ['*'])
   const registry = ownRegistryOf(before.source, options)
   let groupCount = 0
@@ -163,8 +165,8 @@ class CopyWatch {
         copied += copiedOffset
         if (state === 'copying' && copiedOffset === end && !hasOpenTransaction) continue
         const open = hasOpenTransaction ? ', with an open transaction' : ''
-        const offsetsText = `The copy ends at offset ${copiedOffset}${open}, and the source at ${end}`
-        behind.push({ place, error: error ?? offsetsText })
+        const text = `The copy ends at offset ${copiedOffset}${open}, and the source at ${end}`
+        behind.push({ place, error: error ?? text })
       }
     }
     const nowMs = this.#cluster.clock.monotonicMs()

@@ -13,11 +13,8 @@ import {
   isControlAt,
 } from '../../base/wire/batch/batch-layout.ts'
 import { CODECS, type Codec } from '../../base/wire/batch/compression.ts'
-import { REQUEST_TIMED_OUT, UNKNOWN_TOPIC_OR_PARTITION } from '../../base/wire/errors.ts'
-import { listOffsets } from '../../base/wire/messages/02-list-offsets.ts'
-import { writeTxnMarkers } from '../../base/wire/messages/27-write-txn-markers.ts'
-import { listOffsetsBody } from '../../libraries/client/admin/offset-lookup.ts'
-import { succeeded } from '../../libraries/client/admin/requests.ts'
+import { UNKNOWN_TOPIC_OR_PARTITION } from '../../base/wire/errors.ts'
+import { settledEnd, writeFillers } from '../../libraries/client/admin/mirror.ts'
 import { BatchWriter } from '../../libraries/client/batch-writer.ts'
 import { ClientError, check } from '../../libraries/client/errors.ts'
 import { type ConsumedRecord, recordsOf } from '../../libraries/client/fetched-batches.ts'
@@ -26,11 +23,7 @@ import { sizeOf } from '../../libraries/client/producer-record.ts'
 import type { Side, Sides } from './sides.ts'
 
 const MARKERS_PER_REQUEST = 500
-/** No cluster hands out IDs this high, and a later mirror can still shift them. */
-const LAST_PRODUCER_ID = 2 ** 52 - 1
 const NO_PARTITION = 0x7fff_ffff
-/** The replica ID with which ListOffsets returns the log end offset. */
-const DEBUGGING_REPLICA = -2
 const BATCH_BYTES = 256 * 1024
 const RECORD_FRAME_BYTES = 32
 const DELIVERY_TIMEOUT_MS = 120_000
@@ -45,6 +38,8 @@ export interface Backlog {
   readonly fromOffset: number
   readonly endOffset: number
   readonly sourceEndOffset: number
+  readonly earliestOffset: number
+  readonly sourceEarliestOffset: number
   readonly maxMessageBytes: number
   /** Whether either side may have deleted records that an earlier run has written. */
   readonly isCompacted: boolean
@@ -64,21 +59,12 @@ interface Batch {
   readonly codec: Codec
 }
 
-function markersFor(topic: string, partition: number, count: number) {
-  const markers = Array.from({ length: count }, (_, at) => ({
-    ...{ producerId: LAST_PRODUCER_ID - at, producerEpoch: 0, coordinatorEpoch: 0 },
-    transactionResult: false,
-    topics: [{ name: topic, partitionIndexes: [partition] }],
-  }))
-  return { api: writeTxnMarkers, body: { markers }, newestVersion: 1, isChange: true }
-}
-
 /** Asks for a marker in a partition that does not exist, which changes nothing. */
 export async function acceptsMarkers({ requests }: Side, topic: string): Promise<boolean> {
   try {
-    const request = { to: 'any', ...markersFor(topic, NO_PARTITION, 1) } as const
-    const { markers } = await requests.retried(() => requests.send(request))
-    return markers[0]?.topics[0]?.partitions[0]?.errorCode === UNKNOWN_TOPIC_OR_PARTITION
+    const place = { topic, partition: NO_PARTITION }
+    const [code] = await requests.retried(() => writeFillers(requests, 'any', place, 1))
+    return code === UNKNOWN_TOPIC_OR_PARTITION
   } catch (error) {
     if (error instanceof ClientError && error.code === 'unsupported') return false
     throw error
@@ -202,35 +188,20 @@ export class RecordReturn {
     const { topic, partition } = backlog
     let end: number | undefined = fromOffset
     const attempt = async () => {
-      const wasInDoubt = end === undefined
-      if (wasInDoubt) cluster.suspect(topic)
+      if (end === undefined) cluster.suspect(topic)
       const { leaderId: nodeId } = await cluster.leader(topic, partition)
-      const known = end ?? (await this.#settledEnd(backlog, nodeId))
+      const known = end ?? (await settledEnd(requests, nodeId, backlog))
       const count = Math.max(0, Math.min(MARKERS_PER_REQUEST, toOffset - known))
       end = undefined
-      if (count > 0) {
-        const request = { to: { nodeId }, ...markersFor(topic, partition, count) }
-        for (const { topics } of (await requests.send(request)).markers) {
-          succeeded(topics[0]?.partitions[0], `failed to write a marker to ${topic}-${partition}`)
-        }
+      for (const code of count > 0
+        ? await writeFillers(requests, { nodeId }, backlog, count)
+        : []) {
+        check(code, `failed to write a marker to ${topic}-${partition}`)
       }
       end = known + count
     }
     while (end! < toOffset) await requests.retried(attempt)
     if (end! > toOffset) throw foreignRecord(backlog, toOffset)
-  }
-
-  /** Returns the source's end offset once all that it has appended is committed. */
-  async #settledEnd({ topic, partition }: Backlog, nodeId: number): Promise<number> {
-    const body = listOffsetsBody({ topic, partitions: [partition], at: 'latest' })
-    const endFor = async (replicaId: number) => {
-      const request = { to: { nodeId }, api: listOffsets, body: { ...body, replicaId } }
-      const { topics } = await this.#sides.source.requests.send(request)
-      return succeeded(topics[0]?.partitions[0], `the end of ${topic}-${partition}`).offset
-    }
-    const [appended, committed] = [await endFor(DEBUGGING_REPLICA), await endFor(body.replicaId)]
-    if (committed < appended) check(REQUEST_TIMED_OUT, `${topic}-${partition} is not replicated`)
-    return committed
   }
 }
 
@@ -240,7 +211,6 @@ class WrittenRecords {
   readonly #backlog: Backlog
   /** Null at the end. */
   #head: ConsumedRecord | null | undefined
-  #hasMatched = false
 
   constructor(records: AsyncIterator<ConsumedRecord, void>, backlog: Backlog) {
     this.#records = records
@@ -252,24 +222,24 @@ class WrittenRecords {
     if (theirs?.offset === offset) {
       if (!isSameRecord(ours, theirs)) throw foreignRecord(this.#backlog, offset)
       this.#head = undefined
-      this.#hasMatched = true
-    } else if (!this.#mayBeDeleted) throw foreignRecord(this.#backlog, offset)
+    } else this.#expectDeleted(offset, this.#backlog.sourceEarliestOffset)
   }
 
   async expectEnd(): Promise<void> {
     if (this.#head !== null) await this.#skipTo(Number.POSITIVE_INFINITY)
   }
 
-  /** Retention deletes only the first records, and compaction any. */
-  get #mayBeDeleted(): boolean {
-    return this.#backlog.isCompacted || !this.#hasMatched
+  /** Only one side has a record at `offset`, so the other must have deleted it. */
+  #expectDeleted(offset: number, earliestOffset: number): void {
+    if (offset >= earliestOffset && !this.#backlog.isCompacted)
+      throw foreignRecord(this.#backlog, offset)
   }
 
   async #skipTo(offset: number): Promise<ConsumedRecord | null> {
     for (; ; this.#head = undefined) {
       if (this.#head === undefined) this.#head = (await this.#records.next()).value ?? null
       if (this.#head === null || this.#head.offset >= offset) return this.#head
-      if (!this.#mayBeDeleted) throw foreignRecord(this.#backlog, this.#head.offset)
+      this.#expectDeleted(this.#head.offset, this.#backlog.earliestOffset)
     }
   }
 }
@@ -288,5 +258,5 @@ const isSameRecord = (a: ConsumedRecord, b: ConsumedRecord) =>
 export const foreignRecord = (place: { topic: string; partition: number }, offset: number) =>
   new UserError(
     `another producer has written to ${place.topic}-${place.partition} in the source at offset ` +
-      `${offset}, so this cluster's records cannot follow there. Leave the topic out with --exclude`,
+      `${offset}, so this cluster's records cannot follow. Leave the topic out with --exclude`,
   )

@@ -47,6 +47,12 @@ export async function expectStatus(requests: AdminRequests, checksSource = false
   throw new UserError(`this cluster has no mirror; ${hint}`, EXIT.notFound)
 }
 
+export const movedBack = (): UserError =>
+  new UserError(
+    'the mirror has been moved back; to move in again, run `odradek mirror delete`, and delete ' +
+      'the topics here',
+  )
+
 /** The options replace what `stored` has. Its cluster ID is '' if the mirror is new. */
 export async function withSides(
   cluster: Cluster,

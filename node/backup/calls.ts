@@ -1,6 +1,6 @@
 /**
- * The calls between nodes for backups and the mirror. They are JSON, and travel through the relay without a user,
- * because the node that received the client's request has authorized it.
+ * The calls between nodes for backups and the mirror. They are JSON, and travel through the relay
+ * without a user, because the node that received the client's request has authorized it.
  */
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'

@@ -162,9 +162,8 @@ function catalogOf(image: MetadataImage, reports: NodeReport[]): Catalog {
     const { name, id, partitions } = topic
     if (COORDINATOR_TOPICS.includes(name)) continue
     if (isRestoring(topic)) {
-      warnings.push(
-        `Topic ${name} is left out: it is being ${topic.partitions[0]!.restore?.mirrorId ? 'mirrored' : 'restored'}`,
-      )
+      const verb = topic.partitions[0]!.restore?.mirrorId ? 'mirrored' : 'restored'
+      warnings.push(`Topic ${name} is left out: it is being ${verb}`)
       continue
     }
     const exists = ({ partition }: { partition: number }) => partition < partitions.length

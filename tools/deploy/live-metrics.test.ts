@@ -34,6 +34,8 @@ const OF_FINDINGS = 'odradek_health_finding_seconds gauge'
 const OF_OUTAGES = 'odradek_store_outage_disk_seconds gauge'
 /** Exported only while a node is demoted. */
 const OF_DEMOTIONS = 'odradek_node_demoted gauge'
+/** Exported only while a mirror copies; see chaos-tests/mirror/mirror.test.ts. */
+const OF_MIRRORS = 'odradek_mirror_'
 const TOO_LARGE_BYTES = 2_000_000
 
 /** Returns the name and type of each metric family in docs/reference/metrics.md. */
@@ -164,7 +166,8 @@ describe('tools/deploy/live-metrics', () => {
     const wanted = listed().filter((family) => !family.startsWith(OF_CERTIFICATES))
     assert.ok(wanted.length > 100)
     const lasting = wanted.filter(
-      (family) => ![OF_FINDINGS, OF_OUTAGES, OF_DEMOTIONS].includes(family),
+      (family) =>
+        ![OF_FINDINGS, OF_OUTAGES, OF_DEMOTIONS].includes(family) && !family.startsWith(OF_MIRRORS),
     )
     const missing = () => lasting.filter((family) => !families.has(family))
     await eventually('all families', LIMIT_MS, async () => {

@@ -79,7 +79,7 @@ export interface Mirror {
   readonly back?: {
     readonly isRenumbered: boolean
     readonly isDone: boolean
-    /** The sum of the end offsets that were moved back, which reveals later writes. */
+    /** The sum of the end offsets at the last complete run, or ''. It reveals later writes. */
     readonly offsetSum: string
   }
 }

@@ -166,8 +166,9 @@ export function decideReturn(
   const ids = names.flatMap((name) => image.topics.get(name)?.id ?? [])
   // An interrupted run can only be continued in the way in which it began.
   const { isRenumbered } = mirror.back ?? back
+  const offsetSum = back.offsetSum || (mirror.back?.offsetSum ?? '')
   return changed([
-    mirrorRecord({ ...mirror, back: { ...back, isRenumbered } }),
+    mirrorRecord({ ...mirror, back: { ...back, isRenumbered, offsetSum } }),
     ...ids.map((id) => roleRecord(id, 'returned')),
   ])
 }

@@ -1,7 +1,13 @@
-/** The requests for a mirror, and the lookup of many offsets at once that it needs. */
+/** The requests for a mirror, and those with which it reads and writes the other cluster. */
 import { groupBy } from '../../../base/group-by.ts'
-import { LEADER_NOT_AVAILABLE, UNKNOWN_TOPIC_OR_PARTITION } from '../../../base/wire/errors.ts'
+import {
+  LEADER_NOT_AVAILABLE,
+  REQUEST_TIMED_OUT,
+  UNKNOWN_TOPIC_OR_PARTITION,
+} from '../../../base/wire/errors.ts'
 import { listOffsets } from '../../../base/wire/messages/02-list-offsets.ts'
+import { offsetFetch } from '../../../base/wire/messages/09-offset-fetch.ts'
+import { writeTxnMarkers } from '../../../base/wire/messages/27-write-txn-markers.ts'
 import {
   type AlterMirrorRequest,
   alterMirror,
@@ -9,11 +15,18 @@ import {
   type MirrorAction,
   type MirrorStatus,
 } from '../../../base/wire/messages/mirror.ts'
+import { committedRequest, committedTopicsOf } from '../coordinator.ts'
 import { check } from '../errors.ts'
 import { resultOf } from './backups.ts'
 import { listOffsetsBody, type OffsetLookup } from './offset-lookup.ts'
-import { type AdminRequests, ask, succeeded } from './requests.ts'
+import { type AdminRequests, ask, succeeded, type Target } from './requests.ts'
 import { readMetadata } from './topics.ts'
+import type { TopicPartition } from './types.ts'
+
+/** No cluster hands out IDs this high, and a later mirror can still shift them. */
+const LAST_PRODUCER_ID = 2 ** 52 - 1
+/** The replica ID with which ListOffsets returns the log end offset. */
+const DEBUGGING_REPLICA = -2
 
 export interface TopicOffsets {
   readonly id: string
@@ -75,4 +88,63 @@ export function lookUpTopics(
     await Promise.all([...groupBy(places, ({ leaderId }) => leaderId)].map(askLeader))
     return found
   })
+}
+
+/** Returns a group's offsets in some topics, with their metadata strings. */
+export function committedPositions(
+  requests: AdminRequests,
+  group: string,
+  topics: ReadonlySet<string>,
+  requireStable: boolean,
+) {
+  const request = {
+    to: { group },
+    api: offsetFetch,
+    ...committedRequest(group, null, requireStable),
+  }
+  return ask(requests, request, (response) =>
+    committedTopicsOf(response, group)
+      .filter(({ name }) => topics.has(name))
+      .flatMap(({ name: topic, partitions }) =>
+        partitions.map((one) => {
+          const { partitionIndex: partition, committedOffset: offset, metadata } = one
+          succeeded(one, `the offset of group ${group} in ${topic}-${partition}`)
+          return { topic, partition, offset, metadata: metadata ?? '' }
+        }),
+      ),
+  )
+}
+
+/** Makes one attempt to take `count` offsets with abort markers. Returns their error codes. */
+export async function writeFillers(
+  requests: AdminRequests,
+  to: Target,
+  { topic, partition }: TopicPartition,
+  count: number,
+): Promise<number[]> {
+  const markers = Array.from({ length: count }, (_, at) => ({
+    ...{ producerId: LAST_PRODUCER_ID - at, producerEpoch: 0, coordinatorEpoch: 0 },
+    transactionResult: false,
+    topics: [{ name: topic, partitionIndexes: [partition] }],
+  }))
+  const request = { to, api: writeTxnMarkers, body: { markers }, newestVersion: 1, isChange: true }
+  const response = await requests.send(request)
+  return markers.map((_, at) => response.markers[at]?.topics[0]?.partitions[0]?.errorCode ?? -1)
+}
+
+/** Returns a leader's end offset. Throws a temporary error while any record is uncommitted. */
+export async function settledEnd(
+  requests: AdminRequests,
+  nodeId: number,
+  { topic, partition }: TopicPartition,
+): Promise<number> {
+  const body = listOffsetsBody({ topic, partitions: [partition], at: 'latest' })
+  const endFor = async (replicaId: number) => {
+    const request = { to: { nodeId }, api: listOffsets, body: { ...body, replicaId } }
+    const { topics } = await requests.send(request)
+    return succeeded(topics[0]?.partitions[0], `the end of ${topic}-${partition}`).offset
+  }
+  const [appended, committed] = [await endFor(DEBUGGING_REPLICA), await endFor(body.replicaId)]
+  if (committed < appended) check(REQUEST_TIMED_OUT, `${topic}-${partition} is not replicated`)
+  return committed
 }
