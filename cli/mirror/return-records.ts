@@ -173,7 +173,7 @@ export class RecordReturn {
     if (!this.#writers.has(codec)) {
       this.#writers.set(
         codec,
-        new BatchWriter(cluster, { compression: codec, createsTopics: false }),
+        new BatchWriter(cluster, { compression: codec, createsTopics: false }, () => false),
       )
     }
     const deadlineMs = cluster.clock.monotonicMs() + DELIVERY_TIMEOUT_MS
