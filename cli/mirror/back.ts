@@ -73,12 +73,7 @@ export async function back(
       return printResult({ recordCount: 0 }, format, 'everything has already been moved back')
     }
   }
-  const hasMarkers = names.length === 0 || (await acceptsMarkers(source, names[0]!))
-  const isRenumbered = status.back?.isRenumbered ?? (options.renumber === true || !hasMarkers)
-  if (isRenumbered) {
-    const reason = hasMarkers ? '' : ', because this user may not alter the source cluster'
-    plan.warnings.push(`offsets change after transactions and compacted records${reason}`)
-  } else if (options.renumber) plan.warnings.push('an earlier run has begun without --renumber')
+  const isRenumbered = await mustRenumber(sides, status, plan, options)
   const schemas = await withRegistries(sides, (to, from) => planImport(from, to))
   if (schemas?.addsSchemas) plan.warnings.push("new schemas are added to the source's registry")
   printPlan(plan, format)
@@ -119,6 +114,23 @@ export async function back(
   }
   await changeMirror(here.requests, 'returned', { mirrorId, offsetSum: sumOf(ends) })
   printOutcome(results, groups.length, where, format)
+}
+
+/** Adds a warning to the plan if offsets change. */
+async function mustRenumber(
+  { source }: Sides,
+  status: MirrorStatus,
+  plan: TopicsPlan,
+  { renumber = false }: BackOptions,
+) {
+  const [first] = plan.topics
+  const hasMarkers = first === undefined || (await acceptsMarkers(source, first.name))
+  const isRenumbered = status.back?.isRenumbered ?? (renumber || !hasMarkers)
+  if (isRenumbered) {
+    const reason = hasMarkers ? '' : ', because this user may not alter the source cluster'
+    plan.warnings.push(`offsets change after transactions and compacted records${reason}`)
+  } else if (renumber) plan.warnings.push('an earlier run has begun without --renumber')
+  return isRenumbered
 }
 
 async function returnRecords(sides: Sides, offsets: Offsets, isRenumbered: boolean) {
