@@ -3,6 +3,7 @@ import { Option } from 'commander'
 import { UserError } from '../../base/errors.ts'
 import { parseIsoTime } from '../../http/decoder/iso-time.ts'
 import { type Duration, durationMs } from '../../libraries/client/options/duration.ts'
+import { printStatus } from '../output.ts'
 import { EXIT } from './session.ts'
 
 export interface TimeOptions {
@@ -18,6 +19,7 @@ export interface TimeRange {
 
 export const ALL_TIME: TimeRange = { sinceMs: -Infinity, untilMs: Infinity }
 const DURATION = /^\d+(\.\d+)?(ms|s|m|h|d)$/
+const WITHOUT_ZONE = /^[\d-]+[T ][\d:.]+$/i
 
 export const sinceOption = (): Option =>
   new Option('--since <time>', 'Read records from this time on, such as 15m or 2026-03-01T12:00Z')
@@ -29,10 +31,12 @@ export const untilOption = (): Option =>
 export const parseDuration = (text: string): number =>
   DURATION.test(text) ? Math.round(durationMs(text as Duration)) : Number.NaN
 
-/** A duration counts back from `nowMs`. Throws UserError. */
+/** A duration counts back from `nowMs`, and a time without a zone is in UTC. Throws UserError. */
 export function timeRangeOf({ since, until }: TimeOptions, nowMs: number): TimeRange {
   const timeOf = (text: string, name: string) => {
-    const timeMs = DURATION.test(text) ? nowMs - parseDuration(text) : parseIsoTime(text)
+    const timeMs = DURATION.test(text)
+      ? nowMs - parseDuration(text)
+      : parseIsoTime(text.replace(WITHOUT_ZONE, '$&Z'))
     if (Number.isSafeInteger(timeMs)) return timeMs
     const forms = 'a duration such as 15m, or a time such as 2026-03-01T12:00Z'
     throw new UserError(`${name} must be ${forms}, not '${text}'`, EXIT.usage)
@@ -43,11 +47,17 @@ export function timeRangeOf({ since, until }: TimeOptions, nowMs: number): TimeR
   }
 }
 
-/** Throws UserError if the range is empty. */
+/** Throws UserError if the range is empty, and warns if it has not started yet. */
 export function checkedRange(options: TimeOptions, nowMs: number): TimeRange {
   const range = timeRangeOf(options, nowMs)
-  if (range.sinceMs < range.untilMs) return range
-  throw new UserError('--since must be earlier than --until', EXIT.usage)
+  if (range.sinceMs >= range.untilMs) {
+    throw new UserError('--since must be earlier than --until', EXIT.usage)
+  }
+  if (range.sinceMs > nowMs) {
+    const now = new Date(nowMs).toISOString()
+    printStatus(`warning: --since ${options.since} is in the future; the time is now ${now}`)
+  }
+  return range
 }
 
 export const isWithin = (range: TimeRange, record: { readonly timestampMs: number }): boolean =>

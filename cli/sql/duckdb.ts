@@ -3,28 +3,29 @@
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { availableParallelism, homedir, tmpdir } from 'node:os'
+import { availableParallelism, homedir, tmpdir, totalmem } from 'node:os'
 import { join } from 'node:path'
 import type * as DuckDb from '@duckdb/node-api'
 import { messageOf, UserError } from '../../base/errors.ts'
 import { EXIT } from '../client/session.ts'
+import { printStatus } from '../output.ts'
 
 export const DUCKDB_PACKAGE = '@duckdb/node-api'
 export const DUCKDB_VERSION = '2.0.0-r.1'
 /** Earlier versions round the numbers in JSON. */
 const MAJOR_VERSION_MIN = 2
 /** Beyond this, DuckDB spills to the temporary directory. */
-const MEMORY_LIMIT = '512MB'
+const MEMORY_LIMIT_MB = 512
+/** A sort merges 122,880 rows at a time whatever their size, so wide rows need a higher limit. */
+const MEMORY_LIMIT_MB_MAX = 4096
 /** Each thread needs its own buffers within the memory limit. */
 const THREADS_MAX = 4
-const COPY = /^(\s*copy\b.*\bto\s+)('[^']*')\s*(?:\((.*)\))?[\s;]*$/is
+const COPY = /^(\s*copy\b.*\bto\s*)('[^']*')\s*(?:(?:with\s*)?\((.*)\))?\s*$/is
+/** Matches a comment, a string, a quoted name, or the end of a statement. */
+const TOKEN = /--[^\n]*|\/\*.*?\*\/|\be'(?:\\.|[^'\\])*'|'[^']*'|"[^"]*"|(\$\w*\$).*?\1|;|$/gis
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
-
-export interface Database {
-  readonly connection: DuckDb.DuckDBConnection
-  /** It is removed when the process exits. */
-  readonly directory: string
-}
+/** DuckDB forgets an interrupt that arrives before the statement has started. */
+const INTERRUPT_EVERY_MS = 50
 
 /**
  * Looks next to Odradek, and then in a directory of the user. That one serves every kind of
@@ -54,38 +55,94 @@ function load(): typeof DuckDb {
   )
 }
 
-export async function openDatabase(): Promise<Database> {
-  const duckDb = load()
-  duckDb.DuckDBTimestampTZValue.timezoneOffsetInMinutes = 0
-  const directory = temporaryDirectory()
-  let connection: DuckDb.DuckDBConnection | undefined
-  process.once('exit', () => {
-    // Node waits for a running query before it exits.
-    connection?.interrupt()
-    rmSync(directory, { recursive: true, force: true, maxRetries: 3 })
-  })
-  for (const signal of SIGNALS) process.on(signal, () => process.exit(EXIT.interrupted))
-  const instance = await duckDb.DuckDBInstance.create(':memory:', {
-    autoinstall_known_extensions: 'false',
-    autoload_known_extensions: 'false',
-    memory_limit: MEMORY_LIMIT,
-    temp_directory: join(directory, 'spilled'),
-    threads: String(Math.min(THREADS_MAX, availableParallelism())),
-  })
-  connection = await instance.connect()
-  await connection.run("SET TimeZone = 'UTC'")
-  return { connection, directory }
+export class Database {
+  readonly #duckDb = load()
+  /** It is removed when the process exits. */
+  readonly directory = temporaryDirectory()
+  #connection: DuckDb.DuckDBConnection | undefined
+  #memoryLimitMb = MEMORY_LIMIT_MB
+  #state: 'idle' | 'executing' | 'stopping' = 'idle'
+
+  /** Takes over the signals that end the process. */
+  constructor() {
+    this.#duckDb.DuckDBTimestampTZValue.timezoneOffsetInMinutes = 0
+    process.once('exit', () => {
+      // Node waits for a running query before it exits.
+      this.#connection?.interrupt()
+      rmSync(this.directory, { recursive: true, force: true, maxRetries: 3 })
+    })
+    for (const signal of SIGNALS) process.on(signal, () => this.#stop())
+  }
+
+  /** Each call starts with an empty database. */
+  async withConnection<T>(work: (connection: DuckDb.DuckDBConnection) => Promise<T>): Promise<T> {
+    const instance = await this.#duckDb.DuckDBInstance.create(':memory:', {
+      autoinstall_known_extensions: 'false',
+      autoload_known_extensions: 'false',
+      memory_limit: `${this.#memoryLimitMb}MB`,
+      temp_directory: join(this.directory, 'spilled'),
+      threads: String(Math.min(THREADS_MAX, availableParallelism())),
+    })
+    const connection = await instance.connect()
+    this.#connection = connection
+    try {
+      await connection.run("SET TimeZone = 'UTC'")
+      return await work(connection)
+    } finally {
+      this.#connection = undefined
+      connection.closeSync()
+      instance.closeSync()
+    }
+  }
+
+  /** A signal lets the statement fail before the process exits, so that it removes its files. */
+  async execute<T>(statement: () => Promise<T>): Promise<T> {
+    this.#state = 'executing'
+    return statement().finally(() => {
+      if (this.#state === 'stopping') process.exit(EXIT.interrupted)
+      this.#state = 'idle'
+    })
+  }
+
+  /** Doubles the limit. Resolves to false if that would exceed its maximum or half the memory. */
+  async raiseMemoryLimit(): Promise<boolean> {
+    const limitMb = 2 * this.#memoryLimitMb
+    const availableMb = Math.min(totalmem(), process.constrainedMemory() || Infinity) / 1e6
+    if (limitMb > Math.min(MEMORY_LIMIT_MB_MAX, availableMb / 2)) return false
+    printStatus(`warning: DuckDB needs more memory; repeating the statement with ${limitMb} MB`)
+    await this.#connection!.run(`SET memory_limit = '${limitMb}MB'`)
+    this.#memoryLimitMb = limitMb
+    return true
+  }
+
+  #stop(): void {
+    if (this.#state === 'idle') process.exit(EXIT.interrupted)
+    this.#state = 'stopping'
+    setInterval(() => this.#connection?.interrupt(), INTERRUPT_EVERY_MS)
+  }
 }
 
 /**
  * DuckDB keeps a whole row group of a Parquet file in memory, and limits only its number of rows.
- * No setting changes that, so this adds a limit in bytes to a COPY that has none.
+ * No setting changes that, so this adds a limit in bytes to each COPY that has none.
  */
 export function withBoundedRowGroups(sql: string): string {
-  const [, head, file, options] = COPY.exec(sql) ?? []
+  let result = ''
+  let start = 0
+  for (const { 0: token, index } of sql.matchAll(TOKEN)) {
+    if (token !== ';' && token !== '') continue
+    result += boundedStatement(sql.slice(start, index)) + token
+    start = index + 1
+  }
+  return result
+}
+
+function boundedStatement(statement: string): string {
+  const bare = statement.replace(TOKEN, (token) => (/^[-/]/.test(token) ? ' ' : token))
+  const [, head, file, options] = COPY.exec(bare) ?? []
   const isParquet = /\.parquet'$/i.test(file ?? '') || /format\W+parquet/i.test(options ?? '')
   const hasOwnChoice = /row_group|format\W+(?!parquet)\w/i.test(options ?? '')
-  if (!isParquet || hasOwnChoice) return sql
+  if (!isParquet || hasOwnChoice) return statement
   return `${head}${file} (${options ? `${options}, ` : ''}ROW_GROUP_SIZE_BYTES '32MB')`
 }
 

@@ -113,6 +113,13 @@ export class JsonShape {
     }
   }
 
+  /** Whether some of the values, taken alone, could have a type of another kind. */
+  get isMixed(): boolean {
+    const kinds = Object.values(this.#counts).filter((count) => count > 0)
+    const parts = [...this.#fields.values(), this.#items]
+    return kinds.length > 1 || this.#omittedCount > 0 || parts.some((part) => part?.isMixed)
+  }
+
   /** Whether objects and arrays are left as JSON. The top level always has columns. */
   get #isOpaque(): boolean {
     const isNested = this.#counts.object + this.#counts.array > 0

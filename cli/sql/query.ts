@@ -1,7 +1,7 @@
 /** Runs SQL in which topics are tables, and reads each topic when a statement first needs it. */
 
 import { join } from 'node:path'
-import type { DuckDBPreparedStatement, DuckDBResult } from '@duckdb/node-api'
+import type { DuckDBConnection } from '@duckdb/node-api'
 import { messageOf, UserError } from '../../base/errors.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { readMetadata } from '../../libraries/client/admin/topics.ts'
@@ -12,11 +12,14 @@ import { EXIT } from '../client/session.ts'
 import { ALL_TIME, type TimeRange } from '../client/time-range.ts'
 import type { Database } from './duckdb.ts'
 import type { RecordDecoder } from './record-decoder.ts'
-import { printResult, type ResultFormat } from './result-output.ts'
+import { printResult, type ResultFormat, type StartedResult } from './result-output.ts'
 import { endsOf, type Offsets, readTopic, sampleStarts } from './topic-reader.ts'
 import { TopicTable } from './topic-table.ts'
 
 const MISSING_TABLE = /Table with name "?(.+?)"? does not exist/
+const OUT_OF_MEMORY = /^Out of Memory Error: (?!failed to offload)/
+/** A query that sets its own limit keeps it, and a transaction cannot go on after an error. */
+const NOT_REPEATABLE = /\b(memory_limit|max_memory)\b|(^|;)\s*(begin|start)\b/i
 
 export interface QueryOptions {
   readonly sql: string
@@ -48,28 +51,35 @@ export class Query {
    * Reads the records that earlier runs have not, and prints the result of the last statement.
    * Resolves to false if the reader has closed the pipe.
    */
-  async run(range: TimeRange, prefix = ''): Promise<boolean> {
-    const { connection } = this.#database
+  run(range: TimeRange, prefix = ''): Promise<boolean> {
+    this.#range = range
+    return this.#database.withConnection((connection) => this.#run(connection, prefix))
+  }
+
+  async #run(connection: DuckDBConnection, prefix: string): Promise<boolean> {
     const { sql, format } = this.#options
     const { count } = await connection.extractStatements(sql).catch(rethrow(EXIT.usage))
-    this.#range = range
     await this.#findEnds()
-    for (const table of this.#tables.values()) await this.#update(table)
-    const unused = this.#options.latest.find((topic) => !this.#ends.has(topic))
-    if (unused !== undefined) {
-      throw new UserError(
-        `--latest names ${unused}, which is not a topic of this query`,
-        EXIT.usage,
-      )
-    }
+    for (const table of this.#tables.values()) await this.#update(connection, table)
+    this.#checkLatest([...this.#ends.keys()])
     // DuckDB would take a name such as "events.json" for a file.
     const dotted = [...this.#ends.keys()].filter(
       (one) => one.includes('.') && sql.includes(`"${one}"`),
     )
-    for (const name of [...connection.getTableNames(sql, false), ...dotted]) await this.#add(name)
-    for (let at = 0; at < count - 1; at++) await this.#execute(at, 'run')
-    const result = await this.#execute(count - 1, 'stream')
-    return printResult(result, format, prefix).catch(rethrow(EXIT.failure))
+    for (const name of [...connection.getTableNames(sql, false), ...dotted]) {
+      await this.#add(connection, name)
+    }
+    for (let at = 0; at < count - 1; at++) await this.#execute(connection, at, false)
+    const started = await this.#execute(connection, count - 1, true)
+    return printResult(started, format, prefix)
+      .catch(rethrow(EXIT.failure))
+      .finally(() => started.result.closeSync())
+  }
+
+  #checkLatest(topics: readonly string[]): void {
+    const unused = this.#options.latest.find((topic) => !topics.includes(topic))
+    if (unused === undefined) return
+    throw new UserError(`--latest names ${unused}, which is not a topic of this query`, EXIT.usage)
   }
 
   /** The topics whose columns are not known, because none of their records has fields. */
@@ -105,31 +115,46 @@ export class Query {
   }
 
   /** DuckDB cannot list the tables of some statements, such as a join with USING, in advance. */
-  async #execute(at: number, how: 'run' | 'stream'): Promise<DuckDBResult> {
+  async #execute(
+    connection: DuckDBConnection,
+    at: number,
+    isLast: boolean,
+  ): Promise<StartedResult> {
     for (;;) {
       // Preparing a statement uses it up, even if that fails.
-      const statements = await this.#database.connection.extractStatements(this.#options.sql)
-      let prepared: DuckDBPreparedStatement | undefined
+      const statements = await connection.extractStatements(this.#options.sql)
+      let exitCode: number = EXIT.usage
       try {
-        prepared = await statements.prepare(at)
-        return await prepared[how]()
+        return await this.#database.execute(async () => {
+          const prepared = await statements.prepare(at)
+          exitCode = EXIT.failure
+          try {
+            if (isLast) this.#checkLatest([...this.#tables.values()].map(({ topic }) => topic))
+            const result = await (isLast ? prepared.stream() : prepared.run())
+            return { result, firstChunk: await result.fetchChunk() }
+          } finally {
+            // This also removes the files of a COPY that has failed.
+            prepared.destroySync()
+          }
+        })
       } catch (error) {
+        const mayRepeat =
+          OUT_OF_MEMORY.test(messageOf(error)) && !NOT_REPEATABLE.test(this.#options.sql)
+        if (mayRepeat && (await this.#database.raiseMemoryLimit())) continue
         const name = MISSING_TABLE.exec(messageOf(error))?.[1]
-        if (name === undefined) rethrow(prepared ? EXIT.failure : EXIT.usage)(error)
-        else if (!(await this.#add(name))) {
+        if (name === undefined) rethrow(exitCode)(error)
+        else if (!(await this.#add(connection, name))) {
           const message = this.#ends.has(name)
             ? `write the name of topic ${name} in double quotes`
             : `topic ${name} does not exist, or you may not describe it`
           throw new UserError(message, EXIT.notFound, { cause: error })
         }
-      } finally {
-        prepared?.destroySync()
       }
     }
   }
 
   /** Resolves to false if the name is not that of a further topic. */
-  async #add(name: string): Promise<boolean> {
+  async #add(connection: DuckDBConnection, name: string): Promise<boolean> {
     const key = name.toLowerCase()
     const similar = [...this.#ends.keys()].filter((one) => one.toLowerCase() === key)
     const spelled = similar.filter((one) => this.#options.sql.includes(one))
@@ -146,11 +171,11 @@ export class Query {
       isLatest: this.#options.latest.includes(topic),
     })
     this.#tables.set(key, table)
-    await this.#update(table)
+    await this.#update(connection, table)
     return true
   }
 
-  async #update(table: TopicTable): Promise<void> {
+  async #update(connection: DuckDBConnection, table: TopicTable): Promise<void> {
     const ends = await this.#ends.get(table.topic)
     if (ends === undefined) throw new UserError(`topic ${table.topic} was deleted`, EXIT.notFound)
     const range = table.isLatest ? ALL_TIME : this.#range
@@ -159,7 +184,7 @@ export class Query {
     if (table.lacksFields && !table.usualFields?.size) {
       table.usualFields = await this.#usualFields(table.topic, ends)
     }
-    await table.define(this.#database.connection, range, this.#options.sql)
+    await table.define(connection, range, this.#options.sql)
   }
 
   /** A range without records has the columns of the newest records or of the latest schema. */

@@ -76,6 +76,11 @@ export class RecordDecoder {
     )
   }
 
+  /** Whether leaving out some plain JSON values could change the columns or the warnings. */
+  get isMixed(): boolean {
+    return this.#shape.isMixed || this.#fieldless.count > 0 || this.misfits().length > 0
+  }
+
   /** Forgets the plain JSON values, so that `infer` can be given only some of them again. */
   resetInference(): void {
     this.#shape = new JsonShape()

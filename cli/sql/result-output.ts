@@ -1,9 +1,15 @@
 /** Prints the result of a query, a chunk of rows at a time, so that its size does not matter. */
-import type { DuckDBResult, DuckDBType, DuckDBValue } from '@duckdb/node-api'
+import type { DuckDBDataChunk, DuckDBResult, DuckDBType, DuckDBValue } from '@duckdb/node-api'
 import { exactNumber, isObject, parseJson, printJson } from '../../libraries/schemas/json-text.ts'
 import { escaped, type Format, writeData } from '../output.ts'
 
 export type ResultFormat = Format | 'csv'
+
+/** Most of a statement's work, and so most errors, come before its first chunk. */
+export interface StartedResult {
+  readonly result: DuckDBResult
+  readonly firstChunk: DuckDBDataChunk | null
+}
 
 /** One long value must not widen its column for all rows. */
 const PADDING_MAX = 60
@@ -13,16 +19,17 @@ type Printer = (rows: readonly (readonly unknown[])[], isFirst: boolean) => stri
 
 /** Resolves to false if the reader has closed the pipe. `prefix` precedes the first rows. */
 export async function printResult(
-  result: DuckDBResult,
+  { result, firstChunk }: StartedResult,
   format: ResultFormat,
   prefix = '',
 ): Promise<boolean> {
   const types = result.columnTypes()
   const printer = printerOf(result.deduplicatedColumnNames(), format)
   let count = 0
-  for (;;) {
-    const chunk = (await result.fetchChunk())?.getRows() ?? []
-    const rows = chunk.map((row) => row.map((value, at) => plain(value, types[at]!)))
+  for (let chunk = firstChunk; ; chunk = await result.fetchChunk()) {
+    const rows = (chunk?.getRows() ?? []).map((row) =>
+      row.map((value, at) => plain(value, types[at]!)),
+    )
     const isFirst = count === 0
     count += rows.length
     let text = rows.length > 0 || isFirst ? printer(rows, isFirst) : ''

@@ -2,11 +2,12 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir, totalmem } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { SimRandom } from '../../base/sim/random.ts'
+import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { bytes, type Client, connect, topic } from '../../libraries/client/client.ts'
 import { parseJson, scaledBy } from '../../libraries/schemas/json-text.ts'
@@ -77,13 +78,29 @@ describe('cli/sql', () => {
 
   it('limits the row groups of Parquet files, and changes no other statement', () => {
     const limit = "ROW_GROUP_SIZE_BYTES '32MB')"
-    assert.equal(withBoundedRowGroups("copy t to 'a.parquet';"), `copy t to 'a.parquet' (${limit}`)
+    assert.equal(withBoundedRowGroups("copy t to 'a.parquet';"), `copy t to 'a.parquet' (${limit};`)
     const partitioned = "COPY (from t) TO 'a' (FORMAT parquet, PARTITION_BY (c)"
     assert.equal(withBoundedRowGroups(`${partitioned})`), `${partitioned}, ${limit}`)
     const ends = ["'a.csv'", "'a.parquet' (format csv)", "'a.parquet' (row_group_size 9)"]
     const copies = ends.map((end) => `copy t to ${end}`)
     for (const sql of ["select 'a.parquet'", ...copies]) {
       assert.equal(withBoundedRowGroups(sql), sql)
+    }
+  })
+
+  it('finds each COPY among other statements, comments and strings', () => {
+    const copy = (end: string) => `copy t to 'a;--.parquet' with (compression zstd${end})`
+    const others = [
+      ...['', 'select count(*);', "-- it's; a copy\n", '/* ; ( */', 'from "a;\'b";'],
+      ...["select e'\\';';", "select $x$;copy t to 'b.parquet';$x$;"],
+    ]
+    const bare = (sql: string) => sql.replace(/with |-- .*|\/\*.*?\*\/|\s/g, '')
+    for (const before of others) {
+      for (const after of others) {
+        const script = (end: string) => `${before}${copy(end)};${after}${copy(end)} -- done`
+        const bounded = bare(withBoundedRowGroups(script('')))
+        assert.equal(bounded, bare(script(", ROW_GROUP_SIZE_BYTES '32MB'")))
+      }
     }
   })
 
@@ -256,6 +273,22 @@ describe('cli/sql', () => {
     assert.deepEqual(out.match(/\d/g), ['1', '4', '5'])
   })
 
+  it('rejects --latest for a topic whose name is in the query, but not as a table', async () => {
+    for (const name of ['user', 'users']) await fill(name, [{ key: 'a', value: '{"n":1}' }])
+    const { code, out } = await run('--latest', 'user', 'from users')
+    assert.deepEqual([code, out], [2, ''])
+  })
+
+  it('takes a time without a zone for UTC, and warns of a start in the future', async () => {
+    const records = [0, 1].map((n) => ({ value: `{"n":${n}}`, timestampMs: 86_400_000 + n }))
+    await fill('zoned', records)
+    const since = ['--since', '1970-01-02 00:00:00.001']
+    assert.deepEqual(await rows(...since, 'select n from zoned'), [{ n: 1 }])
+    const { code, out, err } = await start('consume', 'zoned', '-e', '--since', '2999-01-01').done
+    assert.deepEqual([code, out], [0, ''])
+    assert.match(err, /^warning: --since 2999-01-01 /)
+  })
+
   it('reads only committed records, writes Parquet, and creates nothing', async () => {
     await fill('ledger', [{ value: '{"n":1}' }])
     const producer = client.transactional('clerk')
@@ -273,6 +306,14 @@ describe('cli/sql', () => {
     assert.equal((await run('from missing')).code, 4)
     assert.ok(!(await client.admin.listTopics()).includes('missing'))
     assert.deepEqual(await client.admin.listGroups(), [])
+  })
+
+  it('sorts rows that are too wide for the usual memory limit', async function () {
+    const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Infinity)
+    if (memoryBytes < 5e9) skip(this, 'because the sort needs 2 GB of memory')
+    const wide = "select i, repeat(i::text || '.', 700) s from range(130000) r(i) order by hash(i)"
+    const query = `select count(*) n, max(len(s)) l from (${wide} offset 1)`
+    assert.deepEqual(await rows(query), [{ n: 129_999, l: 4900 }])
   })
 
   it('fails if an error occurs after the first rows', async () => {
@@ -297,5 +338,34 @@ describe('cli/sql', () => {
     }
     await done
     assert.deepEqual(readdirSync(folder), [])
+  })
+
+  it('starts each round of a watch with an empty database', async () => {
+    const query = "attach ':memory:' as m; create table t as select 1 n; from t"
+    const { child, output, done } = start('sql', '--watch', '100ms', '-o', 'ndjson', query)
+    try {
+      await until('two rounds', () => output.err !== '' || output.out.split('\n').length > 2)
+    } finally {
+      child.kill('SIGINT')
+    }
+    assert.equal((await done).err, '')
+  })
+
+  it('leaves no partial file if a COPY is interrupted', async () => {
+    const target = mkdtempSync(join(folder, 'copy-'))
+    writeFileSync(join(target, 'old.csv'), 'old')
+    for (const name of ['new.csv', 'new.parquet', 'old.csv']) {
+      const rows = 'from range(1000000000000) r(i) where i < 200000 or hash(i) = 1'
+      const { child, done } = start('sql', `copy (${rows}) to '${join(target, name)}'`)
+      try {
+        await until('the file exists', () => readdirSync(target).length > 1)
+      } finally {
+        child.kill('SIGINT')
+      }
+      assert.deepEqual(await done, { code: 130, out: '', err: '' })
+      assert.deepEqual(readdirSync(target), ['old.csv'])
+    }
+    assert.equal(readFileSync(join(target, 'old.csv'), 'utf8'), 'old')
+    rmSync(target, { recursive: true })
   })
 })

@@ -27,7 +27,7 @@ import {
   untilOption,
 } from '../client/time-range.ts'
 import { escaped, formatOf, printStatus } from '../output.ts'
-import { openDatabase, withBoundedRowGroups } from './duckdb.ts'
+import { Database, withBoundedRowGroups } from './duckdb.ts'
 import { Query } from './query.ts'
 import { RecordDecoder } from './record-decoder.ts'
 
@@ -71,7 +71,7 @@ async function runSql(cluster: Cluster, sql: string, options: SqlOptions, hasReg
   const everyMs = options.watch === undefined ? undefined : intervalOf(options.watch)
   checkedRange(options, clock.nowMs())
   if (/^[\s;]*$/.test(sql)) throw new UserError('the query is empty', EXIT.usage)
-  const query = new Query(cluster, await openDatabase(), {
+  const query = new Query(cluster, new Database(), {
     sql: withBoundedRowGroups(sql),
     format,
     latest: options.latest ?? [],
@@ -80,18 +80,20 @@ async function runSql(cluster: Cluster, sql: string, options: SqlOptions, hasReg
   })
   const isRedrawn = everyMs !== undefined && process.stdout.isTTY
   let shown: readonly string[] = []
-  for (;;) {
+  for (let isFirst = true; ; isFirst = false) {
     const startMs = clock.monotonicMs()
     let isOpen = true
     const notes: string[] = []
     try {
       isOpen = await query.run(timeRangeOf(options, clock.nowMs()), isRedrawn ? CLEAR_SCREEN : '')
     } catch (error) {
-      const topics =
-        error instanceof UserError && /^Binder Error/.test(error.message) ? query.fieldless() : []
+      if (!(error instanceof UserError && /^Binder Error/.test(error.message))) throw error
+      const topics = query.fieldless()
       notes.push(...topics.map((topic) => `warning: ${topic} has no record with fields yet`))
-      if (topics.length === 0 || everyMs === undefined) throw error
-      notes.push(`waiting for one, because of: ${messageOf(error).split('\n')[0]}`)
+      // The columns change with the records, so a watch that has started goes on.
+      if (everyMs === undefined || (isFirst && topics.length === 0)) throw error
+      if (isRedrawn) process.stdout.write(CLEAR_SCREEN)
+      notes.push(`waiting for other records, because of: ${messageOf(error).split('\n')[0]}`)
     } finally {
       // A warning often explains an error, such as a missing column.
       const warnings = [...query.warnings(), ...notes]

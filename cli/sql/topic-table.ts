@@ -58,6 +58,11 @@ export class TopicTable {
   #files: StagedFile[] = []
   #fileCount = 0
   #lineLengthMax = 0
+  #oldestMs = Number.POSITIVE_INFINITY
+  /** Whether a record has ever been later than the range, as it can be in a watch. */
+  #hasReadAhead = false
+  /** The columns that the query names. They stay when their last value has left the table. */
+  readonly #namedFields = new Map<string, ValueType>()
 
   constructor({ topic, prefix, decoder, isLatest }: TopicTableOptions) {
     this.topic = topic
@@ -75,6 +80,7 @@ export class TopicTable {
       const line = lineOf(record, row instanceof Promise ? await row : row)
       this.#lineLengthMax = Math.max(this.#lineLengthMax, line.length)
       newestMs = Math.max(newestMs, record.timestampMs)
+      this.#oldestMs = Math.min(this.#oldestMs, record.timestampMs)
       text += line
       if (text.length < WRITE_LENGTH) continue
       this.#write(text, newestMs)
@@ -94,13 +100,25 @@ export class TopicTable {
     return this.decoder.fields().size === 0
   }
 
-  /** Creates the view. `query` is only a hint for its speed. */
+  /** Creates the view for a query. */
   async define(connection: DuckDBConnection, range: TimeRange, query: string): Promise<void> {
     const rows = this.#rows(range)
-    if (this.isLatest) await this.#inferFrom(connection, rows)
-    const fields = this.lacksFields ? this.usualFields : this.decoder.fields()
+    const words = query.toLowerCase()
+    this.#hasReadAhead ||= this.#files.some(({ newestMs }) => newestMs >= range.untilMs)
+    const isOutdated = this.#oldestMs < range.sinceMs && this.decoder.isMixed
+    if (this.isLatest || this.#hasReadAhead || isOutdated) {
+      for (const [name, type] of this.decoder.fields()) {
+        const isNamed = type.kind !== 'unknown' && words.includes(name.toLowerCase())
+        if (isNamed) this.#namedFields.set(name, type)
+      }
+      await this.#inferFrom(connection, rows)
+    }
+    const fields = new Map(this.lacksFields ? this.usualFields : this.decoder.fields())
+    for (const [name, type] of this.#namedFields) {
+      if ((fields.get(name)?.kind ?? 'unknown') === 'unknown') fields.set(name, type)
+    }
     const mixed = new Set(this.decoder.misfits().map(({ path }) => path[0]))
-    const { structs, columns } = fieldColumns(fields ?? new Map(), mixed, query.toLowerCase())
+    const { structs, columns } = fieldColumns(fields, mixed, words)
     const own = [
       `${textIn('k')} AS _key`,
       'make_timestamptz(CASE WHEN t BETWEEN 0 AND 9e15 THEN t * 1000 END) AS _time',
@@ -115,11 +133,11 @@ export class TopicTable {
       FROM (SELECT *, ${structs.join(', ')} FROM (SELECT *, ${json} AS j FROM ${rows}))`)
   }
 
-  /** Records that were replaced must not decide the types, or compaction would change them. */
+  /** Records that were replaced or are outside the range must not decide the types. */
   async #inferFrom(connection: DuckDBConnection, rows: string): Promise<void> {
     this.decoder.resetInference()
     const result = await connection.stream(
-      `SELECT ${textIn('v')}, p, o FROM ${rows} AND NOT is_typed`,
+      `SELECT ${textIn('v')}, p, o FROM ${rows} AND v IS NOT NULL AND NOT is_typed`,
     )
     for await (const chunk of result.yieldRows()) {
       for (const [value, partition, offset] of chunk) {

@@ -144,7 +144,9 @@ async function subscriptionOf(
   }
   const partitions = partition === undefined ? undefined : [int32(partition, '--partition')]
   const isFromStart = options.fromBeginning ?? (options.since ?? options.until) !== undefined
-  const start = sinceMs > 0 ? { timeMs: sinceMs } : isFromStart ? 'earliest' : 'latest'
+  // A time in the future has no offset yet.
+  const timeMs = Math.min(sinceMs, cluster.clock.nowMs())
+  const start = timeMs > 0 ? { timeMs } : isFromStart ? 'earliest' : 'latest'
   return new Subscription(cluster, {
     topics: [topic],
     partitions,
