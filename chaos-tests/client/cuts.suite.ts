@@ -138,8 +138,7 @@ for (const peer of ['odradek', 'kafka'] satisfies Peer[]) {
 
 /** Starts a broker with a second listener, which clients reach only through the link. */
 async function startWithLink(peer: Peer, kafkaLibs: string | false) {
-  const [direct, linked, controller, http] = await freePorts(4)
-  const link = await Link.open(linked!)
+  const [direct, linked, proxied, controller, http] = await freePorts(5)
   const host = '127.0.0.1'
   const plain = `PLAINTEXT://${host}:${direct}`
   const properties = {
@@ -150,16 +149,16 @@ async function startWithLink(peer: Peer, kafkaLibs: string | false) {
     'group.share.heartbeat.interval.ms': '500',
     'group.share.min.heartbeat.interval.ms': '500',
     listeners: `${plain},LINKED://${host}:${linked},CONTROLLER://${host}:${controller}`,
-    'advertised.listeners': `${plain},LINKED://${host}:${link.port}`,
+    'advertised.listeners': `${plain},LINKED://${host}:${proxied}`,
     'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,LINKED:PLAINTEXT,CONTROLLER:PLAINTEXT',
   }
   const kafka = kafkaLibs && {
     kafkaLibs,
-    runtimeArguments: ['-Xmx256m', '-XX:TieredStopAtLevel=1'],
+    runtimeArguments: ['-Xms128m', '-Xmx256m', '-XX:TieredStopAtLevel=1'],
   }
   const ports = { kafka: direct!, controller: controller!, http: http! }
   return [
     await startServer({ peer, properties, ports, readyTimeoutMs: 180_000, ...kafka }),
-    link,
+    await Link.open(linked!, proxied),
   ] as const
 }
