@@ -4,6 +4,7 @@
  */
 import { CorruptionError, messageOf } from '../../base/errors.ts'
 import { nextTurn } from '../../base/slices.ts'
+import type { World } from '../../base/world.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { Fetcher, type PartitionEnd, type Truncation } from '../../libraries/client/fetcher.ts'
 import { isTransient } from '../../libraries/client/retry.ts'
@@ -31,30 +32,34 @@ export interface Subscriber {
   onFailure(message: string, isTemporary: boolean): void
 }
 
+export interface FeedDeps extends Pick<World, 'trackAllocation'> {
+  /** The bytes per second that may be fetched. */
+  rate(): number
+}
+
 const nameOf = ({ topic, partition }: Pick<Subscriber, 'topic' | 'partition'>) =>
   `${topic}/${partition}`
 
 export class Feed {
   readonly cluster: Cluster
   readonly #fetcher: Fetcher
-  readonly #rate: () => number
+  readonly #deps: FeedDeps
   readonly #wanted = new Map<string, Subscriber>()
   /** The subscribers to which the fetcher's positions belong. It changes only between polls. */
   #assigned = new Map<string, Subscriber>()
   #isChanged = false
   #isRunning = false
 
-  /** `rate` returns the bytes per second that may be fetched. */
-  constructor(cluster: Cluster, rate: () => number) {
+  constructor(cluster: Cluster, deps: FeedDeps) {
     this.cluster = cluster
-    this.#rate = rate
+    this.#deps = deps
     const of = (topic: string, partition: number) => this.#current({ topic, partition })
     const onMoved = (move: Truncation) => this.#current(move)?.onMoved(move)
     this.#fetcher = new Fetcher(cluster, {
       startAt: 'earliest',
       isolation: 'uncommitted',
       get pollBytes() {
-        return Math.ceil(Math.min(POLL_BYTES, rate() / 2))
+        return Math.ceil(Math.min(POLL_BYTES, deps.rate() / 2))
       },
       isFull: (topic, partition) => of(topic, partition)?.isWaiting !== true,
       onEndOffset: (topic, partition, end) => of(topic, partition)?.onEnd(end),
@@ -96,9 +101,11 @@ export class Feed {
       if (this.#isChanged) await this.#assign()
       const startedMs = cluster.clock.monotonicMs()
       const sizeBytes = await this.#poll()
+      this.#deps.trackAllocation?.(sizeBytes)
       if (sizeBytes < SMALL_POLL_BYTES) await cluster.pause(PAUSE_MS)
       while (!cluster.isClosed) {
-        const leftMs = startedMs + (1000 * sizeBytes) / this.#rate() - cluster.clock.monotonicMs()
+        const leftMs =
+          startedMs + (1000 * sizeBytes) / this.#deps.rate() - cluster.clock.monotonicMs()
         if (leftMs < 1) break
         await cluster.pause(Math.min(leftMs, THROTTLE_STEP_MS))
       }

@@ -202,9 +202,13 @@ export class NodeMirror implements MirrorPort {
     const bootstrap = mirrorOf(image)?.source.bootstrap
     if (bootstrap === undefined || this.#isClosed) throw new UserError('The mirror has ended')
     const cluster = sourceClient(world, bootstrap, storedSecret(image, member.vault?.()))
-    const feed = new Feed(cluster, () => {
+    const rate = () => {
       const { throttleRate = -1 } = mirrorOf(this.#image)?.source ?? {}
       return throttleRate > 0 ? throttleRate : Number.POSITIVE_INFINITY
+    }
+    const feed = new Feed(cluster, {
+      rate,
+      trackAllocation: (bytes) => world.trackAllocation?.(bytes),
     })
     this.#source = { feed, key: this.#sourceKey()!, configs: image.configs }
     return feed

@@ -100,12 +100,20 @@ export class PartitionCopy {
   }
 
   async #attempt(): Promise<void> {
-    const { term, note, sleep, feed } = this.#deps
+    const { term, note, sleep } = this.#deps
     if (this.#stopReason !== undefined) return note({ stopReason: this.#stopReason })
     const restore = () => this.#restore
-    const reader = new SourceReader({ feed: feed(), term, note, restore, progress: this.#progress })
-    this.#reader = reader
-    await restorePartition(term, { steps: reader.steps(), range: () => restore().source, sleep })
+    const feed = this.#deps.feed()
+    const steps = new SourceReader({ feed, term, note, restore, progress: this.#progress })
+    this.#reader = steps
+    feed.subscribe(steps)
+    try {
+      await restorePartition(term, { steps, range: () => restore().source, sleep })
+    } finally {
+      feed.unsubscribe(steps)
+      this.#reader = undefined
+    }
+    // The partition is finished, and its term ends in a moment.
     this.#retryAtMs = this.#deps.clock.monotonicMs() + SOURCE_RETRY_MS
   }
 

@@ -71,6 +71,9 @@ export class SourceReader implements Subscriber {
   readonly firstOffset: number
   readonly #deps: ReaderDeps
   readonly #blocks: Buffer[] = []
+  readonly #steps: RestoreStep[] = []
+  /** Set until the next step is asked for, which shows that the last one has been applied. */
+  #hasDelivered = false
   #end: PartitionEnd | undefined
   #error: Error | undefined
   #idlePolls = 0
@@ -79,6 +82,7 @@ export class SourceReader implements Subscriber {
   constructor(deps: ReaderDeps) {
     const { topic, index, log } = deps.term
     this.#deps = deps
+    deps.progress.isVerified = false
     this.topic = topic
     this.partition = index
     this.sourceTopicId = deps.restore().sourceTopicId
@@ -93,6 +97,7 @@ export class SourceReader implements Subscriber {
   /** Makes the reader check the metadata and its term. */
   wake(): void {
     this.#wake?.()
+    this.#wake = undefined
   }
 
   onEnd(end: PartitionEnd): void {
@@ -101,7 +106,8 @@ export class SourceReader implements Subscriber {
     this.#end = end
     progress.sourceEndOffset = end.highWatermark
     if (progress.failure?.kind === 'outage') progress.failure = undefined
-    if (log.logEndOffset <= Math.max(log.logStartOffset, end.logStartOffset)) this.#onVerified()
+    if (log.logEndOffset <= Math.max(log.logStartOffset, end.logStartOffset))
+      progress.isVerified = true
     const hasValues = log.logEndOffset > log.logStartOffset
     if (!hasValues || log.logEndOffset >= end.highWatermark) progress.syncedMs = end.sentMs
     if (progress.isVerified && log.logEndOffset >= end.highWatermark) progress.failure = undefined
@@ -125,7 +131,7 @@ export class SourceReader implements Subscriber {
     this.#error ??= this.#missedDeletions()
     if (this.#error === undefined) {
       progress.emptyToOffset = this.#end!.highWatermark
-      this.#onVerified()
+      progress.isVerified = true
     }
     this.wake()
   }
@@ -148,36 +154,33 @@ export class SourceReader implements Subscriber {
     this.wake()
   }
 
-  /** Ends after the promotion. Throws Superseded, SourceError, Diverged or StorageError. */
-  async *steps(): AsyncGenerator<RestoreStep> {
+  /** Ends after the promotion. Rejects with Superseded, SourceError, Diverged or StorageError. */
+  async next(): Promise<IteratorResult<RestoreStep, void>> {
     const { feed, term, progress, restore } = this.#deps
-    progress.isVerified = false
-    feed.subscribe(this)
-    try {
-      for (;;) {
-        checkCurrent(term)
-        if (feed.cluster.isClosed) throw new Superseded("the source's settings have changed")
-        const { stage, source } = restore()
-        const copiedOffset = Math.max(term.log.logEndOffset, progress.emptyToOffset)
-        if (stage !== 'positions' && copiedOffset >= source.endOffset) return
-        if (this.#error !== undefined) throw this.#error
-        const block = this.#blocks.shift()
-        if (block !== undefined) yield* this.#stepsOf(block)
-        else if (this.#deletableOffset > term.earliestOffset()) {
-          const deleteBefore = this.#deletableOffset
-          if (deleteBefore > term.log.logEndOffset) yield* this.#skipTo(deleteBefore - 1)
-          yield { deleteBefore }
-        } else {
-          await new Promise<void>((resolve) => {
-            this.#wake = () => {
-              this.#wake = undefined
-              resolve()
-            }
-          })
-        }
+    if (this.#hasDelivered) progress.failure = undefined
+    this.#hasDelivered = false
+    for (;;) {
+      checkCurrent(term)
+      if (this.#steps.length > 0) {
+        this.#hasDelivered = this.#steps.length === 1
+        return { value: this.#steps.shift() }
       }
-    } finally {
-      feed.unsubscribe(this)
+      if (feed.cluster.isClosed) throw new Superseded("the source's settings have changed")
+      const { stage, source } = restore()
+      const copiedOffset = Math.max(term.log.logEndOffset, progress.emptyToOffset)
+      const isComplete = stage !== 'positions' && copiedOffset >= source.endOffset
+      if (isComplete) return { done: true, value: undefined }
+      if (this.#error !== undefined) throw this.#error
+      const deleteBefore = this.#deletableOffset
+      if (this.#blocks.length > 0) await this.#checkBlock()
+      else if (deleteBefore > term.earliestOffset()) {
+        if (deleteBefore > term.log.logEndOffset) this.#skipTo(deleteBefore - 1)
+        this.#steps.push({ deleteBefore })
+      } else {
+        await new Promise<void>((resolve) => {
+          this.#wake = resolve
+        })
+      }
     }
   }
 
@@ -188,20 +191,17 @@ export class SourceReader implements Subscriber {
     return isCovered || logStartOffset === highWatermark ? logStartOffset : 0
   }
 
-  #onVerified(): void {
-    this.#deps.progress.isVerified = true
-  }
-
-  async *#stepsOf(fetched: Buffer): AsyncGenerator<RestoreStep> {
+  /** Turns the oldest fetched block into steps. */
+  async #checkBlock(): Promise<void> {
     const { term, progress, restore, note } = this.#deps
     const endOffset = term.log.logEndOffset
     const sourceStart = this.#end!.logStartOffset
-    let block = fetched
+    let block = this.#blocks.shift()!
     if (baseOffsetAt(block, 0) < endOffset) {
       await this.#compareLast(block.subarray(0, batchSizeAt(block, 0)))
       block = block.subarray(batchSizeAt(block, 0))
     } else if (!progress.isVerified && !term.log.mayHaveGaps) throw differs(endOffset - 1)
-    this.#onVerified()
+    progress.isVerified = true
     if (block.length === 0) return
     if (hasGaps(block, Math.max(endOffset, sourceStart))) {
       const missed = this.#missedDeletions()
@@ -209,19 +209,18 @@ export class SourceReader implements Subscriber {
       if (!term.log.config.isCompacted && !restore().hasGaps) await note({ hasGaps: true })
     }
     const firstOffset = baseOffsetAt(block, 0)
-    if (endOffset < Math.min(sourceStart, firstOffset)) yield* this.#skipTo(firstOffset)
-    yield block
-    progress.failure = undefined
+    if (endOffset < Math.min(sourceStart, firstOffset)) this.#skipTo(firstOffset)
+    this.#steps.push(block)
   }
 
   /** The skipped offsets may have had markers, so the open transactions are aborted among them. */
-  *#skipTo(offset: number): Generator<RestoreStep> {
+  #skipTo(offset: number): void {
     const { log } = this.#deps.term
     const open = log.producers.describe().filter((one) => one.currentTransactionStartOffset >= 0)
     if (log.logEndOffset + open.length > offset) {
       throw new Diverged('The source has deleted records of open transactions before their copy')
     }
-    yield LOST
+    this.#steps.push(LOST)
   }
 
   /** A gap may have held tombstones or markers that apply to records which are already copied. */

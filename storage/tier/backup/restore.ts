@@ -60,7 +60,7 @@ export type RestoreStep = Buffer | typeof LOST | { readonly deleteBefore: number
 
 export interface RestoreSource {
   /** Continues the log from its present end. */
-  readonly steps: AsyncIterable<RestoreStep>
+  readonly steps: AsyncIterator<RestoreStep, void>
   /** Called after the last step. */
   range(): Pick<PartitionCopy, 'earliestOffset' | 'endOffset'>
   /** Rejects with Superseded if the node is stopping. */
@@ -73,7 +73,10 @@ export async function restorePartition(term: RestoredTerm, source: RestoreSource
   checkCurrent(term)
   const uncommitted: number[] = []
   let offset = log.logEndOffset
-  for await (const step of source.steps) {
+  // This function returns before any wait, so an idle partition keeps no fetched buffer alive.
+  const applyNext = async (): Promise<boolean> => {
+    const { done, value: step } = await source.steps.next()
+    if (done) return false
     if (step === LOST) offset = abortOpenTransactions(term, offset)
     else if ('deleteBefore' in step) {
       offset = extendTo(term, step.deleteBefore, offset)
@@ -81,9 +84,12 @@ export async function restorePartition(term: RestoredTerm, source: RestoreSource
     } else {
       offset = append(term, adapt(step, offset, leaderEpoch), offset)
       uncommitted.push(offset)
-      if (uncommitted.length > UNCOMMITTED_BLOCKS_MAX) await commit(term, uncommitted.shift()!)
-      await waitForTier(term, source)
     }
+    return true
+  }
+  while (await applyNext()) {
+    if (uncommitted.length > UNCOMMITTED_BLOCKS_MAX) await commit(term, uncommitted.shift()!)
+    await waitForTier(term, source)
   }
   const { earliestOffset, endOffset } = source.range()
   await commit(term, abortOpenTransactions(term, extendTo(term, endOffset, offset)))
