@@ -125,6 +125,17 @@ describe('odradek/schemas: versions, types and permissions', function () {
     await assert.rejects(json.encode({ '@schemaId': 99_999 }), /not a schema of this topic/)
   })
 
+  it('writes the same key after a deleted version is registered again', async () => {
+    const first = record('K', ID)
+    const key = async () => (await avro(registryOf(), { subject: 'back-key' })).encode({ id: 1 })
+    await register('back-key', first)
+    const before = await key()
+    await register('back-key', record('K', ID, { name: 'region', type: 'string', default: '' }))
+    await admin.call('DELETE', '/subjects/back-key/versions/1')
+    await register('back-key', first)
+    assert.deepEqual(await key(), before)
+  })
+
   it('starts with the version that programs used before an import', async () => {
     const keyOf = (...more: object[]) =>
       record('K', ID, ...more.map((one) => ({ type: 'int', default: 0, ...one })))

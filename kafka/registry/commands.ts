@@ -155,12 +155,26 @@ function register(state: RegistryState, command: Registration, limits: Limits): 
     (state.idsWithGuid(schema.guid).every(isSame) ? schema.guid : spareGuidOf(schema))
   const records: RegistryRecord[] = [{ key: ['version', subject, version], value }]
   if (stored === undefined) records.unshift({ key: ['schema', id], value: { ...schema, guid } })
-  // As in Confluent's registry, a schema that returns replaces its soft-deleted versions.
+  // As in Confluent's registry, a schema that returns replaces its soft-deleted versions. Those
+  // from which codecs take their forms and their keys must stay.
   for (const old of command.id === undefined ? state.usersOf(id) : []) {
     if (old.subject !== subject || !old.isDeleted || state.referrersOf(old).length > 0) continue
-    records.push({ key: ['version', subject, old.version], value: null })
+    if (!isFollowed(state, old, follows))
+      records.push({ key: ['version', subject, old.version], value: null })
   }
   return done({ subject, version, ...value }, records, guid)
+}
+
+/** Whether a version is in the chain of `follows` that starts at the version `last`. */
+function isFollowed(state: RegistryState, { subject, version }: Version, last = 0): boolean {
+  let wanted = last
+  for (const one of state.versions(subject, true).toReversed()) {
+    // A chain continues with the next older version if one was deleted permanently.
+    if (one.version > wanted) continue
+    if (one.version === version) return true
+    wanted = one.follows ?? 0
+  }
+  return false
 }
 
 /** Returns the live version that an import repeats. Throws if its ID or version is taken. */
