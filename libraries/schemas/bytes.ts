@@ -8,6 +8,7 @@ const VARINT_BYTES_MAX = 10
 const SMALL_VARINT_BYTES = 7
 const SMALL_MAX = 2 ** 49
 const FLOAT_DIGITS_MAX = 9
+const DOUBLE_DIGITS_MAX = 17
 
 /** An integer that a double can hold exactly becomes a number. */
 export const narrowed = (value: bigint): number | bigint =>
@@ -61,8 +62,13 @@ export function expectFloat(value: unknown, type: 'float' | 'double', style: Sty
   const integer = integerOf(value)
   if (integer === undefined || BigInt(integer) === BigInt(kept)) return number
   // A decoder prints a large value with as few digits as identify it.
-  const printed = String(type === 'float' ? shortestFloat(kept) : kept)
-  if (scaledBy(printed, 0) === BigInt(integer)) return number
+  // Other languages choose their own number of digits, and add a point or an exponent.
+  const digitCount = String(integer).replace(/^-|0+$/g, '').length
+  const printed = /[.e]/i.test(String(value))
+    ? kept.toPrecision(Math.min(digitCount, DOUBLE_DIGITS_MAX))
+    : ''
+  const shortest = String(type === 'float' ? shortestFloat(kept) : kept)
+  if ([shortest, printed].some((one) => scaledBy(one, 0) === BigInt(integer))) return number
   throw new InvalidValueError(`would be rounded from ${integer} to ${BigInt(kept)} as a ${type}`)
 }
 

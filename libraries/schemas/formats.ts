@@ -10,7 +10,7 @@ import { avroTemplate } from './avro/template.ts'
 import type { AvroType } from './avro/types.ts'
 import { ByteReader, ByteWriter } from './bytes.ts'
 import { jsonProblems } from './json/compatibility.ts'
-import { JsonSchema } from './json/load.ts'
+import { JsonSchema, withNumbers } from './json/load.ts'
 import { jsonTemplate } from './json/template.ts'
 import {
   expectJson,
@@ -273,7 +273,7 @@ class Json implements ParsedSchema {
     const isOther = writer.#schema !== this.#schema && !isEarlier
     const schema = isEarlier ? writer.#schema : isOther && fitsFirst() ? first! : this.#schema
     schema.check(document)
-    return parseNative(text, (document) => schema.withNumbers(document))
+    return parseNative(text, (document) => withNumbers(document, [...this.#earlier, this.#schema]))
   }
 }
 

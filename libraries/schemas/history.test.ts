@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { parseSchema, type ValueOptions } from './formats.ts'
 import { type Part, unframe } from './framing.ts'
-import { areCompatible, merged, serialize, type WriterSchema } from './history.ts'
+import { areCompatible, fullNameIn, merged, serialize, type WriterSchema } from './history.ts'
 import { isRecord } from './json-text.ts'
 import type { Format } from './schema.ts'
 import { chains } from './testing/chains.ts'
@@ -144,6 +144,46 @@ describe('libraries/schemas/history', () => {
       merged(all.slice(1)).reader.decode(payload, all[0]!.schema, { style: 'native' }),
       {},
     )
+  })
+
+  it('does not round a double because a later version has a float', () => {
+    const types = ['double', 'float', ['null', 'float']]
+    const all = versionsOf('AVRO', ...types.map((type) => record('R', { name: 'x', type })))
+    const { read, write } = programOf(all)
+    const check = fc.property(fc.double(), (x) => assert.deepEqual(read(write({ x })), { x }))
+    fc.assert(check, { seed: 1, examples: [[52.520008123]] })
+    assert.equal(write({ x: 0.1 }).readInt32BE(1), 3)
+  })
+
+  it('writes null for an omitted field that gets a default only later', () => {
+    const all = versionsOf(
+      'AVRO',
+      record('R', { name: 'x', type: ['null', 'string'] }),
+      ...[...'ab'].map((one) => record('R', { name: 'x', type: ['string', 'null'], default: one })),
+    )
+    const { read, write } = programOf(all)
+    assert.deepEqual(write({}, 'key'), programOf(all, 1).write({}, 'key'))
+    assert.deepEqual(read(write({})), { x: null })
+  })
+
+  it('gives the name of a message one meaning in all versions', () => {
+    const order = 'syntax = "proto3"; package shop; message Order { message Item {} }'
+    const all = versionsOf('PROTOBUF', order, `${order} message Item {}`)
+    assert.equal(fullNameIn(all.slice(0, 1), 'Item'), undefined)
+    assert.equal(fullNameIn(all, 'Item'), 'shop.Item')
+    assert.equal(fullNameIn(all, 'Order.Item'), 'shop.Order.Item')
+  })
+
+  it('reads a large JSON integer as the type that its property had first', () => {
+    const types = ['integer', 'number', ['integer', 'number']]
+    for (const first of types) {
+      for (const second of [...types, undefined]) {
+        const schemas = [first, second].map((type) => ({ properties: { n: { items: { type } } } }))
+        const all = versionsOf('JSON', ...schemas)
+        const bytes = programOf(all).write({ n: [1700000000123000000n] })
+        assert.deepEqual(programOf(all).read(bytes), programOf(all, 1).read(bytes))
+      }
+    }
   })
 
   it('does not guess the unit of a count', () => {

@@ -38,7 +38,11 @@ export function takesJsonOf(later: ParsedSchema, earlier: ParsedSchema): boolean
 /** Returns the full name of a Protobuf message, whose name may lack the package. */
 export function fullNameIn(versions: readonly WriterSchema[], name: string): string | undefined {
   const types = versions.flatMap(({ schema }) => schema.types)
-  const shortestFirst = types.filter((one) => `.${one}`.endsWith(`.${name}`))
+  // A nested message needs the names of those around it, or a later version could take its name.
+  const shortestFirst = types.filter(
+    (one) =>
+      `.${one}`.endsWith(`.${name}`) && !types.includes(`.${one}`.slice(1, -name.length - 1)),
+  )
   return shortestFirst.sort((a, b) => a.length - b.length)[0]
 }
 

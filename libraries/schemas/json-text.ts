@@ -1,6 +1,7 @@
 /** Parses and prints JSON without rounding its numbers. */
 import { LosslessNumber, parse } from 'lossless-json'
 import { classOf, InvalidValueError, mismatch, NESTING_MAX } from './schema.ts'
+import { isDate } from './times.ts'
 import { type Notation, written } from './typed.ts'
 
 export type JsonObject = Readonly<Record<string, unknown>>
@@ -24,6 +25,7 @@ export const isMap = (value: unknown): value is Map<unknown, unknown> =>
 /** Throws InvalidValueError for data that JSON.stringify would replace by `null` or `{}`. */
 export function expectJson(value: unknown): void {
   if (typeof value === 'number' && !Number.isFinite(value)) throw mismatch('finite', value)
+  if (isDate(value) && value.toJSON() === null) throw mismatch('a valid Date', value)
   if (isObject(value) && typeof value['toJSON'] === 'function') return
   if (isObject(value) && !isRecord(value)) throw mismatch('a JSON value', value)
   if (!isObject(value) && !Array.isArray(value)) return

@@ -223,6 +223,19 @@ describe('libraries/schemas/spellings: encoding never rounds', () => {
     fc.assert(check, { numRuns: 200, seed: 1 })
   })
 
+  it('takes a large float as other languages print it', () => {
+    const { encode } = codecOf('AVRO', '"float"', 'json')
+    const check = fc.property(fc.float({ min: 2 ** 24, max: 2 ** 100 }), (float) => {
+      const texts = [6, 7, 8].map((digits) => float.toExponential(digits).replace('e+', 'E'))
+      for (const text of texts.filter((one) => Math.fround(Number(one)) === float))
+        assert.equal(encode(parseJson(text)).readFloatLE(), float)
+    })
+    fc.assert(check, { seed: 1 })
+    assert.equal(encode(parseJson('123456790.0')).readFloatLE(), 123456792)
+    for (const text of ['123456790', '16777217.0', '1.6777217E7'])
+      assert.throws(() => encode(parseJson(text)), INVALID)
+  })
+
   it('reads a large JSON number as it was written', () => {
     const { readBack } = codecOf('JSON', {
       patternProperties: { '^x': { prefixItems: [{ type: 'number' }] } },
@@ -240,6 +253,7 @@ describe('libraries/schemas/spellings: encoding never rounds', () => {
     ]
     for (const [type, value] of cases)
       assert.throws(() => codecOf('AVRO', type).encode(value), INVALID)
+    assert.throws(() => codecOf('JSON', {}).encode({ at: dateOf(Number.NaN) }), INVALID)
     assert.throws(
       () => codecOf('PROTOBUF', 'message M { optional string s = 1; }').encode({ s: '\udc00' }),
       INVALID,

@@ -9,7 +9,7 @@ import {
   expectText,
   shortestFloat,
 } from '../bytes.ts'
-import { isMap, isRecord, type JsonObject, parseJson, printJson } from '../json-text.ts'
+import { isMap, isRecord, type JsonObject, numberOf, parseJson, printJson } from '../json-text.ts'
 import { fieldValue, notAField, own } from '../properties.ts'
 import { InvalidValueError, mismatch, NESTING_MAX, type Style } from '../schema.ts'
 import { isDate } from '../times.ts'
@@ -61,6 +61,10 @@ function fromForm(type: AvroType, form: AvroType, value: unknown): unknown {
     return Buffer.from(value)
   }
   if (type.kind === 'string' && Buffer.isBuffer(value) && isUtf8(value)) return value.toString()
+  const number = type.kind === 'float' && form.kind === 'double' ? numberOf(value) : undefined
+  if (number !== undefined && !Object.is(shortestFloat(Math.fround(number)), number)) {
+    throw new InvalidValueError('was a double, and would be rounded as a float; name a version')
+  }
   const [ours, theirs] = [logicalTypeOf(type), logicalTypeOf(form)]
   if (ours === undefined || theirs === undefined) return theirs?.encode(value) ?? value
   if (theirs.unitNanos === undefined || !isCount(value)) return value
@@ -168,7 +172,8 @@ class Encoder {
           continue
         throw notAField(name, type.name)
       }
-      const defaulted = given === undefined ? defaultedOf(field) : undefined
+      const defaulted =
+        given === undefined && !history?.isNullIfOmitted ? defaultedOf(field) : undefined
       if (defaulted === undefined) this.#within(name, field.type, given, depth)
       else if (isDeepStrictEqual(defaulted.default, declared.default)) {
         this.#within(name, declared.type, this.#default(declared), depth)

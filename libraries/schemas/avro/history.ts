@@ -70,6 +70,16 @@ const representationOf = ({ kind, properties }: AvroType): string =>
 
 const distinct = (...names: readonly (readonly string[])[]) => [...new Set(names.flat())]
 
+/** A float that replaces a double takes its form, so that the encoder does not round to it. */
+function newBranch(branch: AvroType, earlier: AvroType): AvroType {
+  const form = branch.kind === 'float' && branchesOf(earlier).find(({ kind }) => kind === 'double')
+  return form ? { ...branch, form } : branch
+}
+
+const isNullIfOmitted = (field: AvroField): boolean =>
+  field.history?.isNullIfOmitted ||
+  (defaultedOf(field) === undefined && branchesOf(field.type).some(({ kind }) => kind === 'null'))
+
 class Merger {
   /** A recursive type reaches the same pair again. */
   readonly #records = new Map<AvroType, Map<AvroType, AvroRecord>>()
@@ -88,7 +98,7 @@ class Merger {
       const isConfusable = () => branchesOf(earlier).some((one) => areConfusable(one, branch))
       const own = wrapperOf(type, branch)
       const wrapper = old ? wrapperOf(earlier, old) : isConfusable() ? nameOf(branch) : own
-      const merged = old ? this.#branch(branch, old, path) : branch
+      const merged = old ? this.#branch(branch, old, path) : newBranch(branch, earlier)
       if (wrapper !== own || merged.form !== undefined) this.#differences.changed.add(path)
       wrappers.set(merged, wrapper)
     }
@@ -124,11 +134,8 @@ class Merger {
     const own = [...type.fields.values()]
     const { pairs, left } = pair(own, [...earlier.fields.values()], FIELD_TESTS)
     const alone = (field: AvroField, declared: AvroField | undefined): AvroField => {
-      const laterNames = laterNamesOf(field)
-      return {
-        ...field,
-        history: { declared, laterNames, defaulted: defaultedOf(field), isPartial: true },
-      }
+      const history = { laterNames: [], ...field.history, declared, defaulted: defaultedOf(field) }
+      return { ...field, history: { ...history, isPartial: true } }
     }
     const fields = own.map((field) =>
       pairs.has(field) ? this.#field(field, pairs.get(field)!, type) : alone(field, field),
@@ -148,13 +155,16 @@ class Merger {
       declared.name === name ? [] : [declared.name],
     )
     const defaulted = defaultedOf(earlier) ?? defaultedOf(declared)
+    const isNull = isNullIfOmitted(earlier)
     const hasOtherDefault =
-      declared.default !== undefined && !isDeepStrictEqual(declared.default, defaulted!.default)
+      declared.default !== undefined &&
+      !isDeepStrictEqual(declared.default, isNull ? null : defaulted!.default)
+    const isPartial = earlier.history?.isPartial === true
     if (declared.name !== name || hasOtherDefault) this.#differences.changed.add(path)
     return {
       ...{ ...declared, name, type: this.merge(declared.type, earlier.type, path) },
       aliases: distinct(laterNames, earlier.aliases, declared.aliases),
-      history: { declared, defaulted, laterNames, isPartial: earlier.history?.isPartial === true },
+      history: { declared, defaulted, laterNames, isPartial, isNullIfOmitted: isNull },
     }
   }
 }

@@ -47,6 +47,8 @@ export interface FieldHistory {
   readonly laterNames: readonly string[]
   /** Whether some version lacks the field. */
   readonly isPartial: boolean
+  /** An earlier version had no default and wrote null, which a later default must not change. */
+  readonly isNullIfOmitted?: boolean
 }
 
 export interface AvroRecord extends Named {

@@ -20,6 +20,9 @@ const BOUNDS = [
 ] as const
 const NUMBERS = /^(m(in|ax)(imum|Length|Items|Properties|Contains)|multipleOf)$/
 
+/** The name of a property, or the index of an item. */
+type Step = string | number
+
 const isNode = (json: unknown): json is JsonNode => typeof json === 'boolean' || isObject(json)
 
 export class JsonSchema {
@@ -58,49 +61,19 @@ export class JsonSchema {
     return uri === undefined ? undefined : this.#lookup[uri]
   }
 
-  /**
-   * Turns the bigints of a document back into numbers where the schema says `number`, and the
-   * number prints as the same digits. That is how JSON.stringify writes a large double.
-   */
-  withNumbers(document: unknown, nodes: readonly unknown[] = [this.root]): unknown {
-    if (typeof document !== 'bigint' && (typeof document !== 'object' || document === null))
-      return document
-    const all = new Set(nodes.filter(isObject))
-    for (const node of all) {
-      const inPlace = [this.targetOf(node), ...IN_PLACE.flatMap((keyword) => node[keyword])]
-      for (const one of inPlace.filter(isObject)) all.add(one)
+  /** Returns the types that the schema declares for a place in a document. */
+  typesAt(path: readonly Step[]): unknown[] {
+    const under = (nodes: readonly unknown[], pick: (node: JsonObject) => unknown) => {
+      const all = new Set(nodes.filter(isObject))
+      for (const node of all) {
+        const inPlace = [this.targetOf(node), ...IN_PLACE.flatMap((keyword) => node[keyword])]
+        for (const one of inPlace.filter(isObject)) all.add(one)
+      }
+      return [...all].flatMap(pick)
     }
-    const under = (pick: (node: JsonObject) => unknown) => [...all].flatMap(pick)
-    if (typeof document === 'bigint') {
-      const types = under((node) => node['type'])
-      const isDouble =
-        !types.includes('integer') &&
-        (types.includes('number') || BigInt.asIntN(65, document) !== document)
-      return isDouble && String(Number(document)) === String(document) ? Number(document) : document
-    }
-    if (Array.isArray(document)) {
-      return document.map((one, at) => {
-        const items = under(({ items, prefixItems, additionalItems }) => {
-          const [first, rest] = Array.isArray(items)
-            ? [items, additionalItems]
-            : [prefixItems, items]
-          return (first as unknown[] | undefined)?.[at] ?? rest
-        })
-        return this.withNumbers(one, items)
-      })
-    }
-    const entries = Object.entries(document).map(([name, one]) => {
-      const named = under(({ properties = {}, patternProperties = {}, additionalProperties }) => {
-        const patterns = Object.entries(patternProperties as JsonObject)
-        const matching = patterns.flatMap(([pattern, node]) =>
-          new RegExp(pattern, 'u').test(name) ? [node] : [],
-        )
-        const nodes = [own(properties as JsonObject, name) ?? [], matching].flat()
-        return nodes.length > 0 ? nodes : additionalProperties
-      })
-      return [name, this.withNumbers(one, named)]
-    })
-    return Object.fromEntries(entries)
+    let nodes: unknown[] = [this.root]
+    for (const step of path) nodes = under(nodes, (node) => subschemasAt(node, step))
+    return under(nodes, (node) => node['type'] ?? [])
   }
 
   get isUsable(): boolean {
@@ -156,6 +129,45 @@ export class JsonSchema {
       throw error
     }
   }
+}
+
+/** Returns the subschema or subschemas that apply to an item or a property. */
+function subschemasAt(node: JsonObject, step: Step): unknown {
+  const { items, prefixItems, additionalItems } = node
+  if (typeof step === 'number') {
+    const [first, rest] = Array.isArray(items) ? [items, additionalItems] : [prefixItems, items]
+    return (first as unknown[] | undefined)?.[step] ?? rest
+  }
+  const { properties = {}, patternProperties = {}, additionalProperties } = node
+  const matching = Object.entries(patternProperties as JsonObject).flatMap(([pattern, one]) =>
+    new RegExp(pattern, 'u').test(step) ? [one] : [],
+  )
+  const nodes = [own(properties as JsonObject, step) ?? [], matching].flat()
+  return nodes.length > 0 ? nodes : additionalProperties
+}
+
+/**
+ * Turns the bigints of a document back into numbers where the schema says `number`, and the number
+ * prints as the same digits. That is how JSON.stringify writes a large double. The oldest of
+ * `versions` that declares a type for the place decides.
+ */
+export function withNumbers(
+  document: unknown,
+  versions: readonly JsonSchema[],
+  path: readonly Step[] = [],
+): unknown {
+  const inner = (one: unknown, step: Step) => withNumbers(one, versions, [...path, step])
+  if (Array.isArray(document)) return document.map(inner)
+  if (isObject(document))
+    return Object.fromEntries(
+      Object.entries(document).map(([name, one]) => [name, inner(one, name)]),
+    )
+  if (typeof document !== 'bigint' || String(Number(document)) !== String(document)) return document
+  const types = versions.find((one) => one.isUsable && one.typesAt(path).length > 0)?.typesAt(path)
+  const isDouble =
+    !types?.includes('integer') &&
+    (types?.includes('number') || BigInt.asIntN(65, document) !== document)
+  return isDouble ? Number(document) : document
 }
 
 /**
