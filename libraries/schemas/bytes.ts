@@ -61,15 +61,19 @@ export function expectFloat(value: unknown, type: 'float' | 'double', style: Sty
   if (kept === value || !Number.isInteger(kept)) return number
   const integer = integerOf(value)
   if (integer === undefined || BigInt(integer) === BigInt(kept)) return number
-  // A decoder prints a large value with as few digits as identify it.
-  // Other languages choose their own number of digits, and add a point or an exponent.
-  const digitCount = String(integer).replace(/^-|0+$/g, '').length
-  const printed = /[.e]/i.test(String(value))
-    ? kept.toPrecision(Math.min(digitCount, DOUBLE_DIGITS_MAX))
-    : ''
-  const shortest = String(type === 'float' ? shortestFloat(kept) : kept)
-  if ([shortest, printed].some((one) => scaledBy(one, 0) === BigInt(integer))) return number
+  if (style === 'json' && isSpellingOf(kept, type, String(value), BigInt(integer))) return number
   throw new InvalidValueError(`would be rounded from ${integer} to ${BigInt(kept)} as a ${type}`)
+}
+
+/**
+ * Whether JSON text, whose exact value is `integer`, is how a large float or double is printed. We
+ * print the fewest digits that identify it. Other languages may print more, with a point or an
+ * exponent.
+ */
+function isSpellingOf(kept: number, type: 'float' | 'double', text: string, integer: bigint) {
+  if (scaledBy(String(type === 'float' ? shortestFloat(kept) : kept), 0) === integer) return true
+  const digitCount = Math.min(String(integer).replace(/^-|0+$/g, '').length, DOUBLE_DIGITS_MAX)
+  return /[.e]/i.test(text) && scaledBy(kept.toPrecision(digitCount), 0) === integer
 }
 
 /** Returns the size of a string in UTF-8. */

@@ -248,6 +248,7 @@ describe('libraries/schemas/spellings: encoding never rounds', () => {
     const cases = [
       ['"long"', 2 ** 60],
       ['"float"', 1e-50],
+      ['"double"', 1700000000123000000n],
       ['"string"', '\ud800'],
       ['"int"', parseJson('1.0000000000000000001')],
     ]
