@@ -1,7 +1,8 @@
 /** Moves a generated history from one real node to another and back, with the commands. */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../base/sim/random.ts'
-import { metric } from '../../tools/rig/nodes.ts'
+import { Producer } from '../../libraries/client/producer.ts'
+import { metric, page } from '../../tools/rig/nodes.ts'
 import { ServerGroup } from '../../tools/rig/server-group.ts'
 import { assertSame, HURRY, Party, textRecords } from './party.ts'
 
@@ -44,6 +45,16 @@ describe('chaos-tests/mirror: between two Odradek clusters', function () {
     assert.equal(await metric(http, 'odradek_mirror_stalled_partitions'), 1)
     assert.match((await here.run('cluster', 'health')).output, /mirror-stalled/)
     await here.must('topic', 'delete', 'doomed', '--yes')
+  })
+
+  it('lets consumers read the copy, but accepts no write', async () => {
+    await here.untilStatus(({ lag }) => lag === 0)
+    const { http } = groups[1]!.nodes[0]!.ports
+    assert.match(await page(http, '/metrics'), /^odradek_mirror_lag_records\{.*"orders"\} 0$/m)
+    assert.match(await page(http, '/api/v1/cluster/mirror'), /"state":"copying"/)
+    assert.deepEqual(await here.records('orders'), await source.records('orders'))
+    const producer = new Producer(here.cluster, { deliveryTimeoutMs: 200 })
+    await assert.rejects(producer.send('orders', textRecords(1)))
   })
 
   it('promotes nothing while a transaction is open', async () => {

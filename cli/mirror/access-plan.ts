@@ -72,6 +72,10 @@ export async function planAccess(
     if (!isKnown(acl)) leftOut.push(`an unsupported ACL: ${Object.values(aclWords(acl)).join(' ')}`)
     return isKnown(acl)
   })
+  const original = new Set(acls.theirs.map(aclKey))
+  const extra = [...existing].filter((key) => !original.has(key))
+  if (extra.length > 0)
+    leftOut.push(`the removal of ${counted(extra.length, 'ACL')} that only ${to.name} has`)
 
   const quotas = await both('quota', listQuotas)
   const keyOf = ({ entity: { user, clientId, ip } }: Quota) =>

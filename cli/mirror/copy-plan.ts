@@ -82,11 +82,11 @@ export async function planTopics(
     }
     topics.push({ ...topic, settings: planned.changes })
     const isBrief = Number(value('delete.retention.ms')) < SHORT_TOMBSTONE_MS
-    if (from.name === 'the source' && value('cleanup.policy').includes('compact') && isBrief) {
+    if (from.isSource && value('cleanup.policy').includes('compact') && isBrief) {
       const text = 'a copy stops if it is behind for longer than a short delete.retention.ms'
       notes.push({ name, text, isWarning: true })
     }
-    if (to.name === 'the source' && value('message.timestamp.type') === 'LogAppendTime') {
+    if (to.isSource && value('message.timestamp.type') === 'LogAppendTime') {
       notes.push({ name, text: 'records get new timestamps under LogAppendTime', isWarning: true })
     }
   })

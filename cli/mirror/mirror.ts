@@ -155,7 +155,8 @@ async function create(cluster: Cluster, format: Format, address: string, options
 async function untilCopying(cluster: Cluster): Promise<MirrorStatus> {
   const deadlineMs = cluster.clock.monotonicMs() + START_LIMIT_MS
   const report = progressPrinter(cluster.clock)
-  for (; ; await cluster.pause(POLL_MS)) {
+  for (;;) {
+    await cluster.pause(POLL_MS)
     const mirror = await expectStatus(remoteRequests(cluster))
     const starting = mirror.topics.flatMap(({ name, partitions }) =>
       partitions.flatMap((one) => (one.state === 'starting' ? `${name}-${one.partition}` : [])),

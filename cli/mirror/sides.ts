@@ -27,6 +27,7 @@ export interface SourceOptions extends SharedOptions {
 export interface Side {
   /** 'the source' or 'this cluster', for messages. */
   readonly name: string
+  readonly isSource: boolean
   readonly cluster: Cluster
   readonly requests: AdminRequests
 }
@@ -82,8 +83,13 @@ export async function withSides(
     const hide = (urls = '') => urls.replace(/\/\/[^/]*@/g, `//${HIDDEN}`)
     const urls = { sourceRegistry: hide(registries?.source), registry: hide(registries?.here) }
     await work({
-      here: { name: 'this cluster', cluster, requests: remoteRequests(cluster) },
-      source: { name: 'the source', cluster: client, requests: remoteRequests(client) },
+      here: { name: 'this cluster', isSource: false, cluster, requests: remoteRequests(cluster) },
+      source: {
+        name: 'the source',
+        isSource: true,
+        cluster: client,
+        requests: remoteRequests(client),
+      },
       definition: { ...stored, ...urls, clusterId, configFile },
       registries,
     })

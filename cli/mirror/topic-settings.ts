@@ -58,15 +58,19 @@ export class SettingsPlanner {
       exists ? readConfigs(this.#to.requests, { topic }) : this.#defaultsFor(topic),
     ])
     const oldLimit = original.get(OLD_TIMESTAMP_LIMIT)
-    if (oldLimit && !original.has(TIMESTAMP_LIMITS[0]!) && !current.has(OLD_TIMESTAMP_LIMIT)) {
+    if (!current.has(TIMESTAMP_LIMITS[0]!))
+      for (const name of TIMESTAMP_LIMITS) original.delete(name)
+    else if (oldLimit && !original.has(TIMESTAMP_LIMITS[0]!)) {
       for (const name of TIMESTAMP_LIMITS) original.set(name, oldLimit)
       original.delete(OLD_TIMESTAMP_LIMIT)
     }
+    // The source keeps its own tuning, of which this cluster may have rejected a part.
+    const inherited = exists && this.#to.isSource ? [...ESSENTIAL, 'max.message.bytes'] : INHERITED
     const leftOut: string[] = []
     const wanted: Changes = {}
     for (const name of new Set([...INHERITED, ...original.keys()])) {
       const { value = null, isOverride = false } = original.get(name) ?? {}
-      if (value === null || !(isOverride || INHERITED.includes(name))) continue
+      if (value === null || !(isOverride || inherited.includes(name))) continue
       if (current.get(name)?.value === value && (exists || !isOverride)) continue
       const setting = `the setting ${name}=${value}`
       if (OF_REPLICATION.test(name)) {

@@ -25,7 +25,7 @@ export interface Subscriber {
   onEnd(end: PartitionEnd): void
   /** Receives verified batches. */
   onBatches(batches: Buffer): void
-  /** No partition has received anything in a whole poll. */
+  /** The source has responded for the partition, and has sent no partition any bytes. */
   onIdle(): void
   /** The position was out of range and has moved to the log start, or the source has diverged. */
   onMoved(move: Truncation): void
@@ -47,6 +47,8 @@ export class Feed {
   readonly #wanted = new Map<string, Subscriber>()
   /** The subscribers to which the fetcher's positions belong. It changes only between polls. */
   #assigned = new Map<string, Subscriber>()
+  /** The subscribers for which a response has arrived in the current poll. */
+  readonly #answered = new Set<Subscriber | undefined>()
   #isChanged = false
   #isRunning = false
 
@@ -62,7 +64,10 @@ export class Feed {
         return Math.ceil(Math.min(POLL_BYTES, deps.rate() / 2))
       },
       isFull: (topic, partition) => of(topic, partition)?.isWaiting !== true,
-      onEndOffset: (topic, partition, end) => of(topic, partition)?.onEnd(end),
+      onEndOffset: (topic, partition, end) => {
+        this.#answered.add(of(topic, partition))
+        of(topic, partition)?.onEnd(end)
+      },
       onFailure: (topic, partition, error) =>
         of(topic, partition)?.onFailure(describe(error), isTransient(error)),
       onReset: onMoved,
@@ -127,7 +132,8 @@ export class Feed {
   async #poll(): Promise<number> {
     // Each failure has been passed to the subscribers that it concerns.
     const fetched = await this.#fetcher.pollBatches().catch(() => undefined)
-    if (fetched?.length === 0) for (const one of this.#wanted.values()) this.#current(one)?.onIdle()
+    if (fetched?.length === 0) for (const subscriber of this.#answered) subscriber?.onIdle()
+    this.#answered.clear()
     let sizeBytes = 0
     for (const batches of fetched ?? []) {
       const { source, start, end } = batches

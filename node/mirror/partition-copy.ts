@@ -93,7 +93,14 @@ export class PartitionCopy {
       })
   }
 
-  /** Called when the term has ended, or the feed has been replaced. */
+  /** Called when the feed has been replaced, which may have removed the cause of a failure. */
+  restart(): void {
+    this.#progress.failure = undefined
+    this.#progress.isVerified = false
+    this.wake()
+  }
+
+  /** Makes the copy check its term and the metadata. */
   wake(): void {
     this.#retryAtMs = 0
     this.#reader?.wake()

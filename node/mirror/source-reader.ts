@@ -22,7 +22,7 @@ import { checkCurrent, Superseded } from '../../storage/tier/upload.ts'
 import type { LeaderTerm } from '../tier/terms.ts'
 import type { Feed, Subscriber } from './feed.ts'
 
-/** After this many polls without any data, the last offsets of a compacted source are a gap. */
+/** After this many empty responses, the last offsets of a compacted source are a gap. */
 const IDLE_POLLS = 10
 
 /** The source has rejected a fetch, or has sent what cannot be stored. That may change. */
@@ -124,7 +124,7 @@ export class SourceReader implements Subscriber {
   /** Before release 4, Kafka's compaction can remove a partition's last batch. */
   onIdle(): void {
     const { progress, term } = this.#deps
-    const isAwaited = this.isWaiting && progress.failure === undefined
+    const isAwaited = this.isWaiting && this.#blocks.length + this.#steps.length === 0
     const isBehind = term.log.logEndOffset < (this.#end?.highWatermark ?? 0)
     this.#idlePolls = isAwaited && isBehind && term.log.config.isCompacted ? this.#idlePolls + 1 : 0
     if (this.#idlePolls !== IDLE_POLLS) return
