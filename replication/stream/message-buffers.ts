@@ -9,10 +9,10 @@
 import { assert } from '../../base/assert.ts'
 import type { PartitionLog } from '../../storage/log/partition-log.ts'
 
-/** Smaller buffers come from Node's own pool or are cheap to allocate. */
-const SMALLEST_BYTES = 32 * 1024
+/** Smaller buffers come from Node's own pool. */
+const SMALLEST_BYTES = 4096
 /** Size classes: powers of two, plus space for the message headers. */
-const CLASSES: readonly number[] = [68, 136, 272, 544, 1088, 2176].map((size) => size * 1024)
+const CLASSES: readonly number[] = [17, 68, 136, 272, 544, 1088, 2176].map((size) => size * 1024)
 /**
  * Limit on the total size of idle buffers. It is enough to cover the flow-control window even if
  * the messages fill only half of each buffer.
