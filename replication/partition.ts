@@ -20,7 +20,6 @@ import { WatermarkHold } from './leader/former-leaders.ts'
 import { Handover } from './leader/handover.ts'
 import { Leader, type Led } from './leader/leader.ts'
 import { Lease } from './leader/lease.ts'
-import { LogTail } from './leader/tail.ts'
 import { ReplicaReads } from './reads.ts'
 import { copyRange, noCopy } from './repair/range-copy.ts'
 import { Remedies } from './repair/remedies.ts'
@@ -70,8 +69,6 @@ export class Partition implements ServingReplica, SyncOwner, Led {
   readonly lease: Lease
   /** Holds back the high watermark while a former leader may still be serving consumers. */
   readonly hold: WatermarkHold
-  /** A cache of the latest batches appended as the leader, for followers and delayed fetches. */
-  readonly tail: LogTail
   minInsyncReplicas: number
   /** The replica is in the queue for `flush` at the end of this turn. */
   queued = false
@@ -83,6 +80,10 @@ export class Partition implements ServingReplica, SyncOwner, Led {
   #leader: Leader | undefined
   #failure: unknown
   #isClosed = false
+  /** The next `flush` may have batches to write, sync or send. */
+  #isWriteDue = false
+  /** The owner calls `expire` periodically. */
+  #isExpiring = false
 
   constructor(options: {
     topic: string
@@ -107,12 +108,16 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     this.watermark = new Watermark(
       Math.min(Math.max(options.highWatermark, logStartOffset), logEndOffset),
     )
+    this.log.recent.onCommitted(this.highWatermark)
+    this.log.upkeep.watchWrites(() => this.wake())
     const { deps } = options
     const handover = new Handover(this, deps, () => deps.onRole(this, this.leaderEpoch))
-    const onWaiting = () => deps.onWaiting(this)
+    const onWaiting = () => {
+      if (!this.#isExpiring) deps.onWaiting(this)
+      this.#isExpiring = true
+    }
     this.#handover = handover
-    this.#syncs = new SyncLoop(this, deps.turn)
-    this.tail = new LogTail(deps.tails)
+    this.#syncs = new SyncLoop(this)
     this.tier = new ReplicaTier(this, deps, () => this.reads.wake())
     this.lease = new Lease(this, deps)
     this.end = new LogEnd(this, deps)
@@ -260,7 +265,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
   #changeRole(): void {
     const before = this.#leader
     this.#leader = undefined
-    this.tail.clear()
+    this.log.recent.forget()
     before?.end(NOT_LEADER_OR_FOLLOWER)
     // During a truncation the log end offset is unknown, so leadership starts afterwards.
     if (this.#leadership.leaderId === this.#deps.nodeId && !this.end.isChanging)
@@ -358,6 +363,12 @@ export class Partition implements ServingReplica, SyncOwner, Led {
 
   /** Schedules `flush` for the end of this turn. */
   wake(): void {
+    this.#isWriteDue = true
+    this.onProgress()
+  }
+
+  /** Like `wake`, if only a replica's position or the leader's high watermark has advanced. */
+  onProgress(): void {
     if (!this.queued) this.#deps.turn.stores(this)
   }
 
@@ -370,16 +381,28 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     if (state === 'closed') this.#failWaiters(NOT_LEADER_OR_FOLLOWER)
     if (state === 'failed') this.#failWaiters(KAFKA_STORAGE_ERROR)
     if (state === 'closed' || state === 'failed') return
-    this.writes.write()
-    if (this.state === 'failed') return
-    const { isBehind } = this.following
-    if (!isBehind || this.log.unsyncedBytes >= CATCH_UP_SYNC_BYTES) this.#syncs.start()
+    if (this.#isWriteDue) this.#write()
+    if (this.#failure !== undefined) return
     if (this.#leader !== undefined) this.#advance(this.#leader)
     else {
-      if (this.following.advance()) this.reads.wake()
+      if (this.following.advance()) this.#onCommitted()
       this.following.report()
     }
+  }
+
+  #write(): void {
+    this.#isWriteDue = false
+    this.writes.write()
+    if (this.#failure !== undefined) return
+    const { isBehind } = this.following
+    if (!isBehind || this.log.unsyncedBytes >= CATCH_UP_SYNC_BYTES) this.#syncs.start()
+    this.#leader?.onWritten()
+  }
+
+  #onCommitted(): void {
+    this.log.recent.onCommitted(this.highWatermark)
     this.log.producers.forgetDecided(this.highWatermark)
+    this.reads.wake()
   }
 
   /** The offset this replica can acknowledge: fsynced with `flush=group`, otherwise written. */
@@ -389,7 +412,6 @@ export class Partition implements ServingReplica, SyncOwner, Led {
   }
 
   #advance(leader: Leader): void {
-    leader.onWritten()
     const minIsr = this.minIsr
     const next = this.hold.check()
       ? this.highWatermark
@@ -398,9 +420,8 @@ export class Partition implements ServingReplica, SyncOwner, Led {
       assert(next <= this.log.logEndOffset, 'the watermark stays within the log')
       assert(next <= this.position, 'the watermark does not pass the local position')
       this.watermark.raise(next)
-      this.tail.onCommitted(next)
       leader.onWatermark()
-      this.reads.wake()
+      this.#onCommitted()
     }
     this.writes.release(leader)
     this.deletions.release()
@@ -418,7 +439,9 @@ export class Partition implements ServingReplica, SyncOwner, Led {
   /** Times out delayed produce and DeleteRecords requests. Returns true if some still wait. */
   expire(monotonicMs: number): boolean {
     const hasWrites = this.writes.expire(monotonicMs)
-    return this.deletions.expire(monotonicMs) || hasWrites
+    const hasDeletions = this.deletions.expire(monotonicMs)
+    this.#isExpiring = hasWrites || hasDeletions || this.writes.waiting > 0
+    return this.#isExpiring
   }
 
   /** Reads a range of records for another replica that is repairing its log. */
@@ -435,7 +458,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     this.remedies.close()
     this.tier.close()
     this.#syncs.close()
-    this.tail.clear()
+    this.log.recent.forget()
     const leader = this.#leader
     this.#leader = undefined
     leader?.end(NOT_LEADER_OR_FOLLOWER)
@@ -449,7 +472,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     if (this.#failure !== undefined) return
     this.#failure = error
     if (!this.#isClosed) this.log.integrity.report({ kind: 'storage-failed', error })
-    this.tail.clear()
+    this.log.recent.forget()
     this.#deps.probe.failedReplicas++
     this.#deps.logger.error('Replica is offline after a storage failure', {
       event: 'replica.offline',

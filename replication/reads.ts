@@ -14,7 +14,6 @@ import type { Aborted } from '../storage/tier/format.ts'
 import type { FollowerRole } from './follower/follower-role.ts'
 import { endOfEpoch } from './leader/admission.ts'
 import type { Handover } from './leader/handover.ts'
-import type { LogTail } from './leader/tail.ts'
 import { type ListedOffset, offsetForListing } from './list-offsets.ts'
 import type { ReplicaDeps } from './role.ts'
 import type { ServingReplica } from './serving-replica.ts'
@@ -42,8 +41,6 @@ export class ReplicaReads {
   readonly #deps: ReplicaDeps
   readonly #parts: OtherParts
   readonly #readers = new Set<DataWaiter>()
-  /** The log's count of segment replacements when the tail was last checked. */
-  #compactions = 0
 
   constructor(replica: ServingReplica, deps: ReplicaDeps, parts: OtherParts) {
     this.#replica = replica
@@ -107,8 +104,8 @@ export class ReplicaReads {
 
   #locateInTail(fromOffset: number, upTo: number, plan: ReadPlan): boolean {
     const { log } = this.#replica
-    const tail = this.#currentTail()
-    const limit = Math.min(upTo, log.writtenOffset)
+    const tail = log.recent
+    const limit = this.#tailLimit(fromOffset, upTo)
     if (fromOffset < log.logStartOffset || fromOffset >= limit) return false
     const firstBatchBytes = tail.bytesFrom(fromOffset, limit, 0)
     if (firstBatchBytes === 0) return false
@@ -119,23 +116,21 @@ export class ReplicaReads {
     return true
   }
 
-  /**
-   * Returns the tail cache, after clearing it if the log has been compacted. Compaction removes
-   * aborted records from the transaction index, so a cached copy of them would look committed.
-   */
-  #currentTail(): LogTail {
-    const { compactions } = this.#replica.log
-    if (compactions !== this.#compactions) this.#replica.tail.clear()
-    this.#compactions = compactions
-    return this.#replica.tail
+  #tailLimit(fromOffset: number, upTo: number): number {
+    const { writtenOffset, integrity } = this.#replica.log
+    return Math.min(upTo, writtenOffset, integrity.readLimit(fromOffset))
   }
 
   copy(plan: ReadPlan, upTo: number, target: Buffer, at: number, limitBytes: number): number {
     const { log, tier } = this.#replica
     if (plan.isInTier) return tier.reader?.copy(plan, upTo, target, at, limitBytes) ?? 0
     if (plan.isInTail) {
-      const tail = this.#currentTail()
-      const bytes = tail.bytesFrom(plan.nextOffset, Math.min(upTo, log.writtenOffset), limitBytes)
+      const tail = log.recent
+      const bytes = tail.bytesFrom(
+        plan.nextOffset,
+        this.#tailLimit(plan.nextOffset, upTo),
+        limitBytes,
+      )
       if (bytes > 0 && bytes <= limitBytes) {
         plan.nextOffset = tail.copy(plan.nextOffset, bytes, target, at)
         return bytes

@@ -7,7 +7,6 @@ import type { PartitionLog } from '../storage/log/partition-log.ts'
 import type { RangeCopy, RangeRequest } from '../storage/log/repair/range-messages.ts'
 import type { TierAccess } from '../storage/tier/reader.ts'
 import type { IsrPort } from './leader/isr.ts'
-import type { TailMemory } from './leader/tail.ts'
 import type { ReplicationProbe } from './probe.ts'
 import type { Watermark } from './watermark.ts'
 
@@ -82,8 +81,6 @@ export interface ReplicaDeps {
   readonly logger: Logger
   readonly probe: ReplicationProbe
   readonly isr: IsrPort
-  /** The memory for log tails, shared by all replicas on the node. */
-  readonly tails: TailMemory
   /** Undefined if the node has no object store. */
   readonly tier?: TierAccess | undefined
   /** The previous process did not shut down cleanly. */

@@ -2,7 +2,6 @@
 import type { WatermarkHold } from './leader/former-leaders.ts'
 import type { Leader } from './leader/leader.ts'
 import type { Lease } from './leader/lease.ts'
-import type { LogTail } from './leader/tail.ts'
 import type { Replica } from './role.ts'
 import type { ReplicaTier } from './tier.ts'
 
@@ -13,8 +12,8 @@ export interface ServingReplica extends Replica {
   readonly position: number
   readonly lease: Lease
   readonly hold: WatermarkHold
-  readonly tail: LogTail
   readonly tier: ReplicaTier
   wake(): void
+  onProgress(): void
   onStorageFailed(error: unknown): void
 }

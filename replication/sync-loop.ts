@@ -6,26 +6,25 @@
  * flight or the owner will start one in a later turn. A failed fsync is never followed by another.
  */
 import { assert } from '../base/assert.ts'
-import type { Flushable, Turn } from '../base/turn.ts'
-import type { PartitionLog } from '../storage/log/partition-log.ts'
+import type { PartitionLog, SyncListener } from '../storage/log/partition-log.ts'
 
 /** The replica, whose `flush` calls `start`. */
-export interface SyncOwner extends Flushable {
+export interface SyncOwner {
   readonly log: PartitionLog
+  wake(): void
+  onProgress(): void
   /** Called when the disk fails, which leaves the state of the written data unknown. */
   onStorageFailed(error: unknown): void
 }
 
-export class SyncLoop {
+export class SyncLoop implements SyncListener {
   readonly #owner: SyncOwner
-  readonly #turn: Turn
   #isSyncing = false
   #hasFailed = false
   #isClosed = false
 
-  constructor(owner: SyncOwner, turn: Turn) {
+  constructor(owner: SyncOwner) {
     this.#owner = owner
-    this.#turn = turn
   }
 
   /** Starts an fsync if one is needed. Called at the end of a turn, after the write. */
@@ -35,18 +34,22 @@ export class SyncLoop {
     if (this.#isSyncing || log.config.flush !== 'group') return
     if (log.syncedOffset >= log.writtenOffset) return
     this.#isSyncing = true
-    log.sync().then(
-      () => {
-        assert(this.#isSyncing, 'an fsync is in flight')
-        this.#isSyncing = false
-        if (!this.#isClosed) this.#turn.stores(this.#owner)
-      },
-      (error: unknown) => {
-        this.#isSyncing = false
-        this.#hasFailed = true
-        if (!this.#isClosed) this.#owner.onStorageFailed(error)
-      },
-    )
+    log.startSync(this)
+  }
+
+  onSynced(): void {
+    assert(this.#isSyncing, 'an fsync is in flight')
+    this.#isSyncing = false
+    if (this.#isClosed) return
+    const { log } = this.#owner
+    if (log.syncedOffset < log.writtenOffset) this.#owner.wake()
+    else this.#owner.onProgress()
+  }
+
+  onSyncFailed(error: unknown): void {
+    this.#isSyncing = false
+    this.#hasFailed = true
+    if (!this.#isClosed) this.#owner.onStorageFailed(error)
   }
 
   close(): void {

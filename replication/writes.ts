@@ -6,7 +6,6 @@
  * acks=1 response after they are in the page cache. A replica whose storage has failed accepts no
  * more writes.
  */
-import { assert } from '../base/assert.ts'
 import { StorageError } from '../base/errors.ts'
 import {
   DUPLICATE_SEQUENCE_NUMBER,
@@ -52,6 +51,7 @@ export class ReplicaWrites {
     nowMs: 0,
     origin: 'client',
     allowsZstd: true,
+    isAwaited: false,
   }
   /** The leader epoch in which a full disk was reported to the controller. */
   #fullInEpoch = -1
@@ -162,6 +162,7 @@ export class ReplicaWrites {
 
   #append(source: Buffer, start: number, end: number, outcome: AppendOutcome): void {
     this.#context.leaderEpoch = this.#replica.leaderEpoch
+    this.#context.isAwaited = this.#replica.replicas.length > 1 || this.#parts.hasWaitingReaders()
     this.#replica.log.append(source, start, end, this.#context, outcome)
     outcome.logStartOffset = this.#replica.tier.earliestOffset
     if (outcome.error !== 0) {
@@ -181,24 +182,7 @@ export class ReplicaWrites {
       return
     }
     this.#parts.traffic.countAppend(source, start, outcome.recordCount, outcome.sizeBytes)
-    this.#keepTail(source, start, end, outcome)
     this.#replica.wake()
-  }
-
-  /** Caches the batch for followers and delayed fetches, which read it at the end of this turn. */
-  #keepTail(source: Buffer, start: number, end: number, outcome: AppendOutcome): void {
-    const isAwaited = this.#replica.replicas.length > 1 || this.#parts.hasWaitingReaders()
-    if (!isAwaited || outcome.isRewritten) return
-    assert(end - start === outcome.sizeBytes, 'the batch was appended unchanged')
-    const { firstOffset, lastOffset } = outcome
-    const { leaderEpoch } = this.#replica
-    const isFirstOfTurn = firstOffset <= this.#replica.log.writtenOffset
-    this.#replica.tail.append(source, start, end, {
-      firstOffset,
-      lastOffset,
-      leaderEpoch,
-      isFirstOfTurn,
-    })
   }
 
   awaitReplication(lastOffset: number, deadlineMs: number, waiter: AckWaiter, slot: number): void {
@@ -232,7 +216,9 @@ export class ReplicaWrites {
   /** Writes the batches of this turn, and completes the acks=1 requests. */
   write(): void {
     try {
-      this.#replica.log.write()
+      // Every other acknowledgement waits for an fsync, if the topic's flush policy allows holding.
+      // Mutation test: hold-acks-one
+      this.#replica.log.write(this.#written.size === 0)
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
       if (this.#replica.log.isFailed) {
@@ -240,7 +226,6 @@ export class ReplicaWrites {
         return
       }
       // The disk is full, and the batches gathered in this turn were removed from the log.
-      this.#replica.tail.clear()
       this.#onFull()
       this.#written.failFrom(this.#replica.log.logEndOffset, KAFKA_STORAGE_ERROR)
       this.#replicated.failFrom(this.#replica.log.logEndOffset, KAFKA_STORAGE_ERROR)

@@ -79,6 +79,7 @@ class RealFile implements DiskFile {
   readonly #pool: Pool
   readonly #fd: number
   #size: number
+  #inode: number | undefined = undefined
   #isClosed = false
 
   constructor(pool: Pool, path: string, fd: number, size: number) {
@@ -161,9 +162,8 @@ class RealFile implements DiskFile {
     this.#checkOpen()
     return attempt(this.path, 'stat', () => {
       const named = fs.statSync(this.path, { throwIfNoEntry: false })
-      return (
-        named !== undefined && named.size >= sizeBytes && named.ino === fs.fstatSync(this.#fd).ino
-      )
+      this.#inode ??= fs.fstatSync(this.#fd).ino
+      return named !== undefined && named.size >= sizeBytes && named.ino === this.#inode
     })
   }
 

@@ -28,6 +28,7 @@ const TOMBSTONES = 'replication/tombstones.test.js'
 const MODEL = 'kafka/metadata/controller/controller-model.test.js'
 const CORRUPTION = 'chaos-tests/sim/scenarios/corruption.test.js'
 const JOURNAL = 'storage/log/journal/journal.test.js'
+const HELD = 'storage/log/write/recent-batches.test.js'
 const OBJECTION = 'replication/follower/objection.test.js'
 
 const TIER = 'chaos-tests/sim/scenarios/tier.test.js'
@@ -766,9 +767,37 @@ export const BUGS: readonly Bug[] = [
   {
     id: 'ack-before-journal',
     name: 'records are acknowledged before their journal frame is durable',
-    file: 'storage/log/write/syncer.js',
-    mutation: rewrite('return @?.then(', 'return ($1 && (async () => true)())?.then('),
+    file: 'storage/log/journal/journal.js',
+    mutation: replaceWith('committing.catch(() => {});'),
     faults: POWER,
+  },
+  {
+    id: 'hold-acks-one',
+    name: 'acks=1 is acknowledged for records that are only in memory',
+    file: 'replication/writes.js',
+    mutation: rewrite('@.size === 0', 'true'),
+    test: 'replication/leader/recent.test.js',
+  },
+  {
+    id: 'overwrite-held-records',
+    name: 'the ring buffer overwrites records that their segment lacks',
+    file: 'storage/log/files/recent-memory.js',
+    mutation: value('undefined'),
+    test: HELD,
+  },
+  {
+    id: 'fsync-without-held-records',
+    name: 'a segment is fsynced without the records that are held in memory',
+    file: 'storage/log/files/shared-resources.js',
+    mutation: omit,
+    test: HELD,
+  },
+  {
+    id: 'strand-held-records',
+    name: 'the journal keeps its space although held records need it',
+    file: 'storage/log/journal/journal.js',
+    mutation: always,
+    test: HELD,
   },
   {
     id: 'skip-checkpoint-fsync',

@@ -30,7 +30,6 @@ import { objectToLeader } from '../../kafka/metadata/partitions/replica-apis.ts'
 import { Fetchers } from '../../replication/follower/fetcher-manager.ts'
 import { ObjectionQueue } from '../../replication/follower/objection.ts'
 import { ReplicaService } from '../../replication/leader/service.ts'
-import { TailMemory } from '../../replication/leader/tail.ts'
 import type { PartitionDeps } from '../../replication/partition.ts'
 import { Partition } from '../../replication/partition.ts'
 import type { ReplicationProbe } from '../../replication/probe.ts'
@@ -191,7 +190,6 @@ export class Partitions implements DataPort {
       ...shared,
       nodeId,
       isr: new ControllerIsr(reporting),
-      tails: new TailMemory(),
       tier: deps.tier,
       hasCrashed: deps.store.lastEnd === 'crashed',
       lagMaxMs: () => deps.lagMaxMs(),

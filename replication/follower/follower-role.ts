@@ -64,7 +64,7 @@ export class FollowerRole {
     this.#handover.onFollowed()
     this.#deletions.onLeaderStart(logStartOffset)
     if (highWatermark > this.#leaderWatermark) this.#leaderWatermark = highWatermark
-    this.#replica.wake()
+    this.#replica.onProgress()
   }
 
   /** Forgets the old leader's high watermark, because the new one may lack records below it. */

@@ -40,6 +40,8 @@ export interface LeaderDeps {
   isEligible(nodeId: number): boolean
   /** Whether the controller has demoted the node because it is slow. */
   isDemoted?(nodeId: number): boolean
+  /** The node's rack, if consumers may be sent to it. */
+  rackOf?(nodeId: number): string | undefined
 }
 
 /** The partition that this leader belongs to. */
@@ -54,8 +56,10 @@ export interface Led {
   readonly minIsr: number
   /** See `Handover.isPending`. */
   isHandoverPending(): boolean
-  /** Called when a position or the ISR changes, so that the high watermark can advance. */
+  /** Called when the ISR changes, so that the high watermark can advance. */
   wake(): void
+  /** Called when a follower's position changes. */
+  onProgress(): void
   /** Requests periodic calls to `Leader.watch`. */
   onWatch(): void
 }
@@ -182,6 +186,7 @@ export class Leader {
     assert(subscribe.leaderEpoch === this.epoch, 'a subscription is for this epoch')
     remote.feed?.end(0)
     remote.attach(feed, brokerEpoch)
+    remote.hasConsumers = this.#deps.rackOf?.(remote.nodeId) !== undefined
     this.onPosition(
       remote,
       Math.min(subscribe.position, subscribe.fetchOffset),
@@ -226,7 +231,7 @@ export class Leader {
     assert(this.#remotes.includes(remote), 'the follower is a current replica')
     const nowMs = this.#deps.clock.monotonicMs()
     remote.onPosition(position, logStartOffset, this.#led.logEndOffset, nowMs)
-    this.#led.wake()
+    this.#led.onProgress()
     if (!this.isr.counts(remote.nodeId)) {
       if (this.#mayJoin(remote)) this.#propose(nowMs)
       this.#watchIfNeeded()
@@ -246,6 +251,7 @@ export class Leader {
       if (position < fetchOffset || logStartOffset > fetchOffset) continue
       if (best === undefined || position > best.position) best = remote
     }
+    if (best !== undefined) best.hasConsumers = true
     return best?.nodeId ?? -1
   }
 

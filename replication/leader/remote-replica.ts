@@ -22,12 +22,14 @@ export class RemoteReplica {
   feed: Feed | undefined = undefined
   /** The follower has reported that it cannot replicate this partition for now. */
   isFailed = false
+  /** Consumers may fetch from the follower (KIP-392). */
+  hasConsumers = false
   #position = -1
   #logStartOffset = -1
   /** The follower is subscribed and has reached the log end offset. */
   #isAtEnd = false
   /** When the follower was last fully caught up. */
-  #caughtUpMs: number
+  #caughtUpMs = 0
   /** When the follower disconnected in this epoch. Undefined if it is connected or never was. */
   #detachedMs: number | undefined
   /** Reaching this offset proves that the follower was caught up as of `#targetMs`. */

@@ -53,8 +53,13 @@ const SHARE_BYTES = 256 * 1024
  * previous read, so that the lagging follower gains on the producers.
  */
 const CATCH_UP_TIMES = 4
-/** Delay before a high watermark update is sent on its own, if no records carry it. */
-const WATERMARK_MS = 5
+/** High watermarks are sent on their own once the stream has carried no records for this long. */
+const WATERMARK_MS = 10
+/**
+ * A partition's records carry its high watermark. On a busy stream, the other partitions' updates
+ * are sent this often, unless a consumer or a DeleteRecords request may be waiting for them.
+ */
+const BUSY_WATERMARK_MS = 100
 
 export interface ReplicaServiceDeps {
   readonly clock: Clock
@@ -125,6 +130,9 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   #isBlocked = false
   #isReading = false
   #isClosed = false
+  /** From this time on, the queued watermark updates go with the next records. */
+  #watermarksDueMs = 0
+  #hasSentRecords = false
   #watermarkTimer: Timer | undefined
   #throttleTimer: Timer | undefined
 
@@ -297,8 +305,8 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     assert(!subscription.isQueued, 'a subscription is in at most one queue')
     subscription.isQueued = true
     if (subscription.isLive) {
+      if (this.#live.size === 0 || !this.queued) this.#liveMs = this.#deps.clock.monotonicMs()
       this.#live.push(subscription)
-      this.#liveMs = this.#deps.clock.monotonicMs()
     } else this.#behind.push(subscription)
     this.#wake()
   }
@@ -307,10 +315,17 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     assert(!subscription.isWatermarkQueued, 'a watermark update is queued once')
     subscription.isWatermarkQueued = true
     this.#watermarks.push(subscription)
-    if (this.#watermarkTimer !== undefined) return
+    if (subscription.isUpdateAwaited) this.#watermarksDueMs = 0
+    if (this.#watermarkTimer === undefined) this.#awaitPause()
+  }
+
+  #awaitPause(): void {
+    this.#hasSentRecords = false
     this.#watermarkTimer = this.#deps.clock.after(WATERMARK_MS, () => {
       this.#watermarkTimer = undefined
-      this.#writeWatermarks()
+      if (this.#watermarks.size === 0) return
+      if (this.#hasSentRecords && this.#watermarksDueMs > 0) this.#awaitPause()
+      else this.#writeWatermarks()
       if (!this.#writer.isEmpty) this.#wake()
     })
   }
@@ -360,7 +375,10 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     let recordBytes = 0
     if (room > 0) recordBytes = this.#choose(this.#live, room, 0)
     if (!this.#hasSentBehind) recordBytes = this.#chooseBehind(recordBytes)
-    if (this.#chosen.length > 0) this.#writeWatermarks()
+    if (this.#chosen.length > 0) {
+      this.#hasSentRecords = true
+      if (this.#deps.clock.monotonicMs() >= this.#watermarksDueMs) this.#writeWatermarks()
+    }
     if (this.#chosen.length === 0 && this.#writer.isEmpty) return false
     if (this.#chosen.length === 0) this.#send(this.#writer.take())
     else this.#sendRecords(recordBytes)
@@ -432,9 +450,9 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
 
   /** The number of bytes that can be sent from the in-memory tail. */
   #tailBytes({ partition, nextOffset }: Subscription, limitBytes: number): number {
-    const { log, tail } = partition
+    const { log } = partition
     if (nextOffset < log.logStartOffset || nextOffset >= log.writtenOffset) return 0
-    return tail.bytesFrom(nextOffset, log.writtenOffset, limitBytes)
+    return log.recent.bytesFrom(nextOffset, log.writtenOffset, limitBytes)
   }
 
   /** Returns false if there is nothing to send, or the records cannot be read. */
@@ -540,7 +558,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
       return this.#copyRecent(subscription, wantedBytes, message, start)
     }
     const { partition, plan, nextOffset } = subscription
-    plan.nextOffset = partition.tail.copy(nextOffset, wantedBytes, message, start)
+    plan.nextOffset = partition.log.recent.copy(nextOffset, wantedBytes, message, start)
     this.#deps.probe.sentTailBytes += wantedBytes
     return wantedBytes
   }
@@ -566,7 +584,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     subscription.sentLogStart = logStartOffset
     if (subscription.isLive) {
       this.#service.live.bytes += recordBytes
-      this.#service.live.atMs = this.#deps.clock.monotonicMs()
+      this.#service.live.atMs = Math.max(this.#service.live.atMs, this.#liveMs)
     } else {
       const throttles = this.#service.throttlesOf(partition, this.#followerId)
       for (const throttle of throttles) throttle.spend(recordBytes)
@@ -633,6 +651,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   }
 
   #writeWatermarks(): void {
+    this.#watermarksDueMs = this.#deps.clock.monotonicMs() + BUSY_WATERMARK_MS
     for (let left = this.#watermarks.size; left > 0; left--) {
       const subscription = this.#watermarks.shift()!
       subscription.isWatermarkQueued = false

@@ -67,6 +67,11 @@ export class Subscription implements Feed {
     )
   }
 
+  /** Consumers may read from the follower, or its log start offset has to move. */
+  get isUpdateAwaited(): boolean {
+    return this.remote.hasConsumers || this.sentLogStart !== this.partition.logStartOffset
+  }
+
   onWritten(): void {
     if (this.isQueued || this.isReading) return
     if (this.nextOffset < this.partition.log.writtenOffset) this.#stream.queue(this)

@@ -14,7 +14,6 @@ import type { RangeCopy, RangeRequest } from '../../storage/log/repair/range-mes
 import { LogStore } from '../../storage/log/store/store.ts'
 import { Fetchers } from '../follower/fetcher-manager.ts'
 import { ReplicaService } from '../leader/service.ts'
-import { TailMemory } from '../leader/tail.ts'
 import { Partition } from '../partition.ts'
 import { ReplicationProbe } from '../probe.ts'
 import { noCopy } from '../repair/range-copy.ts'
@@ -41,6 +40,7 @@ export interface ClusterOptions {
   readonly checkpointMs?: number
   /** Serves even small batches from the tail cache, and makes that cache small. */
   readonly hasSmallTail?: boolean
+  readonly hasJournal?: boolean
 }
 
 export class TestNode {
@@ -57,7 +57,6 @@ export class TestNode {
   readonly #cluster: TestCluster
   #world!: World
   #turn!: Turn
-  #tails!: TailMemory
   #server: RpcServer | undefined
   #peers = new Map<number, RpcPeer>()
   readonly #watched = new Set<Partition>()
@@ -93,12 +92,14 @@ export class TestNode {
     const { clock, disk, random, logger, rpc } = this.#world
     this.#reset()
     this.#turn = new Turn(clock)
-    const small = { smallestBytes: 1, capacityBytes: 16_384 }
-    this.#tails = new TailMemory(options.hasSmallTail === true ? small : {})
     this.store = await LogStore.open({
       directories: ['data'],
       deps: { disk, clock, random, logger, maybe: () => false },
       checkpointMs: options.checkpointMs ?? 200,
+      ...(options.hasJournal === true && {
+        journal: { isEnabled: true, runId: 'run', lastRunOf: () => 'run' },
+      }),
+      ...(options.hasSmallTail === true && { recentBytes: 16_384 }),
     })
     await this.store.openLogs(() => this.#cluster.config)
     if (!this.isRunning || this.boots !== boots) return
@@ -211,7 +212,6 @@ export class TestNode {
         logger,
         probe: this.probe,
         isr: this.#cluster.controller,
-        tails: this.#tails,
         hasCrashed: this.boots > 1,
         lagMaxMs: () => this.#cluster.options.lagMaxMs ?? 1000,
         leaseUntilMs: () => this.#cluster.leaseUntilMs,

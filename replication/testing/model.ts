@@ -61,6 +61,7 @@ export class ReplicationModel {
         minInsyncReplicas: 1 + this.#random.below(2),
         lagMaxMs: 300,
         hasSmallTail: seed % 3 !== 0,
+        hasJournal: seed % 2 === 0,
         config: { flush, segmentBytes: 2000 },
       },
       PARTITIONS,

@@ -47,37 +47,50 @@ export class SharedWork {
 
 /** A mutex. `settled` resolves when no operation holds it. */
 export class Lock {
-  #busy: Promise<void> | undefined = undefined
+  #isBusy = false
+  /** Created by the first waiter, so that a lock without contention allocates nothing. */
+  #released: { readonly promise: Promise<void>; readonly resolve: () => void } | undefined
 
   get isBusy(): boolean {
-    return this.#busy !== undefined
+    return this.#isBusy
   }
 
   async run<T>(operation: () => Promise<T>): Promise<T> {
     // There must be no await between the last check and the start, or two waiters would both run.
-    while (this.#busy !== undefined) await this.#busy
-    const running = operation()
-    this.#busy = running.then(
-      () => {},
-      () => {},
-    )
+    while (this.#isBusy) await this.#nextRelease()
+    this.acquire()
     try {
-      return await running
+      return await operation()
     } finally {
-      this.#busy = undefined
+      this.release()
     }
   }
 
-  /** Takes the lock, which must be free, for an operation that has started and never rejects. */
-  holdUntil(operation: Promise<unknown>): void {
-    assert(this.#busy === undefined, 'the lock is free')
-    this.#busy = operation.then(() => {
-      this.#busy = undefined
-    })
+  acquire(): void {
+    assert(!this.#isBusy, 'the lock is free')
+    this.#isBusy = true
+  }
+
+  release(): void {
+    assert(this.#isBusy, 'the lock is held')
+    this.#isBusy = false
+    this.#released?.resolve()
+    this.#released = undefined
   }
 
   async settled(): Promise<void> {
-    while (this.#busy !== undefined) await this.#busy
+    while (this.#isBusy) await this.#nextRelease()
+  }
+
+  #nextRelease(): Promise<void> {
+    if (this.#released === undefined) {
+      let resolve = (): void => {}
+      const promise = new Promise<void>((given) => {
+        resolve = given
+      })
+      this.#released = { promise, resolve }
+    }
+    return this.#released.promise
   }
 }
 

@@ -24,7 +24,8 @@ import type { Tombstones } from './state/tombstones.ts'
 import { type AppendContext, type AppendOutcome, rejectAppend } from './write/append-outcome.ts'
 import { storageErrorCode } from './write/appender.ts'
 import { cleanableSegments } from './write/cleanable-segments.ts'
-import { LogWork } from './write/log-work.ts'
+import { LogWork, type SyncListener } from './write/log-work.ts'
+import type { RecentReader } from './write/recent-batches.ts'
 import { prepareFullTruncation, prepareTruncation, type Truncation } from './write/truncation.ts'
 
 export { DEFAULT_LOG_CONFIG, type LogConfig } from './config.ts'
@@ -35,6 +36,7 @@ export type { CorruptRange } from './segment/corrupt-ranges.ts'
 export type { EpochEnd } from './state/leader-epochs.ts'
 export type { CopyHold, LogDeps, LogOptions } from './state/log-state.ts'
 export { type AppendContext, AppendOutcome } from './write/append-outcome.ts'
+export type { SyncListener } from './write/log-work.ts'
 export type { QuarantineCopy } from './write/quarantine.ts'
 
 /** What the store and the replica use to maintain a log. */
@@ -59,6 +61,7 @@ export type LogUpkeep = Pick<
   | 'checkFiles'
   | 'roll'
   | 'followTier'
+  | 'watchWrites'
   | 'expiredOffset'
   | 'activeBaseOffset'
   | 'holdForCopy'
@@ -78,6 +81,7 @@ export class PartitionLog implements CleanableLog {
   readonly tombstones: Pick<Tombstones, 'from' | 'adopt'>
   readonly integrity: Integrity
   readonly upkeep: LogUpkeep
+  readonly recent: RecentReader
   readonly #state: LogState
   readonly #reader: LogReader
   readonly #work: LogWork
@@ -92,6 +96,7 @@ export class PartitionLog implements CleanableLog {
     this.tombstones = state.tombstones
     this.integrity = state.integrity
     this.upkeep = this.#work = new LogWork(state, this)
+    this.recent = this.#work.recent
   }
 
   get repair(): LogRepair {
@@ -128,7 +133,7 @@ export class PartitionLog implements CleanableLog {
     return this.#state.logEndOffset
   }
 
-  /** All records below this offset have been written to the page cache. */
+  /** All records below this offset can be read. See `write`. */
   get writtenOffset(): number {
     return this.#state.writtenOffset
   }
@@ -232,10 +237,12 @@ export class PartitionLog implements CleanableLog {
   }
 
   /**
-   * Writes the gathered batches to the page cache. On StorageError they are removed from the log.
+   * Advances `writtenOffset` past the gathered batches, or removes them from the log and throws
+   * StorageError. Without `mayHold`, all records are then in the page cache, and survive a killed
+   * process. With it, they may stay in memory, and are safe only below `syncedOffset`.
    */
-  write(): void {
-    this.#work.write()
+  write(mayHold = false): void {
+    this.#work.write(mayHold)
   }
 
   /**
@@ -246,6 +253,11 @@ export class PartitionLog implements CleanableLog {
   async sync(): Promise<number> {
     await this.#work.sync()
     return this.#state.syncedOffset
+  }
+
+  /** Like `sync`, but usually allocates no promise. */
+  startSync(listener: SyncListener): void {
+    this.#work.startSync(listener)
   }
 
   /** Finds the first record below `upTo` whose timestamp is at least `timestampMs`. */

@@ -116,6 +116,7 @@ export class FullDiskGate {
   readonly #path: string
   readonly #reserve: ReservedSpace
   #timer: Timer | undefined
+  #keepers = 0
   #isClosed = false
 
   constructor(
@@ -145,6 +146,17 @@ export class FullDiskGate {
     }
   }
 
+  /** Blocks appends during `run`, so that they cannot take the space that it frees for itself. */
+  async keepClosed(run: () => Promise<void>): Promise<void> {
+    this.onFull()
+    this.#keepers++
+    try {
+      await run()
+    } finally {
+      this.#keepers--
+    }
+  }
+
   onFull(): void {
     if (this.isFull || this.#isClosed) return
     this.isFull = true
@@ -152,7 +164,7 @@ export class FullDiskGate {
   }
 
   async #poll(): Promise<void> {
-    if (await this.#hasSpace()) this.isFull = false
+    if (this.#keepers === 0 && (await this.#hasSpace()) && this.#keepers === 0) this.isFull = false
     else if (!this.#isClosed) this.#timer = this.#clock.after(POLL_MS, () => void this.#poll())
   }
 

@@ -8,6 +8,9 @@ import type { Violation } from '../../checkers/history.ts'
 import { DATA_DIRECTORY, type SimCluster, type SimNode } from '../runner/cluster.ts'
 import { withJournal } from './journal-contents.ts'
 
+/** Once appends pause, the segment files have all records after this time. */
+export const STORED_WITHIN_MS = 250
+
 const HEADER_BYTES = 61
 const LENGTH_AT = 8
 const MAGIC_AT = 16

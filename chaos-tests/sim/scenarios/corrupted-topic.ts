@@ -2,6 +2,7 @@
  * A partition whose replicas are corrupted on purpose, all at the same time. It tracks which
  * offsets each replica has lost, so that random faults can leave every record one intact copy.
  */
+
 import assert from 'node:assert/strict'
 import type { SimRandom } from '../../../base/sim/random.ts'
 import {
@@ -17,6 +18,7 @@ import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { TransactionalProducer } from '../../../libraries/client/transactional-producer.ts'
 import type { Partition } from '../../../replication/partition.ts'
+import { STORED_WITHIN_MS } from '../observers/disk-contents.ts'
 import { DATA_DIRECTORY } from '../runner/cluster.ts'
 import type { Operated } from './operated-cluster.ts'
 
@@ -171,6 +173,7 @@ export class CorruptedTopic {
   async stop(ids: readonly number[], how: 'clean' | 'kill' | 'kill-late'): Promise<void> {
     const all = this.#all
     const { replicas } = this
+    if (how === 'kill') await all.cluster.sim.runFor(STORED_WITHIN_MS)
     if (how === 'kill-late') await all.cluster.sim.runFor(CHECKPOINT_MS)
     if (how === 'clean') await all.ask(Promise.all(ids.map((id) => all.node(id).running!.stop())))
     all.kill(...ids)

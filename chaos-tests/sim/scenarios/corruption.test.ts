@@ -475,6 +475,7 @@ describe('chaos-tests/sim: corruption', () => {
   })
 
   story('a torn write does not wait long for a replica that stays down', async (topic, all) => {
+    await topic.configure({ 'segment.ms': '600000' })
     all.kill(3)
     await topic.write(50, 100)
     await topic.stop([1, 2], 'kill')

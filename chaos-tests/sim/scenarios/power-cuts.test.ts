@@ -1,6 +1,9 @@
 /** A power cut of all nodes loses no acknowledged record, so it must not be reported as a loss. */
+
 import assert from 'node:assert/strict'
 import { segmentsOf } from '../observers/disk-contents.ts'
+import { withJournal } from '../observers/journal-contents.ts'
+import { DATA_DIRECTORY } from '../runner/cluster.ts'
 import { ScenarioCluster, TOPIC } from './scenario-cluster.ts'
 
 /** Cuts the power while every replica has a write in flight, which the cut may tear. */
@@ -11,7 +14,8 @@ async function cutPower(day: ScenarioCluster): Promise<void> {
     const segment = segmentsOf(host.disk, TOPIC, 0).at(-1)!
     const { disk } = host.boot()
     const file = disk.open(segment, 'write')
-    file.write(disk.readFile(segment), 0, Math.min(40, file.size()), file.size())
+    const content = withJournal(host.disk, DATA_DIRECTORY, segment)
+    file.write(content, 0, Math.min(40, content.length), content.length)
     file.close()
     host.kill()
   }

@@ -11,7 +11,7 @@ import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import type { PartitionImage, TopicImage } from '../../../kafka/metadata/image/image.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
 import { checkAll } from '../../checkers/all.ts'
-import { batchesOf, segmentsOf } from '../observers/disk-contents.ts'
+import { batchesOf, STORED_WITHIN_MS, segmentsOf } from '../observers/disk-contents.ts'
 import { readEverything } from '../observers/final-state.ts'
 import { Recorder } from '../observers/recorder.ts'
 import { watchRejections } from '../observers/unhandled-rejections.ts'
@@ -132,6 +132,7 @@ export class ScenarioCluster {
     await this.ask(readEverything(this.#contextOf('final', 'final'), topics, []))
     this.#watch.stop()
     await this.ask(this.client.close())
+    await cluster.sim.runFor(STORED_WITHIN_MS)
     for (const { id, host, running } of cluster.running) {
       for (const one of running!.partitions.all()) {
         if (one.topic !== TOPIC) continue

@@ -1,5 +1,4 @@
 /** The interface between a log and the journal of its log directory (journal.ts). */
-import type { DiskFile } from '../../../base/disk.ts'
 
 /** A log, as the journal sees it. */
 export interface JournaledLog {
@@ -7,24 +6,38 @@ export interface JournaledLog {
   readonly name: string
   /** Waits for the log's entries in flight, then fsyncs the segments that rely on the journal. */
   syncJournaled(): Promise<void>
+  /** Writes the records that the log holds in memory to their segment. Throws StorageError. */
+  storeHeld(): void
+}
+
+/** New bytes of a segment. A log reuses this object, and has at most one entry in flight. */
+export interface PendingEntry {
+  readonly baseOffset: number
+  readonly from: number
+  readonly to: number
+  /** Copies the bytes to `target`. Throws StorageError. */
+  copyTo(target: Buffer, at: number): void
+  /** If the entry is not durable, the log must fsync the segment itself. */
+  onCommitted(isDurable: boolean): void
 }
 
 export interface JournalPort {
   /** The number of entries that are not durable yet. */
   readonly waitingLogs: number
   /**
-   * Copies the bytes [from, to) of a segment into the journal, and resolves with true once they are
-   * durable. Returns undefined if the journal declines them, and resolves with false if it fails to
-   * commit them. In both cases the log must fsync the segment itself. Throws StorageError if the
-   * segment cannot be read.
+   * Copies the entry into the journal, and calls `onCommitted` later. Returns false if the journal
+   * declines it. Throws StorageError if the segment cannot be read.
    */
-  append(
-    log: JournaledLog,
-    baseOffset: number,
-    file: DiskFile,
-    from: number,
-    to: number,
-  ): Promise<boolean> | undefined
+  append(log: JournaledLog, entry: PendingEntry): boolean
+  /**
+   * Asks whether the log may defer the write of `bytes` more to its segment. If so, the journal
+   * keeps disk space for them until `endHold`, and calls `storeHeld` if the log does not write
+   * them.
+   */
+  hold(log: JournaledLog, bytes: number): boolean
+  endHold(log: JournaledLog): void
+  /** Gives up the disk space that is kept for held records, and has them written. */
+  onFull(): void
   /**
    * Makes recovery skip a log's entries. The log must have fsynced its segments, unless it is being
    * removed, and must have no entry in flight. Rejects with StorageError, and may be repeated.

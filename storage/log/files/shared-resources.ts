@@ -1,6 +1,6 @@
 /**
  * Resources that all logs of a node share, so that thousands of idle logs are cheap: a bounded
- * cache of open files, a pool of gather buffers, and a buffer for reading batch headers.
+ * cache of open files, the ring buffer of recent batches, and a buffer for reading batch headers.
  *
  * Invariant: a file with unsynced bytes or an operation in flight is never evicted.
  */
@@ -13,6 +13,7 @@ import { BatchVerdict } from '../../../base/wire/batch/batch-validation.ts'
 import { Slots } from '../concurrency.ts'
 import type { LogProbe } from '../probe.ts'
 import type { FlushSchedule } from './flush-schedule.ts'
+import { RecentMemory } from './recent-memory.ts'
 import { type OnUnreadable, readAround, readBlocks } from './unreadable.ts'
 
 export const OPEN_FILES_MAX = 2000
@@ -26,6 +27,20 @@ const WINDOW_READ_BYTES = 8192
 /** Memory limit for the indexes of closed segments. */
 const INDEX_MEMORY_BYTES = 67_108_864
 
+/** A log writes its batches before this many bytes of them are only in memory. */
+export const WRITE_BYTES_MAX = 262_144
+/** The size of the ring buffer for a log that is not in a store. */
+const RECENT_BYTES = 1_048_576
+
+/** The end of a file whose write has been deferred. See `RecentBatches`. */
+export interface HeldBytes {
+  /** The file has the bytes below this position. */
+  readonly storedBytes: number
+  copyBytes(target: Uint8Array, start: number, length: number, position: number): number
+  /** Writes the bytes to the file. Throws StorageError. */
+  store(): void
+}
+
 export class LogFile {
   readonly path: string
   /** 'write' creates the file if it is missing. */
@@ -38,6 +53,7 @@ export class LogFile {
   open: DiskFile | undefined = undefined
   /** If set, a block that cannot be read yields garbage and is reported here. */
   onUnreadable: OnUnreadable | undefined = undefined
+  held: HeldBytes | undefined = undefined
   readonly #cache: FileCache
 
   constructor(cache: FileCache, path: string, mode: 'read' | 'write') {
@@ -46,8 +62,15 @@ export class LogFile {
     this.mode = mode
   }
 
-  /** Returns the open file, opening it if necessary. Throws StorageError. */
+  /** Returns the open file, after writing any held bytes to it. Throws StorageError. */
   use(): DiskFile {
+    // Mutation test: fsync-without-held-records
+    this.held?.store()
+    return this.opened()
+  }
+
+  /** Returns the open file, which may lack held bytes. Throws StorageError. */
+  opened(): DiskFile {
     this.isRecent = true
     return this.open ?? this.#cache.openFile(this)
   }
@@ -65,10 +88,27 @@ export class LogFile {
     if (this.pins === 0 && this.isClosing) this.close()
   }
 
-  /** Like `DiskFile.read`, but see `onUnreadable`. */
+  /** Like `DiskFile.read`, but see `onUnreadable` and `held`. */
   read(target: Uint8Array, start: number, length: number, position: number): number {
-    this.isRecent = true
-    const file = this.open ?? this.#cache.openFile(this)
+    const stored = this.#storedPart(length, position)
+    const count = stored === 0 ? 0 : this.#read(target, start, stored, position)
+    return count < stored ? count : count + this.#copyHeld(target, start, length, position)
+  }
+
+  /** Returns how many bytes of the range are not held. */
+  #storedPart(length: number, position: number): number {
+    if (this.held === undefined) return length
+    return Math.max(0, Math.min(length, this.held.storedBytes - position))
+  }
+
+  #copyHeld(target: Uint8Array, start: number, length: number, position: number): number {
+    const stored = this.#storedPart(length, position)
+    if (stored === length) return 0
+    return this.held!.copyBytes(target, start + stored, length - stored, position + stored)
+  }
+
+  #read(target: Uint8Array, start: number, length: number, position: number): number {
+    const file = this.opened()
     try {
       return file.read(target, start, length, position)
     } catch (error) {
@@ -77,14 +117,27 @@ export class LogFile {
     }
   }
 
-  /** Like `DiskFile.readAsync`, but see `onUnreadable`. */
+  /** Like `DiskFile.readAsync`, but see `onUnreadable` and `held`. */
   async readAsync(
     target: Uint8Array,
     start: number,
     length: number,
     position: number,
   ): Promise<number> {
-    const file = this.pin()
+    const stored = this.#storedPart(length, position)
+    const heldCount = this.#copyHeld(target, start, length, position)
+    const count = stored === 0 ? 0 : await this.#readAsync(target, start, stored, position)
+    return count < stored ? count : count + heldCount
+  }
+
+  async #readAsync(
+    target: Uint8Array,
+    start: number,
+    length: number,
+    position: number,
+  ): Promise<number> {
+    const file = this.opened()
+    this.pins++
     try {
       return await file.readAsync(target, start, length, position)
     } catch (error) {
@@ -125,7 +178,6 @@ export class LogFile {
   }
 }
 
-/** The unit in which the kernel reads, and so fails. */
 export class FileCache {
   readonly #disk: Disk
   readonly #probe: LogProbe
@@ -212,37 +264,6 @@ export class FileCache {
   }
 }
 
-const POOL_CLASSES = [4096, 16_384, 65_536, 262_144]
-const POOL_BYTES_MAX = 16_777_216
-
-/**
- * A pool of buffers that gather small batches into one write. A log holds one from its first small
- * append until the write. These buffers do not count against the memory budget of the connections.
- */
-export class GatherBufferPool {
-  readonly #free: Buffer[][] = POOL_CLASSES.map(() => [])
-  #freeBytes = 0
-
-  static readonly largestBytes = POOL_CLASSES[POOL_CLASSES.length - 1]!
-
-  take(bytes: number): Buffer {
-    const size = POOL_CLASSES.findIndex((classBytes) => classBytes >= bytes)
-    assert(size >= 0, 'the size fits a gather buffer')
-    const buffer = this.#free[size]!.pop()
-    if (buffer === undefined) return Buffer.allocUnsafeSlow(POOL_CLASSES[size]!)
-    this.#freeBytes -= buffer.length
-    return buffer
-  }
-
-  give(buffer: Buffer): void {
-    const size = POOL_CLASSES.indexOf(buffer.length)
-    assert(size >= 0, 'the buffer belongs to this pool')
-    if (this.#freeBytes + buffer.length > POOL_BYTES_MAX) return
-    this.#free[size]!.push(buffer)
-    this.#freeBytes += buffer.length
-  }
-}
-
 /** A read buffer for batch headers. Each lookup starts with `reset`, because files change. */
 class HeaderWindow {
   readonly buffer = Buffer.allocUnsafeSlow(WINDOW_BYTES)
@@ -314,6 +335,8 @@ export interface SharedOptions {
   readonly checkpoints?: CheckpointKeeper
   readonly flushes?: FlushSchedule
   readonly snapshotBytes?: number
+  /** The size of the ring buffer of recent batches. */
+  readonly recentBytes?: number
 }
 
 /** Bytes between snapshots of the active segment, which bounds the scan in crash recovery. */
@@ -327,7 +350,7 @@ const CROWDED_SYNCS = 16
 
 export class LogShared {
   readonly files: FileCache
-  readonly buffers = new GatherBufferPool()
+  readonly recent: RecentMemory
   readonly window = new HeaderWindow()
   readonly verdict = new BatchVerdict()
   /** Limits the maintenance fsyncs, which no request waits for. */
@@ -343,12 +366,20 @@ export class LogShared {
   readonly flushes: FlushSchedule | undefined
   /** Bytes written to a log between checkpoints that save its producer state and indexes. */
   readonly snapshotBytes: number
+  #writeBuffer: Buffer | undefined = undefined
 
   constructor(disk: Disk, probe: LogProbe, options: SharedOptions = {}) {
     this.files = new FileCache(disk, probe, options.openFilesMax)
+    this.recent = new RecentMemory(options.recentBytes ?? RECENT_BYTES)
     this.checkpoints = options.checkpoints
     this.flushes = options.flushes
     this.snapshotBytes = options.snapshotBytes ?? SNAPSHOT_BYTES
+  }
+
+  /** Joins the batches of one write. */
+  get writeBuffer(): Buffer {
+    this.#writeBuffer ??= Buffer.allocUnsafeSlow(WRITE_BYTES_MAX)
+    return this.#writeBuffer
   }
 
   get isCrowded(): boolean {

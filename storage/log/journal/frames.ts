@@ -9,7 +9,8 @@
  */
 import { crc32c } from '../../../base/crc32c.ts'
 import type { DiskFile } from '../../../base/disk.ts'
-import { StorageError } from '../../../base/errors.ts'
+import { writeInt32, writeInt64 } from '../../../base/wire/batch/batch-layout.ts'
+import type { PendingEntry } from '../files/journal-port.ts'
 
 export const SECTOR_BYTES = 512
 export const SALT_BYTES = 8
@@ -81,22 +82,20 @@ export class FrameBuilder {
     return aligned(this.#end)
   }
 
-  /** Adds the bytes [from, to) of a segment file. If this throws StorageError, nothing is added. */
-  add(writer: Writer, baseOffset: number, file: DiskFile, from: number, to: number): void {
+  /** If this throws StorageError, nothing is added. */
+  add(writer: Writer, entry: PendingEntry): void {
+    const { name } = writer
     const at = this.#end
-    const length = to - from
-    const bytesAt = at + ENTRY_NAME_AT + writer.name.length
+    const length = entry.to - entry.from
+    const bytesAt = at + ENTRY_NAME_AT + name.length
     const buffer = this.#reserve(aligned(bytesAt + length) + SECTOR_BYTES)
-    if (file.read(buffer, bytesAt, length, from) < length) {
-      throw new StorageError('EIO', file.path, 'read the end of')
-    }
-    buffer.writeUInt32BE(writer.id, at + ENTRY_WRITER_AT)
-    buffer.writeUInt32BE(Math.floor(baseOffset / 2 ** 32), at + ENTRY_BASE_OFFSET_AT)
-    buffer.writeUInt32BE(baseOffset >>> 0, at + ENTRY_BASE_OFFSET_AT + 4)
-    buffer.writeUInt32BE(from, at + ENTRY_POSITION_AT)
-    buffer.writeUInt32BE(length, at + ENTRY_LENGTH_AT)
-    buffer.writeUInt16BE(writer.name.length, at + ENTRY_NAME_BYTES_AT)
-    buffer.set(writer.name, at + ENTRY_NAME_AT)
+    entry.copyTo(buffer, bytesAt)
+    writeInt32(buffer, at + ENTRY_WRITER_AT, writer.id)
+    writeInt64(buffer, at + ENTRY_BASE_OFFSET_AT, entry.baseOffset)
+    writeInt32(buffer, at + ENTRY_POSITION_AT, entry.from)
+    writeInt32(buffer, at + ENTRY_LENGTH_AT, length)
+    buffer.writeUInt16BE(name.length, at + ENTRY_NAME_BYTES_AT)
+    for (let i = 0; i < name.length; i++) buffer[at + ENTRY_NAME_AT + i] = name[i]!
     buffer[FILTER_AT + (writer.filterBit >> 3)]! |= 1 << (writer.filterBit & 7)
     this.#end = bytesAt + length
   }

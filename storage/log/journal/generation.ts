@@ -1,8 +1,11 @@
 /**
  * One generation of the journal: the file that frames are appended to between two checkpoints.
  *
- * Invariant: a frame only overwrites space that is already allocated and durable. Its fsync then
- * needs no change to the file system's metadata, and a power loss cannot shorten the file.
+ * Invariants:
+ * - A frame only overwrites space that is already allocated and durable. Its fsync then needs no
+ *   change to the file system's metadata, and a power loss cannot shorten the file.
+ * - A frame leaves enough allocated space after it for the records that logs hold in memory. On a
+ *   full disk, giving that space up lets those records reach their segments, even after a crash.
  */
 import type { Disk, DiskFile } from '../../../base/disk.ts'
 import { isShortage } from '../../../base/errors.ts'
@@ -19,6 +22,8 @@ export const CHECKPOINT_BYTES = 33_554_432
 const FILE_BYTES_MAX = 2 * CHECKPOINT_BYTES
 const GROWTH_BYTES_MIN = 32_768
 const GROWTH_BYTES_MAX = 1_048_576
+/** The file grows to keep this multiple of the held bytes free. Logs stop holding at twice. */
+const SPARE_TIMES = 2.5
 /**
  * The file is filled in small writes. Large writes would make the kernel cache it in large pages,
  * and every frame would then dirty a whole large page.
@@ -43,17 +48,22 @@ export class Generation {
     this.#file = file
   }
 
-  /** Makes an empty generation durable, reusing any existing file. Rejects with StorageError. */
+  /**
+   * Makes an empty generation with space for `heldBytes` durable, reusing any existing file.
+   * Rejects with StorageError.
+   */
   static async create(
     disk: Disk,
     directory: string,
     number: number,
     salt: Buffer,
+    heldBytes: number,
   ): Promise<Generation> {
     const file = disk.open(journalPath(directory, number), 'write')
     const generation = new Generation(number, salt, file)
     try {
-      if (file.size() < GROWTH_BYTES_MIN) generation.#fill(0, GROWTH_BYTES_MIN)
+      const leastBytes = GROWTH_BYTES_MIN + SPARE_TIMES * heldBytes
+      if (file.size() < leastBytes) generation.#fill(0, leastBytes)
       const marker = Buffer.alloc(SECTOR_BYTES)
       writeEndMarker(marker, 0, salt, 0, 0)
       file.write(marker, 0, marker.length, 0)
@@ -72,26 +82,37 @@ export class Generation {
    * synchronously, so the caller may reuse its buffer immediately. After a StorageError the
    * generation must not be written again.
    */
-  async commit(frame: FrameBuilder, mayGrow: boolean): Promise<boolean> {
+  async commit(frame: FrameBuilder, heldBytes: number, mayGrow: boolean): Promise<boolean> {
     const { frameBytes } = frame
-    const fits = this.usedBytes + frameBytes + SECTOR_BYTES <= this.#allocatedBytes
+    const fits = frameBytes + heldBytes <= this.#spareBytes
     if (fits) {
       const length = frame.seal(this.#file, this.salt, this.usedBytes, this.#sequence++)
       this.#file.write(frame.buffer, 0, length, this.usedBytes)
       this.usedBytes += frameBytes
     }
-    const allocatedBytes = mayGrow ? this.#grow(frameBytes) : this.#allocatedBytes
+    const allocatedBytes = mayGrow
+      ? this.#grow(2 * frameBytes + SPARE_TIMES * heldBytes)
+      : this.#allocatedBytes
     // Mutation test: skip-journal-fsync
     if (fits || allocatedBytes > this.#allocatedBytes) await this.#file.sync()
     this.#allocatedBytes = allocatedBytes
     return fits
   }
 
-  /** Extends the file if the next frames may not fit, and returns its new size. */
-  #grow(frameBytes: number): number {
+  get #spareBytes(): number {
+    return this.#allocatedBytes - this.usedBytes - SECTOR_BYTES
+  }
+
+  /** Whether logs may hold this many bytes, with space left for the next frames. */
+  covers(heldBytes: number): boolean {
+    return 2 * heldBytes <= this.#spareBytes
+  }
+
+  /** Extends the file if it has little more than `neededBytes` free, and returns its new size. */
+  #grow(neededBytes: number): number {
     const size = this.#allocatedBytes
     const step = Math.min(size, GROWTH_BYTES_MAX)
-    if (size >= FILE_BYTES_MAX || size - this.usedBytes >= step / 2 + 2 * frameBytes) return size
+    if (size >= FILE_BYTES_MAX || size - this.usedBytes >= step / 2 + neededBytes) return size
     try {
       this.#fill(size, size + step)
       return size + step

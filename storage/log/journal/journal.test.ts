@@ -36,7 +36,7 @@ class Fixture {
       Array.from({ length: partitions }, (_, i) => i),
       'first',
     )
-    await fixture.scheduler.runFor(1000)
+    await fixture.scheduler.runFor(2000)
     return fixture
   }
 

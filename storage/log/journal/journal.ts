@@ -16,16 +16,25 @@
 
 import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
-import type { Disk, DiskFile } from '../../../base/disk.ts'
+import type { Disk } from '../../../base/disk.ts'
 import { isShortage, StorageError } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/logger.ts'
 import type { Random } from '../../../base/random.ts'
 import { allOf, SharedWork, Slots } from '../concurrency.ts'
-import type { JournaledLog, JournalPort } from '../files/journal-port.ts'
+import type { JournaledLog, JournalPort, PendingEntry } from '../files/journal-port.ts'
+import { BLOCK_BYTES } from '../files/unreadable.ts'
 import type { LogProbe } from '../probe.ts'
 import { type FullDiskGate, ignoreStorageError, withRecoverySpace } from '../shortage.ts'
-import { type Entry, FrameBuilder, filterBitOf, SALT_BYTES, type Writer } from './frames.ts'
-import { CHECKPOINT_BYTES, Generation, JOURNAL_FILES } from './generation.ts'
+import {
+  type Entry,
+  FrameBuilder,
+  filterBitOf,
+  SALT_BYTES,
+  SECTOR_BYTES,
+  type Writer,
+} from './frames.ts'
+import { CHECKPOINT_BYTES, Generation, JOURNAL_FILES, journalPath } from './generation.ts'
+import { HeldLogs } from './held-logs.ts'
 import { MANIFEST_FILES, type Manifest, writeManifest } from './manifest.ts'
 import { quarantineEntries } from './orphans.ts'
 import {
@@ -78,8 +87,7 @@ interface LogWriter extends Writer {
 /** The entries that the next fsync covers. */
 interface Commit {
   readonly writers: LogWriter[]
-  readonly done: Promise<boolean>
-  readonly resolve: (isDurable: boolean) => void
+  readonly entries: PendingEntry[]
 }
 
 export class Journal implements JournalPort {
@@ -88,6 +96,7 @@ export class Journal implements JournalPort {
   readonly #deps: JournalDeps
   readonly #options: JournalOptions | undefined
   readonly #frame = new FrameBuilder()
+  readonly #held: HeldLogs
   #next: Commit | undefined = undefined
   /** Settles when no commit is scheduled or in flight. */
   #committing: Promise<void> | undefined = undefined
@@ -120,7 +129,11 @@ export class Journal implements JournalPort {
 
   #checkpoint: Promise<void> | undefined = undefined
   #checkpointedMs = 0
+  /** Until then, the files have no space left to give up. */
+  #trimAtMs = 0
   #retryAtMs = 0
+  /** Settles when `onFull` has finished. */
+  #spaceGivenUp: Promise<void> | undefined = undefined
   #hasWarned = false
   #isClosed = false
 
@@ -128,29 +141,64 @@ export class Journal implements JournalPort {
     this.#directory = directory
     this.#deps = deps
     this.#options = options
+    this.#held = new HeldLogs(deps.clock)
   }
 
-  append(
-    log: JournaledLog,
-    baseOffset: number,
-    file: DiskFile,
-    from: number,
-    to: number,
-  ): Promise<boolean> | undefined {
-    if (this.#frame.frameBytes >= FRAME_BYTES_MAX) return undefined
+  append(log: JournaledLog, entry: PendingEntry): boolean {
+    if (this.#frame.frameBytes >= FRAME_BYTES_MAX) return false
     if (this.#current === undefined) {
       this.#startCheckpoint()
-      return undefined
+      return false
     }
     const writer = this.#writers.get(log.name) ?? this.#addWriter(log)
-    if (writer === undefined) return undefined
-    this.#frame.add(writer, baseOffset, file, from, to)
+    if (writer === undefined) return false
+    this.#frame.add(writer, entry)
     writer.generation = this.#current.number
-    this.#next ??= newCommit()
+    this.#next ??= { writers: [], entries: [] }
     this.#next.writers.push(writer)
+    this.#next.entries.push(entry)
     this.waitingLogs++
     this.#committing ??= this.#commitAll()
-    return this.#next.done
+    return true
+  }
+
+  hold(log: JournaledLog, bytes: number): boolean {
+    if (this.#isClosed || this.#deps.gate.isFull) return false
+    if (this.#current?.covers(this.#held.neededBytes + bytes + BLOCK_BYTES) !== true) return false
+    this.#held.add(log, bytes)
+    return true
+  }
+
+  endHold(log: JournaledLog): void {
+    this.#held.remove(log)
+  }
+
+  onFull(): void {
+    // Mutation test: strand-held-records
+    if (this.#held.neededBytes === 0 || this.#spaceGivenUp !== undefined) return
+    if (this.#current === undefined && this.#deps.clock.monotonicMs() < this.#trimAtMs) return
+    this.#spaceGivenUp = this.#deps.gate
+      .keepClosed(() => this.#giveUpSpace())
+      .finally(() => {
+        this.#spaceGivenUp = undefined
+      })
+  }
+
+  /** Ends the current generation, frees the unused space of both files, and writes held records. */
+  async #giveUpSpace(): Promise<void> {
+    const { disk, clock } = this.#deps
+    await this.#checkpoint
+    this.#current = undefined
+    this.#retryAtMs = this.#trimAtMs = clock.monotonicMs() + RETRY_MS
+    await this.#committing
+    const usedBytes = this.#generations.map(({ number, usedBytes }): [string, number] => [
+      journalPath(this.#directory, number),
+      usedBytes + SECTOR_BYTES,
+    ])
+    await trimJournal(disk, this.#directory, { usedBytes: new Map(usedBytes) }).catch(
+      ignoreStorageError,
+    )
+    this.#held.store(0)
   }
 
   #addWriter(log: JournaledLog): LogWriter | undefined {
@@ -168,8 +216,8 @@ export class Journal implements JournalPort {
     for (let commit = this.#next; commit !== undefined; commit = this.#next) {
       this.#next = undefined
       const isDurable = await this.#commit(commit)
-      this.waitingLogs -= commit.writers.length
-      commit.resolve(isDurable)
+      this.waitingLogs -= commit.entries.length
+      for (const entry of commit.entries) entry.onCommitted(isDurable)
       // Yield, so that the logs of the finished frame can add newer writes to the next one.
       if (this.#next !== undefined) await new Promise<void>((run) => this.#deps.clock.soon(run))
     }
@@ -180,16 +228,17 @@ export class Journal implements JournalPort {
     const { gate, probe, maybe } = this.#deps
     const generation = this.#current
     const { frameBytes } = this.#frame
-    const committing = generation?.commit(this.#frame, !gate.isFull)
+    const committing = generation?.commit(this.#frame, this.#held.neededBytes, !gate.isFull)
     this.#frame.reset()
     if (generation === undefined) return false
     for (const writer of writers) writer.generation = generation.number
     try {
+      // Mutation test: ack-before-journal
       if ((await committing) !== true) return false
       this.#checkFiles()
     } catch (error) {
-      // Falling back is safe: the records are still in the page cache of their segment files, and
-      // no fsync of those files has failed.
+      // Falling back is safe: the records are still in memory or in the page cache of their segment
+      // files, and no fsync of those files has failed.
       if (this.#current === generation) this.#current = undefined
       this.#onError('Failed to write the journal; logs are fsynced individually', error)
       return false
@@ -304,6 +353,7 @@ export class Journal implements JournalPort {
   #startCheckpoint(): void {
     if (this.#options?.isEnabled !== true || this.#checkpoint !== undefined) return
     if (!this.#isRecovered || this.#hasFoundEntries || this.#isClosed) return
+    if (this.#spaceGivenUp !== undefined) return
     if (this.#deps.clock.monotonicMs() < this.#retryAtMs) return
     this.#checkpoint = this.#runCheckpoint()
       .catch((error: unknown) => this.#onError('Failed to checkpoint the journal', error))
@@ -323,7 +373,9 @@ export class Journal implements JournalPort {
       this.#hasManifest = true
     }
     const salt = random.bytes(SALT_BYTES)
-    const next = await Generation.create(disk, this.#directory, this.#nextGeneration, salt)
+    const { neededBytes } = this.#held
+    const number = this.#nextGeneration
+    const next = await Generation.create(disk, this.#directory, number, salt, neededBytes)
     this.#generations.push(next)
     await this.#manifest.request()
     this.#current = next
@@ -506,6 +558,7 @@ export class Journal implements JournalPort {
    */
   async prepare(name: string): Promise<void> {
     await this.#replay(name)
+    this.#writers.get(name)?.log.storeHeld()
     await this.release(name)
   }
 
@@ -513,6 +566,7 @@ export class Journal implements JournalPort {
   async stop(): Promise<void> {
     this.#isClosed = true
     await this.#checkpoint
+    await this.#spaceGivenUp
     await this.#orphansSaved.current?.catch(ignoreStorageError)
   }
 
@@ -522,6 +576,7 @@ export class Journal implements JournalPort {
    */
   async close(): Promise<boolean> {
     await this.stop()
+    this.#held.stop()
     await this.#committing
     await this.#manifest.current?.catch(ignoreStorageError)
     this.#current = undefined
@@ -539,12 +594,4 @@ export class Journal implements JournalPort {
     this.#logKept()
     return false
   }
-}
-
-function newCommit(): Commit {
-  let resolve: (isDurable: boolean) => void = () => {}
-  const done = new Promise<boolean>((given) => {
-    resolve = given
-  })
-  return { writers: [], done, resolve }
 }

@@ -109,19 +109,19 @@ export function readJournal(
 }
 
 /**
- * Frees the preallocated space of the journal files, for a replay that found the disk full. Rejects
- * with StorageError.
+ * Frees the preallocated space of the journal files, for records that the full disk rejected.
+ * Rejects with StorageError.
  */
 export async function trimJournal(
   disk: Disk,
   directory: string,
-  { usedBytes }: FoundJournal,
+  { usedBytes }: Pick<FoundJournal, 'usedBytes'>,
 ): Promise<void> {
   for (const path of JOURNAL_FILES.map((name) => `${directory}/${name}`)) {
     if (!disk.exists(path)) continue
     const file = disk.open(path, 'write')
     try {
-      await file.truncate(usedBytes.get(path) ?? 0)
+      await file.truncate(Math.min(file.size(), usedBytes.get(path) ?? 0))
       await file.sync()
     } finally {
       file.close()

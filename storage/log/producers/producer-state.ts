@@ -104,6 +104,8 @@ export interface ActiveProducer {
 
 export class Producers {
   #byId = new Map<number, Producer>()
+  /** The result of the last lookup. Each append looks its producer up several times. */
+  #found: Producer | undefined = undefined
   /** Open transactions in the order of their first offsets. */
   #open = new Map<number, Producer>()
   /** Ended transactions whose markers may be above the high watermark, in marker order. */
@@ -114,7 +116,8 @@ export class Producers {
   }
 
   get(producerId: number): Producer | undefined {
-    return this.#byId.get(producerId)
+    if (this.#found?.producerId !== producerId) this.#found = this.#byId.get(producerId)
+    return this.#found
   }
 
   values(): Iterable<Producer> {
@@ -122,7 +125,7 @@ export class Producers {
   }
 
   has(producerId: number): boolean {
-    return this.#byId.has(producerId)
+    return this.get(producerId) !== undefined
   }
 
   /** Returns the producer if it has an open transaction. */
@@ -180,13 +183,14 @@ export class Producers {
       return lastOffset >= startOffset && lastOffset < replayedFrom
     })
     this.#byId = rebuilt.#byId
+    this.#found = undefined
     this.#open = rebuilt.#open
     this.#undecided = kept.concat(rebuilt.#undecided)
   }
 
   /** Returns the cached batch with the same sequence numbers if `batch` is a duplicate. */
   findDuplicate(batch: ProducerBatch): CachedBatch | undefined {
-    const producer = this.#byId.get(batch.producerId)
+    const producer = this.get(batch.producerId)
     if (producer === undefined || producer.epoch !== batch.producerEpoch) return undefined
     const lastSequence = advanceSequence(batch.baseSequence, batch.lastOffsetDelta)
     for (const cached of producer.batches) {
@@ -199,7 +203,7 @@ export class Producers {
 
   /** Validates a batch and returns a Kafka error code. Sequences are checked only for clients. */
   check(batch: ProducerBatch, isClient: boolean): number {
-    const producer = this.#byId.get(batch.producerId)
+    const producer = this.get(batch.producerId)
     if (producer === undefined) return NONE // Retention may have removed its state.
     if (batch.producerEpoch < producer.epoch) return INVALID_PRODUCER_EPOCH
     if (isClient && producer.epoch !== -1) {
@@ -218,7 +222,7 @@ export class Producers {
   }
 
   checkMarker(producerId: number, producerEpoch: number, coordinatorEpoch: number): number {
-    const producer = this.#byId.get(producerId)
+    const producer = this.get(producerId)
     if (producer === undefined) return NONE
     if (producerEpoch < producer.epoch) return INVALID_PRODUCER_EPOCH
     if (coordinatorEpoch < producer.coordinatorEpoch) return TRANSACTION_COORDINATOR_FENCED
@@ -283,6 +287,7 @@ export class Producers {
       const lastMs = Math.max(producer.seenMs, producer.lastTimestampMs)
       if (nowMs - lastMs < expirationMs) continue
       this.#byId.delete(producer.producerId)
+      this.#found = undefined
       expired++
     }
     return expired
@@ -290,6 +295,7 @@ export class Producers {
 
   clear(): void {
     this.#byId.clear()
+    this.#found = undefined
     this.#open.clear()
     this.#undecided = []
   }
@@ -298,6 +304,7 @@ export class Producers {
   restore(producer: Producer): void {
     assert(!this.#byId.has(producer.producerId), 'a snapshot names a producer once')
     this.#byId.set(producer.producerId, producer)
+    this.#found = undefined
   }
 
   /** Rebuilds the ordered map of open transactions after all producers have been restored. */
@@ -309,7 +316,7 @@ export class Producers {
   }
 
   #enter(producerId: number, epoch: number, nowMs: number): Producer {
-    let producer = this.#byId.get(producerId)
+    let producer = this.get(producerId)
     if (producer === undefined) {
       producer = new Producer(producerId, nowMs)
       this.#byId.set(producerId, producer)

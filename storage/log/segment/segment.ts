@@ -103,7 +103,7 @@ export class Segment {
   next: Segment | undefined = undefined
   /** The bytes of all batches, including those that are buffered but not yet written. */
   sizeBytes = 0
-  /** Bytes written to the page cache. */
+  /** The bytes that can be read: written to the page cache, or held (see `RecentBatches`). */
   writtenBytes = 0
   syncedBytes = 0
   /** Some of the synced bytes are durable only in the journal. */
@@ -163,7 +163,7 @@ export class Segment {
     const { log } = this.#deps
     const { open } = this.file
     if (open === undefined || this.writtenBytes === 0 || log.swappedOut.includes(this)) return
-    if (!log.integrity.isUnsound(this) && !open.isAtPath(this.writtenBytes)) {
+    if (!log.integrity.isUnsound(this) && !open.isAtPath(this.storedBytes)) {
       log.integrity.suspect(this, true)
     }
   }
@@ -175,6 +175,11 @@ export class Segment {
     return (
       end > 0 && (await this.readAsync(Buffer.alloc(1), 0, 1, end - 1)) === 1 && !this.unreadableTo
     )
+  }
+
+  /** The part of `writtenBytes` that the file has. */
+  get storedBytes(): number {
+    return this.file.held?.storedBytes ?? this.writtenBytes
   }
 
   get state(): SegmentState {
@@ -524,6 +529,7 @@ export class Segment {
   /** Reads past the page cache. The read is empty if the file is gone or a block is unreadable. */
   async readFromDevice(target: Uint8Array, position: number): Promise<number> {
     const part = target.subarray(0, Math.max(0, this.writtenBytes - position))
+    if (position + part.length > this.storedBytes) this.file.held?.store()
     try {
       return await this.#deps.disk.readFromDevice(this.file.path, part, position)
     } catch (error) {

@@ -130,6 +130,7 @@ export class LogState {
   /** Makes the log directory itself durable. Undefined once that is done. */
   makeDurable: (() => Promise<void>) | undefined = undefined
   readonly #segments: Segment[] = []
+  #active: Segment | undefined = undefined
   /** The most recent directory fsync in flight. */
   #nameSync: Promise<void> | undefined = undefined
 
@@ -145,7 +146,7 @@ export class LogState {
   }
 
   get active(): Segment {
-    const active = this.#segments[this.#segments.length - 1]
+    const active = this.#active
     assert(active !== undefined, 'a log has a segment')
     return active
   }
@@ -191,6 +192,7 @@ export class LogState {
     )
     segments.splice(from, old.length, ...fresh)
     assert(segments.length > 0, 'a log has a segment')
+    this.#active = segments.at(-1)
     for (const one of old) one.previous = one.next = undefined
     for (let i = from; i <= from + fresh.length; i++) {
       const [before, after] = [segments[i - 1], segments[i]]

@@ -66,6 +66,8 @@ export interface StoreOptions {
   readonly cleaning?: CleaningOptions | 'off'
   /** The write-ahead journal's options. If absent, each log fsyncs its own segments. */
   readonly journal?: JournalOptions
+  /** The memory for the recent batches of all logs. Only tests set it. */
+  readonly recentBytes?: number
 }
 
 export type { CopyRank } from './found-logs.ts'
@@ -100,6 +102,7 @@ const CLOSE_PARALLEL = 32
 const MAINTENANCE_PARALLEL = 4
 /** Number of small logs that each checkpoint saves regardless of the fsync load. */
 const SMALL_SAVES_MIN = 100
+const RECENT_BYTES = 8 * 1024 * 1024
 /** The fraction of `openFilesMax` that may be held open by logs that rely on the journal. */
 const JOURNALED_FILES_SHARE = 0.75
 const CROWDED_MS = 20
@@ -172,6 +175,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     this.#shared = new LogShared(options.deps.disk, this.probe, {
       checkpoints: this,
       flushes: this.#flushes,
+      recentBytes: options.recentBytes ?? RECENT_BYTES,
       ...(options.openFilesMax === undefined ? {} : { openFilesMax: options.openFilesMax }),
     })
     const logDeps = { ...options.deps, probe: this.probe, shared: this.#shared }

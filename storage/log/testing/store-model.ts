@@ -75,6 +75,7 @@ class Expected {
 export class StoreModel {
   readonly trace: string[] = []
   readonly #random: SimRandom
+  readonly #holds: SimRandom
   readonly #scheduler = new Scheduler()
   readonly #disk: SimDisk
   readonly #logs = new Map<Topic, Expected>()
@@ -87,6 +88,7 @@ export class StoreModel {
 
   constructor(seed: number) {
     this.#random = new SimRandom(seed)
+    this.#holds = new SimRandom(seed).split('holds')
     const scheduler = this.#scheduler
     this.#disk = new SimDisk({ random: this.#random.split('disk'), scheduler })
   }
@@ -155,20 +157,25 @@ export class StoreModel {
     assert.equal(outcome.firstOffset, expected.endOffset)
     expected.entries.push(...entries)
     if (this.#random.chance(0.2)) return
-    log.write()
-    expected.writtenOffset = expected.endOffset
+    this.#write(log, expected)
     if (this.#random.chance(0.5)) this.#sync(topic)
+  }
+
+  /** Held records may be lost with the process, until they have been synced. */
+  #write(log: PartitionLog, expected: Expected): void {
+    const mayHold = this.#holds.chance(0.8)
+    log.write(mayHold)
+    if (!mayHold) expected.writtenOffset = expected.endOffset
   }
 
   #sync(topic: Topic): void {
     const log = this.#store.get(topic, 0)
     const expected = this.#logs.get(topic)
     if (log === undefined || expected === undefined || this.#busy.has(topic)) return
-    log.write()
-    expected.writtenOffset = expected.endOffset
+    this.#write(log, expected)
     if (log.config.flush !== 'group') return
     const life = this.#life
-    const { writtenOffset } = expected
+    const { writtenOffset } = log
     log.sync().then(
       (syncedOffset) => {
         const isSame = life === this.#life && this.#logs.get(topic) === expected
@@ -265,7 +272,9 @@ export class StoreModel {
       if (this.#random.chance(0.3)) this.#disk.powerLoss()
     } else if (how === 'kill') {
       this.#disk.killProcess()
-      for (const expected of this.#logs.values()) expected.durableOffset = expected.writtenOffset
+      for (const expected of this.#logs.values()) {
+        expected.durableOffset = Math.max(expected.durableOffset, expected.writtenOffset)
+      }
     } else this.#disk.powerLoss()
     await this.#open()
   }
@@ -281,7 +290,8 @@ export class StoreModel {
     const deps = { disk: this.#disk, clock, random, logger: SILENT, maybe }
     const times = { checkpointMs: 60, maintenanceMs: 150, cleaning: { intervalMs: 100 } }
     const journal = { isEnabled: this.#random.chance(0.8), runId: 'run', lastRunOf: () => 'run' }
-    const options = { directories: [ROOT], deps, journal, ...times }
+    const recentBytes = this.#holds.pick([1000, 4000, 100_000])
+    const options = { directories: [ROOT], deps, journal, recentBytes, ...times }
     this.#store = await this.#scheduler.complete(LogStore.open(options))
     await this.#scheduler.complete(this.#store.openLogs((topic) => CONFIGS[topic as Topic]))
     assert.deepEqual(this.#store.failedLogs(), [])

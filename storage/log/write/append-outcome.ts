@@ -13,8 +13,6 @@ export class AppendOutcome {
   logAppendTimeMs = -1
   logStartOffset = -1
   isDuplicate = false
-  /** The stored batch differs from the input, because it was recompressed or renumbered. */
-  isRewritten = false
   recordCount = 0
   sizeBytes = 0
 }
@@ -24,6 +22,8 @@ export interface AppendContext {
   nowMs: number
   origin: 'client' | 'coordinator' | 'raft'
   allowsZstd: boolean
+  /** Followers or consumers are waiting, so even a large batch is worth keeping in memory. */
+  isAwaited?: boolean
 }
 
 /** Fills in the outcome of a rejected append. `logStartOffset` is -1 if no log was involved. */

@@ -1,7 +1,7 @@
 /**
  * The write path of one log. Batches are validated and assigned offsets. Small batches are then
- * collected ("gathered") in a pooled buffer and written once per event loop turn, whereas large
- * batches are written immediately.
+ * collected ("gathered") in memory, and written or held once per event loop turn (see
+ * `RecentBatches`). Large batches are written immediately.
  *
  * Invariants: a leader assigns offsets without gaps. The remains of a failed write are removed from
  * memory immediately, and from the file before the next append. `source` is never retained.
@@ -29,7 +29,7 @@ import {
 import { checkBatch } from '../../../base/wire/batch/batch-validation.ts'
 import { placeholderBatch } from '../../../base/wire/batch/empty-batch.ts'
 import { KAFKA_STORAGE_ERROR, NONE, NOT_LEADER_OR_FOLLOWER } from '../../../base/wire/errors.ts'
-import { GatherBufferPool } from '../files/shared-resources.ts'
+import { WRITE_BYTES_MAX } from '../files/shared-resources.ts'
 import { FirstBatches } from '../producers/first-batches.ts'
 import { abortedBy, type ProducerBatch, replayBatch } from '../producers/producer-state.ts'
 import { type Marker, readMarker } from '../producers/transaction-index.ts'
@@ -41,8 +41,9 @@ import type { LogState } from '../state/log-state.ts'
 import { rebuildProducers } from '../state/rebuild-producers.ts'
 import { isFull, makeFile, writeSnapshot } from '../state/segment-files.ts'
 import type { AppendContext, AppendOutcome } from './append-outcome.ts'
+import type { RecentBatches } from './recent-batches.ts'
 
-/** From this size on, copying a batch into the gather buffer costs more than a separate write. */
+/** From this size on, a write of its own costs less than the copies that would save it. */
 const DIRECT_BYTES = 32_768
 
 /** The kernel may write back and evict the pages of a log that has been idle for this long. */
@@ -65,8 +66,10 @@ const GAP_MAX = 2 ** 47
 
 export class Appender {
   readonly #state: LogState
-  #gather: Buffer | undefined = undefined
+  readonly #recent: RecentBatches
   #gathered = 0
+  /** See `AppendContext.isAwaited`. */
+  #isAwaited = false
   #appendedMs = Number.NEGATIVE_INFINITY
   #firstBatches: FirstBatches | undefined = undefined
   /** A failed write may have left bytes past the end of the active segment. */
@@ -102,8 +105,9 @@ export class Appender {
     isTransactional: false,
   }
 
-  constructor(state: LogState) {
+  constructor(state: LogState, recent: RecentBatches) {
     this.#state = state
+    this.#recent = recent
     this.updateRules()
   }
 
@@ -145,7 +149,6 @@ export class Appender {
     outcome.sizeBytes = verdict.sizeBytes
     outcome.logStartOffset = state.logStartOffset
     outcome.isDuplicate = false
-    outcome.isRewritten = verdict.rewritten !== undefined
     outcome.firstOffset = -1
     outcome.lastOffset = -1
     outcome.logAppendTimeMs = -1
@@ -169,6 +172,7 @@ export class Appender {
     }
     const firstOffset = state.logEndOffset
     const lastOffset = firstOffset + lastOffsetDelta
+    this.#isAwaited = context.isAwaited === true
     this.#put(bytes, at, size, firstOffset, lastOffset, verdict.maxTimestampMs, context.leaderEpoch)
     if (verdict.producerId >= 0 && context.origin !== 'raft') {
       this.#replay(marker, firstOffset, lastOffset, context.nowMs)
@@ -245,6 +249,7 @@ export class Appender {
   appendAsFollower(source: Buffer, start: number, end: number): void {
     const state = this.#state
     const nowMs = state.deps.clock.nowMs()
+    this.#isAwaited = false
     for (let at = start; at < end; ) {
       const size = end - at < RECORDS_AT ? 0 : batchSizeAt(source, at)
       const fault = faultOf(source, at, end, size, state.logEndOffset, state.epochs.latest)
@@ -324,21 +329,28 @@ export class Appender {
     const { active } = state
     assert(firstOffset >= state.logEndOffset && lastOffset >= firstOffset, 'offsets increase')
     assert(leaderEpoch >= state.epochs.latest, 'leader epochs never decrease')
-    const isDirect = size >= DIRECT_BYTES
-    if (isDirect || this.#gathered + size > GatherBufferPool.largestBytes) this.write()
+    const recent = this.#recent
+    const fits = size <= state.shared.recent.largestBytes
+    const isDirect = size >= DIRECT_BYTES || !fits
+    const isKept = fits && (!isDirect || this.#isAwaited)
+    if (isDirect || this.#gathered + size > WRITE_BYTES_MAX) this.write()
+    else if (recent.unwrittenBytes + size > WRITE_BYTES_MAX) this.#storeHeld()
+    if (isKept) this.#makeRoom(size)
     const position = active.sizeBytes
     if (isDirect) {
       writeInt64(source, at + BASE_OFFSET_AT, firstOffset)
       writeInt32(source, at + LEADER_EPOCH_AT, leaderEpoch)
-      this.#writeFile(source, at, at + size)
+      this.#writeFile(() => active.file.use().write(source, at, at + size, position))
+      active.file.isDirty = true
+      active.writtenBytes += size
+      state.deps.probe.writes++
+      state.deps.probe.writtenBytes += size
     } else {
       if (this.#gathered === 0) this.#setMark()
-      const gather = this.#room(size)
-      source.copy(gather, this.#gathered, at, at + size)
-      writeInt64(gather, this.#gathered + BASE_OFFSET_AT, firstOffset)
-      writeInt32(gather, this.#gathered + LEADER_EPOCH_AT, leaderEpoch)
       this.#gathered += size
     }
+    if (isKept) recent.add(source, at, size, firstOffset, lastOffset, leaderEpoch, isDirect)
+    else recent.clear()
     active.sizeBytes = position + size
     active.indexes.note(position, size, lastOffset, maxTimestampMs, state.config.indexIntervalBytes)
     state.epochs.assign(leaderEpoch, firstOffset)
@@ -346,19 +358,13 @@ export class Appender {
     if (isDirect) state.writtenOffset = state.logEndOffset
   }
 
-  #room(size: number): Buffer {
-    const { buffers } = this.#state.shared
-    const needed = this.#gathered + size
-    let gather = this.#gather
-    if (gather !== undefined && gather.length >= needed) return gather
-    const larger = buffers.take(needed)
-    if (gather !== undefined) {
-      gather.copy(larger, 0, 0, this.#gathered)
-      buffers.give(gather)
+  /** Writes the logs whose batches are in the way of `size` more bytes. Throws StorageError. */
+  #makeRoom(size: number): void {
+    const memory = this.#state.shared.recent
+    for (let log = memory.blockerOf(size); log !== undefined; log = memory.blockerOf(size)) {
+      if (log === this.#recent) this.write()
+      else log.evict()
     }
-    gather = larger
-    this.#gather = gather
-    return gather
   }
 
   #setMark(): void {
@@ -374,43 +380,73 @@ export class Appender {
     mark.hasProducers = false
   }
 
+  /** The size of the batches that were appended since the last `write` or `hold`. */
+  get gatheredBytes(): number {
+    return this.#gathered
+  }
+
   /**
-   * Writes the gathered batches to the page cache. On StorageError they are removed from the log.
+   * Writes the held and the gathered batches to the page cache. On StorageError the gathered ones
+   * are removed from the log.
    */
   write(): void {
+    this.#storeHeld()
     if (this.#gathered === 0) return
-    const state = this.#state
-    const { clock, probe } = state.deps
-    const gather = this.#gather!
-    const startedMs = clock.monotonicMs()
     try {
-      this.#writeFile(gather, 0, this.#gathered)
+      this.#writeFile(this.#storeGathered)
     } catch (error) {
       this.#dropGathered()
       throw error
     }
-    probe.writeSeconds.observe((clock.monotonicMs() - startedMs) / 1000)
-    this.#releaseGather()
-    state.writtenOffset = state.logEndOffset
-    assert(state.active.writtenBytes === state.active.sizeBytes, 'all gathered batches are written')
+    this.#acceptGathered()
   }
 
-  #writeFile(source: Buffer, start: number, end: number): void {
-    const { active, deps } = this.#state
+  readonly #storeGathered = (): void => this.#recent.storeGathered(this.#state.active.file)
+
+  #storeHeld(): void {
+    try {
+      this.#recent.store()
+    } catch (error) {
+      this.abandon()
+      throw error
+    }
+  }
+
+  /** Whether `hold` may be called. An open file cannot run into a shortage of descriptors later. */
+  get canHold(): boolean {
+    const isOpen = this.#state.active.file.open !== undefined
+    return isOpen && this.#gathered < DIRECT_BYTES && !this.#recent.isStranded
+  }
+
+  /** Makes the gathered batches a part of the log for good, but defers their write. */
+  hold(): void {
+    const { file } = this.#state.active
+    this.#recent.hold(file)
+    file.isDirty = true
+    this.#acceptGathered()
+  }
+
+  #acceptGathered(): void {
+    const state = this.#state
+    const { active } = state
+    active.writtenBytes += this.#gathered
+    this.#gathered = 0
+    state.writtenOffset = state.logEndOffset
+    assert(active.writtenBytes === active.sizeBytes, 'all gathered batches are accepted')
+  }
+
+  #writeFile(write: () => void): void {
+    const { active } = this.#state
     if (active.writtenBytes === 0 && active.file.open === undefined) {
       this.#withFreedSpace(() => makeFile(this.#state, active))
     }
     try {
       // A retry writes the whole range again, overwriting the previous attempt.
-      this.#withFreedSpace(() => active.file.use().write(source, start, end, active.writtenBytes))
+      this.#withFreedSpace(write)
     } catch (error) {
       this.isTorn = true
       throw error
     }
-    active.file.isDirty = true
-    active.writtenBytes += end - start
-    deps.probe.writes++
-    deps.probe.writtenBytes += end - start
   }
 
   /** Retries `run` on a full disk for as long as the log's owner can free space. */
@@ -425,17 +461,12 @@ export class Appender {
     }
   }
 
-  #releaseGather(): void {
-    this.#state.shared.buffers.give(this.#gather!)
-    this.#gather = undefined
-    this.#gathered = 0
-  }
-
   #dropGathered(): void {
     const state = this.#state
     const { active } = state
     const mark = this.#mark
-    this.#releaseGather()
+    this.#gathered = 0
+    this.#recent.dropGathered(active.writtenBytes)
     active.sizeBytes = active.writtenBytes
     active.nextOffset = state.writtenOffset
     active.indexes.offsets!.truncate(mark.indexCount)
@@ -449,13 +480,13 @@ export class Appender {
     if (mark.hasProducers) this.areProducersWrong = true
   }
 
-  /** Discards the gathered batches without writing them, because the log is being abandoned. */
+  /** Discards the gathered batches without writing them. */
   abandon(): void {
     if (this.#gathered > 0) this.#dropGathered()
   }
 
   get needsRepair(): boolean {
-    return this.isTorn || this.areProducersWrong
+    return this.isTorn || this.areProducersWrong || this.#recent.isStranded
   }
 
   /** Cleans up after failed writes. The caller holds the log's lock. Throws StorageError. */
@@ -463,6 +494,7 @@ export class Appender {
     const state = this.#state
     const { active } = state
     assert(this.#gathered === 0, 'nothing is gathered while a log is repaired')
+    this.#recent.store()
     if (this.isTorn) {
       await active.file.sync(active.writtenBytes)
       active.syncedBytes = active.writtenBytes
@@ -521,6 +553,7 @@ export class Appender {
     old.saveSealed()
     const fresh = state.emptySegment(state.logEndOffset)
     makeFile(state, fresh)
+    this.#recent.clear()
     old.become('sealed')
     state.replaceSegments([], fresh)
     state.snapshotOffset = state.logEndOffset

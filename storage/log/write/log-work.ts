@@ -24,11 +24,29 @@ import type { CopyHold, LogState } from '../state/log-state.ts'
 import { Appender } from './appender.ts'
 import { Housekeeping } from './housekeeping.ts'
 import { copyToQuarantine, type QuarantineCopy } from './quarantine.ts'
+import { RecentBatches } from './recent-batches.ts'
 import { discard, prepareReplacement, swapIn } from './replacement.ts'
 import { Syncer } from './syncer.ts'
 import type { Truncation } from './truncation.ts'
 
+/**
+ * The states of a log. Where several apply, the first in this list counts.
+ * - `closed`: its files are released. This state is final.
+ * - `failed`: a write or an fsync has failed for good. The log only closes.
+ * - `truncating`: its end is changing, so it rejects appends and housekeeping.
+ * - `closing`: it starts no housekeeping, and closes after the operations in flight.
+ * - `open`: it accepts appends, unless the disk is full or a failed write awaits its clean-up.
+ */
+type WorkState = 'closed' | 'failed' | 'truncating' | 'closing' | 'open'
+
+/** Receives the result of `PartitionLog.startSync`, never before that call has returned. */
+export interface SyncListener {
+  onSynced(): void
+  onSyncFailed(error: unknown): void
+}
+
 export class LogWork {
+  readonly recent: RecentBatches
   readonly #state: LogState
   readonly #log: Flushable
   readonly #syncer: Syncer
@@ -39,18 +57,20 @@ export class LogWork {
   readonly #syncLock = new Lock()
   #appender: Appender | undefined = undefined
   #failure: unknown
-  #isClosed = false
-  #isClosing = false
+  #life: 'open' | 'closing' | 'closed' = 'open'
   #isEndChanging = false
   #isRepairing = false
   #shortage: StorageError | undefined = undefined
   /** The quarantine copy in progress. No segment is replaced or removed until it finishes. */
   #copying: Promise<QuarantineCopy | undefined> | undefined = undefined
   /**
-   * A write error that occurred during an append and dropped earlier batches. The next `write`
-   * rethrows it, so that the replica can fail the requests for those batches.
+   * The error of a write during an append or in the background. The next `write` rethrows it, so
+   * that the replica can fail the requests for any batches that were dropped.
    */
   #pendingError: unknown
+  #onWriteFailed: (() => void) | undefined = undefined
+  /** Waits for the journal entry that `startSync` has added, which holds the sync lock. */
+  #syncListener: SyncListener | undefined = undefined
   /** The upper limit for retention and compaction. */
   highWatermark = 0
 
@@ -59,10 +79,25 @@ export class LogWork {
     this.#log = log
     const name = state.directory.slice(state.directory.lastIndexOf('/') + 1)
     const syncJournaled = () => this.#syncLock.run(() => this.#syncJournaled())
-    this.#journaled = { name, syncJournaled }
-    this.#syncer = new Syncer(state, log, this.#journaled)
-    const isAwaited = () => this.#isEndChanging || this.#isClosing
+    this.#journaled = { name, syncJournaled, storeHeld: () => this.#storeHeld() }
+    this.recent = new RecentBatches(state, {
+      evict: () => void this.#evict(),
+      onStored: () => state.deps.journal?.endHold(this.#journaled),
+    })
+    this.#syncer = new Syncer(state, log, this.#journaled, this.recent)
+    const isAwaited = () => this.#isEndChanging || this.#life !== 'open'
     this.#housekeeping = new Housekeeping(state, () => this.#writer(), isAwaited)
+  }
+
+  get #current(): WorkState {
+    if (this.#life === 'closed') return 'closed'
+    if (this.#failure !== undefined) return 'failed'
+    return this.#isEndChanging ? 'truncating' : this.#life
+  }
+
+  /** The log is neither closed nor failed. */
+  get #isUsable(): boolean {
+    return this.#life !== 'closed' && this.#failure === undefined
   }
 
   get failure(): unknown {
@@ -79,7 +114,7 @@ export class LogWork {
   }
 
   get isClosed(): boolean {
-    return this.#isClosed
+    return this.#life === 'closed'
   }
 
   /** A truncation is in progress, and appends are rejected. */
@@ -189,7 +224,7 @@ export class LogWork {
 
   /** Removes the state of producers that have been idle for `expirationMs`. */
   expireProducers(nowMs: number, expirationMs: number): void {
-    if (this.isClosed || this.#failure !== undefined) return
+    if (!this.#isUsable) return
     const { producers, deps } = this.#state
     deps.probe.expiredProducers += producers.expire(nowMs, expirationMs)
   }
@@ -201,15 +236,16 @@ export class LogWork {
   segmentFiles(): { name: string; sizeBytes: number; identity: object }[] {
     return this.#state.segmentsFrom().map((segment) => ({
       name: segment.file.path.slice(this.#state.directory.length + 1),
-      sizeBytes: segment.writtenBytes,
+      sizeBytes: segment.storedBytes,
       identity: segment,
     }))
   }
 
   /** Returns the appender, or undefined while the log rejects appends. */
   writable(): Appender | undefined {
-    assert(!this.#isClosed, 'the log is open')
-    if (this.#failure !== undefined || this.#isEndChanging) return undefined
+    const state = this.#current
+    assert(state !== 'closed', 'the log is open')
+    if (state === 'failed' || state === 'truncating') return undefined
     if (this.#pendingError !== undefined) return undefined
     const appender = this.#writer()
     const { gate, probe } = this.#state.deps
@@ -221,14 +257,12 @@ export class LogWork {
 
   /** Creates the appender on first use, so that idle logs have none. */
   #writer(): Appender {
-    this.#appender ??= new Appender(this.#state)
+    this.#appender ??= new Appender(this.#state, this.recent)
     return this.#appender
   }
 
-  /**
-   * Writes the gathered batches to the page cache. On StorageError they are removed from the log.
-   */
-  write(): void {
+  /** See `PartitionLog.write`. */
+  write(mayHold = false): void {
     if (this.#pendingError !== undefined) {
       const error = this.#pendingError
       this.#pendingError = undefined
@@ -237,13 +271,51 @@ export class LogWork {
     const appender = this.#appender
     if (appender === undefined || this.#failure !== undefined) return
     try {
-      appender.write()
+      if (!mayHold || !this.#hold(appender)) appender.write()
     } catch (error) {
       this.onWriteError(error)
       throw error
     }
     if (!this.#syncer.noteWritten() || this.#syncLock.isBusy) return
     this.#log.sync().catch(ignoreStorageError)
+  }
+
+  /** Returns false if the log has to write its batches now. */
+  #hold(appender: Appender): boolean {
+    const { config, deps } = this.#state
+    const { gatheredBytes } = appender
+    if (config.flush !== 'group' || deps.journal === undefined) return false
+    if (gatheredBytes === 0) return true
+    if (!appender.canHold || !deps.journal.hold(this.#journaled, gatheredBytes)) return false
+    appender.hold()
+    return true
+  }
+
+  /** See `JournaledLog.storeHeld`. It also serves a log that has closed or failed since. */
+  #storeHeld(): void {
+    if (this.recent.heldBytes === 0) return
+    const error = this.#evict()
+    if (this.#life === 'closed' && !this.#syncLock.isBusy) this.#state.release()
+    if (this.recent.heldBytes > 0) throw error
+  }
+
+  /** Writes all batches without a call of `write`. Returns any error, which `write` throws too. */
+  #evict(): unknown {
+    try {
+      this.#writer().write()
+      return undefined
+    } catch (error) {
+      ignoreStorageError(error)
+      this.onWriteError(error)
+      this.#pendingError = error
+      this.#onWriteFailed?.()
+      return error
+    }
+  }
+
+  /** Tells the log's owner to call `write`, after a write in the background has failed. */
+  watchWrites(onFailed: () => void): void {
+    this.#onWriteFailed = onFailed
   }
 
   /** Called when a failed append also dropped the batches that were gathered before it. */
@@ -261,18 +333,20 @@ export class LogWork {
       this.#fail(error)
       return false
     }
-    const { gate, probe } = this.#state.deps
+    const { gate, journal, probe } = this.#state.deps
     this.#shortage = error
     if (error.code !== 'ENOSPC') return true
     probe.fullDiskRejections++
     gate?.onFull()
+    journal?.onFull()
     return true
   }
 
   #fail(error: unknown): void {
     if (this.#failure !== undefined) return
     this.#failure = error
-    if (this.#isClosed) return // Its directory was removed.
+    this.#state.deps.journal?.endHold(this.#journaled)
+    if (this.#life === 'closed') return // Its directory was removed.
     this.#appender?.abandon()
     markFailedSync(this.#state)
     const { deps } = this.#state
@@ -290,8 +364,7 @@ export class LogWork {
     this.#isRepairing = true
     const repair = this.#exclusively(async () => {
       try {
-        const isOpen = !this.#isClosed && this.#failure === undefined
-        if (isOpen && appender.needsRepair) await appender.repair()
+        if (this.#isUsable && appender.needsRepair) await appender.repair()
       } finally {
         this.#isRepairing = false
       }
@@ -306,22 +379,45 @@ export class LogWork {
 
   /** See `PartitionLog.sync`. */
   sync(): Promise<void> {
-    const isFree = this.#failure === undefined && !this.#isClosed && !this.#syncLock.isBusy
-    const journaled = isFree ? this.#syncer.syncByJournal() : undefined
-    if (journaled === undefined) return this.#syncFully()
-    this.#syncLock.holdUntil(journaled)
-    return journaled.then((isDurable) => (isDurable ? undefined : this.#syncFully()))
+    return new Promise((onSynced, onSyncFailed) => this.startSync({ onSynced, onSyncFailed }))
   }
 
-  #syncFully(): Promise<void> {
-    return this.#state.retries.run(() => this.#trySync())
+  /** See `PartitionLog.startSync`. */
+  startSync(listener: SyncListener): void {
+    const isFree = this.#isUsable && !this.#syncLock.isBusy
+    if (!isFree || !this.#syncer.syncByJournal(this.#onCommitted)) {
+      this.#syncFully(listener)
+      return
+    }
+    assert(this.#syncListener === undefined, 'one journal entry is in flight at a time')
+    this.#syncLock.acquire()
+    this.#syncListener = listener
+  }
+
+  readonly #onCommitted = (isDurable: boolean): void => {
+    const listener = this.#syncListener
+    assert(listener !== undefined, 'a journal entry is in flight')
+    this.#syncListener = undefined
+    if (isDurable) this.#syncer.onJournaled()
+    this.#syncLock.release()
+    if (isDurable) listener.onSynced()
+    else this.#syncFully(listener)
+  }
+
+  #syncFully(listener: SyncListener): void {
+    this.#state.retries
+      .run(() => this.#trySync())
+      .then(
+        () => listener.onSynced(),
+        (error: unknown) => listener.onSyncFailed(error),
+      )
   }
 
   /** Rejects during a shortage instead of waiting for its end. */
   async #trySync(): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure
     await this.#syncLock.run(async () => {
-      if (this.#isClosed) return
+      if (this.isClosed) return
       if (this.#failure !== undefined) throw this.#failure
       try {
         await this.#syncer.sync()
@@ -345,7 +441,7 @@ export class LogWork {
       this.#survives(error)
       throw error
     } finally {
-      if (this.#isClosed) this.#state.release()
+      if (this.isClosed) this.#state.release()
     }
   }
 
@@ -374,10 +470,11 @@ export class LogWork {
     let isPrepared = false
     try {
       this.#appender?.write()
+      this.recent.clear()
       await this.#copying?.catch(ignoreStorageError)
       await this.#exclusively(async () => {
         // The directory may now belong to a newer log with the same name.
-        if (this.#isClosed) throw new StorageError('ENOENT', this.#state.directory, 'truncate')
+        if (this.isClosed) throw new StorageError('ENOENT', this.#state.directory, 'truncate')
         // Mutation test: truncate-in-journal
         await this.#leaveJournal()
         const truncate = await prepare()
@@ -394,7 +491,7 @@ export class LogWork {
   }
 
   get #mayCopy(): boolean {
-    return !this.#isClosed && !this.#isClosing && !this.#isEndChanging && !this.#failure
+    return this.#current === 'open'
   }
 
   /**
@@ -430,7 +527,7 @@ export class LogWork {
    * StorageError, which takes the log offline unless the error is transient.
    */
   async maintain(nowMs: number, highWatermark: number, hold?: RetentionHold): Promise<void> {
-    if (this.#isClosed || this.#failure !== undefined) return
+    if (!this.#isUsable) return
     this.noteHighWatermark(highWatermark)
     if (this.#isEndChanging) return
     this.#startRepair()
@@ -513,9 +610,7 @@ export class LogWork {
 
   #runHousekeeping(run: () => Promise<void>): Promise<void> {
     return this.#lock.run(async () => {
-      if (this.#isClosed || this.#isClosing) return
-      if (this.#isEndChanging || this.#copying !== undefined) return
-      if (this.#failure !== undefined) return
+      if (this.#current !== 'open' || this.#copying !== undefined) return
       try {
         await run()
       } catch (error) {
@@ -535,17 +630,15 @@ export class LogWork {
     return this.#lock.run(async () => {
       let isReady = false
       try {
-        const isUsable = !this.#isClosed && this.#failure === undefined
         // Mutation test: replace-in-journal
-        if (isUsable) await this.#syncLock.run(() => this.#leaveJournal())
+        if (this.#isUsable) await this.#syncLock.run(() => this.#leaveJournal())
         // Compaction must wait for repairs, because it would make records lost to corruption look
         // like a normal compaction gap.
         const { integrity, copyHolds } = this.#state
         const mayReplace = isRepair || (!integrity.needsRepair && !copyHolds?.size)
         // Mutation test: compact-truncated-log
         const isAsRead = this.#state.cuts === cuts && mayReplace
-        const isOpen = !this.#isClosed && this.#failure === undefined
-        const isFree = isOpen && this.#copying === undefined
+        const isFree = this.#isUsable && this.#copying === undefined
         isReady = isFree && isAsRead && (await prepareReplacement(this.#state, replaced, cleaned))
       } finally {
         if (!isReady) await discard(this.#state, cleaned)
@@ -565,18 +658,21 @@ export class LogWork {
 
   updateConfig(): void {
     this.#appender?.updateRules()
+    // Under another flush policy, records are acknowledged as soon as they count as written.
+    if (this.#state.config.flush !== 'group' && this.recent.heldBytes > 0) this.#evict()
     this.#syncer.schedule()
   }
 
   /** See `PartitionLog.close`. */
   async close(): Promise<void> {
-    if (this.#isClosed) return
-    this.#isClosing = true
+    if (this.isClosed) return
+    this.#life = 'closing'
     this.#state.retries.stop()
     try {
       if (this.#failure === undefined && !this.#state.isUntouched) {
         while (this.#isEndChanging) await this.#lock.settled()
         if (this.#failure !== undefined) throw this.#failure
+        this.#pendingError = undefined
         this.write()
         await this.#trySync()
         await this.#exclusively(async () => {
@@ -593,8 +689,12 @@ export class LogWork {
     if (this.#failure !== undefined) throw this.#failure
   }
 
+  /** Held batches that cannot be written stay with their file, so the journal keeps its entries. */
   #release(): void {
-    this.#isClosed = true
+    this.#appender?.abandon()
+    this.#life = 'closed'
+    if (this.recent.heldBytes > 0) this.#evict()
+    this.#state.deps.journal?.endHold(this.#journaled)
     this.#state.retries.stop()
     this.#housekeeping.stop()
     this.#state.shared.flushes?.remove(this.#log)
@@ -603,8 +703,7 @@ export class LogWork {
 
   /** See `PartitionLog.abandon`. */
   abandon(): void {
-    if (this.#isClosed) return
-    this.#appender?.abandon()
+    if (this.isClosed) return
     this.#release()
     // An operation in flight may reopen a file, so release the files again afterwards.
     void this.settled().then(() => this.#state.release())

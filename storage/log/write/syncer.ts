@@ -9,10 +9,11 @@ import { assert } from '../../../base/assert.ts'
 import { StorageError } from '../../../base/errors.ts'
 import { allOf } from '../concurrency.ts'
 import type { Flushable } from '../files/flush-schedule.ts'
-import type { JournaledLog } from '../files/journal-port.ts'
+import type { JournaledLog, PendingEntry } from '../files/journal-port.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { LogState } from '../state/log-state.ts'
 import { makeGapsDurable } from '../state/segment-files.ts'
+import type { RecentBatches } from './recent-batches.ts'
 
 /** Under every flush policy, this many unsynced bytes start a background fsync. */
 const BACKGROUND_SYNC_BYTES = 16_777_216
@@ -26,14 +27,45 @@ const CONCURRENT_FSYNCS = 6
 /** Beyond this size, writing the bytes twice costs more than any fsync saves. */
 const ENTRY_BYTES_MAX = 262_144
 
+/** The unsynced bytes of the active segment, on their way through the journal. */
+class Entry implements PendingEntry {
+  segment!: Segment
+  from = 0
+  to = 0
+  onCommitted: (isDurable: boolean) => void = () => {}
+  readonly #recent: RecentBatches
+
+  constructor(recent: RecentBatches) {
+    this.#recent = recent
+  }
+
+  get baseOffset(): number {
+    return this.segment.baseOffset
+  }
+
+  copyTo(target: Buffer, at: number): void {
+    const { segment, from } = this
+    const length = this.to - from
+    const count = this.#recent.hasBytesFrom(from)
+      ? this.#recent.copyBytes(target, at, length, from)
+      : segment.file.use().read(target, at, length, from)
+    if (count < length) throw new StorageError('EIO', segment.file.path, 'read the end of')
+  }
+}
+
 export class Syncer {
   readonly #state: LogState
   readonly #log: Flushable
   readonly #journaled: JournaledLog
+  readonly #entry: Entry
+  /** The offset that the entry in flight makes durable, and the time at which it was added. */
+  #entryOffset = 0
+  #entryMs = 0
   #unsyncedSinceMs = -1
   #hasSynced = false
 
-  constructor(state: LogState, log: Flushable, journaled: JournaledLog) {
+  constructor(state: LogState, log: Flushable, journaled: JournaledLog, recent: RecentBatches) {
+    this.#entry = new Entry(recent)
     this.#journaled = journaled
     this.#state = state
     this.#log = log
@@ -133,30 +165,41 @@ export class Syncer {
 
   /**
    * A shortcut for the common case of `sync`, in which one journal entry is all that is needed. It
-   * runs for every small append on every replica, so it allocates a single promise, which never
-   * rejects. If it returns undefined or resolves with false, the caller must use `sync`.
+   * runs for every small append on every replica, so it allocates nothing. `onCommitted` must call
+   * `onJournaled` if the entry is durable. Otherwise, or if this returns false, use `sync`.
    */
-  syncByJournal(): Promise<boolean> | undefined {
-    const { active, deps, writtenOffset: target } = this.#state
-    if (deps.journal === undefined || !this.#isOnlyActiveUnsynced) return undefined
-    const { baseOffset, syncedBytes, writtenBytes } = active
-    if (!this.#isJournalCheaper(writtenBytes - syncedBytes)) return undefined
-    const startedMs = deps.clock.monotonicMs()
-    let commit: Promise<boolean> | undefined
+  syncByJournal(onCommitted: (isDurable: boolean) => void): boolean {
+    if (!this.#isOnlyActiveUnsynced) return false
+    const { active, deps, writtenOffset } = this.#state
+    this.#entryOffset = writtenOffset
+    this.#entryMs = deps.clock.monotonicMs()
     try {
-      const file = active.file.use()
-      commit = deps.journal.append(this.#journaled, baseOffset, file, syncedBytes, writtenBytes)
+      return this.#journal(active, onCommitted)
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
+      return false
     }
-    // Mutation test: ack-before-journal
-    return commit?.then((isDurable) => {
-      if (!isDurable) return false
-      active.isJournaled = true
-      active.syncedBytes = Math.max(active.syncedBytes, writtenBytes)
-      this.#onSynced(target, startedMs)
-      return true
-    })
+  }
+
+  onJournaled(): void {
+    const { segment, to } = this.#entry
+    segment.isJournaled = true
+    segment.syncedBytes = Math.max(segment.syncedBytes, to)
+    this.#onSynced(this.#entryOffset, this.#entryMs)
+  }
+
+  /** Offers the segment's unsynced bytes to the journal. Throws StorageError. */
+  #journal(segment: Segment, onCommitted: (isDurable: boolean) => void): boolean {
+    const { config, deps } = this.#state
+    const { syncedBytes, writtenBytes, state } = segment
+    if (deps.journal === undefined || config.flush !== 'group' || state !== 'active') return false
+    if (!this.#isJournalCheaper(writtenBytes - syncedBytes)) return false
+    const entry = this.#entry
+    entry.segment = segment
+    entry.from = syncedBytes
+    entry.to = writtenBytes
+    entry.onCommitted = onCommitted
+    return deps.journal.append(this.#journaled, entry)
   }
 
   /**
@@ -170,9 +213,9 @@ export class Syncer {
   }
 
   get #isOnlyActiveUnsynced(): boolean {
-    const { active, areNamesDurable, config, syncedOffset, tombstones } = this.#state
-    if (config.flush !== 'group' || !areNamesDurable || !tombstones.isSaved) return false
-    if (active.state !== 'active' || active.writtenBytes <= active.syncedBytes) return false
+    const { active, areNamesDurable, syncedOffset, tombstones } = this.#state
+    if (!areNamesDurable || !tombstones.isSaved) return false
+    if (active.writtenBytes <= active.syncedBytes) return false
     if (active.hasGaps && active.indexes.gapsRecord !== 'durable') return false
     if (active.previous === undefined) return true
     const { isJournaled, nextOffset, syncedBytes, writtenBytes } = active.previous
@@ -181,14 +224,11 @@ export class Syncer {
 
   /** Makes a segment's written bytes durable, through the journal if it takes them. */
   async #makeDurable(segment: Segment): Promise<void> {
-    const { config, deps } = this.#state
-    const { baseOffset, syncedBytes, writtenBytes } = segment
-    const mayJournal = config.flush === 'group' && segment.state === 'active'
-    const isCheaper = mayJournal && this.#isJournalCheaper(writtenBytes - syncedBytes)
-    const journal = isCheaper ? deps.journal : undefined
-    const file = segment.file.use()
-    const commit = journal?.append(this.#journaled, baseOffset, file, syncedBytes, writtenBytes)
-    if (commit !== undefined && (await commit)) segment.isJournaled = true
+    const { writtenBytes } = segment
+    const commit = new Promise<boolean>((resolve) => {
+      if (!this.#journal(segment, resolve)) resolve(false)
+    })
+    if (await commit) segment.isJournaled = true
     else await syncFile(segment)
     segment.syncedBytes = Math.max(segment.syncedBytes, writtenBytes)
   }

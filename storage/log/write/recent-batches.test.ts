@@ -1,0 +1,293 @@
+import assert from 'node:assert/strict'
+import { StorageError } from '../../../base/errors.ts'
+import { SILENT } from '../../../base/logger.ts'
+import { SimClock } from '../../../base/sim/clock.ts'
+import { SimDisk } from '../../../base/sim/disk.ts'
+import { SimRandom } from '../../../base/sim/random.ts'
+import { Scheduler } from '../../../base/sim/scheduler.ts'
+import { decodeBatches, encodeBatch } from '../../../base/wire/batch/records.ts'
+import { DEFAULT_LOG_CONFIG } from '../config.ts'
+import { AppendOutcome, type PartitionLog, ReadPlan } from '../partition-log.ts'
+import { LogStore } from '../store/store.ts'
+
+const segmentOf = (partition: number) => `/data/t-${partition}/${'0'.repeat(20)}.log`
+const valuesIn = (bytes: Buffer, length = bytes.length) =>
+  decodeBatches(bytes, 0, length).map(({ value }) => String(value))
+
+/** A store whose logs hold their appends, as those of replicas do under acks=all. */
+class Fixture {
+  readonly scheduler = new Scheduler()
+  readonly random: SimRandom
+  readonly disk: SimDisk
+  readonly partitions: number[]
+  /** The values in each log, and how many of them are durable. */
+  readonly values: string[][]
+  readonly durable: number[]
+  store!: LogStore
+  recentBytes = 1 << 20
+  #life = 0
+  #count = 0
+
+  constructor(seed: number, partitions: number) {
+    this.random = new SimRandom(seed)
+    this.disk = new SimDisk({ random: this.random.split('disk'), scheduler: this.scheduler })
+    this.partitions = Array.from({ length: partitions }, (_, i) => i)
+    this.values = this.partitions.map(() => [])
+    this.durable = this.partitions.map(() => 0)
+  }
+
+  async start() {
+    await this.open()
+    for (const partition of this.partitions) {
+      const options = { topic: 't', partition, topicId: 'A'.repeat(22), config: DEFAULT_LOG_CONFIG }
+      await this.scheduler.complete(this.store.create(options))
+    }
+    // The journal is created on first use, and grows with what logs hold.
+    for (let round = 0; round < 10; round++) {
+      await this.write(this.partitions)
+      await this.scheduler.runFor(round === 0 ? 2000 : 10)
+    }
+    await this.scheduler.runFor(500)
+    return this
+  }
+
+  async open() {
+    const life = ++this.#life
+    const clock = new SimClock(this.scheduler, { run: (act) => life === this.#life && act() })
+    const { disk, random, recentBytes } = this
+    const deps = { disk, clock, random, logger: SILENT, maybe: () => false }
+    const journal = { isEnabled: true, runId: 'run', lastRunOf: () => 'run' }
+    const options = { directories: ['/data'], deps, journal, recentBytes }
+    this.store = await this.scheduler.complete(LogStore.open(options))
+    await this.scheduler.complete(this.store.openLogs(() => DEFAULT_LOG_CONFIG))
+    this.store.startMaintenance(() => 0)
+  }
+
+  log(partition: number): PartitionLog {
+    const log = this.store.get('t', partition)
+    assert.ok(log !== undefined, `partition ${partition} is open`)
+    return log
+  }
+
+  append(partition: number, sizeBytes: number): boolean {
+    const value = `${this.#count++}`.padEnd(sizeBytes, '.')
+    const batch = encodeBatch([{ timestampMs: 1, key: null, value: Buffer.from(value) }])
+    const context = { leaderEpoch: 0, nowMs: 1, origin: 'client' as const, allowsZstd: true }
+    const outcome = new AppendOutcome()
+    this.log(partition).append(batch, 0, batch.length, context, outcome)
+    if (outcome.error !== 0) return false
+    this.values[partition]!.length = outcome.firstOffset
+    this.values[partition]!.push(value)
+    return true
+  }
+
+  /** Ends a turn for one log. Resolves when its records are durable. */
+  async commit(partition: number, mayHold = true) {
+    const log = this.log(partition)
+    const life = this.#life
+    try {
+      log.write(mayHold)
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+    }
+    this.values[partition]!.length = log.logEndOffset
+    const syncedOffset = await log.sync().catch(() => 0)
+    if (life !== this.#life) return
+    this.durable[partition] = Math.max(this.durable[partition]!, syncedOffset)
+  }
+
+  write(partitions: number[], sizeBytes = 100) {
+    for (const partition of partitions) assert.ok(this.append(partition, sizeBytes))
+    return this.scheduler.complete(Promise.all(partitions.map((one) => this.commit(one))))
+  }
+
+  isHeld(partition: number): boolean {
+    return this.disk.sizeOf(segmentOf(partition)) < this.log(partition).sizeBytes()
+  }
+
+  async read(partition: number, isAsync = false): Promise<string[]> {
+    const log = this.log(partition)
+    const plan = new ReadPlan()
+    const target = Buffer.alloc(log.sizeBytes())
+    const upTo = log.writtenOffset
+    log.reader.locate(0, upTo, plan)
+    assert.equal(plan.error, 0)
+    const count = isAsync
+      ? await this.scheduler.complete(log.reader.copyAsync(plan, upTo, target, 0, target.length))
+      : log.reader.copy(plan, upTo, target, 0, target.length)
+    return valuesIn(target, count)
+  }
+
+  /** Starts a new process, and checks that every durable record is there. */
+  async restart() {
+    await this.open()
+    for (const partition of this.partitions) {
+      const found = await this.read(partition)
+      assert.ok(found.length >= this.durable[partition]!, `partition ${partition} lost records`)
+      assert.deepEqual(found, this.values[partition]!.slice(0, found.length))
+      this.values[partition] = found
+    }
+  }
+
+  fillDisk(): void {
+    this.disk.quotaBytes = this.disk.usedBytes()
+  }
+}
+
+describe('storage/log/write/recent-batches', () => {
+  it('acknowledges small appends without touching a file of any partition', async () => {
+    const fixture = await new Fixture(1, 20).start()
+    const touched = new Set<string>()
+    fixture.disk.fault = (_operation, path) => void touched.add(path)
+    for (let round = 0; round < 5; round++) await fixture.write(fixture.partitions)
+    assert.deepEqual(
+      [...touched].filter((path) => path.includes('/t-')),
+      [],
+    )
+    for (const partition of fixture.partitions) {
+      assert.deepEqual(await fixture.read(partition), fixture.values[partition])
+    }
+    fixture.disk.killProcess()
+    await fixture.restart()
+  })
+
+  it('writes the segments when appends pause, and within seconds if they do not', async () => {
+    const fixture = await new Fixture(2, 2).start()
+    await fixture.write([0])
+    assert.ok(fixture.isHeld(0))
+    await fixture.scheduler.runFor(250)
+    assert.ok(!fixture.isHeld(0))
+    await fixture.write([0])
+    for (let ms = 0; ms < 2200; ms += 20) {
+      await fixture.write([1])
+      await fixture.scheduler.runFor(20)
+      if (ms < 1000) assert.ok(fixture.isHeld(0))
+    }
+    assert.ok(!fixture.isHeld(0))
+  })
+
+  it('leaves complete segments and no journal after a clean stop', async () => {
+    const fixture = await new Fixture(3, 3).start()
+    await fixture.write(fixture.partitions)
+    await fixture.scheduler.complete(fixture.store.close())
+    assert.ok(!fixture.disk.exists('/data/.journal-0'))
+    for (const partition of fixture.partitions) {
+      const stored = fixture.disk.durableContent(segmentOf(partition))
+      assert.deepEqual(valuesIn(stored), fixture.values[partition])
+    }
+  })
+
+  it('writes held records when the flush policy stops waiting for an fsync', async () => {
+    const fixture = await new Fixture(4, 1).start()
+    await fixture.write([0])
+    fixture.log(0).updateConfig({ ...DEFAULT_LOG_CONFIG, flush: 'none' })
+    assert.ok(!fixture.isHeld(0))
+  })
+
+  it('gives up journal space on a full disk, and then rejects appends', async () => {
+    const fixture = await new Fixture(5, 10).start()
+    await fixture.write(fixture.partitions, 1000)
+    assert.ok(fixture.isHeld(0))
+    fixture.fillDisk()
+    await fixture.scheduler.runFor(400)
+    assert.throws(() => fixture.log(0).write(), { code: 'ENOSPC' })
+    for (const partition of fixture.partitions) {
+      assert.deepEqual(
+        valuesIn(fixture.disk.readFile(segmentOf(partition))),
+        fixture.values[partition],
+      )
+    }
+    for (let count = 0; fixture.append(0, 10_000); count++) {
+      assert.ok(count < 1000, 'the producer learns of the full disk')
+      await fixture.scheduler.complete(fixture.commit(0))
+    }
+    fixture.disk.powerLoss()
+    await fixture.restart()
+  })
+
+  it('keeps the journal at a stop while held records cannot be written', async () => {
+    const fixture = await new Fixture(6, 3).start()
+    await fixture.write(fixture.partitions, 1000)
+    fixture.disk.fault = (operation, path) =>
+      operation === 'write' && path.endsWith('.log') ? 'ENOSPC' : undefined
+    await fixture.scheduler.runFor(10_000)
+    assert.deepEqual(await fixture.read(1), fixture.values[1])
+    await fixture.scheduler.complete(fixture.store.close().catch(() => {}))
+    fixture.disk.fault = () => undefined
+    fixture.disk.powerLoss()
+    await fixture.restart()
+  })
+
+  it('takes only its own log offline if a late write fails', async () => {
+    const fixture = new Fixture(7, 2)
+    fixture.recentBytes = 16_384
+    await fixture.start()
+    await fixture.write([0, 1])
+    fixture.disk.fault = (operation, path) =>
+      operation === 'write' && path === segmentOf(0) ? 'EIO' : undefined
+    for (let round = 0; round < 50; round++) await fixture.write([1], 1000)
+    assert.deepEqual([fixture.log(0).isFailed, fixture.log(1).isFailed], [true, false])
+    await fixture.scheduler.runFor(70_000)
+    fixture.disk.fault = () => undefined
+    fixture.disk.killProcess()
+    await fixture.restart()
+  })
+
+  const SEEDS = Number(process.env['SEEDS'] ?? 25)
+  it(`keeps every record in ${SEEDS} histories with full disks and crashes`, async () => {
+    let held = 0
+    for (let seed = 0; seed < SEEDS; seed++) {
+      held += await runHistory(seed).catch((cause) => {
+        throw new Error(`seed ${seed}: ${cause.message}`, { cause })
+      })
+    }
+    assert.ok(held > 10 * SEEDS, `records were held in only ${held} steps`)
+  }).timeout(1500 * SEEDS)
+})
+
+/** Returns the number of steps after which a log held records. */
+async function runHistory(seed: number): Promise<number> {
+  const fixture = new Fixture(seed, 1 + (seed % 7))
+  const { random, disk, scheduler, partitions } = fixture
+  fixture.recentBytes = random.pick([4096, 30_000, 1 << 20])
+  await fixture.start()
+  const { quotaBytes } = disk
+  let held = 0
+  for (let life = 0; life < 3; life++) {
+    const fullAt = random.below(120)
+    for (const partition of partitions) fixture.log(partition).recent.onCommitted(0)
+    for (let step = 0; step < 80; step++) {
+      if (step === fullAt) fixture.fillDisk()
+      const chosen = Array.from({ length: random.between(1, 8) }, () => random.pick(partitions))
+      for (const partition of chosen) {
+        fixture.append(partition, random.chance(0.01) ? 40_000 : random.between(1, 500))
+      }
+      for (const partition of new Set(chosen)) void fixture.commit(partition, random.chance(0.95))
+      await scheduler.runFor(random.pick([0.1, 1, 5, 30]))
+      if (partitions.some((partition) => fixture.isHeld(partition))) held++
+      await checkReads(fixture, random.pick(partitions))
+    }
+    if (random.chance(0.5)) disk.killProcess()
+    else disk.powerLoss()
+    // The disk may still be full, and every acknowledged record must be readable all the same.
+    await fixture.restart()
+    disk.quotaBytes = quotaBytes
+    await scheduler.runFor(1000)
+  }
+  return held
+}
+
+async function checkReads(fixture: Fixture, partition: number): Promise<void> {
+  const { random } = fixture
+  const values = fixture.values[partition]!
+  const { recent, writtenOffset } = fixture.log(partition)
+  const from = Math.max(0, writtenOffset - random.between(1, 20))
+  const bytes = recent.bytesFrom(from, writtenOffset, random.below(5000))
+  if (bytes > 0) {
+    const target = Buffer.alloc(bytes)
+    const nextOffset = recent.copy(from, bytes, target, 0)
+    assert.deepEqual(valuesIn(target), values.slice(from, nextOffset))
+  }
+  if (random.chance(0.1))
+    assert.deepEqual(await fixture.read(partition, random.chance(0.5)), values)
+}
