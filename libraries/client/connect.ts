@@ -4,7 +4,7 @@ import { checkOptionNames, type OptionNames } from '../../base/option-names.ts'
 import { realRandom } from '../../base/real/random.ts'
 import { CODECS } from '../../base/wire/batch/compression.ts'
 import { ConnectedClient, DEFAULT_SETTINGS } from './connected-client.ts'
-import { KeepAlive, type KeepAliveOptions } from './keep-alive/keep-alive.ts'
+import { holdThread, KeepAlive, type KeepAliveOptions } from './keep-alive/keep-alive.ts'
 import { accessOf, clusterOf, startUp } from './options/access.ts'
 import { explainConnection } from './options/connection-errors.ts'
 import { hostOf, LIBRARY_OPTIONS, unknownNestedOptions } from './options/host.ts'
@@ -58,6 +58,7 @@ export async function connect(options: ClientOptions): Promise<Client> {
   }
   const keepAlive = (given: KeepAliveOptions) => new KeepAlive(access, given)
   const client = new ConnectedClient({ cluster, host, random: realRandom, keepAlive }, settings)
+  client.adopt({ drain: async () => {}, close: holdThread() })
   const { producer } = client
   registerParent(client, { access, host, cluster, producer, adopt: (child) => client.adopt(child) })
   return client

@@ -1,7 +1,7 @@
 /**
  * The main-thread side of the keep-alive thread, which renews the sessions of consumers and stream
  * applications, and the locks of queue workers, while a handler blocks the event loop. One thread
- * runs for as long as the process has any of them.
+ * serves the whole process.
  */
 import { Worker } from 'node:worker_threads'
 import { brotliDecompressSync } from 'node:zlib'
@@ -41,6 +41,25 @@ const TOKEN_EVERY_MS = 60_000
 
 let shared: Thread | undefined
 let lastId = 0
+let holdCount = 0
+
+/** Keeps a started thread for later members, until the returned function is called. */
+export function holdThread(): () => Promise<void> {
+  holdCount++
+  return () => {
+    holdCount--
+    return endIfUnused()
+  }
+}
+
+async function endIfUnused(): Promise<void> {
+  const thread = shared
+  if (thread === undefined || thread.members.size > 0) return
+  if (holdCount > 0) return thread.worker.unref()
+  shared = undefined
+  thread.worker.ref()
+  await thread.close()
+}
 
 export class KeepAlive implements Keeper {
   readonly options: KeepAliveOptions
@@ -77,10 +96,7 @@ export class KeepAlive implements Keeper {
   async close(): Promise<void> {
     this.#post(null)
     this.#isClosed = true
-    const thread = this.#thread
-    if (!thread?.members.delete(this.#id) || thread.members.size > 0) return
-    shared = undefined
-    await thread.close()
+    if (this.#thread?.members.delete(this.#id)) await endIfUnused()
   }
 
   pulse(): void {
@@ -116,6 +132,7 @@ export class KeepAlive implements Keeper {
     }
     this.#thread = shared
     shared.members.set(this.#id, this)
+    shared.worker.ref()
     const clockOffsetMs = performance.now() - Number(process.hrtime.bigint()) / 1e6
     const limit = blockedMsMax === undefined ? {} : { blockedMsMax }
     this.#post({ name, sessionTimeoutMs, ...limit, readers, memory, clockOffsetMs })
