@@ -279,7 +279,9 @@ export class PartitionLocks {
   /** Called when the connection to the leader has closed. The leader may have seen that too. */
   onDisconnected(nowMs: number): void {
     for (const lock of this.#held.values()) {
-      lock.reconnectByMs = Math.min(lock.reconnectByMs, nowMs + RECONNECT_MS - NOTICE_MS)
+      // The time that was excused before does not postpone this.
+      const byMs = nowMs - lock.excusedMs + RECONNECT_MS - NOTICE_MS
+      lock.reconnectByMs = Math.min(lock.reconnectByMs, byMs)
     }
   }
 
