@@ -1,6 +1,7 @@
 /**
  * Moves from Apache Kafka to three nodes and back with the commands that docs/start/from-kafka.md
  * prints, while both sides are killed. A Kafka Streams application moves with its state.
+ * MIRROR_BROKERS=3 gives Kafka several brokers, so that its leaders change too.
  */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
@@ -96,7 +97,7 @@ describe('chaos-tests/mirror: from Apache Kafka and back', function () {
       runtimeArguments: ['-Xms256M', '-XX:TieredStopAtLevel=1'],
       readyTimeoutMs: 180_000,
     }
-    const count = Number(process.env['KAFKA_BROKERS'] ?? 1)
+    const count = Number(process.env['MIRROR_BROKERS'] ?? 1)
     brokers = await ServerGroup.start({
       peer: 'kafka',
       count,

@@ -25,7 +25,7 @@ import { runCommand } from '../operations/command.ts'
 export const WAIT = { timeoutMs: 120_000, intervalMs: 200 }
 /** The options that keep a command from waiting for as long as it does by default. */
 export const HURRY = ['--yes', '--quiet-for', '300ms']
-const CODECS = ['none', 'gzip', 'snappy', 'lz4'] as const
+const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
 
 export interface StatusRow {
   readonly topic: string

@@ -86,6 +86,12 @@ export async function planTopics(
       const text = 'a copy stops if it is behind for longer than a short delete.retention.ms'
       notes.push({ name, text, isWarning: true })
     }
+    if (value('queue.enable') === 'true' && to.isSource) {
+      notes.push({ name, text: 'the delayed jobs and schedules that were added here' })
+    } else if (value('queue.enable') === 'true') {
+      const text = 'the source keeps running its delayed jobs and schedules until you stop it'
+      notes.push({ name, text, isWarning: true })
+    }
     if (to.isSource && value('message.timestamp.type') === 'LogAppendTime') {
       notes.push({ name, text: 'records get new timestamps under LogAppendTime', isWarning: true })
     }

@@ -70,6 +70,16 @@ export async function withSides(
     { network, clock: realClock },
     { login, bootstrap, clientId, timeoutMs },
   )
+  const remote = remoteRequests(client)
+  const failures = new Set<unknown>()
+  const requests: AdminRequests = {
+    ...remote,
+    retried: (attempt, isChange) =>
+      remote.retried(attempt, isChange).catch((error: unknown) => {
+        failures.add(error)
+        throw error
+      }),
+  }
   try {
     const clusterId = await clusterIdOf(client)
     if (stored.clusterId !== '' && stored.clusterId !== clusterId) {
@@ -88,11 +98,14 @@ export async function withSides(
         name: 'the source',
         isSource: true,
         cluster: client,
-        requests: remoteRequests(client),
+        requests,
       },
       definition: { ...stored, ...urls, clusterId, configFile },
       registries,
     })
+  } catch (error) {
+    if (!failures.has(error) || error instanceof UserError) throw error
+    throw new UserError(`a request to the source failed: ${messageOf(error)}`, exitCodeOf(error))
   } finally {
     await client.close()
   }

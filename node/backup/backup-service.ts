@@ -11,6 +11,7 @@ import type {
 } from '../../base/wire/messages/backup-results.ts'
 import type { StartRequest } from '../../base/wire/messages/backups.ts'
 import { isTiered, leaderOf, RESOURCE, topicById } from '../../kafka/metadata/image/image.ts'
+import { awaitsPromotion } from '../../kafka/metadata/image/mirror.ts'
 import { NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
 import { isRestoring } from '../../kafka/metadata/tier/restores.ts'
 import { claimOf } from '../../kafka/metadata/tier/store-claim.ts'
@@ -272,7 +273,8 @@ export class BackupService {
     const dueAtMs = last === undefined ? 0 : last.createdMs + intervalMs
     if (clock.monotonicMs() < retryAtMs || clock.nowMs() < dueAtMs) return false
     // A backup of a half-restored cluster would hide the complete one that it is restored from.
-    return last !== undefined || ![...member.quorum.image.topics.values()].some(isRestoring)
+    const topics = [...member.quorum.image.topics.values()]
+    return last !== undefined || !topics.some((one) => isRestoring(one) && !awaitsPromotion(one))
   }
 
   /** Deletes the expired backups in this cluster's directory, and returns the others. */

@@ -22,6 +22,7 @@ const RETRY_MS = 500
 const SOURCE_RETRY_MS = 10_000
 /** A shorter failure is an ordinary leader change. */
 const FAILURE_GRACE_MS = 5000
+const SAVE_MS_MIN = 60_000
 
 export interface CopyDeps extends Pick<ReaderDeps, 'term' | 'note'> {
   readonly clock: Clock
@@ -41,6 +42,7 @@ export class PartitionCopy {
   #reader: SourceReader | undefined
   #isRunning = false
   #retryAtMs = 0
+  #saveAtMs = 0
   /** Set until the metadata has it. */
   #stopReason: string | undefined
 
@@ -48,8 +50,7 @@ export class PartitionCopy {
     this.term = deps.term
     this.#deps = deps
     this.#restore = restore
-    // What earlier leaders knew is lost, so the copy may have been behind since it began.
-    const syncedMs = deps.clock.monotonicMs() - (deps.nowMs() - restore.mirroredMs)
+    const syncedMs = deps.clock.monotonicMs() - (deps.nowMs() - restore.syncedMs)
     const unknown = { sourceEndOffset: -1, isVerified: false, emptyToOffset: 0 }
     this.#progress = { ...unknown, syncedMs, failure: undefined }
   }
@@ -83,6 +84,7 @@ export class PartitionCopy {
       this.#restore = restore
       this.wake()
     }
+    this.#saveSyncedTime()
     if (this.#isRunning || restore.stopReason) return
     if (this.#deps.clock.monotonicMs() < this.#retryAtMs) return
     this.#isRunning = true
@@ -104,6 +106,18 @@ export class PartitionCopy {
   wake(): void {
     this.#retryAtMs = 0
     this.#reader?.wake()
+  }
+
+  /** Tells later leaders, in good time, that no tombstone can have been missed so far. */
+  #saveSyncedTime(): void {
+    const { term, clock, nowMs, note } = this.#deps
+    const { isCompacted, deleteRetentionMs } = term.log.config
+    if (!isCompacted || clock.monotonicMs() < this.#saveAtMs) return
+    const syncedMs = Math.floor(nowMs() - this.behindMs)
+    const isDue = syncedMs - this.#restore.syncedMs > deleteRetentionMs / 4
+    if (!isDue || term.highWatermark() < term.log.logEndOffset) return
+    this.#saveAtMs = clock.monotonicMs() + SAVE_MS_MIN
+    note({ syncedMs }).catch(() => {}) // It is tried again.
   }
 
   async #attempt(): Promise<void> {

@@ -46,8 +46,8 @@ export interface RestoreImage {
   /** Not empty if the records come from a mirror's source, whose end is set at the promotion. */
   readonly mirrorId: string
   readonly sourceTopicId: string
-  /** The time at which the partition was added to the mirror. */
-  readonly mirroredMs: number
+  /** The copy has every deletion that the source had applied at this time. */
+  readonly syncedMs: number
   /** Whether the source had gaps, although the topic was no longer compacted. */
   readonly hasGaps: boolean
   /** Not empty if the copy can never equal the source again. */

@@ -8,7 +8,12 @@ import type { Mirror, MirrorSource, MirrorTopic } from '../../../base/wire/messa
 import { isInternalTopic } from '../../../base/wire/topic-names.ts'
 import { Unavailable } from '../../unavailable.ts'
 import type { Decision, View } from '../controller/decision.ts'
-import { type MetadataImage, type TopicImage, topicById } from '../image/image.ts'
+import {
+  type MetadataImage,
+  type RestoreImage,
+  type TopicImage,
+  topicById,
+} from '../image/image.ts'
 import {
   awaitsPromotion,
   isMirrored,
@@ -38,7 +43,7 @@ export interface MirrorNote {
   readonly topicId: string
   readonly index: number
   readonly leaderEpoch: number
-  readonly changes: { readonly hasGaps: true } | { readonly stopReason: string }
+  readonly changes: Partial<Pick<RestoreImage, 'hasGaps' | 'stopReason' | 'syncedMs'>>
 }
 
 const rejection = (message: string) => new Unavailable(POLICY_VIOLATION, message)
@@ -97,7 +102,7 @@ export function decideAddTopic(
         ...{
           mirrorId,
           sourceTopicId,
-          mirroredMs: Math.floor(nowMs),
+          syncedMs: Math.floor(nowMs),
           hasGaps: false,
           stopReason: '',
         },

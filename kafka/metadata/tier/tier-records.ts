@@ -46,7 +46,7 @@ export const restoreRecord = struct({
   sourceTopic: string({ tag: 1 }),
   mirrorId: string({ tag: 2 }),
   sourceTopicId: string({ tag: 3 }),
-  mirroredMs: int64({ tag: 4 }),
+  syncedMs: int64({ tag: 4 }),
   hasGaps: bool({ tag: 5 }),
   stopReason: string({ tag: 6 }),
 })
