@@ -8,12 +8,14 @@ export const HEADLINE_RUNS = 5
 export const HEADLINE_SECONDS = 10
 
 const ROWS = [
-  ['Producer p99 latency at 3,000 records/s, in ms', 'keyed-100p', 'p99 ms'],
-  ['Producer p99 latency at 20,000 records/s, in ms', 'keyed-20k-100p', 'p99 ms'],
-  ['Maximum produce rate, in records/s', 'keyed-max-100p', 'records/s'],
-  ['The same on 1,000 partitions', 'keyed-max-1000p', 'records/s'],
+  ['Broker CPU at 3,000 records/s, in s/GB', 'keyed-100p', 'CPU s/GB'],
+  ['Broker CPU at 20,000 records/s, in s/GB', 'keyed-20k-100p', 'CPU s/GB'],
+  ['Median producer latency at 20,000 records/s, in ms', 'keyed-20k-100p', 'p50 ms'],
+  ['Maximum records/s with the defaults: only Odradek fsyncs', 'keyed-max-100p', 'records/s'],
+  ['The same if neither fsyncs', 'keyed-unsynced-max-100p', 'records/s'],
+  ['The same if both fsync', 'keyed-synced-max-100p', 'records/s'],
   ['One consumer reading a backlog, in records/s', 'keyed-consume-100p', 'records/s'],
-  ['Peak memory per node on 100 partitions, in MB', 'keyed-max-100p', 'peak MB'],
+  ['Peak memory per node, in MB', 'keyed-max-100p', 'peak MB'],
 ] as const
 
 export const HEADLINE_BENCHMARKS: ReadonlySet<string> = new Set(ROWS.map(([, name]) => name))

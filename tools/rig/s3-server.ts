@@ -44,12 +44,13 @@ export class S3Server {
   readonly endpoint: string
   /** A client of the bucket. */
   readonly store: S3Store
-  readonly #directory = temporaryDirectory('weed')
+  readonly #directory: string
   readonly #ports: readonly number[]
   #child: ChildProcess | undefined
   readonly #killAtExit = () => this.#child?.kill('SIGKILL')
 
-  private constructor(ports: readonly number[]) {
+  private constructor(ports: readonly number[], directory: string) {
+    this.#directory = directory
     this.#ports = ports
     this.port = ports[PORT_FLAGS.indexOf('-s3.port')]!
     this.endpoint = `http://127.0.0.1:${this.port}`
@@ -59,8 +60,9 @@ export class S3Server {
     process.on('exit', this.#killAtExit)
   }
 
-  static async start(): Promise<S3Server> {
-    const server = new S3Server(await freePorts(PORT_FLAGS.length))
+  /** The server keeps its data in `directory`, which `remove` deletes. */
+  static async start(directory = temporaryDirectory('weed')): Promise<S3Server> {
+    const server = new S3Server(await freePorts(PORT_FLAGS.length), directory)
     await server.launch()
     return server
   }

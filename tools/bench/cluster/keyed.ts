@@ -43,6 +43,7 @@ interface Workload {
   readonly isConsumed?: boolean
   /** Topic settings that only Odradek gets. */
   readonly configs?: Readonly<Record<string, string>>
+  readonly kafkaConfigs?: Readonly<Record<string, string>>
 }
 
 interface Load extends Workload {
@@ -145,8 +146,8 @@ async function prepare(
 ): Promise<Prepared> {
   const { seconds, warmSeconds, target } = context
   const group = await target.sharedCluster(() => startWarmedUp(context))
-  const isKafka = target.options.peer === 'kafka'
-  await createTopic(group, topic, isKafka ? { partitions: workload.partitions } : workload)
+  const configs = (target.options.peer === 'kafka' ? workload.kafkaConfigs : workload.configs) ?? {}
+  await createTopic(group, topic, { ...workload, configs })
   let job: Load = { ...workload, topic, seconds: TOPIC_WARM_SECONDS, warmSeconds: 0 }
   if (workload.isConsumed) {
     const written = await load(group, { ...job, seconds: BACKLOG_SECONDS })
@@ -167,6 +168,7 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
   'keyed-consume-100p': { partitions: 100, rate: 20_000, isConsumed: true },
   'keyed-unsynced-100p': { partitions: 100, rate: 3000, configs: UNSYNCED },
   'keyed-unsynced-max-100p': { partitions: 100, configs: UNSYNCED },
+  'keyed-synced-max-100p': { partitions: 100, kafkaConfigs: { 'flush.messages': '1' } },
   ...Object.fromEntries(
     ['gzip', 'snappy', 'lz4', 'zstd'].map((codec) => [
       `keyed-${codec}`,
