@@ -13,7 +13,7 @@ import { realKvStores } from './kv.ts'
 import { RealNetwork, realNetwork } from './network.ts'
 import { openObjectStore } from './object-stores.ts'
 import { realRandom } from './random.ts'
-import { trackAllocation } from './young.ts'
+import { trackAllocation, tuneCollector } from './young.ts'
 
 /** The composition root creates the options from the node's configuration. */
 export function realWorld(options: {
@@ -24,6 +24,7 @@ export function realWorld(options: {
   readonly network?: Network
 }): World {
   keepFreedMemory()
+  tuneCollector()
   return {
     clock: realClock,
     random: realRandom,

@@ -19,9 +19,19 @@ let spentBytes = 0
 const SPENT_BYTES = 12 * 1024 * 1024
 /**
  * V8 leaves a heap with little garbage only a few megabytes of headroom, and counts young buffers
- * against it. This is within the range that V8 chooses by itself.
+ * against it. A heap with much garbage, on the other hand, may grow fourfold before it is
+ * collected.
  */
-const HEAP_GROWTH_PERCENT = 150
+const HEAP_GROWTH_PERCENT = 100
+/** Once a flag has changed, V8 rejects the code caches that make the start fast. */
+const TUNE_AFTER_MS = 5000
+
+/** Applies the settings of the garbage collector soon, even if few buffers are allocated. */
+export function tuneCollector(): void {
+  setTimeout(() => {
+    collect ??= collector()
+  }, TUNE_AFTER_MS).unref()
+}
 
 /** Reports the allocation of short-lived buffers, and runs a minor collection when one is due. */
 export function trackAllocation(bytes: number): void {
