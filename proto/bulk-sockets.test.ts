@@ -136,6 +136,24 @@ describe('proto/bulk-sockets', () => {
       assert.deepEqual(firsts, ['O', 'O'])
     }))
 
+  it('closes a connection whose peer keeps sending and never reads', async () => {
+    const serving = await newRpc().serve({ host, port: 0 }, echo)
+    const socket = connect(serving.port, host).on('error', () => {})
+    const frameOf = (type: number, payload: string) => {
+      const header = Buffer.from([0, 0, 0, 5 + payload.length, type, 0, 0, 0, 1])
+      return Buffer.concat([header, Buffer.from(payload)])
+    }
+    socket.pause().write(Buffer.concat([Buffer.from('ODRADEK/1 P'), frameOf(2, 'test/stream')]))
+    const messages = Buffer.concat(Array(1000).fill(frameOf(3, 'x'.repeat(240))))
+    let sentBytes = 0
+    for (; !socket.destroyed && sentBytes < 100e6; sentBytes += messages.length) {
+      await new Promise((resolve) => socket.write(messages, resolve))
+    }
+    socket.destroy()
+    await serving.close()
+    assert.ok(sentBytes < 100e6)
+  })
+
   it('finds the same frames however the bytes are split', () => {
     for (let seed = 0; seed < 20; seed++) {
       const random = new SimRandom(seed)

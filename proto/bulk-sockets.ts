@@ -159,8 +159,13 @@ export class BulkServer {
   }
 
   #serve(socket: Socket, identity: RpcIdentity | undefined): void {
-    this.#deps.onAccepted(socket)
-    this.#open(socket, this.#deps).identity = identity
+    const { service, messageBytesMax, onAccepted } = this.#deps
+    const onStream: RpcService['onStream'] = (method, stream) => {
+      const handler = service.onStream(method, stream)
+      onAccepted(socket)
+      return handler
+    }
+    this.#open(socket, { service: { onStream }, messageBytesMax }).identity = identity
   }
 
   /** Denies each stream. The connection stays pending, so the listener limits and closes it. */

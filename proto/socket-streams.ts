@@ -34,6 +34,8 @@ const JOINED_BYTES = 32_768
 /** `send` signals backpressure at this many unsent bytes. */
 const WINDOW_BYTES = 1024 * 1024
 const STREAMS_MAX = 4096
+/** Senders of records heed backpressure, so only a peer that never reads makes this many wait. */
+const QUEUED_FRAMES_MAX = 8192
 /** Each side sends something at least this often. Ticks do not pile up while a process stalls. */
 const TICK_MS = 400
 const SILENT_TICKS_MAX = 4
@@ -109,6 +111,8 @@ export class SocketConnection {
   #early: Uint8Array[] = []
   #earlyBytes = 0
   #joined: Buffer | undefined = undefined
+  #queuedFrames = 0
+  readonly #onFrameSent = (): void => void this.#queuedFrames--
   #lastId = 0
   #timer: Timer
   #silentTicks = 0
@@ -195,9 +199,10 @@ export class SocketConnection {
       socket.write(frame.subarray(0, headBytes + payload.length))
     } else if (isReady) {
       socket.cork()
-      socket.write(frame)
+      socket.write(frame, this.#onFrameSent)
       if (payload.length > 0) socket.write(payload)
       socket.uncork()
+      if (++this.#queuedFrames > QUEUED_FRAMES_MAX) this.#lose('the peer does not read')
     } else if (this.#state === 'connecting') {
       this.#early.push(frame, payload)
       this.#earlyBytes += headBytes + payload.length
@@ -269,6 +274,7 @@ export class SocketConnection {
   }
 
   #closeStream(stream: SocketStream, error: RpcError | undefined): void {
+    if (stream.isClosed) return
     stream.isClosed = true
     this.#streams.delete(stream.id)
     this.#deps.clock.soon(() => stream.handler.onClose(error))

@@ -80,7 +80,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
   #leader: Leader | undefined
   #failure: unknown
   #isClosed = false
-  /** The next `flush` may have batches to write, sync or send. */
+  /** The next `flush` may have batches to write or send. */
   #isWriteDue = false
   /** The owner calls `expire` periodically. */
   #isExpiring = false
@@ -109,7 +109,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
       Math.min(Math.max(options.highWatermark, logStartOffset), logEndOffset),
     )
     this.log.recent.onCommitted(this.highWatermark)
-    this.log.upkeep.watchWrites(() => this.wake())
+    this.log.upkeep.watch(() => this.wake())
     const { deps } = options
     const handover = new Handover(this, deps, () => deps.onRole(this, this.leaderEpoch))
     const onWaiting = () => {
@@ -383,6 +383,8 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     if (state === 'closed' || state === 'failed') return
     if (this.#isWriteDue) this.#write()
     if (this.#failure !== undefined) return
+    const { isBehind } = this.following
+    if (!isBehind || this.log.unsyncedBytes >= CATCH_UP_SYNC_BYTES) this.#syncs.start()
     if (this.#leader !== undefined) this.#advance(this.#leader)
     else {
       if (this.following.advance()) this.#onCommitted()
@@ -393,10 +395,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
   #write(): void {
     this.#isWriteDue = false
     this.writes.write()
-    if (this.#failure !== undefined) return
-    const { isBehind } = this.following
-    if (!isBehind || this.log.unsyncedBytes >= CATCH_UP_SYNC_BYTES) this.#syncs.start()
-    this.#leader?.onWritten()
+    if (this.#failure === undefined) this.#leader?.onWritten()
   }
 
   #onCommitted(): void {

@@ -11,7 +11,7 @@ import type { PartitionLog, SyncListener } from '../storage/log/partition-log.ts
 /** The replica, whose `flush` calls `start`. */
 export interface SyncOwner {
   readonly log: PartitionLog
-  wake(): void
+  /** Schedules that `flush`. */
   onProgress(): void
   /** Called when the disk fails, which leaves the state of the written data unknown. */
   onStorageFailed(error: unknown): void
@@ -40,10 +40,7 @@ export class SyncLoop implements SyncListener {
   onSynced(): void {
     assert(this.#isSyncing, 'an fsync is in flight')
     this.#isSyncing = false
-    if (this.#isClosed) return
-    const { log } = this.#owner
-    if (log.syncedOffset < log.writtenOffset) this.#owner.wake()
-    else this.#owner.onProgress()
+    if (!this.#isClosed) this.#owner.onProgress()
   }
 
   onSyncFailed(error: unknown): void {

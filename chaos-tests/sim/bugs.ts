@@ -793,6 +793,13 @@ export const BUGS: readonly Bug[] = [
     test: HELD,
   },
   {
+    id: 'hold-on-a-filling-disk',
+    name: 'records are held although the disk is nearly full',
+    file: 'storage/log/journal/held-logs.js',
+    mutation: rewrite('@ === true ?', 'true ?'),
+    test: HELD,
+  },
+  {
     id: 'strand-held-records',
     name: 'the journal keeps its space although held records need it',
     file: 'storage/log/journal/journal.js',

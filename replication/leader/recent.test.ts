@@ -131,6 +131,19 @@ describe('the recent batches of a leader', () => {
     assert.equal(storedBytes(), leader.log.sizeBytes())
   })
 
+  it('completes waiting requests when the flush policy changes to group', async () => {
+    for (let delayMs = 0; delayMs < 1; delayMs += 0.05) {
+      const cluster = await TestCluster.start({ seed: 50, config: { flush: 'none' } })
+      const sent = send(cluster.leaderOf()!, ['a'])
+      await cluster.run(delayMs)
+      for (const node of cluster.nodes) {
+        node.partition().log.updateConfig({ ...cluster.config, flush: 'group' })
+      }
+      await cluster.run(200)
+      assert.equal(sent.ack, 0, `after ${delayMs} ms`)
+    }
+  })
+
   it('drops batches after a failed write or a leader change', async () => {
     const cluster = await TestCluster.start({ seed: 42 })
     const leader = cluster.leaderOf()!

@@ -61,7 +61,7 @@ export type LogUpkeep = Pick<
   | 'checkFiles'
   | 'roll'
   | 'followTier'
-  | 'watchWrites'
+  | 'watch'
   | 'expiredOffset'
   | 'activeBaseOffset'
   | 'holdForCopy'

@@ -141,7 +141,7 @@ export class Journal implements JournalPort {
     this.#directory = directory
     this.#deps = deps
     this.#options = options
-    this.#held = new HeldLogs(deps.clock)
+    this.#held = new HeldLogs(deps, directory)
   }
 
   append(log: JournaledLog, entry: PendingEntry): boolean {
@@ -163,7 +163,7 @@ export class Journal implements JournalPort {
   }
 
   hold(log: JournaledLog, bytes: number): boolean {
-    if (this.#isClosed || this.#deps.gate.isFull) return false
+    if (!this.#held.hasSpace || this.#isClosed || this.#deps.gate.isFull) return false
     if (this.#current?.covers(this.#held.neededBytes + bytes + BLOCK_BYTES) !== true) return false
     this.#held.add(log, bytes)
     return true
@@ -243,6 +243,7 @@ export class Journal implements JournalPort {
       this.#onError('Failed to write the journal; logs are fsynced individually', error)
       return false
     }
+    if (!this.#isClosed) this.#held.measure()
     probe.journalCommits++
     probe.journalBytes += frameBytes
     if (generation.usedBytes >= CHECKPOINT_BYTES || maybe('log.journal')) this.#startCheckpoint()

@@ -68,7 +68,7 @@ export class LogWork {
    * that the replica can fail the requests for any batches that were dropped.
    */
   #pendingError: unknown
-  #onWriteFailed: (() => void) | undefined = undefined
+  #wakeOwner: (() => void) | undefined = undefined
   /** Waits for the journal entry that `startSync` has added, which holds the sync lock. */
   #syncListener: SyncListener | undefined = undefined
   /** The upper limit for retention and compaction. */
@@ -308,14 +308,16 @@ export class LogWork {
       ignoreStorageError(error)
       this.onWriteError(error)
       this.#pendingError = error
-      this.#onWriteFailed?.()
+      this.#wakeOwner?.()
       return error
     }
   }
 
-  /** Tells the log's owner to call `write`, after a write in the background has failed. */
-  watchWrites(onFailed: () => void): void {
-    this.#onWriteFailed = onFailed
+  /**
+   * Tells the log's owner to write and sync, after a background write failed or settings changed.
+   */
+  watch(wakeOwner: () => void): void {
+    this.#wakeOwner = wakeOwner
   }
 
   /** Called when a failed append also dropped the batches that were gathered before it. */
@@ -661,6 +663,7 @@ export class LogWork {
     // Under another flush policy, records are acknowledged as soon as they count as written.
     if (this.#state.config.flush !== 'group' && this.recent.heldBytes > 0) this.#evict()
     this.#syncer.schedule()
+    if (this.#state.syncedOffset < this.#state.writtenOffset) this.#wakeOwner?.()
   }
 
   /** See `PartitionLog.close`. */

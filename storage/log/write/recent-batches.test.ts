@@ -48,6 +48,9 @@ class Fixture {
       await this.scheduler.runFor(round === 0 ? 2000 : 10)
     }
     await this.scheduler.runFor(500)
+    // Logs hold records only while the free space has just been measured.
+    await this.write(this.partitions)
+    await this.scheduler.runFor(10)
     return this
   }
 
@@ -184,7 +187,7 @@ describe('storage/log/write/recent-batches', () => {
     assert.ok(!fixture.isHeld(0))
   })
 
-  it('gives up journal space on a full disk, and then rejects appends', async () => {
+  it('gives up journal space if the disk is suddenly full, and then rejects appends', async () => {
     const fixture = await new Fixture(5, 10).start()
     await fixture.write(fixture.partitions, 1000)
     assert.ok(fixture.isHeld(0))
@@ -203,6 +206,22 @@ describe('storage/log/write/recent-batches', () => {
     }
     fixture.disk.powerLoss()
     await fixture.restart()
+  })
+
+  it('holds nothing by the time that another program has filled the disk', async () => {
+    const fixture = await new Fixture(8, 10).start()
+    const { disk, partitions, scheduler } = fixture
+    // The other program writes 2 GB a second, and then takes all space that becomes free.
+    for (let freeBytes = 2e9; freeBytes > 0; freeBytes -= 2e7) {
+      disk.quotaBytes = disk.usedBytes() + freeBytes
+      await fixture.write(partitions)
+      await scheduler.runFor(10)
+    }
+    disk.quotaBytes = 0
+    disk.killProcess()
+    for (const partition of partitions) {
+      assert.deepEqual(valuesIn(disk.readFile(segmentOf(partition))), fixture.values[partition])
+    }
   })
 
   it('keeps the journal at a stop while held records cannot be written', async () => {
