@@ -11,11 +11,18 @@ import { CorruptionError, isShortage, StorageError } from '../../../base/errors.
 import { areCrcsValid } from '../../../base/wire/batch/batch-crcs.ts'
 import {
   ATTRIBUTES_AT,
+  BASE_OFFSET_AT,
+  BATCH_LENGTH_AT,
   baseOffsetAt,
   batchSizeAt,
   crcAt,
+  LAST_OFFSET_DELTA_AT,
+  LEADER_EPOCH_AT,
+  LOG_OVERHEAD_BYTES,
   lastOffsetDeltaAt,
   leaderEpochAt,
+  MAGIC,
+  MAGIC_AT,
   RECORDS_AT,
 } from '../../../base/wire/batch/batch-layout.ts'
 import {
@@ -24,7 +31,7 @@ import {
   NONE,
   OFFSET_OUT_OF_RANGE,
 } from '../../../base/wire/errors.ts'
-import { Found, Segment } from '../segment/segment.ts'
+import { Found, RELATIVE_OFFSET_MAX, Segment } from '../segment/segment.ts'
 import type { LogState } from '../state/log-state.ts'
 
 export class ReadPlan {
@@ -386,7 +393,7 @@ export class LogReader {
     length: number,
     isFirst: boolean,
   ): number {
-    const { deps, writtenOffset, integrity } = this.#state
+    const { deps, writtenOffset, integrity, epochs } = this.#state
     const { probe } = deps
     const intactLimit = integrity.readLimit(plan.nextOffset)
     const limit = Math.min(upTo, writtenOffset, intactLimit)
@@ -417,10 +424,15 @@ export class LogReader {
       }
       const lastOffset = baseOffsetAt(target, at) + lastOffsetDeltaAt(target, at)
       if (lastOffset >= limit) break
-      expected = lastOffset + 1
-      at += size
-      position += size
-      probe.readBatches++
+      // A run saves most of the checks above, which cost more than a small batch's bytes do.
+      const epochEnd = epochs.nextStart(baseOffsetAt(target, at))
+      const segmentEnd = Math.min(segment.nextOffset, segment.baseOffset + RELATIVE_OFFSET_MAX)
+      const endOffset = hasCrcError || segment.hasGaps ? 0 : Math.min(limit, epochEnd, segmentEnd)
+      const run = runFrom(target, at, start + length, endOffset)
+      expected = run.nextOffset
+      at += run.sizeBytes
+      position += run.sizeBytes
+      probe.readBatches += run.count
     }
     if (at === start) return 0
     plan.position = position
@@ -467,6 +479,31 @@ export class LogReader {
     const isExpected = this.#state.epochs.allows(leaderEpochAt(source, at), baseOffset)
     return isExpected ? undefined : 'a batch has an unexpected leader epoch'
   }
+}
+
+/**
+ * Measures the valid batch at `first`, together with the whole batches up to `end` that continue
+ * its offsets in the same leader epoch and stay below `endOffset`.
+ */
+function runFrom(source: Buffer, first: number, end: number, endOffset: number) {
+  let nextOffset = baseOffsetAt(source, first) + lastOffsetDeltaAt(source, first) + 1
+  let at = first + batchSizeAt(source, first)
+  let count = 1
+  if (nextOffset >= endOffset || at === end) return { nextOffset, sizeBytes: at - first, count }
+  const view = new DataView(source.buffer, source.byteOffset, end)
+  const epoch = view.getInt32(first + LEADER_EPOCH_AT)
+  for (; at + RECORDS_AT <= end; count++) {
+    const size = view.getInt32(at + BATCH_LENGTH_AT) + LOG_OVERHEAD_BYTES
+    const delta = view.getInt32(at + LAST_OFFSET_DELTA_AT)
+    const baseOffset =
+      view.getInt32(at + BASE_OFFSET_AT) * 2 ** 32 + view.getUint32(at + BASE_OFFSET_AT + 4)
+    if (size < RECORDS_AT || at + size > end || view.getInt8(at + MAGIC_AT) !== MAGIC) break
+    if (baseOffset !== nextOffset || delta < 0 || baseOffset + delta >= endOffset) break
+    if (view.getInt32(at + LEADER_EPOCH_AT) !== epoch) break
+    nextOffset += delta + 1
+    at += size
+  }
+  return { nextOffset, sizeBytes: at - first, count }
 }
 
 function isCrcValid(source: Buffer, at: number, size: number): boolean {

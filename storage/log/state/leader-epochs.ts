@@ -72,6 +72,15 @@ export class LeaderEpochs {
     return -1
   }
 
+  /** The first offset after `offset` for which `at` may return another epoch. */
+  nextStart(offset: number): number {
+    let start = Number.MAX_SAFE_INTEGER
+    for (let i = this.#entries.length - 1; i >= 0 && this.#entries[i]!.startOffset > offset; i--) {
+      start = this.#entries[i]!.startOffset
+    }
+    return start
+  }
+
   /** Checks a stored batch's epoch, which its CRC does not cover, as far as it is known. */
   allows(epoch: number, baseOffset: number): boolean {
     const expected = this.at(baseOffset)
