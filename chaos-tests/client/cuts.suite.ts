@@ -3,6 +3,7 @@
  * connections. Its handlers must be aborted before its successor starts, and no more may start.
  */
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { rmSync } from 'node:fs'
@@ -33,6 +34,13 @@ const FAULTS = {
   stalled: { isStalledForth: true, isStalledBack: true },
   reset: { isRefused: true },
 }
+/** Joins a group for a second. */
+const VISITOR = `
+  import { connect, string, topic } from '${new URL('../../libraries/client.js', import.meta.url)}'
+  const [brokers, group] = process.argv.slice(1)
+  const client = await connect({ brokers })
+  await client.consume(topic(group, { value: string }), { group }, () => {})
+  setTimeout(client.close, 1000)`
 const textsOf = (name: string) => topic(name, { key: string, value: string })
 
 const consumerOf =
@@ -118,6 +126,21 @@ for (const peer of ['odradek', 'kafka'] satisfies Peer[]) {
         })
       }
     }
+
+    it('keeps a KIP-848 consumer whose epoch rises several times while it blocks', async () => {
+      const name = await fill(2)
+      const signals: AbortSignal[] = []
+      const close = await consumerOf({})(brokers(), name, async (signal) => {
+        if (signals.push(signal) > 1) return
+        for (let round = 0; round < 3; round++)
+          execFileSync(process.execPath, ['--input-type=module', '-e', VISITOR, brokers(), name])
+        await sleep(1000)
+      })
+      await eventually('both are handled', () => signals.length >= 2)
+      const aborted = signals.map((signal) => signal.aborted)
+      await close()
+      assert.deepEqual(aborted, [false, false])
+    })
 
     for (const what of ['a KIP-848 consumer', 'a classic consumer']) {
       it(`keeps the partition of ${what} that blocks for longer than its session`, async () => {

@@ -95,6 +95,71 @@ describe('odradek/queue: controls', function () {
       assert.deepEqual(new Set(ids), new Set(['one']))
     }))
 
+  it('keeps all jobs with the ID of a schedule in its partition', () =>
+    playQueues('tick conflicts', async (all) => {
+      const q = await SimQueue.open(all, 'jobs', 4)
+      const random = new SimRandom(3)
+      const settled = (call: Promise<unknown>) =>
+        all.ask(
+          call.then(
+            () => 'done',
+            ({ code }) => code,
+          ),
+        )
+      const outcomes = new Set<unknown>()
+      for (let round = 0; round < 12; round++) {
+        for (let step = 0; step < 3; step++) {
+          const [id, key] = [`id-${round}`, random.pick([undefined, 'a', 'b', 'c'])]
+          const name = `${round}-${random.below(2)}`
+          const call =
+            random.below(2) === 0
+              ? q.add('job', { id, ...(key && { key }) })
+              : q.adder.schedule(name, EVERY_SECOND, job(key), id)
+          outcomes.add(await settled(call))
+          await runFor(all, random.pick([0, 1500]))
+        }
+        await runFor(all, 1500)
+        assert.equal((await q.counts()).waiting, round + 1)
+      }
+      assert.deepEqual(outcomes, new Set(['done', 'conflict']))
+    }))
+
+  it('completes a job once through a restart of the only broker, unless it uses its signal', () =>
+    playQueues('restart', async (all) => {
+      const q = await SimQueue.open(all)
+      await all.ask(Promise.all([q.add('plain'), q.add('signal')]))
+      const runs: string[] = []
+      await q.work({ concurrency: 2, timeout: '1h' }, async (name, context) => {
+        runs.push(`${name} ${context.attempt}`)
+        await q.client.pause(10_000)
+        if (name === 'signal') context.signal.throwIfAborted()
+      })
+      await runFor(all, 2000)
+      all.kill(1)
+      await runFor(all, 3000)
+      await all.start(1)
+      await q.drained()
+      assert.deepEqual(runs, ['plain 1', 'signal 1', 'signal 1'])
+    }))
+
+  it('keeps exactly one schedule if clients give it different keys concurrently', () =>
+    playQueues('tick races', async (all) => {
+      const queues = [
+        await SimQueue.open(all, 'jobs', 4),
+        await SimQueue.open(all),
+        await SimQueue.open(all),
+      ]
+      const random = new SimRandom(4)
+      for (let round = 0; round < 20; round++) {
+        const declare = async (q: SimQueue) => {
+          await q.client.pause(random.below(4))
+          await q.adder.schedule('report', { everyMs: 3_600_000 }, job(random.pick([...'abcdef'])))
+        }
+        await all.ask(Promise.all(queues.map(declare)))
+        assert.equal((await all.ask(queues[0]!.inspect().schedules())).length, 1)
+      }
+    }))
+
   it('moves a schedule to the partition of its key', () =>
     playQueues('tick keys', async (all) => {
       const q = await SimQueue.open(all, 'jobs', 4)

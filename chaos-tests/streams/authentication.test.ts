@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { createSecureContext } from 'node:tls'
 import { pathToFileURL } from 'node:url'
 import { UNSCRAPED } from '../../base/metrics.ts'
 import { realClock } from '../../base/real/clock.ts'
@@ -116,6 +117,9 @@ describe('chaos-tests/streams: client certificates and OAUTHBEARER', () => {
     await assert.rejects(reach({ checkServerIdentity: () => new Error('no') }), { code: 'tls' })
     await assert.rejects(reach({ ciphers: 'none' }), { code: 'invalid' })
     await reach({ rejectUnauthorized: false, minVersion: 'TLSv1.3' })
+    const { cert, key } = tls
+    await reach({ servername: '', ca: new TextEncoder().encode(ca), key: [{ pem: key }] })
+    await reach({ servername: '', secureContext: createSecureContext({ ca, cert, key }) })
     const checkServerIdentity = () => undefined
     await countsRecords('named', { brokers: mutualTls, tls: { ...tls, checkServerIdentity } })
   })

@@ -57,8 +57,10 @@ export function deadLettersOf(failure: Failure): ProducerRecord[] {
           ...headersOf('', { [OPERATOR]: operator, [TIMESTAMP]: timestampMs }),
         ]
   const omitted = [...about, ...stamp, ...headersOf('', { [OMITTED]: sizeOf(record) })]
+  // A chain of retry topics keeps its history, whereas a broker replaces the headers of a job.
+  const { headers } = operator === undefined ? withoutOrigin(record) : record
   return [
-    { key, value, headers: [...withoutOrigin(record).headers, ...about, ...more] },
+    { key, value, headers: [...headers, ...about, ...more] },
     { key, value: null, headers: [...omitted, ...more] },
     { key: null, value: null, headers: [...omitted, ...more] },
     { key: null, value: null, headers: omitted },
@@ -99,7 +101,10 @@ export function originOf({ headers }: Pick<LogRecord, 'headers'>): Origin | unde
   const read = (name: string) => textOf((isOld ? STREAMS_PREFIX : PREFIX) + name)
   const topic = read('topic')
   const group = isOld ? textOf(OPERATOR) : read('group')
-  const timestamp = read('timestamp') ?? textOf(TIMESTAMP)
+  const stampAt = Math.max(lastAt(`${PREFIX}timestamp`), lastAt(TIMESTAMP))
+  // An earlier stamp is that of an earlier failure.
+  const isOwnStamp = stampAt > lastAt(`${PREFIX}topic`)
+  const timestamp = isOwnStamp ? headers[stampAt]!.value?.toString() : undefined
   const isPlaced = [read('partition'), read('offset')].every((text) =>
     /^\d{1,15}$/.test(text ?? ''),
   )

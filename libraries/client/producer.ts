@@ -26,12 +26,12 @@ export { type ProducerRecord, sizeOf }
 export interface TopicOptions {
   /** The limits of one batch. A larger record is sent alone. */
   readonly batch?: { readonly records: number; readonly sizeBytes: number }
-  readonly partitioner?: Partitioner
   /** Creates the topic, in place of the broker, when it does not exist or has been deleted. */
   readonly createTopic?: (topic: string) => Promise<void>
 }
 
 export interface ProducerOptions extends BatchWriterOptions, TopicOptions {
+  readonly partitioner?: Partitioner
   /** How long a send may be retried, measured from the call. */
   readonly deliveryTimeoutMs?: number
   /** `ready` waits while this much is unacknowledged. */
@@ -55,6 +55,7 @@ interface Call {
   readonly serial: number
   readonly topic: string
   readonly records: readonly ProducerRecord[]
+  readonly partitioner: Partitioner
   readonly deadlineMs: number
   readonly sizeBytes: number
   /** The position of each record, or only the end offset of each partition. */
@@ -151,8 +152,12 @@ export class Producer {
    * Sends the records, preserving their order within each partition, also across calls. Throws
    * KafkaError or ClientError; records may have been written despite the error.
    */
-  send(topic: string, records: readonly ProducerRecord[]): Promise<Delivered[]> {
-    return this.#accept(topic, records, new Array<Delivered>(records.length))
+  send(
+    topic: string,
+    records: readonly ProducerRecord[],
+    partitioner?: Partitioner,
+  ): Promise<Delivered[]> {
+    return this.#accept(topic, records, new Array<Delivered>(records.length), partitioner)
   }
 
   /** Like `send`, but returns only the offset after the last record of each partition. */
@@ -182,6 +187,7 @@ export class Producer {
     topic: string,
     records: readonly ProducerRecord[],
     result: R,
+    partitioner = this.#options.partitioner ?? partitionForKey,
   ): Promise<R> {
     if (records.length === 0) return Promise.resolve(result)
     return new Promise((resolve, reject) => {
@@ -191,6 +197,7 @@ export class Producer {
         serial: ++this.#callCount,
         topic,
         records,
+        partitioner,
         deadlineMs: this.#cluster.clock.monotonicMs() + this.deliveryTimeoutMs,
         sizeBytes,
         result,
@@ -291,10 +298,8 @@ export class Producer {
   }
 
   #place(call: Call, view: TopicView, queue: TopicQueue): void {
-    const { records, deadlineMs } = call
-    const { batch: limits = BATCH_LIMITS, partitioner = partitionForKey } = this.#optionsOf(
-      call.topic,
-    )
+    const { records, partitioner, deadlineMs } = call
+    const limits = this.#optionsOf(call.topic).batch ?? BATCH_LIMITS
     const displaced = call.displaced?.sort((a, b) => a - b)
     call.displaced = undefined
     queue.id = view.id

@@ -144,7 +144,7 @@ export interface ConsumeOptions {
 export interface ConsumerHealth {
   /** True if the status is 'running', as it also is during a pause or a rebalance. */
   readonly isReady: boolean
-  /** 'disconnected' from the group's coordinator, or 'stalled' because a partition is offline. */
+  /** 'disconnected' from the group's coordinator, or 'stalled' by a partition or a callback. */
   readonly status: 'running' | 'disconnected' | 'stalled' | 'closed' | 'failed'
   /** Says why the consumer is not ready. */
   readonly reason?: string

@@ -129,7 +129,9 @@ export class Adder {
     const { key, value, headers } = contentsOf(record)
     const named = jobId === undefined ? [] : [{ key: ID_HEADER, value: Buffer.from(jobId) }]
     const contents = { key, value, headers: [...headers, ...named] }
-    await this.#call({ ...BLANK, kind: SCHEDULE, id, ...timing, ...contents }, true)
+    // The token lets only one client at a time claim the name, and so move the schedule.
+    const token = this.#random.uint32() | 0
+    await this.#call({ ...BLANK, kind: SCHEDULE, id, token, ...timing, ...contents }, true)
   }
 
   async remove(kind: typeof CANCEL | typeof UNSCHEDULE, id: string): Promise<boolean> {

@@ -26,6 +26,11 @@ export class Context implements JobContext {
   readonly offset: number
   readonly timestampMs: number
   readonly #record: Delivery['record']
+  /** Set when another worker may have the job. */
+  isInDoubt = false
+  /** Whether the loss of the lock has been logged. */
+  isReported = false
+  #usesSignal = false
   #controller: AbortController | undefined
 
   constructor({ record, lock }: Delivery, attempts: number) {
@@ -36,7 +41,13 @@ export class Context implements JobContext {
     this.#record = record
   }
 
+  /** A handler that has asked for its signal may have ended early because of it. */
+  get isInterrupted(): boolean {
+    return this.isInDoubt && this.#usesSignal
+  }
+
   get signal(): AbortSignal {
+    this.#usesSignal = true
     this.#controller ??= new AbortController()
     return this.#controller.signal
   }

@@ -1,6 +1,7 @@
 /** Writes jobs or dead letters to one topic, with a client's producer if the queue has one. */
 import type { Cluster } from '../client/cluster.ts'
 import { SendError } from '../client/errors.ts'
+import { partitionForKey } from '../client/partitioner.ts'
 import { type Delivered, Producer, type ProducerRecord } from '../client/producer.ts'
 import { explained } from './error-messages.ts'
 
@@ -29,7 +30,6 @@ export class JobProducer {
     this.#cluster = cluster
     this.#producer = producer ?? new Producer(cluster, options)
     this.#topic = topic
-    // Keys go by the default partitioner, as those of delayed jobs and schedules do.
     this.close = this.#producer.configure(topic, { batch: BATCH, createTopic })
   }
 
@@ -41,7 +41,8 @@ export class JobProducer {
     const round = this.#round
     round.pending++
     try {
-      return (await this.#producer.send(this.#topic, [record]))[0]!
+      // Keys go by the default partitioner, as those of delayed jobs and schedules do.
+      return (await this.#producer.send(this.#topic, [record], partitionForKey))[0]!
     } catch (error) {
       throw explained(error instanceof SendError ? error.cause : error, this.#cluster, this.#topic)
     } finally {

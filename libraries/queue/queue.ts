@@ -236,7 +236,6 @@ class TopicQueue<T> implements Queue<T> {
     const prepare = (one: Cluster) => prepareGroup(one, asked, log)
     const [cluster, { plan, support }] = await this.#connect(prepare, asked.group)
     const keeper = this.#keeperOf(support.extendableLockMs)
-    const onJobEnded = () => keeper?.activity.progress()
     const producer = this.#parent?.producer
     const deps = {
       cluster,
@@ -245,7 +244,7 @@ class TopicQueue<T> implements Queue<T> {
       log,
       tracer,
       codec: this.#codec,
-      onJobEnded,
+      keeper,
     }
     const worker = new QueueWorker(deps, plan, support)
     try {

@@ -12,6 +12,7 @@ import { RepeatedLine } from '../../base/repeated-line.ts'
 import { Slices } from '../../base/slices.ts'
 import { UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION } from '../../base/wire/errors.ts'
 import { hasCode } from '../client/errors.ts'
+import type { KeepAlive } from '../client/keep-alive/keep-alive.ts'
 import type { Log } from '../client/observe/log.ts'
 import { observed } from '../client/observe/observed.ts'
 import type { Tracer } from '../client/observe/tracing.ts'
@@ -33,7 +34,7 @@ export interface WorkerDeps<T> extends Connection {
   readonly log: Log
   readonly tracer?: Tracer | undefined
   readonly codec: Codec<T>
-  readonly onJobEnded?: () => void
+  readonly keeper?: KeepAlive | undefined
 }
 
 /** The end of an attempt. `outcome` is undefined if there is nothing to acknowledge now. */
@@ -57,6 +58,7 @@ const SLICE_MS = 50
 const OVERDUE_MS = 1000
 /** Gives a job back without using its attempt. */
 const UNSTARTED: Release = { delayMs: 0, isPostponed: true }
+const GIVEN_BACK = { isCompleted: false, outcome: 'release', release: UNSTARTED } as const
 const UNSETTLED = { isCompleted: false, outcome: undefined } as const
 
 export class QueueWorker<T> {
@@ -69,6 +71,7 @@ export class QueueWorker<T> {
   readonly #guard: CrashGuard
   readonly #deadLetters: DeadLetterWriter
   readonly #running = new Map<Context, Lock>()
+  readonly #timeouts = new WeakMap<Context, Timer>()
   /** The number of running jobs that have timed out, and only keep their key. */
   #overdue = 0
   /** Jobs that a broker delivered beyond the number asked for, or that must wait for others. */
@@ -106,6 +109,7 @@ export class QueueWorker<T> {
       group: plan.group,
       topic: plan.topic,
       random: deps.random,
+      keeper: deps.keeper,
       capacity: () => this.#capacity,
       onDeliveries: (deliveries) => {
         for (const delivery of deliveries) {
@@ -176,6 +180,7 @@ export class QueueWorker<T> {
     this.#guardTimer?.cancel()
     this.#sliceTimer?.cancel()
     for (const timer of this.#backoffs.values()) timer.cancel()
+    for (const context of this.#running.keys()) this.#timeouts.get(context)?.cancel()
     for (const lock of this.#running.values()) this.#giveBack(lock)
     for (const { lock } of this.#waiting) this.#giveBack(lock)
     if (this.#running.size === 0) return
@@ -282,13 +287,14 @@ export class QueueWorker<T> {
     const isSuspect = this.#guard.onDelivery(lock)
     this.#running.set(context, lock)
     lock.onLost = () => this.#onLost(context)
+    lock.onDoubt = () => this.#onDoubt(context)
     let result: Result<T>
     let confirmed: Promise<boolean> | undefined
     try {
       result = await this.#attempt(delivery, context)
       const release = result.isCompleted ? undefined : result.release
       if (result.outcome !== undefined) confirmed = this.#acknowledge(lock, result.outcome, release)
-      this.#deps.onJobEnded?.()
+      this.#deps.keeper?.activity.progress()
     } finally {
       this.#running.delete(context)
       this.#startJobs()
@@ -339,9 +345,10 @@ export class QueueWorker<T> {
       const run = () => handler(job, context)
       const timed = () => this.#within(timeoutMs!, context, run)
       await observed(observer, record, [record], timeoutMs === undefined ? run : timed)
-      return { isCompleted: true, outcome: 'accept', job }
+      return context.isInterrupted ? GIVEN_BACK : { isCompleted: true, outcome: 'accept', job }
     } catch (error) {
       if (delivery.lock.isLost || this.#isAbandoned) return UNSETTLED
+      if (context.isInterrupted) return GIVEN_BACK
       if (error instanceof RetryAfter) return this.#postpone(delivery, error.delayMs)
       if (error instanceof Reject) return this.#giveUp(delivery, messageOf(error))
       this.#guard.onHandlerError()
@@ -380,7 +387,7 @@ export class QueueWorker<T> {
     const waited = whenReady(decode, () => !this.#isAbandoned, report).then(resume, (error) =>
       this.#fail(error),
     )
-    if (delivery.lock.isKept) return { isCompleted: false, outcome: 'release', release: UNSTARTED }
+    if (delivery.lock.isKept) return GIVEN_BACK
     await waited
     const hasEnded = delivery.lock.isLost || this.#isAbandoned || this.#failure !== undefined
     return hasEnded ? UNSETTLED : this.#attempt(delivery, context)
@@ -395,7 +402,7 @@ export class QueueWorker<T> {
     const timedOut = new Promise<true>((resolve) => {
       timer = this.#deps.cluster.clock.after(timeoutMs, () => resolve(true))
     })
-    context.signal.addEventListener('abort', () => this.#isAbandoned && timer?.cancel())
+    this.#timeouts.set(context, timer!)
     const handled = (async () => void (await run()))()
     if (!(await Promise.race([handled, timedOut]).finally(() => timer?.cancel()))) return
     const text = `the job timed out after ${timeoutMs} ms`
@@ -484,7 +491,17 @@ export class QueueWorker<T> {
     this.#logLost(context)
   }
 
+  /** The lock may survive, as it does if the broker has restarted, so a result is still sent. */
+  #onDoubt(context: Context): void {
+    if (this.#isAbandoned || !this.#running.has(context)) return
+    context.isInDoubt = true
+    context.abort('the leader may have given the job to another worker')
+    if (context.isInterrupted) this.#logLost(context)
+  }
+
   #logLost(context: Context): void {
+    if (context.isReported) return
+    context.isReported = true
     this.#deps.log(`lost the lock on ${this.#nameOf(context)}; it may be delivered again`, {
       event: 'queue.lock_lost',
       ...this.#fieldsOf(context),

@@ -41,6 +41,9 @@ export const DECLARE = 10
 /** Raises the feature level, so that every later leader will honour the IDs of ticks. */
 export const ENABLE_TICK_IDS = 11
 
+/** The offset in the result of a FIND whose ID is that of the ticks of one of its schedules. */
+export const OF_SCHEDULE = -2
+
 /** The headers that the broker adds to a job. The receipt is not part of the job's contents. */
 export const ID_HEADER = 'odradek.id'
 export const RECEIPT_HEADER = 'odradek.receipt'

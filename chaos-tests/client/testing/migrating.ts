@@ -2,6 +2,10 @@
 import assert from 'node:assert/strict'
 import { Kafka, logLevel } from 'kafkajs'
 import { type ConsumeOptions, string, topic, UserError } from '../../../libraries/client/client.ts'
+import { originOf } from '../../../libraries/client/dead-letters.ts'
+import { Fetcher } from '../../../libraries/client/fetcher.ts'
+import { accessOf, clusterOf } from '../../../libraries/client/options/access.ts'
+import { queue } from '../../../libraries/queue/queue.ts'
 import { eventually, fixture, gate, range, sorted } from './fixture.ts'
 
 export function migrationTests(brokers: () => string): void {
@@ -58,6 +62,55 @@ export function migrationTests(brokers: () => string): void {
     const consumer = await f.client.consume(f.numbers, { group: f.group, onAssigned }, () => {})
     await assert.rejects(consumer.done, RangeError)
     assert.deepEqual(consumer.health(), { isReady: false, status: 'failed', reason: 'no' })
+  })
+
+  it('does not commit the last records if onRevoked fails', async () => {
+    await using f = await fixture(brokers())
+    await f.fill(0, 1)
+    const onRevoked = () => Promise.reject(new RangeError('no'))
+    const options = { group: f.group, commitEvery: '1h', onRevoked } as const
+    const consumer = await f.client.consume(f.numbers, options, () => void consumer.close())
+    await assert.rejects(consumer.done, RangeError)
+    assert.equal(await f.committed(), 0)
+  })
+
+  it('places keys by its partitioner, also in the topic of one of its queues', async () => {
+    await using f = await fixture(brokers(), 8, { partitioner: 'librdkafka' })
+    const place = async () => {
+      const sent = await f.client.send(
+        f.numbers,
+        range(0, 6).map((value) => ({ key: `key${value}`, value })),
+      )
+      return sent.map(({ partition }) => partition)
+    }
+    assert.deepEqual(await place(), [6, 0, 2, 4, 7, 1])
+    await queue(f.numbers.name, string, f.client).add('0')
+    assert.deepEqual(await place(), [6, 0, 2, 4, 7, 1])
+  })
+
+  it('keeps the history of a record along a chain of dead-letter topics', async () => {
+    await using f = await fixture(brokers())
+    const [retry, dead] = [f.another(), f.another()]
+    await f.client.admin.createTopics([retry, dead], { partitions: 1 })
+    await f.fill(0, 1)
+    for (const [from, to] of [
+      [f.numbers, retry],
+      [retry, dead],
+    ] as const) {
+      const options = { group: from.name, deadLetter: to.name }
+      await f.client.consume(from, options, () => Promise.reject(new Error('no')))
+    }
+    await eventually('it has failed twice', async () => (await f.readAll(dead)).length > 0)
+    const cluster = clusterOf(accessOf('test', { brokers: brokers() }))
+    const fetcher = new Fetcher(cluster, { startAt: 'earliest' })
+    await fetcher.assign([{ topic: dead.name, partition: 0 }])
+    const [letter] = await fetcher.poll().finally(() => cluster.close())
+    const topics = letter!.headers.filter(({ key }) => key === '__streams.errors.topic')
+    assert.deepEqual(
+      topics.map(({ value }) => `${value}`),
+      [f.numbers.name, retry.name],
+    )
+    assert.equal(originOf(letter!)?.topic, retry.name)
   })
 
   it("replays a consumer's dead letters once, also those with only the older headers", async () => {

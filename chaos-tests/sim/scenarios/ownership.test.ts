@@ -139,7 +139,11 @@ async function drain(all: Operated, random: SimRandom) {
   const keys = keysOf(2000, (at) => (random.unit() < hotPart ? 'hot' : at))
   await group.fill(random.pick([1, 6]), keys)
   const options = { concurrency: random.pick([10, 64]) }
-  const { consumer } = await group.join('a', options, (key) => (key === 'hot' ? hotMs : otherMs))
+  // The handler may have been quick until shortly before.
+  const slowFromMs = all.cluster.nowMs + random.pick([0, 1500])
+  const costMs = (key: string) =>
+    all.cluster.nowMs < slowFromMs ? 20 : key === 'hot' ? hotMs : otherMs
+  const { consumer } = await group.join('a', options, costMs)
   await all.cluster.sim.runFor(random.below(8000))
   const startMs = all.cluster.nowMs
   await all.ask(consumer.close())
@@ -164,6 +168,20 @@ describe('chaos-tests/sim: ownership', function () {
     it(`closes in time despite a hot key, and repeats nothing, with seed ${seed}`, () =>
       Operated.play(`${seed}`, (all) => drain(all, new SimRandom(seed)), ONE_NODE))
   }
+
+  it('is not ready while onAssigned hangs', () =>
+    Operated.play(
+      'hang',
+      async (all) => {
+        await new Group(all).fill(1, ['key'])
+        const options = { group: 'g', onAssigned: () => new Promise(() => {}) }
+        const client = clientOn(all.connect(), new SimRandom(1))
+        const consumer = await all.ask(client.consume(numbers, options, () => {}))
+        await all.cluster.sim.runFor(10_000)
+        assert.equal(consumer.health().status, 'stalled')
+      },
+      ONE_NODE,
+    ))
 
   it('aborts the job of a worker that is cut off before another worker starts it', () =>
     playQueues('cut', async (all) => {

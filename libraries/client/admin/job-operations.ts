@@ -3,13 +3,18 @@
  * because it may have come with another key or partition count.
  */
 
-import { CONCURRENT_TRANSACTIONS, LEADER_NOT_AVAILABLE } from '../../../base/wire/errors.ts'
+import {
+  CONCURRENT_TRANSACTIONS,
+  LEADER_NOT_AVAILABLE,
+  POLICY_VIOLATION,
+} from '../../../base/wire/errors.ts'
 import {
   ADD,
   CLAIM,
   FIND,
   FIND_SCHEDULE,
   type JobOperation,
+  OF_SCHEDULE,
   OPERATIONS_MAX,
   queueJobs,
   REPLAY,
@@ -152,6 +157,7 @@ export async function performJobs(queue: JobPartitions, calls: readonly JobCall[
     const asked = await sendAll(queue, claimed, ({ operation: { id } }, partition) =>
       homes.get(id) === partition ? undefined : { ...BLANK, kind: lookup, id },
     )
+    await keepWithTicks(queue, homes, asked)
     const sent = await sendAll(queue, calls, (call, partition) => {
       const other = asked.get(call) ?? claims.get(call)
       if (other instanceof Error || (other?.existed && kind !== SCHEDULE)) return undefined
@@ -170,6 +176,39 @@ export async function performJobs(queue: JobPartitions, calls: readonly JobCall[
 function placingOf(operation: JobOperation): Buffer | undefined {
   const tickId = operation.kind === SCHEDULE ? tickIdOf(operation) : undefined
   return operation.key ?? (tickId === undefined ? undefined : Buffer.from(tickId))
+}
+
+/**
+ * A leader sees only its own jobs when it decides a tick, so all jobs and schedules with the ID of
+ * a schedule's ticks must be in one partition. This moves or rejects those that would not be.
+ */
+async function keepWithTicks(
+  queue: JobPartitions,
+  homes: Map<string, number>,
+  asked: Map<JobCall, JobOutcome | Error>,
+): Promise<void> {
+  const schedules = [...asked.keys()].filter(({ operation }) => operation.kind === SCHEDULE)
+  const ofTicks = await sendAll(queue, schedules, ({ operation }, partition) => {
+    const id = tickIdOf(operation)
+    return id === undefined || homes.get(operation.id) === partition
+      ? undefined
+      : { ...BLANK, kind: FIND, id }
+  })
+  for (const [call, found] of asked) {
+    const { kind, id, key } = call.operation
+    const other = kind === SCHEDULE ? ofTicks.get(call) : found
+    if (other instanceof Error) asked.set(call, other)
+    if (other === undefined || other instanceof Error || found instanceof Error) continue
+    const isItself = kind === SCHEDULE && found.existed && found.partition === other.partition
+    const isTaken = other.existed ? kind === SCHEDULE : other.offset === OF_SCHEDULE && !isItself
+    if (isTaken && kind !== SCHEDULE && key === null) homes.set(id, other.partition)
+    else if (isTaken) {
+      const holder = other.existed ? 'an unfinished job' : 'a schedule'
+      const jobId = tickIdOf(call.operation) ?? id
+      const text = `${holder} has the ID ${jobId} with another key; use the same key`
+      asked.set(call, new KafkaError(POLICY_VIOLATION, text))
+    }
+  }
 }
 
 /** Removes schedules from their old partitions, now that their new ones have them. */
@@ -198,7 +237,15 @@ async function sendAll(
 ): Promise<Map<JobCall, JobOutcome | Error>> {
   const results = new Map<JobCall, JobOutcome | Error>()
   const rank = (one: JobOutcome | Error | undefined) =>
-    one instanceof Error ? 2 : one === undefined ? 0 : one.existed ? 3 : 1
+    one instanceof Error
+      ? 3
+      : one === undefined
+        ? 0
+        : one.existed
+          ? 4
+          : one.offset === OF_SCHEDULE
+            ? 2
+            : 1
   const sendTo = async (partition: number) => {
     const own = calls.map((call) => ({ call, operation: operationFor(call, partition) }))
     const sent = own.filter(({ operation }) => operation !== undefined)

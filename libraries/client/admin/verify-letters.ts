@@ -58,7 +58,10 @@ export function verify(letter: LogRecord, origin: Origin, original: Original): V
       : original.timestampMs === timestampMs)
   if (!isThere) {
     return hasCopy
-      ? { job: letter, doubt: 'names a job that the queue does not have' }
+      ? {
+          job: { ...letter, ...withoutOrigin(letter) },
+          doubt: 'names a job that the queue does not have',
+        }
       : { isGone: true, doubt: 'has no copy, and the queue no longer has the job' }
   }
   if (hasCopy) return { doubt: 'differs from the job that it names' }
@@ -70,7 +73,7 @@ export function verify(letter: LogRecord, origin: Origin, original: Original): V
 export function replayOf(job: LogRecord, origin: Origin, partitionCount: number) {
   // The job's own partition is right whichever partitioner its producer uses.
   const fallback = job.key === null ? 0 : partitionForKey(job.key, partitionCount)
-  const { key, value, headers } = withoutOrigin(job)
+  const { key, value, headers } = job
   return {
     key,
     value,

@@ -90,11 +90,8 @@ interface Queue {
 
 /** How many records of a partition may wait for their keys, for each unit of concurrency. */
 const AHEAD_PER_HANDLER = 16
-/** More than that many can wait for one key only if they take no longer than this together. */
-const LANE_MS = 3000
-/** The limits for a key none of whose jobs has ended yet, and for a consumer without any. */
-const AHEAD_OF_NEW_KEY = 8
-const AHEAD_AT_FIRST = 4
+/** A quick handler can slow down at any time, so a drain allows at least this long for each. */
+const JOB_MS_MIN = 1500
 /** The part of `closeTimeout` that the waiting records may need. */
 const DRAIN_PART = 0.5
 /** The weight of an earlier duration in an estimate falls by this factor with each job. */
@@ -261,13 +258,13 @@ export class Dispatcher {
     const { concurrency, closeTimeoutMs } = this.#options
     if (waiting >= concurrency * AHEAD_PER_HANDLER) return false
     const drainMs = closeTimeoutMs * DRAIN_PART
+    const jobMs = Math.max(JOB_MS_MIN, this.#jobMs ?? 0)
     const depth = lastLane?.waiting?.length ?? 0
-    if (this.#jobMs === undefined) return depth <= AHEAD_AT_FIRST
-    if ((waiting * this.#subscription.claims.length * this.#jobMs) / concurrency > drainMs)
-      return false
-    if (lastLane?.jobMs === undefined && depth > AHEAD_OF_NEW_KEY) return false
-    const laneMs = depth * (lastLane?.jobMs ?? this.#jobMs)
-    return laneMs <= (depth > AHEAD_PER_HANDLER ? Math.min(LANE_MS, drainMs) : drainMs)
+    if (depth * Math.max(jobMs, lastLane?.jobMs ?? 0) > drainMs) return false
+    const { claims } = this.#subscription
+    const waitingMax = (concurrency * drainMs) / jobMs
+    if (waiting * claims.length <= waitingMax) return true
+    return claims.reduce((sum, claim) => sum + this.#queueOf(claim).waiting, 0) <= waitingMax
   }
 
   /** A record that cannot be decoded ends the batch, and forms a job of its own after it. */

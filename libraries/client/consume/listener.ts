@@ -4,12 +4,14 @@
  * Invariants: the callbacks run one at a time, and alternate for each partition. A claim is active
  * only between the end of its `onAssigned` and the start of its `onRevoked`.
  */
+import type { Clock } from '../../../base/clock.ts'
 import type { ConsumeOptions } from '../types.ts'
 import type { Claim } from './claim.ts'
 
 export type Callbacks = { [Name in 'onAssigned' | 'onRevoked']?: ConsumeOptions[Name] | undefined }
 
 export interface ListenerDeps {
+  readonly clock: Clock
   isOwner(): boolean
   onActivated(): void
   fail(error: unknown): void
@@ -21,7 +23,9 @@ export class Listener {
   readonly #callbacks: Callbacks
   readonly #deps: ListenerDeps
   readonly #announced = new Set<Claim>()
-  #last = new Promise<void>((resolve) => {
+  /** When the callback that is running began. */
+  busySinceMs = Number.POSITIVE_INFINITY
+  #last: Promise<unknown> = new Promise<void>((resolve) => {
     this.open = resolve
   })
 
@@ -45,12 +49,15 @@ export class Listener {
     })
   }
 
-  /** Never rejects. */
-  async revoke(claims: readonly Claim[], isLost: boolean): Promise<void> {
+  /** Never rejects. Resolves with false if `onRevoked` has failed. */
+  async revoke(claims: readonly Claim[], isLost: boolean): Promise<boolean> {
+    const { onRevoked } = this.#callbacks
     for (const claim of claims) claim.setActive(false)
     const removed = claims.filter((one) => this.#announced.delete(one))
-    if (removed.length === 0) return
-    await this.#enqueue(() => this.#callbacks.onRevoked?.(placesOf(removed), { isLost }))
+    if (removed.length === 0 || onRevoked === undefined) return true
+    // The subscription does not wait for ever for an earlier callback.
+    const isLate = () => removed.some(({ state }) => state === 'dropped')
+    return this.#enqueue(() => onRevoked(placesOf(removed), { isLost: isLost || isLate() }))
   }
 
   #activate(claims: readonly Claim[]): void {
@@ -58,12 +65,21 @@ export class Listener {
     this.#deps.onActivated()
   }
 
-  #enqueue(call: () => unknown): Promise<void> {
-    this.#last = this.#last.then(call).then(
-      () => {},
-      (error: unknown) => this.#deps.fail(error),
-    )
-    return this.#last
+  #enqueue(call: () => unknown): Promise<boolean> {
+    const called = this.#last.then(async () => {
+      this.busySinceMs = this.#deps.clock.monotonicMs()
+      try {
+        await call()
+        return true
+      } catch (error) {
+        this.#deps.fail(error)
+        return false
+      } finally {
+        this.busySinceMs = Number.POSITIVE_INFINITY
+      }
+    })
+    this.#last = called
+    return called
   }
 }
 

@@ -121,6 +121,7 @@ export class Subscription {
     this.#cluster = cluster
     this.#options = options
     this.listener = new Listener(options.callbacks ?? {}, {
+      clock: cluster.clock,
       isOwner: () => this.isOwner(),
       onActivated: () => this.onChange(),
       fail: (error) => this.fail(error),
@@ -170,6 +171,8 @@ export class Subscription {
     if (failing.length > 0) return unready('stalled', `cannot fetch ${failing.join(', ')}`)
     if ([...this.#openings.values()].some((sinceMs) => sinceMs < lateMs))
       return unready('stalled', 'cannot look up the offsets at which to start')
+    if (this.listener.busySinceMs < lateMs)
+      return unready('stalled', 'onAssigned or onRevoked has not finished')
     return { isReady: true, status: 'running' }
   }
 
@@ -433,9 +436,18 @@ export class Subscription {
       const text = `aborting the handlers of ${topic}-${partition} after ${drainTimeoutMs} ms`
       log(text, { event: 'client.handlers_aborted', topic, partition })
     }
-    const told = this.listener.revoke(claims, false)
+    let isFlushed = false
+    const told = this.listener.revoke(claims, false).then((isDone) => {
+      isFlushed = isDone
+    })
     this.onChange()
     await within(this.#cluster.clock, ON_REVOKED_MS, told)
+    // The program may not have stored its results, so the next owner repeats the records.
+    if (!isFlushed) {
+      const text = 'onRevoked has not succeeded, so the last records will be repeated'
+      log(text, { event: 'client.commit_failed', group: this.#options.group?.name })
+      return this.#drop(claims, reason)
+    }
     const committed = this.#commit(claims).catch((error) => {
       if (!isTransient(error)) this.fail(error)
     })

@@ -74,7 +74,7 @@ export class ConsumerMembership implements Membership {
   readonly #holder: Holder
   readonly #coordinator: CoordinatorLink
   readonly #memberId: string
-  #epoch = JOINING
+  #ownEpoch = JOINING
   #owned: readonly Owned[] = []
   /** The coordinator's latest assignment, until reconciliation begins with it. */
   #target: Assignment | undefined
@@ -100,6 +100,21 @@ export class ConsumerMembership implements Membership {
     this.#coordinator = new CoordinatorLink(cluster, options.group)
     const onLease = (isHeld: boolean) => holder.onLease(isHeld)
     this.lease = new Lease(cluster, { keeper: options.keeper, onLease })
+  }
+
+  /** Adopts an epoch that the keep-alive thread has received, which outdates the assignment. */
+  get #epoch(): number {
+    const epoch = this.#options.keeper?.activity.epoch ?? JOINING
+    if (this.#ownEpoch === JOINING || epoch <= this.#ownEpoch) return this.#ownEpoch
+    this.#target = undefined
+    this.#ownEpoch = epoch
+    return epoch
+  }
+
+  set #epoch(epoch: number) {
+    const { keeper } = this.#options
+    this.#ownEpoch = epoch
+    if (keeper !== undefined) keeper.activity.epoch = epoch
   }
 
   get heartbeatMs(): number {
@@ -272,6 +287,8 @@ export class ConsumerMembership implements Membership {
       this.#coordinator.forget()
       throw new KafkaError(errorCode, errorMessage || `group ${group}`)
     }
+    // The thread's heartbeats have overtaken this one.
+    if (this.#epoch !== body.memberEpoch && response.memberEpoch < this.#epoch) return
     if (response.memberEpoch !== this.#epoch) this.#changedMs = this.#cluster.clock.monotonicMs()
     this.#epoch = response.memberEpoch
     this.#intervalMs = response.heartbeatIntervalMs
@@ -326,8 +343,9 @@ export class ConsumerMembership implements Membership {
   }
 
   async #step(target: Assignment): Promise<void> {
+    const epoch = this.#epoch
     const wanted = await this.#named(target)
-    if (target !== this.#target) return
+    if (epoch !== this.#epoch || target !== this.#target) return
     this.#target = undefined
     const isIn = (all: readonly Owned[], one: Owned) => {
       return isAmong(all, one) && all.some(({ topicId }) => topicId === one.topicId)
@@ -340,8 +358,11 @@ export class ConsumerMembership implements Membership {
     if (this.#isRevoking) await this.#holder.release(revoked)
     this.#isRevoking = false
     if (lossCount !== this.#lossCount) return
-    this.#owned = wanted
-    this.#holder.take(added)
+    // In a later epoch, another member may have the added partitions.
+    const taken = epoch === this.#epoch ? added : []
+    this.#owned = wanted.filter((one) => !added.includes(one)).concat(taken)
+    this.#options.keeper?.set({ kind: 'consumer', body: this.#heartbeatBody })
+    this.#holder.take(taken)
     this.#changedMs = this.#cluster.clock.monotonicMs()
     this.#schedule(0)
   }

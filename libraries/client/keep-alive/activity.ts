@@ -22,7 +22,8 @@ const PULSE_AT = 0
 const PROGRESS_AT = 1
 const ACCEPTED_AT = 2
 const EVICTED_AT = 3
-const RUNNING_AT = 4
+const EPOCH_AT = 4
+const RUNNING_AT = 5
 /** A call takes three cells: the reader (numbered from 1, or 0 for none), partition and offset. */
 const CALL_CELLS = 3
 const AWAITED_AT = RUNNING_AT + CALL_CELLS
@@ -66,7 +67,7 @@ export class Activity {
     return this.#cells[PROGRESS_AT]!
   }
 
-  /** When the thread sent the last heartbeat that the coordinator accepted. */
+  /** When the thread sent the last heartbeat that the coordinator, or every leader, accepted. */
   get acceptedMs(): number {
     return this.#cells[ACCEPTED_AT] || Number.NEGATIVE_INFINITY
   }
@@ -82,6 +83,15 @@ export class Activity {
 
   set evictedMs(sentMs: number) {
     this.#cells[EVICTED_AT] = sentMs
+  }
+
+  /** The member epoch under KIP-848, which a heartbeat of either thread can raise. */
+  get epoch(): number {
+    return this.#cells[EPOCH_AT]!
+  }
+
+  set epoch(epoch: number) {
+    this.#cells[EPOCH_AT] = epoch
   }
 
   enter(reader: number, partition: number, offset: number): void {

@@ -27,6 +27,7 @@ export type Beat =
 export interface Keeper {
   readonly acceptedMs: number
   readonly evictedMs: number
+  readonly activity: Pick<Activity, 'epoch'>
   /** Sets the request that the thread sends while the event loop is blocked. */
   set(beat: Beat): void
 }
@@ -41,6 +42,8 @@ export class Beats {
   readonly #activity: Activity
   /** The nodes that have yet to respond. */
   readonly #busy = new Set<number>()
+  /** When the last extension that each leader accepted was sent. */
+  readonly #extendedMs = new Map<number, number>()
   #coordinator: CoordinatorLink | undefined
 
   constructor(access: Access, activity: Activity) {
@@ -55,8 +58,14 @@ export class Beats {
     const refreshed = this.#unlessBusy(ANY_NODE, () => cluster.refresh(beat.topic))
     if (cluster.known(beat.topic) === undefined) await refreshed
     const body = { ...beat.body, shareSessionEpoch: 0, extendsLocks: true, topics: [] }
-    for (const { leaderId } of cluster.known(beat.topic)?.partitions ?? []) {
-      void this.#unlessBusy(leaderId, () => cluster.request(leaderId, shareAcknowledge, body))
+    const leaders = new Set(cluster.known(beat.topic)?.partitions.map(({ leaderId }) => leaderId))
+    for (const leaderId of leaders) {
+      void this.#unlessBusy(leaderId, async () => {
+        if ((await cluster.request(leaderId, shareAcknowledge, body)).errorCode !== NONE) return
+        this.#extendedMs.set(leaderId, sentMs)
+        const times = [...leaders].map((one) => this.#extendedMs.get(one) ?? 0)
+        this.#activity.acceptedMs = Math.max(this.#activity.acceptedMs, Math.min(...times))
+      })
     }
   }
 
@@ -69,11 +78,28 @@ export class Beats {
     const options = { timeoutMs: TIMEOUT_MS }
     const { errorCode } = await (beat.kind === 'classic'
       ? this.#coordinator.ask(heartbeat, () => beat.body, options)
-      : this.#coordinator.ask(consumerGroupHeartbeat, () => beat.body, options))
+      : this.#followEpoch(this.#coordinator, beat.body))
     if ([NONE, REBALANCE_IN_PROGRESS].includes(errorCode)) this.#activity.acceptedMs = sentMs
     else if ([UNKNOWN_MEMBER_ID, FENCED_MEMBER_EPOCH].includes(errorCode))
       this.#activity.evictedMs = sentMs
     else this.#coordinator.forget()
+  }
+
+  async #followEpoch(
+    coordinator: CoordinatorLink,
+    body: Written<typeof consumerGroupHeartbeat.request>,
+  ) {
+    const memberEpoch = this.#activity.epoch
+    // Only the member itself may join.
+    if (memberEpoch === 0) throw new Error('the member is not in its group')
+    const response = await coordinator.ask(
+      consumerGroupHeartbeat,
+      () => ({ ...body, memberEpoch }),
+      { timeoutMs: TIMEOUT_MS },
+    )
+    if (response.errorCode === NONE && this.#activity.epoch === memberEpoch)
+      this.#activity.epoch = response.memberEpoch
+    return response
   }
 
   async #unlessBusy(nodeId: number, request: () => Promise<unknown>): Promise<void> {

@@ -124,6 +124,8 @@ export class KeepAlive implements Keeper {
     const { name, sessionTimeoutMs, blockedMsMax, onFailure } = this.options
     const { readers, memory } = this.activity
     try {
+      if (this.#access.trust?.options?.secureContext !== undefined)
+        throw new Error('a thread cannot use tls.secureContext; pass its options instead')
       shared ??= new Thread()
     } catch (error) {
       this.#isClosed = true

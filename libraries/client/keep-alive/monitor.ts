@@ -24,7 +24,9 @@ export interface MonitorOptions {
 }
 
 /** The interval at which the event loop signals that it is running, and at which it is checked. */
-export const PULSE_MS = 200
+export const PULSE_MS = 100
+/** A shorter silence may only mean that the two timers have drifted. */
+const BLOCKED_MS_MIN = 300
 /** The equivalent of the Kafka consumer's `max.poll.interval.ms`. */
 const BLOCKED_MS_MAX = 300_000
 const REPORT_MS = 1000
@@ -61,14 +63,15 @@ export class Monitor {
     }
     const { app, sessionTimeoutMs, sendHeartbeat, log } = this.#options
     const { blockedMsMax = BLOCKED_MS_MAX } = this.#options
-    if (progressCount !== this.#progressCount) this.#silentMs = Math.min(this.#silentMs, PULSE_MS)
+    if (progressCount !== this.#progressCount)
+      this.#silentMs = Math.min(this.#silentMs, BLOCKED_MS_MIN)
     this.#progressCount = progressCount
     const stepMs = Math.min(elapsedMs, STEP_MS_MAX)
     const block = this.#extend(stepMs)
     const beforeMs = this.#silentMs
     this.#silentMs += stepMs
-    // A single missed pulse only means that the two timers have drifted.
-    if (beforeMs > 0 && this.#silentMs < blockedMsMax) sendHeartbeat()
+    if (beforeMs > 0 && this.#silentMs >= BLOCKED_MS_MIN && this.#silentMs < blockedMsMax)
+      sendHeartbeat()
     const passes = (limitMs: number) => beforeMs < limitMs && this.#silentMs >= limitMs
     const text = `${app} has been blocked for ${seconds(this.#silentMs)} ${causeOf(block)}`
     if (passes(blockedMsMax)) log(`${text}; giving up its partitions`)

@@ -61,7 +61,7 @@ export type OAuthLogin = {
     }
 )
 
-type Pem = string | Buffer | readonly (string | Buffer)[]
+type Pem = string | Uint8Array | readonly (string | Uint8Array)[]
 
 /** The options of Node's `tls.connect`. Certificates and keys are in PEM format. */
 export interface TlsOptions
@@ -81,13 +81,18 @@ export interface TlsOptions
     | 'secureOptions'
     | 'secureProtocol'
     | 'ALPNProtocols'
+    | 'secureContext'
+    | 'allowPartialTrustChain'
+    | 'honorCipherOrder'
+    | 'requestCert'
+    | 'enableTrace'
   > {
   /** The CA certificates to trust. Default: Node's default CAs. */
   readonly ca?: Pem
   /** The client certificate, followed by any intermediate CA certificates. */
   readonly cert?: Pem
   /** The private key of the client certificate. */
-  readonly key?: Pem
+  readonly key?: Pem | NodeTlsOptions['key']
   /** The password of `key` or `pfx`, if it is encrypted. */
   readonly passphrase?: string
 }

@@ -30,6 +30,8 @@ export const TLS_OPTIONS: OptionNames<TlsOptions> = {
   ...{ servername: true, checkServerIdentity: true, rejectUnauthorized: true },
   ...{ ciphers: true, ecdhCurve: true, sigalgs: true, minVersion: true, maxVersion: true },
   ...{ minDHSize: true, secureOptions: true, secureProtocol: true, ALPNProtocols: true },
+  ...{ secureContext: true, allowPartialTrustChain: true, honorCipherOrder: true },
+  ...{ requestCert: true, enableTrace: true },
 }
 const PASSWORD_OPTIONS: OptionNames<Login> = {
   user: true,

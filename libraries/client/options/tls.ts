@@ -12,20 +12,22 @@ export function trustOf(tls: ConnectionOptions['tls'] = false): TlsTrust | undef
     return tls ? { authorities: undefined, checksHost: true } : undefined
   if (typeof tls !== 'object' || tls === null)
     throw new UserError(`tls must be true, false or an object, not ${JSON.stringify(tls)}`)
-  const { ca, cert: _cert, key: _key, ...rest } = tls
+  const { ca, cert, key, ...rest } = tls
   const authorities = ca === undefined ? undefined : pemOf(ca)
   if (authorities?.includes('-----BEGIN ') === false)
     throw new UserError(
       "tls.ca must contain PEM certificates, as in { ca: readFileSync('ca.pem') }",
     )
-  const identity = identityOf(tls)
-  const options = nodeOptionsOf(rest)
+  // Several identities, or a key with its own passphrase, are left to Node.
+  const isList = Array.isArray(key)
+  const identity = isList ? undefined : identityOf(tls)
+  const options = nodeOptionsOf(isList ? { ...rest, cert, key } : rest)
   const accepted = options.checkServerIdentity && { accepted: new Set<string>() }
   return { authorities, checksHost: true, ...(identity && { identity }), options, ...accepted }
 }
 
-function nodeOptionsOf(given: Omit<TlsOptions, 'ca' | 'cert' | 'key'>): typeof given {
-  const options: typeof given = Object.fromEntries(
+function nodeOptionsOf(given: object): NonNullable<TlsTrust['options']> {
+  const options: NonNullable<TlsTrust['options']> = Object.fromEntries(
     Object.entries(given).filter(([name, value]) => name in TLS_OPTIONS && value !== undefined),
   )
   checkFlags(options, 'rejectUnauthorized')
@@ -49,4 +51,9 @@ function identityOf({ cert, key, passphrase }: TlsOptions): TlsTrust['identity']
   }
 }
 
-const pemOf = (value: unknown): string => [value].flat().join('\n')
+function pemOf(value: unknown): string {
+  return [value]
+    .flat()
+    .map((one) => (one instanceof Uint8Array ? Buffer.from(one) : one))
+    .join('\n')
+}

@@ -16,6 +16,7 @@ import {
 } from '../../../base/wire/errors.ts'
 import type { Cluster } from '../cluster.ts'
 import { KafkaError } from '../errors.ts'
+import type { Keeper } from '../keep-alive/beats.ts'
 import { delayMs, isTransient } from '../retry.ts'
 import { type Delivery, PartitionLocks } from './locks.ts'
 import { type ShareAssignment, ShareMember } from './member.ts'
@@ -31,6 +32,7 @@ export interface ShareConsumerOptions {
   readonly group: string
   readonly topic: string
   readonly random: Random
+  readonly keeper?: Keeper | undefined
   /** Returns how many more records the owner can take. Call `wake` when the number grows. */
   readonly capacity: () => number
   readonly onDeliveries: (deliveries: readonly Delivery[]) => void
@@ -169,7 +171,9 @@ export class ShareConsumer {
     const elapsedMs = this.#cluster.clock.monotonicMs() - this.#tickedAtMs
     this.#tickedAtMs += elapsedMs
     const blockedMs = Math.max(0, elapsedMs - 2 * TICK_MS)
-    for (const { session } of this.#sources.values()) session.checkLocks(elapsedMs, blockedMs)
+    const extendedMs = this.#options.keeper?.acceptedMs ?? Number.NEGATIVE_INFINITY
+    for (const { session } of this.#sources.values())
+      session.checkLocks(elapsedMs, blockedMs, extendedMs)
     if (this.#areLeadersStale) void this.#locate()
     this.wake()
   }

@@ -100,6 +100,20 @@ describe('libraries/client/share', () => {
     }
   })
 
+  it('doubts a lock after a pause of the process, unless it was extended meanwhile', () => {
+    for (const [isThrottled, extendedMs, expected] of [
+      [false, 0, 1],
+      [false, 8000, 0],
+      [true, 0, 0],
+    ] as const) {
+      let doubts = 0
+      const lock = locks.acquire(0, grantOf(1), leaseAt(0))
+      lock.onDoubt = () => doubts++
+      locks.check(10_000, 9800, { isThrottled, extendedMs })
+      assert.deepEqual([doubts, lock.isLost], [expected, false])
+    }
+  })
+
   it('disowns nothing on a broker that does not keep locks', () => {
     locks.onFetch()
     locks.interrupt()

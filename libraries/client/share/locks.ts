@@ -46,6 +46,8 @@ export interface Lock extends Grant {
   readonly untilMs: number
   /** Called once if the lock is lost before `acknowledge` is called. */
   onLost: (() => void) | undefined
+  /** Called once if the leader may have released the record, but has not said so. */
+  onDoubt: (() => void) | undefined
   /** Resolves with true when the broker confirms, or with false if the lock is lost first. */
   acknowledge(outcome: Outcome, release?: Release): Promise<boolean>
 }
@@ -71,6 +73,14 @@ export interface Lease {
   readonly durationMs: number
 }
 
+export interface Extensions {
+  readonly isThrottled: boolean
+  /** When the keep-alive thread last extended all locks. */
+  readonly extendedMs: number
+}
+
+const NO_EXTENSIONS: Extensions = { isThrottled: false, extendedMs: Number.NEGATIVE_INFINITY }
+
 class HeldLock implements Lock {
   readonly offset: number
   readonly deliveryCount: number
@@ -81,10 +91,13 @@ class HeldLock implements Lock {
   lease: Lease
   /** The part of the lease in which the member could not have renewed it. */
   excusedMs = 0
+  /** The part of that for which the broker has extended the lock because of a quota. */
+  throttledMs = 0
   /** When the leader releases the record because the connection has closed. */
   reconnectByMs = Number.POSITIVE_INFINITY
   isLost = false
   onLost: (() => void) | undefined
+  onDoubt: (() => void) | undefined
   /** Defined once `acknowledge` has been called. */
   confirm: ((isConfirmed: boolean) => void) | undefined
 
@@ -190,14 +203,25 @@ export class PartitionLocks {
 
   /**
    * Renews after a third of the lock duration, and gives up the locks that have expired. After
-   * `excusedMs` in which no request could be sent, the broker decides whether they have.
+   * `excusedMs` in which no request could be sent, the broker decides whether they have, and
+   * until then a lock that nothing has extended is in doubt.
    */
-  check(nowMs: number, excusedMs = 0): void {
+  check(
+    nowMs: number,
+    excusedMs = 0,
+    { isThrottled, extendedMs }: Extensions = NO_EXTENSIONS,
+  ): void {
     for (const lock of this.#held.values()) {
       if (lock.confirm !== undefined) continue
       const { sinceMs, durationMs } = lock.lease
       lock.excusedMs += Math.min(excusedMs, nowMs - sinceMs)
-      if (nowMs - lock.excusedMs >= lock.untilMs) {
+      if (isThrottled) lock.throttledMs += Math.min(excusedMs, nowMs - sinceMs)
+      const isOverdue = nowMs >= Math.max(sinceMs + lock.throttledMs, extendedMs) + durationMs
+      if (isOverdue || nowMs - lock.excusedMs >= lock.reconnectByMs) {
+        lock.onDoubt?.()
+        lock.onDoubt = undefined
+      }
+      if (nowMs - sinceMs - lock.excusedMs >= durationMs) {
         this.#hasFailed = true
         this.#lose(lock)
       } else if (nowMs - sinceMs >= durationMs / 3) this.#isRenewalDue = true
@@ -253,7 +277,7 @@ export class PartitionLocks {
       if (errorCode !== 0) this.#lose(lock)
       else if (type === 'renew') {
         lock.lease = lease
-        lock.excusedMs = 0
+        lock.excusedMs = lock.throttledMs = 0
         lock.reconnectByMs = Number.POSITIVE_INFINITY
       } else {
         this.#held.delete(lock.offset)

@@ -138,11 +138,13 @@ export class ShareSession {
   }
 
   /** Notices lost and expired locks, and those that are due for renewal. */
-  checkLocks(elapsedMs: number, blockedMs: number): void {
+  checkLocks(elapsedMs: number, blockedMs: number, extendedMs: number): void {
     if (this.#connection?.isOpen === false) this.end()
     const nowMs = this.#cluster.clock.monotonicMs()
-    const excusedMs = this.throttleMs > 0 ? elapsedMs : blockedMs
-    for (const { locks } of this.#owned()) locks.check(nowMs, excusedMs)
+    const isThrottled = this.throttleMs > 0
+    const excusedMs = isThrottled ? elapsedMs : blockedMs
+    for (const { locks } of this.#owned())
+      locks.check(nowMs, excusedMs, { isThrottled, extendedMs })
   }
 
   /** Sends the acknowledgements and acquires up to `maxRecords` records. Never rejects. */

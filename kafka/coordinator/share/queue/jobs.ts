@@ -17,6 +17,7 @@ import {
   ID_LENGTH_MAX,
   type JobOperation,
   type JobResult,
+  OF_SCHEDULE,
   REPLAY,
   SCHEDULE,
   tickIdOf,
@@ -59,6 +60,7 @@ export interface Situation {
 interface Schedule extends Timing {
   readonly offset: number
   readonly nextMs: number
+  readonly tickId: string | undefined
 }
 
 const LOOKUPS = [ADD, FIND, REPLAY]
@@ -123,7 +125,14 @@ export class Jobs {
     }
     if (kind === CANCELLED) this.index.set(id, undefined)
     if (kind === SCHEDULED)
-      this.schedules.set(id, { cron, timeZone, everyMs, offset, nextMs: dueMs })
+      this.schedules.set(id, {
+        cron,
+        timeZone,
+        everyMs,
+        offset,
+        nextMs: dueMs,
+        tickId: tickIdOf(step),
+      })
     if (kind === UNSCHEDULED) this.schedules.delete(id)
     const ticked = kind === TICKED && this.schedules.get(id)
     if (ticked) this.schedules.set(id, { ...ticked, nextMs: dueMs })
@@ -174,7 +183,12 @@ export class Jobs {
       if (isRetry || !isOver(known, situation))
         return { result: { errorCode: NONE, existed, offset } }
     }
-    if (kind === FIND) return done(false)
+    if (kind === FIND) {
+      for (const { tickId } of this.schedules.values())
+        if (tickId === id)
+          return { result: { errorCode: NONE, existed: false, offset: OF_SCHEDULE } }
+      return done(false)
+    }
     const dueMs = Math.max(nowMs + delayMs, runAtMs)
     if (dueMs > nowMs + DELAY_MS_MAX) {
       return rejected(INVALID_REQUEST, 'A job can be delayed by at most 366 days.')
