@@ -239,7 +239,7 @@ describe('chaos-tests/mirror: from Apache Kafka and back', function () {
   it('has every offset, record and position after an interrupted way back', async () => {
     const endOf = async () => (await kafka.ranges('orders'))[0]!.latest
     const start = await endOf()
-    const interrupted = here.run('mirror', 'back', ...HURRY, '--timeout', '2000')
+    const interrupted = here.run('mirror', 'back', ...HURRY, '--timeout', '1000')
     await until('records arrive', async () => (await endOf()) > start, { ...WAIT, intervalMs: 5 })
     await brokers.nodes[0]!.kill()
     await sleep(3000)

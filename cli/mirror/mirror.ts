@@ -28,6 +28,7 @@ import {
   movedBack,
   nodeSecurityOf,
   ownRegistryOf,
+  patientRequests,
   type SourceOptions,
   withRegistries,
   withSides,
@@ -157,7 +158,7 @@ async function untilCopying(cluster: Cluster): Promise<MirrorStatus> {
   const report = progressPrinter(cluster.clock)
   for (;;) {
     await cluster.pause(POLL_MS)
-    const mirror = await expectStatus(remoteRequests(cluster))
+    const mirror = await expectStatus(patientRequests(cluster))
     const starting = mirror.topics.flatMap(({ name, partitions }) =>
       partitions.flatMap((one) => (one.state === 'starting' ? `${name}-${one.partition}` : [])),
     )

@@ -31,6 +31,7 @@ import {
   matcherOf,
   movedBack,
   ownRegistryOf,
+  patientRequests,
   type Sides,
   type SourceOptions,
   withRegistries,
@@ -39,7 +40,7 @@ import {
 
 const POSITIONS_PER_REQUEST = 5000
 /** A copy gets at least this long to recover from a leader change. */
-const STALL_MS_MIN = 30_000
+const STALL_MS_MIN = 60_000
 
 export interface PromoteOptions extends SourceOptions, QuietOptions {
   readonly topics?: readonly string[]
@@ -218,10 +219,10 @@ export function warnOfQueues(groups: readonly MirrorGroup[], ends: Ends): void {
 
 /** The cluster finishes a promotion by itself. */
 async function untilWritable(cluster: Cluster, options: QuietOptions): Promise<MirrorStatus> {
-  const requests = remoteRequests(cluster)
+  const requests = patientRequests(cluster)
   const report = progressPrinter(cluster.clock)
   const deadlineMs = cluster.clock.monotonicMs() + Math.max(STALL_MS_MIN, limitsOf(options).waitMs)
-  for (; ; await cluster.pause(POLL_MS / 5)) {
+  for (; ; await cluster.pause(POLL_MS / 2)) {
     const status = await expectStatus(requests)
     const left = status.topics.flatMap(({ name, partitions }) =>
       partitions.flatMap((one) => (one.state === 'promoting' ? `${name}-${one.partition}` : [])),

@@ -77,9 +77,8 @@ export class QuietWatch {
       throw new UserError(`in ${side}, ${obstacles}; nothing was changed. ${advice}`, EXIT.timeout)
     }
     if (obstacles !== '') return `in ${side}, ${obstacles}`
-    const leftMs = this.#changedMs + quietMs - nowMs
-    if (leftMs <= 0) return undefined
-    return `checking for ${Math.ceil(leftMs / 1000)} s more that nothing is written to ${side}`
+    if (nowMs - this.#changedMs >= quietMs) return undefined
+    return `checking that nothing is written to ${side} for ${quietMs / 1000} s`
   }
 }
 

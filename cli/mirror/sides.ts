@@ -9,6 +9,7 @@ import { mirrorStatus } from '../../libraries/client/admin/mirror.ts'
 import { type AdminRequests, remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
 import { ClientError } from '../../libraries/client/errors.ts'
+import { persist } from '../../libraries/client/retry.ts'
 import type { RestClient } from '../../libraries/schemas/rest-client.ts'
 import { accessOf, securityOf } from '../client/client-properties.ts'
 import { DEFAULT_URLS, withRegistry } from '../client/registry.ts'
@@ -16,6 +17,8 @@ import { EXIT, exitCodeOf, type SharedOptions } from '../client/session.ts'
 
 /** Replaces the credentials in a URL that is stored. */
 const HIDDEN = '***@'
+/** A request is retried for this many times `--timeout`. */
+const PATIENT_TIMEOUTS = 4
 
 export interface SourceOptions extends SharedOptions {
   readonly yes?: boolean
@@ -38,6 +41,26 @@ export interface Sides {
   /** The definition to store, which has no credentials. */
   readonly definition: MirrorSource
   readonly registries: { readonly here: string; readonly source: string } | undefined
+}
+
+/** A long command outlasts a restart on either side. `onFailure` sees each final error. */
+export function patientRequests(
+  cluster: Cluster,
+  onFailure?: (error: unknown) => void,
+): AdminRequests {
+  const remote = remoteRequests(cluster)
+  return {
+    ...remote,
+    async retried(attempt, isChange) {
+      const deadlineMs = cluster.clock.monotonicMs() + PATIENT_TIMEOUTS * remote.timeoutMs
+      try {
+        return await persist(cluster, deadlineMs, () => remote.retried(attempt, isChange))
+      } catch (error) {
+        onFailure?.(error)
+        throw error
+      }
+    },
+  }
 }
 
 /** Throws UserError if the cluster has no mirror. */
@@ -70,16 +93,8 @@ export async function withSides(
     { network, clock: realClock },
     { login, bootstrap, clientId, timeoutMs },
   )
-  const remote = remoteRequests(client)
   const failures = new Set<unknown>()
-  const requests: AdminRequests = {
-    ...remote,
-    retried: (attempt, isChange) =>
-      remote.retried(attempt, isChange).catch((error: unknown) => {
-        failures.add(error)
-        throw error
-      }),
-  }
+  const requests = patientRequests(client, (error) => failures.add(error))
   try {
     const clusterId = await clusterIdOf(client)
     if (stored.clusterId !== '' && stored.clusterId !== clusterId) {
@@ -93,7 +108,7 @@ export async function withSides(
     const hide = (urls = '') => urls.replace(/\/\/[^/]*@/g, `//${HIDDEN}`)
     const urls = { sourceRegistry: hide(registries?.source), registry: hide(registries?.here) }
     await work({
-      here: { name: 'this cluster', isSource: false, cluster, requests: remoteRequests(cluster) },
+      here: { name: 'this cluster', isSource: false, cluster, requests: patientRequests(cluster) },
       source: {
         name: 'the source',
         isSource: true,

@@ -139,7 +139,7 @@ export class NodeBackups implements BackupsPort {
         cutOf(cutId).close()
         this.#cut = undefined
       },
-      restorePositions: (request) => restorePositions(deps, request),
+      restorePositions: (request) => restorePositions(deps, [request]),
       restoreStatus: async (topicIds) => restoreStatus(deps, topicIds),
     }
   }

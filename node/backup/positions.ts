@@ -54,12 +54,11 @@ export async function sendPositions(deps: BackupDeps, topicId: string, saved: Sa
 }
 
 /** Runs on the coordinator of the one group that the positions belong to. */
-export async function restorePositions(deps: PositionDeps, request: RestoredPositions) {
+export async function restorePositions(deps: PositionDeps, topics: readonly RestoredPositions[]) {
   const { groups, shares } = deps.coordinators
-  const { topicId } = request
-  const { groupId } = (request.offsets[0] ?? request.shares[0])!
+  const { groupId } = (topics[0]!.offsets[0] ?? topics[0]!.shares[0])!
   // A late call must not move a group that has begun to read the topic.
-  const waitingTopic = (): TopicImage => {
+  const waitingTopic = (topicId: string): TopicImage => {
     const topic = topicById(deps.partitions.image, topicId)
     if (awaitsPositions(topic)) return topic!
     throw failed(`The coordinator of group ${groupId} does not know the restored topic yet`)
@@ -68,39 +67,43 @@ export async function restorePositions(deps: PositionDeps, request: RestoredPosi
     if (errorCode === NONE) return
     throw failed(`Cannot restore the position of group ${groupId}: ${errorName(errorCode)}`)
   }
-  const { name, partitions } = waitingTopic()
-  const endOf = (partition: number) => {
+  const endOf = ({ partitions }: TopicImage, partition: number) => {
     const { mirrorId, source } = partitions[partition]!.restore!
     return mirrorId ? Number.MAX_SAFE_INTEGER : source.endOffset
   }
-  const committed = request.offsets.map(({ partition, offset, metadata }) => ({
-    partitionIndex: partition,
-    committedOffset: Math.min(offset, endOf(partition)),
-    // Java's consumer waits without an error if this is above the partition's epoch.
-    committedLeaderEpoch: -1,
-    committedMetadata: metadata,
-  }))
-  if (committed.length > 0) {
-    check(await groups.restoreOffsets(groupId, { name, topicId, partitions: committed }))
-  }
-  const restoreShare = async ({ partition, ...saved }: SavedShare) => {
+  const committed = topics.flatMap(({ topicId, offsets }) => {
+    const topic = waitingTopic(topicId)
+    const partitions = offsets.map(({ partition, offset, metadata }) => ({
+      partitionIndex: partition,
+      committedOffset: Math.min(offset, endOf(topic, partition)),
+      // Java's consumer waits without an error if this is above the partition's epoch.
+      committedLeaderEpoch: -1,
+      committedMetadata: metadata,
+    }))
+    return partitions.length > 0 ? { name: topic.name, topicId, partitions } : []
+  })
+  if (committed.length > 0) check(await groups.restoreOffsets(groupId, committed))
+  const restoreShare = async (topicId: string, { partition, ...saved }: SavedShare) => {
     const perform = async (kind: number, fields: Parameters<typeof operation>[2]) => {
-      waitingTopic()
+      waitingTopic(topicId)
       const key = { groupId, topicId, partition }
       const { errorCode, stateEpoch } = await shares.calls.perform(operation(kind, key, fields))
       check(errorCode)
       return stateEpoch
     }
-    const startOffset = Math.min(saved.startOffset, endOf(partition))
-    const batches = truncateBatches(saved.batches, endOf(partition))
+    const endOffset = endOf(waitingTopic(topicId), partition)
+    const startOffset = Math.min(saved.startOffset, endOffset)
+    const batches = truncateBatches(saved.batches, endOffset)
     // A member that has joined since the topic was created may already have a state.
     const initial = await perform(INITIALIZE, { startOffset })
     const stateEpoch = await perform(RESET, { stateEpoch: initial, startOffset })
     const unlocked = batches.map((batch) => ({ ...batch, holder: '' }))
     await perform(WRITE, { stateEpoch, startOffset, batches: unlocked })
   }
-  await allOf(request.shares.map(restoreShare))
-  if (request.shares.length > 0 && groupId !== CHECKPOINT_GROUP) {
-    check(await groups.share.adoptTopic(groupId, name))
+  const restoreShares = async ({ topicId, shares: saved }: RestoredPositions) => {
+    await allOf(saved.map((share) => restoreShare(topicId, share)))
+    if (groupId === CHECKPOINT_GROUP) return
+    check(await groups.share.adoptTopic(groupId, waitingTopic(topicId).name))
   }
+  await allOf(topics.filter((topic) => topic.shares.length > 0).map(restoreShares))
 }

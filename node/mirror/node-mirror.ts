@@ -14,7 +14,6 @@ import { mirrorOf, mirrorRecord } from '../../kafka/metadata/image/mirror.ts'
 import type { MirrorNote } from '../../kafka/metadata/tier/mirror-changes.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import type { Partition } from '../../replication/partition.ts'
-import { allOf } from '../../storage/log/concurrency.ts'
 import { Superseded } from '../../storage/tier/upload.ts'
 import { failureOf, NodeCalls, serveCall } from '../backup/calls.ts'
 import { restorePositions } from '../backup/positions.ts'
@@ -59,7 +58,7 @@ export class NodeMirror implements MirrorPort {
       async position({ metadataOffset, topics }) {
         try {
           await deps.member.quorum.whenApplied(metadataOffset, METADATA_WAIT_MS)
-          await allOf(topics.map((topic) => restorePositions(deps, topic)))
+          await restorePositions(deps, topics)
         } catch (error) {
           // The client retries, because a coordinator may be loading or moving.
           throw new Unavailable(REQUEST_TIMED_OUT, failureOf(error).message)

@@ -243,9 +243,9 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   }
 
   /** Commits offsets from a backup, even if the group has members. Returns an error code. */
-  async restoreOffsets(groupId: string, topic: CommitTopic): Promise<number> {
+  async restoreOffsets(groupId: string, topics: readonly CommitTopic[]): Promise<number> {
     const shard = this.#shardOf(groupId)
-    return shard?.perform((groups) => groups.restore(groupId, topic), Number) ?? NOT_COORDINATOR
+    return shard?.perform((groups) => groups.restore(groupId, topics), Number) ?? NOT_COORDINATOR
   }
 
   /** Returns undefined if the group is not loaded on this node. */

@@ -245,9 +245,9 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
   }
 
   /** A share group that now has the name keeps no committed offsets. */
-  restore(groupId: string, topic: CommitTopic): Decision<number, GroupRecord> {
+  restore(groupId: string, topics: readonly CommitTopic[]): Decision<number, GroupRecord> {
     if (this.get(groupId)?.kind === 'share') return response(NONE)
-    const decision = this.#offsetRules.commit(groupId, [topic], -1, Number.POSITIVE_INFINITY)
+    const decision = this.#offsetRules.commit(groupId, topics, -1, Number.POSITIVE_INFINITY)
     return { records: decision.records, response: NONE }
   }
 
