@@ -15,6 +15,7 @@ import type { ClusterMember } from '../cluster-member.ts'
 import type { Coordinators } from '../coordination/coordinators.ts'
 import type { Relay } from '../relay/relay.ts'
 import type { Partitions } from '../replicas/partitions.ts'
+import type { StoredClaim } from '../tier/claim-objects.ts'
 import { isTaskError } from '../tier/led-partition.ts'
 import type { NodeTier } from '../tier/node-tier.ts'
 import type { SavedOffset, SavedShare } from './catalog.ts'
@@ -44,10 +45,8 @@ export interface CopyRequest {
   readonly isFull: boolean
 }
 
-export interface ClaimQuery {
+export interface ClaimQuery extends StoredClaim {
   readonly namespace: string
-  readonly storeId: string
-  readonly storedSequence: number
   /** The cluster's newest backup, whose objects the node samples, or null if it is not known. */
   readonly backupId: string | null
 }

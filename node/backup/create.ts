@@ -53,8 +53,9 @@ export async function createBackup(
   await owner.establish()
   await tier.checkStore()
   const { bucket, namespace: clusterId } = tier
-  // A copy of this cluster has other records at the same offsets and leader epochs.
-  const isOwn = (one: Summary) => tier.isOwn(one) && (one.stamp || tier.rivalKey === undefined)
+  // A copy of this cluster has other records at the same offsets and leader epochs, and only the
+  // stamp shows that a backup is not such a copy's.
+  const isOwn = (one: Summary) => one.stamp !== undefined && tier.isOwn(one)
   const previous = (isFull ? [] : await listBackups(bucket, clusterId)).find(isOwn)
   const createdMs = clock.nowMs()
   const backupId = newBackupId(createdMs, random)

@@ -41,9 +41,11 @@ const QUIET_INTERVALS = 3
 /** Deletion also stops when the last search for other writers is this much overdue. */
 const OVERDUE_MS = 60_000
 const APPLY_TIMEOUT_MS = 5000
+/** This many writers keep their last renewal, by which an older state recognizes the store. */
+const KEPT_WRITERS = 32
 
 const UNCLAIMED: StoreClaim = {
-  ...{ storeId: '', sequence: 0, storedSequence: 0, intervalMs: 0 },
+  ...{ storeId: '', sequence: 0, storedSequence: 0, storedWriterId: '', intervalMs: 0 },
   ...{ witnesses: {}, isEstablished: false },
   ...{ rivalClaim: null, rivalUpload: null, dismissed: {}, dismissedVersion: -1 },
 }
@@ -187,8 +189,8 @@ export class StoreOwner {
     if (!isSameStore) await tier.bucket.putDocument(markerKey(namespace), { clusterId: namespace })
     await tier.bucket.put(renewalKey(namespace, renewal), Buffer.from(tier.clusterId))
     await this.#change((claim) => {
-      const isCurrent = claim.sequence === renewal.sequence
-      return isCurrent ? { ...claim, storedSequence: renewal.sequence } : claim
+      if (claim.sequence !== renewal.sequence) return claim
+      return { ...claim, storedSequence: renewal.sequence, storedWriterId: renewal.writerId }
     })
     if (this.#term?.epoch !== epoch || isTakeOver) {
       const quietMs = QUIET_INTERVALS * Math.max(this.#intervalMs, before.intervalMs)
@@ -231,9 +233,12 @@ export class StoreOwner {
   /** Keeps the previous renewal too, so that a listing that overlaps the new one finds either. */
   async #deleteOld(namespace: string, found: readonly Renewal[], keptSequence: number) {
     const writers = writersOf(this.#image)
-    for (const one of found) {
-      const isOwn = one.writerId === this.#writerId || (this.mayDelete && hasStamp(writers, one))
-      if (!isOwn || one.sequence >= keptSequence) continue
+    const oldestFirst = found.filter((one) => hasStamp(writers, one)).sort(bySequence)
+    const lastOfWriters = new Map(oldestFirst.map((one) => [one.writerId, one]))
+    const kept = [...lastOfWriters.values()].sort(bySequence).slice(-KEPT_WRITERS)
+    for (const one of oldestFirst) {
+      const isOwn = one.writerId === this.#writerId || this.mayDelete
+      if (!isOwn || one.sequence >= keptSequence || kept.includes(one)) continue
       // The next renewal tries again.
       await this.#deps.tier.bucket.delete(renewalKey(namespace, one)).catch(failureOf)
     }
@@ -243,9 +248,9 @@ export class StoreOwner {
   async #poll(): Promise<void> {
     const { calls, tier } = this.#deps
     const image = this.#image
-    const { storeId, storedSequence } = claimOf(image)!
+    const { storeId, storedSequence, storedWriterId } = claimOf(image)!
     const backupId = this.#newestBackupId()
-    const request = { namespace: tier.namespace, storeId, storedSequence, backupId }
+    const request = { namespace: tier.namespace, storeId, storedSequence, storedWriterId, backupId }
     const responses = new Map<number, unknown>()
     const ask = async (id: number) =>
       responses.set(id, await calls.call(id, 'findClaim', request).catch(failureOf))
@@ -314,8 +319,10 @@ export class StoreOwner {
   }
 }
 
+const bySequence = (one: Stamp, other: Stamp): number => one.sequence - other.sequence
+
 function dismissalOf(claim: StoreClaim, others: readonly Stamp[]) {
-  const oldestFirst = others.toSorted((one, other) => one.sequence - other.sequence)
+  const oldestFirst = others.toSorted(bySequence)
   return {
     dismissed: Object.fromEntries(oldestFirst.map((one) => [one.writerId, one.sequence])),
     dismissedVersion: claim.rivalUpload?.version ?? claim.dismissedVersion,

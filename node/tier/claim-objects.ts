@@ -24,11 +24,16 @@ export async function listRenewals(bucket: Bucket, namespace: string): Promise<R
   return renewals
 }
 
-/** False for another store, and also for an older copy of the claimed one. */
-export const showsClaim = (
-  renewals: readonly Renewal[],
-  { storeId, storedSequence }: Pick<StoreClaim, 'storeId' | 'storedSequence'>,
-): boolean => renewals.some((one) => one.storeId === storeId && one.sequence >= storedSequence)
+export type StoredClaim = Pick<StoreClaim, 'storeId' | 'storedSequence' | 'storedWriterId'>
+
+/** False for another store, and for an older copy, even if another cluster has used that since. */
+export const showsClaim = (renewals: readonly Renewal[], claim: StoredClaim): boolean =>
+  renewals.some(
+    ({ storeId, writerId, sequence }) =>
+      storeId === claim.storeId &&
+      writerId === claim.storedWriterId &&
+      sequence >= claim.storedSequence,
+  )
 
 export const hasOlderBrokers = ({ brokers }: MetadataImage): boolean =>
   ![...brokers.values()].every(supportsStoreClaims)

@@ -235,6 +235,70 @@ describe('chaos-tests/sim/scenarios/store-copies', () => {
       assert.ok(!copies.some((objects) => [...objects.keys()].some((key) => key.endsWith('.log'))))
     }))
 
+  for (const ids of [[1], [2], [3], [1, 2, 3]]) {
+    it(`writes nothing to the store of a staging copy from the nodes ${ids.join(', ')}`, () =>
+      BackedUp.play(`staging store ${ids.join()}`, async (one) => {
+        const { all } = one
+        const useStore = async (root: string) => {
+          all.kill(...ids)
+          for (const id of ids) all.node(id).settings = { 'rsm.config.storage.root': root }
+          await all.start(...ids)
+        }
+        await one.create('tiered')
+        await one.wait(one.admin.createBackup())
+        const start = one.twin('clone', { 'rsm.config.storage.root': 'staging' })
+        const { objects } = all.cluster.sim.bucket('staging')
+        for (const [key, bytes] of one.bucket.objects) objects.set(key, bytes)
+        const staging = await start()
+        // Each backup renews the claim, so the copy gets higher sequence numbers than the original.
+        for (let count = 0; count < 40; count++) await staging.wait(staging.admin.createBackup())
+        staging.all.kill(1, 2, 3)
+        await one.runFor(100)
+        const keys = [...objects.keys()]
+        await useStore('staging')
+        await one.send('tiered', 'a')
+        await one.runFor(12_000)
+        assert.deepEqual(one.findings, ['object-store-unavailable'])
+        assert.deepEqual([...objects.keys()], keys)
+        await useStore('store')
+        await one.untilOnlyTiered()
+        assert.deepEqual(await one.values('tiered'), ['a'])
+      }))
+  }
+
+  it("neither extends nor repairs a backup of release 0.2.0, which may be a clone's", () =>
+    BackedUp.play('unstamped backup', async (one) => {
+      const { objects } = one.bucket
+      await one.create('plain')
+      await one.send('plain', 'a')
+      one.all.kill(1, 2, 3)
+      const clone = await one.twin('clone', { 'rsm.config.storage.root': 'staging' })()
+      await claim(clone)
+      await one.all.start(1, 2, 3)
+      await clone.send('plain', 'x')
+      await one.send('plain', 'b')
+      await clone.wait(clone.admin.createBackup())
+      for (const each of [one, clone]) each.all.kill(1, 2, 3)
+      await one.runFor(100)
+      // Release 0.2.0 would have written the same objects, without renewals, stamps and writers.
+      for (const [key, bytes] of one.all.cluster.sim.bucket('staging').objects) {
+        if (key.includes('/writers/')) continue
+        const isRewritten = /^backups\/|\/catalogs\//.test(key)
+        const old = { ...decodeDocument<object>(key, bytes), stamp: undefined, writers: undefined }
+        objects.set(key, isRewritten ? encodeDocument(key, old) : bytes)
+      }
+      const key = one.keys(/\.log$/)[0]!
+      const bytes = objects.get(key)!
+      objects.delete(key)
+      await one.all.start(1, 2, 3)
+      await one.runFor(SWEPT_MS)
+      assert.ok(!objects.has(key), 'the object has not been replaced with other records')
+      objects.set(key, bytes)
+      const { id } = await one.wait(one.admin.createBackup())
+      await one.wait(one.admin.restoreBackup({ id, topics: ['plain'], as: 'restored' }))
+      assert.deepEqual(await one.values('restored'), ['a', 'b'])
+    }))
+
   it('uses an older copy of the store only after the operator has claimed it', () =>
     BackedUp.play('old store', async (one) => {
       const { objects } = one.bucket

@@ -29,6 +29,8 @@ export interface StoreClaim {
   readonly sequence: number
   /** The last sequence number that is known to be in the store, or 0. */
   readonly storedSequence: number
+  /** The writer of that renewal. A copy of the cluster uses the same sequence numbers. */
+  readonly storedWriterId: string
   /** The time between renewals. */
   readonly intervalMs: number
   /** The brokers that have found a renewal in their store, with their broker epochs at the time. */
