@@ -145,11 +145,11 @@ export class StoredLog {
   #readJournal(): readonly Entry[] {
     const parent = dirname(this.#folder)
     const name = basename(this.#folder)
-    if (!/-\d+$/.test(name)) return []
-    if (!this.#disk.exists(join(parent, META_PROPERTIES))) {
+    if (/\.[0-9a-f]{32}-[a-z]+$/.test(name)) return []
+    if (!/-\d+$/.test(name) || !this.#disk.exists(join(parent, META_PROPERTIES))) {
       this.#problems.add(
-        `${parent} is not a log directory, so there is no journal; if the node had crashed ` +
-          'before this copy was made, the newest records may be missing',
+        `${this.#folder} is not in its log directory under its own name, so there is no journal; ` +
+          'if the node had crashed before this copy was made, the newest records may be missing',
       )
     }
     const lastRun = {

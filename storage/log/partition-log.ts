@@ -62,6 +62,7 @@ export type LogUpkeep = Pick<
   | 'roll'
   | 'followTier'
   | 'watch'
+  | 'storeHeld'
   | 'expiredOffset'
   | 'activeBaseOffset'
   | 'holdForCopy'

@@ -73,7 +73,7 @@ class Bench {
     return this.scheduler.complete(promise)
   }
 
-  async append(count: number): Promise<void> {
+  async append(count: number, mayHold = false): Promise<void> {
     const { log } = this
     const nowMs = Math.floor(SIM_EPOCH_MS + this.scheduler.nowMs)
     const context = { leaderEpoch: 0, nowMs, origin: 'client' as const, allowsZstd: true }
@@ -83,7 +83,7 @@ class Bench {
       const outcome = new AppendOutcome()
       log.append(batch, 0, batch.length, context, outcome)
       assert.equal(outcome.error, 0)
-      log.write()
+      log.write(mayHold)
       await log.sync()
       this.acknowledged.push(value)
     }
@@ -128,6 +128,22 @@ class Bench {
 }
 
 describe('storage/log/store/log-mover', () => {
+  it('keeps a log open whose held records the full disk rejects, and moves it later', async () => {
+    const bench = await Bench.filled(1)
+    const holdOne = async () => {
+      do await bench.append(1, true)
+      while (bench.log.upkeep.segmentFiles().reduce((n, one) => n + one.sizeBytes, 0) === bench.log.sizeBytes())
+      bench.disk.fault = (operation, path) =>
+        operation === 'write' && path.startsWith(A) ? 'ENOSPC' : undefined
+    }
+    const { log } = bench
+    await assert.rejects(bench.run(bench.move(B, holdOne)), { code: 'ENOSPC' })
+    assert.ok(bench.log === log && !log.isClosed)
+    bench.disk.fault = () => undefined
+    await bench.run(bench.move(B, async () => {}))
+    bench.check('after the move')
+  })
+
   it('moves a log there and back, with the changes made during the copy', async () => {
     const bench = await Bench.filled(1)
     for (const path of [B, A, B]) {

@@ -73,13 +73,15 @@ export class LogMover {
 
   /**
    * Closes the log, which nothing may use any more, and puts its copy into the store. Rejects with
-   * StorageError. The store then has the reopened original or, if that is not safe, a failed log.
+   * StorageError. The store then has the original, perhaps reopened, or, if that is not safe, a failed log.
    */
   async switchOver(log: PartitionLog, highWatermark: number): Promise<void> {
     const { opener } = this.#deps
     const future = this.#futures.get(log)!
     const source = this.#parentOf(log.directory)
     const original = listedIn(source, log)
+    // Records that are only in memory could not be read from a closed log, so it stays open.
+    log.upkeep.storeHeld()
     let canReopen = false
     try {
       await this.#close(log, source)

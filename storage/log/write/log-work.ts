@@ -79,7 +79,7 @@ export class LogWork {
     this.#log = log
     const name = state.directory.slice(state.directory.lastIndexOf('/') + 1)
     const syncJournaled = () => this.#syncLock.run(() => this.#syncJournaled())
-    this.#journaled = { name, syncJournaled, storeHeld: () => this.#storeHeld() }
+    this.#journaled = { name, syncJournaled, storeHeld: () => this.storeHeld() }
     this.recent = new RecentBatches(state, {
       evict: () => void this.#evict(),
       onStored: () => state.deps.journal?.endHold(this.#journaled),
@@ -292,7 +292,7 @@ export class LogWork {
   }
 
   /** See `JournaledLog.storeHeld`. It also serves a log that has closed or failed since. */
-  #storeHeld(): void {
+  storeHeld(): void {
     if (this.recent.heldBytes === 0) return
     const error = this.#evict()
     if (this.#life === 'closed' && !this.#syncLock.isBusy) this.#state.release()
