@@ -132,7 +132,10 @@ describe('storage/log/store/log-mover', () => {
     const bench = await Bench.filled(1)
     const holdOne = async () => {
       do await bench.append(1, true)
-      while (bench.log.upkeep.segmentFiles().reduce((n, one) => n + one.sizeBytes, 0) === bench.log.sizeBytes())
+      while (
+        bench.log.upkeep.segmentFiles().reduce((n, one) => n + one.sizeBytes, 0) ===
+        bench.log.sizeBytes()
+      )
       bench.disk.fault = (operation, path) =>
         operation === 'write' && path.startsWith(A) ? 'ENOSPC' : undefined
     }

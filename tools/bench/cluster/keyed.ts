@@ -108,10 +108,7 @@ async function createTopic(
   })
 }
 
-/**
- * Deletes a topic and waits until its files are gone. Kafka removes them a minute later, which
- * would otherwise load the disk during the next benchmark.
- */
+/** Deletes a topic and waits until its files are gone, so that they load no later benchmark. */
 async function deleteTopic(group: ServerGroup, topic: string): Promise<void> {
   const client = await connect({ brokers: group.bootstrap })
   await client.admin.deleteTopics([topic]).finally(() => client.close())
@@ -126,7 +123,9 @@ async function deleteTopic(group: ServerGroup, topic: string): Promise<void> {
 }
 
 async function startWarmedUp({ target }: BenchmarkContext): Promise<ServerGroup> {
-  const group = await ServerGroup.start({ ...target.options, count: 3 })
+  // By default, deleted files would stay for a minute, and load the disk during the peer's run.
+  const properties = { ...target.options.properties, 'log.segment.delete.delay.ms': '1000' }
+  const group = await ServerGroup.start({ ...target.options, properties, count: 3 })
   const job = { topic: 'warm-up', partitions: 100, warmSeconds: 0 }
   try {
     await createTopic(group, job.topic, job)
