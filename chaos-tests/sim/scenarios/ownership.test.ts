@@ -169,6 +169,26 @@ describe('chaos-tests/sim: ownership', function () {
       Operated.play(`${seed}`, (all) => drain(all, new SimRandom(seed)), ONE_NODE))
   }
 
+  it('does not repeat a record whose handler has ignored its signal through an outage', () =>
+    Operated.play(
+      'ignored',
+      async (all) => {
+        await new Group(all).fill(1, ['a', 'b'])
+        const cluster = all.connect()
+        const seen: unknown[] = []
+        const handle = ({ value }: { value: unknown }) =>
+          delay(cluster.clock, 2 * SESSION_MS).then(() => seen.push(value))
+        await all.ask(clientOn(cluster, new SimRandom(1)).consume(numbers, { group: 'g' }, handle))
+        await all.cluster.sim.runFor(1000)
+        all.kill(1)
+        await all.cluster.sim.runFor(3 * SESSION_MS)
+        await all.start(1)
+        await all.until('both are handled', () => seen.includes(1))
+        assert.deepEqual(seen, [0, 1])
+      },
+      ONE_NODE,
+    ))
+
   it('is not ready while onAssigned hangs', () =>
     Operated.play(
       'hang',

@@ -30,6 +30,8 @@ export class Attempt implements HandlerContext {
   /** The time that the handler's transactions have waited for those of others, and since when. */
   queuedMs = 0
   queuedSinceMs: number | undefined
+  /** Whether the handler could have noticed an abort, and so may have ended early. */
+  isAbortable = false
   #calls: Set<{ readonly sinceMs: number }> | undefined
   #longestCallMs = 0
   /** Set once the records may be passed to another attempt. */
@@ -42,6 +44,7 @@ export class Attempt implements HandlerContext {
   }
 
   get signal(): AbortSignal {
+    this.isAbortable = true
     this.#controller ??= new AbortController()
     return this.#controller.signal
   }
@@ -80,6 +83,7 @@ export class Attempt implements HandlerContext {
   }
 
   throwIfAbandoned(): void {
+    this.isAbortable = true
     if (this.#abandoned !== undefined) throw this.#abandoned.reason
   }
 }

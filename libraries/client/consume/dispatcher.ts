@@ -327,7 +327,9 @@ export class Dispatcher {
         context.hasEnded = true
         if (job.context !== context) return
         // A handler may return early because its signal was aborted.
-        if (job.timeout === undefined) this.#onSuccess(job)
+        const isWhole =
+          job.timeout === undefined || !(context.isAbortable || isTimeout(job.timeout))
+        if (isWhole) this.#onSuccess(job)
         else this.#onFailure(job, job.timeout)
       },
       (error: unknown) => {
