@@ -41,6 +41,7 @@ const UNITS = new RegExp(
 )
 const COUNTED = new RegExp(
   [
+    '^odradek_mirror_stalled_partitions$|',
     '^odradek_(health_(findings|warnings)|raft_voters|controller_(nodes|topics|partitions|',
     'offline_partitions)|connections|client_software_connections|requests_in_flight|replicas|',
     'replicas_in_doubt|schema_registry_(subjects|versions|schemas)|',

@@ -73,7 +73,8 @@ export class LogMover {
 
   /**
    * Closes the log, which nothing may use any more, and puts its copy into the store. Rejects with
-   * StorageError. The store then has the original, perhaps reopened, or, if that is not safe, a failed log.
+   * StorageError. The store then has the original, perhaps reopened, or, if that is not safe, a
+   * failed log.
    */
   async switchOver(log: PartitionLog, highWatermark: number): Promise<void> {
     const { opener } = this.#deps
