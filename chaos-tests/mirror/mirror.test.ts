@@ -1,11 +1,14 @@
 /** Moves a generated history from one real node to another and back, with the commands. */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../base/sim/random.ts'
+import { until } from '../../base/testing/until.ts'
+import { alterConfigs } from '../../libraries/client/admin/configs.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { metric, page } from '../../tools/rig/nodes.ts'
 import { ServerGroup } from '../../tools/rig/server-group.ts'
-import { assertSame, HURRY, Party, textRecords } from './party.ts'
+import { assertSame, HURRY, Party, textRecords, WAIT } from './party.ts'
 
+const AGE_LIMIT = 'message.timestamp.before.max.ms'
 const properties = {
   'offsets.topic.num.partitions': '2',
   'transaction.state.log.num.partitions': '1',
@@ -35,6 +38,8 @@ describe('chaos-tests/mirror: between two Odradek clusters', function () {
   it('copies the effective settings, and stops only a partition whose topic is gone', async () => {
     await source.create('orders', 3)
     await source.create('doomed')
+    await source.create('table', 1, { 'cleanup.policy': 'compact' })
+    await source.create('fresh', 1, { [AGE_LIMIT]: 60_000 })
     await source.generate(random, 'orders', 40)
     await source.deleteBefore('orders', 0, 7)
     await here.must('mirror', 'create', source.bootstrap, '--yes')
@@ -67,6 +72,18 @@ describe('chaos-tests/mirror: between two Odradek clusters', function () {
     await writer.commit()
   })
 
+  it('promotes nothing while a consumer commits without joining its group', async () => {
+    let isOver = false
+    const commit = async () => {
+      for (let offset = 0; !isOver; offset++) await source.commit('assigned', 'orders', [offset])
+    }
+    const committing = commit()
+    const { code, output } = await here.run('mirror', 'promote', ...HURRY, '--wait', '0s')
+    isOver = true
+    await committing
+    assert.deepEqual([code, /still committing offsets: assigned/.test(output)], [5, true], output)
+  })
+
   it('keeps every offset through a restart and the promotion', async () => {
     await groups[1]!.nodes[0]!.kill()
     await source.generate(random, 'orders', 20)
@@ -81,12 +98,54 @@ describe('chaos-tests/mirror: between two Odradek clusters', function () {
     await here.generate(random, 'orders', 40)
     await here.create('newer', 2, { 'cleanup.policy': 'compact' })
     await here.generate(random, 'newer', 10)
-    await here.must('mirror', 'back', ...HURRY)
-    await assertSame(source, here, ['orders', 'newer'], true)
+    await alterConfigs(here.requests, { topic: 'fresh' }, { [AGE_LIMIT]: 9_000_000 })
+    await until(
+      'an old record is accepted',
+      () =>
+        here.send('fresh', textRecords(1, { timestampMs: Date.now() - 90_000 })).then(
+          () => true,
+          () => false,
+        ),
+      WAIT,
+    )
+    await here.send('fresh', [{ value: Buffer.alloc(5000) }])
+    await alterConfigs(
+      here.requests,
+      { topic: 'fresh' },
+      { [AGE_LIMIT]: 60_000, 'max.message.bytes': 1000, 'cleanup.policy': 'compact' },
+    )
+    await here.must('group', 'delete', 'assigned', '--yes')
+    const output = await here.must('mirror', 'back', ...HURRY)
+    assert.match(output, /deletion of positions: assigned in orders/)
+    await source.must('group', 'delete', 'assigned', '--yes')
+    for (const name of [AGE_LIMIT, 'max.message.bytes', 'cleanup.policy', 'retention.ms']) {
+      assert.equal(await source.setting('fresh', name), await here.setting('fresh', name))
+    }
+    await assertSame(source, here, ['orders', 'newer', 'fresh'], true)
     assert.equal(await source.setting('newer', 'cleanup.policy'), 'compact')
-    await source.generate(random, 'orders', 3)
+    await source.send('orders', textRecords(1))
+    await source.commit(
+      'billing',
+      'orders',
+      (await source.ranges('orders')).map((it) => it.latest),
+    )
     const positions = await source.positions('orders')
+    await here.commit('late', 'fresh', [1])
     await here.must('mirror', 'back', ...HURRY)
+    assert.deepEqual(await source.positions('fresh'), await here.positions('fresh'))
     assert.deepEqual(await source.positions('orders'), positions)
+  })
+
+  it('does not take the offsets of an aborted transaction for compacted records', async () => {
+    const keyed = (count: number) => textRecords(count).map((one) => ({ ...one, key: one.value }))
+    const writer = await source.transactional('forgotten')
+    writer.begin()
+    await writer.send('table', keyed(4))
+    await writer.abort()
+    await here.send('table', keyed(10))
+    assert.match((await here.run('mirror', 'status')).output, /written here since .* table-0/)
+    const { code, output } = await here.run('mirror', 'back', ...HURRY, '--exclude', 'orders')
+    assert.deepEqual([code, /another producer .* table-0/.test(output)], [1, true], output)
+    assert.deepEqual(await source.records('table'), [])
   })
 })

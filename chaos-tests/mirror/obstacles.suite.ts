@@ -287,6 +287,12 @@ describe('chaos-tests/mirror: a secured and unreliable source', function () {
       return { records: records.map((one) => one.replace(/@\d+/, '')), counts }
     }
     assert.deepEqual(await unread(kafka), await unread(here))
+    // A later run continues, although this cluster has deleted what the first one returned.
+    const count = (await kafka.records('orders')).length
+    await here.deleteBefore('orders', 0, (await here.ranges('orders'))[0]!.latest)
+    await here.send('orders', textRecords(3))
+    await here.must('mirror', 'back', ...HURRY)
+    assert.equal((await kafka.records('orders')).length, count + 3)
     const { subject } = (await (
       await fetch(`${theirs.urls[0]}/subjects/third/versions/1`)
     ).json()) as { subject?: string }

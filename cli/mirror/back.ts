@@ -2,12 +2,13 @@
 import { forEachConcurrently } from '../../base/concurrency.ts'
 import { UserError } from '../../base/errors.ts'
 import { counted } from '../../base/units.ts'
-import type { MirrorGroup, MirrorStatus } from '../../base/wire/messages/mirror.ts'
+import type { Anchor, MirrorGroup, MirrorStatus } from '../../base/wire/messages/mirror.ts'
 import { readConfigs } from '../../libraries/client/admin/configs.ts'
 import { changeMirror, lookUpTopics } from '../../libraries/client/admin/mirror.ts'
 import { applyWholeReset } from '../../libraries/client/admin/offsets.ts'
 import { createTopics, growTopic, untilLed } from '../../libraries/client/admin/topics.ts'
 import { ClientError } from '../../libraries/client/errors.ts'
+import { EXIT } from '../client/session.ts'
 import { planImport } from '../commands/topics/schema-import.ts'
 import { ask } from '../confirm.ts'
 import { type Format, printResult, printStatus } from '../output.ts'
@@ -31,7 +32,14 @@ import {
   RecordReturn,
   type Returned,
 } from './return-records.ts'
-import { listed, matcherOf, type Sides, type SourceOptions, withRegistries } from './sides.ts'
+import {
+  listed,
+  matcherOf,
+  type Side,
+  type Sides,
+  type SourceOptions,
+  withRegistries,
+} from './sides.ts'
 
 export interface BackOptions extends SourceOptions, QuietOptions {
   readonly exclude?: readonly string[]
@@ -60,44 +68,37 @@ export async function back(
       partitions.map((one) => [placeOf(name, one.partition), one.copiedOffset] as const),
     ),
   )
-  const lookUp = () => lookUpTopics(source.requests, names, { at: 'latest' })
+  const anchors = new Map(status.anchors.map((one) => [placeOf(one.topic, one.partition), one]))
+  // The applications may already run in the source with the topics of a complete run.
+  const anchored = new Set(status.anchors.map(({ topic }) => topic))
+  const open = names.filter((name) => !anchored.has(name))
   const checkSource = async () => {
-    const ends = await lookUp()
-    if (status.back === undefined) expectUnchanged(ends, starts)
+    const ends = await lookUpTopics(source.requests, open, { at: 'latest' })
+    expectUnchanged(ends, starts, new Set(status.returnedTopics))
     return ends
   }
   const before = await checkSource()
-  if (status.back?.isDone) {
-    const ends = await lookUpTopics(here.requests, names, { at: 'latest' })
-    if (sumOf(ends) === status.back.offsetSum) {
-      return printResult({ recordCount: 0 }, format, 'everything has already been moved back')
-    }
-  }
   const isRenumbered = await mustRenumber(sides, status, plan, options)
   const schemas = await withRegistries(sides, (to, from) => planImport(from, to))
   if (schemas?.addsSchemas) plan.warnings.push("new schemas are added to the source's registry")
+  plan.leftOut.push(...(await deletionsOf(sides, names)))
   printPlan(plan, format)
   if (options.dryRun) return printResult(plan, format, 'nothing was changed')
   const where = `${sides.definition.bootstrap}`
   const question = `write the new records and positions of ${counted(names.length, 'topic')} to`
   await ask(`${question} ${where}?`, options.yes === true)
 
-  const watch = new QuietWatch(here, options)
-  const report = progressPrinter(here.cluster.clock)
-  for (let obstacle = await watch.check(names); obstacle; obstacle = await watch.check(names)) {
-    report(`waiting: ${obstacle}`)
-    await here.cluster.pause(POLL_MS)
-  }
-  const { ends } = watch
-  const groups = await readPositions(here.requests, new Set(names))
-  await expectNoMembers(sides, groups)
+  const { ends, groups } = await untilQuiet(here, names, options)
+  await expectNoMembers(
+    sides,
+    groups.filter(({ topics }) => topics.some((one) => !anchored.has(one.name))),
+  )
   if (sumOf(await checkSource()) !== sumOf(before)) {
     throw new UserError('a producer is writing to the source; nothing was changed')
   }
-  const added = plan.topics.filter(({ existingPartitions }) => existingPartitions === 0)
   await changeMirror(here.requests, isRenumbered ? 'return-renumbered' : 'return', {
     mirrorId,
-    topics: added.map(({ name }) => {
+    topics: names.map((name) => {
       return { name, sourceTopicId: '', partitionCount: 0, configs: [], ranges: [] }
     }),
   })
@@ -106,14 +107,44 @@ export async function back(
     const schemas = await planImport(from, to)
     if (schemas.addsSchemas) await schemas.apply(false)
   })
-  const results = await returnRecords(sides, { starts, ends, groups }, isRenumbered)
-  await commitPositions(sides, groups, results, Boolean(status.back?.offsetSum))
-  warnOfQueues(groups, ends)
+  const offsets = { starts, anchors, ends, groups }
+  const { results, failures } = await returnRecords(sides, offsets, isRenumbered)
+  await finish(sides, mirrorId, offsets, results, new Set(failures.keys()))
+  if (failures.size > 0) throw incomplete(failures)
   if (sumOf(await lookUpTopics(here.requests, names, { at: 'latest' })) !== sumOf(ends)) {
     throw new UserError('a producer has written to this cluster meanwhile; run the command again')
   }
-  await changeMirror(here.requests, 'returned', { mirrorId, offsetSum: sumOf(ends) })
-  printOutcome(results, groups.length, where, format)
+  printOutcome(offsets, results, where, format)
+}
+
+/** Commits the positions in the topics that are complete, and records where they end. */
+async function finish(
+  sides: Sides,
+  mirrorId: string,
+  offsets: Offsets,
+  results: ReadonlyMap<string, Returned>,
+  failed: ReadonlySet<string>,
+): Promise<void> {
+  const groups = offsets.groups.map((group) => {
+    return { ...group, topics: group.topics.filter(({ name }) => !failed.has(name)) }
+  })
+  await commitPositions(sides, { ...offsets, groups }, results)
+  warnOfQueues(groups, offsets.ends)
+  const anchors = anchorsOf(offsets, results).filter(({ topic }) => !failed.has(topic))
+  await changeMirror(sides.here.requests, failed.size > 0 ? 'return' : 'returned', {
+    mirrorId,
+    anchors,
+  })
+}
+
+function anchorsOf({ ends, anchors }: Offsets, results: ReadonlyMap<string, Returned>): Anchor[] {
+  return [...ends].flatMap(([topic, { offsets }]) =>
+    offsets.map((offset, partition) => {
+      const place = placeOf(topic, partition)
+      const sourceOffset = results.get(place)?.sourceEndOffset ?? anchors.get(place)?.sourceOffset
+      return { topic, partition, offset, sourceOffset: sourceOffset ?? offset }
+    }),
+  )
 }
 
 /** Adds a warning to the plan if offsets change. */
@@ -143,19 +174,73 @@ async function returnRecords(sides: Sides, offsets: Offsets, isRenumbered: boole
     report(`moved back ${done} of ${counted(total, 'offset')}`)
   })
   const results = new Map<string, Returned>()
+  const failures = new Map<string, UserError>()
   await forEachConcurrently(backlogs, CONCURRENT_REQUESTS, async (backlog) => {
-    results.set(placeOf(backlog.topic, backlog.partition), await records.run(backlog))
-  })
-  return results
+    try {
+      results.set(placeOf(backlog.topic, backlog.partition), await records.run(backlog))
+    } catch (error) {
+      // The other partitions continue, unless a cluster is down.
+      if (!(error instanceof UserError) || isOutage(error)) throw error
+      failures.set(backlog.topic, error)
+    }
+  }).finally(() => records.restoreLimits())
+  return { results, failures }
+}
+
+const isOutage = ({ exitCode }: UserError) =>
+  exitCode === EXIT.timeout || exitCode === EXIT.unreachable
+
+function incomplete(failures: ReadonlyMap<string, UserError>): UserError {
+  for (const { message } of failures.values()) printStatus(message)
+  const [first] = failures.values()
+  return new UserError(
+    `these topics and their positions have not been moved back: ${listed([...failures.keys()])}. ` +
+      'Remove the cause and run the command again, or leave them out with --exclude',
+    first!.exitCode,
+  )
+}
+
+async function untilQuiet(side: Side, names: readonly string[], options: QuietOptions) {
+  const watch = new QuietWatch(side, options)
+  const report = progressPrinter(side.cluster.clock)
+  for (; ; await side.cluster.pause(POLL_MS)) {
+    const obstacle = (await watch.check(names)) ?? (await watch.checkPositions(names))
+    if (obstacle === undefined) return watch
+    report(`waiting: ${obstacle}`)
+  }
+}
+
+/** The way back deletes nothing, because its purpose may be to undo a deletion. */
+async function deletionsOf({ here, source }: Sides, names: readonly string[]): Promise<string[]> {
+  const ours = await lookUpTopics(here.requests, names, { at: 'earliest' })
+  const theirs = await lookUpTopics(source.requests, names, { at: 'earliest' })
+  const trimmed = [...theirs].flatMap(([name, { offsets }]) =>
+    offsets.flatMap((offset, partition) => {
+      const start = ours.get(name)?.offsets[partition] ?? 0
+      return start > offset ? `${placeOf(name, partition)} before offset ${start}` : []
+    }),
+  )
+  const placesOf = async ({ requests }: Side) =>
+    (await readPositions(requests, new Set(names), false)).flatMap(({ groupId, topics }) =>
+      topics.map(({ name }) => `${groupId} in ${name}`),
+    )
+  const kept = new Set(await placesOf(here))
+  const removed = (await placesOf(source)).filter((place) => !kept.has(place))
+  return [
+    ...(trimmed.length > 0 ? [`the deletion of records: ${trimmed.join(', ')}`] : []),
+    ...(removed.length > 0 ? [`the deletion of positions: ${removed.join(', ')}`] : []),
+  ]
 }
 
 function printOutcome(
+  offsets: Offsets,
   results: ReadonlyMap<string, Returned>,
-  groupCount: number,
   where: string,
   format: Format,
 ): void {
-  const renumbered = [...results].flatMap(([place, one]) => (one.isShifted ? place : [])).sort()
+  const groupCount = offsets.groups.length
+  const shifted = anchorsOf(offsets, results).filter((one) => one.offset !== one.sourceOffset)
+  const renumbered = shifted.map(({ topic, partition }) => placeOf(topic, partition)).sort()
   if (renumbered.length > 0) printStatus(`offsets differ in: ${renumbered.join(', ')}`)
   const recordCount = [...results.values()].reduce((sum, one) => sum + one.writtenCount, 0)
   const moved = `${counted(recordCount, 'record')} and ${counted(groupCount, 'group')}`
@@ -169,8 +254,14 @@ function sumOf(ends: Ends): string {
   return String(offsets.reduce((sum, offset) => sum + BigInt(offset), 0n))
 }
 
-function expectUnchanged(ends: Ends, starts: ReadonlyMap<string, number>): void {
+/** The topics in `begun` may have the records of an earlier run, which are compared later. */
+function expectUnchanged(
+  ends: Ends,
+  starts: ReadonlyMap<string, number>,
+  begun: ReadonlySet<string>,
+): void {
   for (const [topic, { offsets }] of ends) {
+    if (begun.has(topic)) continue
     for (const [partition, end] of offsets.entries()) {
       const start = starts.get(placeOf(topic, partition)) ?? 0
       if (end > start) throw foreignRecord({ topic, partition }, start)
@@ -187,7 +278,7 @@ async function planReturn(
   const [ours, theirs] = await Promise.all([topicsOf(here), topicsOf(source)])
   const mirrored = new Map(status.topics.map((topic) => [topic.name, topic]))
   const [own, returned] = [new Set(status.ownTopics), new Set(status.returnedTopics)]
-  const [isSelected, isExcluded] = [selectorOf(sides), matcherOf(exclude)]
+  const [isSelected, isExcluded] = [selectorOf(sides.definition), matcherOf(exclude)]
   const skipped: string[] = []
   const wanted = [...ours.values()].flatMap((topic) => {
     const { name } = topic
@@ -205,6 +296,9 @@ async function planReturn(
   })
   const plan = await planTopics(here, source, wanted)
   plan.leftOut.push(...skipped)
+  const gone = [...theirs.keys()].filter((name) => isSelected(name) && !ours.has(name))
+  if (gone.length > 0)
+    plan.leftOut.push(`the deletion of topics that only the source has: ${gone.join(', ')}`)
   const access = await planAccess(here, source, await allGroups(here.requests), plan.leftOut)
   for (const entries of describeAccess(access))
     plan.leftOut.push(`${entries} that the source lacks`)
@@ -236,11 +330,13 @@ async function prepareTopics({ source }: Sides, topics: readonly PlannedTopic[],
 
 interface Offsets {
   readonly starts: ReadonlyMap<string, number>
+  /** Where the last complete run has ended. */
+  readonly anchors: ReadonlyMap<string, Anchor>
   readonly ends: Ends
   readonly groups: readonly MirrorGroup[]
 }
 
-async function backlogsOf({ here, source }: Sides, { starts, ends, groups }: Offsets) {
+async function backlogsOf({ here, source }: Sides, { starts, anchors, ends, groups }: Offsets) {
   const names = [...ends.keys()]
   const sourceEnds = await lookUpTopics(source.requests, names, { at: 'latest' })
   const sourceEarliest = await lookUpTopics(source.requests, names, { at: 'earliest' })
@@ -258,16 +354,17 @@ async function backlogsOf({ here, source }: Sides, { starts, ends, groups }: Off
     const theirs = sourceEnds.get(topic)
     const ranges = offsets.flatMap((endOffset, partition) => {
       const place = placeOf(topic, partition)
-      const [fromOffset, sourceEndOffset] = [
-        starts.get(place) ?? 0,
-        theirs?.offsets[partition] ?? -1,
-      ]
-      if (sourceEndOffset < fromOffset) {
-        throw new UserError(`the source lacks records of ${place} before offset ${fromOffset}`)
+      const [start, anchor] = [starts.get(place) ?? 0, anchors.get(place)]
+      const { offset: fromOffset = start, sourceOffset: sourceFromOffset = start } = anchor ?? {}
+      const sourceEndOffset = theirs?.offsets[partition] ?? -1
+      if (sourceEndOffset < sourceFromOffset) {
+        throw new UserError(
+          `the source lacks records of ${place} before offset ${sourceFromOffset}`,
+        )
       }
-      if (endOffset === fromOffset && sourceEndOffset === fromOffset) return []
+      if (endOffset === fromOffset && (anchor || sourceEndOffset === fromOffset)) return []
       const range = {
-        ...{ fromOffset, endOffset, sourceEndOffset },
+        ...{ fromOffset, endOffset, sourceFromOffset, sourceEndOffset },
         earliestOffset: earliest.get(topic)?.offsets[partition] ?? 0,
         sourceEarliestOffset: sourceEarliest.get(topic)?.offsets[partition] ?? 0,
       }
@@ -277,8 +374,15 @@ async function backlogsOf({ here, source }: Sides, { starts, ends, groups }: Off
     const configs = await readConfigs(source.requests, { topic })
     const maxMessageBytes = Number(configs.get('max.message.bytes')?.value)
     const isCompacted = configs.get('cleanup.policy')?.value?.includes('compact') === true
+    const keepsTimestamps = configs.get('message.timestamp.type')?.value !== 'LogAppendTime'
     for (const range of ranges) {
-      backlogs.push({ ...range, sourceTopicId: theirs!.id, maxMessageBytes, isCompacted })
+      backlogs.push({
+        ...range,
+        sourceTopicId: theirs!.id,
+        maxMessageBytes,
+        isCompacted,
+        keepsTimestamps,
+      })
     }
   })
   return backlogs
@@ -287,13 +391,20 @@ async function backlogsOf({ here, source }: Sides, { starts, ends, groups }: Off
 /** After a complete run, the groups may have read on in the source, and are not rewound. */
 async function commitPositions(
   { source }: Sides,
-  groups: readonly MirrorGroup[],
+  { groups, anchors, starts }: Offsets,
   results: ReadonlyMap<string, Returned>,
-  isRepeat: boolean,
 ): Promise<void> {
-  const names = new Set(groups.flatMap(({ topics }) => topics.map(({ name }) => name)))
+  const names = new Set([...anchors.values()].map(({ topic }) => topic))
+  /** An earlier run has closed the gaps before its end. This never skips a record. */
+  const translated = (place: string, offset: number) => {
+    const { offset: ours = 0, sourceOffset = 0 } = anchors.get(place) ?? {}
+    const earlier = Math.max(Math.min(offset, starts.get(place) ?? 0), offset - ours + sourceOffset)
+    return results.get(place)?.moved.get(offset) ?? earlier
+  }
   const reached = new Map<string, number>()
-  for (const { groupId, topics } of isRepeat ? await readPositions(source.requests, names) : []) {
+  for (const { groupId, topics } of names.size > 0
+    ? await readPositions(source.requests, names)
+    : []) {
     for (const { name, partitions } of topics) {
       for (const one of partitions)
         reached.set(`${placeOf(name, one.partition)} ${groupId}`, one.offset)
@@ -302,7 +413,7 @@ async function commitPositions(
   await forEachConcurrently(groups, CONCURRENT_REQUESTS, async ({ groupId, isShare, topics }) => {
     const steps = topics.flatMap(({ name: topic, partitions }) =>
       partitions.flatMap(({ partition, offset, metadata }) => {
-        const next = results.get(placeOf(topic, partition))?.moved.get(offset) ?? offset
+        const next = translated(placeOf(topic, partition), offset)
         if ((reached.get(`${placeOf(topic, partition)} ${groupId}`) ?? -1) >= next) return []
         return { topic, partition, metadata, next, current: null, start: 0, end: next }
       }),

@@ -2,7 +2,11 @@
 import { forEachConcurrently } from '../../base/concurrency.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { counted } from '../../base/units.ts'
-import { isPromoted, type MirrorStatus } from '../../base/wire/messages/mirror.ts'
+import {
+  isPromoted,
+  type MirrorSource,
+  type MirrorStatus,
+} from '../../base/wire/messages/mirror.ts'
 import { isInternalTopic } from '../../base/wire/topic-names.ts'
 import { alterConfigs } from '../../libraries/client/admin/configs.ts'
 import { changeMirror } from '../../libraries/client/admin/mirror.ts'
@@ -56,10 +60,18 @@ export function topicsOf({ requests }: Side): Promise<Map<string, ListedTopic>> 
   })
 }
 
-export function selectorOf({ definition: { include, exclude } }: Sides): (name: string) => boolean {
+export function selectorOf({ include, exclude }: MirrorSource): (name: string) => boolean {
   const [isIncluded, isExcluded] = [matcherOf(include.length ? include : ['*']), matcherOf(exclude)]
   return (name) =>
     name === SCHEMAS_TOPIC ? include.includes(name) : isIncluded(name) && !isExcluded(name)
+}
+
+/** `status` must have checked the source. */
+export function warnOfUncopied({ source, uncopiedTopics, back }: MirrorStatus): void {
+  const names = uncopiedTopics.filter((name) => name !== TIER_TOPIC).filter(selectorOf(source))
+  if (names.length === 0 || back !== undefined) return
+  const advice = 'repeat `odradek mirror create` to copy them'
+  printStatus(`warning: the source has topics without a copy: ${listed(names, 20)}; ${advice}`)
 }
 
 /** Adds the settings to topics that are to be copied, and leaves out those that cannot be. */
@@ -116,7 +128,7 @@ export async function planCopy(sides: Sides, status: MirrorStatus | null): Promi
     allGroups(source.requests),
   ])
   const mirrored = new Map(status?.topics.map((topic) => [topic.name, topic]))
-  const isSelected = selectorOf(sides)
+  const isSelected = selectorOf(definition)
   const skipped: [reason: string, name: string][] = []
   const wanted = [...theirs.values()].flatMap((topic) => {
     const { name, id, partitionCount } = topic

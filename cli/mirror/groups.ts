@@ -29,10 +29,11 @@ export function allGroups(requests: AdminRequests): Promise<GroupListing[]> {
 export async function readPositions(
   requests: AdminRequests,
   topics: ReadonlySet<string>,
+  requireStable = true,
 ): Promise<MirrorGroup[]> {
   const groups: MirrorGroup[] = []
   await forEachConcurrently(await allGroups(requests), CONCURRENT_REQUESTS, async (listing) => {
-    const group = await positionsOf(requests, listing, topics, true)
+    const group = await positionsOf(requests, listing, topics, requireStable)
     if (group.topics.length > 0) groups.push(group)
   })
   return groups.sort((a, b) => (a.groupId < b.groupId ? -1 : 1))

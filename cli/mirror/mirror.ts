@@ -9,7 +9,7 @@ import {
   problemOf,
   summaryOf,
 } from '../../base/wire/messages/mirror.ts'
-import { changeMirror, mirrorStatus } from '../../libraries/client/admin/mirror.ts'
+import { changeMirror, lookUpTopics, mirrorStatus } from '../../libraries/client/admin/mirror.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { withRegistry } from '../client/registry.ts'
@@ -19,7 +19,7 @@ import { leaveImportMode, planImport } from '../commands/topics/schema-import.ts
 import { ask } from '../confirm.ts'
 import { type Format, printResult, printRows, printStatus } from '../output.ts'
 import { type BackOptions, back } from './back.ts'
-import { applyCopy, changesOf, planCopy, printPlan } from './copy-plan.ts'
+import { applyCopy, changesOf, planCopy, printPlan, warnOfUncopied } from './copy-plan.ts'
 import { awaitsPromotion, type PromoteOptions, promote } from './promote.ts'
 import { limitsOf, POLL_MS, progressPrinter } from './quiet.ts'
 import {
@@ -226,7 +226,20 @@ async function status(cluster: Cluster, format: Format): Promise<void> {
   if (back?.isDone) printStatus('the topics have been moved back to the source')
   else if (back) printStatus('warning: `odradek mirror back` has begun, but has not finished')
   if (sourceError !== null) printStatus(`warning: cannot check the source: ${sourceError}`)
+  warnOfUncopied(mirror)
   reportProblems(mirror)
+  await expectNoLaterWrites(cluster, mirror)
+}
+
+async function expectNoLaterWrites(cluster: Cluster, { anchors }: MirrorStatus): Promise<void> {
+  const names = [...new Set(anchors.map(({ topic }) => topic))]
+  const ends = await lookUpTopics(remoteRequests(cluster), names, { at: 'latest' })
+  const written = anchors.flatMap(({ topic, partition, offset }) =>
+    (ends.get(topic)?.offsets[partition] ?? 0) > offset ? `${topic}-${partition}` : [],
+  )
+  if (written.length === 0) return
+  const message = `a producer has written here since the move back, to ${listed(written)}`
+  throw new UserError(message, EXIT.unhealthy)
 }
 
 async function remove(cluster: Cluster, format: Format, options: SourceOptions): Promise<void> {

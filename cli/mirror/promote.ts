@@ -5,6 +5,7 @@ import {
   isPromoted,
   type MirrorGroup,
   type MirrorStatus,
+  type MirrorTopic,
   type TopicStatus,
 } from '../../base/wire/messages/mirror.ts'
 import { changeMirror, lookUpTopics } from '../../libraries/client/admin/mirror.ts'
@@ -15,8 +16,7 @@ import { EXIT } from '../client/session.ts'
 import { leaveImportMode, planImport } from '../commands/topics/schema-import.ts'
 import { ask } from '../confirm.ts'
 import { type Format, printResult, printStatus } from '../output.ts'
-import { applyCopy, planCopy, printPlan, topicsOf } from './copy-plan.ts'
-import { readPositions } from './groups.ts'
+import { applyCopy, planCopy, printPlan, topicsOf, warnOfUncopied } from './copy-plan.ts'
 import {
   type Ends,
   limitsOf,
@@ -59,12 +59,14 @@ export async function promote(cluster: Cluster, format: Format, options: Promote
   let groupCount = 0
   const chosen = before.topics.filter(({ name }) => isChosen(name))
   // A run that only follows an earlier one to its end does not need the source.
-  if (chosen.length === 0 || chosen.some(awaitsPromotion)) {
+  const isStarted = chosen.length === 0 || chosen.some(awaitsPromotion)
+  if (isStarted) {
     await withSides(cluster, before.source, options, async (sides) => {
       groupCount = await promoteTopics(sides, before, format, options)
     })
   }
   const status = await untilWritable(cluster, options)
+  if (!isStarted) warnOfUncopied(await expectStatus(requests, true))
   const left = status.topics.filter(awaitsPromotion)
   if (registry !== undefined && left.length === 0) await withRegistry(registry, leaveImportMode)
   const topics = status.topics.flatMap((topic) => (awaitsPromotion(topic) ? [] : topic.name))
@@ -124,21 +126,29 @@ async function promoteTopics(
       continue
     }
     await withRegistries(sides, async (from, to) => (await planImport(from, to)).apply(true))
-    const groups = await readPositions(source.requests, new Set(names))
+    const committing = await watch.checkPositions(names)
+    if (committing !== undefined) {
+      report(`waiting: ${committing}`)
+      continue
+    }
+    const { groups } = watch
     await sendPositions(here.requests, mirrorId, groups)
     const starts = await lookUpTopics(source.requests, names, { at: 'earliest' })
     // An application may have come back in the meantime.
     if ((await watch.check(names)) !== undefined || copy.check(topics, watch.ends)) continue
-    const promoted = names.map((name) => ({
-      ...{ name, sourceTopicId: '', partitionCount: 0, configs: [] },
-      ranges: ends.get(name)!.offsets.map((endOffset, at) => {
-        return { earliestOffset: starts.get(name)?.offsets[at] ?? -1, endOffset }
-      }),
-    }))
-    await changeMirror(here.requests, 'promote', { mirrorId, topics: promoted })
+    await changeMirror(here.requests, 'promote', { mirrorId, topics: rangesOf(starts, ends) })
     warnOfQueues(groups, ends)
     return groups.length
   }
+}
+
+function rangesOf(starts: Ends, ends: Ends): MirrorTopic[] {
+  return [...ends].map(([name, { offsets }]) => ({
+    ...{ name, sourceTopicId: '', partitionCount: 0, configs: [] },
+    ranges: offsets.map((endOffset, at) => {
+      return { earliestOffset: starts.get(name)?.offsets[at] ?? -1, endOffset }
+    }),
+  }))
 }
 
 /** Waits for the copy for as long as it makes progress. */
@@ -188,7 +198,11 @@ const cannotPromote = (place: string, reason: string) =>
       'promote the other topics with --topics',
   )
 
-async function sendPositions(requests: AdminRequests, mirrorId: string, all: MirrorGroup[]) {
+async function sendPositions(
+  requests: AdminRequests,
+  mirrorId: string,
+  all: readonly MirrorGroup[],
+) {
   let groups: MirrorGroup[] = []
   let count = 0
   for (const group of all) {

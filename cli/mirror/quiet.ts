@@ -1,11 +1,12 @@
 /** Waits until the applications have stopped using some topics of a cluster. */
 import type { Clock } from '../../base/clock.ts'
 import { UserError } from '../../base/errors.ts'
+import type { MirrorGroup } from '../../base/wire/messages/mirror.ts'
 import { lookUpTopics, type TopicOffsets } from '../../libraries/client/admin/mirror.ts'
 import { type Duration, durationMs } from '../../libraries/client/options/duration.ts'
 import { EXIT } from '../client/session.ts'
 import { printStatus } from '../output.ts'
-import { activeGroups } from './groups.ts'
+import { activeGroups, readPositions } from './groups.ts'
 import { listed, type Side } from './sides.ts'
 
 export const POLL_MS = 500
@@ -39,11 +40,13 @@ export function progressPrinter(clock: Clock): (line: string) => void {
 export class QuietWatch {
   /** The high watermarks at the last check. */
   ends: Ends = new Map()
+  /** The positions at the last check. */
+  groups: readonly MirrorGroup[] = []
+  #hasPositions = false
   readonly #side: Side
   readonly #limits: ReturnType<typeof limitsOf>
   readonly #startedMs: number
   #changedMs: number
-  #writer: string | undefined
 
   constructor(side: Side, options: QuietOptions) {
     this.#side = side
@@ -57,7 +60,7 @@ export class QuietWatch {
    */
   async check(names: readonly string[]): Promise<string | undefined> {
     const { requests, cluster, name: side } = this.#side
-    const { quietMs, waitMs } = this.#limits
+    const { quietMs } = this.#limits
     const stable = await lookUpTopics(requests, names, { at: 'latest', isReadCommitted: true })
     const groups = await activeGroups(requests, new Set(names))
     const ends = await lookUpTopics(requests, names, { at: 'latest' })
@@ -65,20 +68,38 @@ export class QuietWatch {
     const written = differences(ends, this.ends)
     const open = differences(ends, stable)
     if (written.length > 0 || ends.size > this.ends.size) this.#changedMs = nowMs
-    if (written.length > 0) this.#writer = `a producer is still writing to ${listed(written)}`
+    if (written.length === 0 && !this.#hasPositions) {
+      this.groups = await readPositions(requests, new Set(names), false)
+    }
+    this.#hasPositions = written.length === 0
     this.ends = ends
     const obstacles = [
-      ...(written.length > 0 ? [this.#writer] : []),
+      ...(written.length > 0 ? [`a producer is still writing to ${listed(written)}`] : []),
       ...(open.length > 0 && !written.length ? [`a transaction is open in ${listed(open)}`] : []),
       ...(groups.length > 0 ? [`these groups still have members: ${listed(groups)}`] : []),
     ].join(', and ')
-    if (obstacles !== '' && nowMs - this.#startedMs >= waitMs) {
-      const advice = 'Stop the applications, and run the command again'
-      throw new UserError(`in ${side}, ${obstacles}; nothing was changed. ${advice}`, EXIT.timeout)
-    }
-    if (obstacles !== '') return `in ${side}, ${obstacles}`
+    if (obstacles !== '') return this.#obstructed(obstacles)
     if (nowMs - this.#changedMs >= quietMs) return undefined
     return `checking that nothing is written to ${side} for ${quietMs / 1000} s`
+  }
+
+  /** Like `check`, for consumers that commit without joining a group. It takes many requests. */
+  async checkPositions(names: readonly string[]): Promise<string | undefined> {
+    const before = new Map(this.groups.map((group) => [group.groupId, textOf(group)]))
+    this.groups = await readPositions(this.#side.requests, new Set(names), true)
+    const moved = this.groups.filter((group) => before.get(group.groupId) !== textOf(group))
+    if (moved.length === 0) return undefined
+    this.#changedMs = this.#side.cluster.clock.monotonicMs()
+    const groups = listed(moved.map(({ groupId }) => groupId))
+    return this.#obstructed(`these groups are still committing offsets: ${groups}`)
+  }
+
+  #obstructed(obstacles: string): string {
+    const { name, cluster } = this.#side
+    const text = `in ${name}, ${obstacles}`
+    if (cluster.clock.monotonicMs() - this.#startedMs < this.#limits.waitMs) return text
+    const advice = 'Stop the applications, and run the command again'
+    throw new UserError(`${text}; nothing was changed. ${advice}`, EXIT.timeout)
   }
 }
 
@@ -90,4 +111,11 @@ function differences(ends: Ends, others: Ends): string[] {
       return other === undefined || (other[at] ?? 0) === offset ? [] : `${name}-${at}`
     }),
   )
+}
+
+function textOf({ topics }: MirrorGroup): string {
+  const positions = topics.flatMap(({ name, partitions }) =>
+    partitions.map(({ partition, offset }) => `${name}-${partition}@${offset}`),
+  )
+  return positions.sort().join()
 }

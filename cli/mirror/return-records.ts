@@ -5,28 +5,50 @@
  * A producer cannot choose offsets, but every transaction marker takes one, and no consumer sees
  * it. So the offsets without a committed record are filled with abort markers of unused producers.
  */
-import { UserError } from '../../base/errors.ts'
+import { messageOf, UserError } from '../../base/errors.ts'
 import {
   attributesAt,
   batchSizeAt,
   CODEC_MASK,
   isControlAt,
+  RECORDS_AT,
 } from '../../base/wire/batch/batch-layout.ts'
 import { CODECS, type Codec } from '../../base/wire/batch/compression.ts'
-import { UNKNOWN_TOPIC_OR_PARTITION } from '../../base/wire/errors.ts'
+import {
+  INVALID_RECORD,
+  INVALID_TIMESTAMP,
+  MESSAGE_TOO_LARGE,
+  UNKNOWN_TOPIC_OR_PARTITION,
+} from '../../base/wire/errors.ts'
+import { INT64_MAX } from '../../base/wire/schema.ts'
+import { alterConfigs, readConfigs } from '../../libraries/client/admin/configs.ts'
 import { settledEnd, writeFillers } from '../../libraries/client/admin/mirror.ts'
+import type { ConfigChanges } from '../../libraries/client/admin/types.ts'
 import { BatchWriter } from '../../libraries/client/batch-writer.ts'
-import { ClientError, check } from '../../libraries/client/errors.ts'
+import { ClientError, check, hasCode } from '../../libraries/client/errors.ts'
 import { type ConsumedRecord, recordsOf } from '../../libraries/client/fetched-batches.ts'
 import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { sizeOf } from '../../libraries/client/producer-record.ts'
+import { exitCodeOf } from '../client/session.ts'
 import type { Side, Sides } from './sides.ts'
+import { AGE_LIMIT, OLD_TIMESTAMP_LIMIT } from './topic-settings.ts'
 
 const MARKERS_PER_REQUEST = 500
 const NO_PARTITION = 0x7fff_ffff
 const BATCH_BYTES = 256 * 1024
 const RECORD_FRAME_BYTES = 32
 const DELIVERY_TIMEOUT_MS = 120_000
+/** The settings under which the source accepts what it has rejected with each error. */
+const LIFTS = new Map<number, ConfigChanges>([
+  [INVALID_TIMESTAMP, { [AGE_LIMIT]: `${INT64_MAX}`, [OLD_TIMESTAMP_LIMIT]: `${INT64_MAX}` }],
+  [MESSAGE_TOO_LARGE, { 'max.message.bytes': 100 * 1024 * 1024 }],
+  // A compacted topic rejects a record without a key.
+  [INVALID_RECORD, { 'cleanup.policy': 'delete', 'retention.ms': -1, 'retention.bytes': -1 }],
+])
+const LIFTABLE = [...LIFTS.keys()]
+/** A changed setting takes a moment to reach the leader. */
+const LIFT_ATTEMPTS = 40
+const LIFT_RETRY_MS = 250
 /** After this many polls without progress, the remaining offsets have no batch. */
 const IDLE_POLLS = 20
 
@@ -34,13 +56,16 @@ export interface Backlog {
   readonly topic: string
   readonly partition: number
   readonly sourceTopicId: string
-  /** The offset of the promotion, up to which both clusters have the same records. */
+  /** Both clusters have the same records up to these offsets. */
   readonly fromOffset: number
+  readonly sourceFromOffset: number
   readonly endOffset: number
   readonly sourceEndOffset: number
   readonly earliestOffset: number
   readonly sourceEarliestOffset: number
   readonly maxMessageBytes: number
+  /** False under LogAppendTime. */
+  readonly keepsTimestamps: boolean
   /** Whether either side may have deleted records that an earlier run has written. */
   readonly isCompacted: boolean
   /** The offsets that groups have committed. */
@@ -51,7 +76,7 @@ export interface Returned {
   readonly writtenCount: number
   /** The source's offset for each of the positions that differs there. */
   readonly moved: ReadonlyMap<number, number>
-  readonly isShifted: boolean
+  readonly sourceEndOffset: number
 }
 
 interface Batch {
@@ -105,6 +130,8 @@ export class RecordReturn {
   readonly #sides: Sides
   readonly #isRenumbered: boolean
   readonly #onProgress: (offsets: number) => void
+  /** The changes that give each topic its limits back. */
+  readonly #lifted = new Map<string, Promise<[topic: string, ConfigChanges]>>()
   readonly #writers = new Map<Codec, BatchWriter>()
 
   constructor(sides: Sides, isRenumbered: boolean, onProgress: (offsets: number) => void) {
@@ -116,13 +143,16 @@ export class RecordReturn {
   /** Throws UserError if the source has records that did not come from here. */
   async run(backlog: Backlog): Promise<Returned> {
     const { here, source } = this.#sides
-    const { fromOffset, endOffset, sourceEndOffset } = backlog
-    const written = new WrittenRecords(recordsIn(source, backlog, sourceEndOffset), backlog)
+    const { fromOffset, endOffset, sourceFromOffset, sourceEndOffset } = backlog
+    const written = new WrittenRecords(
+      recordsIn(source, { ...backlog, fromOffset: sourceFromOffset }, sourceEndOffset),
+      backlog,
+    )
     const positions = backlog.positions.filter((one) => one > fromOffset).sort((a, b) => b - a)
     const moved = new Map<number, number>()
-    const limitBytes = Math.min(BATCH_BYTES, backlog.maxMessageBytes)
+    const limitBytes = Math.min(BATCH_BYTES, backlog.maxMessageBytes - RECORDS_AT)
     /** The source's offset for the next record, if there is no gap before it. */
-    let next = fromOffset
+    let next = sourceFromOffset
     let [doneOffset, sourceEnd, writtenCount] = [fromOffset, sourceEndOffset, 0]
     let pending: (Batch & { readonly firstOffset: number; sizeBytes: number }) | undefined
     const flush = async () => {
@@ -145,9 +175,8 @@ export class RecordReturn {
       for (const record of records) {
         while ((positions.at(-1) ?? Infinity) <= record.offset) moved.set(positions.pop()!, next)
         const target = this.#isRenumbered ? next : record.offset
-        if (target < sourceEndOffset) await written.expect(target, record)
-        else {
-          await written.expectEnd()
+        await written.compare(target, record)
+        if (target >= sourceEndOffset) {
           if (target > next) await flush()
           pending ??= { records: [], codec, firstOffset: target, sizeBytes: 0 }
           pending.records.push(record)
@@ -156,15 +185,18 @@ export class RecordReturn {
         next = target + 1
       }
     }
-    await written.expectEnd()
+    await written.finish()
     await flush()
     const lastEnd = this.#isRenumbered ? next : endOffset
     if (sourceEnd > lastEnd) throw foreignRecord(backlog, lastEnd)
     await this.#fill(backlog, sourceEnd, lastEnd)
     this.#onProgress(endOffset - doneOffset)
     for (const position of positions) moved.set(position, next)
-    const isShifted = lastEnd !== endOffset
-    return { writtenCount, isShifted, moved: isShifted ? moved : new Map() }
+    return {
+      writtenCount,
+      sourceEndOffset: lastEnd,
+      moved: lastEnd === endOffset ? new Map() : moved,
+    }
   }
 
   async #write(backlog: Backlog, { records, codec }: Batch, offset: number): Promise<void> {
@@ -177,9 +209,47 @@ export class RecordReturn {
       )
     }
     const deadlineMs = cluster.clock.monotonicMs() + DELIVERY_TIMEOUT_MS
-    const batch = { topic, topicId, partition, records, deadlineMs, isInDoubt: false }
-    const firstOffset = await this.#writers.get(codec)!.write(batch)
-    if (firstOffset !== offset && firstOffset !== -1) throw foreignRecord(backlog, offset)
+    for (let attempt = 1; ; attempt++) {
+      try {
+        const batch = { topic, topicId, partition, records, deadlineMs, isInDoubt: false }
+        const firstOffset = await this.#writers.get(codec)!.write(batch)
+        if (firstOffset === offset || firstOffset === -1) return
+        throw foreignRecord(backlog, offset)
+      } catch (error) {
+        if (error instanceof UserError) throw error
+        if (!hasCode(error, LIFTABLE) || attempt === LIFT_ATTEMPTS) {
+          const place = `${topic}-${partition} at offset ${offset}`
+          const message = `the source did not accept the records of ${place}: ${messageOf(error)}`
+          throw new UserError(message, exitCodeOf(error))
+        }
+        const key = `${error.code} ${topic}`
+        if (!this.#lifted.has(key)) this.#lifted.set(key, this.#liftLimits(topic, error.code))
+        await this.#lifted.get(key)
+      }
+      await cluster.pause(LIFT_RETRY_MS)
+    }
+  }
+
+  /** Records that were valid when they were written may violate the topic's settings by now. */
+  async #liftLimits(topic: string, errorCode: number): Promise<[string, ConfigChanges]> {
+    const { requests } = this.#sides.source
+    const configs = await readConfigs(requests, { topic })
+    const lifts = Object.entries(LIFTS.get(errorCode)!).filter(([name]) => configs.has(name))
+    // Kafka 3.6 to 3.9 have both timestamp limits, and the newer one takes precedence.
+    const changes = lifts.filter(
+      ([name]) => name !== OLD_TIMESTAMP_LIMIT || !configs.has(AGE_LIMIT),
+    )
+    await alterConfigs(requests, { topic }, Object.fromEntries(changes))
+    const own = (name: string) => (configs.get(name)!.isOverride ? configs.get(name)!.value : null)
+    return [topic, Object.fromEntries(changes.map(([name]) => [name, own(name)]))]
+  }
+
+  /** After an interruption, the next run copies the limits from this cluster instead. */
+  async restoreLimits(): Promise<void> {
+    for (const lifted of this.#lifted.values()) {
+      const [topic, changes] = (await lifted.catch(() => undefined)) ?? []
+      if (topic !== undefined) await alterConfigs(this.#sides.source.requests, { topic }, changes!)
+    }
   }
 
   /** Markers are not idempotent, so a retry first finds out how many have been appended. */
@@ -205,10 +275,16 @@ export class RecordReturn {
   }
 }
 
-/** The records that the source has gained since the promotion. Each must have come from here. */
+/**
+ * The records that the source has gained since the promotion. Each must have come from here. One
+ * side may lack a record only if it is before its log start, or if a later record has its key.
+ */
 class WrittenRecords {
   readonly #records: AsyncIterator<ConsumedRecord, void>
   readonly #backlog: Backlog
+  /** The offsets of records that only one side has, by key, until a later record explains it. */
+  readonly #onlyOurs = new Map<string, number>()
+  readonly #onlyTheirs = new Map<string, number>()
   /** Null at the end. */
   #head: ConsumedRecord | null | undefined
 
@@ -217,32 +293,47 @@ class WrittenRecords {
     this.#backlog = backlog
   }
 
-  async expect(offset: number, ours: ConsumedRecord): Promise<void> {
+  /** Takes each of our records in turn, with the offset that it has or will have in the source. */
+  async compare(offset: number, ours: ConsumedRecord): Promise<void> {
     const theirs = await this.#skipTo(offset)
-    if (theirs?.offset === offset) {
-      if (!isSameRecord(ours, theirs)) throw foreignRecord(this.#backlog, offset)
+    if (this.#onlyTheirs.size > 0) this.#onlyTheirs.delete(keyOf(ours))
+    if (offset >= this.#backlog.sourceEndOffset) this.#expectExplained(this.#onlyOurs)
+    else if (theirs?.offset === offset) {
+      const isSameTime = ours.timestampMs === theirs.timestampMs || !this.#backlog.keepsTimestamps
+      if (!isSameTime || !isSameRecord(ours, theirs)) throw foreignRecord(this.#backlog, offset)
+      this.#onlyOurs.delete(keyOf(ours))
       this.#head = undefined
-    } else this.#expectDeleted(offset, this.#backlog.sourceEarliestOffset)
+    } else if (offset >= this.#backlog.sourceEarliestOffset)
+      this.#note(this.#onlyOurs, ours, offset)
   }
 
-  async expectEnd(): Promise<void> {
-    if (this.#head !== null) await this.#skipTo(Number.POSITIVE_INFINITY)
+  async finish(): Promise<void> {
+    await this.#skipTo(Number.POSITIVE_INFINITY)
+    this.#expectExplained(this.#onlyOurs)
+    this.#expectExplained(this.#onlyTheirs)
   }
 
-  /** Only one side has a record at `offset`, so the other must have deleted it. */
-  #expectDeleted(offset: number, earliestOffset: number): void {
-    if (offset >= earliestOffset && !this.#backlog.isCompacted)
-      throw foreignRecord(this.#backlog, offset)
+  #note(unexplained: Map<string, number>, record: ConsumedRecord, offset: number): void {
+    unexplained.set(keyOf(record), offset)
+    if (!this.#backlog.isCompacted) this.#expectExplained(unexplained)
+  }
+
+  #expectExplained(unexplained: ReadonlyMap<string, number>): void {
+    for (const offset of unexplained.values()) throw foreignRecord(this.#backlog, offset)
   }
 
   async #skipTo(offset: number): Promise<ConsumedRecord | null> {
     for (; ; this.#head = undefined) {
       if (this.#head === undefined) this.#head = (await this.#records.next()).value ?? null
-      if (this.#head === null || this.#head.offset >= offset) return this.#head
-      this.#expectDeleted(this.#head.offset, this.#backlog.earliestOffset)
+      const head = this.#head
+      if (head === null || head.offset >= offset) return head
+      if (head.offset >= this.#backlog.earliestOffset)
+        this.#note(this.#onlyTheirs, head, head.offset)
     }
   }
 }
+
+const keyOf = ({ key }: ConsumedRecord) => Buffer.from(key ?? []).toString('latin1')
 
 const isSameBytes = (a: Uint8Array | null, b: Uint8Array | null) =>
   a === null || b === null ? a === b : Buffer.compare(a, b) === 0

@@ -96,7 +96,7 @@ export async function withSides(
   const failures = new Set<unknown>()
   const requests = patientRequests(client, (error) => failures.add(error))
   try {
-    const clusterId = await clusterIdOf(client)
+    const clusterId = await clusterIdOf(client, stored.clusterId === '')
     if (stored.clusterId !== '' && stored.clusterId !== clusterId) {
       throw new UserError(
         `${bootstrap} is cluster ${clusterId}, but the mirror copies cluster ${stored.clusterId}`,
@@ -136,12 +136,13 @@ function accessFrom(file: string, { sourceConfig }: SourceOptions) {
   }
 }
 
-async function clusterIdOf(client: Cluster): Promise<string> {
+async function clusterIdOf(client: Cluster, isNew: boolean): Promise<string> {
   try {
     return (await client.metadata([])).clusterId ?? ''
   } catch (error) {
     if (!(error instanceof ClientError)) throw error
-    const hint = error.code === 'denied' ? '' : '; for TLS or SASL, pass --source-config FILE'
+    const hint =
+      error.code === 'denied' || !isNew ? '' : '; for TLS or SASL, pass --source-config FILE'
     throw new UserError(`cannot use the source: ${messageOf(error)}${hint}`, exitCodeOf(error))
   }
 }

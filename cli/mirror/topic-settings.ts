@@ -8,7 +8,8 @@ import type { Side } from './sides.ts'
 
 /** With another value of one of these, records would be deleted that the original keeps. */
 const ESSENTIAL = ['cleanup.policy', 'retention.ms', 'retention.bytes']
-const TIMESTAMP_LIMITS = ['message.timestamp.before.max.ms', 'message.timestamp.after.max.ms']
+export const AGE_LIMIT = 'message.timestamp.before.max.ms'
+const TIMESTAMP_LIMITS = [AGE_LIMIT, 'message.timestamp.after.max.ms']
 /** These are copied even if the topic only inherits them from its broker. */
 const INHERITED = [
   ...ESSENTIAL,
@@ -26,7 +27,9 @@ const INHERITED = [
 /** These depend on a cluster's nodes. */
 const OF_REPLICATION = /^min\.insync\.|^unclean\.leader\.|\.throttled\.replicas$|^corrupt\.skip\./
 /** Before release 3.6, Kafka had one setting for both timestamp limits. */
-const OLD_TIMESTAMP_LIMIT = 'message.timestamp.difference.max.ms'
+export const OLD_TIMESTAMP_LIMIT = 'message.timestamp.difference.max.ms'
+/** The source keeps its segment sizes, which may be smaller than this cluster allows. */
+const INHERITED_BACK = [...INHERITED, OLD_TIMESTAMP_LIMIT].filter((it) => it !== 'segment.bytes')
 
 type Values = ReadonlyMap<string, Pick<ConfigValue, 'value'>>
 type Changes = Record<string, string>
@@ -58,14 +61,14 @@ export class SettingsPlanner {
       exists ? readConfigs(this.#to.requests, { topic }) : this.#defaultsFor(topic),
     ])
     const oldLimit = original.get(OLD_TIMESTAMP_LIMIT)
-    if (!current.has(TIMESTAMP_LIMITS[0]!))
+    if (!current.has(AGE_LIMIT) && original.has(AGE_LIMIT)) {
+      original.set(OLD_TIMESTAMP_LIMIT, original.get(AGE_LIMIT)!)
       for (const name of TIMESTAMP_LIMITS) original.delete(name)
-    else if (oldLimit && !original.has(TIMESTAMP_LIMITS[0]!)) {
+    } else if (oldLimit && !original.has(AGE_LIMIT)) {
       for (const name of TIMESTAMP_LIMITS) original.set(name, oldLimit)
       original.delete(OLD_TIMESTAMP_LIMIT)
     }
-    // The source keeps its own tuning, of which this cluster may have rejected a part.
-    const inherited = exists && this.#to.isSource ? [...ESSENTIAL, 'max.message.bytes'] : INHERITED
+    const inherited = exists && this.#to.isSource ? INHERITED_BACK : INHERITED
     const leftOut: string[] = []
     const wanted: Changes = {}
     for (const name of new Set([...INHERITED, ...original.keys()])) {

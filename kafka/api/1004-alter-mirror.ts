@@ -23,6 +23,7 @@ export const alterMirror = defineApi(schema, {
 function decoded(request: AlterMirrorRequest): AlterMirrorRequest {
   return {
     ...request,
+    anchors: [...request.anchors],
     sources: request.sources.map(({ bootstrap, include, exclude, ...rest }) => {
       return { ...rest, bootstrap: [...bootstrap], include: [...include], exclude: [...exclude] }
     }),

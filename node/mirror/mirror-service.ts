@@ -5,6 +5,7 @@ import { nextTurn } from '../../base/slices.ts'
 import { INVALID_REQUEST } from '../../base/wire/errors.ts'
 import type {
   AlterMirrorRequest,
+  Anchor,
   MirrorAction,
   MirrorGroup,
   MirrorSource,
@@ -25,6 +26,7 @@ import {
   awaitsPromotion,
   isMirrored,
   mirrorOf,
+  storedAnchors,
   type TopicRole,
   topicRoles,
 } from '../../kafka/metadata/image/mirror.ts'
@@ -43,6 +45,7 @@ import {
 import { Unavailable } from '../../kafka/unavailable.ts'
 import { lookUpTopics, type TopicOffsets } from '../../libraries/client/admin/mirror.ts'
 import { once, remoteRequests } from '../../libraries/client/admin/requests.ts'
+import { listTopics } from '../../libraries/client/admin/topics.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { within } from '../../libraries/client/within.ts'
 import { allOf } from '../../storage/log/concurrency.ts'
@@ -54,7 +57,6 @@ import { sourceClient } from './source-client.ts'
 const SOURCE_TIMEOUT_MS = 5000
 const NODE_TIMEOUT_MS = 3000
 const TOPICS_PER_TURN = 50
-const SUM_DIGITS_MAX = 30
 
 /** `security` is in base64. */
 export type Alteration = Omit<AlterMirrorRequest, 'security'> & { readonly security: string }
@@ -128,9 +130,9 @@ export class MirrorService {
     } else if (action === 'delete') await this.#decide((view) => decideDelete(view, mirrorId))
     else if (action === 'return' || action === 'return-renumbered' || action === 'returned') {
       const [isRenumbered, isDone] = [action === 'return-renumbered', action === 'returned']
-      const back = { isRenumbered, isDone, offsetSum: request.offsetSum.slice(0, SUM_DIGITS_MAX) }
+      const back = { isRenumbered, isDone }
       const names = topics.map(({ name }) => name)
-      await this.#decide((view) => decideReturn(view, mirrorId, back, names))
+      await this.#decide((view) => decideReturn(view, mirrorId, back, names, request.anchors))
     } else throw new Unavailable(INVALID_REQUEST, `The mirror action '${action}' is not valid`)
     return mirrorId
   }
@@ -191,10 +193,15 @@ export class MirrorService {
     const all = [...image.topics.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
     const topics = all.filter((topic) => isMirrored(image, topic))
     let sourceError: string | null = null
+    let uncopiedTopics: string[] = []
     const lookUp = async () => {
       const requests = once(remoteRequests(this.#deps.source()))
       const names = topics.map(({ name }) => name)
-      return this.#inTime(lookUpTopics(requests, names, { at: 'latest' }))
+      const [found, listed] = await this.#inTime(
+        Promise.all([lookUpTopics(requests, names, { at: 'latest' }), listTopics(requests)]),
+      )
+      uncopiedTopics = listed.filter((name) => !image.topics.has(name))
+      return found
     }
     const onFailure = (error: unknown): undefined => {
       sourceError = messageOf(error)
@@ -208,7 +215,9 @@ export class MirrorService {
     return {
       ...{ ...mirror, sourceError, ownTopics: withRole('own') },
       returnedTopics: withRole('returned'),
-      topics: topics.map((topic) => statusOf(image, topic, copies, ends?.get(topic.name))),
+      uncopiedTopics,
+      anchors: all.flatMap((topic) => anchorsOf(image, topic)),
+      topics: topics.map((topic) => statusOf(image, topic, copies, ends)),
     }
   }
 
@@ -228,18 +237,29 @@ export class MirrorService {
 
 const isCopied = ({ restore }: PartitionImage) => restore !== undefined && restore.stage !== 'done'
 
+function anchorsOf(image: MetadataImage, { id, name, partitions }: TopicImage): Anchor[] {
+  const stored = storedAnchors(image)
+  return (stored.size > 0 ? partitions : []).flatMap(({ index: partition }) => {
+    const [offset, sourceOffset] = stored.get(`${id}/${partition}`)?.split(':').map(Number) ?? []
+    return offset === undefined
+      ? []
+      : { topic: name, partition, offset, sourceOffset: sourceOffset! }
+  })
+}
+
 function statusOf(
   image: MetadataImage,
   { id, name, partitions }: TopicImage,
   copies: ReadonlyMap<string, PartitionStatus>,
-  ends: TopicOffsets | undefined,
+  ends: ReadonlyMap<string, TopicOffsets> | undefined,
 ): TopicStatus {
   const sourceTopicId = partitions[0]!.restore!.sourceTopicId
   const statuses = partitions.flatMap((partition): PartitionStatus[] => {
     const { index, restore } = partition
     if (restore === undefined) return [] // The partition was added after the promotion.
     const copy = copies.get(`${id}/${index}`)
-    const end = ends?.id === sourceTopicId ? ends.offsets[index] : undefined
+    const found = ends?.get(name)
+    const end = ends && (found?.id === sourceTopicId ? found.offsets[index] : -1)
     const isLeaderless = isCopied(partition) && leaderOf(image, partition) < 0
     const error = restore.stopReason || (isLeaderless ? 'The partition has no leader' : null)
     const status: PartitionStatus = {

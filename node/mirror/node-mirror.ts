@@ -93,14 +93,13 @@ export class NodeMirror implements MirrorPort {
     return this.#respond(async () => {
       const status = await this.#calls.call(this.#controllerId, 'describe', checksSource)
       if (status === null) return null
-      const [ownTopics, returnedTopics] = [status.ownTopics, status.returnedTopics].map((names) =>
-        names.filter(isVisible),
-      )
       return {
         ...status,
-        ownTopics,
-        returnedTopics,
         topics: status.topics.filter(({ name }) => isVisible(name)),
+        ownTopics: status.ownTopics.filter(isVisible),
+        returnedTopics: status.returnedTopics.filter(isVisible),
+        uncopiedTopics: status.uncopiedTopics.filter(isVisible),
+        anchors: status.anchors.filter(({ topic }) => isVisible(topic)),
       }
     })
   }

@@ -38,6 +38,14 @@ const group = struct({
   }),
 })
 
+/** The ends of a partition in both clusters, which are the same unless it was renumbered. */
+const anchor = struct({
+  topic: string(),
+  partition: int32(),
+  offset: int64(),
+  sourceOffset: int64(),
+})
+
 const alterRequest = struct({
   /** A `MirrorAction`. */
   action: string(),
@@ -49,8 +57,8 @@ const alterRequest = struct({
   security: bytes(),
   topics: array(topic),
   groups: array(group),
-  /** See `Mirror.back`. */
-  offsetSum: string(),
+  /** Where a complete way back has ended. */
+  anchors: array(anchor),
 })
 
 /**
@@ -70,6 +78,7 @@ export type MirrorAction =
 export type AlterMirrorRequest = Infer<typeof alterRequest>
 export type MirrorSource = Infer<typeof source>
 export type MirrorTopic = Infer<typeof topic>
+export type Anchor = Infer<typeof anchor>
 export type MirrorGroup = Infer<typeof group>
 
 export interface Mirror {
@@ -79,8 +88,6 @@ export interface Mirror {
   readonly back?: {
     readonly isRenumbered: boolean
     readonly isDone: boolean
-    /** The sum of the end offsets at the last complete run, or ''. It reveals later writes. */
-    readonly offsetSum: string
   }
 }
 
@@ -106,8 +113,11 @@ export interface MirrorStatus extends Mirror {
   readonly topics: readonly TopicStatus[]
   /** The topics that this cluster had before the mirror. */
   readonly ownTopics: readonly string[]
-  /** The newer topics that `mirror back` has begun to copy to the source. */
+  /** The topics that `mirror back` has begun to copy to the source. */
   readonly returnedTopics: readonly string[]
+  readonly anchors: readonly Anchor[]
+  /** The source's topics that this cluster lacks, if the source was checked. */
+  readonly uncopiedTopics: readonly string[]
   /** Why the controller could not look up the source's end offsets. */
   readonly sourceError: string | null
 }

@@ -12,7 +12,7 @@ export const MIRROR_SECRET = 'mirror.security'
 /** A longer secret takes several records, so that each fits into a string once it is encrypted. */
 const SECRET_PART_LENGTH = 16_000
 
-/** Why a topic that is not mirrored matters to the way back. */
+/** The way back leaves out the cluster's `own` topics, and has begun with the `returned` ones. */
 export type TopicRole = 'own' | 'returned'
 
 const parsed = new WeakMap<ConfigOverrides, Mirror>()
@@ -58,6 +58,13 @@ export const mirrorRecord = (mirror: Mirror | null): MetadataRecord =>
 
 export const roleRecord = (topicId: string, role: TopicRole | null): MetadataRecord =>
   record('topics', topicId, role)
+
+/** By `topicId/partition`, each as `offset:sourceOffset`. */
+export const storedAnchors = (image: MetadataImage): ConfigOverrides =>
+  overridesOf(image, MIRROR_RESOURCE, 'anchors')
+
+export const anchorRecord = (key: string, value: string | null): MetadataRecord =>
+  record('anchors', key, value)
 
 /** Replaces the secret, which must be ASCII text. */
 export function secretRecords(image: MetadataImage, secret: string): MetadataRecord[] {

@@ -4,7 +4,12 @@
  */
 import type { Random } from '../../../base/random.ts'
 import { NONE, POLICY_VIOLATION, RESOURCE_NOT_FOUND } from '../../../base/wire/errors.ts'
-import type { Mirror, MirrorSource, MirrorTopic } from '../../../base/wire/messages/mirror.ts'
+import type {
+  Anchor,
+  Mirror,
+  MirrorSource,
+  MirrorTopic,
+} from '../../../base/wire/messages/mirror.ts'
 import { isInternalTopic } from '../../../base/wire/topic-names.ts'
 import { Unavailable } from '../../unavailable.ts'
 import type { Decision, View } from '../controller/decision.ts'
@@ -15,12 +20,14 @@ import {
   topicById,
 } from '../image/image.ts'
 import {
+  anchorRecord,
   awaitsPromotion,
   isMirrored,
   mirrorOf,
   mirrorRecord,
   roleRecord,
   secretRecords,
+  storedAnchors,
   topicRoles,
 } from '../image/mirror.ts'
 import type { MetadataRecord } from '../image/records.ts'
@@ -160,21 +167,27 @@ export function decideNote({ image }: View, note: MirrorNote): Decision<undefine
   return changed([restoreRecord(topicId, index, { ...partition.restore, ...changes })])
 }
 
-/** `names` are the topics that are new to the source. */
+/** `names` are the topics to which the command is about to write in the source. */
 export function decideReturn(
   { image }: View,
   mirrorId: string,
   back: NonNullable<Mirror['back']>,
   names: readonly string[],
+  anchors: readonly Anchor[],
 ): Decision<undefined> {
   const mirror = expectMirror(image, mirrorId)
   const ids = names.flatMap((name) => image.topics.get(name)?.id ?? [])
   // An interrupted run can only be continued in the way in which it began.
   const { isRenumbered } = mirror.back ?? back
-  const offsetSum = back.offsetSum || (mirror.back?.offsetSum ?? '')
   return changed([
-    mirrorRecord({ ...mirror, back: { ...back, isRenumbered, offsetSum } }),
+    mirrorRecord({ ...mirror, back: { ...back, isRenumbered } }),
     ...ids.map((id) => roleRecord(id, 'returned')),
+    ...anchors.flatMap(({ topic, partition, offset, sourceOffset }) => {
+      const { id, partitions = [] } = image.topics.get(topic) ?? {}
+      return partitions[partition]
+        ? anchorRecord(`${id}/${partition}`, `${offset}:${sourceOffset}`)
+        : []
+    }),
   ])
 }
 
@@ -196,5 +209,12 @@ export function decideDelete(view: View, mirrorId: string): Decision<undefined> 
   const failure = deleted.result.responses.find(({ errorCode }) => errorCode !== NONE)
   if (failure !== undefined) throw rejection(`Cannot delete the copies: ${failure.errorMessage}`)
   const roles = [...topicRoles(image).keys()].map((id) => roleRecord(id, null))
-  return changed([...deleted.records, ...roles, ...secretRecords(image, ''), mirrorRecord(null)])
+  const anchors = [...storedAnchors(image).keys()].map((key) => anchorRecord(key, null))
+  return changed([
+    ...deleted.records,
+    ...roles,
+    ...anchors,
+    ...secretRecords(image, ''),
+    mirrorRecord(null),
+  ])
 }

@@ -47,7 +47,7 @@ export function changeMirror(
   fields: Partial<AlterMirrorRequest>,
 ): Promise<string> {
   const empty = { mirrorId: '', sources: [], security: Buffer.alloc(0), topics: [], groups: [] }
-  const body = { ...empty, offsetSum: '', ...fields, action }
+  const body = { ...empty, anchors: [], ...fields, action }
   const request = { to: 'controller', api: alterMirror, body, isChange: true } as const
   return ask(requests, request, (response) => resultOf<string>(response, 'mirror'))
 }
