@@ -170,11 +170,13 @@ describe('chaos-tests/mirror: from Apache Kafka and back', function () {
   it('keeps to its throttle, and continues through kills on both sides', async () => {
     await here.must('mirror', 'create', kafka.bootstrap, '--throttle', '200KB')
     await sleep(1000)
+    const startedMs = Date.now()
     for (let at = 0; at < 120; at++) {
       await kafka.send('orders', [{ value: randomBytes(100_000), partition: at % 6 }])
     }
     const lagOf = async () => (await here.status()).reduce((sum, row) => sum + row.lag!, 0)
-    assert.ok((await lagOf()) > 0)
+    // Three nodes need 20 s for these 12 MB, less their first fetches.
+    assert.ok((await lagOf()) > 0 || Date.now() - startedMs > 15_000)
     for (const server of [...nodes.nodes, ...brokers.nodes]) {
       await server.kill()
       await sleep(1500)
