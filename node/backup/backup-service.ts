@@ -274,7 +274,10 @@ export class BackupService {
     if (clock.monotonicMs() < retryAtMs || clock.nowMs() < dueAtMs) return false
     // A backup of a half-restored cluster would hide the complete one that it is restored from.
     const topics = [...member.quorum.image.topics.values()]
-    return last !== undefined || !topics.some((one) => isRestoring(one) && !awaitsPromotion(one))
+    if (!topics.some((one) => isRestoring(one) && !awaitsPromotion(one))) return true
+    // A restore that is stuck must not leave the other topics without backups.
+    const others = topics.filter(({ name }) => !COORDINATOR_TOPICS.includes(name))
+    return last !== undefined && !others.every(isRestoring)
   }
 
   /** Deletes the expired backups in this cluster's directory, and returns the others. */

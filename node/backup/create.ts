@@ -66,11 +66,13 @@ export async function createBackup(
       const { image, reports } = await takeCut(deps, job, request)
       // The renewal shows any older copy of this cluster that the backup is not its own.
       const stamp = await owner.renew()
-      const catalog = { ...catalogOf(image, reports), writers: writersOf(member.quorum.image) }
+      const gaps = gapsOf(image, reports)
+      const writers = writersOf(member.quorum.image)
+      const catalog = { ...catalogOf(image, reports, gaps), writers }
       const { topics, warnings } = catalog
       const backup: Summary = {
         ...{ originId: tier.clusterId, stamp, isContested: tier.rivalKey !== undefined },
-        isComplete: reports.every((report) => report.warnings.length === 0),
+        isComplete: gaps.length === 0,
         ...{ id: backupId, clusterId, createdMs, uploadedBytes: job.doneBytes },
         ...{ topicCount: topics.length, groupCount: countGroups(topics) },
         sizeBytes: topics.reduce((sum, topic) => sum + sizeOf(topic), 0),
@@ -153,15 +155,30 @@ async function copyOnNodes(
   await allOf(nodeIds.map(follow))
 }
 
-function catalogOf(image: MetadataImage, reports: NodeReport[]): Catalog {
+/** Whether a restore is bringing the topic back, rather than copying it under another name. */
+function isBeingRecovered(topic: TopicImage): boolean {
+  const { restore } = topic.partitions[0]!
+  return isRestoring(topic) && restore?.sourceTopic === '' && !restore.mirrorId
+}
+
+/** Returns the reasons why the backup is incomplete. */
+function gapsOf(image: MetadataImage, reports: NodeReport[]): string[] {
+  const recovered = [...image.topics.values()].filter(isBeingRecovered)
+  return [
+    ...reports.flatMap((report) => report.warnings),
+    ...recovered.map(({ name }) => `Topic ${name} is left out: it is being restored`),
+  ]
+}
+
+function catalogOf(image: MetadataImage, reports: NodeReport[], gaps: string[]): Catalog {
   const saved = new Map(reports.flatMap(({ partitions }) => partitions))
   const offsets = byTopic(reports.flatMap((report) => report.offsets))
   const shares = byTopic(reports.flatMap((report) => report.shares))
   const topics: SavedTopic[] = []
-  const warnings = reports.flatMap((report) => report.warnings).slice(0, WARNINGS_MAX)
+  const warnings = gaps.slice(0, WARNINGS_MAX)
   for (const topic of image.topics.values()) {
     const { name, id, partitions } = topic
-    if (COORDINATOR_TOPICS.includes(name)) continue
+    if (COORDINATOR_TOPICS.includes(name) || isBeingRecovered(topic)) continue
     if (isRestoring(topic)) {
       const verb = topic.partitions[0]!.restore?.mirrorId ? 'mirrored' : 'restored'
       warnings.push(`Topic ${name} is left out: it is being ${verb}`)

@@ -8,7 +8,7 @@ export interface Backup {
   readonly directory: string
   /** False for the backups of other clusters, including copies of this one and its predecessors. */
   readonly isOwn: boolean
-  /** False if some tiered records were already lost or unreadable when the backup was taken. */
+  /** False if tiered records were lost or unreadable, or a topic was still being restored. */
   readonly isComplete: boolean
   /** The backup has everything that was committed before this time. */
   readonly createdMs: number

@@ -116,6 +116,39 @@ describe('chaos-tests/sim/scenarios/backup', () => {
       { 'backup.interval.ms': '4000', 'backup.retention.ms': '10000' },
     ))
 
+  it('reports no backup as complete while a restore has yet to bring a topic back', () =>
+    BackedUp.play(
+      'during a restore',
+      async (one) => {
+        const { objects } = one.bucket
+        const list = async () => (await one.wait(one.admin.listBackups())).backups
+        await one.create('plain')
+        await one.send('plain', 'a')
+        const { id } = await one.wait(one.admin.createBackup())
+        await one.wait(one.admin.deleteTopics(['plain']))
+        await one.runFor(500)
+        // The restore cannot finish without these objects.
+        const hidden = one.keys(/\.log$/).map((key) => [key, objects.get(key)!] as const)
+        for (const [key] of hidden) objects.delete(key)
+        const before = await list()
+        await assert.rejects(one.wait(one.admin.restoreBackup({ id })))
+        await one.runFor(5000)
+        assert.deepEqual(await list(), before)
+
+        await one.create('compacted')
+        await one.runFor(5000)
+        const [{ topicCount, isComplete } = assert.fail()] = await list()
+        assert.deepEqual({ topicCount, isComplete }, { topicCount: 1, isComplete: false })
+        await assert.rejects(one.wait(one.admin.createBackup()), /incomplete. Topic plain is left/)
+
+        for (const [key, bytes] of hidden) objects.set(key, bytes)
+        assert.deepEqual(await one.values('plain'), ['a'])
+        await one.runFor(1000)
+        assert.equal((await one.wait(one.admin.createBackup())).topicCount, 2)
+      },
+      { 'backup.interval.ms': '4000' },
+    ))
+
   it("does not choose a new cluster's own backup over that of the lost cluster", () =>
     BackedUp.play('own backup', async (one) => {
       await one.create('plain')
