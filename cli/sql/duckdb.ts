@@ -1,7 +1,7 @@
 /**
  * Loads DuckDB, which is an optional dependency, and opens a database that leaves nothing behind.
  */
-import { mkdtempSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, rmSync, statSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { availableParallelism, homedir, tmpdir, totalmem } from 'node:os'
 import { join } from 'node:path'
@@ -23,6 +23,8 @@ const THREADS_MAX = 4
 const COPY = /^(\s*copy\b.*\bto\s*)('[^']*')\s*(?:(?:with\s*)?\((.*)\))?\s*$/is
 /** Matches a comment, a string, a quoted name, or the end of a statement. */
 const TOKEN = /--[^\n]*|\/\*.*?\*\/|\be'(?:\\.|[^'\\])*'|'[^']*'|"[^"]*"|(\$\w*\$).*?\1|;|$/gis
+/** A query that sets its own limit keeps it, and an error rolls back no sequence or output. */
+const NOT_REPEATABLE = /\b(memory_limit|max_memory|nextval|to\s+stdout)\b|(^|;)\s*(begin|start)\b/i
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 /** DuckDB forgets an interrupt that arrives before the statement has started. */
 const INTERRUPT_EVERY_MS = 50
@@ -137,9 +139,27 @@ export function withBoundedRowGroups(sql: string): string {
   return result
 }
 
+/**
+ * Whether a statement of this query can run again after an error. DuckDB restores tables and files,
+ * but cannot continue a transaction, or undo what it has read from or written to a pipe.
+ */
+export function isRepeatable(sql: string): boolean {
+  const names = (sql.match(TOKEN) ?? []).filter((token) => /^['"]/.test(token))
+  const hasStream = names.some((name) => isStream(name.slice(1, -1)))
+  return !hasStream && !NOT_REPEATABLE.test(withoutComments(sql))
+}
+
+function isStream(path: string): boolean {
+  if (/^\/dev\/(std|fd\/)/.test(path)) return true
+  const stats = existsSync(path) ? statSync(path) : undefined
+  return stats !== undefined && !stats.isFile() && !stats.isDirectory()
+}
+
+const withoutComments = (sql: string): string =>
+  sql.replace(TOKEN, (token) => (/^[-/]/.test(token) ? ' ' : token))
+
 function boundedStatement(statement: string): string {
-  const bare = statement.replace(TOKEN, (token) => (/^[-/]/.test(token) ? ' ' : token))
-  const [, head, file, options] = COPY.exec(bare) ?? []
+  const [, head, file, options] = COPY.exec(withoutComments(statement)) ?? []
   const isParquet = /\.parquet'$/i.test(file ?? '') || /format\W+parquet/i.test(options ?? '')
   const hasOwnChoice = /row_group|format\W+(?!parquet)\w/i.test(options ?? '')
   if (!isParquet || hasOwnChoice) return statement

@@ -10,7 +10,7 @@ import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
 import { EXIT } from '../client/session.ts'
 import { ALL_TIME, type TimeRange } from '../client/time-range.ts'
-import type { Database } from './duckdb.ts'
+import { type Database, isRepeatable } from './duckdb.ts'
 import type { RecordDecoder } from './record-decoder.ts'
 import { printResult, type ResultFormat, type StartedResult } from './result-output.ts'
 import { endsOf, type Offsets, readTopic, sampleStarts } from './topic-reader.ts'
@@ -18,8 +18,6 @@ import { TopicTable } from './topic-table.ts'
 
 const MISSING_TABLE = /Table with name "?(.+?)"? does not exist/
 const OUT_OF_MEMORY = /^Out of Memory Error: (?!failed to offload)/
-/** A query that sets its own limit keeps it, and a transaction cannot go on after an error. */
-const NOT_REPEATABLE = /\b(memory_limit|max_memory)\b|(^|;)\s*(begin|start)\b/i
 
 export interface QueryOptions {
   readonly sql: string
@@ -138,8 +136,7 @@ export class Query {
           }
         })
       } catch (error) {
-        const mayRepeat =
-          OUT_OF_MEMORY.test(messageOf(error)) && !NOT_REPEATABLE.test(this.#options.sql)
+        const mayRepeat = OUT_OF_MEMORY.test(messageOf(error)) && isRepeatable(this.#options.sql)
         if (mayRepeat && (await this.#database.raiseMemoryLimit())) continue
         const name = MISSING_TABLE.exec(messageOf(error))?.[1]
         if (name === undefined) rethrow(exitCode)(error)

@@ -15,7 +15,7 @@ import { avro, protobuf, schemaRegistry } from '../../libraries/schemas/schemas.
 import { PROGRAM } from '../../node/version.ts'
 import { startCluster, type TestCluster } from '../../testing/start-cluster.ts'
 import { PACKAGE_ROOT } from '../deploy/package-copy.ts'
-import { DUCKDB_PACKAGE, DUCKDB_VERSION, withBoundedRowGroups } from './duckdb.ts'
+import { DUCKDB_PACKAGE, DUCKDB_VERSION, isRepeatable, withBoundedRowGroups } from './duckdb.ts'
 
 interface Sent {
   key?: string | Buffer
@@ -314,6 +314,23 @@ describe('cli/sql', () => {
     const wide = "select i, repeat(i::text || '.', 700) s from range(130000) r(i) order by hash(i)"
     const query = `select count(*) n, max(len(s)) l from (${wide} offset 1)`
     assert.deepEqual(await rows(query), [{ n: 129_999, l: 4900 }])
+  })
+
+  it('does not repeat a statement whose effects an error leaves behind', async () => {
+    const large = "select len(string_agg(repeat('x', 1000) || i)) from range(230000) r(i)"
+    const rows = `select nextval('s') v from range(5000) union all ${large}`
+    const { code, err } = await run(`create sequence s; create table t as ${rows}; from t`)
+    assert.deepEqual([code, /Out of Memory/.test(err), /repeating/.test(err)], [1, true, false])
+    for (const query of [
+      "from read_csv('/dev/stdin')",
+      "copy t to '/dev/stdout'",
+      'copy t to stdout',
+      '/* all */ begin; from t',
+      'from t; -- all\nstart transaction',
+    ]) {
+      assert.equal(isRepeatable(query), false, query)
+    }
+    assert.ok(isRepeatable(`-- no nextval\ncopy (select '', '${'x'.repeat(5000)}') to '${folder}'`))
   })
 
   it('fails if an error occurs after the first rows', async () => {
