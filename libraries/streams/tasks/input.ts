@@ -14,11 +14,13 @@ import type { Position, TopicPartition } from '../partition.ts'
 import { Feed, type Highest } from '../time/feed.ts'
 import { FetchProgress, NEVER } from '../time/fetch-progress.ts'
 import {
+  GAP_MS_MAX,
   JUMP_MS,
   type Judgement,
   judge,
   PartitionClock,
   type TimeFinding,
+  timeAround,
   WITNESSES_MAX,
   type Witness,
 } from '../time/partition-clock.ts'
@@ -111,6 +113,8 @@ export class Input {
   #validMs: EventMs = -1
   /** The records after the current one that have been examined for a jump. */
   readonly #witnesses: Witness[] = []
+  /** The witnesses that have shown the current record to be an outlier. */
+  #returned: readonly Witness[] | undefined
   #state: State = 'empty'
   /** Reads the records that follow the current one. */
   readonly #later: InputRecord
@@ -354,9 +358,16 @@ export class Input {
     return this.#state === 'undecided'
   }
 
-  /** Whether the current record is ahead of its partition, and does not move its clock. */
-  get isOutlier(): boolean {
-    return this.plan.hasOutliers && this.#validMs > this.moment!.ms
+  /**
+   * If the current record is an outlier, how far its time was ahead when it was written, and
+   * otherwise 0. Its own timestamp and the records around it tell when that was.
+   */
+  outlierAheadMs(maxAheadMs: number): number {
+    const placeMs = this.moment!.ms
+    if (!this.plan.hasOutliers || this.#validMs <= placeMs) return 0
+    const ofOthersMs = this.#validMs - timeAround(placeMs, this.#returned ?? [], maxAheadMs)
+    // Records from 1970 prove nothing, and the wall clock rejects a time that is decades ahead.
+    return Math.max(this.#validMs - this.record.writtenMs, ofOthersMs > GAP_MS_MAX ? 0 : ofOthersMs)
   }
 
   /** Whether the current record has begun to wait for a row. */
@@ -421,6 +432,7 @@ export class Input {
     const reader = buffer === undefined ? this.#queue.reader : buffer.next()
     this.waitMs = 0
     this.#validMs = -1
+    this.#returned = undefined
     record.read(reader)
     this.moment = reader && buffer?.moment
     this.#state = reader === undefined ? 'empty' : 'ready'
@@ -471,6 +483,7 @@ export class Input {
       if (reader !== undefined) witnesses.push(this.#witnessOf(reader))
       return witnesses[at]
     })
+    this.#returned = judgement.returned
     return judgement.isFinal || isEndKnown ? this.#settle(judgement, this.arrivedMs) : undefined
   }
 
@@ -488,7 +501,8 @@ export class Input {
   #witnessOf(reader: BatchReader): Witness {
     this.#later.read(reader)
     const { offset, sizeBytes } = reader
-    return { offset, timeMs: this.#validMsOf(this.#later), sizeBytes }
+    const timeMs = this.#validMsOf(this.#later)
+    return { offset, timeMs, writtenMs: this.#later.writtenMs, sizeBytes }
   }
 
   #tieAt(offset: number): string {

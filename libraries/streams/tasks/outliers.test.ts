@@ -219,6 +219,63 @@ describe('a record that is ahead of its partition', () => {
       assert.deepEqual(d.read(dead), [{ key: 'a', value: rows[5]![2] }])
   })
 
+  for (const options of [{}, { time: (value: unknown) => value as number }]) {
+    const title = `${'time' in options ? 'with' : 'without'} time`
+    const deadOn = async (timesMs: readonly number[]) => {
+      const rows = timesMs.map((ms): Row => ['a', ms, ms])
+      const d = await backlog(counting({ ...options, deadLetter: dead.name }), rows)
+      return d.read(dead).map(({ value }) => value)
+    }
+    const right = every(10, SECOND).map(([, ms]) => ms)
+
+    it(`fails for maxAhead on a backlog if its own timestamp is wrong, ${title}`, async () => {
+      for (const at of [0, 1, 5, 8]) {
+        for (const wrong of [[NOW_MS + 2 * HOUR], [NOW_MS + 2 * HOUR, NOW_MS + 2 * HOUR + 1]]) {
+          assert.deepEqual(await deadOn(right.toSpliced(at, 0, ...wrong)), wrong)
+        }
+      }
+    })
+
+    it(`does not fail on a backlog if it was within maxAhead, ${title}`, async () => {
+      const monday = right.map((ms) => ms + 3 * DAY)
+      assert.deepEqual(await deadOn(right.toSpliced(0, 0, NOW_MS + 50 * MINUTE)), [])
+      assert.deepEqual(await deadOn([...right, monday[0]! + 50 * MINUTE, ...monday]), [])
+      assert.deepEqual(await deadOn([NOW_MS, 1, 2, ...right]), [])
+    })
+
+    it(`does not fail in a topic whose timestamps are in no order, ${title}`, async () => {
+      const days = Array.from({ length: 100 }, (_, at) => NOW_MS - ((at * 37) % 101) * DAY)
+      assert.deepEqual(await deadOn(days), [])
+    })
+  }
+
+  it('is reported if it is within grace, and makes later records look up newer rows', async () => {
+    const prices = topic('prices', { key: string, value: json<number>() })
+    const reportsFor = async (aheadMs: number) => {
+      const idle = app('shop', (t) => t.stream(dead).filter(() => false))
+      const d = driver(idle, { partitions: 1, startMs: NOW_MS + DAY })
+      await d.send(prices, 'a', 1, { timestampMs: NOW_MS })
+      await d.send(prices, 'a', 2, { timestampMs: NOW_MS + 10 * MINUTE })
+      const rows = every(6, SECOND).toSpliced(3, 0, ['a', NOW_MS + aheadMs])
+      for (const [key, timestampMs] of [...rows, ['a', NOW_MS + DAY] as const])
+        await d.send(events, key, 1, { timestampMs })
+      const shop = app('shop', (t) => {
+        const table = t.table('price', prices)
+        t.stream(events)
+          .lookup(table, (_, price) => price)
+          .window(tumbling('1h', { grace: '1h' }))
+          .count('hours')
+          .final()
+          .keyBy('plain', () => 'a', string)
+          .lookup(table, (_, price) => price)
+          .to(out)
+      })
+      return logged(await d.upgrade(shop), 'streams.lookup_ahead').length
+    }
+    assert.equal(await reportsFor(30 * MINUTE), 3)
+    assert.equal(await reportsFor(5 * MINUTE), 0)
+  })
+
   for (const hasTime of [false, true]) {
     it(`expires no other rows of a table ${hasTime ? 'with' : 'without'} time`, async () => {
       const shop = app('shop', (t) => {

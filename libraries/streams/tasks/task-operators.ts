@@ -253,6 +253,7 @@ export class Operators {
       horizonMs: () =>
         clock!.plan.eventMsAt(this.#host.lanes.get(plan.stageOf(node).lane)!.passedMs),
       isOutlier: (ms) => !hasKafkaTime && isAheadOfClock(ms, steps.moment.ms),
+      checkRowTime: (table, row, timestampMs) => this.#checkRowTime(node, table, row, timestampMs),
       warn: this.#deps.warn,
       momentOf: (dueMs) => {
         const { ms, tie } = clock!.stampOf(dueMs)
@@ -303,6 +304,21 @@ export class Operators {
       `the row at ${topic}-${partition} offset ${offset} is ${delay} ` +
         'behind the previous row of its key, and takes effect only after it',
       { event: 'streams.time_outlier', topic, partition, offset, timestampMs, clockMs },
+    )
+  }
+
+  #checkRowTime(lookup: Node, table: Node, row: Row, timestampMs: number): void {
+    if (row.timestampMs <= timestampMs + JUMP_MS || this.#deps.hasKafkaTime) return
+    const { steps, plan, partition } = this.#host
+    const clockMs = steps.moment.ms
+    // The result of a window is meant to see the rows of the time at which the window closes.
+    const isBehind = timestampMs + JUMP_MS < plan.timeOf(lookup)(clockMs - 1)
+    if (!isBehind || row.timestampMs > clockMs) return
+    this.#deps.warn(
+      `a record in partition ${partition} has looked up a row of ${table.name} that is ` +
+        `${durationText(row.timestampMs - timestampMs)} newer than itself, because it follows a ` +
+        'record with a later time; check the clocks of the producers',
+      { event: 'streams.lookup_ahead', table: table.name, partition, timestampMs, clockMs },
     )
   }
 

@@ -515,15 +515,18 @@ export class Task implements StepsOwner, Worker {
 }
 
 function checkTimestamp(input: Input, maxAheadMs: number, dead: string | undefined): void {
-  const { timestampMs, writtenMs } = input.record
+  const { timestampMs } = input.record
   if (timestampMs < 0) throw new BadTime('the record has no timestamp')
   const aheadMs = input.aheadMs(timestampMs, maxAheadMs)
   if (aheadMs > 0) {
     throw new BadTime(`the timestamp is ${durationText(aheadMs)} ahead of this machine's clock`)
   }
   // A record that would have failed when it was written also fails on a later day.
-  if (dead === undefined || timestampMs - writtenMs <= maxAheadMs || !input.isOutlier) return
-  throw new BadTime(`the time is ${durationText(timestampMs - writtenMs)} ahead of its timestamp`)
+  const wasAheadMs = dead === undefined ? 0 : input.outlierAheadMs(maxAheadMs)
+  if (wasAheadMs <= maxAheadMs) return
+  throw new BadTime(
+    `the time is ${durationText(wasAheadMs)} ahead of the timestamps of its partition`,
+  )
 }
 
 /** Whether a store emits nothing at a commit, and can change until the last call has ended. */

@@ -35,6 +35,8 @@ export interface Witness {
   readonly offset: number
   /** The event time, or -1 if the record cannot move the clock. */
   readonly timeMs: EventMs
+  /** The record's own timestamp. */
+  readonly writtenMs: number
   readonly sizeBytes: number
 }
 
@@ -42,6 +44,8 @@ export interface Witness {
 export interface Judgement {
   readonly timeMs: number
   readonly isFinal: boolean
+  /** If the record is an outlier, the witnesses that have returned from it, by their times. */
+  readonly returned?: readonly Witness[]
 }
 
 /** Judges a timestamp by the records after it. `witnessAt` returns undefined past the last one. */
@@ -54,7 +58,8 @@ export function judge(
   if (timeMs <= clockMs + jumpMs) return { timeMs, isFinal: true }
   // Without a clock, a witness that returns may itself be the outlier.
   const margin = clockMs > 0 ? 0 : 2
-  let [confirming, returning, sizeBytes] = [0, 0, 0]
+  const returned: Witness[] = []
+  let [confirming, sizeBytes] = [0, 0]
   let lowest = { at: -1, timeMs }
   for (let at = 0; at < WITNESSES_MAX && sizeBytes < WITNESS_BYTES_MAX; at++) {
     const witness = witnessAt(at)
@@ -63,15 +68,29 @@ export function judge(
     // Mutation test: streams-past-witness
     if (witness.timeMs < Math.max(0, clockMs - jumpMs)) continue
     if (witness.timeMs < lowest.timeMs) lowest = { at, timeMs: witness.timeMs }
-    if (witness.timeMs < timeMs - jumpMs) returning++
+    if (witness.timeMs < timeMs - jumpMs) returned.push(witness)
     else if (++confirming === CONFIRMATIONS) break
     // Mutation test: streams-follow-outlier
-    if (returning < Math.max(RETURNS, confirming + margin)) continue
+    if (returned.length < Math.max(RETURNS, confirming + margin)) continue
     // Witnesses that have made most of the jump show a real gap, as far as they have come.
-    if (lowest.timeMs - clockMs <= timeMs - lowest.timeMs) return { timeMs: clockMs, isFinal: true }
-    return judge(clockMs, lowest.timeMs, jumpMs, (index) => witnessAt(lowest.at + 1 + index))
+    const isGap = lowest.timeMs - clockMs > timeMs - lowest.timeMs
+    const place = isGap
+      ? judge(clockMs, lowest.timeMs, jumpMs, (index) => witnessAt(lowest.at + 1 + index))
+      : { timeMs: clockMs, isFinal: true }
+    return { ...place, returned: returned.sort((a, b) => a.timeMs - b.timeMs) }
   }
   return { timeMs, isFinal: true }
+}
+
+/**
+ * Returns the time at which the records around an outlier were written. It is unknown, and then
+ * Infinity, if their times differ by more than `spanMs`, as in a topic that is in no order.
+ */
+export function timeAround(placeMs: number, returned: readonly Witness[], spanMs: number): number {
+  const [first, second] = returned
+  if (first === undefined || second === undefined) return Infinity
+  if (Math.abs(second.timeMs - (placeMs || first.timeMs)) > spanMs) return Infinity
+  return Math.max(placeMs, second.timeMs, second.writtenMs)
 }
 
 /** A record whose time does not fit its partition. */

@@ -46,8 +46,9 @@ export function lookup(input: Edge, table: Node, { by, wait, isLeft, join }: Loo
         if (value === null) return task.drop(node, 'null_value')
         const rowKey = by === undefined ? key : synchronous(by(value, key), 'by')
         const hasKey = rowKey !== null && rowKey !== undefined
-        let row = hasKey ? find(task, table, rowKey, 0) : undefined
-        if (row === undefined && hasKey && waitMs > 0) row = find(task, table, rowKey, waitMs)
+        let row = hasKey ? find(task, table, rowKey, timestampMs, 0) : undefined
+        if (row === undefined && hasKey && waitMs > 0)
+          row = find(task, table, rowKey, timestampMs, waitMs)
         if (row === undefined && hasKey && waitMs > 0) task.awaitRow(waitMs)
         if (row === undefined && !isLeft) return task.drop(node, hasKey ? 'unmatched' : 'null_key')
         forward?.(key, synchronous(join(value, row, key), node.kind), timestampMs)
@@ -57,8 +58,18 @@ export function lookup(input: Edge, table: Node, { by, wait, isLeft, join }: Loo
   return node
 }
 
-function find(task: TaskContext, table: Node, key: unknown, aheadMs: number): unknown {
-  if (!isGlobal(table)) return task.rowOf(table, key, aheadMs).value
+function find(
+  task: TaskContext,
+  table: Node,
+  key: unknown,
+  timestampMs: number,
+  aheadMs: number,
+): unknown {
+  if (!isGlobal(table)) {
+    const row = task.rowOf(table, key, aheadMs)
+    task.checkRowTime(table, row, timestampMs)
+    return row.value
+  }
   const store = table.store!
   const kept = task.global(store).get(textOf(store.key.encode(key)))
   try {
