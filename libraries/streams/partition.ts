@@ -33,6 +33,8 @@ export interface Notes {
   readonly loggedAs?: string
   /** Whether that changelog has the rows as they were written, which version 0.2 did not keep. */
   readonly hasWholeRows?: true
+  /** The large stores that are known to have no key in another encoding than their own. */
+  readonly withOwnKeys?: readonly string[]
   /** The handlers that are known to write to input topics, as `HANDLER TOPIC`. */
   readonly loops?: readonly string[]
   /** The operators that releases have added to tables, and that the committer's program has. */

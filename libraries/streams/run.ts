@@ -39,8 +39,7 @@ import { StateDirectories } from './state/state-directories.ts'
 import { StoreCopies } from './state/store-copies.ts'
 import { StoreOpener } from './state/store-opener.ts'
 import { StoredTopology } from './stored-topology.ts'
-import { topicSourceOf } from './stores/foreign-records.ts'
-import { sourceOf } from './stores/store-form.ts'
+import { querySourceOf } from './stores/foreign-records.ts'
 import { loadStores, type StoreAccess } from './task-stores.ts'
 import type { Queries, Remote } from './tasks/queries.ts'
 import { Tasks } from './tasks/task-manager.ts'
@@ -268,7 +267,7 @@ export class Run implements Holder {
     const changelog = store.isCopy ? this.#topics.facts.backupOf(store) : undefined
     if (changelog !== undefined)
       return this.#copies.rowsOf({ name: store.name, changelog }, partition)
-    const source = store.isCopy ? topicSourceOf(store, this.#tasks.waiter) : sourceOf(store)
+    const source = querySourceOf(store, this.#tasks.waiter)
     const rows = await this.#copies.rowsOf(source, partition)
     expireCopy(store, rows)
     return rows

@@ -9,6 +9,7 @@ import type { CommittedStore, StoredValue, StoreSource } from './state/committed
 import { isRowCodec, topicSourceOf } from './stores/foreign-records.ts'
 import { RowSample, type Verdict } from './stores/row-sample.ts'
 import { notReadyIn, type SchemaWaiter } from './stores/schema-codecs.ts'
+import { canHaveSpellings, Spellings, spellingsIn } from './stores/spellings.ts'
 import { hasPlainKeys, type Store } from './stores/store.ts'
 import { sourceOf } from './stores/store-form.ts'
 import { loadStore } from './tasks/load.ts'
@@ -17,6 +18,8 @@ import { builtKeyOf, followerIn, type Topology, topologyTopicOf } from './topolo
 /** The samples are noted in the metadata of an offset, which is limited to 4 KiB. */
 const SAMPLES_MAX = 12
 const FIRST_KEYS = 200
+/** A smaller store is scanned for spellings at each start, which is quick. */
+const NOTED_KEYS_MIN = 10_000
 
 export interface StoreAccess {
   /** Restores a store up to the changelog offset `end`, or to the end of the changelog. */
@@ -62,7 +65,69 @@ export async function loadStores(
     }
     return [store!.name, { ...own, samples, firstKeys, ...(backfill && { backfill }) }] as const
   })
-  return new Map<string, LoadedStore>(await Promise.all(loaded))
+  const stores = new Map<string, LoadedStore>(await Promise.all(loaded))
+  const byOwner = new Map<string, Store[]>()
+  for (const { store } of storesWith(app, position.topic)) {
+    const isLogged = store!.isCopy && access.backupOf(store!) !== undefined
+    const owner = isLogged ? store!.name : store!.handler
+    if (owner === undefined || !canHaveSpellings(store!)) continue
+    byOwner.set(owner, [...(byOwner.get(owner) ?? []), store!])
+  }
+  for (const owned of byOwner.values()) await findSpellings(access, app, position, owned, stores)
+  return stores
+}
+
+/**
+ * Scans the stores of a handler, or the changelog of a table, for keys that version 0.2 has stored
+ * as they were written. Adds the result to `loaded`.
+ */
+async function findSpellings(
+  access: StoreAccess,
+  app: Definition,
+  { topic, partition, withOwnKeys = [] }: Position,
+  stores: readonly Store[],
+  loaded: Map<string, LoadedStore>,
+): Promise<void> {
+  const all = stores.map(({ name }) => loaded.get(name)!.committed)
+  const scan = { keyCount: 0 }
+  const isKnown = stores.every(({ name }) => withOwnKeys.includes(name))
+  let spellings: Spellings | undefined
+  let duplicate: string | undefined
+  for (const [at, store] of isKnown ? [] : stores.entries()) {
+    for await (const { id, stored } of spellingsIn(store, all[at]!, scan)) {
+      if (store.isCopy) return warnOfDuplicate(access, store, partition, stored)
+      // Restoring up to offset 0 gives an empty store.
+      const index = { name: `${store.handler}+keys`, changelog: store.changelog, isRebuilt: true }
+      spellings ??= new Spellings(store, await access.open(index, partition, 0))
+      if (!(await spellings.add(id, stored, all))) duplicate ??= stored
+    }
+  }
+  if (duplicate !== undefined) warnOfDuplicate(access, stores[0]!, partition, duplicate)
+  // Version 0.2 removes the note only from the offsets that it commits.
+  const isOnlyInput = app.parts.some(({ sources }) => {
+    return sources.every(({ source }) => source!.topic.name === topic)
+  })
+  const isNoted = (isKnown || scan.keyCount >= NOTED_KEYS_MIN) && (stores[0]!.isCopy || isOnlyInput)
+  for (const { name } of stores) {
+    const one = loaded.get(name)!
+    if (spellings !== undefined) {
+      loaded.set(name, { ...one, spellings, committed: spellings.viewOf(one.committed) })
+    } else if (isNoted) loaded.set(name, { ...one, hasOwnKeys: true })
+  }
+}
+
+function warnOfDuplicate(access: StoreAccess, store: Store, partition: number, stored: string) {
+  const key = bytesOf(stored).toString()
+  const name = store.handler ?? store.name
+  access.log(
+    store.isCopy
+      ? `table ${name} has stored key ${key} in partition ${partition} in a producer's encoding, ` +
+          'which no lookup or update finds; give the table a new name, so that it is read again'
+      : `${name} has separate state or timers for key ${key} and an equal key in partition ` +
+          `${partition}, and possibly for others; they stay separate until the handler deletes ` +
+          'one, or until you give it a new name and process its input again',
+    { event: 'streams.key_duplicated', store: name, partition, key },
+  )
 }
 
 /** A task's stores are loaded with its first topic, and a table's store with its source topic. */

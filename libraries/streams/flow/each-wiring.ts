@@ -90,6 +90,7 @@ export function addEach(
   const state = codec && {
     ...wiring.store(name, key!, codec),
     form: 'the state of a handler',
+    handler: name,
     ...(ttlMs !== undefined && { dueMsOf: (kept: StoredValue) => kept.timestampMs + ttlMs }),
   }
   const timers =
@@ -97,6 +98,7 @@ export function addEach(
     wiring.add(
       timersOf({
         ...wiring.store(`${name}-timers`, key!, string),
+        handler: name,
         dueMsOf: (kept) => Number(kept.value),
       }),
     )

@@ -12,6 +12,7 @@ import type { Output } from '../partition.ts'
 import type { CommittedStore, StoredValue } from '../state/committed-store.ts'
 import type { Probe, RowSample } from '../stores/row-sample.ts'
 import type { SortedKeys } from '../stores/sorted-keys.ts'
+import type { Spellings } from '../stores/spellings.ts'
 import type { Store } from '../stores/store.ts'
 import type { Change } from '../stores/store-cache.ts'
 import type { UndoLog } from '../stores/undo.ts'
@@ -166,6 +167,10 @@ export interface LoadedStore {
   readonly backfill?: Backfill
   /** The rows that the changelog of a table lacks. The task writes them and empties the list. */
   readonly seed?: Omit<Change, 'key' | 'value'>[]
+  /** For a handler's store, present if some of the handler's keys are in another encoding. */
+  readonly spellings?: Spellings
+  /** Whether to note that all keys are in the store's own encoding, which saves the next scan. */
+  readonly hasOwnKeys?: true
   /** Some of the keys, by which to check how they were partitioned. */
   readonly firstKeys?: readonly string[]
   /** For a table, a sample of its rows for each function that other state depends on. */

@@ -112,6 +112,12 @@ export function rewriterOf(store: Store, waiter: SchemaWaiter): StoreSource['rew
   return (record) => waiter.run(() => rewrite(record))
 }
 
+/** Describes a store's changelog for a copy that is queried by keys in their own encoding. */
+export function querySourceOf(store: Store, waiter: SchemaWaiter): StoreSource {
+  if (store.isCopy) return topicSourceOf(store, waiter)
+  return { ...sourceOf(store), rewrite: store.handler ? rewriterOf(store, waiter) : undefined }
+}
+
 /** Describes a table's own topic as the changelog of its store. */
 export function topicSourceOf(store: Store, waiter: SchemaWaiter): StoreSource {
   // Version 0.2 has left local state with the keys of the topic and with rows that it had decoded.

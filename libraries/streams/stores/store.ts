@@ -35,6 +35,8 @@ export interface Store {
   readonly isCopy: boolean
   /** Whether every instance has all partitions. */
   readonly isGlobal?: boolean
+  /** For a handler's state and timers, the name of the handler. */
+  readonly handler?: string
   /** For a handler's timers or expiring state, returns when an entry is due. */
   readonly dueMsOf?: (kept: StoredValue) => number
   /** For a copy, whether a record of its topic became a row instead of being dead-lettered. */

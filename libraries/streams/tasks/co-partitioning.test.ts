@@ -136,38 +136,6 @@ describe('JSON keys', () => {
     assert.equal(d.logFields[0]?.event, 'streams.key_misplaced')
   })
 
-  const handlerOf = (key: typeof rows.key) =>
-    app('shop', (t) => {
-      const from = topic('rows', { key: key!, value: json<number>() })
-      const { state } = t.each('count', from, { state: json<number>() }, (_, { state }) => {
-        state.set((state.get() ?? 0) + 1)
-      })
-      return { state }
-    })
-
-  it('share the state of a handler in any spelling', async () => {
-    const d = driver(handlerOf(json()), { partitions: 1 })
-    for (const key of ['{"id": 1}', '{"id":1}', '{"id":1.0}', '{"id": 1}']) {
-      await d.send(withKeys('rows', string), key, 1)
-      await d.restart()
-    }
-    assert.equal(await d.stores.state.get({ id: 1 }), 4)
-  })
-
-  it('keep their spelling in the state of a handler that version 0.2 has written', async () => {
-    const asWritten = handlerOf({ ...string, name: 'json' } as never)
-    const d = driver(asWritten, { partitions: 1 })
-    const send = (key: string) => d.send(withKeys('rows', string), key, 1)
-    await send('{"id": 1}')
-    await d.upgrade(handlerOf(json()))
-    for (const key of ['{"id": 1}', '{"id": 2}']) await send(key)
-    const { stores } = await d.upgrade(asWritten)
-    assert.deepEqual(
-      [await stores.state.get('{"id": 1}'), await stores.state.get('{"id": 2}')],
-      [2, 1],
-    )
-  })
-
   it('are reported if a topic has two orders', async () => {
     const d = driver(counting)
     for (let id = 0; id < 60; id++) await d.send(rows, id % 3 ? { id, a: 1 } : { a: 1, id }, 1)

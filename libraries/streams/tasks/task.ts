@@ -90,6 +90,7 @@ export class Task implements StepsOwner, Worker {
   readonly #deps: TaskDeps
   readonly #steps: Steps
   readonly #time: TaskTime
+  readonly #withOwnKeys: readonly string[]
   readonly #operators: Operators
   readonly #keepers: readonly Keeper[]
   /** For each input, the step of each of its source nodes. */
@@ -113,6 +114,7 @@ export class Task implements StepsOwner, Worker {
     deps: TaskDeps,
   ) {
     const { inputs, loaded } = parts
+    this.#withOwnKeys = [...loaded].flatMap(([name, { hasOwnKeys }]) => (hasOwnKeys ? [name] : []))
     const partition = inputs[0]!.index
     this.plan = plan
     this.inputs = inputs
@@ -413,6 +415,7 @@ export class Task implements StepsOwner, Worker {
     const table = input.nodes[0]!.store
     if (reports !== undefined && input === this.inputs[0]) notes = { reports }
     if (loops !== undefined) notes = { ...notes, loops }
+    if (this.#withOwnKeys.length > 0) notes = { ...notes, withOwnKeys: this.#withOwnKeys }
     if (input.ahead !== undefined) notes = { ...notes, ahead: input.ahead }
     if (table !== undefined && this.#deps.backupOf(table) !== undefined) {
       notes = { ...notes, loggedAs: table.name }

@@ -26,10 +26,10 @@ export class Checks {
     this.firstMs = Math.min(this.firstMs, timeAt(time, 0))
   }
 
-  /** Schedules the checks in a set of `time id`, and empties it. */
-  moveFrom(loaded: SortedKeys): void {
+  /** Schedules the checks in a set of `time key`, and empties it. */
+  moveFrom(loaded: SortedKeys, idOf: (key: string) => string): void {
     for (let key = loaded.first(); key !== undefined; key = loaded.first()) {
-      this.add(key.slice(TIME_BYTES), timeAt(key, 0))
+      this.add(idOf(key.slice(TIME_BYTES)), timeAt(key, 0))
       loaded.delete(key)
     }
   }

@@ -15,6 +15,7 @@ import type { Output } from '../../partition.ts'
 import { type Failed, failedRecord, failedResult, unreadable } from '../../record-error.ts'
 import { dueText } from '../../state/layout.ts'
 import { ownKeyOf } from '../../stores/foreign-records.ts'
+import type { Spellings } from '../../stores/spellings.ts'
 import type { Store } from '../../stores/store.ts'
 import type { Change } from '../../stores/store-cache.ts'
 import { GAP_MS_MAX, isAheadOfClock } from '../../time/partition-clock.ts'
@@ -79,8 +80,7 @@ class Keys implements Handler, Keeper {
   /** How often each timer has fired in a row while it was behind. */
   readonly #repeats = new Map<string, number>()
   readonly #forward: Forward | undefined
-  /** Whether the stores have keys in a producer's encoding, as version 0.2 has written them. */
-  #hasWrittenKeys = false
+  readonly #spellings: Spellings | undefined
   timeMs = -1
 
   constructor(node: Node, spec: EachSpec, task: TaskContext, forward: Forward | undefined) {
@@ -93,6 +93,8 @@ class Keys implements Handler, Keeper {
     this.isTimed = node.timing !== undefined
     this.spec = spec
     this.#task = task
+    const store = state ?? timers?.store
+    this.#spellings = store && task.load(store).spellings
     this.#state = state && this.#open(state)
     this.#timers = timers && this.#open(timers.store!)
     task.keep(node, this)
@@ -100,12 +102,15 @@ class Keys implements Handler, Keeper {
   }
 
   #open(store: Store): HandlerStore {
-    const { committed, index, firstKeys = [] } = this.#task.load(store)
-    this.#hasWrittenKeys ||=
-      store.key.framing === undefined &&
-      firstKeys.some((id) => textOf(ownKeyOf(store.key, bytesOf(id), [])) !== id)
-    if (index !== undefined) this.#checks.moveFrom(index)
-    return new HandlerStore(committed)
+    const { committed, index, spellings } = this.#task.load(store)
+    if (index !== undefined) this.#checks.moveFrom(index, (key) => spellings?.idOf(key) ?? key)
+    return new HandlerStore(committed, spellings, (id) => this.#respell(id, undefined))
+  }
+
+  /** Sets or removes the spelling of a key, unless one of the stores uses the current one. */
+  #respell(id: string, stored: string | undefined): void {
+    if (this.#spellings === undefined || this.#state?.uses(id) || this.#timers?.uses(id)) return
+    this.#spellings.set(id, stored)
   }
 
   get uncommittedBytes(): number {
@@ -120,19 +125,20 @@ class Keys implements Handler, Keeper {
     this.#state?.onCommitted()
   }
 
-  /** Returns the key under which the state of a record's key is stored. */
-  idOf({ record: { key, headers }, topic, from }: Undecoded): string | undefined {
+  /** Returns the ID of a record's key, which is the same for all its encodings. */
+  idOf({ record: { key, headers }, topic }: Undecoded): string | undefined {
     if (key === null) return undefined
-    const own = topic.key === undefined ? key : ownKeyOf(topic.key, key, headers)
+    const id = textOf(topic.key === undefined ? key : ownKeyOf(topic.key, key, headers))
+    if (!this.#spellings?.hasDuplicates) return id
     const written = textOf(key)
-    if (own === key || own.equals(key)) return written
-    // Version 0.2 finds state only under the bytes of the record's key, unless it has a schema.
-    // So its stores keep those for a rollback, except where the keys of several topics must match.
-    const hasState = (id: string) => (this.stateOf(id) ?? this.dueMsOf(id)) !== undefined
-    if (topic.key!.framing !== undefined) return textOf(own)
-    if (hasState(written)) return written
-    const isKept = this.#hasWrittenKeys && from === undefined && !hasState(textOf(own))
-    return isKept ? written : textOf(own)
+    if (written === this.#spellings.storedKeyOf(id)) return id
+    return (this.stateOf(written) ?? this.dueMsOf(written)) === undefined ? id : written
+  }
+
+  /** Stores a new key as it was written if others are, because version 0.2 looks for it there. */
+  keepSpelling(id: string, { record, from }: Undecoded, { change, dueMs }: Attempt): void {
+    if (this.#spellings === undefined || from !== undefined) return
+    if ((change ?? dueMs ?? null) !== null) this.#respell(id, textOf(record.key!))
   }
 
   stateOf(id: string): string | undefined {
@@ -308,6 +314,9 @@ class KeyJob implements Job {
     if (attempt !== undefined) {
       const setAtMs = this.#isHandled ? this.#timeMs : -1
       if (attempt.isTimer) this.#keys.limitRepeats(this.#id, attempt, setAtMs, this.#ticket)
+      else if (this.#isForRecord && this.#keys.spec.isUndecoded) {
+        this.#keys.keepSpelling(this.#id, this.#arrival!.value as Undecoded, attempt)
+      }
       this.#keys.keep(this.#id, this.#key, attempt, this.#ticket)
     }
     return this.#goOn()
