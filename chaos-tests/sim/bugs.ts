@@ -800,6 +800,13 @@ export const BUGS: readonly Bug[] = [
     test: HELD,
   },
   {
+    id: 'strand-unreplayed-records',
+    name: 'a log stays offline if the disk is too full to replay its records',
+    file: 'storage/log/journal/journal.js',
+    mutation: always,
+    test: HELD,
+  },
+  {
     id: 'strand-held-records',
     name: 'the journal keeps its space although held records need it',
     file: 'storage/log/journal/journal.js',

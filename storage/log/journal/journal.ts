@@ -23,6 +23,7 @@ import type { Random } from '../../../base/random.ts'
 import { allOf, SharedWork, Slots } from '../concurrency.ts'
 import type { JournaledLog, JournalPort, PendingEntry } from '../files/journal-port.ts'
 import { BLOCK_BYTES } from '../files/unreadable.ts'
+import type { UnreplayedTail } from '../files/unreplayed-tail.ts'
 import type { LogProbe } from '../probe.ts'
 import { type FullDiskGate, ignoreStorageError, withRecoverySpace } from '../shortage.ts'
 import {
@@ -43,6 +44,7 @@ import {
   type Replay,
   readJournal,
   replayLog,
+  splitAtEnd,
   trimJournal,
 } from './replay.ts'
 
@@ -555,9 +557,27 @@ export class Journal implements JournalPort {
 
   /**
    * Finishes any pending replay of a log and releases its entries. This must succeed before the log
-   * is opened. Rejects with StorageError.
+   * is opened. If the disk is too full for that, returns the records that the log has to hold
+   * instead. Rejects with StorageError.
    */
-  async prepare(name: string): Promise<void> {
+  async prepare(name: string): Promise<UnreplayedTail | undefined> {
+    try {
+      await this.#replayAndRelease(name)
+      return undefined
+    } catch (error) {
+      const replay = this.#replays.get(name)
+      // Mutation test: strand-unreplayed-records
+      if (replay === undefined || !isShortage(error) || error.code !== 'ENOSPC') throw error
+      const path = `${this.#directory}/${name}`
+      const split = splitAtEnd(this.#deps.disk, path, replay)
+      if (split === undefined) throw error
+      const { inPlace, ...tail } = split
+      if ((await replayLog(this.#deps, path, inPlace)).length > 0) throw error
+      return { ...tail, replay: () => this.#replayAndRelease(name) }
+    }
+  }
+
+  async #replayAndRelease(name: string): Promise<void> {
     await this.#replay(name)
     this.#writers.get(name)?.log.storeHeld()
     await this.release(name)

@@ -180,6 +180,34 @@ export async function replayLog(
   return [...unwritten]
 }
 
+/**
+ * Splits a replay at the end of the log's last segment file. The entries in `inPlace` need no new
+ * space. Returns undefined unless the others continue that file without a gap. Throws StorageError.
+ */
+export function splitAtEnd(disk: Disk, directory: string, replay: Replay) {
+  const last = disk.list(directory).findLast(({ name }) => name.endsWith(LOG_SUFFIX))
+  if (last === undefined) return undefined
+  const baseOffset = Number.parseInt(last.name, 10)
+  const position = disk.sizeOf(`${directory}/${last.name}`)
+  const entries: Entry[] = []
+  const parts: Buffer[] = []
+  let end = position
+  for (const entry of replay.entries) {
+    if (entry.baseOffset > baseOffset) return undefined
+    const isLast = entry.baseOffset === baseOffset
+    if (isLast && entry.position > end) return undefined
+    const stored = isLast
+      ? entry.bytes.subarray(0, Math.max(0, position - entry.position))
+      : entry.bytes
+    if (stored.length > 0) entries.push({ ...entry, bytes: stored })
+    if (!isLast) continue
+    parts.push(entry.bytes.subarray(end - entry.position))
+    end += parts.at(-1)!.length
+  }
+  if (end === position) return undefined
+  return { inPlace: { ...replay, entries }, baseOffset, position, bytes: Buffer.concat(parts) }
+}
+
 async function markPossibleLoss(disk: Disk, directory: string): Promise<void> {
   disk.open(`${directory}/${TRUNCATION_MARKER}`, 'write').close()
   await disk.syncDirectory(directory)

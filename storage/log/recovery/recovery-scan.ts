@@ -67,7 +67,10 @@ export async function recoverTail(
   state.active.nextOffset = end
   // Mutation test: reuse-offsets
   state.logEndOffset = end
-  if (end < recoveryPoint) continueAtRecoveryPoint(state, recoveryPoint, end)
+  if (end < recoveryPoint) {
+    await state.finishReplay()
+    continueAtRecoveryPoint(state, recoveryPoint, end)
+  }
   for (const offset of listing.snapshots) {
     if (offset > state.logEndOffset) await removeIfThere(state, snapshotPath(state, offset))
   }
@@ -291,6 +294,7 @@ class Tail {
   async #truncate(segment: Segment, position: number, offset: number): Promise<void> {
     const state = this.#state
     const { probe, logger } = state.deps
+    await state.finishReplay()
     const later = state.segmentsFrom(segment.baseOffset).slice(1)
     const sources = [{ segment, position }, ...later.map((one) => ({ segment: one, position: 0 }))]
     const part = partOf(state, sources, offset)
@@ -365,7 +369,8 @@ async function syncAll(state: LogState, first: Segment): Promise<void> {
     if (segment.state !== 'active') saveSealedOrLater(state, segment)
     if (!state.deps.disk.exists(segment.file.path)) continue
     if (segment.hasGaps) await makeGapsDurable(state, segment)
-    await segment.file.sync()
+    // The replay has fsynced the part of a segment that precedes its unreplayed tail.
+    if (segment.file.held === undefined) await segment.file.sync()
     segment.syncedBytes = segment.writtenBytes
   }
   await state.syncNames()

@@ -13,6 +13,7 @@ import { LEADER_EPOCHS, readChecked } from '../files/checkpoints.ts'
 import { TRUNCATION_MARKER } from '../files/names.ts'
 import { LogShared } from '../files/shared-resources.ts'
 import { readOrGarbage } from '../files/unreadable.ts'
+import { holdTail } from '../files/unreplayed-tail.ts'
 import type { Segment } from '../segment/segment.ts'
 import { hasFailedSync, markFailedSync } from '../state/failed-sync.ts'
 import { type LogOptions, LogState, type NewLogOptions } from '../state/log-state.ts'
@@ -58,6 +59,7 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
   const { probe, clock } = options.deps
   state.savedRecoveryPoint = Math.max(0, options.recoveryPoint)
   state.savedLogStart = options.logStartOffset
+  state.unreplayed = options.unreplayed
   let names = await listNames(state)
   if (await finishSwaps(state, names)) names = await listNames(state)
   if (names.includes(TRUNCATION_MARKER)) state.integrity.reportTruncation(markedBytes(state))
@@ -168,7 +170,9 @@ function createSegments(state: LogState, listing: Listing, options: LogOptions):
   for (const baseOffset of listing.segmentBases) {
     const segment = state.newSegment(baseOffset)
     segment.createdMs = clock.nowMs()
-    segment.setDurableSize(disk.sizeOf(segment.file.path))
+    const tail = options.unreplayed?.baseOffset === baseOffset ? options.unreplayed : undefined
+    if (tail !== undefined) holdTail(segment.file, tail)
+    segment.setDurableSize(disk.sizeOf(segment.file.path) + (tail?.bytes.length ?? 0))
     state.replaceSegments([], segment)
     if (segment.previous === undefined) continue
     segment.previous.nextOffset = baseOffset
@@ -203,6 +207,7 @@ async function dropNeverSynced(state: LogState, options: LogOptions): Promise<vo
     baseOffset: first.baseOffset,
   })
   state.active.nextOffset = Number.MAX_SAFE_INTEGER
+  await state.finishReplay()
   const old = state.segmentsFrom()
   const sources = old.map((segment) => ({ segment, position: 0 }))
   await saveSalvage(state, sources, least)
@@ -297,6 +302,7 @@ async function restartAtLogStart(state: LogState): Promise<void> {
     logStartOffset: state.logStartOffset,
     logEndOffset: state.logEndOffset,
   })
+  await state.finishReplay()
   const old = state.segmentsFrom()
   const fresh = state.emptySegment(state.logStartOffset)
   makeFile(state, fresh)

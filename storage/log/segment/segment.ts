@@ -331,7 +331,7 @@ export class Segment {
   #indexHeaders(): void {
     const { window } = this.#deps.shared
     // Open the file first, so that a lack of descriptors leaves the indexes unloaded.
-    if (this.writtenBytes > 0) this.file.use()
+    if (this.writtenBytes > 0) this.file.opened()
     this.indexes.clear()
     window.reset(this.file)
     const found = new Found()

@@ -15,6 +15,7 @@ import type { LogConfig } from '../config.ts'
 import type { JournalPort } from '../files/journal-port.ts'
 import { TRUNCATION_MARKER } from '../files/names.ts'
 import type { LogFile, LogShared } from '../files/shared-resources.ts'
+import type { UnreplayedTail } from '../files/unreplayed-tail.ts'
 import { Integrity } from '../integrity/integrity.ts'
 import type { LogProbe } from '../probe.ts'
 import { Producers } from '../producers/producer-state.ts'
@@ -71,6 +72,7 @@ export interface LogOptions {
   readonly hasFailedSync?: boolean
   /** Recovery may drop the end of the log from this offset on, although it cannot read it. */
   readonly dropsUnreadableFrom?: number | undefined
+  readonly unreplayed?: UnreplayedTail | undefined
   /** See `NewLogOptions.makeDurable`. Absent if the directory is known to be durable. */
   readonly makeDurable?: () => Promise<void>
   readonly deps: LogDeps
@@ -129,6 +131,8 @@ export class LogState {
   looseSnapshots: number[] = []
   /** Makes the log directory itself durable. Undefined once that is done. */
   makeDurable: (() => Promise<void>) | undefined = undefined
+  /** While this is set, the end of the log must not change. */
+  unreplayed: UnreplayedTail | undefined = undefined
   readonly #segments: Segment[] = []
   #active: Segment | undefined = undefined
   /** The most recent directory fsync in flight. */
@@ -290,6 +294,13 @@ export class LogState {
   /** Like `syncNames`, but only waits for the fsync in flight if that covers all changes. */
   async settleNames(): Promise<void> {
     await (this.isDirectoryDirty ? this.syncNames() : this.#nameSync)
+  }
+
+  /** Completes the replay that the full disk has postponed, if any. Rejects with StorageError. */
+  async finishReplay(): Promise<void> {
+    if (this.unreplayed === undefined) return
+    await this.unreplayed.replay()
+    this.unreplayed = this.active.file.held = undefined
   }
 
   /** If the removal fails, the next startup reports the truncation again. */

@@ -362,7 +362,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     const name = nameOf(listed)
     const path = `${listed.parent}/${name}`
     const makeDurable = () => this.#makeDurable(directory, path)
-    await directory.journal.prepare(name)
+    const unreplayed = await directory.journal.prepare(name)
     const options = {
       ...listed,
       directory: path,
@@ -374,6 +374,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       ...(directory.wasSynced(name) === true ? {} : { makeDurable }),
       isCleanShutdown: directory.isClean && !isRetry && !this.#areOpened,
       hasFailedSync: isRetry,
+      unreplayed,
       dropsUnreadableFrom,
       deps: this.#logDeps.get(directory)!,
     }

@@ -486,7 +486,8 @@ export class Appender {
   }
 
   get needsRepair(): boolean {
-    return this.isTorn || this.areProducersWrong || this.#recent.isStranded
+    const isIncomplete = this.#recent.isStranded || this.#state.unreplayed !== undefined
+    return this.isTorn || this.areProducersWrong || isIncomplete
   }
 
   /** Cleans up after failed writes. The caller holds the log's lock. Throws StorageError. */
@@ -494,6 +495,7 @@ export class Appender {
     const state = this.#state
     const { active } = state
     assert(this.#gathered === 0, 'nothing is gathered while a log is repaired')
+    await state.finishReplay()
     this.#recent.store()
     if (this.isTorn) {
       await active.file.sync(active.writtenBytes)

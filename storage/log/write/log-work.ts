@@ -293,7 +293,7 @@ export class LogWork {
 
   /** See `JournaledLog.storeHeld`. It also serves a log that has closed or failed since. */
   storeHeld(): void {
-    if (this.recent.heldBytes === 0) return
+    if (this.recent.heldBytes === 0) return this.#state.active.file.held?.store()
     const error = this.#evict()
     if (this.#life === 'closed' && !this.#syncLock.isBusy) this.#state.release()
     if (this.recent.heldBytes > 0) throw error
@@ -361,7 +361,7 @@ export class LogWork {
   }
 
   #startRepair(): void {
-    const appender = this.#appender
+    const appender = this.#state.unreplayed === undefined ? this.#appender : this.#writer()
     if (appender?.needsRepair !== true || this.#isRepairing || this.#isEndChanging) return
     this.#isRepairing = true
     const repair = this.#exclusively(async () => {
@@ -452,6 +452,7 @@ export class LogWork {
    * change to written bytes, because a replay of the journal would undo that change.
    */
   async #leaveJournal(): Promise<void> {
+    await this.#state.finishReplay()
     await this.#syncJournaled()
     await this.#state.deps.journal?.release(this.#journaled.name)
   }
@@ -600,6 +601,7 @@ export class LogWork {
    */
   async checkpoint(): Promise<void> {
     this.checkFiles()
+    if (this.#state.unreplayed !== undefined) this.#startRepair()
     if (!this.#housekeeping.isCheckpointDue() || this.#state.deps.maybe('log.checkpoint')) return
     await this.#runHousekeeping(() => this.#housekeeping.checkpoint())
   }
@@ -679,6 +681,7 @@ export class LogWork {
         this.write()
         await this.#trySync()
         await this.#exclusively(async () => {
+          await this.#state.finishReplay()
           if (this.#appender?.needsRepair) await this.#appender.repair()
           await this.#syncJournaled()
           await this.#housekeeping.saveAll()

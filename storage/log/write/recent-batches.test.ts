@@ -237,6 +237,36 @@ describe('storage/log/write/recent-batches', () => {
     await fixture.restart()
   })
 
+  for (const ending of ['stop', 'kill'] as const) {
+    it(`serves held records after a ${ending} on a disk that stays full`, async () => {
+      const fixture = await new Fixture(9, 4).start()
+      const { disk, partitions, scheduler } = fixture
+      const { quotaBytes } = disk
+      await fixture.write(partitions, 1000)
+      disk.quotaBytes = 0
+      for (let restarts = 0; restarts < 2; restarts++) {
+        await scheduler.runFor(20_000)
+        if (ending === 'stop') await scheduler.complete(fixture.store.close().catch(() => {}))
+        disk.killProcess()
+        await fixture.restart()
+        assert.ok(fixture.isHeld(0))
+        assert.equal(fixture.append(0, 100), false)
+      }
+      // A truncation waits for the replay, which would otherwise undo it.
+      const truncation = fixture.log(1).truncateTo(5)
+      await scheduler.runFor(5000)
+      disk.quotaBytes = quotaBytes
+      await scheduler.complete(truncation)
+      fixture.durable[1] = fixture.values[1]!.length = 5
+      await scheduler.runFor(20_000)
+      for (const partition of partitions) assert.ok(!fixture.isHeld(partition))
+      await fixture.write(partitions)
+      disk.powerLoss()
+      await fixture.restart()
+      assert.equal(fixture.log(1).logEndOffset, 6)
+    })
+  }
+
   it('takes only its own log offline if a late write fails', async () => {
     const fixture = new Fixture(7, 2)
     fixture.recentBytes = 16_384
@@ -277,6 +307,8 @@ async function runHistory(seed: number): Promise<number> {
     for (const partition of partitions) fixture.log(partition).recent.onCommitted(0)
     for (let step = 0; step < 80; step++) {
       if (step === fullAt) fixture.fillDisk()
+      // Another program may also take all the space that becomes free.
+      if (step === fullAt && random.chance(0.5)) disk.quotaBytes = 0
       const chosen = Array.from({ length: random.between(1, 8) }, () => random.pick(partitions))
       for (const partition of chosen) {
         fixture.append(partition, random.chance(0.01) ? 40_000 : random.between(1, 500))
@@ -286,7 +318,7 @@ async function runHistory(seed: number): Promise<number> {
       if (partitions.some((partition) => fixture.isHeld(partition))) held++
       await checkReads(fixture, random.pick(partitions))
     }
-    if (random.chance(0.5)) disk.killProcess()
+    if (disk.quotaBytes === 0 || random.chance(0.5)) disk.killProcess()
     else disk.powerLoss()
     // The disk may still be full, and every acknowledged record must be readable all the same.
     await fixture.restart()
