@@ -3,9 +3,9 @@ import type { Measured } from './harness/benchmark.ts'
 
 /** The Node.js version of the container image. */
 export const HEADLINE_NODE = 24
-export const HEADLINE_RUNS = 5
-/** A run must be much longer than the latency at the maximum rate, which reaches 3 s. */
-export const HEADLINE_SECONDS = 10
+export const HEADLINE_RUNS = 3
+/** A run must be much longer than the latency at the maximum rate, which reaches 2 s. */
+export const HEADLINE_SECONDS = 6
 
 const ROWS = [
   ['Broker CPU at 3,000 records/s, in s/GB', 'keyed-100p', 'CPU s/GB'],
