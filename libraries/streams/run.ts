@@ -89,8 +89,9 @@ interface Commit {
 const FULL_PAUSE_MS = 10
 /** The backoff before retrying a commit that was rejected during a rebalance. */
 const AGAIN_MS = 20
-/** How long running handlers may take to finish before their partitions are released. */
+/** How long a drain waits for one call, and for all the calls that follow each other. */
 const DRAIN_MS = 3000
+const DRAIN_MS_MAX = 20_000
 const LAST_COMMIT_MS = 5000
 /**
  * Handlers that block between the requests of a transaction can make it time out. After a commit
@@ -430,7 +431,8 @@ export class Run implements Holder {
     this.#onOpened?.()
     this.#tasks.waiter.close()
     this.#membership.stop()
-    await this.#atMost(DRAIN_MS, Promise.all([this.#reader, this.#drain(this.#openPartitions)]))
+    const open = this.#openPartitions
+    await this.#whileCalling(open, Promise.all([this.#reader, this.#drain(open)]))
     // Do not wait long for unreachable brokers: uncommitted records are processed again.
     await this.#atMost(LAST_COMMIT_MS, this.#commitAll())
     await this.end()
@@ -449,6 +451,20 @@ export class Run implements Holder {
       await this.#commitAll()
       await this.#cluster.pause(AGAIN_MS)
     } while (this.#tasks.isDraining(places) && this.#cluster.clock.monotonicMs() < untilMs)
+  }
+
+  /** Waits for a drain as long as the partitions keep starting calls. */
+  async #whileCalling(places: readonly TopicPartition[], drain: Promise<unknown>): Promise<void> {
+    const { clock } = this.#cluster
+    const endMs = clock.monotonicMs() + DRAIN_MS_MAX
+    let isDone = false
+    const done = drain.then(() => {
+      isDone = true
+    })
+    for (let leftMs = DRAIN_MS; leftMs > 0 && !isDone; ) {
+      await this.#atMost(leftMs, done)
+      leftMs = Math.min(endMs, this.#tasks.lastStartMs(places) + DRAIN_MS) - clock.monotonicMs()
+    }
   }
 
   /** Stops immediately, without committing anything more. */
@@ -575,7 +591,7 @@ export class Run implements Holder {
     }
     const open = places.filter((place) => this.#tasks.partition(place) !== undefined)
     if (open.length > 0) {
-      await this.#atMost(DRAIN_MS, this.#drain(open))
+      await this.#whileCalling(open, this.#drain(open))
       await this.#commitAll(() => this.#drop(open))
     }
     for (const place of places) this.#fetcher.leaving.delete(keyOf(place))

@@ -4,6 +4,7 @@
  * must hardly be delayed.
  */
 import assert from 'node:assert/strict'
+import { delay } from '../../../base/clock.ts'
 import { createPartitions } from '../../../base/wire/messages/37-create-partitions.ts'
 import { GroupMember } from '../../../libraries/client/group-member.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
@@ -28,7 +29,45 @@ interface Waits {
   readonly moved: number
 }
 
+/** Closes an instance, or adds one, while a key has a backlog. No call may be repeated. */
+function handOver(seed: number): Promise<void> {
+  return play({ seed: `hot key ${seed}`, isFed: false }, async (shop, all, random) => {
+    const [hotPart, hotMs] = [random.pick([0.2, 0.5, 0.9]), random.pick([300, 300, 1000])]
+    const otherMs = random.pick([5, 300])
+    const records = Array.from({ length: 1000 }, (_, at) => ({
+      key: Buffer.from(random.chance(hotPart) ? 'hot' : `${at}`),
+      value: Buffer.from(`${at}`),
+    }))
+    await all.withClient((client) => new Producer(client).send('numbers', records))
+    const begun: number[] = []
+    let isSlow = true
+    const start = (name: string) => {
+      const { clock } = all.cluster.clientWorld(name)
+      const calling = app('calling', (t) => {
+        t.each('call', numbers, {}, async (at, { key }) => {
+          begun.push(at)
+          if (isSlow) await delay(clock, key === 'hot' ? hotMs : otherMs)
+        })
+      })
+      return shop.start(name, calling)
+    }
+    await start('a')
+    await all.cluster.sim.runFor(random.between(500, 5000))
+    if (seed % 2 === 0) await start('b')
+    await all.cluster.sim.runFor(random.below(15_000))
+    await shop.stop('a')
+    isSlow = false
+    await start('c')
+    await all.until('all are handled', () => new Set(begun).size === records.length)
+    assert.equal(begun.length, records.length)
+  })
+}
+
 describe('chaos-tests/sim: streams', () => {
+  for (let seed = 1; seed <= Number(process.env['SEEDS'] ?? 4); seed++) {
+    it(`repeat no call when they hand over a hot key, with seed ${seed}`, () => handOver(seed))
+  }
+
   it('keep processing unmoved partitions while instances join, leave and are killed', async () => {
     const options = { seed: 'moves', isEven: true }
     await play(options, async (shop, all) => {

@@ -516,6 +516,11 @@ export class Tasks {
     })
   }
 
+  /** Returns when the most recent of the running calls of these partitions began. */
+  lastStartMs(places: readonly TopicPartition[]): number {
+    return this.#calls.lastStartMs(this.#tasksOf(places))
+  }
+
   #tasksOf(places: readonly TopicPartition[]): Task[] {
     return places.flatMap((place) => {
       return this.partition(place) === undefined ? [] : (this.#slotOf(place).slot.task ?? [])

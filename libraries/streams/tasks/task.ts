@@ -9,6 +9,7 @@ import type { Clock } from '../../../base/clock.ts'
 import { messageOf } from '../../../base/errors.ts'
 import type { Activity } from '../../client/keep-alive/activity.ts'
 import type { NotReadyError } from '../../client/topics/codec.ts'
+import { CallQueue } from '../flow/calls/call-queue.ts'
 import type { RowChange } from '../flow/tables/table.ts'
 import type { Backfill, Forward, Keeper, LoadedStore, Node } from '../graph/graph.ts'
 import { isSamePosition, type Notes, type Output, type Position } from '../partition.ts'
@@ -84,6 +85,7 @@ export class Task implements StepsOwner, Worker {
   readonly serial: number
   readonly inputs: readonly Input[]
   readonly plan: Plan
+  readonly queue: CallQueue | undefined
   /** When 'stopped', results so far are still committed. When 'broken', nothing more is. */
   state: 'running' | 'stopped' | 'broken' = 'running'
   isDropped = false
@@ -102,6 +104,8 @@ export class Task implements StepsOwner, Worker {
   /** Whether an operator's time has advanced since the last commit. */
   #hasTimePassed = false
   #inputBytes = 0
+  /** Whether the task has stopped because its partitions are released, and not for an error. */
+  #isFinishing = false
   /** Records up to this place start without waiting for the running calls. */
   #callsToMs: ProgressMs
   /** The commit that is being prepared while it waits for calls. No record starts meanwhile. */
@@ -127,6 +131,7 @@ export class Task implements StepsOwner, Worker {
     const limits = plan.part.nodes.map(({ calls }) => calls?.aheadMax ?? 0)
     const isOnlyEach = plan.part.nodes.every(({ calls, kind }) => !calls || kind === 'each')
     this.#aheadMax = isOnlyEach && !plan.mustDrain ? Infinity : Math.max(...limits)
+    this.queue = this.#aheadMax === Infinity ? new CallQueue(() => this.onProgress()) : undefined
     this.#callsToMs = plan.part.nodes.some(({ kind }) => kind === 'timers') ? -1 : Infinity
     const { lanes } = this.#time
     const awaitRow = (waitMs: number) => this.#awaitRow(waitMs)
@@ -153,7 +158,8 @@ export class Task implements StepsOwner, Worker {
   /** Whether no more calls start. Calls that a commit has to wait for continue after a stop. */
   get isHalted(): boolean {
     if (this.isDropped || this.state === 'broken') return true
-    return this.state === 'stopped' && this.#aheadMax === Infinity
+    if (this.state === 'running' || this.queue === undefined) return false
+    return !(this.#isFinishing && this.queue.isOvertaken)
   }
 
   /** An estimate of the memory that the next commit will release. */
@@ -193,6 +199,7 @@ export class Task implements StepsOwner, Worker {
   stop(error: Error, isConsistent: boolean): void {
     if (this.state === 'broken') return
     const notReady = notReadyIn(error)
+    this.#isFinishing = false
     this.state = isConsistent && notReady === undefined ? 'stopped' : 'broken'
     if (notReady === undefined) this.#deps.onFailure(error)
     else this.#deps.onNotReady(notReady)
@@ -205,7 +212,9 @@ export class Task implements StepsOwner, Worker {
     for (let count = 0; count < LAST_RECORDS_MAX && this.inputs.some(isWithinMs); count++) {
       if (this.state !== 'running' || !this.step()) break
     }
-    if (this.state === 'running') this.state = 'stopped'
+    if (this.state !== 'running') return
+    this.state = 'stopped'
+    this.#isFinishing = true
   }
 
   /** Does the next piece of work. Returns false if there is none or it cannot be done yet. */
@@ -253,6 +262,7 @@ export class Task implements StepsOwner, Worker {
 
   hasRoom(): boolean {
     if (!this.plan.hasCalls) return true
+    if (this.queue?.hasRoom() === false) return false
     const { unfinishedCount, unfinishedBytes } = this.#steps.results
     if (unfinishedCount < this.#aheadMax && unfinishedBytes < UNFINISHED_BYTES_MAX) return true
     this.#steps.flush()

@@ -126,6 +126,32 @@ describe('libraries/streams/flow/calls', () => {
     bench.tasks.close()
   })
 
+  it('finishes the calls of a revoked partition that a later call has overtaken', async () => {
+    const begun: number[] = []
+    const bench = new Bench((_, { offset }) => {
+      begun.push(offset)
+      return turn().then(turn)
+    })
+    for (const [offset, key] of [...'aaabab'].entries()) bench.add(offset, key)
+    await turn()
+    await bench.tasks.finish([place])
+    const count = bench.tasks.take()?.positions[0]?.offset
+    assert.deepEqual(begun.toSorted(), [0, 1, 2, 3, 4, 5].slice(0, count))
+    bench.tasks.close()
+  })
+
+  it('reads on when a full key catches up, although an earlier call hangs', async () => {
+    let count = 0
+    const bench = new Bench(async (_, { key }) => {
+      await (key === 'stuck' ? new Promise(() => {}) : turn())
+      count++
+    })
+    for (let offset = 0; offset <= 30; offset++) bench.add(offset, offset === 0 ? 'stuck' : 'k')
+    for (let turns = 0; turns < 200; turns++) await turn()
+    assert.equal(count, 30)
+    bench.tasks.close()
+  })
+
   it('asks for an early commit when its results are large, and waits for it', async () => {
     const page = 'x'.repeat(100_000)
     const bench = new Bench((_, { key, send }) => send(names, key, page))

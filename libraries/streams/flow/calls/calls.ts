@@ -8,6 +8,7 @@ import { attemptDelayMs } from '../../../client/retry.ts'
 import type { CallPolicy, Job } from '../../graph/call.ts'
 import { Unreadable, UnreadableState } from '../../record-error.ts'
 import { notReadyIn } from '../../stores/schema-codecs.ts'
+import type { CallQueue } from './call-queue.ts'
 import { Lanes } from './lanes.ts'
 
 export interface CallsDeps {
@@ -29,6 +30,8 @@ export interface Owner {
   readonly isDropped: boolean
   /** Whether the task starts no more calls. */
   readonly isHalted: boolean
+  /** Undefined if the task limits its unfinished records, and finishes all of them in a drain. */
+  readonly queue: CallQueue | undefined
 }
 
 /** The record that caused a job. */
@@ -51,6 +54,8 @@ interface Entry {
   readonly policy: CallPolicy
   readonly owner: Owner
   readonly origin: Origin
+  readonly serial: number
+  isQueued: boolean
   /** The monotonic start time of the current attempt, or undefined between attempts. */
   sinceMs: number | undefined
   controller: AbortController | undefined
@@ -113,18 +118,40 @@ export class Calls {
   }
 
   add(job: Job, policy: CallPolicy, owner: Owner, origin: Origin): void {
-    const lane = job.lane === undefined ? `#${this.#serial++}` : `${owner.serial} ${job.lane}`
-    this.#lanes.get(policy)!.add(lane, {
+    const serial = this.#serial++
+    const lane = job.lane === undefined ? `#${serial}` : `${owner.serial} ${job.lane}`
+    const lanes = this.#lanes.get(policy)!
+    const entry: Entry = {
       job,
       policy,
       owner,
       origin,
+      serial,
+      isQueued: true,
       sinceMs: undefined,
       controller: undefined,
       isInterrupted: false,
       usesSignal: false,
       isReported: false,
-    })
+    }
+    lanes.add(lane, entry)
+    if (entry.isQueued) owner.queue?.add(serial, () => lanes.isFull(lane))
+  }
+
+  /** Returns when the most recent of the running calls of these tasks began. */
+  lastStartMs(of: readonly Owner[]): number {
+    if (of.some((owner) => this.#awaitsSlot(owner))) return this.#deps.clock.monotonicMs()
+    let lastMs = Number.NEGATIVE_INFINITY
+    for (const { owner, sinceMs = lastMs } of this.#entries) {
+      if (sinceMs > lastMs && of.includes(owner)) lastMs = sinceMs
+    }
+    return lastMs
+  }
+
+  /** Whether a task has calls to catch up on, while other tasks occupy every slot. */
+  #awaitsSlot(owner: Owner): boolean {
+    if (owner.isHalted || owner.queue?.isOvertaken !== true) return false
+    return ![...this.#entries].some((entry) => entry.owner === owner)
   }
 
   /** Stops starting new calls. Running calls continue. */
@@ -176,7 +203,11 @@ export class Calls {
 
   /** Avoids creating a promise for a synchronous call; it would dominate a small one's cost. */
   #work(entry: Entry): void | Promise<void> {
-    while (!entry.owner.isHalted) {
+    const { owner } = entry
+    let mayRun = !owner.isHalted
+    entry.isQueued = false
+    owner.queue?.remove(entry.serial, mayRun)
+    for (; mayRun; mayRun = !owner.isHalted) {
       if (this.#deps.isOwner?.() === false) return this.#rest(entry, this.#again(entry))
       let result: unknown
       try {
@@ -316,7 +347,9 @@ export class Calls {
     this.#deps.clock.soon(() => {
       if (this.isYielding) return
       const running = [...this.#entries].filter(({ sinceMs }) => sinceMs !== undefined)
-      const isBusy = ({ of }: Waiter) => running.some(({ owner }) => of?.has(owner) ?? true)
+      const isBusy = ({ of }: Waiter) =>
+        running.some(({ owner }) => of?.has(owner) ?? true) ||
+        [...(of ?? [])].some((owner) => this.#awaitsSlot(owner))
       const told = this.#idle.filter((one) => !isBusy(one))
       this.#idle = this.#idle.filter(isBusy)
       for (const { tell } of told) tell()

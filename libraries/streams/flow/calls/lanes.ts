@@ -1,5 +1,8 @@
 /** A work queue that runs the jobs of each key in order, for up to `concurrency` keys at a time. */
 
+/** How many jobs a drain can be expected to run one after the other. */
+const DEPTH_MAX = 8
+
 export class Lanes<T> {
   readonly #concurrency: number
   /** Returns undefined if the job completes synchronously. Must never throw or reject. */
@@ -8,6 +11,7 @@ export class Lanes<T> {
   readonly #waiting = new Map<string, T[] | undefined>()
   readonly #ready: { readonly key: string; readonly job: T }[] = []
   #running = 0
+  #queuedCount = 0
   #isPaused = false
 
   constructor(concurrency: number, work: (job: T) => void | Promise<void>) {
@@ -19,11 +23,19 @@ export class Lanes<T> {
     return this.#running > 0
   }
 
+  /** Whether the queued jobs of this key, or of all keys, are as many as a drain can finish. */
+  isFull(key: string): boolean {
+    if (this.#ready.length >= this.#concurrency) return true
+    if (this.#queuedCount >= this.#concurrency * DEPTH_MAX) return true
+    return (this.#waiting.get(key)?.length ?? 0) >= DEPTH_MAX
+  }
+
   add(key: string, job: T): void {
     if (this.#waiting.size > 0 && this.#waiting.has(key)) {
       const waiting = this.#waiting.get(key)
       if (waiting === undefined) this.#waiting.set(key, [job])
       else waiting.push(job)
+      this.#queuedCount++
       return
     }
     if (!this.#isPaused && this.#running === 0 && this.#ready.length === 0) {
@@ -32,6 +44,7 @@ export class Lanes<T> {
     }
     this.#waiting.set(key, undefined)
     this.#ready.push({ key, job })
+    this.#queuedCount++
     this.#start()
   }
 
@@ -58,6 +71,7 @@ export class Lanes<T> {
     while (!this.#isPaused && this.#running < this.#concurrency) {
       const next = this.#ready.shift()
       if (next === undefined) return
+      this.#queuedCount--
       this.#running++
       const done = this.#work(next.job)
       if (done === undefined) this.#end(next.key)
