@@ -293,7 +293,10 @@ export class LogWork {
 
   /** See `JournaledLog.storeHeld`. It also serves a log that has closed or failed since. */
   storeHeld(): void {
-    if (this.recent.heldBytes === 0) return this.#state.active.file.held?.store()
+    if (this.recent.heldBytes === 0) {
+      this.#state.active.file.held?.store()
+      return
+    }
     const error = this.#evict()
     if (this.#life === 'closed' && !this.#syncLock.isBusy) this.#state.release()
     if (this.recent.heldBytes > 0) throw error
