@@ -194,8 +194,11 @@ export class GrpcRpc implements Rpc {
       : own
     return (socket) => {
       socket.once('readable', () => {
-        const first: Buffer | null = socket.read(1)
-        if (first === null) return
+        const chunks: Buffer[] = []
+        for (let chunk = socket.read(); chunk !== null; chunk = socket.read()) chunks.push(chunk)
+        if (chunks.length === 0) return
+        // On Node 26, HTTP/2 throws if another buffered chunk follows one that ends the session.
+        const first = Buffer.concat(chunks)
         socket.unshift(first)
         if (first[0] === PREFACE_START) bulk.accept(socket)
         else (first[0] === TLS_HANDSHAKE ? own : other).injectConnection(socket)
