@@ -55,7 +55,7 @@ export class Listener {
     for (const claim of claims) claim.setActive(false)
     const removed = claims.filter((one) => this.#announced.delete(one))
     if (removed.length === 0 || onRevoked === undefined) return true
-    // The subscription does not wait for ever for an earlier callback.
+    // The subscription does not wait forever for an earlier callback.
     const isLate = () => removed.some(({ state }) => state === 'dropped')
     return this.#enqueue(() => onRevoked(placesOf(removed), { isLost: isLost || isLate() }))
   }

@@ -11,7 +11,7 @@ import { assert } from '../../../base/assert.ts'
 const LARGEST_SHARE = 1 / 8
 /**
  * If more than this fraction of the ring is unwritten, the log that has waited longest is written.
- * Logs then take turns. Otherwise all of them would be written at once, when the ring wraps.
+ * Logs then take turns. Otherwise all of them would be written together, when the ring wraps.
  */
 const UNWRITTEN_SHARE = 0.45
 
