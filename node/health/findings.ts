@@ -186,7 +186,7 @@ export function findingOfWarning(warning: Warning): Guarded<Finding> {
     subject: {},
     details: [],
     durationMs: 0,
-    runbook: 'operate/resize.md#health-warnings',
+    runbook: 'operate/runbooks.md#health-warnings',
     needs: [DESCRIBE_CLUSTER],
   }
 }

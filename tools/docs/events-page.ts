@@ -34,7 +34,7 @@ export function eventsPage(): string {
 
 Each log line of a node has an \`event\` field, which stays the same across releases. Search and
 alert by that field, because the wording of a message may change.
-[Troubleshooting](../operate/troubleshoot.md) explains what to do about the common events.
+[The runbooks](../operate/runbooks.md) explain what to do about the common events.
 An empty cell means that the level or the message depends on the case.
 The page is generated from the source by \`npm run docs:write\`.
 

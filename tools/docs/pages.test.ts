@@ -6,9 +6,11 @@ import { fileURLToPath } from 'node:url'
 import { planNodes } from '../../cli/dev/dev-node.ts'
 import { registry } from '../../kafka/api/registry.ts'
 import { loadSettings } from '../../kafka/config/load.ts'
+import { FINDING_KINDS } from '../../node/health/findings.ts'
 import { VERSION } from '../../node/version.ts'
 import { chartFiles } from '../deploy/chart-files.ts'
 import { chartSum } from '../deploy/chart-sum.ts'
+import { filesBelow } from '../test/files.ts'
 import { generatedPages } from './generated-pages.ts'
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
@@ -50,6 +52,22 @@ describe('tools/docs/pages', () => {
     })
   })
 
+  it('the runbook of each finding exists', () => {
+    const sources = ['node', 'http'].flatMap((folder) => filesBelow(`${ROOT}${folder}`, '.ts'))
+    const named = sources.flatMap((path) => [
+      ...readFileSync(path, 'utf8').matchAll(/runbook: '(\S+)'/g),
+    ])
+    assert.ok(named.length > 5)
+    const targets = [
+      ...named.map(([, target]) => target!),
+      ...FINDING_KINDS.map((kind) => `operate/runbooks.md#${kind.replaceAll('-', '')}`),
+    ]
+    for (const target of targets) {
+      const [page, anchor] = target.split('#')
+      assert.ok(anchorsOf(read(`docs/${page}`)).has(anchor!), target)
+    }
+  })
+
   it('links point to existing files and headings', () => {
     for (const page of [...PAGES, 'README.md', 'CHANGELOG.md', 'SECURITY.md']) {
       const folder = page.slice(0, page.lastIndexOf('/') + 1)
@@ -79,7 +97,9 @@ describe('tools/docs/pages', () => {
     const linked = PAGES.filter((page) => page.endsWith('/README.md')).flatMap((index) =>
       [...read(index).matchAll(/\]\(([^)#]+)/g)].map(([, to]) => posix.join(index, '..', to!)),
     )
-    const pages = pagesBelow('docs').filter((page) => page !== 'docs/README.md')
+    // The findings of release 0.2.0 name diagnosis.md, which only leads on to the runbooks.
+    const unlisted = ['docs/README.md', 'docs/operate/diagnosis.md']
+    const pages = pagesBelow('docs').filter((page) => !unlisted.includes(page))
     assert.deepEqual(
       pages.filter((page) => !linked.includes(page)),
       [],

@@ -44,7 +44,7 @@ ${COLUMNS}`
 
 const TAIL = `
 Three APIs have extensions in tagged fields from 10000, which other clients never receive.
-DescribeCluster returns a node's [health findings](../operate/monitor.md#health-findings).
+DescribeCluster returns a node's [health findings](findings.md#health-findings).
 ListPartitionReassignments and AlterPartitionReassignments plan and run a
 [rebalance](../operate/resize.md#rebalance).
 

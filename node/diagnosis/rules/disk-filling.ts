@@ -77,7 +77,7 @@ export function diskFilling(disk: DiskFacts): Guarded<Finding>[] | 'unknown' {
         })),
       ],
       durationMs: 0,
-      runbook: 'operate/diagnosis.md#disk-filling',
+      runbook: 'operate/runbooks.md#diskfullin4h',
       needs: [DESCRIBE_CLUSTER],
     },
   ]

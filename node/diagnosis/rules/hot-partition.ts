@@ -59,6 +59,6 @@ function findingOf({ topic, partition, leader, rates }: Inflow, othersRate: numb
       'do not help, because all records with one key go to one partition.',
     details: detailsOf({ Leader: `node ${leader}` }),
     durationMs: HOT_MINUTES * MINUTE_MS,
-    runbook: 'operate/diagnosis.md#hot-partition',
+    runbook: 'operate/runbooks.md#hot-partition',
   }
 }

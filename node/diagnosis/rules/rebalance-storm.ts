@@ -70,7 +70,7 @@ export function rebalanceStorms(
         "Client's reason": latest.clientReason,
       }),
       durationMs: Math.max(0, Math.round(nowMs - costly[0]!.fromMs)),
-      runbook: 'operate/diagnosis.md#rebalance-storm',
+      runbook: 'operate/runbooks.md#rebalance-storm',
       needs: [describeGroup(group)],
     },
   ]

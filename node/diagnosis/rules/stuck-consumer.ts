@@ -88,7 +88,7 @@ function findingOf(group: string, wait: Wait, others: readonly Wait[]): Guarded<
       'Other stuck partitions': others.map((one) => one.partition).join(', '),
     }),
     durationMs: Math.round(waitedMs),
-    runbook: 'operate/diagnosis.md#stuck-consumer',
+    runbook: 'operate/runbooks.md#stuck-consumer',
     needs: [describeGroup(group), describeTopic(topic)],
   }
 }
@@ -141,7 +141,7 @@ export function stuckQueues(
         'Next job': `${topic}-${partition} at offset ${offset}`,
       }),
       durationMs: Math.round(waitedMs),
-      runbook: 'operate/diagnosis.md#stuck-consumer',
+      runbook: 'operate/runbooks.md#stuck-consumer',
       needs: [describeGroup(group), describeTopic(topic)],
     }))
 }
