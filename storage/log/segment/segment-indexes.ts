@@ -219,12 +219,18 @@ export class SegmentIndexes {
   /** Sets the gaps flag in the `.sums` file, keeping its other fields. Does not fsync. */
   saveGaps(): void {
     if (this.gapsRecord !== 'absent') return
-    this.#writeSums({ ...(this.usableSums() ?? SUMS_OF_NOTHING), gaps: 1 })
+    const sums = this.usableSums()
+    if (sums === undefined) this.invalidateSums()
+    else this.#writeSums({ ...sums, gaps: 1 })
   }
 
-  /** Overwrites the `.sums` file with one that covers no index and allows gaps. */
+  /**
+   * Makes the `.sums` file cover no index and allow gaps. An empty file, which a full disk leaves
+   * behind, already does both, and writing to it would need space.
+   */
   invalidateSums(): void {
-    this.#writeSums(SUMS_OF_NOTHING)
+    if (this.#read(SUMS_SUFFIX)?.length !== 0) this.#writeSums(SUMS_OF_NOTHING)
+    else if (this.gapsRecord === 'absent') this.gapsRecord = 'written'
   }
 
   #writeSums(sums: Sums, suffix = ''): void {

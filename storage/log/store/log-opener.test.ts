@@ -124,6 +124,27 @@ describe('storage/log/store/log-opener', () => {
     }
   })
 
+  it('opens a log on a full disk again, whichever checksum files are empty', async () => {
+    for (let seed = 0; seed < 20; seed++) {
+      const bench = new Bench(seed)
+      const { disk, random } = bench
+      await bench.fill()
+      for (let life = 0; life < 3; life++) {
+        disk.killProcess()
+        disk.quotaBytes = 2 ** 40
+        for (const { name } of disk.list(DIRECTORY)) {
+          if (!name.endsWith('.log') || random.below(2) === 0) continue
+          const sums = `${DIRECTORY}/${name.replace('.log', '.sums')}`
+          await bench.complete(disk.replaceFile(sums, Buffer.alloc(0)))
+        }
+        disk.quotaBytes = 1
+        await bench.start()
+        assert.deepEqual(bench.store.failedLogs(), [], `seed ${seed}`)
+        assert.deepEqual(bench.values(), ALL)
+      }
+    }
+  })
+
   it('retries after running out of descriptors, and notifies the owner', async () => {
     const bench = new Bench(1)
     await bench.fill()
