@@ -310,23 +310,20 @@ export class Run implements Holder {
     this.#isPrepared = true
   }
 
-  /** Resolves when this instance has its assignment. Errors have messages meant for the user. */
+  /** Resolves when the assigned state is restored. Errors have messages meant for the user. */
   async start(): Promise<void> {
     await this.prepare()
     await this.#readGlobals()
     if (this.#options.isDraining === true) await this.#stopClock()
     await this.#committer.open()
-    this.#tasks.startTicking()
-    this.#reader = this.#read()
     await this.#membership.start()
     await Promise.all(this.#openings.values())
-    if (!this.#isClosed) {
-      const confirmed = this.#withRetries(() => this.#topology.confirm())
-      // Commits wait, so that a `watch()` right after the start misses none of their changes.
-      this.#committing = Promise.allSettled([this.#committing, confirmed]).then(() => {})
-      await confirmed
-    }
+    if (!this.#isClosed) await this.#withRetries(() => this.#topology.confirm())
     this.#isStarted = true
+    if (this.#isClosed) return
+    // Processing begins last, so that a `watch()` right after the start misses no change.
+    this.#tasks.startTicking()
+    this.#reader = this.#read()
     void this.#watchTopics()
     void this.#repeat(
       () => this.#options.isDraining === true,

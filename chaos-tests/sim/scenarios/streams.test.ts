@@ -68,6 +68,24 @@ describe('chaos-tests/sim: streams', () => {
     it(`repeat no call when they hand over a hot key, with seed ${seed}`, () => handOver(seed))
   }
 
+  it('process a backlog only after the start, so that a watch misses no change', async () => {
+    await play({ seed: 'backlog', isFed: false }, async (shop, all) => {
+      const records = Array.from({ length: 60 }, (_, at) => {
+        return { key: Buffer.from(`${at}`), value: Buffer.from(`${at}`) }
+      })
+      await all.withClient((client) => new Producer(client).send('numbers', records))
+      let processedCount = 0
+      const counting = app('counting', (t) => {
+        t.stream(numbers)
+          .filter(() => ++processedCount > 0)
+          .count('counts')
+      })
+      await shop.start('a', counting)
+      assert.equal(processedCount, 0)
+      await all.until('all are processed', () => processedCount === records.length)
+    })
+  })
+
   it('keep processing unmoved partitions while instances join, leave and are killed', async () => {
     const options = { seed: 'moves', isEven: true }
     await play(options, async (shop, all) => {
