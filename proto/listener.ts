@@ -15,7 +15,7 @@ export interface ConnectionLimits {
 }
 
 /**
- * Documented in docs/operate/tls.md. A node opens only a few connections to each other node.
+ * Documented in docs/reference/security.md. A node opens only a few connections to each other one.
  */
 export const CONNECTION_LIMITS: ConnectionLimits = {
   connectionsMax: 2048,

@@ -40,7 +40,7 @@ This page is generated from the tables in \`kafka/config/\`. After you change th
 const DYNAMIC = `The "Dynamic" column says whether a setting can be changed at runtime: *no*, for
 one *broker*, or for the whole *cluster* as well as for one broker. A *runtime only* setting is
 rejected at startup. Some settings can differ
-[between listeners](../operate/tls.md#per-listener-settings).
+[between listeners](security.md#per-listener-settings).
 `
 
 const REJECTED_INTRODUCTION = `Odradek does not implement these settings. A node does not start if
