@@ -18,8 +18,11 @@ export interface Example {
 const BLOCK = /^```(\w*)\n([\s\S]*?)^```$/gm
 const DECLARATIONS = /^reference.types./
 const LANGUAGES = ['ts', 'js', 'typescript', 'javascript']
-const INSTRUCTION =
-  /as `([\w.-]+\.m[jt]s)` and run `([^`]+)`(?: \(before Node\.js ([\d.]+), .*?`(npx [^`]+)`\))?/
+const INSTRUCTION = /as `([\w.-]+\.m[jt]s)` and (?:run|\[run\]\(\S+\)) `([^`]+)`/
+/** The README names an example's file in its first line, and says once how to run such a file. */
+const FILE_COMMENT = /^\/\/ ([\w.-]+\.mts)\n/
+const LOADER_RULE =
+  /Before Node\.js ([\d.]+), run `npm install (\S+)`, and use `([^`]+)` in place of `node`/
 
 /** Throws if the text before an example does not say how to save and run it. */
 export function printedExamples(): Example[] {
@@ -38,23 +41,28 @@ function examplesOf(page: string): Example[] {
     const prose = text.slice(end, index).replaceAll('\n', ' ')
     end = index + block.length
     if (!LANGUAGES.includes(language!)) continue
-    const [, file, command, since, earlier] = INSTRUCTION.exec(prose) ?? []
+    const named = FILE_COMMENT.exec(code!)?.[1]
+    const [, file = named, command = `node ${named}`] = INSTRUCTION.exec(prose) ?? []
     if (file === undefined) {
       const line = text.slice(0, index).split('\n').length
       throw new Error(`${page}:${line}: add "save it as \`NAME.mts\` and run \`COMMAND\`"`)
     }
-    examples.push({
-      page,
-      file,
-      code: code!,
-      packages: [...prose.matchAll(/`npm install ([^`]+)`/g)].flatMap(([, names]) =>
-        names!.split(' '),
-      ),
-      command: command!,
-      earlier: since === undefined ? undefined : { since, command: earlier! },
-    })
+    const packages = [...prose.matchAll(/`npm install ([^`]+)`/g)].flatMap(([, names]) =>
+      names!.split(' '),
+    )
+    const example = { page, file, code: code!, packages, command, earlier: undefined }
+    examples.push(/^node \S+\.mts$/.test(command) ? withLoader(example) : example)
   }
   return examples
+}
+
+/** Adds what the README prescribes for a Node.js version that cannot run TypeScript by itself. */
+function withLoader(example: Example): Example {
+  const readme = readFileSync(join(ROOT, 'README.md'), 'utf8').replaceAll('\n', ' ')
+  const [, since, name, loader] = LOADER_RULE.exec(readme) ?? []
+  if (since === undefined) throw new Error('README.md does not say how to run TypeScript examples')
+  const earlier = { since, command: `${loader} ${example.file}` }
+  return { ...example, packages: [...new Set([...example.packages, name!])], earlier }
 }
 
 /** Returns the command that the page prescribes for a Node.js version such as '22.18.0'. */
