@@ -1,14 +1,13 @@
 /**
  * Loads DuckDB, which is an optional dependency, and opens a database that leaves nothing behind.
  */
-import { existsSync, mkdtempSync, rmSync, statSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { availableParallelism, homedir, tmpdir, totalmem } from 'node:os'
 import { join } from 'node:path'
 import type * as DuckDb from '@duckdb/node-api'
 import { messageOf, UserError } from '../../base/errors.ts'
 import { EXIT } from '../client/session.ts'
-import { printStatus } from '../output.ts'
 
 export const DUCKDB_PACKAGE = '@duckdb/node-api'
 export const DUCKDB_VERSION = '2.0.0-r.1'
@@ -16,15 +15,14 @@ export const DUCKDB_VERSION = '2.0.0-r.1'
 const MAJOR_VERSION_MIN = 2
 /** Beyond this, DuckDB spills to the temporary directory. */
 const MEMORY_LIMIT_MB = 512
-/** A sort merges 122,880 rows at a time whatever their size, so wide rows need a higher limit. */
 const MEMORY_LIMIT_MB_MAX = 4096
+/** A sort holds a record as text and as fields, and copies both while it merges them. */
+const SORT_COPIES = 4
 /** Each thread needs its own buffers within the memory limit. */
-const THREADS_MAX = 4
+const THREADS = Math.min(4, availableParallelism())
 const COPY = /^(\s*copy\b.*\bto\s*)('[^']*')\s*(?:(?:with\s*)?\((.*)\))?\s*$/is
 /** Matches a comment, a string, a quoted name, or the end of a statement. */
 const TOKEN = /--[^\n]*|\/\*.*?\*\/|\be'(?:\\.|[^'\\])*'|'[^']*'|"[^"]*"|(\$\w*\$).*?\1|;|$/gis
-/** A query that sets its own limit keeps it, and an error rolls back no sequence or output. */
-const NOT_REPEATABLE = /\b(memory_limit|max_memory|nextval|to\s+stdout)\b|(^|;)\s*(begin|start)\b/i
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 /** DuckDB forgets an interrupt that arrives before the statement has started. */
 const INTERRUPT_EVERY_MS = 50
@@ -62,7 +60,6 @@ export class Database {
   /** It is removed when the process exits. */
   readonly directory = temporaryDirectory()
   #connection: DuckDb.DuckDBConnection | undefined
-  #memoryLimitMb = MEMORY_LIMIT_MB
   #state: 'idle' | 'executing' | 'stopping' = 'idle'
 
   /** Takes over the signals that end the process. */
@@ -81,9 +78,9 @@ export class Database {
     const instance = await this.#duckDb.DuckDBInstance.create(':memory:', {
       autoinstall_known_extensions: 'false',
       autoload_known_extensions: 'false',
-      memory_limit: `${this.#memoryLimitMb}MB`,
+      memory_limit: `${MEMORY_LIMIT_MB}MB`,
       temp_directory: join(this.directory, 'spilled'),
-      threads: String(Math.min(THREADS_MAX, availableParallelism())),
+      threads: String(THREADS),
     })
     const connection = await instance.connect()
     this.#connection = connection
@@ -104,17 +101,6 @@ export class Database {
       if (this.#state === 'stopping') process.exit(EXIT.interrupted)
       this.#state = 'idle'
     })
-  }
-
-  /** Doubles the limit. Resolves to false if that would exceed its maximum or half the memory. */
-  async raiseMemoryLimit(): Promise<boolean> {
-    const limitMb = 2 * this.#memoryLimitMb
-    const availableMb = Math.min(totalmem(), process.constrainedMemory() || Infinity) / 1e6
-    if (limitMb > Math.min(MEMORY_LIMIT_MB_MAX, availableMb / 2)) return false
-    printStatus(`warning: DuckDB needs more memory; repeating the statement with ${limitMb} MB`)
-    await this.#connection!.run(`SET memory_limit = '${limitMb}MB'`)
-    this.#memoryLimitMb = limitMb
-    return true
   }
 
   #stop(): void {
@@ -139,20 +125,13 @@ export function withBoundedRowGroups(sql: string): string {
   return result
 }
 
-/**
- * Whether a statement of this query can run again after an error. DuckDB restores tables and files,
- * but cannot continue a transaction, or undo what it has read from or written to a pipe.
- */
-export function isRepeatable(sql: string): boolean {
-  const names = (sql.match(TOKEN) ?? []).filter((token) => /^['"]/.test(token))
-  const hasStream = names.some((name) => isStream(name.slice(1, -1)))
-  return !hasStream && !NOT_REPEATABLE.test(withoutComments(sql))
-}
-
-function isStream(path: string): boolean {
-  if (/^\/dev\/(std|fd\/)/.test(path)) return true
-  const stats = existsSync(path) ? statSync(path) : undefined
-  return stats !== undefined && !stats.isFile() && !stats.isDirectory()
+/** Returns a limit within which each thread can sort a row group of this size. */
+export function memoryLimitMb(rowGroupBytes: number): number {
+  const availableMb = Math.min(totalmem(), process.constrainedMemory() || Infinity) / 1e6
+  const neededMb = (SORT_COPIES * THREADS * rowGroupBytes) / 1e6
+  return Math.ceil(
+    Math.max(MEMORY_LIMIT_MB, Math.min(neededMb, MEMORY_LIMIT_MB_MAX, availableMb / 2)),
+  )
 }
 
 const withoutComments = (sql: string): string =>

@@ -1,7 +1,7 @@
-/** Runs SQL in which topics are tables, and reads each topic when a statement first needs it. */
+/** Runs SQL in which topics are tables, after reading the topics that it names. */
 
 import { join } from 'node:path'
-import type { DuckDBConnection } from '@duckdb/node-api'
+import type { DuckDBConnection, DuckDBResult } from '@duckdb/node-api'
 import { messageOf, UserError } from '../../base/errors.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { readMetadata } from '../../libraries/client/admin/topics.ts'
@@ -10,14 +10,15 @@ import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
 import { EXIT } from '../client/session.ts'
 import { ALL_TIME, type TimeRange } from '../client/time-range.ts'
-import { type Database, isRepeatable } from './duckdb.ts'
+import { type Database, memoryLimitMb } from './duckdb.ts'
+import { withPipesCopied } from './pipes.ts'
 import type { RecordDecoder } from './record-decoder.ts'
 import { printResult, type ResultFormat, type StartedResult } from './result-output.ts'
+import { hasComputedPath, type Token, tableNames, tokensOf } from './tokens.ts'
 import { endsOf, type Offsets, readTopic, sampleStarts } from './topic-reader.ts'
 import { TopicTable } from './topic-table.ts'
 
 const MISSING_TABLE = /Table with name "?(.+?)"? does not exist/
-const OUT_OF_MEMORY = /^Out of Memory Error: (?!failed to offload)/
 
 export interface QueryOptions {
   readonly sql: string
@@ -32,11 +33,11 @@ export class Query {
   readonly #cluster: Cluster
   readonly #database: Database
   readonly #options: QueryOptions
-  /** By the name in lower case, because SQL ignores case. */
   readonly #tables = new Map<string, TopicTable>()
-  /** The topics that the SQL could name, with their ends at the start of this run. */
-  #ends = new Map<string, Promise<Offsets>>()
   readonly #topicIds = new Map<string, string>()
+  #tokens: readonly Token[] = []
+  /** The SQL that runs, in which files take the place of pipes. */
+  #sql: string | undefined
   #range = ALL_TIME
 
   constructor(cluster: Cluster, database: Database, options: QueryOptions) {
@@ -56,28 +57,22 @@ export class Query {
 
   async #run(connection: DuckDBConnection, prefix: string): Promise<boolean> {
     const { sql, format } = this.#options
-    const { count } = await connection.extractStatements(sql).catch(rethrow(EXIT.usage))
-    await this.#findEnds()
-    for (const table of this.#tables.values()) await this.#update(connection, table)
-    this.#checkLatest([...this.#ends.keys()])
-    // DuckDB would take a name such as "events.json" for a file.
-    const dotted = [...this.#ends.keys()].filter(
-      (one) => one.includes('.') && sql.includes(`"${one}"`),
-    )
-    for (const name of [...connection.getTableNames(sql, false), ...dotted]) {
-      await this.#add(connection, name)
+    if (this.#sql === undefined) {
+      await connection.extractStatements(sql).catch(rethrow(EXIT.usage))
+      this.#tokens = await tokensOf(connection, sql)
     }
-    for (let at = 0; at < count - 1; at++) await this.#execute(connection, at, false)
-    const started = await this.#execute(connection, count - 1, true)
+    const topics = await this.#findTopics()
+    // The ends are looked up before any topic is read, so that they belong to one moment.
+    const ends = await Promise.all(topics.map((topic) => endsOf(this.#cluster, topic)))
+    const { directory } = this.#database
+    this.#sql ??= await withPipesCopied(sql, this.#tokens, directory).catch(rethrow(EXIT.failure))
+    for (const [at, topic] of topics.entries()) await this.#update(connection, topic, ends[at]!)
+    const bytes = [...this.#tables.values()].reduce((sum, one) => sum + one.rowGroupBytes, 0)
+    await connection.run(`SET memory_limit = '${memoryLimitMb(bytes)}MB'`)
+    const started = await this.#database.execute(() => this.#start(connection, this.#sql!))
     return printResult(started, format, prefix)
       .catch(rethrow(EXIT.failure))
       .finally(() => started.result.closeSync())
-  }
-
-  #checkLatest(topics: readonly string[]): void {
-    const unused = this.#options.latest.find((topic) => !topics.includes(topic))
-    if (unused === undefined) return
-    throw new UserError(`--latest names ${unused}, which is not a topic of this query`, EXIT.usage)
   }
 
   /** The topics whose columns are not known, because none of their records has fields. */
@@ -94,87 +89,74 @@ export class Query {
     )
   }
 
-  /** Looks up all ends before any topic is read, so that they belong to one moment. */
-  async #findEnds(): Promise<void> {
+  async #findTopics(): Promise<string[]> {
     const requests = remoteRequests(this.#cluster)
     const { topics } = await requests.retried(() => readMetadata(requests, null))
-    for (const { name, topicId } of topics) {
-      const isRead = this.#tables.get(name!.toLowerCase())?.topic === name
-      if (isRead && this.#topicIds.get(name!) !== topicId) {
-        throw new UserError(`topic ${name} was deleted and created again`, EXIT.notFound)
-      }
-      this.#topicIds.set(name!, topicId)
+    for (const topic of this.#tables.keys()) {
+      const found = topics.find(({ name }) => name === topic)
+      if (found?.topicId === this.#topicIds.get(topic)) continue
+      const message = `topic ${topic} was deleted${found ? ' and created again' : ''}`
+      throw new UserError(message, EXIT.notFound)
     }
-    const sql = this.#options.sql.toLowerCase()
-    const names = topics.map(({ name }) => name!).filter((one) => sql.includes(one.toLowerCase()))
-    this.#ends = new Map(names.map((topic) => [topic, endsOf(this.#cluster, topic)]))
-    // An error matters only if the word turns out to be the name of a table.
-    await Promise.allSettled(this.#ends.values())
-  }
-
-  /** DuckDB cannot list the tables of some statements, such as a join with USING, in advance. */
-  async #execute(
-    connection: DuckDBConnection,
-    at: number,
-    isLast: boolean,
-  ): Promise<StartedResult> {
-    for (;;) {
-      // Preparing a statement uses it up, even if that fails.
-      const statements = await connection.extractStatements(this.#options.sql)
-      let exitCode: number = EXIT.usage
-      try {
-        return await this.#database.execute(async () => {
-          const prepared = await statements.prepare(at)
-          exitCode = EXIT.failure
-          try {
-            if (isLast) this.#checkLatest([...this.#tables.values()].map(({ topic }) => topic))
-            const result = await (isLast ? prepared.stream() : prepared.run())
-            return { result, firstChunk: await result.fetchChunk() }
-          } finally {
-            // This also removes the files of a COPY that has failed.
-            prepared.destroySync()
-          }
-        })
-      } catch (error) {
-        const mayRepeat = OUT_OF_MEMORY.test(messageOf(error)) && isRepeatable(this.#options.sql)
-        if (mayRepeat && (await this.#database.raiseMemoryLimit())) continue
-        const name = MISSING_TABLE.exec(messageOf(error))?.[1]
-        if (name === undefined) rethrow(exitCode)(error)
-        else if (!(await this.#add(connection, name))) {
-          const message = this.#ends.has(name)
-            ? `write the name of topic ${name} in double quotes`
-            : `topic ${name} does not exist, or you may not describe it`
-          throw new UserError(message, EXIT.notFound, { cause: error })
-        }
-      }
-    }
-  }
-
-  /** Resolves to false if the name is not that of a further topic. */
-  async #add(connection: DuckDBConnection, name: string): Promise<boolean> {
-    const key = name.toLowerCase()
-    const similar = [...this.#ends.keys()].filter((one) => one.toLowerCase() === key)
-    const spelled = similar.filter((one) => this.#options.sql.includes(one))
-    if (similar.length > 1 && spelled.length !== 1) {
+    for (const { name, topicId } of topics) this.#topicIds.set(name!, topicId)
+    const tables = tableNames(this.#tokens)
+    const named = tables.flatMap((table) => {
+      const isSimilar = (name: string) => name.toLowerCase() === table.toLowerCase()
+      const similar = topics.map(({ name }) => name!).filter(isSimilar)
+      const spelled = similar.filter((one) => tables.includes(one))
+      if (similar.length <= 1) return similar
+      if (spelled.length === 1) return spelled
       const message = `SQL ignores case, so a query must name exactly one of ${similar.join(', ')}`
       throw new UserError(message, EXIT.usage)
-    }
-    const topic = spelled[0] ?? similar[0]
-    if (topic === undefined || this.#tables.has(key)) return false
-    const table = new TopicTable({
-      topic,
-      prefix: join(this.#database.directory, `topic-${this.#tables.size}-`),
-      decoder: await this.#options.decoderOf(topic),
-      isLatest: this.#options.latest.includes(topic),
     })
-    this.#tables.set(key, table)
-    await this.#update(connection, table)
-    return true
+    const unused = this.#options.latest.find((topic) => !named.includes(topic))
+    if (unused === undefined) return [...new Set(named)]
+    throw new UserError(`--latest names ${unused}, which is not a topic of this query`, EXIT.usage)
   }
 
-  async #update(connection: DuckDBConnection, table: TopicTable): Promise<void> {
-    const ends = await this.#ends.get(table.topic)
-    if (ends === undefined) throw new UserError(`topic ${table.topic} was deleted`, EXIT.notFound)
+  /** Runs each statement once, and the last one as far as its first rows. */
+  async #start(connection: DuckDBConnection, sql: string): Promise<StartedResult> {
+    const started = async (result: DuckDBResult) => ({
+      result,
+      firstChunk: await result.fetchChunk(),
+    })
+    let exitCode: number = EXIT.failure
+    try {
+      // Such a path could be a pipe. Unprepared SQL is bound once, but its result is not streamed.
+      if (hasComputedPath(this.#tokens)) return await started(await connection.run(sql))
+      const statements = await connection.extractStatements(sql)
+      for (let at = 0; ; at++) {
+        exitCode = EXIT.usage
+        const prepared = await statements.prepare(at)
+        exitCode = EXIT.failure
+        try {
+          if (at >= statements.count - 1) return await started(await prepared.stream())
+          await prepared.run()
+        } finally {
+          // This also removes the files of a COPY that has failed.
+          prepared.destroySync()
+        }
+      }
+    } catch (cause) {
+      const name = MISSING_TABLE.exec(messageOf(cause))?.[1]
+      if (name === undefined) return rethrow(exitCode)(cause)
+      const message = this.#topicIds.has(name)
+        ? `write the name of topic ${name} in double quotes, directly after FROM or JOIN`
+        : `topic ${name} does not exist, or you may not describe it`
+      throw new UserError(message, EXIT.notFound, { cause })
+    }
+  }
+
+  async #update(connection: DuckDBConnection, topic: string, ends: Offsets): Promise<void> {
+    const table =
+      this.#tables.get(topic) ??
+      new TopicTable({
+        topic,
+        prefix: join(this.#database.directory, `topic-${this.#tables.size}-`),
+        decoder: await this.#options.decoderOf(topic),
+        isLatest: this.#options.latest.includes(topic),
+      })
+    this.#tables.set(topic, table)
     const range = table.isLatest ? ALL_TIME : this.#range
     await readTopic(this.#cluster, table, ends, { ...range, untilMs: this.#keptUntilMs(range) })
     table.dropBefore(range.sinceMs)

@@ -1,13 +1,12 @@
 /** Runs `odradek sql` as a child process, and compares its results with direct computations. */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir, totalmem } from 'node:os'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { SimRandom } from '../../base/sim/random.ts'
-import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { bytes, type Client, connect, topic } from '../../libraries/client/client.ts'
 import { parseJson, scaledBy } from '../../libraries/schemas/json-text.ts'
@@ -15,7 +14,7 @@ import { avro, protobuf, schemaRegistry } from '../../libraries/schemas/schemas.
 import { PROGRAM } from '../../node/version.ts'
 import { startCluster, type TestCluster } from '../../testing/start-cluster.ts'
 import { PACKAGE_ROOT } from '../deploy/package-copy.ts'
-import { DUCKDB_PACKAGE, DUCKDB_VERSION, isRepeatable, withBoundedRowGroups } from './duckdb.ts'
+import { DUCKDB_PACKAGE, DUCKDB_VERSION, withBoundedRowGroups } from './duckdb.ts'
 
 interface Sent {
   key?: string | Buffer
@@ -308,29 +307,37 @@ describe('cli/sql', () => {
     assert.deepEqual(await client.admin.listGroups(), [])
   })
 
-  it('sorts rows that are too wide for the usual memory limit', async function () {
-    const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Infinity)
-    if (memoryBytes < 5e9) skip(this, 'because the sort needs 2 GB of memory')
-    const wide = "select i, repeat(i::text || '.', 700) s from range(130000) r(i) order by hash(i)"
-    const query = `select count(*) n, max(len(s)) l from (${wide} offset 1)`
-    assert.deepEqual(await rows(query), [{ n: 129_999, l: 4900 }])
+  it('reads all rows of a pipe, however often DuckDB binds the statement', async () => {
+    await fill('piped', [{ value: '{"a":1}' }])
+    const csv = "read_csv('/dev/stdin')"
+    for (const query of [
+      `select count(*) n from ${csv} left join piped using (a)`,
+      `create view v as from ${csv}; select (count(*) / 2)::int n from v, read_csv(['/dev/fd/0'])`,
+      `select "1" + "2" n from (pivot ${csv} on a using count(*))`,
+    ]) {
+      const { child, done } = start('sql', '-o', 'csv', query)
+      child.stdin.end('a\n1\n2\n')
+      assert.deepEqual(await done, { code: 0, out: 'n\n2\n', err: '' }, query)
+    }
   })
 
-  it('does not repeat a statement whose effects an error leaves behind', async () => {
-    const large = "select len(string_agg(repeat('x', 1000) || i)) from range(230000) r(i)"
-    const rows = `select nextval('s') v from range(5000) union all ${large}`
-    const { code, err } = await run(`create sequence s; create table t as ${rows}; from t`)
-    assert.deepEqual([code, /Out of Memory/.test(err), /repeating/.test(err)], [1, true, false])
-    for (const query of [
-      "from read_csv('/dev/stdin')",
-      "copy t to '/dev/stdout'",
-      'copy t to stdout',
-      '/* all */ begin; from t',
-      'from t; -- all\nstart transaction',
-    ]) {
-      assert.equal(isRepeatable(query), false, query)
+  it('reads a named pipe, also through a computed path', async () => {
+    const fifo = join(folder, "it's.csv")
+    const path = `'${fifo.replace("'", "''")}'`
+    execFileSync('mkfifo', [fifo])
+    for (const source of [path, `read_csv(getvariable('p'))`]) {
+      const writer = spawn('sh', ['-c', 'printf "a\\n1\\n2\\n" > "$0"', fifo])
+      const query = `set variable p = ${path}; select 'é', count(*) n, ${path} p from ${source}`
+      const [{ n, p }] = await rows(query).finally(() => writer.kill())
+      assert.deepEqual([n, p], [2, fifo])
     }
-    assert.ok(isRepeatable(`-- no nextval\ncopy (select '', '${'x'.repeat(5000)}') to '${folder}'`))
+    rmSync(fifo)
+  })
+
+  it('fails for a topic that only a string names', async () => {
+    await fill('hidden', [{ value: '{"n":1}' }])
+    const { code, out, err } = await run("from query('from hidden')")
+    assert.deepEqual([code, out, /directly after FROM/.test(err)], [4, '', true])
   })
 
   it('fails if an error occurs after the first rows', async () => {

@@ -6,6 +6,7 @@ import { type DuckDBConnection, DuckDBInstance } from '@duckdb/node-api'
 import { SimRandom } from '../../base/sim/random.ts'
 import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
 import { isWithin, type TimeRange } from '../client/time-range.ts'
+import { memoryLimitMb } from './duckdb.ts'
 import { RecordDecoder } from './record-decoder.ts'
 import { TopicTable } from './topic-table.ts'
 
@@ -65,6 +66,18 @@ describe('cli/sql/topic-table', () => {
         assert.deepEqual(await resultOf(watched, range, sql), expected, `seed ${seed}`)
       }
     }
+  })
+
+  it('needs more memory for wide records, but not for a few outliers', async () => {
+    const limitOf = async (...runs: (readonly [count: number, bytes: number])[]) => {
+      const table = newTable()
+      for (const [count, bytes] of runs) {
+        await table.append(Array(count).fill(recordAt(0, 'x'.repeat(bytes))))
+      }
+      return table.rowGroupBytes
+    }
+    assert.equal(memoryLimitMb(await limitOf([200_000, 50], [2, 1e6])), memoryLimitMb(0))
+    assert.ok((await limitOf([200_000, 1], [1000, 10_000])) > 10_000_000)
   })
 
   it('keeps a column of the query after its last value has left the range', async () => {

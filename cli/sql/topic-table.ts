@@ -20,6 +20,8 @@ import { identifier, literal } from './sql-types.ts'
 const FILE_BYTES = 4 * 1024 * 1024
 const WRITE_LENGTH = 64 * 1024
 const BUFFER_BYTES_MIN = 1024 * 1024
+/** A sort merges this many rows at a time, whatever their size. */
+const ROW_GROUP_ROWS = 122_880
 const SEPARATOR = '\x1f'
 const UNSAFE = new RegExp(`[\\0\\n\\r${SEPARATOR}]`)
 /** The first character of a text cell says how to read it. An empty cell is NULL. */
@@ -58,6 +60,8 @@ export class TopicTable {
   #files: StagedFile[] = []
   #fileCount = 0
   #lineLengthMax = 0
+  /** The lines, grouped by the power of two of their length, the longest first. */
+  readonly #lines = Array.from({ length: 32 }, () => ({ count: 0, length: 0 }))
   #oldestMs = Number.POSITIVE_INFINITY
   /** Whether a record has ever been later than the range, as it can be in a watch. */
   #hasReadAhead = false
@@ -79,6 +83,9 @@ export class TopicTable {
       const row = this.decoder.decode(record)
       const line = lineOf(record, row instanceof Promise ? await row : row)
       this.#lineLengthMax = Math.max(this.#lineLengthMax, line.length)
+      const similar = this.#lines[Math.clz32(line.length)]!
+      similar.count++
+      similar.length += line.length
       newestMs = Math.max(newestMs, record.timestampMs)
       this.#oldestMs = Math.min(this.#oldestMs, record.timestampMs)
       text += line
@@ -93,6 +100,17 @@ export class TopicTable {
     const isOld = (file: StagedFile) => file.newestMs < timeMs && file !== this.#files.at(-1)
     for (const { path } of this.#files.filter(isOld)) rmSync(path)
     this.#files = this.#files.filter((file) => !isOld(file))
+  }
+
+  /** The size of a row group of the largest records that were read. */
+  get rowGroupBytes(): number {
+    let [rows, bytes] = [0, 0]
+    for (const { count, length } of this.#lines) {
+      const taken = Math.min(count, ROW_GROUP_ROWS - rows)
+      rows += taken
+      if (taken > 0) bytes += (length * taken) / count
+    }
+    return bytes
   }
 
   /** Whether no record that was read has fields. */
