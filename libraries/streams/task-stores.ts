@@ -6,6 +6,7 @@ import type { Definition } from './graph/definition.ts'
 import type { Backfill, LoadedStore, Node, Source } from './graph/graph.ts'
 import type { Position } from './partition.ts'
 import type { CommittedStore, StoredValue, StoreSource } from './state/committed-store.ts'
+import { CLOCK_KEY, PREFIX } from './state/layout.ts'
 import { isRowCodec, topicSourceOf } from './stores/foreign-records.ts'
 import { RowSample, type Verdict } from './stores/row-sample.ts'
 import { notReadyIn, type SchemaWaiter } from './stores/schema-codecs.ts'
@@ -59,10 +60,7 @@ export async function loadStores(
       }
       samples.push(sample)
     }
-    const firstKeys: string[] = []
-    for await (const [key] of hasPlainKeys(store!) ? own.committed.entries() : []) {
-      if (firstKeys.push(key) === FIRST_KEYS) break
-    }
+    const firstKeys = await firstKeysOf(store!, own.committed)
     return [store!.name, { ...own, samples, firstKeys, ...(backfill && { backfill }) }] as const
   })
   const stores = new Map<string, LoadedStore>(await Promise.all(loaded))
@@ -75,6 +73,17 @@ export async function loadStores(
   }
   for (const owned of byOwner.values()) await findSpellings(access, app, position, owned, stores)
   return stores
+}
+
+/** Returns some of the keys by which a store is partitioned, without their windows. */
+async function firstKeysOf(store: Store, rows: CommittedStore): Promise<string[]> {
+  const keys: string[] = []
+  const hasWindows = store.isPlaced && ['window', 'sliding', 'session'].includes(store.kind)
+  if (!hasWindows && !hasPlainKeys(store)) return keys
+  for await (const [key] of rows.entries(hasWindows ? { to: CLOCK_KEY } : {})) {
+    if (keys.push(key.slice(PREFIX[store.kind])) === FIRST_KEYS) break
+  }
+  return keys
 }
 
 /**

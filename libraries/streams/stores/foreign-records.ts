@@ -19,7 +19,7 @@ type Headers = readonly RecordHeader[]
 /** Whether each value of a codec has only one encoding. */
 export const isExact = (codec: AnyCodec): boolean => codec === string || codec === bytes
 
-const LONG_INTEGERS = /(?<![.\d])\d{16,}/g
+export const LONG_INTEGERS = /(?<![.\d])\d{16,}/g
 
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { gzipSync } from 'node:zlib'
 import { partitionForKey } from '../../client/partitioner.ts'
 import { app, type Builder, json, type Stream, string, topic, tumbling } from '../app.ts'
-import { driver } from '../testing/driver.ts'
+import { type Driver, driver } from '../testing/driver.ts'
 
 type Side = (t: Builder, name: string) => Stream<unknown, number>
 
@@ -140,6 +140,73 @@ describe('JSON keys', () => {
     const d = driver(counting)
     for (let id = 0; id < 60; id++) await d.send(rows, id % 3 ? { id, a: 1 } : { a: 1, id }, 1)
     assert.equal(d.logFields[0]!.event, 'streams.key_misplaced')
+  })
+
+  describe('of one topic with two producers', () => {
+    const handling = (t: Builder) =>
+      t.each('n', rows, { state: json<number>() }, (_, { state }) => state.set(1))
+    const PROGRAMS: Record<string, (t: Builder) => unknown> = {
+      'an aggregation': (t) => t.stream(rows).count('n'),
+      'a window': (t) =>
+        t
+          .stream(rows)
+          .window(tumbling('1h', { grace: 0 }))
+          .count('n'),
+      'a handler': handling,
+      'a table': (t) => t.table('n', rows),
+    }
+    const usual = (id: number) => `{"a":1,"id":${id}}`
+    type Producer = (id: number) => readonly [key: string, hash: number]
+    const first: Producer = (id) => [usual(id), murmur2Of(usual(id))]
+    const OTHERS: Record<string, Producer> = {
+      partitioner: (id) => [usual(id), crc32Of(usual(id))],
+      spacing: (id) => [`{"a": 1, "id": ${id}}`, murmur2Of(`{"a": 1, "id": ${id}}`)],
+      order: (id) => [`{"id":${id},"a":1}`, murmur2Of(usual(id))],
+    }
+    const write = async (d: Driver, producer: Producer, firstId = 0) => {
+      for (let id = firstId; id < firstId + 30; id++) {
+        const [key, hash] = producer(id)
+        await d.send(withKeys('rows', string), key, 1, { partition: hash % 4 })
+      }
+    }
+    const isReported = (d: Driver) =>
+      d.logFields.some(({ event }) => event === 'streams.key_misplaced')
+
+    for (const [program, build] of Object.entries(PROGRAMS)) {
+      for (const [difference, second] of Object.entries(OTHERS)) {
+        it(`are not silently split in ${program} by another ${difference}`, async () => {
+          for (const isRestarted of [false, true]) {
+            const d = driver(app('shop', build), { partitions: 4 })
+            await write(d, first)
+            await d.restart()
+            await write(d, first)
+            assert.deepEqual(d.log, [])
+            if (isRestarted) await d.restart()
+            // Rows and state can be left over from an earlier partitioning, so they are only logged.
+            if (isRestarted || program === 'a table') await write(d, second)
+            else await assert.rejects(write(d, second), /use keyBy/)
+            assert.ok(isReported(d))
+          }
+        })
+      }
+    }
+
+    it('are reported if the partitioner changes, although the earlier keys are elsewhere', async () => {
+      const d = driver(counting, { partitions: 4 })
+      await write(d, first)
+      await d.restart()
+      await write(d, OTHERS['partitioner']!, 100)
+      assert.ok(isReported(d))
+    })
+
+    it('are not confused if they have integers that decoding rounds', async () => {
+      const d = driver(app('shop', handling), { partitions: 4 })
+      await write(d, (id) => {
+        const key = `{"id":12345678901234567${100 + id},"a":1}`
+        return [key, murmur2Of(key)]
+      })
+      assert.deepEqual(d.log, [])
+    })
   })
 
   it('keep separate states in a handler if they are integers that decoding rounds', async () => {

@@ -7,9 +7,9 @@
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import { UserError } from '../../../base/errors.ts'
 import { partitionForKey } from '../../client/partitioner.ts'
-import { encodeText } from '../../client/topics/codec.ts'
+import { type Codec, encodeText } from '../../client/topics/codec.ts'
 import type { TaskContext } from '../graph/graph.ts'
-import { ownKeyOf } from '../stores/foreign-records.ts'
+import { LONG_INTEGERS, ownKeyOf } from '../stores/foreign-records.ts'
 import type { Store } from '../stores/store.ts'
 import type { Input } from './input.ts'
 import { isPlacedByRule, KeyRules, type Partitioner } from './key-rules.ts'
@@ -43,8 +43,7 @@ class Strays {
   readonly #strays = new Set<string>()
 
   /** Returns true if the key is a stray, and strays are common. */
-  add(key: Buffer, isStray: boolean): boolean {
-    const text = textOf(key)
+  add(text: string, isStray: boolean): boolean {
     if (!this.#checked.has(text) && ++this.#checkedCount >= RECENT_KEYS) this.#forget()
     this.#checked.add(text)
     if (!isStray) return false
@@ -85,6 +84,14 @@ class Orders {
   }
 }
 
+/** Equal keys meet only if they have the same partition and the same order of properties. */
+interface Home {
+  readonly partition: number
+  readonly order: string
+  /** Whether the key is from a store, where it can be left over from an earlier partitioning. */
+  readonly isStored: boolean
+}
+
 /** What this process has seen of the keys of one topic. */
 class TopicKeys {
   /** The partitioners that fit its keys as they were written, and as the codec encodes them. */
@@ -92,23 +99,24 @@ class TopicKeys {
   readonly ownRules = new KeyRules()
   /** Whether the sampled records have the encoding of the codec. Undefined before the first. */
   hasOwnEncoding: boolean | undefined
-  /** The partition in which each key was last seen. */
-  readonly homes = new Map<string, number>()
-  /** The orders of the properties in its records, and in those and the stored keys together. */
-  readonly recordOrders = new Orders()
-  readonly allOrders = new Orders()
+  /** Where each key was last seen, by its ID. */
+  readonly homes = new Map<string, Home>()
+  readonly orders = new Orders()
+  /** The keys that miss those of other topics for their order or partition, or miss each other. */
   readonly ordering = new Strays()
   readonly placement = new Strays()
+  readonly splitting = new Strays()
   recordCount = 0
 
-  /** Notes where a key is, and returns the partition in which it was before. */
-  onHome(key: Buffer, partition: number, count: number): number {
-    const text = textOf(key)
-    const before = this.homes.get(text)
+  /** Notes a key, and returns where it was before. */
+  add({ key, id, objects, offset }: Sample, partition: number, count: number): Home {
+    const home = { partition, order: String(objects), isStored: offset < 0 }
+    const before = this.homes.get(id)
     const hasRoom = this.homes.size < HOMES_MAX && key.length <= HOME_KEY_BYTES_MAX
-    if (before !== undefined || hasRoom) this.homes.set(text, partition)
+    if (before !== undefined || hasRoom) this.homes.set(id, home)
+    this.orders.add(objects)
     this.ownRules.sample(key, partition, count)
-    return before ?? partition
+    return before ?? home
   }
 
   /** Whether the samples show that two topics place equal keys differently. */
@@ -122,12 +130,19 @@ class TopicKeys {
   }
 }
 
-/** A key as the input's codec encodes it. Its offset is -1 if it comes from a store. */
-interface Found {
-  readonly input: Input
+/** A key as its codec encodes it. Its offset is -1 if it comes from a store. */
+interface Sample {
   readonly key: Buffer
-  readonly written?: Buffer
   readonly offset: number
+  /** A text that equal keys have in common, whatever the order of their properties. */
+  readonly id: string
+  /** The property names of each object in a JSON key that has more than one. */
+  readonly objects: readonly string[][]
+}
+
+interface Found extends Sample {
+  readonly input: Input
+  readonly written?: Buffer
 }
 
 export class CoPartitioning {
@@ -146,65 +161,85 @@ export class CoPartitioning {
     const keys = this.#keysOf(topic)
     const isDue = ++keys.recordCount <= FIRST_RECORDS || keys.recordCount % RECORDS_PER_SAMPLE === 0
     const written = isDue ? record.keyBytes : null
-    const codec = plan.nodes[0]!.source!.topic.key
+    const codec = keyCodecOf(plan)
     if (written === null || codec === undefined) return
     const count = this.#facts.partitionCount(topic)
     if (count > 1) checkWindows(input)
     const isHandled = plan.nodes[0]!.source!.handler !== undefined
     if (keys.recordCount <= FIRST_RECORDS && (count > 1 || isHandled)) checkCodecs(input, written)
-    this.#compare({
-      input,
-      key: ownKeyOf(codec, written, record.rawHeaders),
-      written,
-      offset: record.offset,
-    })
+    const key = ownKeyOf(codec, written, record.rawHeaders)
+    this.#compare({ ...sampleOf(codec, key, record.offset), input, written })
   }
 
   /** Checks keys that a store of a task has had since before its start. Throws UserError. */
   checkStored(inputs: readonly Input[], store: Store, keys: readonly string[]): void {
     const { changelog, key: codec } = store
-    const input = inputs.find(({ topic, plan }) => topic === changelog && plan.meets !== undefined)
+    const checked = inputs.filter(({ plan }) => plan.meets !== undefined)
+    // The state of an input that meets no other topic shows how its earlier keys were written.
+    const input =
+      checked.find(({ topic }) => topic === changelog) ??
+      checked.find(({ plan }) => plan.meets!.length === 0 && keyCodecOf(plan) === codec)
     const count = this.#facts.partitionCount(inputs[0]!.topic)
     for (const stored of keys.map(bytesOf)) {
       // A handler of version 0.2 has stored its keys as they were written.
       const key = codec.framing === undefined ? ownKeyOf(codec, stored, []) : stored
-      if (input !== undefined) this.#compare({ input, key, offset: -1 })
-      else {
-        this.#keysOf(changelog).allOrders.add(propertyNamesIn(key))
-        this.#keysOf(changelog).onHome(key, inputs[0]!.index, count)
-      }
+      const sample = sampleOf(codec, key, -1)
+      if (input !== undefined) this.#compare({ ...sample, input })
+      if (input?.topic !== changelog) this.#keysOf(changelog).add(sample, inputs[0]!.index, count)
     }
   }
 
   #compare(found: Found): void {
     const { topic, plan, isOwn } = found.input
-    if (plan.nodes[0]!.source!.topic.key!.name === 'json') this.#compareOrders(found)
     const count = this.#facts.partitionCount(topic)
+    this.#compareWithItself(found, count)
+    if (found.offset >= 0) this.#compareOrders(found)
     if (count < 2 || (isOwn && plan.meets!.length === 0)) return
     const own = isOwn ? topic : plan.meets!.find((one) => one.isOwn)?.name
     if (own === undefined) this.#compareHomes(found, count)
     else this.#compareWithOwn(found, own, count)
   }
 
+  /** The producers of one topic must write a key in one way, now and before the last restart. */
+  #compareWithItself(found: Found, count: number): void {
+    const { key, objects, offset, input } = found
+    const { topic, index, plan, isOwn } = input
+    const keys = this.#keysOf(topic)
+    // Keys that are written in two ways need not be equal, so these signs are only logged.
+    if (offset >= 0 && keys.orders.isOutnumbered(objects, 1, 1)) {
+      this.#report(found, inAnotherOrder(`most keys of ${topic}`))
+    } else if (!isOwn && found.written?.equals(key) && keys.ownRules.rejects(key, index, count)) {
+      this.#report(found, `does not follow the partitioner of the earlier keys of ${topic}`)
+    }
+    const before = keys.add(found, index, count)
+    let problem: string | undefined
+    // The application itself moves repartitioned keys when it learns of another partitioner.
+    if (before.partition !== index && !isOwn) {
+      problem = `has also been in partition ${before.partition}`
+    } else if (offset >= 0 && before.order !== String(objects)) {
+      problem = inAnotherOrder('an equal key before it')
+    }
+    if (!plan.isTable && !before.isStored && offset >= 0)
+      this.#judge(found, keys.splitting, problem)
+    else if (problem !== undefined) this.#report(found, problem)
+  }
+
   /** Stores compare JSON keys as text, in which the order of the properties matters. */
   #compareOrders(found: Found): void {
     const { topic, plan } = found.input
-    const keys = this.#keysOf(topic)
-    const objects = propertyNamesIn(found.key)
-    const problemWith = (name: string | undefined) => {
-      return name && `has its properties in another order than most keys of ${name}`
-    }
-    keys.allOrders.add(objects)
-    if (found.offset < 0) return
-    // The first keys of a store are no fair sample, so only a clear majority counts.
-    const other = plan.meets!.find(({ name }) => {
-      return this.#keysOf(name).allOrders.isOutnumbered(objects, 1 / STRAY_FRACTION, 2)
-    })
-    this.#judge(found, keys.ordering, problemWith(other?.name))
-    const isRare = other === undefined && keys.recordOrders.isOutnumbered(objects, 1, 1)
-    keys.recordOrders.add(objects)
-    // The keys of one topic can have two orders without any key having both.
-    if (isRare) this.#report(found, problemWith(topic)!)
+    const having = (factor: number, countMin: number) =>
+      plan.meets!.find(({ name }) => {
+        return this.#keysOf(name).orders.isOutnumbered(found.objects, factor, countMin)
+      })?.name
+    // The first keys of a store are no fair sample, so only a clear majority can stop the program.
+    const clear = having(1 / STRAY_FRACTION, 2)
+    this.#judge(
+      found,
+      this.#keysOf(topic).ordering,
+      clear && inAnotherOrder(`most keys of ${clear}`),
+    )
+    const other = clear === undefined ? having(1, 1) : undefined
+    if (other !== undefined) this.#report(found, inAnotherOrder(`most keys of ${other}`))
   }
 
   /** A key that meets repartitioned ones must be where the application itself would put it. */
@@ -229,11 +264,6 @@ export class CoPartitioning {
       rules.sample(written, input.index, count)
       keys.hasOwnEncoding = keys.hasOwnEncoding !== false && written.equals(key)
     }
-    const before = keys.onHome(key, input.index, count)
-    // Adding partitions to a topic has this effect too, so the application continues.
-    if (before !== input.index) {
-      this.#report(found, `has also been in partition ${before}; repartition the topic with keyBy`)
-    }
     for (const { name } of input.plan.meets!) {
       const other = this.#keysOf(name)
       if (isSampled && keys.contradicts(other, count)) {
@@ -244,14 +274,14 @@ export class CoPartitioning {
             `different partitioners or encode keys differently; ${remedyFor(input)}`,
         )
       }
-      const home = other.homes.get(textOf(key))
+      const home = other.homes.get(found.id)?.partition
       if (home === undefined) continue
       this.#judge(found, keys.placement, home === input.index ? undefined : elsewhere(name, home))
     }
   }
 
   #judge(found: Found, strays: Strays, problem: string | undefined): void {
-    const isCommon = strays.add(found.key, problem !== undefined)
+    const isCommon = strays.add(found.id, problem !== undefined)
     // Mutation test: streams-ignore-stray
     if (isCommon) throw new UserError(`${describe(found)} ${problem}; ${remedyFor(found.input)}`)
     if (problem !== undefined) this.#report(found, problem)
@@ -273,6 +303,9 @@ function describe({ input, key, offset }: Found): string {
   return `the key ${text} in ${input.topic}-${input.index}${offset < 0 ? '' : ` offset ${offset}`}`
 }
 
+const inAnotherOrder = (others: string) => `has its properties in another order than ${others}`
+const keyCodecOf = (plan: Input['plan']) => plan.nodes[0]!.source!.topic.key
+
 function elsewhere(topic: string, partition: number): string {
   return (
     `is not co-partitioned with ${topic}, which has it in partition ${partition}, because a ` +
@@ -281,7 +314,7 @@ function elsewhere(topic: string, partition: number): string {
 }
 
 function remedyFor({ topic, plan }: Input): string {
-  const isJson = plan.nodes[0]!.source!.topic.key!.name === 'json'
+  const isJson = keyCodecOf(plan)!.name === 'json'
   const order = isJson ? ', listing the properties of each key in one order' : ''
   return (
     `repartition ${topic} and the topics that it is joined with${order}. For a stream, use ` +
@@ -291,20 +324,22 @@ function remedyFor({ topic, plan }: Input): string {
   )
 }
 
-/** Returns the property names of each object in a JSON key that has more than one. */
-function propertyNamesIn(key: Buffer): string[][] {
-  const found: string[][] = []
-  if (!key.includes('{')) return found
+function sampleOf({ name }: Codec<unknown>, key: Buffer, offset: number): Sample {
+  const objects: string[][] = []
+  const sample = { key, offset, objects, id: textOf(key) }
+  if (name !== 'json' || !key.includes('{')) return sample
   try {
-    JSON.parse(key.toString(), (_, value: unknown) => {
-      const isObject = typeof value === 'object' && value !== null && !Array.isArray(value)
-      if (isObject && Object.keys(value).length > 1) found.push(Object.keys(value))
-      return value
+    const sorted: unknown = JSON.parse(key.toString(), (_, value: unknown) => {
+      if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
+      if (Object.keys(value).length > 1) objects.push(Object.keys(value))
+      return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)))
     })
+    // Parsing rounds long integers, which would make different keys equal.
+    return { ...sample, id: JSON.stringify([sorted, sample.id.match(LONG_INTEGERS)?.sort()]) }
   } catch {
     // The record fails when it is decoded.
+    return sample
   }
-  return found
 }
 
 function checkWindows({ plan, topic }: Input): void {
@@ -317,7 +352,7 @@ function checkWindows({ plan, topic }: Input): void {
 }
 
 function checkCodecs({ plan, topic }: Input, bytes: Buffer): void {
-  const own = plan.nodes[0]!.source!.topic.key!
+  const own = keyCodecOf(plan)!
   const other = plan.meets!.find(({ key: codec, hasOtherWindows }) => {
     if (hasOtherWindows || codec === own) return false
     try {

@@ -48,15 +48,16 @@ export class KeyRules {
     return this.#rules[0]?.name
   }
 
+  /** Whether this topic follows a known partitioner, which puts a key in another partition. */
+  rejects(key: Uint8Array, partition: number, count: number): boolean {
+    if (!this.isKnown || this.#rules.length === 0) return false
+    return this.#rules.every(({ partitionOf }) => partitionOf(key, count) !== partition)
+  }
+
   /** Whether this topic follows a known partitioner, and many keys of another do not. */
   excludes(other: KeyRules, count: number): boolean {
-    if (!this.isKnown || this.#rules.length === 0) return false
-    return this.#rules.every(({ partitionOf }) => {
-      const misplaced = [...other.#keys].filter(
-        ([key, at]) => partitionOf(bytesOf(key), count) !== at,
-      )
-      return misplaced.length > KEYS / 4
-    })
+    const misplaced = [...other.#keys].filter(([key, at]) => this.rejects(bytesOf(key), at, count))
+    return misplaced.length > KEYS / 4
   }
 }
 
