@@ -16,7 +16,6 @@ const CALM_ROUNDS = 14
 /** Rounds without activity after which only passing time is expected to help. */
 const PROMPT_ROUNDS = 6
 const ROUNDS_MAX = 2000
-const HOUR_MS = 3_600_000
 
 /**
  * How the input is written: before the start, live in the order of its times, or live in any order.
@@ -87,12 +86,11 @@ export function expectedOf(
   partitions: number,
   mayBeQuiet = false,
   distort = (input: InputRecord[], _: Program) => input,
-  maxAheadMsOf = (_: Program) => HOUR_MS,
 ): Expected {
   const program = new Program(random.split('program'), seed)
   const reference = new Interpreter((t) => program.build(t, { options: {}, later: (run) => run() }))
   const input = distort(inputOf(program, random.split('input'), partitions, mayBeQuiet), program)
-  reference.run(input, maxAheadMsOf(program))
+  reference.run(input)
   const own = reference.results.filter(({ topic }) => topic === results.name)
   const lines = linesOf(program, own)
   return {
@@ -120,22 +118,15 @@ export async function playModel(seed: number): Promise<Program> {
   const [partitions, instances] = [random.between(1, 3), random.between(1, 3)]
   const picked = random.pick(MODES)
   const times = random.split('times')
-  const distort = (sane: InputRecord[], program: Program) => {
+  const expected = expectedOf(random, seed, partitions, true, (sane, program) => {
     return times.chance(0.5) ? withWrongTimes(sane, program, times, picked !== 'live') : sane
-  }
-  // An outlier fails only if the records after it exist, and the program depends on their order.
-  const maxAheadMsOf = ({ hasDigest }: Program) =>
-    (picked === 'backlog' && hasDigest ? 1 : 4) * HOUR_MS
-  const expected = expectedOf(random, seed, partitions, true, distort, maxAheadMsOf)
+  })
   const { program, input } = expected
   // The rows of a table with `time` take effect before they are written, unless they are a backlog.
   const mode = picked === 'live' && program.operators.includes(AFTER_SNAPSHOT) ? 'skewed' : picked
   const isEarly = ({ topic }: InputRecord) =>
     mode === 'backlog' || program.topics.get(topic) === 'timed table'
-  const options: Setting['options'] = {
-    maxAhead: maxAheadMsOf(program),
-    ...(mode === 'skewed' && { strict: true, quiet: '1h' }),
-  }
+  const options: Setting['options'] = mode === 'skewed' ? { strict: true, quiet: '1h' } : {}
   const releaseOf = (isExtended: boolean) => () => {
     return app('model', (t) => program.build(t, { options, later: bench.later }, isExtended))
   }

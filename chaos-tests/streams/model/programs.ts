@@ -26,7 +26,7 @@ export const results = numbersIn('results')
 
 /** How the topics of a program are read, and how its calls take time. */
 export interface Setting {
-  readonly options: { readonly strict?: true; readonly quiet?: '1h'; readonly maxAhead?: number }
+  readonly options: { readonly strict?: true; readonly quiet?: '1h' }
   /** Returns the result of a function, or a promise of it. */
   later<T>(compute: () => T): T | Promise<T>
 }

@@ -5,9 +5,7 @@
  * 1. A record's place is the highest timestamp so far in its partition, or for its key in a table
  *    with `time`. Among equal places, topics that feed a table which is read come first, then lower
  *    topic names, partitions and offsets. An outlier does not count toward the place: it is more
- *    than 10 s ahead of its partition, and the records after it return to the earlier time. It
- *    fails if it is more than `maxAhead` ahead of the records around it, unless they differ that
- *    much among themselves.
+ *    than 10 s ahead of its partition, and the records after it return to the earlier time.
  * 2. The clock passes each millisecond before the records of that millisecond. Upstream operators
  *    see it first, and then those with lower names.
  * 3. An operator's event time is the clock, less what the windows and joins upstream of it may
@@ -36,8 +34,6 @@ export interface Result {
 
 export interface Placed extends InputRecord {
   readonly placeMs: number
-  /** The times of the records around an outlier, or else its own time. */
-  readonly aroundMs: readonly number[]
 }
 
 interface Deferred {
@@ -52,16 +48,12 @@ interface Source {
 const JUMP_MS = 10_000
 
 /**
- * Returns the place of the first of a partition's remaining times, and the times of the records
- * around it. It is an outlier if at some point two witnesses, and at least half, have returned from
- * its jump, before 32 have confirmed it.
+ * Returns the place of the first of a partition's remaining times. It is an outlier if at some
+ * point two witnesses, and at least half, have returned from its jump, before 32 have confirmed it.
  * A partition without a clock needs two more than half, as the witnesses may be the outliers.
  */
-function placeOf(
-  clockMs: number,
-  [timeMs = 0, ...laterMs]: readonly number[],
-): [placeMs: number, aroundMs: number[]] {
-  if (timeMs <= clockMs + JUMP_MS) return [Math.max(clockMs, timeMs), [timeMs]]
+function placeOf(clockMs: number, [timeMs = 0, ...laterMs]: readonly number[]): number {
+  if (timeMs <= clockMs + JUMP_MS) return Math.max(clockMs, timeMs)
   for (let count = 1; count <= Math.min(256, laterMs.length); count++) {
     const witnesses = laterMs.slice(0, count).filter((ms) => ms >= clockMs - JUMP_MS)
     const returning = witnesses.filter((ms) => ms < timeMs - JUMP_MS)
@@ -69,12 +61,11 @@ function placeOf(
     if (confirmingCount === 32) break
     if (returning.length < Math.max(2, confirmingCount + (clockMs === 0 ? 2 : 0))) continue
     // Witnesses that have made most of the jump show a real gap, as far as they have come.
-    const [lowestMs = 0, secondMs = 0] = returning.toSorted((a, b) => a - b)
+    const lowestMs = Math.min(...returning)
     const isGap = lowestMs - clockMs > timeMs - lowestMs
-    const [placeMs] = isGap ? placeOf(clockMs, laterMs.slice(laterMs.indexOf(lowestMs))) : [clockMs]
-    return [placeMs, [placeMs || lowestMs, secondMs]]
+    return isGap ? placeOf(clockMs, laterMs.slice(laterMs.indexOf(lowestMs))) : clockMs
   }
-  return [timeMs, [timeMs]]
+  return timeMs
 }
 
 export class Interpreter implements Flow {
@@ -123,9 +114,8 @@ export class Interpreter implements Flow {
       const rest = this.#unordered.has(topic) ? [] : input.slice(at + 1)
       const later = rest.filter((one) => one.topic === topic && one.partition === partition)
       const timesMs = [record, ...later].map(({ timestampMs }) => timestampMs)
-      const [placeMs, aroundMs] = placeOf(clockMs, timesMs)
-      reachedMs.set(name, placeMs)
-      return { ...record, placeMs, aroundMs }
+      reachedMs.set(name, placeOf(clockMs, timesMs))
+      return { ...record, placeMs: reachedMs.get(name)! }
     })
     return placed.sort((a, b) => this.#compare(a, b))
   }
@@ -138,18 +128,16 @@ export class Interpreter implements Flow {
     return a.placeMs - b.placeMs || isRow(b) - isRow(a) || byName || a.partition - b.partition
   }
 
-  run(input: readonly InputRecord[], maxAheadMs = Infinity): void {
+  run(input: readonly InputRecord[]): void {
     const timed = this.timed.toSorted((a, b) => {
       return a.vertex.timedBefore - b.vertex.timedBefore || (a.name < b.name ? -1 : 1)
     })
-    for (const { topic, key, value, timestampMs, placeMs, aroundMs } of this.sort(input)) {
+    for (const { topic, key, value, timestampMs, placeMs } of this.sort(input)) {
       while (this.#nowMs < placeMs) {
         this.#nowMs++
         for (const one of timed) one.pass(one.vertex.eventMsAt(this.#nowMs))
       }
-      const [fromMs, toMs] = [Math.min(...aroundMs), Math.max(...aroundMs)]
-      if (timestampMs - toMs > maxAheadMs && toMs - fromMs <= maxAheadMs) this.failureCount++
-      else this.step(() => this.#sourceOf(topic).stream.push(key, value, timestampMs))
+      this.step(() => this.#sourceOf(topic).stream.push(key, value, timestampMs))
     }
   }
 

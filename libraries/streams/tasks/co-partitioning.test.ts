@@ -182,7 +182,7 @@ describe('JSON keys', () => {
             await write(d, first)
             assert.deepEqual(d.log, [])
             if (isRestarted) await d.restart()
-            // Rows and state can be left over from an earlier partitioning, so they are only logged.
+            // Rows and state can be left over from an earlier partitioning, so they only log.
             if (isRestarted || program === 'a table') await write(d, second)
             else await assert.rejects(write(d, second), /use keyBy/)
             assert.ok(isReported(d))
@@ -191,7 +191,7 @@ describe('JSON keys', () => {
       }
     }
 
-    it('are reported if the partitioner changes, although the earlier keys are elsewhere', async () => {
+    it('are reported if the partitioner changes, although no key occurs twice', async () => {
       const d = driver(counting, { partitions: 4 })
       await write(d, first)
       await d.restart()

@@ -20,7 +20,6 @@ import {
   judge,
   PartitionClock,
   type TimeFinding,
-  timeAround,
   WITNESSES_MAX,
   type Witness,
 } from '../time/partition-clock.ts'
@@ -113,8 +112,8 @@ export class Input {
   #validMs: EventMs = -1
   /** The records after the current one that have been examined for a jump. */
   readonly #witnesses: Witness[] = []
-  /** The witnesses that have shown the current record to be an outlier. */
-  #returned: readonly Witness[] | undefined
+  /** Whether the current record's jump counts only because no further records have come. */
+  #isAssumed = false
   #state: State = 'empty'
   /** Reads the records that follow the current one. */
   readonly #later: InputRecord
@@ -277,7 +276,7 @@ export class Input {
         ? this.#settle(
             judge(clockMs, one.timeMs, this.plan.jumpMs, (index) => tail[at + 1 + index]),
             one.arrivedMs,
-          )
+          ).timeMs
         : one.timeMs
       if (timeMs === undefined) this.#aheadOffset = -1
       if (timeMs === one.timeMs) last = one
@@ -359,15 +358,15 @@ export class Input {
   }
 
   /**
-   * If the current record is an outlier, how far its time was ahead when it was written, and
-   * otherwise 0. Its own timestamp and the records around it tell when that was.
+   * If the current record is an outlier, how far its time is ahead of its own timestamp, and
+   * otherwise 0. A timestamp that is far behind the partition, or decades old, proves nothing.
    */
   outlierAheadMs(maxAheadMs: number): number {
     const placeMs = this.moment!.ms
     if (!this.plan.hasOutliers || this.#validMs <= placeMs) return 0
-    const ofOthersMs = this.#validMs - timeAround(placeMs, this.#returned ?? [], maxAheadMs)
-    // Records from 1970 prove nothing, and the wall clock rejects a time that is decades ahead.
-    return Math.max(this.#validMs - this.record.writtenMs, ofOthersMs > GAP_MS_MAX ? 0 : ofOthersMs)
+    const { writtenMs } = this.record
+    const earliestMs = Math.max(placeMs - maxAheadMs, this.#validMs - GAP_MS_MAX)
+    return writtenMs < earliestMs ? 0 : this.#validMs - writtenMs
   }
 
   /** Whether the current record has begun to wait for a row. */
@@ -412,12 +411,29 @@ export class Input {
       const { ms } = this.moment
       const validMs = this.plan.isUnordered ? Math.max(this.#validMs, ms) : this.#validMs
       const timeMs = this.plan.hasOutliers && !hasFailed ? validMs : -1
-      const finding = this.#clock.pass(this.record.offset, timeMs, ms, this.arrivedMs)
+      const doubt = hasFailed ? undefined : this.#doubt(ms)
+      const finding = this.#clock.pass(this.record.offset, timeMs, ms, this.arrivedMs) ?? doubt
       if (finding) this.#deps.onTimeFinding({ topic: this.topic, partition: this.index }, finding)
       this.#feed!.onActive(ms)
     }
     ;(this.buffer ?? this.#queue).shift()
     this.#next()
+  }
+
+  /**
+   * Reports an accepted record whose time may have been in the future when it was written. The wall
+   * clock exposes that only until the time has come, so a later run would differ silently.
+   */
+  #doubt(placeMs: ProgressMs): TimeFinding | undefined {
+    const timeMs = this.#validMs
+    if (timeMs < 0 || timeMs > placeMs || this.isOwn) return undefined
+    const { reachedMs } = this.#clock
+    const { writtenMs } = this.record
+    const knownMs = this.#isAssumed && reachedMs > 0 ? Math.min(reachedMs, writtenMs) : writtenMs
+    const { isTimed, isFollowed, jumpMs, maxAheadMs } = this.plan
+    const limitMs = isTimed || isFollowed ? Math.min(jumpMs, maxAheadMs) : maxAheadMs
+    if (timeMs - knownMs <= limitMs || this.#deps.isClockStopped?.() === true) return undefined
+    return this.#clock.doubt(this.record.offset, timeMs, knownMs)
   }
 
   /** Returns how far a timestamp is ahead of the clock if that exceeds a limit, and otherwise 0. */
@@ -432,7 +448,7 @@ export class Input {
     const reader = buffer === undefined ? this.#queue.reader : buffer.next()
     this.waitMs = 0
     this.#validMs = -1
-    this.#returned = undefined
+    this.#isAssumed = false
     record.read(reader)
     this.moment = reader && buffer?.moment
     this.#state = reader === undefined ? 'empty' : 'ready'
@@ -483,26 +499,30 @@ export class Input {
       if (reader !== undefined) witnesses.push(this.#witnessOf(reader))
       return witnesses[at]
     })
-    this.#returned = judgement.returned
-    return judgement.isFinal || isEndKnown ? this.#settle(judgement, this.arrivedMs) : undefined
+    if (!judgement.isFinal && !isEndKnown) return undefined
+    const { timeMs, isAssumed = false } = this.#settle(judgement, this.arrivedMs)
+    this.#isAssumed = isAssumed
+    return timeMs
   }
 
   /** Completes a judgement for which the fetched records were too few. An outlier gives -1. */
-  #settle({ timeMs, isFinal }: Judgement, arrivedMs: WallMs): number | undefined {
-    if (isFinal) return timeMs
-    if (!this.fetches.isAtEnd(this.readTo)) return undefined
+  #settle(
+    { timeMs, isFinal }: Judgement,
+    arrivedMs: WallMs,
+  ): { timeMs?: number; isAssumed?: boolean } {
+    if (isFinal) return { timeMs }
+    if (!this.fetches.isAtEnd(this.readTo)) return {}
     // The wait ends with a fetch, so that an outage does not count as silence.
     const nowMs = Math.max(arrivedMs, this.fetches.atEndMs)
     const verdict = this.#clock.settle(timeMs, arrivedMs, nowMs, this.isFuture(timeMs))
-    if (verdict === 'undecided') return undefined
-    return verdict === 'real' ? timeMs : -1
+    if (verdict === 'undecided') return {}
+    return { timeMs: verdict === 'outlier' ? -1 : timeMs, isAssumed: verdict === 'assumed' }
   }
 
   #witnessOf(reader: BatchReader): Witness {
     this.#later.read(reader)
     const { offset, sizeBytes } = reader
-    const timeMs = this.#validMsOf(this.#later)
-    return { offset, timeMs, writtenMs: this.#later.writtenMs, sizeBytes }
+    return { offset, timeMs: this.#validMsOf(this.#later), sizeBytes }
   }
 
   #tieAt(offset: number): string {

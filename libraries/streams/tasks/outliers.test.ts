@@ -219,33 +219,26 @@ describe('a record that is ahead of its partition', () => {
       assert.deepEqual(d.read(dead), [{ key: 'a', value: rows[5]![2] }])
   })
 
-  for (const options of [{}, { time: (value: unknown) => value as number }]) {
-    const title = `${'time' in options ? 'with' : 'without'} time`
-    const deadOn = async (timesMs: readonly number[]) => {
-      const rows = timesMs.map((ms): Row => ['a', ms, ms])
-      const d = await backlog(counting({ ...options, deadLetter: dead.name }), rows)
-      return d.read(dead).map(({ value }) => value)
-    }
-    const right = every(10, SECOND).map(([, ms]) => ms)
+  const DISORDERS: Record<string, (at: number) => number> = {
+    'a backfill': (at) => NOW_MS + at * SECOND - (at % 3 === 2 ? 0 : 30 * DAY),
+    'a producer with a slow clock': (at) => NOW_MS + at - (at % 2 === 1 ? 0 : 2 * HOUR),
+    'delayed events': (at) => NOW_MS + at * MINUTE + (at % 10 === 5 ? 3 * HOUR : 0),
+    'no order': (at) => NOW_MS - ((at * 37) % 101) * DAY,
+  }
 
-    it(`fails for maxAhead on a backlog if its own timestamp is wrong, ${title}`, async () => {
-      for (const at of [0, 1, 5, 8]) {
-        for (const wrong of [[NOW_MS + 2 * HOUR], [NOW_MS + 2 * HOUR, NOW_MS + 2 * HOUR + 1]]) {
-          assert.deepEqual(await deadOn(right.toSpliced(at, 0, ...wrong)), wrong)
-        }
+  for (const [name, timeAt] of Object.entries(DISORDERS)) {
+    it(`is not dead-lettered if it is only ahead of other records, with ${name}`, async () => {
+      const timesMs = Array.from({ length: 30 }, (_, at) => timeAt(at))
+      for (const [time, timestampOf] of [
+        [undefined, Number],
+        [Number, Number],
+        [Number, (ms: number) => Math.floor(ms / SECOND)],
+      ] as const) {
+        const options = { deadLetter: dead.name, ...(time && { time }) }
+        const rows = timesMs.map((ms): Row => ['a', timestampOf(ms), ms])
+        const d = await backlog((t) => t.stream(events, options).count('n'), rows)
+        assert.deepEqual(d.read(dead), [])
       }
-    })
-
-    it(`does not fail on a backlog if it was within maxAhead, ${title}`, async () => {
-      const monday = right.map((ms) => ms + 3 * DAY)
-      assert.deepEqual(await deadOn(right.toSpliced(0, 0, NOW_MS + 50 * MINUTE)), [])
-      assert.deepEqual(await deadOn([...right, monday[0]! + 50 * MINUTE, ...monday]), [])
-      assert.deepEqual(await deadOn([NOW_MS, 1, 2, ...right]), [])
-    })
-
-    it(`does not fail in a topic whose timestamps are in no order, ${title}`, async () => {
-      const days = Array.from({ length: 100 }, (_, at) => NOW_MS - ((at * 37) % 101) * DAY)
-      assert.deepEqual(await deadOn(days), [])
     })
   }
 
@@ -304,6 +297,79 @@ describe('a record that is ahead of its partition', () => {
     assert.equal(sumOf(d), 0)
     await d.advance('2m')
     assert.equal(sumOf(d), 1)
+  })
+})
+
+describe('a run on a later day', () => {
+  type Options = { readonly deadLetter: string; readonly time?: (value: unknown) => number }
+  const windows = (grace: '5s' | '3h') => (t: Builder, options: Options) =>
+    t
+      .stream(events, options)
+      .window(tumbling('1m', { grace }))
+      .count('n')
+      .final()
+      .to(out, (_, { key }) => key)
+  const PROGRAMS: Record<string, (t: Builder, options: Options) => unknown> = {
+    windows: windows('5s'),
+    'a long grace': windows('3h'),
+    'no state': (t, options) => t.stream(events, options).to(out),
+    expire: (t, options) => t.table('rows', events, options).expire('live', '5m').updates().to(out),
+    timers: (t, options) => {
+      t.each('h', events, { ...options, onTimer: ({ key, send }) => send(out, key, 1) }, (_, c) => {
+        c.timer.in('5m')
+      })
+    },
+  }
+  const right = every(8, 5 * SECOND, NOW_MS + 40 * SECOND).map(([, ms]) => ms)
+
+  /** Each record is written at the first of its two times, and claims the second. */
+  async function run(build: Build, rows: readonly number[][], hasTime: boolean, isLive: boolean) {
+    const idle = app('shop', (t) => t.stream(dead).filter(() => false))
+    let nowMs = isLive ? right[0]! - SECOND : NOW_MS + 10 * DAY
+    const d = driver(isLive ? app('shop', build) : idle, { partitions: 1, startMs: nowMs })
+    await d.advance(0)
+    for (const [writtenMs = 0, timeMs = 0] of rows) {
+      await d.advance(Math.max(0, writtenMs - nowMs))
+      nowMs = Math.max(nowMs, writtenMs)
+      const key = timeMs === writtenMs ? 'a' : 'wrong'
+      await d.send(events, key, timeMs, { timestampMs: hasTime ? writtenMs : timeMs })
+    }
+    if (!isLive) await d.upgrade(app('shop', build))
+    const results = d.read(out).map(({ key, value }) => `${key} ${value}`)
+    const others = new Set(results.filter((line) => line.startsWith('a')).slice(-1))
+    return { d, others, deadCount: d.read(dead).length }
+  }
+
+  for (const [name, program] of Object.entries(PROGRAMS)) {
+    for (const hasTime of [false, true]) {
+      it(`has the same results with ${name}, time: ${hasTime}, or reports why not`, async () => {
+        const options = { deadLetter: dead.name, ...(hasTime && { time: Number }) }
+        const build: Build = (t) => program(t, options)
+        const sane = right.map((ms) => [ms, ms])
+        assert.deepEqual((await run(build, sane, hasTime, false)).d.log, [])
+        for (const aheadMs of [30 * MINUTE, 2 * HOUR]) {
+          for (const at of [1, 4, 7, 8]) {
+            const rows = sane.toSpliced(at, 0, [right[at - 1]!, right[at - 1]! + aheadMs])
+            const live = await run(build, rows, hasTime, true)
+            const later = await run(build, rows, hasTime, false)
+            const what = `${aheadMs} ms ahead at offset ${at}`
+            if (later.d.logFields.some(({ offset }) => offset === at)) continue
+            assert.deepEqual(later.others, live.others, what)
+            if (later.deadCount === live.deadCount) continue
+            // Nothing but the wall clock shows that such a record is wrong.
+            assert.ok(!hasTime, what)
+            assert.match(live.d.log[0]!, /later day/, what)
+          }
+        }
+      })
+    }
+  }
+
+  it('reports the unconfirmed end of sparse input once', async () => {
+    const rows = every(100, MINUTE).map(([, ms]) => [ms, ms])
+    const build: Build = (t) => windows('5s')(t, { deadLetter: dead.name })
+    assert.equal((await run(build, rows, false, false)).d.log.length, 1)
+    assert.deepEqual((await run(build, rows.slice(1), false, true)).d.log, [])
   })
 })
 

@@ -532,14 +532,15 @@ function checkTimestamp(input: Input, maxAheadMs: number, dead: string | undefin
   if (timestampMs < 0) throw new BadTime('the record has no timestamp')
   const aheadMs = input.aheadMs(timestampMs, maxAheadMs)
   if (aheadMs > 0) {
-    throw new BadTime(`the timestamp is ${durationText(aheadMs)} ahead of this machine's clock`)
+    throw new BadTime(
+      `the timestamp is ${durationText(aheadMs)} ahead of this machine's clock, so a run on a ` +
+        'later day may accept it',
+    )
   }
   // A record that would have failed when it was written also fails on a later day.
   const wasAheadMs = dead === undefined ? 0 : input.outlierAheadMs(maxAheadMs)
   if (wasAheadMs <= maxAheadMs) return
-  throw new BadTime(
-    `the time is ${durationText(wasAheadMs)} ahead of the timestamps of its partition`,
-  )
+  throw new BadTime(`the time is ${durationText(wasAheadMs)} ahead of its timestamp`)
 }
 
 /** Whether a store emits nothing at a commit, and can change until the last call has ended. */

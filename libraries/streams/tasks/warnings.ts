@@ -31,20 +31,37 @@ export class Warnings {
 
   readonly onTimeFinding = ({ topic, partition }: TopicPartition, finding: TimeFinding): void => {
     const { kind, offset, timestampMs, clockMs } = finding
-    const distance = `${durationText(Math.abs(timestampMs - clockMs))} `
+    const distance = durationText(Math.abs(timestampMs - clockMs))
     const side = timestampMs > clockMs ? 'ahead of' : 'behind'
-    const where =
-      clockMs > 0 ? `${distance}${side} the rest of its partition` : 'ahead of later records'
-    const what = `the time of ${topic}-${partition} offset ${offset} is ${where}`
-    const outcome =
-      kind === 'outlier'
-        ? '; it is processed with that time, but does not move the clock'
-        : ', and the clock has followed it, but a later record has returned to the earlier time ' +
-          'and can be late; check the clocks of the producers'
-    const event = kind === 'outlier' ? 'streams.time_outlier' : 'streams.clock_misled'
-    this.warn(what + outcome, { event, topic, partition, offset, timestampMs, clockMs })
+    const { event, other, outcome } = FINDINGS[kind]
+    const isCompared = clockMs > 0 || kind === 'unconfirmed'
+    const where = isCompared ? `${distance} ${side} ${other}` : 'ahead of later records'
+    const line = `the time of ${topic}-${partition} offset ${offset} is ${where}${outcome}`
+    this.warn(line, { event, topic, partition, offset, timestampMs, clockMs })
   }
 }
+
+const FINDINGS = {
+  outlier: {
+    event: 'streams.time_outlier',
+    other: 'the rest of its partition',
+    outcome: '; it is processed with that time, but does not move the clock',
+  },
+  followed: {
+    event: 'streams.clock_misled',
+    other: 'the rest of its partition',
+    outcome:
+      ', and the clock has followed it, but a later record has returned to the earlier time ' +
+      'and can be late; check the clocks of the producers',
+  },
+  unconfirmed: {
+    event: 'streams.time_unconfirmed',
+    other: 'its own timestamp or the records before it',
+    outcome:
+      ', and is accepted without confirmation; if that time is wrong, the results can differ ' +
+      'from those of a live run',
+  },
+} as const
 
 const UNITS = [
   ['days', 86_400_000],

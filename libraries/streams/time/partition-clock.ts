@@ -6,6 +6,7 @@
  * An outlier is processed like any record, but does not move the clock.
  *
  * The verdict depends on the wall clock only if the partition ends before its witnesses decide.
+ * Unless the jump has kept pace with the wall clock, it is then reported.
  */
 import type { EventMs, ProgressMs, WallMs } from './stamp.ts'
 
@@ -29,14 +30,13 @@ export function isAheadOfClock(timestampMs: EventMs, clockMs: ProgressMs): boole
   return clockMs > 0 && timestampMs > clockMs + JUMP_MS
 }
 
-export type Verdict = 'real' | 'outlier' | 'undecided'
+/** 'assumed' counts as real, although neither the records nor the wall clock have confirmed it. */
+export type Verdict = 'real' | 'assumed' | 'outlier' | 'undecided'
 
 export interface Witness {
   readonly offset: number
   /** The event time, or -1 if the record cannot move the clock. */
   readonly timeMs: EventMs
-  /** The record's own timestamp. */
-  readonly writtenMs: number
   readonly sizeBytes: number
 }
 
@@ -44,8 +44,6 @@ export interface Witness {
 export interface Judgement {
   readonly timeMs: number
   readonly isFinal: boolean
-  /** If the record is an outlier, the witnesses that have returned from it, by their times. */
-  readonly returned?: readonly Witness[]
 }
 
 /** Judges a timestamp by the records after it. `witnessAt` returns undefined past the last one. */
@@ -58,8 +56,7 @@ export function judge(
   if (timeMs <= clockMs + jumpMs) return { timeMs, isFinal: true }
   // Without a clock, a witness that returns may itself be the outlier.
   const margin = clockMs > 0 ? 0 : 2
-  const returned: Witness[] = []
-  let [confirming, sizeBytes] = [0, 0]
+  let [confirming, returning, sizeBytes] = [0, 0, 0]
   let lowest = { at: -1, timeMs }
   for (let at = 0; at < WITNESSES_MAX && sizeBytes < WITNESS_BYTES_MAX; at++) {
     const witness = witnessAt(at)
@@ -68,35 +65,25 @@ export function judge(
     // Mutation test: streams-past-witness
     if (witness.timeMs < Math.max(0, clockMs - jumpMs)) continue
     if (witness.timeMs < lowest.timeMs) lowest = { at, timeMs: witness.timeMs }
-    if (witness.timeMs < timeMs - jumpMs) returned.push(witness)
+    if (witness.timeMs < timeMs - jumpMs) returning++
     else if (++confirming === CONFIRMATIONS) break
     // Mutation test: streams-follow-outlier
-    if (returned.length < Math.max(RETURNS, confirming + margin)) continue
+    if (returning < Math.max(RETURNS, confirming + margin)) continue
     // Witnesses that have made most of the jump show a real gap, as far as they have come.
-    const isGap = lowest.timeMs - clockMs > timeMs - lowest.timeMs
-    const place = isGap
-      ? judge(clockMs, lowest.timeMs, jumpMs, (index) => witnessAt(lowest.at + 1 + index))
-      : { timeMs: clockMs, isFinal: true }
-    return { ...place, returned: returned.sort((a, b) => a.timeMs - b.timeMs) }
+    if (lowest.timeMs - clockMs <= timeMs - lowest.timeMs) return { timeMs: clockMs, isFinal: true }
+    return judge(clockMs, lowest.timeMs, jumpMs, (index) => witnessAt(lowest.at + 1 + index))
   }
   return { timeMs, isFinal: true }
 }
 
-/**
- * Returns the time at which the records around an outlier were written. It is unknown, and then
- * Infinity, if their times differ by more than `spanMs`, as in a topic that is in no order.
- */
-export function timeAround(placeMs: number, returned: readonly Witness[], spanMs: number): number {
-  const [first, second] = returned
-  if (first === undefined || second === undefined) return Infinity
-  if (Math.abs(second.timeMs - (placeMs || first.timeMs)) > spanMs) return Infinity
-  return Math.max(placeMs, second.timeMs, second.writtenMs)
-}
-
 /** A record whose time does not fit its partition. */
 export interface TimeFinding {
-  /** 'followed' is a jump that has moved the clock, and from which later records have returned. */
-  readonly kind: 'outlier' | 'followed'
+  /**
+   * 'followed' is a jump that has moved the clock, and from which later records have returned.
+   * 'unconfirmed' is an accepted time that may have been in the future when it was written, and
+   * `clockMs` is then the time that casts doubt on it.
+   */
+  readonly kind: 'outlier' | 'followed' | 'unconfirmed'
   readonly offset: number
   readonly timestampMs: EventMs
   readonly clockMs: ProgressMs
@@ -122,6 +109,8 @@ export class PartitionClock {
   #outlierMs: EventMs = -1
   /** The last jump that moved the clock, until a record returns from it. */
   #jump: TimeFinding | undefined
+  /** The last unconfirmed record, and how far ahead the last reported one was. */
+  #doubted = { offset: -Infinity, aheadMs: 0 }
 
   /** `startMs` is the time that the partition is taken to have at `nowMs`, if it has no clock. */
   constructor(reachedMs: ProgressMs, startMs: number, nowMs: WallMs, options: ClockOptions) {
@@ -141,7 +130,16 @@ export class PartitionClock {
     const aheadMs = timeMs - (arrivedMs - this.#lagMs)
     if ((this.#reachedMs > 0 ? aheadMs : Math.abs(aheadMs)) <= this.#options.jumpMs) return 'real'
     if (nowMs - arrivedMs < this.#options.waitMs) return 'undecided'
-    return isFuture && this.#outlierCount < CONFIRMATIONS ? 'outlier' : 'real'
+    return isFuture && this.#outlierCount < CONFIRMATIONS ? 'outlier' : 'assumed'
+  }
+
+  /** Reports the first of a series of unconfirmed records, and any that is twice as far ahead. */
+  doubt(offset: number, timestampMs: EventMs, clockMs: ProgressMs): TimeFinding | undefined {
+    const last = this.#doubted
+    const aheadMs = timestampMs - clockMs
+    const isNew = offset > last.offset + CONFIRMATIONS || aheadMs > 2 * last.aheadMs
+    this.#doubted = { offset, aheadMs: isNew ? aheadMs : last.aheadMs }
+    return isNew ? { kind: 'unconfirmed', offset, timestampMs, clockMs } : undefined
   }
 
   /**
