@@ -9,7 +9,7 @@ import { forEachConcurrently } from '../../../base/concurrency.ts'
 import { until } from '../../../base/testing/until.ts'
 import { lookUpTopics } from '../../../libraries/client/admin/mirror.ts'
 import { applyWholeReset } from '../../../libraries/client/admin/offsets.ts'
-import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import { once, remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import { createTopics } from '../../../libraries/client/admin/topics.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
@@ -30,7 +30,7 @@ const VALUE = randomBytes(1000)
 const BATCH = { records: 16, sizeBytes: MEGABYTE }
 /** The copy of this share of the backlog warms up the processes, and is not measured. */
 const WARM_SHARE = 0.3
-const WAIT = { timeoutMs: 900_000, intervalMs: 100 }
+const WAIT = { timeoutMs: 600_000, intervalMs: 200 }
 const [TOPICS, PARTITIONS_EACH, GROUPS] = [100, 10, 100]
 
 interface Setup {
@@ -55,7 +55,7 @@ export async function mirrorBenchmark({ target: { options } }: BenchmarkContext)
     await fill(setup.source)
     const maker = await withNodes(setup, (nodes) => copyWithMirrorMaker(setup, nodes))
     const mirror = await withNodes(setup, async (nodes) => {
-      const create = () => mirrorCommand(nodes, 'create', kafka.bootstrap)
+      const create = () => mirrorCommand(nodes, 'create', kafka.bootstrap, '--topics', BACKLOG.name)
       return measureCopy(setup, nodes, create, () => [])
     })
     return {
@@ -81,7 +81,7 @@ async function withNodes<T>({ options }: Setup, work: (nodes: ServerGroup) => Pr
 
 async function mirrorCommand({ bootstrap }: ServerGroup, ...words: string[]): Promise<void> {
   const { code, stderr } = await runMain(['mirror', ...words, '--yes', '-b', bootstrap])
-  if (code !== 0) throw new Error(stderr)
+  if (code !== 0) throw new Error(`mirror ${words[0]} failed: ${stderr}`)
 }
 
 async function fill(source: Cluster): Promise<void> {
@@ -100,12 +100,14 @@ async function measureCopy(
   otherPids: () => number[],
 ) {
   const client = clientOf(bootstrap)
+  const requests = once(remoteRequests(client))
   const idle = nodes.map(({ pid }) => residentBytes(pid))
   const sampleAt = async (share: number) => {
     let megabytes = 0
     const isReached = async () => {
-      const ends = await lookUpTopics(remoteRequests(client), [BACKLOG.name], { at: 'latest' })
-      const records = ends.get(BACKLOG.name)?.offsets.reduce((sum, end) => sum + end) ?? 0
+      // The topic is created during the measurement, and has no leaders at first.
+      const ends = await lookUpTopics(requests, [BACKLOG.name], { at: 'latest' }).catch(() => {})
+      const records = ends?.get(BACKLOG.name)?.offsets.reduce((sum, end) => sum + end) ?? 0
       megabytes = (records * VALUE.length) / MEGABYTE
       return megabytes >= share * BACKLOG_MB
     }
@@ -185,7 +187,9 @@ async function promotionSeconds({ source, broker }: Setup, nodes: ServerGroup): 
   for (let at = 0; at < GROUPS; at++) {
     await applyWholeReset(requests, { name: `group-${at}`, isShare: false }, steps)
   }
-  await mirrorCommand(nodes, 'create', broker.bootstrap, '--topics', 'small-*')
+  // A slow disk can take longer than the command waits to create 3,000 replicas.
+  const create = () => mirrorCommand(nodes, 'create', broker.bootstrap, '--topics', 'small-*')
+  await create().catch(create)
   const startedMs = performance.now()
   await mirrorCommand(nodes, 'promote')
   return (performance.now() - startedMs) / 1000
