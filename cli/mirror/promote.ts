@@ -237,7 +237,10 @@ async function untilWritable(cluster: Cluster, options: QuietOptions): Promise<M
   const report = progressPrinter(cluster.clock)
   const deadlineMs = cluster.clock.monotonicMs() + Math.max(STALL_MS_MIN, limitsOf(options).waitMs)
   for (; ; await cluster.pause(POLL_MS / 2)) {
-    const status = await expectStatus(requests)
+    const status = await expectStatus(requests).catch((error: unknown) => {
+      printStatus('the topics are promoted, so do not start their applications in the source')
+      throw error
+    })
     const left = status.topics.flatMap(({ name, partitions }) =>
       partitions.flatMap((one) => (one.state === 'promoting' ? `${name}-${one.partition}` : [])),
     )

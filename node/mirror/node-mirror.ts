@@ -14,6 +14,7 @@ import { mirrorOf, mirrorRecord } from '../../kafka/metadata/image/mirror.ts'
 import type { MirrorNote } from '../../kafka/metadata/tier/mirror-changes.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import type { Partition } from '../../replication/partition.ts'
+import { Slots } from '../../storage/log/concurrency.ts'
 import { Superseded } from '../../storage/tier/upload.ts'
 import { failureOf, NodeCalls, serveCall } from '../backup/calls.ts'
 import { restorePositions } from '../backup/positions.ts'
@@ -28,6 +29,8 @@ import { sourceClient, storedSecret } from './source-client.ts'
 export const MIRROR_SERVICE = 'mirror'
 const TICK_MS = 200
 const METADATA_WAIT_MS = 5000
+/** A promotion ends all copies at once, and their requests must not crowd out the heartbeats. */
+const CONCURRENT_FINISHES = 32
 
 export interface NodeMirrorDeps extends Omit<MirrorServiceDeps, 'calls' | 'source'> {
   readonly logger: Logger
@@ -39,6 +42,7 @@ export class NodeMirror implements MirrorPort {
   readonly #calls: NodeCalls<MirrorMethods>
   readonly #methods: MirrorMethods
   readonly #copies = new Map<Partition, PartitionCopy>()
+  readonly #finishing = new Slots(CONCURRENT_FINISHES)
   /** `key` identifies the addresses and credentials, as of the metadata `configs`. */
   #source: { readonly feed: Feed; readonly key: string; configs: unknown } | undefined
   #timer: Timer | undefined
@@ -166,7 +170,7 @@ export class NodeMirror implements MirrorPort {
     const { world, logger, member } = this.#deps
     const term = termOf(partition, member)
     return {
-      ...{ term, logger, clock: world.clock },
+      ...{ term, logger, clock: world.clock, finishing: this.#finishing },
       feed: () => this.#feed(),
       nowMs: () => member.mesh.time.asClock().nowMs(),
       note: (changes: MirrorNote['changes']) => this.#note(term, changes),

@@ -4,6 +4,7 @@ import { UserError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { PartitionStatus } from '../../base/wire/messages/mirror.ts'
 import type { RestoreImage } from '../../kafka/metadata/image/image.ts'
+import type { Slots } from '../../storage/log/concurrency.ts'
 import { restorePartition } from '../../storage/tier/backup/restore.ts'
 import { Superseded } from '../../storage/tier/upload.ts'
 import { isTaskError } from '../tier/led-partition.ts'
@@ -27,6 +28,7 @@ const SAVE_MS_MIN = 60_000
 export interface CopyDeps extends Pick<ReaderDeps, 'term' | 'note'> {
   readonly clock: Clock
   readonly logger: Logger
+  readonly finishing: Slots
   /** Throws UserError if the node cannot build a client. */
   feed(): Feed
   /** The cluster's time. */
@@ -121,7 +123,7 @@ export class PartitionCopy {
   }
 
   async #attempt(): Promise<void> {
-    const { term, note, sleep } = this.#deps
+    const { term, note, sleep, finishing } = this.#deps
     if (this.#stopReason !== undefined) return note({ stopReason: this.#stopReason })
     const restore = () => this.#restore
     const feed = this.#deps.feed()
@@ -129,7 +131,7 @@ export class PartitionCopy {
     this.#reader = steps
     feed.subscribe(steps)
     try {
-      await restorePartition(term, { steps, range: () => restore().source, sleep })
+      await restorePartition(term, { steps, range: () => restore().source, sleep, finishing })
     } finally {
       feed.unsubscribe(steps)
       this.#reader = undefined

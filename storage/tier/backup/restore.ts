@@ -19,6 +19,7 @@ import {
 } from '../../../base/wire/batch/batch-layout.ts'
 import { placeholderBatch } from '../../../base/wire/batch/empty-batch.ts'
 import { errorName, NONE } from '../../../base/wire/errors.ts'
+import type { Slots } from '../../log/concurrency.ts'
 import type { CorruptRange } from '../../log/partition-log.ts'
 import { encodeMarker } from '../../log/producers/transaction-index.ts'
 import type { Bucket } from '../bucket.ts'
@@ -65,6 +66,8 @@ export interface RestoreSource {
   range(): Pick<PartitionCopy, 'earliestOffset' | 'endOffset'>
   /** Rejects with Superseded if the node is stopping. */
   sleep(delayMs: number): Promise<void>
+  /** Limits the requests to the controller, if many partitions can end at the same moment. */
+  readonly finishing?: Slots
 }
 
 /** Rejects with Superseded, CorruptionError, StorageError, or an error of the source. */
@@ -94,7 +97,11 @@ export async function restorePartition(term: RestoredTerm, source: RestoreSource
   const { earliestOffset, endOffset } = source.range()
   await commit(term, abortOpenTransactions(term, extendTo(term, endOffset, offset)))
   await deleteBefore(term, earliestOffset)
-  await term.finishRestore()
+  const finish = () => {
+    checkCurrent(term)
+    return term.finishRestore()
+  }
+  await (source.finishing?.run(finish) ?? finish())
 }
 
 export function backupSource(
