@@ -150,11 +150,12 @@ export interface PartitionReads {
    * Serves ListOffsets. `timestampMs` is a time, or -1 (latest), -2 (earliest), -3 (max timestamp),
    * -4 (earliest local), -5 (latest tiered) or -6 (earliest pending upload). The offset is -1 if
    * there is none. A new leader that does not know its high watermark yet returns
-   * OFFSET_NOT_AVAILABLE (KIP-207).
+   * OFFSET_NOT_AVAILABLE (KIP-207). With `isLogEnd`, the latest offset is the log end offset.
    */
   listOffset(
     timestampMs: number,
     isolation: Isolation,
+    isLogEnd?: boolean,
   ): Promise<{ error: number; offset: number; timestampMs: number; leaderEpoch: number }>
 }
 

@@ -45,6 +45,7 @@ export async function offsetForListing(
   { replica, reads, ownCommit }: OffsetSource,
   timestampMs: number,
   isolation: 'uncommitted' | 'committed',
+  isLogEnd: boolean,
 ): Promise<ListedOffset> {
   const { log, tier } = replica
   const needsWatermark = timestampMs >= 0 || timestampMs === LATEST || timestampMs === MAX_TIMESTAMP
@@ -58,8 +59,10 @@ export async function offsetForListing(
   }
   const limit = reads.readLimit(isolation)
   switch (timestampMs) {
-    case LATEST:
-      return { error: 0, offset: limit, timestampMs: -1, leaderEpoch: replica.leaderEpoch }
+    case LATEST: {
+      const offset = isLogEnd ? log.logEndOffset : limit
+      return { error: 0, offset, timestampMs: -1, leaderEpoch: replica.leaderEpoch }
+    }
     case EARLIEST:
     case EARLIEST_LOCAL: {
       const offset = timestampMs === EARLIEST ? tier.earliestOffset : log.logStartOffset

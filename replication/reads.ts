@@ -209,9 +209,9 @@ export class ReplicaReads {
     this.#parts.warnings.logReadError(error)
   }
 
-  listOffset(timestampMs: number, isolation: Isolation): Promise<ListedOffset> {
+  listOffset(timestampMs: number, isolation: Isolation, isLogEnd = false): Promise<ListedOffset> {
     const source = { replica: this.#replica, reads: this, ownCommit: () => this.#ownCommit() }
-    return offsetForListing(source, timestampMs, isolation)
+    return offsetForListing(source, timestampMs, isolation, isLogEnd)
   }
 
   /**

@@ -4,7 +4,7 @@ import { UserError } from '../../base/errors.ts'
 import { counted } from '../../base/units.ts'
 import type { Anchor, MirrorGroup, MirrorStatus } from '../../base/wire/messages/mirror.ts'
 import { readConfigs } from '../../libraries/client/admin/configs.ts'
-import { changeMirror, lookUpTopics } from '../../libraries/client/admin/mirror.ts'
+import { changeMirror, lookUpTopics, settledEnds } from '../../libraries/client/admin/mirror.ts'
 import { applyWholeReset } from '../../libraries/client/admin/offsets.ts'
 import { createTopics, growTopic, untilLed } from '../../libraries/client/admin/topics.ts'
 import { ClientError } from '../../libraries/client/errors.ts'
@@ -73,7 +73,7 @@ export async function back(
   const anchored = new Set(status.anchors.map(({ topic }) => topic))
   const open = names.filter((name) => !anchored.has(name))
   const checkSource = async () => {
-    const ends = await lookUpTopics(source.requests, open, { at: 'latest' })
+    const ends = await settledEnds(source.requests, open)
     expectUnchanged(ends, starts, new Set(status.returnedTopics))
     return ends
   }
@@ -111,7 +111,7 @@ export async function back(
   const { results, failures } = await returnRecords(sides, offsets, isRenumbered)
   await finish(sides, mirrorId, offsets, results, new Set(failures.keys()))
   if (failures.size > 0) throw incomplete(failures)
-  if (sumOf(await lookUpTopics(here.requests, names, { at: 'latest' })) !== sumOf(ends)) {
+  if (sumOf(await settledEnds(here.requests, names)) !== sumOf(ends)) {
     throw new UserError('a producer has written to this cluster meanwhile; run the command again')
   }
   printOutcome(offsets, results, where, format)
@@ -338,7 +338,7 @@ interface Offsets {
 
 async function backlogsOf({ here, source }: Sides, { starts, anchors, ends, groups }: Offsets) {
   const names = [...ends.keys()]
-  const sourceEnds = await lookUpTopics(source.requests, names, { at: 'latest' })
+  const sourceEnds = await settledEnds(source.requests, names)
   const sourceEarliest = await lookUpTopics(source.requests, names, { at: 'earliest' })
   const earliest = await lookUpTopics(here.requests, names, { at: 'earliest' })
   const positions = new Map<string, number[]>()

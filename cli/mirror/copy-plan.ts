@@ -14,7 +14,7 @@ import { succeeded } from '../../libraries/client/admin/requests.ts'
 import { readMetadata } from '../../libraries/client/admin/topics.ts'
 import { type Format, printRows, printStatus } from '../output.ts'
 import { type AccessPlan, applyAccess, describeAccess, planAccess } from './access-plan.ts'
-import { allGroups, CONCURRENT_REQUESTS, isOfType } from './groups.ts'
+import { allGroups, CONCURRENT_REQUESTS, isOfType, unverifiedGroups } from './groups.ts'
 import { listed, matcherOf, type Side, type Sides } from './sides.ts'
 import { SettingsPlanner } from './topic-settings.ts'
 
@@ -151,6 +151,7 @@ export async function planCopy(sides: Sides, status: MirrorStatus | null): Promi
   if (registries === undefined) leftOut.push('schemas, because --source-registry is not given')
   const access = await planAccess(source, here, groups, leftOut)
   leftOut.push('broker settings, delegation tokens and transactional IDs')
+  warnings.push(...(await unverifiedGroups(source.requests)))
   const streams = groups.flatMap((group) => (isOfType(group, 'streams') ? group.name : []))
   if (streams.length > 0) {
     warnings.push(`these streams groups need group.protocol=classic here: ${listed(streams)}`)

@@ -1,7 +1,11 @@
 /** Reads the groups of a cluster, with their positions in some topics. */
 import { forEachConcurrently } from '../../base/concurrency.ts'
 import { groupBy } from '../../base/group-by.ts'
-import { GROUP_ID_NOT_FOUND } from '../../base/wire/errors.ts'
+import {
+  COORDINATOR_NOT_AVAILABLE,
+  GROUP_ID_NOT_FOUND,
+  TOPIC_AUTHORIZATION_FAILED,
+} from '../../base/wire/errors.ts'
 import type { MirrorGroup } from '../../base/wire/messages/mirror.ts'
 import { describeGroup, groupsOfNode } from '../../libraries/client/admin/groups.ts'
 import { committedPositions } from '../../libraries/client/admin/mirror.ts'
@@ -9,17 +13,26 @@ import { shareOffsets } from '../../libraries/client/admin/offsets.ts'
 import type { AdminRequests } from '../../libraries/client/admin/requests.ts'
 import { readMetadata } from '../../libraries/client/admin/topics.ts'
 import type { GroupListing } from '../../libraries/client/admin/types.ts'
-import { hasCode } from '../../libraries/client/errors.ts'
+import { check, hasCode } from '../../libraries/client/errors.ts'
 
 export const CONCURRENT_REQUESTS = 16
+const OFFSETS_TOPIC = '__consumer_offsets'
 
 export const isOfType = ({ type }: GroupListing, wanted: string): boolean =>
   type.toLowerCase() === wanted
 
-/** Fails unless every broker responds, because a missing group would lose its position. */
+/**
+ * Fails unless every coordinator responds, because a missing group would lose its position. The
+ * metadata omits a broker that is down, and the others list their own groups without an error.
+ */
 export function allGroups(requests: AdminRequests): Promise<GroupListing[]> {
   return requests.retried(async () => {
-    const { brokers } = await readMetadata(requests, [])
+    const { brokers, topics } = await readMetadata(requests, [OFFSETS_TOPIC])
+    for (const { partitionIndex, leaderId } of topics[0]?.partitions ?? []) {
+      if (brokers.some(({ nodeId }) => nodeId === leaderId)) continue
+      const place = `${OFFSETS_TOPIC}-${partitionIndex}`
+      check(COORDINATOR_NOT_AVAILABLE, `cannot list all groups, because ${place} has no leader`)
+    }
     const found = await Promise.all(brokers.map(({ nodeId }) => groupsOfNode(requests, nodeId)))
     return [...new Map(found.flat().map(({ listing }) => [listing.name, listing])).values()]
   })
@@ -67,12 +80,21 @@ function unlessDeleted(error: unknown): undefined {
   if (!hasCode(error, [GROUP_ID_NOT_FOUND])) throw error
 }
 
+/** Returns a warning if `allGroups` cannot tell whether a coordinator is missing. */
+export async function unverifiedGroups(requests: AdminRequests): Promise<string[]> {
+  const { topics } = await requests.retried(() => readMetadata(requests, [OFFSETS_TOPIC]))
+  if (topics[0]?.errorCode !== TOPIC_AUTHORIZATION_FAILED) return []
+  return [
+    `groups can be missed while a broker is down, as this user may not describe ${OFFSETS_TOPIC}`,
+  ]
+}
+
 export const hasMembers = ({ state }: GroupListing): boolean => !/^(empty|dead)$/i.test(state)
 
 /** Returns the groups that have members, and positions or assignments in these topics. */
 export async function activeGroups(requests: AdminRequests, topics: ReadonlySet<string>) {
   const active: string[] = []
-  const check = async (listing: GroupListing) => {
+  const visit = async (listing: GroupListing) => {
     const { name } = listing
     let isReading = (await positionsOf(requests, listing, topics, false)).topics.length > 0
     if (!isReading && !isOfType(listing, 'streams')) {
@@ -82,6 +104,6 @@ export async function activeGroups(requests: AdminRequests, topics: ReadonlySet<
     if (isReading) active.push(name)
   }
   const candidates = (await allGroups(requests)).filter(hasMembers)
-  await forEachConcurrently(candidates, CONCURRENT_REQUESTS, check)
+  await forEachConcurrently(candidates, CONCURRENT_REQUESTS, visit)
   return active.sort()
 }

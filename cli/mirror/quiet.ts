@@ -38,7 +38,7 @@ export function progressPrinter(clock: Clock): (line: string) => void {
 }
 
 export class QuietWatch {
-  /** The high watermarks at the last check. */
+  /** The log end offsets at the last check. A producer with acks=1 may move only these. */
   ends: Ends = new Map()
   /** The positions at the last check. */
   groups: readonly MirrorGroup[] = []
@@ -61,12 +61,17 @@ export class QuietWatch {
   async check(names: readonly string[]): Promise<string | undefined> {
     const { requests, cluster, name: side } = this.#side
     const { quietMs } = this.#limits
+    const logEnds = () => lookUpTopics(requests, names, { at: 'latest', isLogEnd: true })
+    // Without earlier ends, a write between the lookups would pass for an open transaction.
+    const earlier = this.ends.size > 0 ? this.ends : await logEnds()
     const stable = await lookUpTopics(requests, names, { at: 'latest', isReadCommitted: true })
     const groups = await activeGroups(requests, new Set(names))
-    const ends = await lookUpTopics(requests, names, { at: 'latest' })
+    const replicated = await lookUpTopics(requests, names, { at: 'latest' })
+    const ends = await logEnds()
     const nowMs = cluster.clock.monotonicMs()
-    const written = differences(ends, this.ends)
-    const open = differences(ends, stable)
+    const written = differences(ends, earlier)
+    const open = written.length > 0 ? [] : differences(replicated, stable)
+    const unreplicated = written.length > 0 ? [] : differences(ends, replicated)
     if (written.length > 0 || ends.size > this.ends.size) this.#changedMs = nowMs
     if (written.length === 0 && !this.#hasPositions) {
       this.groups = await readPositions(requests, new Set(names), false)
@@ -75,7 +80,8 @@ export class QuietWatch {
     this.ends = ends
     const obstacles = [
       ...(written.length > 0 ? [`a producer is still writing to ${listed(written)}`] : []),
-      ...(open.length > 0 && !written.length ? [`a transaction is open in ${listed(open)}`] : []),
+      ...(open.length > 0 ? [`a transaction is open in ${listed(open)}`] : []),
+      ...(unreplicated.length > 0 ? [`records are not replicated in ${listed(unreplicated)}`] : []),
       ...(groups.length > 0 ? [`these groups still have members: ${listed(groups)}`] : []),
     ].join(', and ')
     if (obstacles !== '') return this.#obstructed(obstacles)
@@ -85,13 +91,17 @@ export class QuietWatch {
 
   /** Like `check`, for consumers that commit without joining a group. It takes many requests. */
   async checkPositions(names: readonly string[]): Promise<string | undefined> {
-    const before = new Map(this.groups.map((group) => [group.groupId, textOf(group)]))
+    const texts = () => new Map(this.groups.map((group) => [group.groupId, textOf(group)]))
+    const before = texts()
     this.groups = await readPositions(this.#side.requests, new Set(names), true)
-    const moved = this.groups.filter((group) => before.get(group.groupId) !== textOf(group))
+    const after = texts()
+    // A group is also missing from a list for a moment while its coordinator moves.
+    const moved = [...new Set([...before.keys(), ...after.keys()])].filter(
+      (groupId) => before.get(groupId) !== after.get(groupId),
+    )
     if (moved.length === 0) return undefined
     this.#changedMs = this.#side.cluster.clock.monotonicMs()
-    const groups = listed(moved.map(({ groupId }) => groupId))
-    return this.#obstructed(`these groups are still committing offsets: ${groups}`)
+    return this.#obstructed(`these groups are still committing offsets: ${listed(moved)}`)
   }
 
   #obstructed(obstacles: string): string {

@@ -7,6 +7,7 @@ import {
   UNSUPPORTED_VERSION,
 } from '../../base/wire/errors.ts'
 import {
+  DEBUGGING_REPLICA,
   type ListOffsetsRequest,
   type ListOffsetsResponse,
   listOffsets as schema,
@@ -33,7 +34,7 @@ export const listOffsets = defineApi(schema, {
         partitions.flatMap((asked) => {
           const { partitionIndex } = asked
           const key = `${name}/${partitionIndex}`
-          if (!duplicates.has(key)) return offsetOf(context, request.isolationLevel, name, asked)
+          if (!duplicates.has(key)) return offsetOf(context, request, name, asked)
           if (refused.has(key)) return []
           refused.add(key)
           return errorResult(partitionIndex, INVALID_REQUEST)
@@ -65,7 +66,7 @@ type PartitionResult = ListOffsetsResponse['topics'][number]['partitions'][numbe
 
 async function offsetOf(
   context: HandlerContext,
-  isolationLevel: number,
+  { isolationLevel, replicaId }: ListOffsetsRequest,
   topic: string,
   { partitionIndex, currentLeaderEpoch, timestamp }: RequestedPartition,
 ): Promise<PartitionResult> {
@@ -78,6 +79,7 @@ async function offsetOf(
   const { error, offset, timestampMs, leaderEpoch } = await found.partition.reads.listOffset(
     timestamp,
     isolation,
+    replicaId === DEBUGGING_REPLICA,
   )
   if (error !== NONE) return errorResult(partitionIndex, knownError(error, context.apiVersion))
   return {

@@ -47,6 +47,9 @@ const response = struct({
 export type ListOffsetsRequest = Infer<typeof request>
 export type ListOffsetsResponse = Written<typeof response>
 
+/** The replica ID for which the latest offset is the log end offset. */
+export const DEBUGGING_REPLICA = -2
+
 export const listOffsets = defineApiSchema({
   key: 2,
   name: 'ListOffsets',

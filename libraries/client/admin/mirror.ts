@@ -16,17 +16,15 @@ import {
   type MirrorStatus,
 } from '../../../base/wire/messages/mirror.ts'
 import { committedRequest, committedTopicsOf } from '../coordinator.ts'
-import { check } from '../errors.ts'
+import { check, KafkaError } from '../errors.ts'
 import { resultOf } from './backups.ts'
 import { listOffsetsBody, type OffsetLookup } from './offset-lookup.ts'
-import { type AdminRequests, ask, succeeded, type Target } from './requests.ts'
+import { type AdminRequests, ask, once, succeeded, type Target } from './requests.ts'
 import { readMetadata } from './topics.ts'
 import type { TopicPartition } from './types.ts'
 
 /** No cluster hands out IDs this high, and a later mirror can still shift them. */
 const LAST_PRODUCER_ID = 2 ** 52 - 1
-/** The replica ID with which ListOffsets returns the log end offset. */
-const DEBUGGING_REPLICA = -2
 
 export interface TopicOffsets {
   readonly id: string
@@ -56,7 +54,7 @@ export function changeMirror(
 export function lookUpTopics(
   requests: AdminRequests,
   names: readonly string[],
-  lookup: Pick<OffsetLookup, 'at' | 'isReadCommitted'>,
+  lookup: Pick<OffsetLookup, 'at' | 'isReadCommitted' | 'isLogEnd'>,
 ): Promise<Map<string, TopicOffsets>> {
   return requests.retried(async () => {
     const found = new Map<string, TopicOffsets>()
@@ -89,6 +87,23 @@ export function lookUpTopics(
     return found
   })
 }
+
+/** Returns the end offsets once every record is replicated, so that no leader change moves them. */
+export function settledEnds(requests: AdminRequests, names: readonly string[]) {
+  return requests.retried(async () => {
+    const appended = await lookUpTopics(once(requests), names, { at: 'latest', isLogEnd: true })
+    const committed = await lookUpTopics(once(requests), names, { at: 'latest' })
+    for (const [topic, { offsets }] of committed) {
+      const ends = appended.get(topic)?.offsets ?? []
+      const partition = offsets.findIndex((offset, at) => offset < (ends[at] ?? 0))
+      if (partition >= 0) throw unreplicated({ topic, partition })
+    }
+    return committed
+  })
+}
+
+const unreplicated = ({ topic, partition }: TopicPartition) =>
+  new KafkaError(REQUEST_TIMED_OUT, `${topic}-${partition} has records that are not replicated`)
 
 /** Returns a group's offsets in some topics, with their metadata strings. */
 export function committedPositions(
@@ -138,13 +153,12 @@ export async function settledEnd(
   nodeId: number,
   { topic, partition }: TopicPartition,
 ): Promise<number> {
-  const body = listOffsetsBody({ topic, partitions: [partition], at: 'latest' })
-  const endFor = async (replicaId: number) => {
-    const request = { to: { nodeId }, api: listOffsets, body: { ...body, replicaId } }
-    const { topics } = await requests.send(request)
+  const endFor = async (isLogEnd: boolean) => {
+    const body = listOffsetsBody({ topic, partitions: [partition], at: 'latest', isLogEnd })
+    const { topics } = await requests.send({ to: { nodeId }, api: listOffsets, body })
     return succeeded(topics[0]?.partitions[0], `the end of ${topic}-${partition}`).offset
   }
-  const [appended, committed] = [await endFor(DEBUGGING_REPLICA), await endFor(body.replicaId)]
-  if (committed < appended) check(REQUEST_TIMED_OUT, `${topic}-${partition} is not replicated`)
+  const [appended, committed] = [await endFor(true), await endFor(false)]
+  if (committed < appended) throw unreplicated({ topic, partition })
   return committed
 }

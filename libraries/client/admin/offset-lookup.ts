@@ -6,7 +6,7 @@ import {
   UNKNOWN_SERVER_ERROR,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../../base/wire/errors.ts'
-import { listOffsets } from '../../../base/wire/messages/02-list-offsets.ts'
+import { DEBUGGING_REPLICA, listOffsets } from '../../../base/wire/messages/02-list-offsets.ts'
 import type { Infer } from '../../../base/wire/schema.ts'
 import { check, KafkaError } from '../errors.ts'
 import type { AdminRequests } from './requests.ts'
@@ -19,17 +19,20 @@ export interface OffsetLookup {
   readonly at: 'earliest' | 'latest' | number
   /** Whether 'latest' is the last stable offset instead of the high watermark. */
   readonly isReadCommitted?: boolean
+  /** Whether 'latest' is the log end offset, which includes records that are not replicated yet. */
+  readonly isLogEnd?: boolean
 }
 
 /** The special timestamps of ListOffsets. */
 const TIMESTAMPS = { latest: -1, earliest: -2 }
 const CONSUMER = -1
 
-export function listOffsetsBody({ topic, partitions, at, isReadCommitted = false }: OffsetLookup) {
+export function listOffsetsBody(lookup: OffsetLookup) {
+  const { topic, partitions, at, isReadCommitted = false, isLogEnd = false } = lookup
   const timestamp = typeof at === 'number' ? at : TIMESTAMPS[at]
   const asked = partitions.map((partitionIndex) => ({ partitionIndex, timestamp }))
   return {
-    replicaId: CONSUMER,
+    replicaId: isLogEnd ? DEBUGGING_REPLICA : CONSUMER,
     isolationLevel: Number(isReadCommitted),
     topics: [{ name: topic, partitions: asked }],
   }
