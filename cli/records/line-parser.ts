@@ -15,6 +15,7 @@ export interface RecordOptions {
   readonly base64?: boolean
   readonly nullMarker?: string
   readonly repartition?: boolean
+  readonly schema?: boolean
 }
 
 const CR = 0x0d
@@ -68,8 +69,12 @@ export class LineParser {
     return this.ofValue(value, this.#field(line.subarray(0, at), 'key'))
   }
 
-  /** Returns undefined for a blank line between JSON records. Throws UserError. */
+  /** Returns undefined for a blank line where JSON is expected. Throws UserError. */
   ofLine(line: Buffer, number: number): ProducerRecord | undefined {
+    const needsJson = this.#isJson === true || this.#options.schema === true
+    if (needsJson && line.every((byte) => byte <= 0x20) && !this.#nullMarker?.equals(line)) {
+      return undefined
+    }
     if (this.#isJson === undefined) {
       this.#isJson = isFromConsume(line)
       if (this.#isJson) {
@@ -88,8 +93,7 @@ export class LineParser {
     return this.ofText(line, where)
   }
 
-  #ofJson(line: Buffer): ProducerRecord | undefined {
-    if (line.every((byte) => byte <= 0x20)) return undefined
+  #ofJson(line: Buffer): ProducerRecord {
     const { partition, key, headers = [], ...rest } = recordOfJson(line)
     const isPlaced = partition !== undefined && this.#options.repartition !== true
     return {

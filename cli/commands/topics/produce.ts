@@ -14,7 +14,6 @@ import { LineParser, type RecordOptions } from '../../records/line-parser.ts'
 import { type Line, LineSender } from '../../records/line-sender.ts'
 
 interface ProduceOptions extends SharedOptions, RecordOptions, RegistryOptions {
-  readonly schema?: boolean
   readonly type?: string
   readonly mapEntries?: MapEntries
   readonly compression: (typeof CODECS)[number]

@@ -1,0 +1,20 @@
+import assert from 'node:assert/strict'
+import { LineParser, type RecordOptions } from './line-parser.ts'
+
+describe('cli/records/line-parser', () => {
+  const parsed = (options: RecordOptions, line: string) =>
+    new LineParser(options, () => {}).ofLine(Buffer.from(line), 1)
+
+  it('skips a blank line wherever JSON is expected', () => {
+    const forms: RecordOptions[] = [{}, { keySeparator: ':' }, { base64: true }, { input: 'text' }]
+    const all = forms.map((form) => ({ ...form, schema: true }))
+    for (const options of [...all, { input: 'json' } as const]) {
+      for (const line of ['', ' \t']) assert.equal(parsed(options, line), undefined)
+    }
+  })
+
+  it('keeps an empty line that is a value or the null marker', () => {
+    assert.deepEqual(parsed({}, '')?.value, Buffer.alloc(0))
+    assert.equal(parsed({ schema: true, nullMarker: '' }, '')?.value, null)
+  })
+})
