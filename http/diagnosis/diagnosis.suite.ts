@@ -404,6 +404,13 @@ describe('node/diagnosis: partitions', function () {
       names.filter((name) => once.includes(name)),
       once,
     )
+    const failover = events.filter(
+      ({ atMs }) => atMs === events[names.length - 1 - names.indexOf('node.fenced')]!.atMs,
+    )
+    assert.equal(failover[0]!.event, 'node.fenced')
+    const effects = failover.filter(({ event }) => event.startsWith('partition.'))
+    assert.ok(effects.length > 0)
+    for (const { summary } of effects) assert.match(summary, RegExp(`because node ${controller} `))
     for (const name of ['leader_changed', 'isr_shrank', 'isr_expanded']) {
       assert.ok(names.includes(`partition.${name}`), name)
     }

@@ -4,6 +4,7 @@ import { groupBy } from '../../base/group-by.ts'
 import { aclWords } from '../../base/security/acls.ts'
 import { parseQuotaKey } from '../../base/security/quotas.ts'
 import { counted, nameText } from '../../base/units.ts'
+import { demotedNodes } from '../../kafka/metadata/image/demoted-nodes.ts'
 import {
   type BrokerImage,
   type ConfigResource,
@@ -60,11 +61,12 @@ export function metadataEvents(change: MetadataChange): Occurrence[] {
     const event = nodeEvent('controller.elected', controller, summary)
     events.push({ ...event, category: 'election', details })
   }
+  for (const topic of after.topics.changesSince(before.topics)) {
+    events.push(...topicEvents(topic.before, topic.after, (node) => causeOf(change, node)))
+  }
+  // The timeline shows the last event first, so a node's event heads the changes that it caused.
   for (const id of new Set([...before.brokers.keys(), ...after.brokers.keys()])) {
     events.push(...brokerEvents(id, before.brokers.get(id), after.brokers.get(id)))
-  }
-  for (const topic of after.topics.changesSince(before.topics)) {
-    events.push(...topicEvents(topic.before, topic.after))
   }
   return condensed([...events, ...configEvents(change), ...accessEvents(before, after)])
 }
@@ -115,14 +117,32 @@ function* brokerEvents(
   }
   if (after.isFenced && before?.isFenced === false && !isRestart) {
     const isPlanned = before.isInControlledShutdown || after.isInControlledShutdown
-    yield isPlanned ? event('fenced', 'stopped') : event('fenced', 'was fenced', 'critical')
+    yield isPlanned
+      ? event('fenced', 'stopped')
+      : event('fenced', 'went down and was fenced', 'critical')
   }
   if (!after.isFenced && (isRestart || before?.isFenced !== false)) {
     yield event('unfenced', 'is serving clients')
   }
 }
 
-function* topicEvents(before?: TopicImage, after?: TopicImage): Generator<Occurrence> {
+/** Says why a node has lost a leadership or left an ISR, if its own state explains that. */
+function causeOf({ before, after }: MetadataChange, node: number): string {
+  const [old, broker] = [before.brokers.get(node), after.brokers.get(node)]
+  const because = (what: string) => `, because node ${node} ${what}`
+  if (old === undefined) return ''
+  if (broker === undefined) return because('was removed')
+  if (broker.incarnationId !== old.incarnationId) return because('restarted')
+  if (broker.isInControlledShutdown || old.isInControlledShutdown) return because('is stopping')
+  if (broker.isFenced) return because('is down')
+  return demotedNodes(after).has(node) ? because('is slow') : ''
+}
+
+function* topicEvents(
+  before: TopicImage | undefined,
+  after: TopicImage | undefined,
+  causeFor: (node: number) => string,
+): Generator<Occurrence> {
   const topic = (after ?? before)!.name
   const event = (name: string, what: string): Occurrence => ({
     ...adminEvent(`topic.${name}`, `Topic ${topic} ${what}`, describeTopic(topic)),
@@ -135,44 +155,62 @@ function* topicEvents(before?: TopicImage, after?: TopicImage): Generator<Occurr
   if (after.partitions.length > before.partitions.length) yield event('grown', `now has ${count}`)
   const changes = before.partitions.flatMap((old, at) => {
     const state = after.partitions[at]
-    return state === undefined || state === old ? [] : [...partitionChanges(old, state)]
+    return state === undefined || state === old ? [] : [...partitionChanges(old, state, causeFor)]
   })
   for (const [name, same] of groupBy(changes, (one) => one.name)) {
     const [category, severity, what] = PARTITION_EVENTS[name]
     const common = { category, event: name, severity, needs: [describeTopic(topic)] }
     if (same.length > PARTITIONS_LISTED_MAX) {
       const nodes = [...new Set(same.map(({ node }) => node))].sort((a, b) => a - b)
-      const summary = `${counted(same.length, 'partition')} of ${topic} ${what}`
+      const cause = same.every((one) => one.cause === same[0]!.cause) ? same[0]!.cause : ''
+      const summary = `${counted(same.length, 'partition')} of ${topic} ${what}${cause}`
       const subject = { topic, node: nodes.length === 1 ? nodes[0] : undefined }
       const covers = nodes.length === 1 ? [] : (['node'] as const)
       yield { ...common, summary, subject, covers, details: detailsOf({ Nodes: nodes.join(', ') }) }
       continue
     }
-    for (const { state, node, text } of same) {
+    for (const { state, node, text, cause } of same) {
       const { index: partition, isr, leaderEpoch } = state
       const details = detailsOf({ ISR: isr.join(', '), 'Leader epoch': leaderEpoch })
-      const summary = `${topic}-${partition} ${text}`
+      const summary = `${topic}-${partition} ${text}${cause}`
       yield { ...common, summary, subject: { topic, partition, node }, details }
     }
   }
 }
 
-function* partitionChanges(before: PartitionImage, state: PartitionImage) {
-  const change = (name: keyof typeof PARTITION_EVENTS, node: number, text: string) => {
-    return { name, node, text, state }
+function* partitionChanges(
+  before: PartitionImage,
+  state: PartitionImage,
+  causeFor: (node: number) => string,
+) {
+  const change = (name: keyof typeof PARTITION_EVENTS, node: number, text: string, cause = '') => {
+    return { name, node, text, cause, state }
   }
   const { leader, replicas } = state
   if (leader !== before.leader && leader < 0) {
-    yield change('partition.offline', before.leader, `lost its leader, node ${before.leader}`)
+    yield change(
+      'partition.offline',
+      before.leader,
+      `lost its leader, node ${before.leader}`,
+      causeFor(before.leader),
+    )
   } else if (leader !== before.leader) {
     const from = before.leader < 0 ? '' : ` instead of node ${before.leader}`
-    yield change('partition.leader_changed', leader, `is now led by node ${leader}${from}`)
+    const isPreferred = leader === replicas[0] && state.isr.includes(before.leader)
+    const cause =
+      causeFor(before.leader) || (isPreferred ? ', to restore the preferred leader' : '')
+    yield change('partition.leader_changed', leader, `is now led by node ${leader}${from}`, cause)
   }
   const left = before.isr.filter((id) => !state.isr.includes(id))
   const joined = state.isr.filter((id) => !before.isr.includes(id))
   const nodes = (ids: readonly number[]) => `node${ids.length > 1 ? 's' : ''} ${ids.join(', ')}`
   if (left.length > 0) {
-    yield change('partition.isr_shrank', left[0]!, `removed ${nodes(left)} from its ISR`)
+    yield change(
+      'partition.isr_shrank',
+      left[0]!,
+      `removed ${nodes(left)} from its ISR`,
+      causeFor(left[0]!),
+    )
   }
   if (joined.length > 0) {
     yield change('partition.isr_expanded', joined[0]!, `added ${nodes(joined)} to its ISR`)
