@@ -75,9 +75,14 @@ export const Overview = named('Overview', {
     offline: int(),
     internalPartitions: int(),
   }),
-  throughput: object({ recordsPerSecond: real(), bytesPerSecond: real() }),
+  throughput: object({
+    recordsPerSecond: real(),
+    bytesPerSecond: real(),
+    internalRecordsPerSecond: real('The part in internal, changelog and repartition topics.'),
+    internalBytesPerSecond: real(),
+  }),
   history: list(
-    object({ atMs: int(), recordsPerSecond: real() }),
+    object({ atMs: int(), recordsPerSecond: real(), internalRecordsPerSecond: real() }),
     'One entry per second, oldest first. It needs Describe on the cluster. After the first ' +
       'event of a stream, it has only the new entries.',
   ),

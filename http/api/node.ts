@@ -147,6 +147,8 @@ const RATES = { recordsPerSecond: real(), bytesPerSecond: real() }
 export const Throughput = named('Throughput', {
   total: object(RATES),
   partitions: list(object({ topic: text(), partition: int(), leader: int(), ...RATES })),
-  history: list(object({ atMs: int(), recordsPerSecond: real() })),
+  history: list(
+    object({ atMs: int(), recordsPerSecond: real(), internalRecordsPerSecond: real() }),
+  ),
   unheard: list(int(), 'The nodes that did not respond. Their partitions are missing.'),
 })

@@ -1,6 +1,6 @@
 /** The overview of the cluster, and its live stream. */
 import { delay } from '../../base/clock.ts'
-import { isInternalTopic } from '../../base/wire/topic-names.ts'
+import { isBookkeepingTopic, isInternalTopic } from '../../base/wire/topic-names.ts'
 import type { Overview, OverviewPartition } from '../api/cluster.ts'
 import type { Handlers } from '../server/handlers.ts'
 import { compare } from './lists.ts'
@@ -31,7 +31,12 @@ export function overviewHandlers(rates: RateCache): Handlers {
 function overviewOf(cluster: UserCluster, rates: Rates, listedMax = PARTITIONS_DEFAULT): Overview {
   const { image, node, permissions } = cluster
   const partitions: OverviewPartition[] = []
-  const throughput = { recordsPerSecond: 0, bytesPerSecond: 0 }
+  const throughput = {
+    recordsPerSecond: 0,
+    bytesPerSecond: 0,
+    internalRecordsPerSecond: 0,
+    internalBytesPerSecond: 0,
+  }
   const totals = { topics: 0, partitions: 0, internalPartitions: 0 }
   for (const { name: topic, partitions: states } of image.topics.values()) {
     if (!permissions.allows('describe', 'topic', topic)) continue
@@ -46,6 +51,10 @@ function overviewOf(cluster: UserCluster, rates: Rates, listedMax = PARTITIONS_D
       const { recordsPerSecond, bytesPerSecond } = rates.of(topic, state)
       throughput.recordsPerSecond += recordsPerSecond ?? 0
       throughput.bytesPerSecond += bytesPerSecond ?? 0
+      if (isBookkeepingTopic(topic)) {
+        throughput.internalRecordsPerSecond += recordsPerSecond ?? 0
+        throughput.internalBytesPerSecond += bytesPerSecond ?? 0
+      }
       if (isInternal && placement.health === 'healthy') continue
       partitions.push({ topic, ...placement, recordsPerSecond, bytesPerSecond })
     }

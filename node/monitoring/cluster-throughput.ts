@@ -58,6 +58,7 @@ export class ClusterThroughput {
         return { topic, partition, recordsPerSecond, bytesPerSecond }
       }),
       history: history.map(({ recordsPerSecond }) => recordsPerSecond),
+      internalHistory: history.map((sample) => sample.internalRecordsPerSecond),
     }
   }
 
@@ -81,7 +82,8 @@ export class ClusterThroughput {
     for (const { id, response } of responses) {
       if (response) completeSeconds = Math.min(completeSeconds, response.history.length)
       for (const rate of response?.partitions ?? []) rates.push({ ...rate, leader: id })
-      addFromTheEnd(history, response?.history ?? [])
+      addFromTheEnd(history, 'recordsPerSecond', response?.history ?? [])
+      addFromTheEnd(history, 'internalRecordsPerSecond', response?.internalHistory ?? [])
     }
     const partitions = onceEach(rates, image())
     const total = { recordsPerSecond: 0, bytesPerSecond: 0 }
@@ -118,10 +120,14 @@ function onceEach(rates: readonly PartitionRate[], image: MetadataImage): Partit
   )
 }
 
-function addFromTheEnd(history: { recordsPerSecond: number }[], more: readonly number[]): void {
+function addFromTheEnd<K extends string>(
+  history: Record<K, number>[],
+  field: K,
+  more: readonly number[],
+): void {
   const shift = history.length - more.length
   more.forEach((recordsPerSecond, at) => {
     const entry = history[at + shift]
-    if (entry !== undefined) entry.recordsPerSecond += recordsPerSecond
+    if (entry !== undefined) entry[field] += recordsPerSecond
   })
 }

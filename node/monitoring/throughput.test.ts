@@ -24,6 +24,20 @@ describe('node/monitoring/throughput', () => {
     assert.equal(total.bytesPerSecond, 5000)
   })
 
+  it('says how much of the total the cluster and stream applications write for themselves', () => {
+    const meter = new ThroughputMeter(1)
+    meter.sample([], 0, 0)
+    const topics = ['orders', '__consumer_offsets', 'app-sums-changelog', 'app-by-repartition']
+    const traffic = { recordsIn: 5, bytesIn: 0 }
+    meter.sample(
+      topics.map((topic) => ({ ...flowOf(0), topic, traffic })),
+      1000,
+      1000,
+    )
+    const sample = { atMs: 1000, recordsPerSecond: 20, internalRecordsPerSecond: 15 }
+    assert.deepEqual(meter.read().history.at(-1), sample)
+  })
+
   it('shows the first records of a new topic', () => {
     const meter = new ThroughputMeter(1)
     meter.sample([], 0, 0)

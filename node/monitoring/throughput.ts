@@ -3,6 +3,7 @@
  * the last ten seconds, or the time since this node became leader. Totals are kept for 15 minutes.
  */
 import { assert } from '../../base/assert.ts'
+import { isBookkeepingTopic } from '../../base/wire/topic-names.ts'
 
 const WINDOW_SECONDS = 10
 const HISTORY_SECONDS = 15 * 60
@@ -27,7 +28,14 @@ export interface Throughput {
   readonly total: { readonly recordsPerSecond: number; readonly bytesPerSecond: number }
   readonly partitions: readonly PartitionRate[]
   /** One entry per second, oldest first. */
-  readonly history: readonly { readonly atMs: number; readonly recordsPerSecond: number }[]
+  readonly history: readonly Sample[]
+}
+
+export interface Sample {
+  readonly atMs: number
+  readonly recordsPerSecond: number
+  /** The part of the rate that the cluster and stream applications write for themselves. */
+  readonly internalRecordsPerSecond: number
 }
 
 class Track {
@@ -44,7 +52,7 @@ export class ThroughputMeter {
   readonly #nodeId: number
   readonly #tracks = new Map<Flow, Track>()
   readonly #times = new Float64Array(WINDOW_SECONDS + 1)
-  readonly #history: { atMs: number; recordsPerSecond: number }[] = []
+  readonly #history: Sample[] = []
   #samples = 0
 
   constructor(nodeId: number) {
@@ -60,6 +68,7 @@ export class ThroughputMeter {
     this.#times[slot] = monotonicMs
     this.#samples++
     let recordsPerSecond = 0
+    let internalRecordsPerSecond = 0
     let count = 0
     for (const flow of flows) {
       let track = this.#tracks.get(flow)
@@ -73,12 +82,14 @@ export class ThroughputMeter {
       // zeros too, so the first interval can already be measured.
       track.steps = flow.isLeader ? Math.min(track.steps + 1, WINDOW_SECONDS, this.#samples - 1) : 0
       track.lastSeen = this.#samples
-      recordsPerSecond += this.#rate(track, track.records)
+      const rate = this.#rate(track, track.records)
+      recordsPerSecond += rate
+      if (rate > 0 && isBookkeepingTopic(flow.topic)) internalRecordsPerSecond += rate
       count++
     }
     if (count < this.#tracks.size) this.#forgetGone()
     if (this.#history.length === HISTORY_SECONDS) this.#history.shift()
-    this.#history.push({ atMs: nowMs, recordsPerSecond })
+    this.#history.push({ atMs: nowMs, recordsPerSecond, internalRecordsPerSecond })
   }
 
   #forgetGone(): void {

@@ -277,6 +277,7 @@ export interface ThroughputResponse {
   readonly hello: Hello | null
   readonly partitions: readonly PartitionRate[]
   readonly history: readonly number[]
+  readonly internalHistory: readonly number[]
 }
 
 export interface PartitionRate {

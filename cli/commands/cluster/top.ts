@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
+import { isBookkeepingTopic } from '../../../base/wire/topic-names.ts'
 import type { ThroughputOfCluster } from '../../../node/monitoring/cluster-throughput.ts'
 import type { PartitionRate } from '../../../node/monitoring/throughput.ts'
 import { httpUrlOf } from '../../client/http-address.ts'
@@ -101,6 +102,11 @@ function show({ total, partitions, unheard }: ThroughputOfCluster, lines: number
   // On a terminal the summary is part of the display. Otherwise only rows go to stdout.
   const head = process.stdout.isTTY ? print : printStatus
   head(`all partitions: ${sum}`)
+  const own = partitions.filter(({ topic }) => !isBookkeepingTopic(topic))
+  if (own.length < partitions.length) {
+    const rate = rounded(own.reduce((sum, one) => sum + one.recordsPerSecond, 0))
+    head(`without internal, changelog and repartition topics: ${rate} records/s`)
+  }
   if (unheard.length > 0) head(`excluding partitions led by unreachable nodes: ${unheard}`)
   printRows(
     busiest(partitions).slice(0, lines),

@@ -28,6 +28,9 @@ interface Live extends Resource<Overview> {
   readonly samples: readonly Sample[]
 }
 
+/** Leaves out what the cluster and stream applications write for themselves. */
+const own = (total: number, internal: number): number => Math.max(0, total - internal)
+
 function extended(samples: readonly Sample[], overview: Overview): Sample[] {
   const { atMs, history, throughput, unreachableNodes } = overview
   const all = samples.filter((sample) => sample.atMs > atMs - HISTORY_MS)
@@ -37,7 +40,10 @@ function extended(samples: readonly Sample[], overview: Overview): Sample[] {
     const lastMs = all.at(-1)?.atMs ?? sample.atMs - 1
     if (sample.atMs - lastMs > GAP_MS) all.push({ atMs: lastMs + 1, recordsPerSecond: null })
     // A total that lacks a node would draw that node's traffic as zero.
-    const recordsPerSecond = unreachableNodes.length > 0 ? null : sample.recordsPerSecond
+    const recordsPerSecond =
+      unreachableNodes.length > 0
+        ? null
+        : own(sample.recordsPerSecond, sample.internalRecordsPerSecond)
     if (sample.atMs > lastMs) all.push({ atMs: sample.atMs, recordsPerSecond })
   }
   return all
@@ -59,7 +65,7 @@ export function OverviewPage() {
             <Totals overview={data} />
             <Mirror />
             <div class="columns">
-              <Card title="Throughput" aside="Records per second">
+              <Card title="Throughput" aside="Records per second, without internal topics">
                 <Chart
                   label="Records produced per second"
                   timesMs={live.samples.map(({ atMs }) => atMs)}
@@ -159,8 +165,12 @@ function Totals({ overview }: { overview: Overview }) {
   // The counts of unhealthy partitions include internal ones, so the total must too.
   const internal = counts.internalPartitions > 0 && `${count(counts.internalPartitions)} internal`
   const isFailing = counts.offline + counts.underMinIsr > 0
-  const rateNote =
-    unreachableNodes.length > 0 ? `Without node ${unreachableNodes.join(', ')}` : 'Last 10 seconds'
+  const { recordsPerSecond, bytesPerSecond, internalRecordsPerSecond, internalBytesPerSecond } =
+    throughput
+  const rateNote = (internalRate: string) => {
+    if (unreachableNodes.length > 0) return `Without node ${unreachableNodes.join(', ')}`
+    return internalRecordsPerSecond > 0 ? `Plus ${internalRate} internal` : 'Last 10 seconds'
+  }
   return (
     <Stats>
       <Stat
@@ -180,11 +190,11 @@ function Totals({ overview }: { overview: Overview }) {
       >
         {count(counts.partitions + counts.internalPartitions)}
       </Stat>
-      <Stat label="Records in" note={rateNote}>
-        {rate(throughput.recordsPerSecond)}
+      <Stat label="Records in" note={rateNote(rate(internalRecordsPerSecond))}>
+        {rate(own(recordsPerSecond, internalRecordsPerSecond))}
       </Stat>
-      <Stat label="Bytes in" note={rateNote}>
-        {byteRate(throughput.bytesPerSecond)}
+      <Stat label="Bytes in" note={rateNote(byteRate(internalBytesPerSecond))}>
+        {byteRate(own(bytesPerSecond, internalBytesPerSecond))}
       </Stat>
     </Stats>
   )
