@@ -54,6 +54,18 @@ describe('cli/commands', () => {
     assert.equal(read.out.trim().split('\n').length, 7)
   })
 
+  it("takes Kafka's spellings of options, and units in durations and settings", async () => {
+    const shared = `--bootstrap-server ${nodes.bootstrap} --timeout 1m`
+    const settings = '--config retention.ms=7d retention.bytes=2GiB'
+    const made = await run(
+      `topic create --replication-factor 2 --topic spelled ${settings} ${shared}`,
+    )
+    assert.equal(made.code, 0, made.err)
+    const { configs, partitions } = JSON.parse((await run('topic describe spelled -o json')).out)
+    assert.deepEqual(configs, { 'retention.ms': '604800000', 'retention.bytes': '2147483648' })
+    assert.equal(partitions[0].replicas.length, 2)
+  })
+
   it('escapes the control characters in names that clients chose', async () => {
     const name = 'a\u001b[2J\u009b\u202e\nb'
     const options = { bootstrap: nodes.bootstrap, output: 'text', timeout: '20000' }

@@ -4,6 +4,7 @@
 import { UserError } from '../base/errors.ts'
 import { ClientError, KafkaError } from '../libraries/client/errors.ts'
 import { exitCodeOf } from './client/session.ts'
+import { withOwnSpellings } from './kafka-spellings.ts'
 import { guardOutput, printStatus } from './output.ts'
 import { makeProgram } from './program.ts'
 
@@ -12,7 +13,9 @@ const LINGER_MS = 500
 guardOutput()
 
 makeProgram(process.argv[2])
-  .then((program) => program.parseAsync())
+  .then((program) =>
+    program.parseAsync(withOwnSpellings(program, process.argv.slice(2)), { from: 'user' }),
+  )
   .catch((error: unknown) => {
     const isExpected =
       error instanceof UserError || error instanceof ClientError || error instanceof KafkaError

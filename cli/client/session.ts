@@ -5,6 +5,7 @@ import { realClock } from '../../base/real/clock.ts'
 import { errorOf, THROTTLING_QUOTA_EXCEEDED } from '../../base/wire/errors.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
 import { ClientError, KafkaError } from '../../libraries/client/errors.ts'
+import { type Duration, durationMs } from '../../libraries/client/options/duration.ts'
 import { type Format, formatOf, printStatus } from '../output.ts'
 import { accessOf } from './client-properties.ts'
 
@@ -34,6 +35,7 @@ const INT32_MAX = 0x7fff_ffff
 /** About 12 days. Some waits last twice the timeout, and timers overflow at 2^31 ms. */
 const TIMEOUT_MS_MAX = 1_000_000_000
 const ADDRESS = /^(\[[0-9a-fA-F:]+\]|[^\s:]+):\d{1,5}$/
+const DURATION = /^\d+(\.\d+)?(ms|s|m|h|d)$/
 const NOT_FOUND_ERRORS: ReadonlySet<number> = new Set([3, 69, 91, 100])
 const DENIED_ERRORS: ReadonlySet<number> = new Set([29, 30, 31, 53, 58])
 
@@ -59,7 +61,7 @@ export function withSharedOptions(
     .addOption(bootstrapOption())
     .addOption(commandConfigOption())
     .option('-o, --output <format>', `Output format: ${formats}`, 'text')
-    .option('--timeout <ms>', 'Request timeout in milliseconds', '15000')
+    .option('--timeout <ms>', 'Request timeout, in milliseconds or such as 30s', '15000')
 }
 
 type Work = (cluster: Cluster, format: Format) => Promise<void>
@@ -179,7 +181,26 @@ export function int32(text: string, name: string): number {
   return numberIn(text, name, 0, INT32_MAX)
 }
 
-export const timeoutOf = (text: string): number => numberIn(text, '--timeout', 1, TIMEOUT_MS_MAX)
+/** Parses a duration into milliseconds. A number without a unit has `unit`. Throws UserError. */
+export function durationIn(
+  text: string,
+  name: string,
+  unit: 'ms' | 's',
+  leastMs: number,
+  mostMs: number,
+): number {
+  const ms = parseDuration(Number.isInteger(Number(text)) ? `${Number(text)}${unit}` : text)
+  if (ms >= leastMs && ms <= mostMs && text.trim() !== '') return ms
+  const message = `${name} must be a duration such as 30s, from ${leastMs} to ${mostMs} ms, not '${text}'`
+  throw new UserError(message, EXIT.usage)
+}
+
+/** Returns the milliseconds of a duration that has a unit, or NaN. */
+export const parseDuration = (text: string): number =>
+  DURATION.test(text) ? Math.round(durationMs(text as Duration)) : Number.NaN
+
+export const timeoutOf = (text: string, mostMs = TIMEOUT_MS_MAX): number =>
+  durationIn(text, '--timeout', 'ms', 1, mostMs)
 
 export function exitCodeOf(error: unknown): number {
   if (error instanceof UserError) return error.exitCode

@@ -2,9 +2,10 @@
 import { Option } from 'commander'
 import { UserError } from '../../base/errors.ts'
 import { parseIsoTime } from '../../http/decoder/iso-time.ts'
-import { type Duration, durationMs } from '../../libraries/client/options/duration.ts'
 import { printStatus } from '../output.ts'
-import { EXIT } from './session.ts'
+import { EXIT, parseDuration } from './session.ts'
+
+export { parseDuration }
 
 export interface TimeOptions {
   readonly since?: string
@@ -18,7 +19,6 @@ export interface TimeRange {
 }
 
 export const ALL_TIME: TimeRange = { sinceMs: -Infinity, untilMs: Infinity }
-const DURATION = /^\d+(\.\d+)?(ms|s|m|h|d)$/
 const WITHOUT_ZONE = /^[\d-]+[T ][\d:.]+$/i
 
 export const sinceOption = (): Option =>
@@ -27,16 +27,11 @@ export const sinceOption = (): Option =>
 export const untilOption = (): Option =>
   new Option('--until <time>', 'Read only records from before this time, such as 1h or 2026-03-02')
 
-/** Returns the milliseconds of a duration that has a unit, or NaN. */
-export const parseDuration = (text: string): number =>
-  DURATION.test(text) ? Math.round(durationMs(text as Duration)) : Number.NaN
-
 /** A duration counts back from `nowMs`, and a time without a zone is in UTC. Throws UserError. */
 export function timeRangeOf({ since, until }: TimeOptions, nowMs: number): TimeRange {
   const timeOf = (text: string, name: string) => {
-    const timeMs = DURATION.test(text)
-      ? nowMs - parseDuration(text)
-      : parseIsoTime(text.replace(WITHOUT_ZONE, '$&Z'))
+    const agoMs = parseDuration(text)
+    const timeMs = agoMs >= 0 ? nowMs - agoMs : parseIsoTime(text.replace(WITHOUT_ZONE, '$&Z'))
     if (Number.isSafeInteger(timeMs)) return timeMs
     const forms = 'a duration such as 15m, or a time such as 2026-03-01T12:00Z'
     throw new UserError(`${name} must be ${forms}, not '${text}'`, EXIT.usage)

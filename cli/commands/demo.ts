@@ -10,6 +10,7 @@ import type { Cluster } from '../../libraries/client/cluster.ts'
 import {
   bootstrapOption,
   commandConfigOption,
+  durationIn,
   EXIT,
   exitCodeOf,
   numberIn,
@@ -86,7 +87,7 @@ async function demo(options: DemoOptions): Promise<void> {
   const seconds =
     options.seconds === undefined
       ? Number.POSITIVE_INFINITY
-      : numberIn(options.seconds, '--seconds', 1, SECONDS_MAX)
+      : durationIn(options.seconds, '--seconds', 's', 1000, 1000 * SECONDS_MAX) / 1000
   const end = new AbortController()
   let leftover = ''
   const interrupt = () => {

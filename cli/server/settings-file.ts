@@ -1,6 +1,7 @@
 /** Reads a node's settings from a properties file and from `--set key=value` flags. */
 import { readFileSync } from 'node:fs'
 import { UserError } from '../../base/errors.ts'
+import { plainValue } from '../../http/cluster/setting-units.ts'
 import { loadSettings, type Profile } from '../../kafka/config/load.ts'
 import { textOfFile } from '../../kafka/config/properties.ts'
 import { shownName } from '../../kafka/config/secrets.ts'
@@ -48,7 +49,8 @@ export function splitFlags(texts: readonly string[]): Record<string, string> {
   for (const text of texts) {
     const at = text.indexOf('=')
     if (at < 1) throw new UserError(`--set must be key=value, not '${shownName(text)}'`, 2)
-    flags[text.slice(0, at)] = text.slice(at + 1)
+    const name = text.slice(0, at)
+    flags[name] = plainValue(name, text.slice(at + 1))
   }
   return flags
 }

@@ -276,7 +276,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: 'Replicas on {{ $labels.instance }} truncated committed records {{ $value | printf "%.0f" }} times and quarantined a copy.'
-          description: 'Consumers can no longer read these records. Use `odradek topic restore` to produce them again.'
+          description: 'Consumers can no longer read these records. Use `odradek topic append` to produce them again.'
           runbook_url: docs/operate/runbooks.md#recordssetaside
       - alert: ReplicaWithoutRoom
         expr: 'odradek_replicas_without_room > 0'

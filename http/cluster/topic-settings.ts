@@ -1,37 +1,26 @@
 /** Reads the topic settings of a request, and previews what changing them does. */
 
+import { UserError } from '../../base/errors.ts'
 import { counted } from '../../base/units.ts'
 import { effectiveValue, topicSetting } from '../../kafka/config/topic-log-config.ts'
 import { overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
-import { durationMs } from '../../libraries/client/options/duration.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'
 import { invalidRequest } from '../server/errors.ts'
 import { lookUpOffsets } from './admin-requests.ts'
 import { sumOf } from './lists.ts'
 import { logSizes } from './log-sizes.ts'
+import { plainValue } from './setting-units.ts'
 import type { UserCluster } from './user-cluster.ts'
 
 export type Settings = RequestOf<'configureTopic'>['settings']
 type Preview = Pick<ResponseOf<'configureTopic'>, 'changes' | 'deletion'>
 
-const SIZE = /^(\d+(?:\.\d+)?)([kmgt])(i?)b$/i
-
-/** Converts values such as `7d` and `10GB`. Anything else is left for the controller to judge. */
 export function withPlainNumbers(settings: Settings): Settings {
-  return settings.map(({ name, value }) => {
-    const text = value?.replaceAll(' ', '') ?? ''
-    const [, count, prefix = '', binary] = SIZE.exec(text) ?? []
-    if (name.endsWith('.bytes') && count !== undefined) {
-      const unit = (binary ? 1024 : 1000) ** (1 + 'kmgt'.indexOf(prefix.toLowerCase()))
-      return { name, value: String(Math.round(Number(count) * unit)) }
-    }
-    const isDuration = name.endsWith('.ms') && /^\d+(\.\d+)?(ms|s|m|h|d)$/.test(text)
-    if (name.endsWith('.ms') && !isDuration && /^\d[\d.,]*[a-z]+$/i.test(text)) {
-      const units = 'ms, s, m, h or d, such as 7d'
-      throw invalidRequest(`Invalid value ${value!.slice(0, 100)} for ${name}; use ${units}`)
-    }
-    return { name, value: isDuration ? String(Math.round(durationMs(text as '1s'))) : value }
-  })
+  try {
+    return settings.map(({ name, value }) => ({ name, value: value && plainValue(name, value) }))
+  } catch (error) {
+    throw error instanceof UserError ? invalidRequest(error.message) : error
+  }
 }
 
 /** The settings must be valid, and the user must be allowed to describe them. */

@@ -70,7 +70,7 @@ export class LostRecords {
       yield {
         ...shared,
         evidence: `Node ${nodeId} has records in quarantine: ${listOf(this.#folders)}.`,
-        action: 'Run `odradek topic restore FOLDER` if you need them, and then delete the folder.',
+        action: 'Run `odradek topic append FOLDER` if you need them, and then delete the folder.',
       }
     }
     const partitions = this.#partitions()

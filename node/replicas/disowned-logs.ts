@@ -297,7 +297,7 @@ export class DisownedLogs {
     this.#kept.delete(keyOf(topicId, partition))
     const message =
       'Quarantining the records of a reassigned log (*-stray) that the new leader is missing; ' +
-      'see odradek topic restore'
+      'see odradek topic append'
     logger.error(message, {
       event: 'replica.reassigned_log_quarantined',
       topic,
@@ -356,7 +356,7 @@ export class DisownedLogs {
     const isEmpty = log !== undefined && log.logEndOffset === log.logStartOffset
     if (isEmpty) return this.#remove(topic, partition)
     const message =
-      'Quarantining a log (*-stray) whose topic is not in the metadata; see odradek topic restore'
+      'Quarantining a log (*-stray) whose topic is not in the metadata; see odradek topic append'
     logger.warn(message, { event: 'replica.stray_quarantined', topic, partition })
     return this.#awaitRemoval(topic, partition, store.quarantine(topic, partition))
   }

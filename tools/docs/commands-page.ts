@@ -1,5 +1,6 @@
 /** Generates docs/reference/commands.md from the definitions of the command line. */
 import type { Command, Option } from 'commander'
+import { KAFKA_OPTIONS } from '../../cli/kafka-spellings.ts'
 import { makeProgram } from '../../cli/program.ts'
 import { generatedFrom, prose, table } from './markdown.ts'
 
@@ -32,7 +33,19 @@ examples and the exit codes. ${generatedFrom('cli/')}
 ## Common options
 
 Most commands that connect to a cluster take these options.`
-  return `${[head, tableOf(shared), ...sections].join('\n\n')}\n`
+  const spellings = [
+    "## Kafka's spellings",
+    "A command accepts these options of Kafka's tools if it has the option in the second column.",
+    table(
+      ['Kafka', 'Odradek'],
+      [
+        ...Object.entries(KAFKA_OPTIONS).map((pair) => pair.map((flag) => `\`${flag}\``)),
+        ['`--topic`, `--group`', 'The first argument, if that is a topic or a group'],
+      ],
+    ),
+    'In `--config` and `--set`, a setting whose name ends in `.ms` or `.bytes` may have a unit, as in\n`retention.ms=7d` or `retention.bytes=10GB`.',
+  ]
+  return `${[head, tableOf(shared), ...spellings, ...sections].join('\n\n')}\n`
 }
 
 function leavesOf(command: Command): Command[] {

@@ -15,7 +15,7 @@ import { ROUTES, urlPathOf } from '../../../http/api/routes.ts'
 import { readDrainToken } from '../../../http/server/drain-token.ts'
 import { httpUrlOf } from '../../client/http-address.ts'
 import { httpHeaders } from '../../client/http-auth.ts'
-import { commandConfigOption, EXIT, numberIn } from '../../client/session.ts'
+import { commandConfigOption, EXIT, timeoutOf } from '../../client/session.ts'
 import { printStatus } from '../../output.ts'
 import { isLoopback } from '../support/doctor-checks.ts'
 
@@ -34,13 +34,17 @@ export function addDrainCommand(group: Command): void {
     .command('drain')
     .description('Move leadership away from the node on this machine before stopping it')
     .option('--http <address>', 'HTTP address (http.address) of the node', DEFAULT_HTTP)
-    .option('--timeout <ms>', 'Maximum time to wait for the drain, in milliseconds', '60000')
+    .option(
+      '--timeout <ms>',
+      'Maximum time to wait for the drain, in milliseconds or such as 2m',
+      '60000',
+    )
     .addOption(commandConfigOption())
     .action(drain)
 }
 
 async function drain(options: DrainOptions): Promise<void> {
-  const timeoutMs = numberIn(options.timeout, '--timeout', 1, DRAIN_MAX_MS)
+  const timeoutMs = timeoutOf(options.timeout, DRAIN_MAX_MS)
   const url = new URL(urlPathOf(ROUTES.drain), httpUrlOf(options.http))
   let response = await post(url, timeoutMs, {})
   if (response.status === 401) {

@@ -19,6 +19,7 @@ import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { KafkaError } from '../../../libraries/client/errors.ts'
 import { fromEachNode } from '../../client/each-node.ts'
 import {
+  durationIn,
   EXIT,
   inTime,
   type SharedOptions,
@@ -28,8 +29,6 @@ import {
 } from '../../client/session.ts'
 import { ask } from '../../confirm.ts'
 import { type Format, printRows, printStatus } from '../../output.ts'
-
-const SECOND_MS = 1000
 
 interface HangingOptions extends SharedOptions {
   readonly hanging?: boolean
@@ -43,7 +42,10 @@ export function addTransactionCommands(program: Command): void {
   const group = program.command('transaction').description('List, describe or abort transactions')
   withFilterOptions(
     withSharedOptions(group.command('list').description('List transactions'))
-      .option('--open <seconds>', 'List only transactions that have been open for longer than this')
+      .option(
+        '--open <seconds>',
+        'List only transactions that have been open for longer than this, such as 5m',
+      )
       .option('--hanging', 'List open transactions that no coordinator will complete'),
   ).action((options: HangingOptions & { open?: string }) => {
     const filter = filterOf(options)
@@ -169,7 +171,8 @@ function expectAllChecked(unchecked: HangingSearch['unchecked']): void {
 }
 
 async function list(cluster: Cluster, open: string | undefined, format: Format): Promise<void> {
-  const openForMs = open === undefined ? undefined : wholeNumber(open, '--open') * SECOND_MS
+  const openForMs =
+    open === undefined ? undefined : durationIn(open, '--open', 's', 0, Number.MAX_SAFE_INTEGER)
   const found = await fromEachNode(cluster, 'transactions', async (node) => {
     const listed = await transactionsOfNode(remoteRequests(cluster), node, { openForMs })
     return listed.map(({ transactionalId: id, state, producerId: producer }) => {

@@ -1,6 +1,7 @@
 /** odradek quota list|set|delete */
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
+import { plainValue } from '../../../http/cluster/setting-units.ts'
 import { alterQuotas, listQuotas } from '../../../libraries/client/admin/quotas.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { QuotaEntity } from '../../../libraries/client/admin/types.ts'
@@ -84,7 +85,7 @@ function entityOf(options: EntityOptions): QuotaEntity {
 
 function limitOf(text: string): [name: string, value: number] {
   const at = text.indexOf('=')
-  const value = Number(text.slice(at + 1))
+  const value = Number(plainValue(text.slice(0, at), text.slice(at + 1)))
   if (at < 1 || text.length === at + 1 || Number.isNaN(value)) {
     const message = `expected a quota such as producer_byte_rate=1000000, not '${text}'`
     throw new UserError(message, EXIT.usage)

@@ -24,6 +24,7 @@ import {
   commandConfigOption,
   DEFAULT_BOOTSTRAP,
   EXIT,
+  timeoutOf,
   withAnyCluster,
 } from '../../client/session.ts'
 import { HTTP_PORT_OFFSET } from '../../dev/dev-node.ts'
@@ -84,7 +85,7 @@ export function addDoctorCommand(program: Command): void {
     )
     .addOption(commandConfigOption())
     .option('-o, --output <format>', 'Output format: text, wide, json, yaml or ndjson', 'text')
-    .option('--timeout <ms>', 'Request timeout in milliseconds', '5000')
+    .option('--timeout <ms>', 'Request timeout, in milliseconds or such as 30s', '5000')
     .action(doctor)
 }
 
@@ -297,7 +298,7 @@ async function clusterFindings(
     clusterId: reachedId,
     isRequired,
     commandConfig: options.commandConfig,
-    timeoutMs: Number(options.timeout),
+    timeoutMs: timeoutOf(options.timeout),
   })
   return [...findings, ...diagnosis]
 }

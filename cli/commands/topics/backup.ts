@@ -41,7 +41,9 @@ export function addBackupCommands(program: Command): void {
     .description('List the backups in the object store, newest first')
     .action((options: SharedOptions) => withCluster(options, list))
   withSharedOptions(group.command('restore [id]'))
-    .description('Restore a backup into an empty cluster, or single topics (default: the newest)')
+    .description(
+      'Restore a backup (default: the newest) or single topics from it, with the original offsets',
+    )
     .option(
       '--topic <name>',
       'Restore only this topic, with its settings and group offsets; can be repeated',

@@ -1,5 +1,5 @@
 /**
- * odradek topic restore FOLDER: appends the records of a partition directory that a topic lacks to
+ * odradek topic append FOLDER: appends the records of a partition directory that a topic lacks to
  * that topic. Nothing is sent unless the topic would store every record and keep it.
  */
 
@@ -34,8 +34,13 @@ const SEND_BYTES = 512 * 1024
 export function addRestoreCommand(topic: Command): void {
   withSharedOptions(
     topic
-      .command('restore <directory>')
-      .description('Produce the records of a quarantined or copied partition directory again'),
+      .command('append <directory>')
+      .alias('restore')
+      .summary('Append the records of a partition directory, at new offsets')
+      .description(
+        'Append the records of a quarantined or copied partition directory to a topic. They get ' +
+          'new offsets, whereas `odradek backup restore --topic` keeps the original ones',
+      ),
   )
     .option(
       '--to <partition>',

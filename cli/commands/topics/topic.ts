@@ -1,6 +1,7 @@
 /** odradek topic list|create|describe|alter|delete */
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
+import { plainValue } from '../../../http/cluster/setting-units.ts'
 import { alterConfigs, readConfigs } from '../../../libraries/client/admin/configs.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import { createTopics, growTopic } from '../../../libraries/client/admin/topics.ts'
@@ -27,7 +28,7 @@ const MOVES_MS = 2000
 export function addTopicCommands(program: Command): void {
   const topic = program
     .command('topic')
-    .description('List, create, describe, alter, delete or restore topics')
+    .description('List, create, describe, alter or delete topics, or append stored records')
   addList(topic)
   addCreate(topic)
   addDescribe(topic)
@@ -75,7 +76,10 @@ function addCreate(topic: Command): void {
       '-r, --replicas <n>',
       'Replication factor (default: the broker setting default.replication.factor)',
     )
-    .option('-c, --config <key=value...>', 'Topic settings')
+    .option(
+      '-c, --config <key=value...>',
+      'Topic settings, such as retention.ms=7d or retention.bytes=10GB',
+    )
     .option('--validate-only', 'Validate the request without creating the topics')
     .action(
       (
@@ -227,7 +231,8 @@ function addDelete(topic: Command): void {
 export function splitSetting(text: string): readonly [name: string, value: string] {
   const at = text.indexOf('=')
   if (at < 1) throw new UserError(`--config must be key=value, not '${text}'`, EXIT.usage)
-  return [text.slice(0, at), text.slice(at + 1)]
+  const name = text.slice(0, at)
+  return [name, plainValue(name, text.slice(at + 1))]
 }
 
 /** Returns -1, which selects the broker's default, if the option is absent. */

@@ -121,7 +121,7 @@ export class RivalRecoveries {
       `node ${nodeId} has the metadata of \`odradek cluster recover\`, but the previous quorum ` +
         `still works. Move the data directories of node ${nodeId} elsewhere, and start it again ` +
         'with empty ones. Records that it has accepted since the recovery can be sent again ' +
-        'from there with `odradek topic restore`',
+        'from there with `odradek topic append`',
       EXIT_CODE,
     )
   }

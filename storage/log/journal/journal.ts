@@ -517,7 +517,7 @@ export class Journal implements JournalPort {
     if (path === undefined) return
     const message =
       'Quarantined journal records (*-stray) that cannot be replayed into their log; see ' +
-      'odradek topic restore'
+      'odradek topic append'
     this.#deps.logger.error(message, { event: 'journal.records_quarantined', path })
   }
 

@@ -12,7 +12,7 @@ import type { Entry } from './frames.ts'
 import { replayLog } from './replay.ts'
 
 /**
- * Writes the entries that the log lacks to a quarantined directory, which `odradek topic restore`
+ * Writes the entries that the log lacks to a quarantined directory, which `odradek topic append`
  * can read. Returns its path, or undefined if the log lacks none. Rejects with StorageError.
  */
 export async function quarantineEntries(

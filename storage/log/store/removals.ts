@@ -102,7 +102,7 @@ export class Removals {
   }
 
   /**
-   * Saves the log start offset in a quarantined log's directory, so that `odradek topic restore`
+   * Saves the log start offset in a quarantined log's directory, so that `odradek topic append`
    * skips the deleted records.
    */
   async #saveLogStart(path: string, name: string, offset: number): Promise<void> {
