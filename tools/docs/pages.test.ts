@@ -80,6 +80,22 @@ describe('tools/docs/pages', () => {
     }
   })
 
+  it('pages in the package link to and run only files in the package', () => {
+    const { files } = JSON.parse(read('package.json')) as { files: string[] }
+    const isListed = (path: string) => files.some((one) => `${path}/`.startsWith(`${one}/`))
+    const isPacked = (path: string) => isListed(path) && !isListed(`!${path}`)
+    for (const page of [...PAGES, 'README.md', 'CHANGELOG.md', 'SECURITY.md'].filter(isPacked)) {
+      const links = [...read(page).matchAll(/\]\((?!https?:)([^)#]+)/g)]
+      const used = read(page).match(/\bdeploy\/[\w/.-]+/g) ?? []
+      const paths = [...links.map(([, to]) => posix.join(page, '..', to!)), ...used]
+      assert.deepEqual(
+        paths.filter((path) => !isPacked(path)),
+        [],
+        page,
+      )
+    }
+  })
+
   it('modules named in the docs exist', () => {
     for (const page of PAGES.filter((name) => !name.startsWith('deploy/'))) {
       for (const [, path] of read(page).matchAll(/`([\w.-]+\/[\w/.-]+\.(?:ts|cts|proto|yml))`/g)) {
@@ -98,7 +114,7 @@ describe('tools/docs/pages', () => {
       [...read(index).matchAll(/\]\(([^)#]+)/g)].map(([, to]) => posix.join(index, '..', to!)),
     )
     // The findings of release 0.2.0 name diagnosis.md, which only leads on to the runbooks.
-    const unlisted = ['docs/README.md', 'docs/operate/diagnosis.md']
+    const unlisted = ['docs/README.md', 'docs/internals/README.md', 'docs/operate/diagnosis.md']
     const pages = pagesBelow('docs').filter((page) => !unlisted.includes(page))
     assert.deepEqual(
       pages.filter((page) => !linked.includes(page)),

@@ -43,7 +43,9 @@ function pageOf(path: string): string {
 
 /** Lists the pages in the order of the manual's indexes. */
 function sidebar(): object[] {
-  const pages = new Set(['docs/README.md', 'docs/operate/README.md'].flatMap(targetsOf))
+  const pages = new Set(
+    ['docs/README.md', 'docs/operate/README.md', 'docs/internals/README.md'].flatMap(targetsOf),
+  )
   return SECTIONS.map((section) => ({
     text: section[0]!.toUpperCase() + section.slice(1),
     collapsed: section !== 'start',
