@@ -191,7 +191,8 @@ export function durationIn(
 ): number {
   const ms = parseDuration(Number.isInteger(Number(text)) ? `${Number(text)}${unit}` : text)
   if (ms >= leastMs && ms <= mostMs && text.trim() !== '') return ms
-  const message = `${name} must be a duration such as 30s, from ${leastMs} to ${mostMs} ms, not '${text}'`
+  const range = `from ${leastMs} to ${mostMs} ms`
+  const message = `${name} must be a duration such as 30s, ${range}, not '${text}'`
   throw new UserError(message, EXIT.usage)
 }
 

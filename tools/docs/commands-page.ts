@@ -43,7 +43,8 @@ Most commands that connect to a cluster take these options.`
         ['`--topic`, `--group`', 'The first argument, if that is a topic or a group'],
       ],
     ),
-    'In `--config` and `--set`, a setting whose name ends in `.ms` or `.bytes` may have a unit, as in\n`retention.ms=7d` or `retention.bytes=10GB`.',
+    'In `--config` and `--set`, a setting whose name ends in `.ms` or `.bytes` may have a unit, ' +
+      'as in\n`retention.ms=7d` or `retention.bytes=10GB`.',
   ]
   return `${[head, tableOf(shared), ...spellings, ...sections].join('\n\n')}\n`
 }
