@@ -5,11 +5,10 @@
 import { createHash } from 'node:crypto'
 import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { setFlagsFromString } from 'node:v8'
 import { crc32 } from 'node:zlib'
 import { build } from 'esbuild'
 import { COMMON_JS, LIBZSTD_INPUT, lazyEntries } from './esbuild-options.ts'
-import { recordStartCache, scriptOf } from './start-cache.ts'
+import { fullCache, recordStartCache } from './start-cache.ts'
 
 const NATIVE = ['@node-rs/crc32', 'level', 'lz4-napi', 'snappy']
 const PACKAGE = /^node_modules\/(@[^/]+\/)?[^/]+/
@@ -87,7 +86,7 @@ export async function writeCompiled(folder: string, code: string): Promise<'star
   const program = `${inAscii(code)}//${sum}`
   const mark = `${sum} ${process.version} ${process.platform} ${process.arch}`
   const recorded = await recordStartCache(program, join(folder, 'program.cjs'))
-  const cache = recorded ?? compiled(program)
+  const cache = recorded ?? fullCache(program)
   const crc = Buffer.alloc(4)
   crc.writeUInt32BE(crc32(cache))
   writeFileSync(join(folder, 'program.v8'), Buffer.concat([cache, crc, Buffer.from(mark)]))
@@ -104,14 +103,6 @@ function inAscii(code: string): string {
   return code.replace(/[\u0080-\uffff]/g, (letter) => {
     return `\\u${letter.charCodeAt(0).toString(16).padStart(4, '0')}`
   })
-}
-
-/** Returns a code cache for all functions, not only those that run at load time. */
-function compiled(program: string): Buffer {
-  setFlagsFromString('--no-lazy')
-  const script = scriptOf(program)
-  setFlagsFromString('--lazy') // restore the default: V8 compares flags when it loads the cache
-  return script.createCachedData()
 }
 
 /** Returns `name@version` of each package that the built bundles contain. */

@@ -5,14 +5,14 @@
  * V8 adds a function to a cache once it has run, so a child process starts a temporary node on
  * loopback ports. Evaluating the modules without starting a node covers too few functions.
  */
-import { fork } from 'node:child_process'
+import { execFileSync, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire, Module } from 'node:module'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { cachedDataVersionTag } from 'node:v8'
+import { cachedDataVersionTag, setFlagsFromString } from 'node:v8'
 import { Script } from 'node:vm'
 
 const THIS_FILE = fileURLToPath(import.meta.url)
@@ -24,7 +24,7 @@ log.dirs=data
 `
 
 /** The file name appears in stack traces. */
-export const scriptOf = (program: string): Script =>
+const scriptOf = (program: string): Script =>
   new Script(Module.wrap(program), { filename: 'program.cjs' })
 
 /**
@@ -54,6 +54,19 @@ export async function recordStartCache(program: string, path: string): Promise<B
   }
 }
 
+/** Returns a cache of all functions, from a child process, which has the default V8 flags. */
+export function fullCache(program: string): Buffer {
+  return execFileSync(process.execPath, [THIS_FILE], { input: program, maxBuffer: Infinity })
+}
+
+async function printFullCache(): Promise<void> {
+  const program = Buffer.concat(await process.stdin.toArray()).toString('latin1')
+  setFlagsFromString('--no-lazy')
+  const script = scriptOf(program)
+  setFlagsFromString('--lazy') // restore the default: V8 compares flags when it loads the cache
+  process.stdout.write(script.createCachedData())
+}
+
 function runNode(path: string): void {
   const script = scriptOf(readFileSync('program.cjs', 'latin1'))
   const flags = cachedDataVersionTag()
@@ -72,4 +85,7 @@ function runNode(path: string): void {
   module.exports.main()
 }
 
-if (process.argv[1] === THIS_FILE) runNode(process.argv[2]!)
+if (process.argv[1] === THIS_FILE) {
+  if (process.argv[2] === undefined) await printFullCache()
+  else runNode(process.argv[2])
+}
