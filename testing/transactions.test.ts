@@ -119,7 +119,7 @@ describe('testing: transactions of our own client', () => {
   })
 
   it('aborts a transaction without partitions, and continues', async () => {
-    const deliveryTimeoutMs = 1000
+    const deliveryTimeoutMs = 5000
     const producer = new TransactionalProducer(cluster, {
       transactionalId: 'late',
       deliveryTimeoutMs,

@@ -82,7 +82,7 @@ describe('odradek/client', function () {
     const [blocked, deadLetter] = [f.another(), f.another()]
     await f.client.admin.createTopics([blocked, deadLetter], { partitions: 1 })
     await f.client.admin.alterConfigs({ topic: blocked.name }, { 'min.insync.replicas': 3 })
-    await f.fill(0, 1)
+    await eventually('the input is written', () => f.fill(0, 1).then(Boolean, () => false))
     await cluster.nodes[2]!.kill()
     let isOver = false
     const sending = (async () => {

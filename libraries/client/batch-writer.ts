@@ -14,11 +14,12 @@ import {
 } from '../../base/wire/errors.ts'
 import { initProducerId } from '../../base/wire/messages/22-init-producer-id.ts'
 import type { Cluster, TopicOptions } from './cluster.ts'
-import { ClientError, check, hasCode, KafkaError } from './errors.ts'
+import { ClientError, check, deliveryTimedOut, hasCode, KafkaError } from './errors.ts'
 import { PRODUCE_CHANNEL } from './observe/channels.ts'
 import { ProduceRequests } from './produce-requests.ts'
 import { isBeforeAppend, persist } from './retry.ts'
 import type { TopicView } from './topic-table.ts'
+import { inTime } from './within.ts'
 
 export interface BatchWriterOptions {
   readonly acks?: -1 | 1
@@ -51,9 +52,21 @@ export interface OutgoingBatch {
   readonly topicId: string
   readonly partition: number
   readonly records: readonly UnfinishedRecord[]
+  /** No retry starts after this time. */
   readonly deadlineMs: number
+  /** The write fails after this long, even while a request is pending. */
+  readonly limitMs?: number
   /** Set by the writer once an attempt may have been appended without an acknowledgement. */
   isInDoubt: boolean
+}
+
+/** The progress of one write. */
+interface Write {
+  sizeBytes: number
+  /** The error that caused the last retry. */
+  failure: unknown
+  /** Set when the write has been reported as failed. The batch must not be sent after that. */
+  isExpired: boolean
 }
 
 const NOT_IDEMPOTENT = { producerId: -1, producerEpoch: -1, baseSequence: -1 }
@@ -103,10 +116,17 @@ export class BatchWriter {
   async write(batch: OutgoingBatch): Promise<number> {
     const { clock, options } = this.#cluster
     const startMs = clock.monotonicMs()
-    const sent = { sizeBytes: 0 }
+    const write: Write = { sizeBytes: 0, failure: undefined, isExpired: false }
+    const expire = () => {
+      write.isExpired = true
+      // The pending request may still use its sequence numbers.
+      if (batch.isInDoubt) this.#identity = undefined
+      this.#cluster.onWriteRetried()
+      return write.failure ?? deliveryTimedOut()
+    }
     let error: unknown
     try {
-      return await this.#write(batch, sent)
+      return await inTime(clock, batch.limitMs ?? Infinity, this.#write(batch, write), expire)
     } catch (thrown) {
       error = thrown
       throw thrown
@@ -118,30 +138,33 @@ export class BatchWriter {
           clientId: options.clientId,
           topic,
           partition,
-          ...sent,
+          sizeBytes: write.sizeBytes,
           ...result,
         })
       }
     }
   }
 
-  async #write(batch: OutgoingBatch, sent: { sizeBytes: number }): Promise<number> {
+  async #write(batch: OutgoingBatch, write: Write): Promise<number> {
     const { topic, partition, deadlineMs } = batch
     const { acks, compression = 'none', transaction } = this.#options
     const records = completed(batch.records, this.#cluster.clock.nowMs())
+    const onRetry = (error: unknown) => {
+      write.failure = error
+      this.#cluster.onWriteRetried()
+    }
     const send = (producer: typeof NOT_IDEMPOTENT) => {
       const isTransactional = transaction !== undefined
       const bytes = encodeBatch(records, { compression, isTransactional, ...producer })
-      sent.sizeBytes = bytes.length
-      const onRetry = () => this.#cluster.onWriteRetried()
-      return persist(this.#cluster, deadlineMs, () => this.#attempt(batch, bytes), onRetry)
+      write.sizeBytes = bytes.length
+      return persist(this.#cluster, deadlineMs, () => this.#attempt(batch, write, bytes), onRetry)
     }
     if (acks === 1) return send(NOT_IDEMPOTENT)
     const name = `${topic}/${partition}`
     for (let identities = 1; ; identities++) {
       const identity =
         (await transaction?.join(topic, partition)) ??
-        (await persist(this.#cluster, deadlineMs, () => this.#identify()))
+        (await persist(this.#cluster, deadlineMs, () => this.#identify(), onRetry))
       const { producerId, producerEpoch, sequences } = identity
       const baseSequence = sequences.get(name) ?? 0
       try {
@@ -161,7 +184,7 @@ export class BatchWriter {
   }
 
   /** Sends a batch to the leader, following leader hints in the response. */
-  async #attempt(batch: OutgoingBatch, records: Buffer): Promise<number> {
+  async #attempt(batch: OutgoingBatch, write: Write, records: Buffer): Promise<number> {
     const { topic, topicId, partition } = batch
     try {
       for (let hops = 1; ; hops++) {
@@ -171,15 +194,16 @@ export class BatchWriter {
         }
         const { leaderId } = await this.#cluster.leader(topic, partition, this.#topicOptions(topic))
         const { isInDoubt } = batch
-        const onSent = () => {
-          batch.isInDoubt = true
+        const onSending = () => {
+          batch.isInDoubt ||= !write.isExpired
+          return !write.isExpired
         }
         const response = await this.#requests.send(leaderId, {
           topic,
           topicId,
           partition,
           records,
-          onSent,
+          onSending,
         })
         const { errorCode, errorMessage, baseOffset, currentLeader } = response.result
         if (errorCode === 0) return baseOffset

@@ -56,6 +56,10 @@ export class ClientError extends Error {
   }
 }
 
+export function deliveryTimedOut(): ClientError {
+  return new ClientError('timeout', 'the brokers did not respond within the delivery timeout')
+}
+
 /** A failed `send`. Its `cause` is a KafkaError or a ClientError. */
 export class SendError extends Error {
   override readonly name = 'SendError'

@@ -12,8 +12,8 @@ export interface EncodedBatch {
   readonly topicId: string
   readonly partition: number
   readonly records: Buffer
-  /** Called once the batch may reach the broker. */
-  readonly onSent: () => void
+  /** Called just before the batch may reach the broker. Returns false to withdraw it. */
+  readonly onSending: () => boolean
 }
 
 type ProduceResponse = Infer<typeof produce.response>
@@ -93,8 +93,8 @@ export class ProduceRequests {
     const { timeoutMs } = this.#cluster.options
     const plain = batches.some(({ topicId }) => topicId === ZERO_UUID) ? BY_NAME : BY_ID
     const newest = this.#settings.transactionalId === null ? plain : TRANSACTIONAL_VERSION
-    const topicData = topicDataOf(batches)
-    for (const { onSent } of batches) onSent()
+    const topicData = topicDataOf(batches.filter(({ onSending }) => onSending()))
+    if (topicData.length === 0) return new Map()
     const asked = connection.request(
       produce,
       { ...this.#settings, timeoutMs, topicData },

@@ -14,11 +14,12 @@ import {
 } from '../../base/wire/errors.ts'
 import { BatchWriter, type BatchWriterOptions, type OutgoingBatch } from './batch-writer.ts'
 import type { Cluster } from './cluster.ts'
-import { ClientError, hasCode, KafkaError } from './errors.ts'
+import { ClientError, deliveryTimedOut, hasCode, KafkaError } from './errors.ts'
 import { type Partitioner, partitionForKey } from './partitioner.ts'
 import { type ProducerRecord, sizeOf } from './producer-record.ts'
 import { isOfRecord, isTransient, persist } from './retry.ts'
 import type { TopicView } from './topic-table.ts'
+import { inTime } from './within.ts'
 
 export { type ProducerRecord, sizeOf }
 
@@ -32,7 +33,7 @@ export interface TopicOptions {
 
 export interface ProducerOptions extends BatchWriterOptions, TopicOptions {
   readonly partitioner?: Partitioner
-  /** How long a send may be retried, measured from the call. */
+  /** How long a send may be retried or wait for a response, measured from the call. */
   readonly deliveryTimeoutMs?: number
   /** `ready` waits while this much is unacknowledged. */
   readonly bufferBytes?: number
@@ -103,11 +104,15 @@ export const BUFFER_BYTES = 32 * 1024 * 1024
 const PLACEMENT_REFRESH_MS = 5000
 /** A batch expires with its first call, so it takes no call that is much younger. */
 const DEADLINE_SPREAD = 0.1
+/** A delivery timeout that is meant to prevent retries still allows one attempt. */
+const RESPONSE_MS_MIN = 1000
 /** How often metadata is refreshed while records without a key avoid a partition. */
 const LEADERLESS_REFRESH_MS = 1000
 
 export class Producer {
   readonly deliveryTimeoutMs: number
+  /** How long a send waits for brokers that do not respond. */
+  readonly responseTimeoutMs: number
   readonly #cluster: Cluster
   readonly #options: ProducerOptions
   readonly #topicOptions = new Map<string, TopicOptions[]>()
@@ -125,6 +130,7 @@ export class Producer {
     this.#cluster = cluster
     this.#options = options
     this.deliveryTimeoutMs = options.deliveryTimeoutMs ?? 120_000
+    this.responseTimeoutMs = Math.max(this.deliveryTimeoutMs, RESPONSE_MS_MIN)
     this.#turn = options.firstTurn ?? 0
     this.#writer = new BatchWriter(
       cluster,
@@ -246,9 +252,7 @@ export class Producer {
     while (queue.unplaced.length > 0) {
       const { deadlineMs } = queue.unplaced[0]!
       try {
-        const view = await this.#withTopic(topic, () => {
-          return persist(this.#cluster, deadlineMs, () => this.#writer.refresh(topic))
-        })
+        const view = await this.#lookUp(topic, deadlineMs)
         // The batches for a deleted topic of this name come back first, which keeps their order.
         if (holdsOther(queue, view)) {
           await new Promise<void>((resolve) => {
@@ -272,6 +276,20 @@ export class Producer {
         }
       }
     }
+  }
+
+  #lookUp(topic: string, deadlineMs: number): Promise<TopicView> {
+    const { clock } = this.#cluster
+    let failure: unknown
+    const onRetry = (error: unknown) => {
+      failure = error
+    }
+    const view = this.#withTopic(topic, () => {
+      return persist(this.#cluster, deadlineMs, () => this.#writer.refresh(topic), onRetry)
+    })
+    const limitMs =
+      deadlineMs - this.deliveryTimeoutMs + this.responseTimeoutMs - clock.monotonicMs()
+    return inTime(clock, limitMs, view, () => failure ?? deliveryTimedOut())
   }
 
   /** Returns true if calls that still have time may succeed despite this error. */
@@ -353,11 +371,14 @@ export class Producer {
       await nextTurn(clock)
       const batch = batches.shift()
       if (batch === undefined) break
-      // An expired batch must not wait for another request timeout after the one before it.
-      if (outage !== undefined && batch.calls[0]!.deadlineMs <= clock.monotonicMs()) {
-        this.#fail(batch, outage, false)
-      } else {
-        const error = await this.#deliver(topic, partition, batch)
+      // A batch that has only waited behind successful ones gets the whole timeout for a response.
+      const limitMs =
+        outage === undefined
+          ? this.responseTimeoutMs
+          : batch.calls[0]!.deadlineMs - clock.monotonicMs()
+      if (limitMs <= 0) this.#fail(batch, outage!, false)
+      else {
+        const error = await this.#deliver(topic, partition, batch, limitMs)
         outage = isTransient(error) ? error : undefined
       }
     }
@@ -368,7 +389,12 @@ export class Producer {
   }
 
   /** Settles the records of a batch, and returns the error if the last of them failed. */
-  async #deliver(topic: string, partition: number, batch: Batch): Promise<Error | undefined> {
+  async #deliver(
+    topic: string,
+    partition: number,
+    batch: Batch,
+    limitMs: number,
+  ): Promise<Error | undefined> {
     const { records, calls } = batch
     const { deadlineMs } = calls[0]!
     const queue = this.#topics.get(topic)!
@@ -378,6 +404,7 @@ export class Producer {
       partition,
       records,
       deadlineMs,
+      limitMs,
       isInDoubt: false,
     }
     let baseOffset: number
@@ -393,8 +420,8 @@ export class Producer {
         this.#fail(batch, error as Error, outgoing.isInDoubt)
         return error as Error
       }
-      await this.#deliver(topic, partition, sliceOf(batch, 0, at))
-      return this.#deliver(topic, partition, sliceOf(batch, at, records.length))
+      await this.#deliver(topic, partition, sliceOf(batch, 0, at), limitMs)
+      return this.#deliver(topic, partition, sliceOf(batch, at, records.length), limitMs)
     }
     for (let at = 0; at < calls.length; at++) {
       const call = calls[at]!

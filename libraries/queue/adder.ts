@@ -38,10 +38,11 @@ import {
   roundSize,
 } from '../client/admin/job-operations.ts'
 import type { Cluster } from '../client/cluster.ts'
-import { ClientError, hasCode } from '../client/errors.ts'
+import { ClientError, deliveryTimedOut, hasCode } from '../client/errors.ts'
 import type { Log } from '../client/observe/log.ts'
 import type { ProducerRecord } from '../client/producer.ts'
 import { isTransient, persist } from '../client/retry.ts'
+import { inTime } from '../client/within.ts'
 import { explained } from './error-messages.ts'
 import type { AddedJob } from './job.ts'
 import { type Connection, JobProducer } from './job-producer.ts'
@@ -51,6 +52,15 @@ interface Call extends JobCall {
   readonly deadlineMs: number
   resolve(result: JobOutcome): void
   reject(error: unknown): void
+}
+
+/** The calls that are sent together. */
+interface Round {
+  readonly deadlineMs: number
+  /** The error that caused the last retry. */
+  failure?: unknown
+  /** Set when the calls have been rejected. They must not be sent after later ones. */
+  isExpired?: boolean
 }
 
 /** Older metadata could lack a partition that has the ID. */
@@ -176,18 +186,29 @@ export class Adder {
     this.#isRunning = false
   }
 
-  async #perform(calls: readonly Call[]): Promise<(JobOutcome | Error)[]> {
+  #perform(calls: readonly Call[]): Promise<(JobOutcome | Error)[]> {
     // The time that a call has waited behind successful ones does not shorten its retries.
     const deadlineMs = Math.max(
       calls[0]!.deadlineMs,
       this.#progressAtMs + this.#producer.deliveryTimeoutMs,
     )
+    const { clock } = this.#cluster
+    const round: Round = { deadlineMs, failure: undefined, isExpired: false }
+    const { deliveryTimeoutMs, responseTimeoutMs } = this.#producer
+    const limitMs = deadlineMs - deliveryTimeoutMs + responseTimeoutMs - clock.monotonicMs()
+    return inTime(clock, limitMs, this.#attempt(calls, round), () => {
+      round.isExpired = true
+      return round.failure ?? deliveryTimedOut()
+    })
+  }
+
+  async #attempt(calls: readonly Call[], round: Round): Promise<(JobOutcome | Error)[]> {
     await this.#declared
     if (calls.some((one) => one.operation.key !== null)) await this.#producer.flush()
     const send = (partition: number, operations: JobOperation[]) =>
-      this.#retried(deadlineMs, () => this.#send(partition, operations))
+      this.#retried(round, () => this.#send(partition, operations, round))
     let attempts = 0
-    return this.#retried(deadlineMs, async () => {
+    return this.#retried(round, async () => {
       if (attempts++ > 0) await this.#cluster.pause(this.#random.below(CONTENTION_MS))
       if (calls.some(({ operation }) => operation.kind === SCHEDULE && tickIdOf(operation)))
         await this.#enableTickIds()
@@ -208,7 +229,7 @@ export class Adder {
     const deadlineMs = this.#cluster.clock.monotonicMs() + DECLARE_MS
     const operations = [{ ...BLANK, kind: DECLARE, id: '' }]
     try {
-      await this.#retried(deadlineMs, () => this.#send(0, operations))
+      await this.#retried({ deadlineMs }, () => this.#send(0, operations))
     } catch (error) {
       if (isTransient(error)) this.#declared = undefined
       else if (hasCode(error, [...OF_USER.keys()])) {
@@ -225,12 +246,17 @@ export class Adder {
     return (isFresh ? known : await cluster.refresh(this.#topic)).partitions.length
   }
 
-  async #send(partition: number, operations: JobOperation[]): Promise<(JobOutcome | Error)[]> {
+  async #send(
+    partition: number,
+    operations: JobOperation[],
+    round?: Round,
+  ): Promise<(JobOutcome | Error)[]> {
     const cluster = this.#cluster
     const topic = this.#topic
     const places = [{ topic, partition }]
     const { leaderId } = await cluster.leader(topic, partition)
     const connection = await cluster.leaderNode(leaderId, places, 'jobs')
+    if (round?.isExpired) throw deliveryTimedOut()
     const asked = connection.request(
       queueJobs,
       { topic, partition, operations },
@@ -241,9 +267,12 @@ export class Adder {
     return outcomesOf(places[0]!, operations, await cluster.waitFor(connection, asked, watch))
   }
 
-  async #retried<R>(deadlineMs: number, attempt: () => Promise<R>): Promise<R> {
+  async #retried<R>(round: Round, attempt: () => Promise<R>): Promise<R> {
     const run = () =>
-      persist(this.#cluster, deadlineMs, attempt, () => this.#cluster.suspect(this.#topic))
+      persist(this.#cluster, round.deadlineMs, attempt, (error) => {
+        round.failure = error
+        this.#cluster.suspect(this.#topic)
+      })
     try {
       return await run()
     } catch (error) {

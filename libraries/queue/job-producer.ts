@@ -37,6 +37,10 @@ export class JobProducer {
     return this.#producer.deliveryTimeoutMs
   }
 
+  get responseTimeoutMs(): number {
+    return this.#producer.responseTimeoutMs
+  }
+
   async send(record: ProducerRecord): Promise<Delivered> {
     const round = this.#round
     round.pending++

@@ -11,6 +11,7 @@ import { realRandom } from '../../base/real/random.ts'
 import { CANCEL, UNSCHEDULE } from '../../base/wire/messages/1000-queue-jobs.ts'
 import type { ReplayOptions, ReplayResult } from '../client/admin/types.ts'
 import type { Cluster } from '../client/cluster.ts'
+import { deliveryTimedOut } from '../client/errors.ts'
 import { KeepAlive } from '../client/keep-alive/keep-alive.ts'
 import { type Access, accessOf, clusterOf, startUp } from '../client/options/access.ts'
 import { type Host, hostOf, unknownNestedOptions, warnOfOptions } from '../client/options/host.ts'
@@ -20,6 +21,7 @@ import type { ProducerRecord } from '../client/producer.ts'
 import type { Codec } from '../client/topics/codec.ts'
 import { checkTopicName } from '../client/topics/topic.ts'
 import type { Client } from '../client/types.ts'
+import { inTime } from '../client/within.ts'
 import { Adder } from './adder.ts'
 import { explained } from './error-messages.ts'
 import { Inspection } from './inspection.ts'
@@ -234,7 +236,7 @@ class TopicQueue<T> implements Queue<T> {
     const asked = planOf(this.name, options, handler)
     const { log, tracer, onSignals } = this.#host
     const prepare = (one: Cluster) => prepareGroup(one, asked, log)
-    const [cluster, { plan, support }] = await this.#connect(prepare, asked.group)
+    const [cluster, { plan, support }] = await this.#connect(prepare, { group: asked.group })
     const keeper = this.#keeperOf(support.extendableLockMs)
     const producer = this.#parent?.producer
     const deps = {
@@ -279,7 +281,8 @@ class TopicQueue<T> implements Queue<T> {
 
   #connected(): Promise<{ readonly cluster: Cluster; readonly adder: Adder }> {
     if (this.#isClosed) throw new UserError(`queue ${this.name} is closed`, 1, { code: 'closed' })
-    this.#connection ??= this.#connect(async () => {}).then(
+    const limitMs = this.#parent?.producer.responseTimeoutMs ?? Infinity
+    this.#connection ??= this.#connect(async () => {}, { limitMs }).then(
       ([cluster]) => {
         const create = () => prepareQueue(cluster, this.name, this.#partitions)
         const connection = { cluster, producer: this.#parent?.producer }
@@ -311,7 +314,7 @@ class TopicQueue<T> implements Queue<T> {
   /** Returns a new client and the result of `prepare`, once the queue's topic exists. */
   async #connect<R>(
     prepare: (cluster: Cluster) => Promise<R>,
-    group?: string,
+    { group, limitMs = Infinity }: { readonly group?: string; readonly limitMs?: number },
   ): Promise<[Cluster, R]> {
     const cluster = this.#parent?.cluster.guest() ?? clusterOf(this.#access)
     const onWaiting = (line: string) => this.#host.log(line, { event: 'queue.brokers_unavailable' })
@@ -320,7 +323,7 @@ class TopicQueue<T> implements Queue<T> {
         await prepareQueue(cluster, this.name, this.#partitions)
         return [cluster, await prepare(cluster)]
       })
-      return await interruptibly(this.#host, started)
+      return await interruptibly(this.#host, inTime(realClock, limitMs, started, deliveryTimedOut))
     } catch (error) {
       await cluster.close()
       throw explained(error, cluster, this.name, group)
