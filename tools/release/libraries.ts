@@ -78,7 +78,8 @@ async function writeEsModules(root: string, define: Record<string, string>): Pro
 /**
  * Bundles the same libraries into one CommonJS file, for loaders such as Jest's that cannot
  * `require` an ES module. Node itself can, and selects the ES modules through the `module-sync`
- * condition, so a program that mixes `import` and `require` gets one copy of each class.
+ * condition, as bundlers do through `module`. A program that mixes `import` and `require` thus gets
+ * one copy of each class.
  */
 async function writeCommonJs(root: string, define: Record<string, string>): Promise<void> {
   await build({
