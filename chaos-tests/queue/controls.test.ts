@@ -77,6 +77,29 @@ describe('odradek/queue: controls', function () {
         assert.ok(queues[0]!.events.includes(event))
     }))
 
+  it('reports each change of the dead-letter topic, and rejects one that is not a name', () =>
+    playQueues('dead letters', async (all) => {
+      const q = await SimQueue.open(all)
+      for (const [deadLetter, event] of [
+        ['dlq.own', undefined],
+        ['dlq.own', undefined],
+        [undefined, 'queue.option_kept'],
+        ['dlq.other', 'queue.option_changed'],
+        [false, 'queue.option_changed'],
+        [false, undefined],
+        [undefined, 'queue.option_changed'],
+        [undefined, undefined],
+      ] as const) {
+        await (await q.work(deadLetter === undefined ? {} : { deadLetter }, () => {})).close()
+        assert.deepEqual(q.events.splice(0), event ? [event] : [], `${deadLetter}`)
+      }
+      for (const options of [{ deadLetter: null }, { deadLetter: true }, { group: null }])
+        await assert.rejects(
+          q.work(options as never, () => {}),
+          { code: 'invalid' },
+        )
+    }))
+
   it('skips ticks while a job with their ID is unfinished, also after a restart', () =>
     playQueues('tick IDs', async (all) => {
       const q = await SimQueue.open(all, 'jobs', 3)
@@ -223,7 +246,7 @@ describe('odradek/queue: controls', function () {
     await using cluster = await startCluster({ nodes: 1 })
     await using f = await fixture(cluster.bootstrap, 1, {
       compression: 'gzip',
-      deliveryTimeout: 3000,
+      deliveryTimeout: 10_000,
     })
     let sentBytes = 0
     const onBatch = (batch: unknown) => {

@@ -2,7 +2,11 @@
  * The broker enforces a queue's options for all its workers. A worker that leaves one out therefore
  * takes the stored value, because its default could remove a guarantee of the others.
  */
-import { DELIVERY_LIMIT, type QueueSettings } from '../client/admin/queue-settings.ts'
+import {
+  DEAD_LETTER_TOPIC,
+  DELIVERY_LIMIT,
+  type QueueSettings,
+} from '../client/admin/queue-settings.ts'
 import type { Log } from '../client/observe/log.ts'
 import type { GroupOption, GroupPlan, Plan } from './options.ts'
 
@@ -49,16 +53,24 @@ export function withStored<T>(asked: Plan<T>, stored: QueueSettings): Plan<T> {
 }
 
 /** Reports the stored values that differ from a worker's defaults, or that it has replaced. */
-export function logDifferences<T>(asked: Plan<T>, stored: QueueSettings, log: Log): void {
-  const { topic: queue, isDefault } = asked
-  for (const [name, before] of Object.entries(valuesIn(stored))) {
-    const option = name as Kept
-    const [old, own] = [before, asked[FIELDS[option]] ?? false].map((one) => JSON.stringify(one))
-    if (old === undefined || old === own) continue
-    const text = isDefault[option]
-      ? `queue ${queue} keeps its ${option} of ${old}, which this worker has left out`
-      : `this worker has changed the ${option} of queue ${queue} from ${old} to ${own}`
-    const event = isDefault[option] ? 'queue.option_kept' : 'queue.option_changed'
-    log(text, { event, queue, option })
+export function logDifferences<T>(asked: Plan<T>, plan: Plan<T>, stored: QueueSettings, log: Log) {
+  const { topic: queue } = asked
+  const report = (option: string, ...values: [old: unknown, own: unknown, now: unknown]) => {
+    const [old, own, now] = values.map((one) => JSON.stringify(one))
+    if (old === undefined || (old === own && old === now)) return
+    const text =
+      old === now
+        ? `queue ${queue} keeps its ${option} of ${old}, which this worker has left out`
+        : `this worker has changed the ${option} of queue ${queue} from ${old} to ${now}`
+    log(text, { event: old === now ? 'queue.option_kept' : 'queue.option_changed', queue, option })
   }
+  for (const [option, old] of Object.entries(valuesIn(stored))) {
+    const field = FIELDS[option as Kept]
+    report(option, old, asked[field] ?? false, plan[field] ?? false)
+  }
+  // A worker that may not use the stored topic leaves it to the others.
+  const old = stored.get(DEAD_LETTER_TOPIC)
+  if (old === undefined || (asked.isDefault.deadLetter && plan.deadLetter === undefined)) return
+  const own = asked.isDefault.deadLetter ? `dlq.${queue}` : asked.deadLetter
+  report('deadLetter', old || false, own ?? false, plan.deadLetter ?? false)
 }

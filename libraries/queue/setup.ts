@@ -176,7 +176,7 @@ export async function prepareGroup<T>(cluster: Cluster, asked: Plan<T>, log: Log
   for (const candidate of deadLetters.flatMap(plans)) {
     try {
       const configured = await configure(found, candidate)
-      logDifferences(asked, kept, log)
+      logDifferences(asked, candidate, kept, log)
       if (candidate.deadLetter !== undefined || !plan.isDefault.deadLetter) return configured
       log(`the worker cannot use the dead-letter topic ${defaults[0]}: ${messageOf(failures[0])}`, {
         event: 'queue.no_dead_letter_topic',
@@ -207,7 +207,8 @@ async function storedOf(
   const isLimitExact = hasDeadLetters && current.has(SPARE)
   const isKept = (name: string) =>
     name === RATE_INTERVAL || (isSet(name) && (name !== DELIVERY_LIMIT || isLimitExact))
-  return new Map([...current].filter(([name]) => isKept(name)))
+  const isIgnored = (name: string) => name === DEAD_LETTER_TOPIC && !hasDeadLetters
+  return new Map([...current].filter(([name]) => isKept(name) && !isIgnored(name)))
 }
 
 async function findGroup(cluster: Cluster, { topic, group }: GroupPlan, log: Log): Promise<Found> {
@@ -282,8 +283,9 @@ async function withLimit<T>(
   if (!found.current.has(DELIVERY_LIMIT)) return settings
   // A broker without spare deliveries would silently archive a job whose last attempt is
   // interrupted. With a higher limit, a worker receives it once more and reports it.
-  const others = plan.isDefault.attempts ? Number(found.current.get(DELIVERY_LIMIT)) : 0
-  const higher = [Math.max(LIMIT_MAX, attempts + 1, others), attempts + 1]
+  // Other workers may count more attempts, so the limit is not lowered.
+  const current = Number(found.current.get(DELIVERY_LIMIT))
+  const higher = [Math.max(LIMIT_MAX, attempts + 1, current), attempts + 1]
   const isExact = support.hasSpareDeliveries || (support.hasBackoff && deadLetter === undefined)
   const limits = isExact ? [attempts] : deadLetter === undefined ? [...higher, attempts] : higher
   let rejection: UserError | undefined

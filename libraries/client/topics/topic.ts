@@ -55,7 +55,8 @@ export function expectTopic(what: string, value: unknown): void {
 const TOPIC_NAME = /^[\w.-]{1,249}$/
 
 export function checkTopicName(name: string): void {
-  if (TOPIC_NAME.test(name) && !/^\.\.?$/.test(name)) return
+  if (typeof name === 'string' && TOPIC_NAME.test(name) && !/^\.\.?$/.test(name)) return
+  const shown = typeof name === 'string' ? `'${name}'` : String(name)
   const rule = 'up to 249 letters, digits, dots, underscores and hyphens'
-  throw new UserError(`invalid name '${name}'; use ${rule}`)
+  throw new UserError(`invalid name ${shown}; use ${rule}`)
 }
