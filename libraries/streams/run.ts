@@ -23,6 +23,7 @@ import { isTransient } from '../client/retry.ts'
 import { AtLeastOnce, type Committer, ExactlyOnce } from './committer.ts'
 import { outageMessage, slowCommitMessage, withExplanation } from './error-messages.ts'
 import { Fetcher } from './fetcher.ts'
+import { DEPTH_MAX } from './flow/calls/lanes.ts'
 import { expireCopy } from './flow/windows/windowed-state.ts'
 import { GlobalReader } from './global-reader.ts'
 import type { Definition } from './graph/definition.ts'
@@ -91,7 +92,7 @@ const FULL_PAUSE_MS = 10
 const AGAIN_MS = 20
 /** How long a drain waits for one call, and for all the calls that follow each other. */
 const DRAIN_MS = 3000
-const DRAIN_MS_MAX = 20_000
+const DRAIN_MS_MAX = (DEPTH_MAX + 1) * DRAIN_MS
 const LAST_COMMIT_MS = 5000
 /**
  * Handlers that block between the requests of a transaction can make it time out. After a commit
@@ -462,6 +463,11 @@ export class Run implements Holder {
       await this.#atMost(leftMs, done)
       leftMs = Math.min(endMs, this.#tasks.lastStartMs(places) + DRAIN_MS) - clock.monotonicMs()
     }
+    if (isDone || this.#tasks.lastStartMs(places) === -Infinity) return
+    const text = `aborting the calls of ${this.#app.name} that are still running`
+    this.#options.log(`${text}; they and those of later records will be repeated`, {
+      event: 'streams.handlers_aborted',
+    })
   }
 
   /** Stops immediately, without committing anything more. */

@@ -189,6 +189,32 @@ describe('chaos-tests/sim: ownership', function () {
       ONE_NODE,
     ))
 
+  it('commits during a drain that a stuck key prolongs, and reports what will be repeated', () =>
+    Operated.play(
+      'stuck',
+      async (all) => {
+        await new Group(all).fill(1, ['slow', 'stuck', 'quick'])
+        const cluster = all.connect()
+        const events: string[] = []
+        const log = (_: string, { event }: { event: string }) => void events.push(event)
+        const client = clientOn(cluster, new SimRandom(1), { log })
+        const costsMs = [5000, 1e9, 0]
+        const consumer = await all.ask(
+          client.consume(numbers, { group: 'g', concurrency: 3 }, ({ value }) =>
+            delay(cluster.clock, costsMs[value!]!),
+          ),
+        )
+        await all.cluster.sim.runFor(2000)
+        const closed = consumer.close()
+        await all.cluster.sim.runFor(8000)
+        const [committed] = await all.ask(client.admin.listGroupOffsets('g'))
+        assert.equal(committed?.offset, 1)
+        await all.ask(closed)
+        assert.ok(events.includes('client.records_repeated'))
+      },
+      ONE_NODE,
+    ))
+
   it('is not ready while onAssigned hangs', () =>
     Operated.play(
       'hang',

@@ -79,6 +79,11 @@ export class Claim {
     return this.#first?.offset ?? (this.#unread.length > 0 ? this.#readTo : this.fetchOffset)
   }
 
+  /** The last offset that has started, if the first unfinished record precedes it. */
+  get overtakenTo(): number | undefined {
+    return (this.#first?.offset ?? Infinity) < this.#lastStarted ? this.#lastStarted : undefined
+  }
+
   get isAtEnd(): boolean {
     return (this.position ?? -1) >= this.untilOffset
   }

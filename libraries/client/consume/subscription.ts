@@ -205,7 +205,10 @@ export class Subscription {
     if (this.isClosing) return this.done
     this.#repeat(0, () => this.#fetch())
     this.#repeat(PARTITIONS_EVERY_MS, () => this.#checkPartitions())
-    if (group !== undefined) this.#repeat(group.commitEveryMs, () => this.#commit(this.claims))
+    if (group === undefined) return
+    // A process that is killed during a long drain must not lose what it has finished meanwhile.
+    const isNeeded = () => !this.isClosing || this.claims.some(({ running }) => running > 0)
+    this.#repeat(group.commitEveryMs, () => this.#commit(this.claims), isNeeded)
   }
 
   /** Waits for running work, commits, leaves the group and disconnects. Never rejects. */
@@ -436,6 +439,12 @@ export class Subscription {
       const text = `aborting the handlers of ${topic}-${partition} after ${drainTimeoutMs} ms`
       log(text, { event: 'client.handlers_aborted', topic, partition })
     }
+    for (const { topic, partition, position: offset, overtakenTo } of claims) {
+      if (overtakenTo === undefined || this.membership === undefined) continue
+      const text = `${topic}-${partition} offset ${offset} is unfinished`
+      const fields = { event: 'client.records_repeated', topic, partition, offset }
+      log(`${text}, so the records up to offset ${overtakenTo} will run again`, fields)
+    }
     let isFlushed = false
     const told = this.listener.revoke(claims, false).then((isDone) => {
       isFlushed = isDone
@@ -585,12 +594,12 @@ export class Subscription {
     this.onChange()
   }
 
-  /** Repeats an operation, with a pause before each run, until the subscription closes. */
-  #repeat(pauseMs: number, operation: () => Promise<void>): void {
+  /** Repeats an operation, with a pause before each run, by default until closing begins. */
+  #repeat(pauseMs: number, operation: () => Promise<void>, isNeeded = () => !this.isClosing): void {
     const run = async () => {
-      while (!this.isClosing) {
+      while (isNeeded()) {
         if (pauseMs > 0) await this.#cluster.pause(pauseMs)
-        if (!this.isClosing) await this.#retried(operation)
+        if (isNeeded()) await this.#retried(operation)
       }
     }
     run().catch((error) => this.#failUnlessClosing(error))

@@ -1,7 +1,7 @@
 /** A work queue that runs the jobs of each key in order, for up to `concurrency` keys at a time. */
 
 /** How many jobs a drain can be expected to run one after the other. */
-const DEPTH_MAX = 8
+export const DEPTH_MAX = 8
 
 export class Lanes<T> {
   readonly #concurrency: number
