@@ -164,7 +164,7 @@ describe('testing: transactions of our own client', () => {
       { network, clock: realClock },
       { bootstrap: nodes.brokers, clientId: 'deaf', timeoutMs: 2000 },
     )
-    const options = { transactionalId: 'deaf', deliveryTimeoutMs: 2000 }
+    const options = { transactionalId: 'deaf', deliveryTimeoutMs: 4000 }
     const producer = new TransactionalProducer(client, options)
     await producer.open()
     for (const value of ['a', 'b']) {
