@@ -86,6 +86,10 @@ export class Database {
     this.#connection = connection
     try {
       await connection.run("SET TimeZone = 'UTC'")
+      // The search for pipes tries expressions that may not bind, also within a transaction.
+      await connection.run(
+        "SET default_transaction_invalidation_policy = 'SYNTACTIC_ERRORS_DO_NOT_INVALIDATE'",
+      )
       return await work(connection)
     } finally {
       this.#connection = undefined

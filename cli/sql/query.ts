@@ -1,7 +1,7 @@
 /** Runs SQL in which topics are tables, after reading the topics that it names. */
 
 import { join } from 'node:path'
-import type { DuckDBConnection, DuckDBResult } from '@duckdb/node-api'
+import type { DuckDBConnection } from '@duckdb/node-api'
 import { messageOf, UserError } from '../../base/errors.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { readMetadata } from '../../libraries/client/admin/topics.ts'
@@ -14,7 +14,7 @@ import { type Database, memoryLimitMb } from './duckdb.ts'
 import { withPipesCopied } from './pipes.ts'
 import type { RecordDecoder } from './record-decoder.ts'
 import { printResult, type ResultFormat, type StartedResult } from './result-output.ts'
-import { hasComputedPath, type Token, tableNames, tokensOf } from './tokens.ts'
+import { statementsOf, type Token, tableNames, tokensOf } from './tokens.ts'
 import { endsOf, type Offsets, readTopic, sampleStarts } from './topic-reader.ts'
 import { TopicTable } from './topic-table.ts'
 
@@ -36,8 +36,6 @@ export class Query {
   readonly #tables = new Map<string, TopicTable>()
   readonly #topicIds = new Map<string, string>()
   #tokens: readonly Token[] = []
-  /** The SQL that runs, in which files take the place of pipes. */
-  #sql: string | undefined
   #range = ALL_TIME
 
   constructor(cluster: Cluster, database: Database, options: QueryOptions) {
@@ -57,19 +55,25 @@ export class Query {
 
   async #run(connection: DuckDBConnection, prefix: string): Promise<boolean> {
     const { sql, format } = this.#options
-    if (this.#sql === undefined) {
+    if (this.#tokens.length === 0) {
       await connection.extractStatements(sql).catch(rethrow(EXIT.usage))
       this.#tokens = await tokensOf(connection, sql)
     }
+    const statements = statementsOf(this.#tokens)
+    if (statements.length === 0) throw new UserError('the query is empty', EXIT.usage)
     const topics = await this.#findTopics()
     // The ends are looked up before any topic is read, so that they belong to one moment.
     const ends = await Promise.all(topics.map((topic) => endsOf(this.#cluster, topic)))
-    const { directory } = this.#database
-    this.#sql ??= await withPipesCopied(sql, this.#tokens, directory).catch(rethrow(EXIT.failure))
     for (const [at, topic] of topics.entries()) await this.#update(connection, topic, ends[at]!)
     const bytes = [...this.#tables.values()].reduce((sum, one) => sum + one.rowGroupBytes, 0)
     await connection.run(`SET memory_limit = '${memoryLimitMb(bytes)}MB'`)
-    const started = await this.#database.execute(() => this.#start(connection, this.#sql!))
+    const start = async (statement: readonly Token[], isLast: boolean) => {
+      const copied = withPipesCopied(connection, sql, statement, this.#database.directory)
+      const text = await copied.catch(rethrow(EXIT.failure))
+      return this.#database.execute(() => this.#start(connection, text, isLast))
+    }
+    for (const one of statements.slice(0, -1)) (await start(one, false)).result.closeSync()
+    const started = await start(statements.at(-1)!, true)
     return printResult(started, format, prefix)
       .catch(rethrow(EXIT.failure))
       .finally(() => started.result.closeSync())
@@ -114,24 +118,19 @@ export class Query {
     throw new UserError(`--latest names ${unused}, which is not a topic of this query`, EXIT.usage)
   }
 
-  /** Runs each statement once, and the last one as far as its first rows. */
-  async #start(connection: DuckDBConnection, sql: string): Promise<StartedResult> {
-    const started = async (result: DuckDBResult) => ({
-      result,
-      firstChunk: await result.fetchChunk(),
-    })
+  /** Runs a statement, which DuckDB may expand to several. The last stops at its first rows. */
+  async #start(connection: DuckDBConnection, sql: string, isLast: boolean): Promise<StartedResult> {
     let exitCode: number = EXIT.failure
     try {
-      // Such a path could be a pipe. Unprepared SQL is bound once, but its result is not streamed.
-      if (hasComputedPath(this.#tokens)) return await started(await connection.run(sql))
       const statements = await connection.extractStatements(sql)
       for (let at = 0; ; at++) {
         exitCode = EXIT.usage
         const prepared = await statements.prepare(at)
         exitCode = EXIT.failure
         try {
-          if (at >= statements.count - 1) return await started(await prepared.stream())
-          await prepared.run()
+          const isFinal = at >= statements.count - 1
+          const result = await (isLast && isFinal ? prepared.stream() : prepared.run())
+          if (isFinal) return { result, firstChunk: await result.fetchChunk() }
         } finally {
           // This also removes the files of a COPY that has failed.
           prepared.destroySync()

@@ -314,6 +314,10 @@ describe('cli/sql', () => {
       `select count(*) n from ${csv} left join piped using (a)`,
       `create view v as from ${csv}; select (count(*) / 2)::int n from v, read_csv(['/dev/fd/0'])`,
       `select "1" + "2" n from (pivot ${csv} on a using count(*))`,
+      `set variable p = '/dev/stdin'; create view v as from read_csv(getvariable('p'));
+        select count(*) n from v`,
+      `-- A report\nbegin; create macro m(p) as table from read_csv(p);
+        select "1" + "2" n from (pivot m(p := ['/dev/' || 'stdin']) on a); -- done`,
     ]) {
       const { child, done } = start('sql', '-o', 'csv', query)
       child.stdin.end('a\n1\n2\n')
@@ -332,6 +336,18 @@ describe('cli/sql', () => {
       assert.deepEqual([n, p], [2, fifo])
     }
     rmSync(fifo)
+  })
+
+  it('streams the result of a query with a computed path', async () => {
+    const query = `select *, (select count(*) from read_text('${folder}/' || '*.none'))
+      from range(1000000000000)`
+    const { child, output, done } = start('sql', '-o', 'csv', query)
+    try {
+      await until('the first rows', () => output.out !== '' || output.err !== '')
+    } finally {
+      child.kill('SIGINT')
+    }
+    assert.equal((await done).err, '')
   })
 
   it('fails for a topic that only a string names', async () => {

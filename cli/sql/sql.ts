@@ -43,6 +43,9 @@ const LOOPBACK = /^(localhost|127\.[\d.]+|\[::1\]):/
 
 export function addSqlCommand(program: Command): void {
   const command = program.command('sql <query>').description('Run an SQL query over topics')
+  // A query that starts with a comment would be taken for an option.
+  const parseOptions = command.parseOptions.bind(command)
+  command.parseOptions = (words) => parseOptions(words.map((one) => one.replace(/^--.*\n/, ' $&')))
   withSharedOptions(command, 'text, json, yaml, ndjson or csv')
     .addOption(sinceOption())
     .addOption(untilOption())
@@ -70,7 +73,6 @@ async function runSql(cluster: Cluster, sql: string, options: SqlOptions, hasReg
   const format = options.output === 'csv' ? 'csv' : formatOf(options.output)
   const everyMs = options.watch === undefined ? undefined : intervalOf(options.watch)
   checkedRange(options, clock.nowMs())
-  if (/^[\s;]*$/.test(sql)) throw new UserError('the query is empty', EXIT.usage)
   const query = new Query(cluster, new Database(), {
     sql: withBoundedRowGroups(sql),
     format,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { type DuckDBConnection, DuckDBInstance } from '@duckdb/node-api'
-import { hasComputedPath, tableNames, tokensOf } from './tokens.ts'
+import { tableNames, tokensOf } from './tokens.ts'
 
 /** Each of these reads the table `t`, and uses `x` for something that is not a topic. */
 const QUERIES = [
@@ -16,6 +16,8 @@ const QUERIES = [
   'from other.x where a in (from t)',
   'pivot t on x using sum(x)',
   'from x: t',
+  'select histogram(x) from histogram(t, x)',
+  "with x as (from query_table(['t'])) from query_table(x)",
 ]
 const STATEMENTS = [
   ...['?', '-- x\n?;', ';; ?;; select 1', 'select 1;; /* x */; ?', 'explain ?', "copy (?) to 'a'"],
@@ -39,19 +41,15 @@ describe('cli/sql/tokens', () => {
     const scripts = STATEMENTS.flatMap((one) =>
       QUERIES.map((query) => one.replace('?', () => query)),
     )
-    for (const sql of [...scripts, 'show t', 'summarize t', "copy t to 'a'", "FROM 't'"]) {
+    for (const sql of [
+      ...scripts,
+      'show t',
+      'pragma table_info(t)',
+      'summarize t',
+      "copy t to 'a'",
+      "FROM 't'",
+    ]) {
       assert.deepEqual([...new Set(tableNames(await tokensOf(connection, sql)))], ['t'], sql)
-    }
-  })
-
-  it('tells computed paths from literal ones', async () => {
-    const isComputed = async (path: string) =>
-      hasComputedPath(await tokensOf(connection, `from read_csv(${path})`))
-    for (const path of ["'a'", "['a', 'b']", "'a', header = true", "['a'], delim := ';'"]) {
-      assert.equal(await isComputed(path), false, path)
-    }
-    for (const path of ["'a' || 'b'", "getvariable('a')", "['a', lower('b')]", 'path']) {
-      assert.equal(await isComputed(path), true, path)
     }
   })
 })

@@ -16,6 +16,9 @@ export interface Token {
   readonly end: number
 }
 
+/** The functions and pragmas whose first argument names a table, or a list of tables. */
+const TAKES_TABLE = /^(query_table|histogram(_values)?|(pragma_)?(table_info|show))$/
+
 /** The parser gives no roles after a comment or an empty statement, so those are blanked first. */
 export async function tokensOf(connection: DuckDBConnection, sql: string): Promise<Token[]> {
   const bytes = Buffer.from(sql)
@@ -49,11 +52,18 @@ function tokenOf(start: number, type: string, text: string): Token {
 export function tableNames(tokens: readonly Token[]): string[] {
   const wordAt = (at: number) => tokens[at]?.word ?? ''
   const defined: { name: string; from: number; to: number }[] = []
+  const isDefined = (name: string, at: number) =>
+    defined.some((one) => one.name === name && one.from < at && at < one.to)
   const names: string[] = []
   let recursiveUntil = 0
   for (const [at, { type, word, value }] of tokens.entries()) {
     const [name, before] = [value.toLowerCase(), wordAt(at - 1)]
     if (word === 'recursive') recursiveUntil = endOf(tokens, at)
+    if (TAKES_TABLE.test(word) && (type === 'TABLE_FUNCTION' || before === 'pragma')) {
+      const [first = []] = argumentsOf(tokens, at)
+      const tables = first.filter((one) => !/^[[,\]]$/.test(one.word)).map((one) => one.value)
+      names.push(...tables.filter((table) => !isDefined(table.toLowerCase(), at)))
+    }
     const body = /^(with|recursive|,)$/.test(before) ? bodyOfCte(tokens, at) : undefined
     if (body !== undefined) {
       // A CTE hides a table only after its own body, or after the UNION of a recursive one.
@@ -69,29 +79,49 @@ export function tableNames(tokens: readonly Token[]): string[] {
       wordAt(at + 1) !== '.'
     ) {
       const isHidden =
-        before === '.'
-          ? !/^(main|memory)$/i.test(tokens[at - 2]!.value)
-          : defined.some((one) => one.name === name && one.from < at && at < one.to)
+        before === '.' ? !/^(main|memory)$/i.test(tokens[at - 2]!.value) : isDefined(name, at)
       if (!isHidden) names.push(value)
     }
   }
   return names
 }
 
-/** Returns the quoted tokens that can be the path of a file which the query reads. */
-export function inputPaths(tokens: readonly Token[]): Token[] {
-  let argumentsUntil = 0
-  return tokens.filter(({ type, word }, at) => {
-    if (type === 'TABLE_FUNCTION') argumentsUntil = Math.max(argumentsUntil, endOf(tokens, at + 2))
-    const isInput = at < argumentsUntil || type === 'TABLE_NAME' || tokens[at - 1]?.word === 'from'
-    return isInput && /['"$]$/.test(word)
-  })
+/** Returns the tokens of each statement, without its semicolon. */
+export function statementsOf(tokens: readonly Token[]): Token[][] {
+  const statements: Token[][] = [[]]
+  for (const token of tokens) {
+    if (token.word === ';') statements.push([])
+    else if (token.word !== '') statements.at(-1)!.push(token)
+  }
+  return statements.filter((one) => one.length > 0)
 }
 
-/** Whether the query reads a file whose path is an expression. */
-export function hasComputedPath(tokens: readonly Token[]): boolean {
-  const words = tokens.map(({ type, word }) => (type === 'STRING_LITERAL' ? "'" : word))
-  return /\bread_\w+\((?![[\]',]+(\)|,\w+:?=))/.test(words.join(' ').replace(/ ?([^\w ]) ?/g, '$1'))
+export const isQuoted = ({ word }: Token): boolean => /['"$]$/.test(word)
+
+/** Returns the expressions that can be the paths of files which a statement reads, in order. */
+export function inputExpressions(tokens: readonly Token[]): Token[][] {
+  const expressions = tokens.flatMap((token, at) => {
+    const before = tokens[at - 1]?.word
+    if (token.type === 'TABLE_FUNCTION' || before === 'execute') return argumentsOf(tokens, at)
+    const isInput = token.type === 'TABLE_NAME' || before === 'from'
+    return isInput && isQuoted(token) ? [[token]] : []
+  })
+  return expressions.sort((a, b) => a[0]!.start - b[0]!.start)
+}
+
+/** Returns the arguments of the function that is named at this index, without their names. */
+function argumentsOf(tokens: readonly Token[], name: number): Token[][] {
+  if (tokens[name + 1]?.word !== '(') return []
+  const all: Token[][] = [[]]
+  let depth = 0
+  for (const token of tokens.slice(name + 2, endOf(tokens, name + 2))) {
+    if (/^[([{]$/.test(token.word)) depth++
+    if (/^[)\]}]$/.test(token.word)) depth--
+    if (depth === 0 && token.word === ',') all.push([])
+    else if (depth === 0 && /^(:?=|=>)$/.test(token.word)) all.at(-1)!.length = 0
+    else all.at(-1)!.push(token)
+  }
+  return all.filter((one) => one.length > 0)
 }
 
 /** If a CTE is named at this index, returns the index of the first token in its body. */
