@@ -68,6 +68,82 @@ describe('keys with windows', () => {
   }
 })
 
+describe('topics that have gained partitions', () => {
+  const [rows, orders] = [withKeys('rows', string), withKeys('orders', string)]
+  const KEY_COUNT = 30
+  const PROGRAMS: Record<string, (t: Builder) => unknown> = {
+    'a window': (t) =>
+      t
+        .stream(orders)
+        .window(tumbling(10, { grace: 0 }))
+        .count('n')
+        .updates({ every: 'record' })
+        .to(out),
+    'a lookup': (t) =>
+      t
+        .stream(orders)
+        .lookup(t.table('rows', rows), () => 1)
+        .to(out),
+    'a lookup after keyBy': (t) =>
+      t
+        .stream(orders)
+        .keyBy('by-key', (_, key) => key, string)
+        .lookup(t.table('rows', rows), () => 1)
+        .to(out),
+  }
+
+  /** Writes every key to both topics once for each partition count. */
+  async function write(d: Driver, counts: readonly number[]): Promise<void> {
+    for (const [at, count] of counts.entries()) {
+      for (const to of [rows, orders]) {
+        for (let id = 0; id < KEY_COUNT; id++) {
+          const partition = partitionForKey(Buffer.from(`user ${id}`), count)
+          await d.send(to, `user ${id}`, 1, { partition, timestampMs: 100 * at })
+        }
+      }
+    }
+  }
+
+  for (const [name, build] of Object.entries(PROGRAMS)) {
+    for (const counts of [
+      [1, 6],
+      [4, 6],
+      [2, 3, 6],
+    ]) {
+      it(`are logged once and do not stop ${name}, with ${counts} partitions`, async () => {
+        const shop = app('shop', build)
+        const d = driver(shop, { partitions: 6 })
+        await write(d, counts)
+        assert.ok(d.log.length >= 1 && d.log.length <= 2, d.log.join('\n'))
+        assert.equal(d.logFields[0]!.event, 'streams.key_misplaced')
+        await d.restart()
+        d.read(out)
+        await d.advance('1s')
+        for (let id = 0; id < KEY_COUNT; id++) await d.send(orders, `user ${id}`, 1)
+        assert.deepEqual(
+          d.read(out).map(({ value }) => value),
+          Array(KEY_COUNT).fill(1),
+        )
+      })
+    }
+  }
+
+  it('are told from another partitioner, although the first partition fits both', async () => {
+    const idle = app('shop', (t) => t.stream(out).filter(() => false))
+    const d = driver(idle, { partitions: 2 })
+    for (let id = 0; id < 2200; id++) {
+      await d.send(rows, `user ${id}`, 1, { partition: Number(id >= 2100), timestampMs: id })
+    }
+    const shop = app('shop', PROGRAMS['a lookup after keyBy']!)
+    await assert.rejects(d.upgrade(shop), /not co-partitioned/)
+  })
+
+  it('stop an aggregation without windows, whose state is split for good', async () => {
+    const shop = app('shop', (t) => t.stream(orders).count('n'))
+    await assert.rejects(write(driver(shop, { partitions: 6 }), [1, 6]), /use keyBy/)
+  })
+})
+
 describe('JSON keys', () => {
   const rows = topic('rows', { key: json<unknown>(), value: json<number>() })
   const counting = app('shop', (t) => ({ counts: t.stream(rows).count('counts') }))
@@ -121,7 +197,7 @@ describe('JSON keys', () => {
         const d = driver(shop, { partitions: 6 })
         const write = async () => {
           for (let at = 0; at < keyCount * updateCount; at++) {
-            await d.send(rows, { id: Math.floor(at / updateCount) }, 1, { partition: 0 })
+            await d.send(rows, { id: Math.floor(at / updateCount) }, 1, { partition: 5 })
           }
         }
         await assert.rejects(write(), /not co-partitioned/)

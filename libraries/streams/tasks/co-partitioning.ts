@@ -2,7 +2,8 @@
  * Checks that keys which decode to equal values meet in one task, whoever has written them.
  *
  * A key that cannot meet its equals is a stray, and is logged. If strays are common, the cause is a
- * producer's partitioner or encoding, and the application stops.
+ * producer's partitioner or encoding, and the application stops. Strays that were written before
+ * their topic gained partitions may have been replaced or have expired, so they are only logged.
  */
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import { UserError } from '../../../base/errors.ts'
@@ -12,10 +13,11 @@ import type { TaskContext } from '../graph/graph.ts'
 import { LONG_INTEGERS, ownKeyOf } from '../stores/foreign-records.ts'
 import type { Store } from '../stores/store.ts'
 import type { Input } from './input.ts'
-import { isPlacedByRule, KeyRules, type Partitioner } from './key-rules.ts'
+import { Growth, isPlacedByRule, KeyRules, type Partitioner } from './key-rules.ts'
 
-/** The first records of a topic are all checked, and then a sample. */
+/** The first records of a topic and of each partition are all checked, and then a sample. */
 const FIRST_RECORDS = 2000
+const FIRST_OF_PARTITION = 100
 const RECORDS_PER_SAMPLE = 101
 /** The limits on the keys and on the sets of property names that are remembered for each topic. */
 const HOMES_MAX = 5000
@@ -102,20 +104,32 @@ class TopicKeys {
   /** Where each key was last seen, by its ID. */
   readonly homes = new Map<string, Home>()
   readonly orders = new Orders()
+  readonly growth = new Growth()
+  isGrowthLogged = false
   /** The keys that miss those of other topics for their order or partition, or miss each other. */
   readonly ordering = new Strays()
   readonly placement = new Strays()
   readonly splitting = new Strays()
   recordCount = 0
+  readonly #countsByPartition: number[] = []
+
+  /** Counts a record, and returns whether its key is to be checked. */
+  countRecord(partition: number): boolean {
+    const count = (this.#countsByPartition[partition] ?? 0) + 1
+    this.#countsByPartition[partition] = count
+    if (++this.recordCount <= FIRST_RECORDS || count <= FIRST_OF_PARTITION) return true
+    return this.recordCount % RECORDS_PER_SAMPLE === 0
+  }
 
   /** Notes a key, and returns where it was before. */
-  add({ key, id, objects, offset }: Sample, partition: number, count: number): Home {
+  add({ key, written, id, objects, offset }: Sample, partition: number, count: number): Home {
     const home = { partition, order: String(objects), isStored: offset < 0 }
     const before = this.homes.get(id)
     const hasRoom = this.homes.size < HOMES_MAX && key.length <= HOME_KEY_BYTES_MAX
     if (before !== undefined || hasRoom) this.homes.set(id, home)
     this.orders.add(objects)
     this.ownRules.sample(key, partition, count)
+    if (before?.partition !== partition) this.growth.sample(written ?? key, partition, count)
     return before ?? home
   }
 
@@ -133,6 +147,7 @@ class TopicKeys {
 /** A key as its codec encodes it. Its offset is -1 if it comes from a store. */
 interface Sample {
   readonly key: Buffer
+  readonly written?: Buffer
   readonly offset: number
   /** A text that equal keys have in common, whatever the order of their properties. */
   readonly id: string
@@ -142,7 +157,6 @@ interface Sample {
 
 interface Found extends Sample {
   readonly input: Input
-  readonly written?: Buffer
 }
 
 export class CoPartitioning {
@@ -159,8 +173,7 @@ export class CoPartitioning {
   check(input: Input): void {
     const { topic, plan, record } = input
     const keys = this.#keysOf(topic)
-    const isDue = ++keys.recordCount <= FIRST_RECORDS || keys.recordCount % RECORDS_PER_SAMPLE === 0
-    const written = isDue ? record.keyBytes : null
+    const written = keys.countRecord(input.index) ? record.keyBytes : null
     const codec = keyCodecOf(plan)
     if (written === null || codec === undefined) return
     const count = this.#facts.partitionCount(topic)
@@ -205,16 +218,22 @@ export class CoPartitioning {
     const { key, objects, offset, input } = found
     const { topic, index, plan, isOwn } = input
     const keys = this.#keysOf(topic)
+    const isOutnumbered = offset >= 0 && keys.orders.isOutnumbered(objects, 1, 1)
+    const isRejected =
+      !isOwn && found.written?.equals(key) && keys.ownRules.rejects(key, index, count)
+    const before = keys.add(found, index, count)
     // Keys that are written in two ways need not be equal, so these signs are only logged.
-    if (offset >= 0 && keys.orders.isOutnumbered(objects, 1, 1)) {
+    if (isOutnumbered) {
       this.#report(found, inAnotherOrder(`most keys of ${topic}`))
-    } else if (!isOwn && found.written?.equals(key) && keys.ownRules.rejects(key, index, count)) {
+    } else if (isRejected && !this.#isFromGrowth(found, [topic])) {
       this.#report(found, `does not follow the partitioner of the earlier keys of ${topic}`)
     }
-    const before = keys.add(found, index, count)
     let problem: string | undefined
     // The application itself moves repartitioned keys when it learns of another partitioner.
     if (before.partition !== index && !isOwn) {
+      // State of one topic that never expires is split for good, whatever has moved its keys.
+      const isLasting = !plan.isTable && !plan.isTimed && plan.meets!.length === 0
+      if (!isLasting && this.#isFromGrowth(found, [topic])) return
       problem = `has also been in partition ${before.partition}`
     } else if (offset >= 0 && before.order !== String(objects)) {
       problem = inAnotherOrder('an equal key before it')
@@ -251,7 +270,12 @@ export class CoPartitioning {
       (this.#facts.isUndecidedFor?.(own) === true && isPlacedByRule(key, input.index, count))
     const other = input.isOwn ? input.plan.meets![0]!.name : own
     const problem = isPlaced ? undefined : elsewhere(other, expected)
-    this.#judge(found, this.#keysOf(input.topic).placement, problem)
+    this.#judge(
+      found,
+      this.#keysOf(input.topic).placement,
+      problem,
+      input.isOwn ? [] : [input.topic],
+    )
   }
 
   /** Topics of other programs may have any partitioner, as long as it is the same. */
@@ -266,7 +290,8 @@ export class CoPartitioning {
     }
     for (const { name } of input.plan.meets!) {
       const other = this.#keysOf(name)
-      if (isSampled && keys.contradicts(other, count)) {
+      const both = [input.topic, name]
+      if (isSampled && keys.contradicts(other, count) && !this.#isFromGrowth(found, both)) {
         const theirs = (other.hasOwnEncoding === undefined ? other.ownRules : other.rules).name
         throw new UserError(
           `topics ${name} (${theirs ?? 'custom'}) and ${input.topic} ` +
@@ -276,15 +301,33 @@ export class CoPartitioning {
       }
       const home = other.homes.get(found.id)?.partition
       if (home === undefined) continue
-      this.#judge(found, keys.placement, home === input.index ? undefined : elsewhere(name, home))
+      const problem = home === input.index ? undefined : elsewhere(name, home)
+      this.#judge(found, keys.placement, problem, both)
     }
   }
 
-  #judge(found: Found, strays: Strays, problem: string | undefined): void {
+  /** Whether added partitions explain a stray. Logs that once for each topic. */
+  #isFromGrowth(found: Found, topics: readonly string[]): boolean {
+    const topic = topics.find((one) => this.#keysOf(one).growth.hasGrown)
+    if (topic === undefined) return false
+    const keys = this.#keysOf(topic)
+    if (keys.isGrowthLogged) return true
+    keys.isGrowthLogged = true
+    this.#report(
+      found,
+      `can miss its equals, as can other keys, because ${topic} seems to have gained partitions ` +
+        'since some were written; write the rows of a table again, and use keyBy for a stream',
+    )
+    return true
+  }
+
+  /** `placing` are the topics whose added partitions could have caused the problem. */
+  #judge(found: Found, strays: Strays, problem?: string, placing: readonly string[] = []): void {
     const isCommon = strays.add(found.id, problem !== undefined)
+    if (problem === undefined || this.#isFromGrowth(found, placing)) return
     // Mutation test: streams-ignore-stray
     if (isCommon) throw new UserError(`${describe(found)} ${problem}; ${remedyFor(found.input)}`)
-    if (problem !== undefined) this.#report(found, problem)
+    this.#report(found, problem)
   }
 
   #report(found: Found, problem: string): void {

@@ -50,6 +50,8 @@ export const QUIET_MS = 30_000
 const QUIET_IF_EMPTY_MS = 5000
 /** How long a jump in time waits for the records that confirm or disprove it. */
 const JUMP_WAIT_MS = 5000
+/** A record that was written longer than this after its time is a replay, and not just delayed. */
+const DELAY_MS_MAX = 3_600_000
 
 /**
  * - 'empty': no record can be processed, because none is fetched or the sort buffer holds them.
@@ -122,6 +124,8 @@ export class Input {
   readonly #reports: { readonly reports: Reports; readonly atMs: WallMs }[] = []
   /** The last reading of the clock, which suffices for timestamps that are not ahead of it. */
   #nowMs = NEVER
+  /** A record with a later time has not waited in a backlog. */
+  readonly #openedMs: number
 
   constructor(plan: InputPlan, position: Position, reader: number, deps: InputDeps) {
     this.plan = plan
@@ -143,7 +147,8 @@ export class Input {
     this.arrivedMs = deps.wallClock.nowMs()
     const clockMs = reachedMs !== -1 || plan.isSorted ? reachedMs : timeMs
     const options = { jumpMs: plan.jumpMs, waitMs: this.#jumpWaitMs }
-    this.#clock = new PartitionClock(clockMs, deps.clock.nowMs(), this.arrivedMs, options)
+    this.#openedMs = deps.clock.nowMs()
+    this.#clock = new PartitionClock(clockMs, this.#openedMs, this.arrivedMs, options)
     if (!plan.isSorted || (!this.isOwn && reachedMs !== -1)) this.#feed = new Feed(timeMs)
   }
 
@@ -410,7 +415,9 @@ export class Input {
       assert(this.moment.ms >= this.#clock.reachedMs, "a partition's clock never goes back")
       const { ms } = this.moment
       const validMs = this.plan.isUnordered ? Math.max(this.#validMs, ms) : this.#validMs
-      const timeMs = this.plan.hasOutliers && !hasFailed ? validMs : -1
+      const isDelayed =
+        validMs < ms - JUMP_MS && this.#witnessedMs(this.record, validMs) >= ms - JUMP_MS
+      const timeMs = this.plan.hasOutliers && !hasFailed && !isDelayed ? validMs : -1
       const doubt = hasFailed ? undefined : this.#doubt(ms)
       const finding = this.#clock.pass(this.record.offset, timeMs, ms, this.arrivedMs) ?? doubt
       if (finding) this.#deps.onTimeFinding({ topic: this.topic, partition: this.index }, finding)
@@ -429,7 +436,9 @@ export class Input {
     if (timeMs < 0 || timeMs > placeMs || this.isOwn) return undefined
     const { reachedMs } = this.#clock
     const { writtenMs } = this.record
-    const knownMs = this.#isAssumed && reachedMs > 0 ? Math.min(reachedMs, writtenMs) : writtenMs
+    const isGuessed =
+      this.#isAssumed && reachedMs > 0 && (timeMs < this.#openedMs || this.isFuture(timeMs))
+    const knownMs = isGuessed ? Math.min(reachedMs, writtenMs) : writtenMs
     const { isTimed, isFollowed, jumpMs, maxAheadMs } = this.plan
     const limitMs = isTimed || isFollowed ? Math.min(jumpMs, maxAheadMs) : maxAheadMs
     if (timeMs - knownMs <= limitMs || this.#deps.isClockStopped?.() === true) return undefined
@@ -522,7 +531,18 @@ export class Input {
   #witnessOf(reader: BatchReader): Witness {
     this.#later.read(reader)
     const { offset, sizeBytes } = reader
-    return { offset, timeMs: this.#validMsOf(this.#later), sizeBytes }
+    const timeMs = this.#witnessedMs(this.#later, this.#validMsOf(this.#later))
+    return { offset, timeMs, sizeBytes }
+  }
+
+  /**
+   * Returns the time that a record shows to have come. Without windows and timers, no `grace`
+   * covers delayed events, so such an event counts with the time at which it was written.
+   */
+  #witnessedMs({ writtenMs }: InputRecord, timeMs: EventMs): EventMs {
+    const { isTimed, isFollowed } = this.plan
+    if (isTimed || isFollowed || timeMs < 0 || writtenMs - timeMs > DELAY_MS_MAX) return timeMs
+    return Math.max(timeMs, writtenMs)
   }
 
   #tieAt(offset: number): string {

@@ -121,6 +121,28 @@ describe('a record that is ahead of its partition', () => {
     })
   }
 
+  it('sees the row of its time if the records that follow were only delayed', async () => {
+    const prices = topic('prices', { key: string, value: json<number>() })
+    const idle = app('shop', (t) => t.stream(dead).filter(() => false))
+    const shop = app('shop', (t) => {
+      t.stream(events, { time: Number })
+        .lookup(t.table('prices', prices), () => 1)
+        .to(out)
+    })
+    for (const step of [7, 37, 59]) {
+      const d = driver(idle, { partitions: 1, startMs: NOW_MS + DAY })
+      const rows = every(60, 20 * SECOND).map(([, ms], at) => {
+        return { key: `${at}`, ms, writtenMs: ms + ((at * step) % 11) * MINUTE }
+      })
+      for (const { key, ms } of rows) await d.send(prices, key, 1, { timestampMs: ms - SECOND })
+      for (const { key, ms, writtenMs } of rows.toSorted((a, b) => a.writtenMs - b.writtenMs))
+        await d.send(events, key, ms, { timestampMs: writtenMs })
+      await d.upgrade(shop)
+      assert.equal(sumOf(d), rows.length)
+      assert.deepEqual(d.log, [])
+    }
+  })
+
   it('is ignored by the clock if it is the first record after a real gap', async () => {
     const monday = every(100, SECOND, NOW_MS + 3 * DAY)
     const wrong = every(3, -10 * MINUTE, NOW_MS + 3 * DAY + HOUR)
@@ -364,6 +386,17 @@ describe('a run on a later day', () => {
       })
     }
   }
+
+  it('does not doubt sparse live traffic after a restart', async () => {
+    const d = driver(app('shop', counting()), { partitions: 1, startMs: NOW_MS })
+    for (let at = 0; at < 3; at++) {
+      await d.advance('1m')
+      await d.send(events, 'a', 1)
+      await d.advance('1m')
+      await d.restart()
+    }
+    assert.deepEqual(d.log, [])
+  })
 
   it('reports the unconfirmed end of sparse input once', async () => {
     const rows = every(100, MINUTE).map(([, ms]) => [ms, ms])

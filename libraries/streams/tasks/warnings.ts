@@ -45,7 +45,9 @@ const FINDINGS = {
   outlier: {
     event: 'streams.time_outlier',
     other: 'the rest of its partition',
-    outcome: '; it is processed with that time, but does not move the clock',
+    outcome:
+      '; it keeps that time but does not move the clock, so it looks up the same rows as ' +
+      'the records around it',
   },
   followed: {
     event: 'streams.clock_misled',
