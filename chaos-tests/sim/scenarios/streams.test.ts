@@ -32,7 +32,8 @@ interface Waits {
 /** Closes an instance, or adds one, while a key has a backlog. No call may be repeated. */
 function handOver(seed: number): Promise<void> {
   return play({ seed: `hot key ${seed}`, isFed: false }, async (shop, all, random) => {
-    const [hotPart, hotMs] = [random.pick([0.2, 0.5, 0.9]), random.pick([300, 1000, 2900])]
+    // The slowest calls that a drain waits for take just under three seconds.
+    const [hotPart, hotMs] = [random.pick([0.2, 0.5, 0.9]), [1000, 2950, 300, 2950][seed % 4]!]
     const otherMs = random.pick([5, 300])
     const records = Array.from({ length: 1000 }, (_, at) => ({
       key: Buffer.from(random.chance(hotPart) ? 'hot' : `${at}`),
