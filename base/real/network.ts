@@ -9,7 +9,7 @@ import { realNames } from './names.ts'
 import { type OnBytes, onReadInto, type ReceiveMode, receiveFrom } from './receive.ts'
 import { certificateOf, peerAddress, TlsClient, type TlsListeners, type TlsTrust } from './tls.ts'
 
-const BACKLOG = 1024
+export const BACKLOG = 1024
 /** The idle time before TCP keepalive starts, which detects a vanished peer within minutes. */
 const KEEP_ALIVE_AFTER_MS = 60_000
 

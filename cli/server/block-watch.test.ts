@@ -7,20 +7,32 @@ import { watchForBlocking } from './block-watch.ts'
 
 const portOf = (server: Server) => (server.address() as AddressInfo).port
 
-/** A client at descriptor 3, and a node that reconnects after a while. */
+/** A client at descriptor 3 that reconnects once, and a node that reconnects after a while. */
 const OTHERS = `
 const net = require('node:net')
 let hasGivenUp = false
-new net.Socket({ fd: 3 }).on('end', () => process.exit(hasGivenUp ? 0 : 1)).resume()
+const [peerPort, clientPort] = process.argv.slice(1).map(Number)
+new net.Socket({ fd: 3 }).resume().on('end', () => {
+  if (!hasGivenUp) process.exit(1)
+  net.connect(clientPort, '127.0.0.1').on('close', () => process.exit(0)).resume()
+})
 setTimeout(() => {
   hasGivenUp = true
-  net.connect(Number(process.argv[1]), '127.0.0.1')
+  net.connect(peerPort, '127.0.0.1')
 }, 600)`
 
+function isServed(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect(port, '127.0.0.1').end('x')
+    socket.on('error', () => {}).on('close', () => resolve(socket.bytesRead > 0))
+    socket.resume()
+  })
+}
+
 describe('cli/server/block-watch', () => {
-  it('disconnects the clients once another node has given up', async function () {
+  it('disconnects old and new clients once another node has given up', async function () {
     if (process.platform !== 'linux') skip(this, 'it needs /proc')
-    const servers = [0, 1].map(() => createServer((socket) => socket.resume()))
+    const servers = [0, 1].map(() => createServer((socket) => socket.pipe(socket)))
     await Promise.all(servers.map((one) => once(one.listen(0, '127.0.0.1'), 'listening')))
     const [peerPort, clientPort] = servers.map(portOf) as [number, number]
     const client = connect(clientPort, '127.0.0.1')
@@ -32,11 +44,14 @@ describe('cli/server/block-watch', () => {
     })
     try {
       const { fd } = (client as unknown as { _handle: { fd: number } })._handle
-      const { status } = spawnSync(process.execPath, ['-e', OTHERS, String(peerPort)], {
+      const words = ['-e', OTHERS, String(peerPort), String(clientPort)]
+      const { status } = spawnSync(process.execPath, words, {
         stdio: ['ignore', 'ignore', 'ignore', fd],
         timeout: 60_000,
       })
       assert.equal(status, 0)
+      // The child process competes for connections until it has been told that the stall is over.
+      for (let inRow = 0; inRow < 20; ) inRow = (await isServed(clientPort)) ? inRow + 1 : 0
     } finally {
       stop()
       client.destroy()

@@ -4,9 +4,11 @@
  * thread cannot act, and even SIGKILL does not close its sockets, so another thread watches it.
  *
  * It acts only once another node has given up on this one, which shows as a new connection that is
- * not accepted. It acts once for each stall, so a mistake costs a reconnection. It needs /proc.
+ * not accepted. New clients are disconnected too until the stall ends, so a client that returns
+ * before its partitions have moved cannot get stuck. It needs /proc.
  */
 import { Worker } from 'node:worker_threads'
+import { BACKLOG } from '../../base/real/network.ts'
 
 export interface BlockWatchOptions {
   /** The port on which the other nodes connect. */
@@ -21,15 +23,19 @@ export interface BlockWatchOptions {
 
 /**
  * A thread cannot shut down a socket without taking over its descriptor, so a child process does
- * that with copies of the descriptors.
+ * that with copies of the descriptors. The listeners come first. It runs until its input ends.
  */
 const SHUT_DOWN = `
-for (let fd = 3; fd < 3 + Number(process.argv[1]); fd++) {
+const net = require('node:net')
+const [listeners, count] = process.argv.slice(1).map(Number)
+const reject = (socket) => socket.destroy()
+for (let fd = 3; fd < 3 + count; fd++) {
   try {
-    new (require('node:net').Socket)({ fd, readable: false }).on('error', () => {}).end()
+    if (fd >= 3 + listeners) new net.Socket({ fd, readable: false }).on('error', () => {}).end()
+    else net.createServer(reject).on('error', () => {}).listen({ fd, backlog: ${BACKLOG} })
   } catch {}
 }
-setTimeout(() => process.exit(), 1000).unref()`
+process.stdin.on('close', () => process.exit()).resume()`
 
 /** The source is text, so that the thread loads neither the program nor a file. */
 const WATCH = String.raw`
@@ -53,31 +59,39 @@ function ownSockets() {
   })
 }
 
+/** Returns the child processes, or undefined if no other node has given up yet. */
 function disconnect() {
   const sockets = ownSockets()
   if (!sockets.some((one) => one.state === LISTEN && one.port === peerPort && one.waiting > 0)) {
-    return false
+    return undefined
   }
-  const isClient = (one) => one.state === ESTABLISHED && clientPorts.includes(one.port)
-  const clients = sockets.filter(isClient)
-  for (let at = 0; at < clients.length; at += DESCRIPTORS_PER_CHILD) {
-    const fds = clients.slice(at, at + DESCRIPTORS_PER_CHILD).map(({ fd }) => fd)
-    const options = { cwd: '/', env: {}, stdio: ['ignore', 'ignore', 'ignore', ...fds] }
-    const words = ['-e', shutDown, String(fds.length)]
-    attempt(() => spawn(process.execPath, words, options).on('error', () => {}))
+  const [listeners, clients] = [LISTEN, ESTABLISHED].map((state) =>
+    sockets.filter((one) => one.state === state && clientPorts.includes(one.port)),
+  )
+  const all = [...listeners, ...clients].map(({ fd }) => fd)
+  const started = []
+  for (let at = 0; at < all.length; at += DESCRIPTORS_PER_CHILD) {
+    const fds = all.slice(at, at + DESCRIPTORS_PER_CHILD)
+    const options = { cwd: '/', env: {}, stdio: ['pipe', 'ignore', 'ignore', ...fds] }
+    const words = ['-e', shutDown, String(at === 0 ? listeners.length : 0), String(fds.length)]
+    attempt(() => started.push(spawn(process.execPath, words, options).on('error', () => {})))
   }
   parentPort.postMessage(clients.length)
-  return true
+  return started
 }
 
-let [last, count, isDone] = ['', 0, false]
+let [last, count, children] = ['', 0, undefined]
 setInterval(() => {
   const status = read('task/' + process.pid + '/status')
   // A thread that sleeps, and has not been switched to since the last sample, is in the same call.
   const switches = /^State:\s+[DS]/m.test(status) ? String(status.match(/ctxt_switches.*/g)) : ''
   count = switches !== '' && switches === last ? count + 1 : 0
   last = switches
-  isDone = count >= SAMPLES && (isDone || disconnect())
+  if (count >= SAMPLES) children ??= disconnect()
+  else {
+    for (const child of children ?? []) child.stdin?.destroy()
+    children = undefined
+  }
 }, blockedMs / SAMPLES)`
 
 /** Returns a function that ends the watch. */

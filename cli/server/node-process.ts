@@ -16,7 +16,6 @@ import { DrainToken } from '../../http/server/drain-token.ts'
 import { protectsDrain } from '../../http/server/exposure.ts'
 import type { HttpServer } from '../../http/server/server.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
-import { HANG_MS } from '../../kafka/metadata/brokers/slowness.ts'
 import { Node } from '../../node/node.ts'
 import { openFilesFinding, systemText } from '../commands/support/doctor-checks.ts'
 import { printStatus } from '../output.ts'
@@ -42,6 +41,11 @@ export interface ReadyNode {
 
 const CONSOLE_ENDS = ['SIGHUP', 'SIGBREAK'] as const
 const READY_POLL_MS = 10
+/**
+ * A hung disk often blocks the process only when its demotion is written to the metadata log, so
+ * this time adds to that of the detection. It equals the default broker session.
+ */
+const BLOCKED_MS = 1200
 const CLUSTER_POLL_MS = 1000
 /** An operation of a directory store that is merely slow gets this long to end. */
 const HUNG_WAIT_MS = 2000
@@ -126,7 +130,7 @@ function watchOnceInCluster(node: Node, logger: Logger): void {
     clientPorts: [...settings.clientListeners, ...endpoints]
       .map(({ port }) => port)
       .filter((port) => port !== peerPort),
-    blockedMs: HANG_MS,
+    blockedMs: BLOCKED_MS,
     onDisconnected(count) {
       logger.warn('Disconnected the clients while this process was blocked, probably by a disk', {
         event: 'node.blocked',
