@@ -303,14 +303,17 @@ export class ClusterMember {
   /**
    * Whether this node is too slow to keep following the metadata. It would then name itself as
    * the leader of partitions that have moved, and leave their writes waiting. Only a demotion shows
-   * that the other nodes can serve its clients better.
+   * that the other nodes can serve its clients better. A hung disk may never recover, so its node
+   * gives way as a dead one would, even if some partitions have no other replica.
    */
   #isStale(): boolean {
     const { session, meter } = this
     const nowMs = this.#deps.world.clock.monotonicMs()
     const expiredMs = nowMs - session.lease.untilMs
-    if (expiredMs > (meter.hasHungDisk ? 0 : HANG_MS)) this.#staleAtMs = nowMs
-    return session.isDemoted && nowMs - this.#staleAtMs < STALE_FOR_MS && !this.#isIndispensable()
+    if (meter.hasHungDisk ? expiredMs > 0 : expiredMs > HANG_MS && !this.#isIndispensable()) {
+      this.#staleAtMs = nowMs
+    }
+    return session.isDemoted && nowMs - this.#staleAtMs < STALE_FOR_MS
   }
 
   /** Whether this node is the only in-sync replica of a partition, whose clients need it. */

@@ -38,6 +38,13 @@ async function cast(day: ScenarioCluster, node: SimNode, isController: boolean):
   await day.runFor(WARM_MS)
 }
 
+async function createTopicOn(day: ScenarioCluster, node: SimNode): Promise<void> {
+  const assignments = [{ partitionIndex: 0, brokerIds: [node.id] }]
+  const topic = { name: 'one', numPartitions: -1, replicationFactor: -1, assignments, configs: [] }
+  const request = { topics: [topic], timeoutMs: 3000, validateOnly: false }
+  await day.ask(day.client.request(undefined, createTopics, request))
+}
+
 function scenario(name: string, play: (day: ScenarioCluster) => Promise<void>, nodes = 3): void {
   it(name, () => ScenarioCluster.play(name, play, { nodes }))
 }
@@ -70,38 +77,36 @@ describe('chaos-tests/sim/scenarios/slow-nodes', () => {
     }
   }
 
-  scenario('sends clients away from a node whose hung disk has made it stale', async (day) => {
-    const node = day.leader
-    await cast(day, node, true)
-    const repair = slowDown(day.cluster, node, 'hung disk')
-    await day.runFor(6000)
-    await assert.rejects(day.ask(day.produceAt(node, -1)), { name: 'ClientError' })
-    repair()
-    await day.until('it accepts clients', () => countOf(day, 'node.clients_resumed') === 1, 8000)
-  })
-
-  scenario(
-    'keeps the clients of a stale node that has the only replica of a topic',
-    async (day) => {
+  for (const hasOnlyReplica of [false, true]) {
+    const other = hasOnlyReplica ? ', even if it has the only replica of a topic' : ''
+    scenario(`sends clients away from a node whose disk hangs${other}`, async (day) => {
       const node = day.leader
-      const assignments = [{ partitionIndex: 0, brokerIds: [node.id] }]
-      const topic = {
-        name: 'one',
-        numPartitions: -1,
-        replicationFactor: -1,
-        assignments,
-        configs: [],
-      }
-      const request = { topics: [topic], timeoutMs: 3000, validateOnly: false }
-      await day.ask(day.client.request(undefined, createTopics, request))
-      await cast(day, node, false)
+      if (hasOnlyReplica) await createTopicOn(day, node)
+      await cast(day, node, true)
       const repair = slowDown(day.cluster, node, 'hung disk')
-      await day.runFor(8000)
-      assert.ok(demotions(day).has(node.id))
-      assert.equal(countOf(day, 'node.clients_suspended'), 0)
+      await day.runFor(5000)
+      assert.equal(countOf(day, 'node.clients_suspended'), 1)
+      await assert.rejects(day.ask(day.produceAt(node, -1)), { name: 'ClientError' })
       repair()
-    },
-  )
+      await day.until('it accepts clients', () => countOf(day, 'node.clients_resumed') === 1, 8000)
+    })
+
+    const verb = hasOnlyReplica ? 'keeps' : 'sends away'
+    const what = hasOnlyReplica ? 'the only replica of a topic' : 'no only replica'
+    scenario(`${verb} the clients of a stale node with a working disk and ${what}`, async (day) => {
+      const node = day.leader
+      if (hasOnlyReplica) await createTopicOn(day, node)
+      await cast(day, node, false)
+      const repairs = [slowDown(day.cluster, node, 'slow link')]
+      await day.until('it is demoted', () => demotions(day).has(node.id))
+      await day.runFor(2000)
+      // A round trip now takes longer than a lease.
+      for (let i = 0; i < 5; i++) repairs.push(slowDown(day.cluster, node, 'slow link'))
+      await day.runFor(8000)
+      assert.equal(countOf(day, 'node.clients_suspended'), hasOnlyReplica ? 0 : 1)
+      for (const repair of repairs) repair()
+    })
+  }
 
   scenario('demotes one end of a single slow link', async (day) => {
     const ends = [day.leader.name, day.followers[0]!.name]
