@@ -29,11 +29,12 @@ export interface DelayMeterDeps {
   onMeasured(): void
 }
 
-/** The interval varies, so that it cannot keep step with a periodic stall. */
-const INTERVAL_MS_MIN = 400
-const INTERVAL_SPREAD_MS = 200
+/** The spread equals the mean, so that the interval cannot keep step with a periodic stall. */
+const INTERVAL_MS_MIN = 250
+const INTERVAL_SPREAD_MS = 500
 /** A long pause stands for the samples that it displaces, but one pause must not look typical. */
 const SAMPLES_PER_PAUSE_MAX = 3
+const PAUSE_MS_PER_SAMPLE = 400
 const PROBE_FILE = '.disk-probe'
 /** A whole block, because the file system would have to read the rest of a partial one. */
 const BLOCK = Buffer.alloc(4096)
@@ -178,7 +179,7 @@ export class DelayMeter {
   #measure(nowMs: number): void {
     const { world, peers, isEnabled } = this.#deps
     const lateMs = nowMs - this.#dueMs
-    const count = Math.min(SAMPLES_PER_PAUSE_MAX, 1 + Math.floor(lateMs / INTERVAL_MS_MIN))
+    const count = Math.min(SAMPLES_PER_PAUSE_MAX, 1 + Math.floor(lateMs / PAUSE_MS_PER_SAMPLE))
     for (let i = 0; i < count; i++) this.#loop.add(lateMs)
     const blockedMs = world.blockedWrites?.().totalMs ?? 0
     const usage = { atMs: nowMs, cpuMs: world.cpuTimeMs?.() ?? 0, blockedMs }

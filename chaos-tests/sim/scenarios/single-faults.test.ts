@@ -282,7 +282,7 @@ describe('chaos-tests/sim: clock skew and pauses', () => {
     await day.ask(day.client.request(node.id, listOffsets, LIST_OFFSETS))
     node.host.freeze()
     const sent = [-1, 1].map((acks) => day.produceAt(node, acks, 20_000))
-    await day.until('another leads', () => day.leader !== node)
+    await day.until('another leads', () => day.partition.leader > 0 && day.leader !== node)
     await day.runFor(5000)
     node.host.thaw()
     for (const response of sent) {
@@ -347,7 +347,7 @@ describe('chaos-tests/sim: disk and log faults', () => {
     // Give the nodes time to allocate their reserved disk space.
     await day.runFor(2000)
     node.host.disk.quotaBytes = 0
-    await day.until('another leads', () => day.leader !== node)
+    await day.until('another leads', () => day.partition.leader > 0 && day.leader !== node)
     await day.says(node, /replica\.append_rejected/)
     assert.notEqual(day.cluster.controller(), node)
     await day.says(node, /raft\.append_rejected/)
