@@ -35,6 +35,9 @@ const KAFKA = {
   'log.retention.ms': '-1',
   'message.max.bytes': '3000000',
   'log.cleaner.backoff.ms': '500',
+  // A killed broker serves deleted records again unless it has saved its log start offsets.
+  'log.flush.start.offset.checkpoint.interval.ms': '200',
+  'log.initial.task.delay.ms': '200',
 }
 
 describe('chaos-tests/mirror: from Apache Kafka and back', function () {
