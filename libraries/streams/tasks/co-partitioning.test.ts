@@ -1,9 +1,10 @@
 /** Tests that keys which are placed in different ways either meet or stop the application. */
 import assert from 'node:assert/strict'
 import { gzipSync } from 'node:zlib'
-import { partitionForKey } from '../../client/partitioner.ts'
+import { crc32, partitionForKey } from '../../client/partitioner.ts'
 import { app, type Builder, json, type Stream, string, topic, tumbling } from '../app.ts'
 import { type Driver, driver } from '../testing/driver.ts'
+import type { Partitioner } from './key-rules.ts'
 
 type Side = (t: Builder, name: string) => Stream<unknown, number>
 
@@ -79,6 +80,11 @@ describe('topics that have gained partitions', () => {
         .count('n')
         .updates({ every: 'record' })
         .to(out),
+    'a handler that deletes its state': (t) =>
+      t.each('n', orders, { state: json<number>() }, (value, { key, state, send }) => {
+        state.delete()
+        send(out, key, value)
+      }),
     'a lookup': (t) =>
       t
         .stream(orders)
@@ -93,11 +99,16 @@ describe('topics that have gained partitions', () => {
   }
 
   /** Writes every key to both topics once for each partition count. */
-  async function write(d: Driver, counts: readonly number[]): Promise<void> {
+  async function write(
+    d: Driver,
+    counts: readonly number[],
+    ofRows: Partitioner = partitionForKey,
+    ofOrders = ofRows,
+  ): Promise<void> {
     for (const [at, count] of counts.entries()) {
       for (const to of [rows, orders]) {
         for (let id = 0; id < KEY_COUNT; id++) {
-          const partition = partitionForKey(Buffer.from(`user ${id}`), count)
+          const partition = (to === rows ? ofRows : ofOrders)(Buffer.from(`user ${id}`), count)
           await d.send(to, `user ${id}`, 1, { partition, timestampMs: 100 * at })
         }
       }
@@ -126,6 +137,37 @@ describe('topics that have gained partitions', () => {
         )
       })
     }
+  }
+
+  const byCrc32: Partitioner = (key, count) => crc32(key) % count
+  for (const seed of [1, 2, 3]) {
+    const custom: Partitioner = (key, count) => partitionForKey(Buffer.of(seed, ...key), count)
+    for (const name of ['a window', 'a lookup', 'a handler that deletes its state']) {
+      it(`are logged and do not stop ${name} with unknown partitioner ${seed}`, async () => {
+        const d = driver(app('shop', PROGRAMS[name]!), { partitions: 6 })
+        await write(d, [4, 6], custom)
+        assert.equal(d.logFields[0]!.event, 'streams.key_misplaced')
+        await d.restart()
+        d.read(out)
+        await d.advance('1s')
+        for (let id = 0; id < KEY_COUNT; id++) {
+          const partition = custom(Buffer.from(`user ${id}`), 6)
+          await d.send(orders, `user ${id}`, 1, { partition })
+        }
+        assert.deepEqual(
+          d.read(out).map(({ value }) => value),
+          Array(KEY_COUNT).fill(1),
+        )
+      })
+    }
+  }
+
+  for (const name of ['a lookup', 'a lookup after keyBy']) {
+    it(`stop ${name} if the table also has another partitioner`, async () => {
+      const d = driver(app('shop', PROGRAMS[name]!), { partitions: 6 })
+      const ofOrders: Partitioner = (key) => partitionForKey(key, 6)
+      await assert.rejects(write(d, [4, 6], byCrc32, ofOrders), /not co-partitioned/)
+    })
   }
 
   it('are told from another partitioner, although the first partition fits both', async () => {

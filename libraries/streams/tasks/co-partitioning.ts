@@ -4,6 +4,7 @@
  * A key that cannot meet its equals is a stray, and is logged. If strays are common, the cause is a
  * producer's partitioner or encoding, and the application stops. Strays that were written before
  * their topic gained partitions may have been replaced or have expired, so they are only logged.
+ * Added partitions cannot be ruled out if the partitioner is unknown, so the same applies there.
  */
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import { UserError } from '../../../base/errors.ts'
@@ -112,6 +113,11 @@ class TopicKeys {
   readonly splitting = new Strays()
   recordCount = 0
   readonly #countsByPartition: number[] = []
+
+  /** The name of the partitioner that fits the first keys, or undefined if no known one does. */
+  get partitionerName(): string | undefined {
+    return (this.hasOwnEncoding === undefined ? this.ownRules : this.rules).name
+  }
 
   /** Counts a record, and returns whether its key is to be checked. */
   countRecord(partition: number): boolean {
@@ -229,17 +235,19 @@ export class CoPartitioning {
       this.#report(found, `does not follow the partitioner of the earlier keys of ${topic}`)
     }
     let problem: string | undefined
+    let canStop = !plan.isTable && !before.isStored && offset >= 0
     // The application itself moves repartitioned keys when it learns of another partitioner.
     if (before.partition !== index && !isOwn) {
-      // State of one topic that never expires is split for good, whatever has moved its keys.
-      const isLasting = !plan.isTable && !plan.isTimed && plan.meets!.length === 0
+      // An aggregate that never expires is split for good, whatever has moved its keys.
+      const isLasting =
+        !plan.isTable && !plan.isTimed && !plan.hasHandler && plan.meets!.length === 0
       if (!isLasting && this.#isFromGrowth(found, [topic])) return
+      canStop &&= isLasting || keys.partitionerName !== undefined
       problem = `has also been in partition ${before.partition}`
     } else if (offset >= 0 && before.order !== String(objects)) {
       problem = inAnotherOrder('an equal key before it')
     }
-    if (!plan.isTable && !before.isStored && offset >= 0)
-      this.#judge(found, keys.splitting, problem)
+    if (canStop) this.#judge(found, keys.splitting, problem)
     else if (problem !== undefined) this.#report(found, problem)
   }
 
@@ -264,18 +272,16 @@ export class CoPartitioning {
   /** A key that meets repartitioned ones must be where the application itself would put it. */
   #compareWithOwn(found: Found, own: string, count: number): void {
     const { key, input } = found
-    const expected = (this.#facts.partitionerOf(own) ?? partitionForKey)(key, count)
+    const partitioner = this.#facts.partitionerOf(own) ?? partitionForKey
+    const expected = partitioner(key, count)
     const isPlaced =
       expected === input.index ||
       (this.#facts.isUndecidedFor?.(own) === true && isPlacedByRule(key, input.index, count))
     const other = input.isOwn ? input.plan.meets![0]!.name : own
     const problem = isPlaced ? undefined : elsewhere(other, expected)
-    this.#judge(
-      found,
-      this.#keysOf(input.topic).placement,
-      problem,
-      input.isOwn ? [] : [input.topic],
-    )
+    const { placement, growth } = this.#keysOf(input.topic)
+    const placing = input.isOwn || growth.excludes([partitioner]) ? [] : [input.topic]
+    this.#judge(found, placement, problem, placing)
   }
 
   /** Topics of other programs may have any partitioner, as long as it is the same. */
@@ -290,11 +296,11 @@ export class CoPartitioning {
     }
     for (const { name } of input.plan.meets!) {
       const other = this.#keysOf(name)
-      const both = [input.topic, name]
-      if (isSampled && keys.contradicts(other, count) && !this.#isFromGrowth(found, both)) {
-        const theirs = (other.hasOwnEncoding === undefined ? other.ownRules : other.rules).name
+      // Added partitions do not explain a stray between two different partitioners.
+      const placing = keys.growth.excludes(other.growth.partitioners) ? [] : [input.topic, name]
+      if (isSampled && keys.contradicts(other, count) && !this.#isFromGrowth(found, placing)) {
         throw new UserError(
-          `topics ${name} (${theirs ?? 'custom'}) and ${input.topic} ` +
+          `topics ${name} (${other.partitionerName ?? 'custom'}) and ${input.topic} ` +
             `(${rules.name ?? 'custom'}) are not co-partitioned, because their producers use ` +
             `different partitioners or encode keys differently; ${remedyFor(input)}`,
         )
@@ -302,7 +308,9 @@ export class CoPartitioning {
       const home = other.homes.get(found.id)?.partition
       if (home === undefined) continue
       const problem = home === input.index ? undefined : elsewhere(name, home)
-      this.#judge(found, keys.placement, problem, both)
+      const isKnown = (keys.partitionerName ?? other.partitionerName) !== undefined
+      if (isKnown || placing.length === 0) this.#judge(found, keys.placement, problem, placing)
+      else if (problem && !this.#isFromGrowth(found, placing)) this.#report(found, problem)
     }
   }
 

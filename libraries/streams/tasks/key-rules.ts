@@ -84,6 +84,18 @@ export class Growth {
     })
     return unexplained <= UNEXPLAINED_MAX && earlier > KEYS * unexplained
   }
+
+  /** The known partitioners that explain the keys, with the current partition count or a lower. */
+  get partitioners(): Partitioner[] {
+    const fitting = this.#counts.filter(({ unexplained }) => unexplained <= UNEXPLAINED_MAX)
+    return fitting.map(({ partitionOf }) => partitionOf)
+  }
+
+  /** Whether the keys follow a known partitioner, which is none of the given ones. */
+  excludes(others: readonly Partitioner[]): boolean {
+    const own = this.partitioners
+    return own.length > 0 && others.length > 0 && !own.some((one) => others.includes(one))
+  }
 }
 
 /** Whether a known partitioner puts a key in a partition. */
