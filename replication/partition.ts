@@ -323,7 +323,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     const { log, leader, leaderEpoch } = this
     const canServe = this.state === 'leading' && !log.integrity.rejectsWrites
     if (subscribe.leaderEpoch === this.leaderEpoch) {
-      this.#handover.onEndReported(followerId)
+      this.#handover.onEndReported(followerId, subscribe)
       if (this.hold.forget(followerId)) this.wake()
     }
     const isLeading = this.leaderId === this.#deps.nodeId

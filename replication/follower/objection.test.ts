@@ -335,6 +335,26 @@ describe('the first leader after a full cluster outage', () => {
     })
   }
 
+  for (const doesFail of [true, false]) {
+    const fate = doesFail ? 'fails before it is elected' : 'cannot be elected at first'
+    it(`keeps waiting for a complete replica that ${fate}`, async () => {
+      const cluster = await outage(44, 5)
+      for (const nodeId of [2, 1]) await cluster.boot(nodeId)
+      await cluster.run(500)
+      cluster.controller.refusesYields = true
+      await cluster.boot(0)
+      await cluster.run(200)
+      assert.ok(cluster.yieldsAsked > 0)
+      if (doesFail) {
+        cluster.node(0).kill()
+        cluster.controller.fence(0)
+      }
+      await checkHeld(cluster, 1000)
+      cluster.controller.refusesYields = false
+      await checkKept(cluster)
+    })
+  }
+
   it('continues with a lagging follower if the eligible one stays down', async () => {
     const cluster = await outage(43, 5)
     for (const nodeId of [2, 1]) await cluster.boot(nodeId)

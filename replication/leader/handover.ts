@@ -18,8 +18,9 @@ import type { Leadership, Replica, ReplicaDeps } from '../role.ts'
 import type { Subscribe } from '../stream/messages.ts'
 
 const REPORT_TIMEOUT_MS = 5000
+const OFFER_BACKOFF_MS = 100
 
-/** The replicas that have not reported their log end since a crash, and their deadline. */
+/** The replicas that may have more records than this one after a crash, and their deadline. */
 interface Awaited {
   readonly ids: Set<number>
   readonly untilMs: number
@@ -101,9 +102,14 @@ export class Handover {
     this.#awaited = { ids: new Set(ids), untilMs }
   }
 
-  /** Called on the leader when a follower reports its log end offset. */
-  onEndReported(followerId: number): void {
-    this.#awaited?.ids.delete(followerId)
+  /** Called on the leader for a follower's log end. A longer log stays awaited until it leads. */
+  onEndReported(followerId: number, subscribe: Subscribe): void {
+    if (!this.#isLonger(subscribe)) this.#awaited?.ids.delete(followerId)
+  }
+
+  /** A follower that truncated its log at startup reports position 0, but may have more. */
+  #isLonger({ position, fetchOffset }: Subscribe): boolean {
+    return (position === 0 ? fetchOffset : position) > this.#owner.log.logEndOffset
   }
 
   /**
@@ -137,17 +143,17 @@ export class Handover {
   }
 
   /** Returns true if the follower has to wait because it may become the leader. */
-  mustWait(followerId: number, { leaderEpoch, position, fetchOffset }: Subscribe): boolean {
+  mustWait(followerId: number, subscribe: Subscribe): boolean {
+    const { leaderEpoch } = subscribe
     assert(leaderEpoch === this.#owner.leaderEpoch, 'the follower is in the current leader epoch')
     if (this.isInProgress) return true
     const { log } = this.#owner
-    // A follower that truncated its log at startup reports position 0, but may have the longest
-    // log.
-    const endOffset = position === 0 ? fetchOffset : position
-    if (this.#hasFollowed || endOffset <= log.logEndOffset) return false
+    if (this.#hasFollowed || !this.#isLonger(subscribe)) return false
     // This leader has already written in its epoch, and no other replica has those records.
     if (log.latestEpoch === leaderEpoch) return false
-    if (this.#epoch === leaderEpoch && this.#asked.has(followerId)) return false
+    // An offer may be rejected only for now, so it is repeated while the follower is awaited.
+    const isAwaited = this.isPending() && this.#awaited?.ids.has(followerId) === true
+    if (this.#epoch === leaderEpoch && this.#asked.has(followerId) && !isAwaited) return false
     this.#offer(followerId)
     this.#asked.add(followerId)
     return true
@@ -167,11 +173,16 @@ export class Handover {
     this.#epoch = leaderEpoch
     this.#isInProgress = true
     this.#givenUpEpoch = endOffset === undefined ? undefined : leaderEpoch
-    void this.#deps.onYield(this.#owner, followerId, endOffset).then((isDone) => {
-      if (isDone || this.#epoch !== leaderEpoch) return
+    const withdraw = () => {
+      if (this.#epoch !== leaderEpoch) return
       this.#isInProgress = false
       this.#givenUpEpoch = undefined
       if (this.#owner.leaderEpoch === leaderEpoch) this.#onRejected()
+    }
+    void this.#deps.onYield(this.#owner, followerId, endOffset).then((isDone) => {
+      if (isDone) return
+      if (this.#awaited?.ids.has(followerId)) this.#deps.clock.after(OFFER_BACKOFF_MS, withdraw)
+      else withdraw()
     })
   }
 }
