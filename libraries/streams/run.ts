@@ -205,6 +205,8 @@ export class Run implements Holder {
     this.#finished = new Promise((resolve, reject) => {
       this.#settle = { resolve, reject }
     })
+    // A task can fail during the start, before the caller has this promise.
+    this.#finished.catch(() => {})
   }
 
   #makeTasks(): Tasks {
@@ -380,6 +382,7 @@ export class Run implements Holder {
       },
     )
     await this.#withRetries(() => reader.catchUp())
+    this.#tasks.globals.onCaughtUp()
     void this.#repeat(
       () => true,
       async () => {

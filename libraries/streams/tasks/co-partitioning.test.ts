@@ -186,6 +186,34 @@ describe('topics that have gained partitions', () => {
   })
 })
 
+describe('a global table that is read from its backlog', () => {
+  const [rows, orders] = [withKeys('rows', string), withKeys('orders', string)]
+  const shop = app('shop', (t) =>
+    t
+      .stream(orders)
+      .leftLookup(t.table('rows', rows, { global: true }), (_, row) => row ?? 0)
+      .to(out),
+  )
+  /** Each record is a value, a partition and a timestamp, in the order in which it is fetched. */
+  const CASES: Record<string, readonly [number, ...[number | null, number, number][]]> = {
+    'keeps the newer row of two partitions': [2, [2, 0, 20], [1, 1, 10]],
+    'replaces the older row of two partitions': [2, [1, 0, 10], [2, 1, 20]],
+    'keeps a newer deletion in another partition': [0, [null, 0, 20], [1, 1, 10]],
+    'keeps the last row of one partition, whatever its time': [2, [1, 0, 20], [2, 0, 10]],
+  }
+  for (const [name, [expected, ...records]] of Object.entries(CASES)) {
+    it(name, async () => {
+      const d = driver(shop, { partitions: 2 })
+      for (const [value, partition, timestampMs] of records) {
+        await d.send(rows, 'key', value, { partition, timestampMs })
+      }
+      await d.restart()
+      await d.send(orders, 'key', 1)
+      assert.equal(d.read(out)[0]!.value, expected)
+    })
+  }
+})
+
 describe('JSON keys', () => {
   const rows = topic('rows', { key: json<unknown>(), value: json<number>() })
   const counting = app('shop', (t) => ({ counts: t.stream(rows).count('counts') }))

@@ -10,9 +10,16 @@ import { type Change, decoded } from '../stores/store-cache.ts'
 import type { Drops } from './drops.ts'
 import type { Queries } from './queries.ts'
 
+interface Origin {
+  readonly partition: number
+  readonly timestampMs: number
+}
+
 export class GlobalTables {
   readonly topics: readonly string[]
   readonly #rows: ReadonlyMap<Store, MemoryStore>
+  /** The record that last wrote or deleted each key, while the backlog is being read. */
+  readonly #origins: Map<Store, Map<string, Origin>>
   readonly #queries: Queries
   readonly #drops: Drops
   readonly #waiter: SchemaWaiter
@@ -21,6 +28,7 @@ export class GlobalTables {
     this.topics = [...new Set(stores.map(({ changelog }) => changelog))]
     this.#waiter = waiter
     this.#rows = new Map(stores.map((store) => [store, new MemoryStore()]))
+    this.#origins = new Map(stores.map((store) => [store, new Map()]))
     this.#queries = queries
     this.#drops = drops
   }
@@ -41,13 +49,23 @@ export class GlobalTables {
     }
   }
 
-  #write(store: Store, { key, value, timestampMs }: ConsumedRecord): void {
+  /** Marks the end of the backlog. Later records arrive in the order in which they are written. */
+  onCaughtUp(): void {
+    this.#origins.clear()
+  }
+
+  #write(store: Store, { key, value, partition, timestampMs }: ConsumedRecord): void {
     const rows = this.#rows.get(store)!
     if (key === null) {
       this.#drops.add(store.name, 'null_key')
       return
     }
     const storeKey = textOf(key)
+    // A key that has moved is in two partitions, whose backlogs are fetched in any order.
+    const origins = this.#origins.get(store)
+    const last = origins?.get(storeKey)
+    if (last !== undefined && last.partition !== partition && last.timestampMs > timestampMs) return
+    origins?.set(storeKey, { partition, timestampMs })
     const kept = value === null ? null : { value: textOf(value), timestampMs }
     rows.write(new Map([[storeKey, kept]]))
     // Rows are decoded only if they are watched or looked up.

@@ -337,6 +337,7 @@ export class Driver<R = unknown> {
     for (const topic of tasks.globals.topics) {
       await tasks.globals.apply(this.#topics.get(topic) ?? [])
     }
+    tasks.globals.onCaughtUp()
     const opened = inputsOf(this.#app).flatMap((topic) => {
       return Array.from({ length: this.#partitions }, async (_, partition) => {
         const position = this.#committed.get(topic, partition) ?? {
