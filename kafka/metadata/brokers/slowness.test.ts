@@ -43,6 +43,15 @@ describe('kafka/metadata/brokers/slowness', () => {
     assert.equal(judge({ linkMs: 2000, blockingDirectory }, {}, {}), '0 disk')
   })
 
+  it('does not tell apart nodes that are all blocked, whichever write each is blocked in', () => {
+    const shapeOf = (isProbe: number): Shape => {
+      return { [isProbe ? 'diskMs' : 'loopMs']: 1400, blockingDirectory: '/data' }
+    }
+    for (let bits = 0; bits < 8; bits++) {
+      assert.equal(judge(shapeOf(bits & 1), shapeOf(bits & 2), shapeOf(bits & 4)), 'nobody')
+    }
+  })
+
   it('tolerates a delay that is short, or not much longer than on the peers', () => {
     assert.equal(judge({ diskMs: 90 }, {}, {}), 'nobody')
     assert.equal(judge({ diskMs: 300 }, { diskMs: 80 }, {}), 'nobody')

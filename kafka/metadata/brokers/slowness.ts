@@ -151,13 +151,14 @@ export class Comparison {
         contrasts.push({ cause, where, own, peers: this.#ofPeers(nodeId, ofPeer) })
     }
     for (const disk of disks) {
-      add('disk', disk.directory, without(disk, loop), (peer) => longest(peer.disks, 0))
+      add('disk', disk.directory, without(disk, loop), (peer) => longest(diskDelays(peer), 0))
     }
     if (cpuPercent < BUSY_PERCENT) {
       // On a shared machine, the node with the most work waits the longest.
       add('cpu', '', loop, (peer) => {
         const factor = Math.max(1, cpuPercent / Math.max(IDLE_PERCENT, peer.cpuPercent))
-        return mapDelay((name) => peer.loop[name] * factor)
+        const loop = peer.blockingDirectory ? longest(diskDelays(peer), 0)! : peer.loop
+        return mapDelay((name) => loop[name] * factor)
       })
     }
     for (const [otherId, other] of reports) {
@@ -191,6 +192,11 @@ export class Comparison {
 }
 
 type OfPeer = (report: NodeDelays, peerId: number) => Delay | undefined
+
+/** A write that blocks shows as a disk delay if it is the probe's, and otherwise as a late loop. */
+function diskDelays({ disks, loop, blockingDirectory }: NodeDelays): readonly Delay[] {
+  return blockingDirectory ? [...disks, loop] : disks
+}
 
 function isMuchSlower({ typicalMs, pendingMs }: Delay, peers: Delay): boolean {
   if (pendingMs >= Math.max(HANG_MS, SLOW_FACTOR * peers.worstMs)) return true
