@@ -30,6 +30,33 @@ function isServed(port: number): Promise<boolean> {
 }
 
 describe('cli/server/block-watch', () => {
+  it('keeps the clients during a stall that is shorter than a hang', async function () {
+    if (process.platform !== 'linux') skip(this, 'it needs /proc')
+    const servers = [0, 1].map(() => createServer((socket) => socket.pipe(socket)))
+    await Promise.all(servers.map((one) => once(one.listen(0, '127.0.0.1'), 'listening')))
+    const [peerPort, clientPort] = servers.map(portOf) as [number, number]
+    const client = connect(clientPort, '127.0.0.1')
+    await Promise.all([once(servers[1]!, 'connection'), once(client, 'connect')])
+    const stop = watchForBlocking({
+      ...{ peerPort, clientPorts: [clientPort], blockedMs: 100 },
+      untilHangMs: () => 600_000,
+      onDisconnected() {},
+      onError: assert.ifError,
+    })
+    try {
+      const peer = `require('node:net').connect(${peerPort}, '127.0.0.1')
+        setTimeout(() => process.exit(), 1000)`
+      spawnSync(process.execPath, ['-e', peer], { stdio: 'ignore' })
+      let echo = ''
+      for await (const bytes of client.end('x')) echo += bytes
+      assert.equal(echo, 'x')
+    } finally {
+      stop()
+      client.destroy()
+      for (const server of servers) server.close()
+    }
+  })
+
   it('disconnects old and new clients once another node has given up', async function () {
     if (process.platform !== 'linux') skip(this, 'it needs /proc')
     const servers = [0, 1].map(() => createServer((socket) => socket.pipe(socket)))
@@ -39,6 +66,7 @@ describe('cli/server/block-watch', () => {
     await Promise.all([once(servers[1]!, 'connection'), once(client, 'connect')])
     const stop = watchForBlocking({
       ...{ peerPort, clientPorts: [clientPort], blockedMs: 100 },
+      untilHangMs: () => 0,
       onDisconnected() {},
       onError: assert.ifError,
     })

@@ -16,10 +16,15 @@ export interface BlockWatchOptions {
   readonly clientPorts: readonly number[]
   /** The event loop must wake up more often than this while it works. */
   readonly blockedMs: number
+  /** How much longer a stall must last from now to be a hang. A shorter one is left alone. */
+  untilHangMs(): number
   /** Called when the main thread runs again. */
   onDisconnected(count: number): void
   onError(error: Error): void
 }
+
+/** The main thread is sampled this many times within `blockedMs`. */
+const SAMPLES = 4
 
 /**
  * A thread cannot shut down a socket without taking over its descriptor, so a child process does
@@ -42,8 +47,8 @@ const WATCH = String.raw`
 const { spawn } = require('node:child_process')
 const fs = require('node:fs')
 const { parentPort, workerData } = require('node:worker_threads')
-const { peerPort, clientPorts, blockedMs, shutDown } = workerData
-const [SAMPLES, LISTEN, ESTABLISHED, DESCRIPTORS_PER_CHILD] = [4, '0A', '01', 10000]
+const { peerPort, clientPorts, blockedMs, limitMs, shutDown } = workerData
+const [LISTEN, ESTABLISHED, DESCRIPTORS_PER_CHILD] = ['0A', '01', 10000]
 const attempt = (run) => { try { return run() } catch { return '' } }
 const read = (path) => attempt(() => fs.readFileSync('/proc/self/' + path, 'latin1'))
 
@@ -80,6 +85,7 @@ function disconnect() {
   return started
 }
 
+const intervalMs = blockedMs / ${SAMPLES}
 let [last, count, children] = ['', 0, undefined]
 setInterval(() => {
   const status = read('task/' + process.pid + '/status')
@@ -87,22 +93,29 @@ setInterval(() => {
   const switches = /^State:\s+[DS]/m.test(status) ? String(status.match(/ctxt_switches.*/g)) : ''
   count = switches !== '' && switches === last ? count + 1 : 0
   last = switches
-  if (count >= SAMPLES) children ??= disconnect()
+  if (count * intervalMs >= Atomics.load(limitMs, 0)) children ??= disconnect()
   else {
     for (const child of children ?? []) child.stdin?.destroy()
     children = undefined
   }
-}, blockedMs / SAMPLES)`
+}, intervalMs)`
 
 /** Returns a function that ends the watch. */
 export function watchForBlocking(options: BlockWatchOptions): () => void {
   if (process.platform !== 'linux') return () => {}
-  const { onDisconnected, onError, ...data } = options
+  const { onDisconnected, onError, untilHangMs, ...data } = options
+  const limitMs = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT))
+  const publish = () => Atomics.store(limitMs, 0, Math.max(data.blockedMs, untilHangMs()))
+  publish()
+  const timer = setInterval(publish, data.blockedMs / SAMPLES).unref()
   const worker = new Worker(WATCH, {
     eval: true,
     execArgv: [],
-    workerData: { ...data, shutDown: SHUT_DOWN },
+    workerData: { ...data, limitMs, shutDown: SHUT_DOWN },
   })
   worker.on('message', onDisconnected).on('error', onError).unref()
-  return () => void worker.terminate()
+  return () => {
+    clearInterval(timer)
+    void worker.terminate()
+  }
 }

@@ -16,6 +16,7 @@ import { DrainToken } from '../../http/server/drain-token.ts'
 import { protectsDrain } from '../../http/server/exposure.ts'
 import type { HttpServer } from '../../http/server/server.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
+import { HANG_MS } from '../../kafka/metadata/brokers/slowness.ts'
 import { Node } from '../../node/node.ts'
 import { openFilesFinding, systemText } from '../commands/support/doctor-checks.ts'
 import { printStatus } from '../output.ts'
@@ -131,6 +132,7 @@ function watchOnceInCluster(node: Node, logger: Logger): void {
       .map(({ port }) => port)
       .filter((port) => port !== peerPort),
     blockedMs: BLOCKED_MS,
+    untilHangMs: () => HANG_MS - member.meter.diskWaitMs,
     onDisconnected(count) {
       logger.warn('Disconnected the clients while this process was blocked, probably by a disk', {
         event: 'node.blocked',

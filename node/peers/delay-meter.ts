@@ -160,9 +160,14 @@ export class DelayMeter {
     }
   }
 
-  get hasHungDisk(): boolean {
+  /** How long the oldest disk probe in flight has taken so far. */
+  get diskWaitMs(): number {
     const nowMs = this.#deps.world.clock.monotonicMs()
-    return this.#disks.some(({ series }) => series.pendingMs(nowMs) >= HANG_MS)
+    return Math.max(0, ...this.#disks.map(({ series }) => series.pendingMs(nowMs)))
+  }
+
+  get hasHungDisk(): boolean {
+    return this.diskWaitMs >= HANG_MS
   }
 
   async close(): Promise<void> {
