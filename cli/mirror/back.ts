@@ -14,6 +14,7 @@ import { ask } from '../confirm.ts'
 import { type Format, printResult, printStatus } from '../output.ts'
 import { describeAccess, planAccess } from './access-plan.ts'
 import {
+  type ListedTopic,
   type PlannedTopic,
   planTopics,
   printPlan,
@@ -24,7 +25,15 @@ import {
 } from './copy-plan.ts'
 import { allGroups, CONCURRENT_REQUESTS, hasMembers, readPositions } from './groups.ts'
 import { awaitsPromotion, warnOfQueues } from './promote.ts'
-import { type Ends, POLL_MS, progressPrinter, type QuietOptions, QuietWatch } from './quiet.ts'
+import {
+  differences,
+  type Ends,
+  movedGroups,
+  POLL_MS,
+  progressPrinter,
+  type QuietOptions,
+  QuietWatch,
+} from './quiet.ts'
 import {
   acceptsMarkers,
   type Backlog,
@@ -61,7 +70,8 @@ export async function back(
     const hint = 'the source is still complete, and `odradek mirror delete` removes the copies'
     throw new UserError(`no topic has been promoted; ${hint}`)
   }
-  const plan = await planReturn(sides, status, options)
+  const ours = await topicsOf(here)
+  const plan = await planReturn(sides, status, ours, options)
   const names = plan.topics.map(({ name }) => name)
   const starts = new Map(
     status.topics.flatMap(({ name, partitions }) =>
@@ -111,10 +121,34 @@ export async function back(
   const { results, failures } = await returnRecords(sides, offsets, isRenumbered)
   await finish(sides, mirrorId, offsets, results, new Set(failures.keys()))
   if (failures.size > 0) throw incomplete(failures)
-  if (sumOf(await settledEnds(here.requests, names)) !== sumOf(ends)) {
-    throw new UserError('a producer has written to this cluster meanwhile; run the command again')
-  }
+  await expectNothingNew(sides, ours, offsets, options)
   printOutcome(offsets, results, where, format)
+}
+
+/** This cluster keeps accepting writes, so an application may have added to what was moved. */
+async function expectNothingNew(
+  { here, definition }: Sides,
+  known: ReadonlyMap<string, ListedTopic>,
+  { ends, groups }: Offsets,
+  { exclude = [] }: BackOptions,
+): Promise<void> {
+  const names = [...ends.keys()]
+  const [isSelected, isExcluded] = [selectorOf(definition), matcherOf(exclude)]
+  const created = [...(await topicsOf(here)).values()].flatMap(({ name, id }) =>
+    known.get(name)?.id !== id && isSelected(name) && !isExcluded(name) ? name : [],
+  )
+  const written = differences(await settledEnds(here.requests, names), ends)
+  const moved = movedGroups(groups, await readPositions(here.requests, new Set(names)))
+  const changes = [
+    ...(created.length > 0 ? [`these topics were created: ${listed(created)}`] : []),
+    ...(written.length > 0 ? [`a producer has written to ${listed(written)}`] : []),
+    ...(moved.length > 0 ? [`these groups have changed their offsets: ${listed(moved)}`] : []),
+  ]
+  if (changes.length === 0) return
+  throw new UserError(
+    `this cluster has changed during the move back: ${changes.join(', and ')}. ` +
+      'Stop the applications, and run the command again',
+  )
 }
 
 /** Commits the positions in the topics that are complete, and records where they end. */
@@ -272,10 +306,11 @@ function expectUnchanged(
 async function planReturn(
   sides: Sides,
   status: MirrorStatus,
+  ours: ReadonlyMap<string, ListedTopic>,
   { exclude = [] }: BackOptions,
 ): Promise<TopicsPlan> {
   const { here, source } = sides
-  const [ours, theirs] = await Promise.all([topicsOf(here), topicsOf(source)])
+  const theirs = await topicsOf(source)
   const mirrored = new Map(status.topics.map((topic) => [topic.name, topic]))
   const [own, returned] = [new Set(status.ownTopics), new Set(status.returnedTopics)]
   const [isSelected, isExcluded] = [selectorOf(sides.definition), matcherOf(exclude)]
@@ -410,11 +445,14 @@ async function commitPositions(
         reached.set(`${placeOf(name, one.partition)} ${groupId}`, one.offset)
     }
   }
+  const ahead = new Set<string>()
   await forEachConcurrently(groups, CONCURRENT_REQUESTS, async ({ groupId, isShare, topics }) => {
     const steps = topics.flatMap(({ name: topic, partitions }) =>
       partitions.flatMap(({ partition, offset, metadata }) => {
         const next = translated(placeOf(topic, partition), offset)
-        if ((reached.get(`${placeOf(topic, partition)} ${groupId}`) ?? -1) >= next) return []
+        const theirs = reached.get(`${placeOf(topic, partition)} ${groupId}`) ?? -1
+        if (theirs > next) ahead.add(groupId)
+        if (theirs >= next) return []
         return { topic, partition, metadata, next, current: null, start: 0, end: next }
       }),
     )
@@ -426,4 +464,7 @@ async function commitPositions(
       printStatus(`left out: share group ${groupId}, because the source has no share groups`)
     }
   })
+  if (ahead.size === 0) return
+  const kept = listed([...ahead].sort())
+  printStatus(`warning: these groups keep their later positions in the source: ${kept}`)
 }

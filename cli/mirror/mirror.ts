@@ -20,7 +20,7 @@ import { ask } from '../confirm.ts'
 import { type Format, printResult, printRows, printStatus } from '../output.ts'
 import { type BackOptions, back } from './back.ts'
 import { applyCopy, changesOf, planCopy, printPlan, warnOfUncopied } from './copy-plan.ts'
-import { awaitsPromotion, type PromoteOptions, promote } from './promote.ts'
+import { awaitsPromotion, type PromoteOptions, promote, reportProblems } from './promote.ts'
 import { limitsOf, POLL_MS, progressPrinter } from './quiet.ts'
 import {
   expectStatus,
@@ -35,7 +35,6 @@ import {
 } from './sides.ts'
 
 const START_LIMIT_MS = 60_000
-const PROBLEMS_SHOWN_MAX = 50
 const NEW_SOURCE: MirrorSource = {
   ...{ clusterId: '', bootstrap: [], throttleRate: -1, include: [], exclude: [] },
   ...{ configFile: '', sourceRegistry: '', registry: '' },
@@ -168,21 +167,6 @@ async function untilCopying(cluster: Cluster): Promise<MirrorStatus> {
     const message = `the mirror exists, but has not begun to copy ${listed(starting)}`
     throw new UserError(`${message}; see \`odradek mirror status\``, EXIT.timeout)
   }
-}
-
-/** Throws UserError if there are any. */
-function reportProblems(mirror: MirrorStatus): void {
-  const problems = mirror.topics.flatMap((topic) =>
-    summaryOf(mirror, topic).problems.map(
-      (one) => `${topic.name}-${one.partition}: ${one.message}`,
-    ),
-  )
-  for (const line of problems.slice(0, PROBLEMS_SHOWN_MAX)) printStatus(line)
-  if (problems.length === 0) return
-  throw new UserError(
-    `the mirror has problems in ${counted(problems.length, 'partition')}`,
-    EXIT.unhealthy,
-  )
 }
 
 async function status(cluster: Cluster, format: Format): Promise<void> {

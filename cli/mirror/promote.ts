@@ -6,6 +6,7 @@ import {
   type MirrorGroup,
   type MirrorStatus,
   type MirrorTopic,
+  summaryOf,
   type TopicStatus,
 } from '../../base/wire/messages/mirror.ts'
 import { changeMirror, lookUpTopics } from '../../libraries/client/admin/mirror.ts'
@@ -39,6 +40,7 @@ import {
 } from './sides.ts'
 
 const POSITIONS_PER_REQUEST = 5000
+const PROBLEMS_SHOWN_MAX = 50
 /** A copy gets at least this long to recover from a leader change. */
 const STALL_MS_MIN = 60_000
 
@@ -66,7 +68,8 @@ export async function promote(cluster: Cluster, format: Format, options: Promote
     })
   }
   const status = await untilWritable(cluster, options)
-  if (!isStarted) warnOfUncopied(await expectStatus(requests, true))
+  const checked = await expectStatus(patientRequests(cluster), true)
+  warnOfUncopied(checked)
   const left = status.topics.filter(awaitsPromotion)
   if (registry !== undefined && left.length === 0) await withRegistry(registry, leaveImportMode)
   const topics = status.topics.flatMap((topic) => (awaitsPromotion(topic) ? [] : topic.name))
@@ -74,6 +77,24 @@ export async function promote(cluster: Cluster, format: Format, options: Promote
   if (left.length > 0) printStatus(`still copying ${listed(left.map(({ name }) => name))}`)
   const text = `promoted ${counted(topics.length, 'topic')}; start their applications here`
   printResult({ topics, groupCount }, format, text)
+  // A producer may have written to the source since the last check, or since an earlier run.
+  const promoted = checked.topics.filter((it) => isChosen(it.name) && !awaitsPromotion(it))
+  reportProblems({ ...checked, topics: promoted })
+}
+
+/** Throws UserError if there are any. */
+export function reportProblems(mirror: MirrorStatus): void {
+  const problems = mirror.topics.flatMap((topic) =>
+    summaryOf(mirror, topic).problems.map(
+      (one) => `${topic.name}-${one.partition}: ${one.message}`,
+    ),
+  )
+  for (const line of problems.slice(0, PROBLEMS_SHOWN_MAX)) printStatus(line)
+  if (problems.length === 0) return
+  throw new UserError(
+    `the mirror has problems in ${counted(problems.length, 'partition')}`,
+    EXIT.unhealthy,
+  )
 }
 
 /** Returns the number of groups. */

@@ -91,14 +91,9 @@ export class QuietWatch {
 
   /** Like `check`, for consumers that commit without joining a group. It takes many requests. */
   async checkPositions(names: readonly string[]): Promise<string | undefined> {
-    const texts = () => new Map(this.groups.map((group) => [group.groupId, textOf(group)]))
-    const before = texts()
+    const before = this.groups
     this.groups = await readPositions(this.#side.requests, new Set(names), true)
-    const after = texts()
-    // A group is also missing from a list for a moment while its coordinator moves.
-    const moved = [...new Set([...before.keys(), ...after.keys()])].filter(
-      (groupId) => before.get(groupId) !== after.get(groupId),
-    )
+    const moved = movedGroups(before, this.groups)
     if (moved.length === 0) return undefined
     this.#changedMs = this.#side.cluster.clock.monotonicMs()
     return this.#obstructed(`these groups are still committing offsets: ${listed(moved)}`)
@@ -114,12 +109,22 @@ export class QuietWatch {
 }
 
 /** Names the partitions of the topics in both maps whose offsets differ. */
-function differences(ends: Ends, others: Ends): string[] {
+export function differences(ends: Ends, others: Ends): string[] {
   return [...ends].flatMap(([name, { offsets }]) =>
     offsets.flatMap((offset, at) => {
       const other = others.get(name)?.offsets
       return other === undefined || (other[at] ?? 0) === offset ? [] : `${name}-${at}`
     }),
+  )
+}
+
+/** Includes a group that only one list has, as happens for a moment while its coordinator moves. */
+export function movedGroups(earlier: readonly MirrorGroup[], later: readonly MirrorGroup[]) {
+  const textsOf = (groups: readonly MirrorGroup[]) =>
+    new Map(groups.map((group) => [group.groupId, textOf(group)]))
+  const [before, after] = [textsOf(earlier), textsOf(later)]
+  return [...new Set([...before.keys(), ...after.keys()])].filter(
+    (groupId) => before.get(groupId) !== after.get(groupId),
   )
 }
 
