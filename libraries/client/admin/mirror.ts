@@ -8,6 +8,7 @@ import {
 import { listOffsets } from '../../../base/wire/messages/02-list-offsets.ts'
 import { offsetFetch } from '../../../base/wire/messages/09-offset-fetch.ts'
 import { writeTxnMarkers } from '../../../base/wire/messages/27-write-txn-markers.ts'
+import { queueJobs } from '../../../base/wire/messages/1000-queue-jobs.ts'
 import {
   type AlterMirrorRequest,
   alterMirror,
@@ -15,6 +16,7 @@ import {
   type MirrorAction,
   type MirrorStatus,
 } from '../../../base/wire/messages/mirror.ts'
+import type { BrokerConnection } from '../connection.ts'
 import { committedRequest, committedTopicsOf } from '../coordinator.ts'
 import { check, KafkaError } from '../errors.ts'
 import { resultOf } from './backups.ts'
@@ -87,6 +89,10 @@ export function lookUpTopics(
     return found
   })
 }
+
+/** An Odradek node without the mirror APIs ignores `isLogEnd`, and returns its high watermark. */
+export const hidesLogEnd = (node: BrokerConnection): boolean =>
+  node.knows(queueJobs.key) && !node.knows(describeMirror.key)
 
 /** Returns the end offsets once every record is replicated, so that no leader change moves them. */
 export function settledEnds(requests: AdminRequests, names: readonly string[]) {
