@@ -169,7 +169,10 @@ export class Node {
     const current = () => member.settings()
     this.#producerExpiration = new ProducerExpiration({ clock, store, settings: current })
     const brokerEpoch = () => member.brokerEpoch(quorum.image)
-    const tier = NodeTier.open({ world, logger, member, clusterId: identity.clusterId })
+    const tier = NodeTier.open({
+      ...{ world, logger, member, clusterId: identity.clusterId },
+      appendedBytes: () => store.probe.appendedBytes,
+    })
     this.tier = tier
     this.partitions = new Partitions(
       {

@@ -52,6 +52,7 @@ export interface NodeTierDeps {
   readonly logger: Logger
   readonly clusterId: string
   readonly member: Pick<ClusterMember, 'settings' | 'quorum' | 'client' | 'mesh' | 'brokerEpoch'>
+  appendedBytes(): number
 }
 
 export class NodeTier implements TierAccess {
@@ -91,6 +92,7 @@ export class NodeTier implements TierAccess {
         direction === 'copy'
           ? member.settings().number('remote.log.manager.copy.max.bytes.per.second')
           : member.settings().number('remote.log.manager.fetch.max.bytes.per.second'),
+      appendedBytes: deps.appendedBytes,
     })
     return new NodeTier(deps, bucket)
   }

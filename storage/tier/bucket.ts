@@ -17,6 +17,7 @@ import {
 import type { Random } from '../../base/random.ts'
 import { decodeDocument, encodeDocument } from './format.ts'
 import { type StoreOperation, TierProbe } from './probe.ts'
+import { ProducerPriority } from './producer-priority.ts'
 import { SpareBuffers } from './spare-buffers.ts'
 
 const ATTEMPTS = 4
@@ -37,6 +38,8 @@ export interface BucketDeps {
   readonly logger: Logger
   /** The current limit in bytes per second. */
   rateOf(direction: 'copy' | 'fetch'): number
+  /** The total size of the batches that the node's replicas have appended. */
+  appendedBytes(): number
 }
 
 export interface StoreFailure {
@@ -72,6 +75,7 @@ export class Bucket {
     copy: { askedBytes: 0, paidBytes: 0, atMs: 0 },
     fetch: { askedBytes: 0, paidBytes: 0, atMs: 0 },
   }
+  readonly #priority: ProducerPriority
   #isClosed = false
 
   constructor(deps: BucketDeps) {
@@ -80,6 +84,7 @@ export class Bucket {
     this.random = deps.random
     this.#testName = `test-${deps.random.bytes(4).toString('hex')}`
     this.buffers = new SpareBuffers(deps.clock)
+    this.#priority = new ProducerPriority({ ...deps, sleep: (delayMs) => this.sleep(delayMs) })
   }
 
   get isClosed(): boolean {
@@ -226,7 +231,7 @@ export class Bucket {
     throw this.#fail('test', new ObjectStoreError('rejected', message))
   }
 
-  /** Waits until the rate limit allows the transfer of more records. */
+  /** Waits until the rate limit and the node's producers allow the transfer of more records. */
   async pace(direction: 'copy' | 'fetch', sizeBytes: number): Promise<void> {
     const pace = this.#paces[direction]
     const msUntilPaid = (bytes: number) => {
@@ -242,6 +247,7 @@ export class Bucket {
     for (; waitMs >= 1 && !this.#isClosed; waitMs = msUntilPaid(aheadBytes)) {
       await this.sleep(Math.min(waitMs, PACE_MS_MAX))
     }
+    await this.#priority.admit(sizeBytes)
   }
 
   /** Resolves after `delayMs`, or earlier if the bucket is closed. */

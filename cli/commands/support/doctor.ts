@@ -168,6 +168,7 @@ async function storeFindings(settings: Settings): Promise<Finding[]> {
   const bucket = new Bucket({
     ...{ store: openObjectStore(config.location), prefix: config.prefix },
     ...{ clock: realClock, random: realRandom, logger: SILENT, rateOf: () => Infinity },
+    appendedBytes: () => 0,
   })
   try {
     await bucket.test(`doctor-${realRandom.bytes(4).toString('hex')}/`)
