@@ -287,6 +287,8 @@ export class Producer {
     const view = this.#withTopic(topic, () => {
       return persist(this.#cluster, deadlineMs, () => this.#writer.refresh(topic), onRetry)
     })
+    // The first contact has its own timeout, whose error says why it has failed.
+    if (!this.#cluster.hasServed) return view
     const limitMs =
       deadlineMs - this.deliveryTimeoutMs + this.responseTimeoutMs - clock.monotonicMs()
     return inTime(clock, limitMs, view, () => failure ?? deliveryTimedOut())
