@@ -35,8 +35,9 @@ describe('storage/tier/producer-priority', () => {
     assert.equal(await waitedMs(MEGABYTE, 10), 0)
   })
 
-  it('hardly delays a backlog while the event loop has time to spare', async () => {
-    assert.ok((await waitedMs(100, 0)) < 300)
+  it('moves a backlog at about 100 MB/s while the event loop has time to spare', async () => {
+    const tookMs = await waitedMs(100, 0)
+    assert.ok(tookMs > 900 && tookMs < 1200, `${tookMs} ms`)
   })
 
   it('slows a backlog down to about 20 MB/s while the event loop is late', async () => {

@@ -9,7 +9,8 @@ import type { Clock } from '../../base/clock.ts'
 
 /** Producers count as active for this long after an append. */
 const ACTIVE_MS = 1000
-const PROBE_MS = 2
+/** The shortest pause before a transfer, which limits reads of 1 MiB blocks to about 100 MB/s. */
+const PROBE_MS = 10
 /** A timer that is later than this shows a busy event loop, or a machine without a free core. */
 const LATE_MS = 1
 /** Transfers reach this rate however busy the node is. */
