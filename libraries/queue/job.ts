@@ -149,7 +149,7 @@ export interface JobContext extends JobId {
 /** Returning completes the job. Throwing `Reject` fails it, and any other error retries it. */
 export type Handler<T> = (job: T, context: JobContext) => unknown
 
-/** Of the options that the broker enforces, one that is left out keeps the queue's value. */
+/** The broker enforces some of these options. If one of those is omitted, it keeps its value. */
 export interface WorkOptions<T = unknown> {
   /** How many jobs the worker runs at the same time. Default: 1. */
   readonly concurrency?: number

@@ -120,7 +120,7 @@ describe('node/peers/cluster-time', () => {
     assert.equal(bench.errorMs, 0)
     const untold = new Bench([0])
     await untold.scheduler.runFor(DAY_MS + 1)
-    assert.equal(untold.errorMs, 0, 'an old controller can not stop retention for ever')
+    assert.equal(untold.errorMs, 0, 'an old controller cannot stop retention forever')
   })
 
   it('waits a day before it accepts a jump of the only clock', async () => {

@@ -294,7 +294,7 @@ export class Queues implements QueuesPort {
   }
 }
 
-/** A job that could be stored while it waits, but not once it is due, would wait for ever. */
+/** A job that could be stored while it waits, but not once it is due, would wait forever. */
 function excessOf(operation: JobOperation, maxBytes: number): JobResult | undefined {
   const { kind, headers } = operation
   // Encoding is skipped for a job that cannot come close to the limit.

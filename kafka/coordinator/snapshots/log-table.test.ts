@@ -430,7 +430,7 @@ describe('kafka/coordinator/snapshots/log-table', () => {
     stores.tell = () => {}
     const startedMs = scheduler.nowMs
     assert.deepEqual((await load(tables)).state, { a: '1' })
-    assert.ok(scheduler.nowMs - startedMs < 21_000, 'it does not wait for ever')
+    assert.ok(scheduler.nowMs - startedMs < 21_000, 'it does not wait forever')
     stores.tell = answered
     stores.fault = () => 'ENOSPC'
     replica.append(['a', '2'])

@@ -123,7 +123,7 @@ function lookups({ target, seconds }: BenchmarkContext): Promise<Results> {
     const program = process.env['KARAPACE']
     if (program === undefined) return { 'lookups/CPU s': ours }
     const theirs = await karapaceLookups(program, server.bootstrap, seconds)
-    return { 'lookups/CPU s': ours, Karapace: theirs, 'ratio (target 5)': ours / theirs }
+    return { 'lookups/CPU s': ours, Karapace: theirs, ratio: ours / theirs }
   })
 }
 
@@ -162,9 +162,9 @@ function manyVersions({ target }: BenchmarkContext): Promise<Results> {
     const [fullSeconds, fullMegabytes] = await measure(VERSIONS)
     return {
       'start s': fullSeconds,
-      'more s (target 1)': fullSeconds - seconds,
+      'more s': fullSeconds - seconds,
       'memory MB': fullMegabytes,
-      'more MB (target 100)': fullMegabytes - megabytes,
+      'more MB': fullMegabytes - megabytes,
     }
   })
 }
@@ -233,7 +233,7 @@ function validation({ target }: BenchmarkContext, load: Load): Promise<Results> 
           if (round >= WARM_ROUNDS) rounds.push(costs)
         }
         const more = (at: number) => 100 * (median(rounds.map((one) => one[at]! / one[0]!)) - 1)
-        results[`more CPU % at ${valueBytes} B (target 5)`] = more(1)
+        results[`more CPU % at ${valueBytes} B`] = more(1)
         results[`control % at ${valueBytes} B`] = more(2)
       }
     } finally {

@@ -63,10 +63,10 @@ export async function mirrorBenchmark({ target: { options } }: BenchmarkContext)
       'MirrorMaker MB/s': maker.perSecond,
       'mirror MB per CPU second': mirror.perCpuSecond,
       'MirrorMaker MB per CPU second': maker.perCpuSecond,
-      'mirror / MirrorMaker per CPU second (target >= 2)': mirror.perCpuSecond / maker.perCpuSecond,
-      'node MB above idle, mirror (target < 100)': mirror.extraMegabytes,
+      'mirror / MirrorMaker per CPU second': mirror.perCpuSecond / maker.perCpuSecond,
+      'node MB above idle, mirror': mirror.extraMegabytes,
       'node MB above idle, MirrorMaker': maker.extraMegabytes,
-      'promote s (target < 30)': await withNodes(setup, (nodes) => promotionSeconds(setup, nodes)),
+      'promote s': await withNodes(setup, (nodes) => promotionSeconds(setup, nodes)),
     }
   } finally {
     await setup.source.close()

@@ -27,7 +27,7 @@ export async function queueBenchmark({ target, seconds }: BenchmarkContext): Pro
     await server.remove()
   }
   const theirs = await withRedis((port) => measure('bullmq', `${port}`, jobs, bullMq))
-  return { 'jobs/s': ours, 'BullMQ jobs/s': theirs, 'ratio (target 3)': ours / theirs }
+  return { 'jobs/s': ours, 'BullMQ jobs/s': theirs, ratio: ours / theirs }
 }
 
 async function measure(library: string, address: string, jobs: number, packages = '') {
