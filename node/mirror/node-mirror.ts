@@ -29,7 +29,7 @@ import { sourceClient, storedSecret } from './source-client.ts'
 export const MIRROR_SERVICE = 'mirror'
 const TICK_MS = 200
 const METADATA_WAIT_MS = 5000
-/** A promotion ends all copies at once, and their requests must not crowd out the heartbeats. */
+/** A promotion ends all copies concurrently, and their requests must not delay the heartbeats. */
 const CONCURRENT_FINISHES = 32
 
 export interface NodeMirrorDeps extends Omit<MirrorServiceDeps, 'calls' | 'source'> {
