@@ -58,9 +58,9 @@ export const STREAMS_BUGS = [
   {
     id: 'streams-ignore-stray',
     name: 'keys in the wrong partition go unnoticed',
-    file: 'libraries/streams/tasks/co-partitioning.js',
+    file: 'libraries/streams/tasks/strays.js',
     mutation: never,
-    test: 'libraries/streams/tasks/co-partitioning.test.js',
+    test: 'libraries/streams/tasks/strays.test.js',
   },
   {
     id: 'streams-skip-merge',

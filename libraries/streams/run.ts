@@ -217,6 +217,7 @@ export class Run implements Holder {
       spill: new Spill({ ...disk, log, directory: `${disk.root}/${this.#app.name}` }),
       clock: this.#cluster.clock,
       topics: this.#topics.facts,
+      remote: (store, partition) => this.remote(store, partition),
       isEager: false,
       mayCommitInPart: this.#options.guarantee === 'at-least-once',
       groupReports: () => this.#membership.groupReports,

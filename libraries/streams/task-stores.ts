@@ -6,7 +6,7 @@ import type { Definition } from './graph/definition.ts'
 import type { Backfill, LoadedStore, Node, Source } from './graph/graph.ts'
 import type { Position } from './partition.ts'
 import type { CommittedStore, StoredValue, StoreSource } from './state/committed-store.ts'
-import { CLOCK_KEY, PREFIX } from './state/layout.ts'
+import { CLOCK_KEY, indexedKeyText, PREFIX } from './state/layout.ts'
 import { isRowCodec, topicSourceOf } from './stores/foreign-records.ts'
 import { RowSample, type Verdict } from './stores/row-sample.ts'
 import { notReadyIn, type SchemaWaiter } from './stores/schema-codecs.ts'
@@ -60,7 +60,7 @@ export async function loadStores(
       }
       samples.push(sample)
     }
-    const firstKeys = await firstKeysOf(store!, own.committed)
+    const firstKeys = await firstKeysOf(store!, own)
     return [store!.name, { ...own, samples, firstKeys, ...(backfill && { backfill }) }] as const
   })
   const stores = new Map<string, LoadedStore>(await Promise.all(loaded))
@@ -76,12 +76,14 @@ export async function loadStores(
 }
 
 /** Returns some of the keys by which a store is partitioned, without their windows. */
-async function firstKeysOf(store: Store, rows: CommittedStore): Promise<string[]> {
+async function firstKeysOf(store: Store, { committed, index }: LoadedStore): Promise<string[]> {
+  if (store.kind === 'join') return index!.between('', CLOCK_KEY, FIRST_KEYS).map(indexedKeyText)
   const keys: string[] = []
   const hasWindows = store.isPlaced && ['window', 'sliding', 'session'].includes(store.kind)
-  if (!hasWindows && !hasPlainKeys(store)) return keys
-  for await (const [key] of rows.entries(hasWindows ? { to: CLOCK_KEY } : {})) {
-    if (keys.push(key.slice(PREFIX[store.kind])) === FIRST_KEYS) break
+  if (!hasWindows && !hasPlainKeys(store) && !store.hasIndexKeys) return keys
+  for await (const [key] of committed.entries(hasWindows ? { to: CLOCK_KEY } : {})) {
+    const keyText = store.hasIndexKeys ? indexedKeyText(key) : key.slice(PREFIX[store.kind])
+    if (keys.push(keyText) === FIRST_KEYS) break
   }
   return keys
 }

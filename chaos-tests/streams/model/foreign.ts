@@ -21,7 +21,7 @@ import { type Driver, driver } from '../../../libraries/streams/testing/driver.t
 type Key = { readonly region: string; readonly id: number }
 type Row = { readonly name: string; readonly tier?: number | undefined }
 
-const REMEDY = 'updates().to(copy)'
+const REMEDY = '.to(copy)'
 const KEY_COUNT = 30
 const keyOf = (id: number): Key => ({ region: `é${id % 4}`, id })
 const inOrder = (_: unknown, { region, id }: Key): Key => ({ region, id })
@@ -115,7 +115,8 @@ async function copied(key: Codec<Key>, write: (d: Driver) => Promise<void>, name
     app('copier', (t) => {
       t.table('rows', topic(name, { key, value: bytes }))
         .updates({ every: 'record' })
-        .to(copy, inOrder)
+        .keyBy('by-key', inOrder, key, bytes)
+        .to(copy)
     }),
   )
   await write(d)

@@ -186,10 +186,7 @@ describe('operators', () => {
         await d.send(orders, key, order(key, 1), { partition: crc32Of(key) % 3 })
       }
     }
-    await assert.rejects(
-      sendByCrc32(),
-      /joined: .*(users \(murmur2\) and orders \(CRC-32|orders \(CRC-32\) and users)/,
-    )
+    await assert.rejects(sendByCrc32(), /joined: .* in orders-.* is not co-partitioned with people/)
   })
 
   it('reject an invalid topology', () => {

@@ -226,6 +226,11 @@ export interface Keeper {
   /** Returns the current row of a table. */
   row?(key: unknown): Row
   /**
+   * Returns the timestamp of the state that a record with this key and timestamp would read, or -1
+   * if there is none. It changes nothing, so another task may call it.
+   */
+  stateMs?(keyText: string, timestampMs: EventMs, scope?: string): EventMs
+  /**
    * Returns the event time at which the next result is due. This is called for every record, so if
    * that time is after `byMs`, any later time will do.
    */
@@ -237,6 +242,13 @@ export interface Keeper {
    * entries.
    */
   pass?(toMs: EventMs): void
+}
+
+export interface KeyDetail {
+  /** The encoded key, if the record has not been decoded. */
+  readonly keyText?: string
+  /** Selects among the entries of one key. */
+  readonly scope?: string
 }
 
 export type DropReason = 'null_key' | 'null_value' | 'late' | 'skipped' | 'unmatched' | 'retention'
@@ -259,6 +271,11 @@ export interface TaskContext {
   isOutlier(timestampMs: EventMs): boolean
   /** Logs a row that a lookup has found only because the clock is ahead of the record's time. */
   checkRowTime(table: Node, row: Row, timestampMs: EventMs): void
+  /**
+   * Called before a record reads the state of its key in `owner`, to check that no other partition
+   * has that state.
+   */
+  checkKey(owner: Node, key: unknown, timestampMs: EventMs, detail?: KeyDetail): void
   /** Logs a warning about a record or a key, at a limited rate. */
   warn(line: string, fields: LogFields): void
   /** Returns the moment at which the operator reaches an event time. */

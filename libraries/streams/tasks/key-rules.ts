@@ -11,8 +11,6 @@ export type Partitioner = (key: Uint8Array, partitionCount: number) => number
 
 /** The number of distinct keys to sample, enough to make a chance match unlikely. */
 const KEYS = 12
-/** A few odd keys do not disprove that a topic has gained partitions. */
-const UNEXPLAINED_MAX = 3
 const RULES = [
   { name: 'murmur2', partitionOf: partitionForKey },
   { name: 'CRC-32', partitionOf: (key: Uint8Array, count: number) => crc32(key) % count },
@@ -60,41 +58,6 @@ export class KeyRules {
   excludes(other: KeyRules, count: number): boolean {
     const misplaced = [...other.#keys].filter(([key, at]) => this.rejects(bytesOf(key), at, count))
     return misplaced.length > KEYS / 4
-  }
-}
-
-/** Infers whether a topic has keys that were written while it had fewer partitions. */
-export class Growth {
-  /** For each partitioner, the keys that it explains only with fewer partitions, or not at all. */
-  readonly #counts = RULES.map((rule) => ({ ...rule, earlier: 0, unexplained: 0 }))
-
-  sample(key: Uint8Array, partition: number, count: number): void {
-    for (const one of this.#counts) {
-      let fitting = count
-      while (fitting > partition && one.partitionOf(key, fitting) !== partition) fitting--
-      if (fitting === partition) one.unexplained++
-      else if (fitting < count) one.earlier++
-    }
-  }
-
-  /** About half the keys of an unknown partitioner fit some lower count by chance. */
-  get hasGrown(): boolean {
-    const { earlier, unexplained } = this.#counts.reduce((a, b) => {
-      return (b.unexplained - a.unexplained || b.earlier - a.earlier) < 0 ? b : a
-    })
-    return unexplained <= UNEXPLAINED_MAX && earlier > KEYS * unexplained
-  }
-
-  /** The known partitioners that explain the keys, with the current partition count or a lower. */
-  get partitioners(): Partitioner[] {
-    const fitting = this.#counts.filter(({ unexplained }) => unexplained <= UNEXPLAINED_MAX)
-    return fitting.map(({ partitionOf }) => partitionOf)
-  }
-
-  /** Whether the keys follow a known partitioner, which is none of the given ones. */
-  excludes(others: readonly Partitioner[]): boolean {
-    const own = this.partitioners
-    return own.length > 0 && others.length > 0 && !own.some((one) => others.includes(one))
   }
 }
 

@@ -46,8 +46,6 @@ export interface InputPlan {
   readonly mayLoop: boolean
   /** Whether its records reach windows or timers, so that time has to wait for it. */
   readonly isTimed: boolean
-  /** Whether its sub-topology has a handler, which can delete its state at any time. */
-  readonly hasHandler: boolean
   /** Whether the quiet partitions of some operator with windows or timers follow its time. */
   readonly isFollowed: boolean
   /** Whether some operator depends on its clock, so that a jump in time has to be judged. */
@@ -247,7 +245,6 @@ function inputPlanner(
       hasOutliers: hasOrder && (isFollowed || mayLoop || nodes.some(flow.needsOrder)),
       jumpMs: Math.max(JUMP_MS, graceMsOf(flow, nodes)),
       isTimed,
-      hasHandler: flow.partOf(first).nodes.some(({ kind }) => kind === 'each'),
       isFollowed,
       eventMsAt: timeOf(first),
       maxAheadMs: Math.min(...sources.map(({ maxAheadMs = lenientAheadMs }) => maxAheadMs)),

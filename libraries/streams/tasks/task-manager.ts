@@ -13,7 +13,7 @@ import type { Observer } from '../../client/observe/observed.ts'
 import type { NotReadyError } from '../../client/topics/codec.ts'
 import { Calls, type SlowFunction } from '../flow/calls/calls.ts'
 import { allReadersOf, type Definition } from '../graph/definition.ts'
-import { type LoadedStore, topicsOf } from '../graph/graph.ts'
+import { type LoadedStore, type Part, topicsOf } from '../graph/graph.ts'
 import type { Notes, Output, Position, TopicPartition } from '../partition.ts'
 import { PartitionMap } from '../partition-map.ts'
 import type { CommittedStore, StoredValue } from '../state/committed-store.ts'
@@ -25,12 +25,13 @@ import { Spill } from '../time/spill.ts'
 import type { ProgressMs, WallMs } from '../time/stamp.ts'
 import { withoutStamp } from '../time/stamp-headers.ts'
 import { type WallClock, wallClockOf } from '../time/wall-clock.ts'
-import { CoPartitioning, type PlacementFacts } from './co-partitioning.ts'
+import type { PlacementFacts } from './co-partitioning.ts'
 import { Drops } from './drops.ts'
 import { GlobalTables } from './global-tables.ts'
 import { Input, type InputDeps, QUIET_MS } from './input.ts'
 import { type Plan, plansOf } from './plan.ts'
-import { Queries } from './queries.ts'
+import { Queries, type Remote } from './queries.ts'
+import { Strays } from './strays.ts'
 import { type TakenStore, Task, type TaskDeps } from './task.ts'
 import { type GroupReports, notedReports } from './task-time.ts'
 import { logUnordered } from './unordered.ts'
@@ -52,6 +53,7 @@ export interface TasksDeps extends Pick<InputDeps, 'jumpWaitMs' | 'isClockStoppe
   readonly timeoutClock?: Clock
   readonly observer?: Observer
   readonly topics: TopicFacts
+  readonly remote?: Remote
   /** Holds the records of the sort buffers. By default, they stay in memory. */
   readonly spill?: Spill
   /** Emit every update of a row, instead of only the last one before each commit. */
@@ -138,6 +140,8 @@ export class Tasks {
   /** The inputs and the tasks of all slots. A change replaces these lists. */
   #partitions: readonly Input[] = []
   #tasks: readonly Task[] = []
+  #tasksByPart: ReadonlyMap<Part, readonly Task[]> = new Map()
+  readonly #strays = new Map<Part, Strays>()
   #ticker: Timer | undefined
   #openedCount = 0
   /** The position among the tasks at which the next turn begins. */
@@ -172,7 +176,7 @@ export class Tasks {
     this.#taskDeps = {
       ...deps,
       warn,
-      coPartitioning: new CoPartitioning(topics, warn),
+      straysOf: (plan) => this.#straysOf(plan),
       onTimeFinding,
       app: app.name,
       spill: deps.spill ?? new Spill(),
@@ -347,18 +351,22 @@ export class Tasks {
     if (slot.inputs.length < topics.length) return
     slot.task = new Task(slot.plan, slot, this.#openedCount++, this.#taskDeps)
     this.#onSlotsChanged()
-    this.#guarded(slot.task, () => {
-      for (const { store } of part.stores) {
-        const { firstKeys = [] } = slot.loaded.get(store!.name)!
-        this.#taskDeps.coPartitioning.checkStored(slot.inputs, store!, firstKeys)
-      }
-    })
+  }
+
+  #straysOf({ part, inputs }: Plan): Strays | undefined {
+    if ([...inputs.values()].every(({ meets }) => meets === undefined)) return undefined
+    const { topics: facts, remote } = this.#deps
+    const siblings = () => this.#tasksByPart.get(part) ?? []
+    const deps = { app: this.#app.name, facts, warn: this.#taskDeps.warn, siblings, remote }
+    return this.#strays.get(part) ?? this.#strays.set(part, new Strays(deps)).get(part)
   }
 
   #onSlotsChanged(): void {
     const slots = [...this.#slots.values()]
     this.#partitions = slots.flatMap(({ inputs }) => inputs)
     this.#tasks = slots.flatMap(({ task }) => task ?? [])
+    const tasksOf = (part: Part) => this.#tasks.filter(({ plan }) => plan.part === part)
+    this.#tasksByPart = new Map([...this.#strays.keys()].map((part) => [part, tasksOf(part)]))
   }
 
   /** Drops the whole task that a partition belongs to, since its inputs are processed together. */

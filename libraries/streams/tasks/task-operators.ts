@@ -10,6 +10,7 @@ import { MemoryStore } from '../state/memory-store.ts'
 import { type Entry, entryCodec } from '../stores/pending.ts'
 import { SortedKeys } from '../stores/sorted-keys.ts'
 import type { Store } from '../stores/store.ts'
+import { keyTextOf } from '../stores/store-cache.ts'
 import { isAheadOfClock, JUMP_MS } from '../time/partition-clock.ts'
 import { beforePhases, END, earlier, Moment, type ProgressMs, type WallMs } from '../time/stamp.ts'
 import { withLoopStamp, withStamp } from '../time/stamp-headers.ts'
@@ -20,6 +21,7 @@ import type { Lane } from './lane.ts'
 import { History, Waiting } from './pending-stores.ts'
 import type { Plan } from './plan.ts'
 import type { Steps } from './steps.ts'
+import type { Strays } from './strays.ts'
 import { durationText } from './warnings.ts'
 
 export interface OperatorsDeps {
@@ -47,6 +49,8 @@ export interface Host {
   readonly steps: Steps
   readonly lanes: ReadonlyMap<number, Lane>
   readonly loaded: ReadonlyMap<string, LoadedStore>
+  /** Undefined if the application has placed all the keys that the state depends on. */
+  readonly strays: Strays | undefined
   awaitRow(waitMs: number): void
 }
 
@@ -241,6 +245,7 @@ export class Operators {
       written.length > 0 || flow.takers(node).some((one) => flow.needsOrder(one.node))
     const history = this.#histories.get(node)?.history
     const sentTo = new Set<string>()
+    const checkKey = this.#keyCheckOf(node)
     if (node.sink?.isOwn === false) this.#onWriter(node, node.sink.topic)
     return {
       partition,
@@ -274,7 +279,11 @@ export class Operators {
       load: (store) => loaded.get(store.name)!,
       global,
       keep: (owner, keeper) => this.keepers.set(owner, keeper),
-      rowOf: (table, key, aheadMs = 0) => this.#rowOf(table, key, aheadMs),
+      checkKey,
+      rowOf: (table, key, aheadMs = 0) => {
+        checkKey(table, key, steps.moment.ms + aheadMs)
+        return this.#rowOf(table, key, aheadMs)
+      },
       beforeChange:
         history &&
         ((key, row, timestampMs) => {
@@ -289,6 +298,18 @@ export class Operators {
       drop: (owner, reason) => steps.drop(owner, reason),
       awaitRow: (waitMs) => this.#host.awaitRow(waitMs),
       ifFailed: (...recoveries) => steps.ifFailed(recoveries),
+    }
+  }
+
+  #keyCheckOf(reader: Node): TaskContext['checkKey'] {
+    const { strays, partition, steps } = this.#host
+    if (strays === undefined) return () => {}
+    return (owner, key, timestampMs, detail) => {
+      if (!strays.isSampled(reader, owner, partition)) return
+      const keyText = detail?.keyText ?? keyTextOf(owner.store!.key, key)
+      const scope = detail?.scope
+      const [topic, offset] = [steps.input?.topic, steps.input?.record.offset ?? -1]
+      strays.check({ reader, owner, partition, keyText, scope, timestampMs, topic, offset })
     }
   }
 

@@ -23,12 +23,12 @@ import type { Store } from '../stores/store.ts'
 import { type Change, decoded, keyTextOf } from '../stores/store-cache.ts'
 import { formHeaders } from '../stores/store-form.ts'
 import { Moment, type ProgressMs, type WallMs } from '../time/stamp.ts'
-import type { CoPartitioning } from './co-partitioning.ts'
 import type { Input } from './input.ts'
 import type { Worker } from './lane.ts'
 import type { Plan } from './plan.ts'
 import { NO_HEADERS } from './results.ts'
 import { Steps, type StepsDeps, type StepsOwner } from './steps.ts'
+import type { Sibling, Strays } from './strays.ts'
 import { Operators, type OperatorsDeps } from './task-operators.ts'
 import { TaskTime, type TimeDeps, type TopicReport } from './task-time.ts'
 import { durationText } from './warnings.ts'
@@ -47,7 +47,7 @@ const LOGGED_BEHIND_MS = 1000
 export interface TaskDeps extends StepsDeps, TimeDeps, OperatorsDeps {
   readonly clock: Clock
   readonly activity: Activity
-  readonly coPartitioning: CoPartitioning
+  readonly straysOf: (plan: Plan) => Strays | undefined
   readonly mayCommitInPart?: boolean
   readonly onBehind: (topic: string, behindMs: number) => void
   /** Called when a store has a value with a part that its codec does not preserve. */
@@ -80,7 +80,7 @@ export interface Taken {
 /** Thrown by a lookup that has found no row yet, to undo the record and try it again later. */
 const ROW_MISSING = Symbol('row missing')
 
-export class Task implements StepsOwner, Worker {
+export class Task implements StepsOwner, Worker, Sibling {
   readonly partition: number
   readonly serial: number
   readonly inputs: readonly Input[]
@@ -93,6 +93,7 @@ export class Task implements StepsOwner, Worker {
   readonly #steps: Steps
   readonly #time: TaskTime
   readonly #withOwnKeys: readonly string[]
+  readonly #strays: Strays | undefined
   readonly #operators: Operators
   readonly #keepers: readonly Keeper[]
   /** For each input, the step of each of its source nodes. */
@@ -135,7 +136,10 @@ export class Task implements StepsOwner, Worker {
     this.#callsToMs = plan.part.nodes.some(({ kind }) => kind === 'timers') ? -1 : Infinity
     const { lanes } = this.#time
     const awaitRow = (waitMs: number) => this.#awaitRow(waitMs)
-    this.#operators = new Operators({ plan, partition, steps, lanes, loaded, awaitRow }, deps)
+    const strays = deps.straysOf(plan)
+    this.#strays = strays
+    const host = { plan, partition, steps, lanes, loaded, strays, awaitRow }
+    this.#operators = new Operators(host, deps)
     this.#entrances = new Map(
       inputs.map((input) => {
         const entrances = input.nodes.map((node) => {
@@ -147,7 +151,8 @@ export class Task implements StepsOwner, Worker {
     )
     this.#keepers = [...this.#operators.keepers.values()]
     for (const node of plan.part.stores) {
-      const { seed, backfill, samples = [] } = loaded.get(node.store!.name)!
+      const { seed, backfill, samples = [], firstKeys = [] } = loaded.get(node.store!.name)!
+      strays?.keys.addStored(inputs, node.store!, firstKeys)
       const input = inputs.find(({ topic }) => topic === node.store!.changelog) ?? inputs[0]!
       if (samples.length > 0) this.#samples.set(node, { input, samples })
       if (seed !== undefined) this.#log(node.store!, seed.splice(0))
@@ -177,6 +182,10 @@ export class Task implements StepsOwner, Worker {
   /** Whether a commit is being prepared, and `take` must be called again when calls have ended. */
   get isFlushing(): boolean {
     return this.#flush !== undefined && this.state !== 'broken'
+  }
+
+  keeperOf(node: Node): Keeper | undefined {
+    return this.#operators.keepers.get(node)
   }
 
   onProgress(): void {
@@ -507,7 +516,7 @@ export class Task implements StepsOwner, Worker {
   #enter(input: Input, node: Node, forward: Forward): void {
     const { timestampMs } = input.record
     const { topic, maxAheadMs = input.plan.lenientAheadMs, handler, dead } = node.source!
-    if (input.plan.meets !== undefined) this.#deps.coPartitioning.check(input)
+    if (input.plan.meets !== undefined) this.#strays!.keys.check(input)
     input.record.checkTime()
     if (handler !== undefined) {
       if (maxAheadMs !== Infinity) checkTimestamp(input, maxAheadMs, dead)

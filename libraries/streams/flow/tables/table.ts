@@ -46,6 +46,10 @@ export class Rows implements Keeper {
     return this.#cells.get(key)
   }
 
+  stateMs(keyText: string): number {
+    return this.#cells.timestampOf(keyText, keyText)
+  }
+
   set(key: unknown, value: unknown, timestampMs: number): void {
     const cell = this.#cells.get(key)
     const before = cell.value
@@ -93,8 +97,9 @@ export function aggregate(input: Edge, store: Store, fold: Fold, isIsolated = fa
       const rows = new Rows(task, store, out)
       task.keep(node, rows)
       return (key, value, timestampMs) => {
-        if (value === null) task.drop(node, 'null_value')
-        else rows.add(fold, key, value, timestampMs)
+        if (value === null) return task.drop(node, 'null_value')
+        task.checkKey(node, key, timestampMs)
+        rows.add(fold, key, value, timestampMs)
       }
     },
   }
@@ -113,7 +118,10 @@ export function tableOf(source: Source, copy: Store): Node {
     open(task, out) {
       const rows = new Rows(task, store, out)
       task.keep(node, rows)
-      return (key, value, timestampMs) => rows.set(key, value ?? undefined, timestampMs)
+      return (key, value, timestampMs) => {
+        task.checkKey(node, key, timestampMs)
+        rows.set(key, value ?? undefined, timestampMs)
+      }
     },
   }
   return node

@@ -1,0 +1,81 @@
+/** Tests lookups in tables with another partitioner, however the partitions are assigned. */
+import assert from 'node:assert/strict'
+import { partitionForKey } from '../../libraries/client/partitioner.ts'
+import { app, json, string, topic } from '../../libraries/streams/app.ts'
+import { Site } from './backlog/site.ts'
+
+const PARTITIONS = 3
+const KEY_COUNT = 90
+const topicOf = (name: string) => topic(name, { key: string, value: json<number>() })
+const usual = (id: number) => partitionForKey(Buffer.from(`user ${id}`), PARTITIONS)
+const custom = (id: number) => id % PARTITIONS
+const recordsOf = (value: number, partitionOf: typeof usual, length = KEY_COUNT) => {
+  return Array.from({ length }, (_, id) => ({
+    key: `user ${id}`,
+    value,
+    partition: partitionOf(id),
+  }))
+}
+const shop = (rows: string) => () =>
+  app('shop', (t) => {
+    t.stream(topicOf('orders'))
+      .keyBy('by-key', (_, key) => key, string)
+      .leftLookup(t.table(rows, topicOf(rows)), (_, row) => row ?? 0)
+      .to(topicOf('out'))
+  })
+
+async function prepare(site: Site, processCount: number): Promise<void> {
+  for (const name of ['rows', 'copy'])
+    await site.create(name, PARTITIONS, { 'cleanup.policy': 'compact' })
+  for (const name of ['orders', 'out']) await site.create(name, PARTITIONS)
+  await site.write('rows', recordsOf(1, custom))
+  for (let at = 0; at < processCount; at++) await site.start(`p${at}`, shop('rows'))
+  await site.runFor(10_000)
+}
+
+const sumOf = async (site: Site, count: number) => {
+  return (await site.read('out', count)).reduce((sum, [, value]) => sum + (value as number), 0)
+}
+
+describe('a table with another partitioner', () => {
+  for (const processCount of [1, PARTITIONS]) {
+    it(`stops the lookups of ${processCount} processes`, () =>
+      Site.play('stopped', async (site) => {
+        await prepare(site, processCount)
+        await site.write('orders', recordsOf(0, usual))
+        await site.runFor(2000)
+        assert.ok(site.lines.some((line) => /ended: .*not co-partitioned with rows/.test(line)))
+        for (const name of [...site.running.keys()]) site.kill(name)
+      }))
+
+    it(`does not stop ${processCount} processes once it has been written again`, () =>
+      Site.play('rewritten', async (site) => {
+        await prepare(site, processCount)
+        await site.write('rows', recordsOf(2, usual))
+        await site.write('orders', recordsOf(0, usual, 3 * KEY_COUNT))
+        assert.equal(await sumOf(site, 3 * KEY_COUNT), 2 * KEY_COUNT)
+      }))
+  }
+
+  it('is copied with the latest row of each key by the program that the error recommends', () =>
+    Site.play('copied', async (site) => {
+      await prepare(site, 0)
+      await site.write('rows', recordsOf(2, usual, KEY_COUNT / 3))
+      await site.runFor(10)
+      await site.write('rows', [
+        { key: 'user 0', value: null, partition: (usual(0) + 1) % PARTITIONS },
+      ])
+      await site.start('copier', () =>
+        app('copier', (t) => {
+          t.table('rows', topicOf('rows'))
+            .updates({ every: 'record' })
+            .keyBy('by-key', (_, key) => key, string)
+            .to(topicOf('copy'))
+        }),
+      )
+      await site.runFor(10_000)
+      await site.write('orders', recordsOf(0, usual))
+      await site.start('p', shop('copy'))
+      assert.equal(await sumOf(site, KEY_COUNT), KEY_COUNT + KEY_COUNT / 3 - 2)
+    }))
+})

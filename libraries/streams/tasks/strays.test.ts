@@ -1,0 +1,159 @@
+/** Tests that a program stops if its records miss their state, and only then. */
+import assert from 'node:assert/strict'
+import { crc32, partitionForKey } from '../../client/partitioner.ts'
+import { app, type Builder, json, session, sliding, string, topic, tumbling } from '../app.ts'
+import { type Driver, driver } from '../testing/driver.ts'
+
+const PARTITIONS = 6
+const KEY_COUNT = 24
+const keyed = (name: string) => topic(name, { key: json<unknown>(), value: json<number>() })
+const [first, second] = [keyed('first'), keyed('second')]
+const out = topic('out', { key: json<unknown>(), value: json<unknown>() })
+
+type Producer = (id: number) => readonly [key: string, partition: number]
+const placed = (key: string, count = PARTITIONS) => {
+  return [key, partitionForKey(Buffer.from(key), count)] as const
+}
+const textOf = (id: number) => `{"a":1,"id":${id}}`
+const usual: Producer = (id) => placed(textOf(id))
+const OTHERS: Record<string, Producer> = {
+  'CRC-32': (id) => [textOf(id), crc32(Buffer.from(textOf(id))) % PARTITIONS],
+  'a custom partitioner': (id) => [textOf(id), id % PARTITIONS],
+  'fewer partitions': (id) => placed(textOf(id), 4),
+  'other spacing': (id) => placed(`{"a": 1, "id": ${id}}`),
+  'another order': (id) => [`{"id":${id},"a":1}`, usual(id)[1]],
+}
+
+const both = (t: Builder) => t.stream(first).merge(t.stream(second))
+const keyBy = (t: Builder) => t.stream(second).keyBy('by-key', (_, key) => key, json<unknown>())
+const every = { every: 'record' } as const
+const grace = { grace: 0 }
+const sum = (a: number, b: number | undefined) => a + (b ?? 0)
+const rowsOf = (t: Builder) => t.table('rows', first)
+
+/** In each program, a record of `second` reads what one of `first` has left a moment before. */
+const PROGRAMS: Record<string, (t: Builder) => unknown> = {
+  'a lookup': (t) => t.stream(second).leftLookup(rowsOf(t), sum).to(out),
+  'a lookup after keyBy': (t) => keyBy(t).leftLookup(rowsOf(t), sum).to(out),
+  'a lookup of derived rows': (t) =>
+    t
+      .stream(second)
+      .leftLookup(
+        rowsOf(t).filter('all', () => true),
+        sum,
+      )
+      .to(out),
+  'a table join': (t) =>
+    t.table('left', second).leftJoin('j', rowsOf(t), sum).updates(every).to(out),
+  'a foreign-key join': (t) =>
+    t
+      .table('left', second)
+      .leftJoinBy('j', rowsOf(t), (_, key) => key, sum)
+      .updates(every)
+      .to(out),
+  'a handler': (t) =>
+    t.each('n', { first, second }, { state: json<number>() }, (one, { key, state, send }) => {
+      if (one.from === 'first') state.set(one.value)
+      else send(out, key, sum(one.value, state.get()))
+    }),
+  'a stream join': (t) =>
+    t
+      .stream(first)
+      .join('j', t.stream(second), { after: '1s', ...grace }, sum)
+      .to(out),
+  'a tumbling window': (t) =>
+    both(t).window(tumbling('1s', grace)).count('n').updates(every).to(out),
+  'a sliding window': (t) => both(t).window(sliding('1s', grace)).count('n').updates(every).to(out),
+  'a session': (t) => both(t).window(session('1s', grace)).count('n').updates(every).to(out),
+  distinct: (t) => both(t).distinct('d', { within: '1s' }).to(out),
+  'an aggregate': (t) => both(t).count('n').updates(every).to(out),
+}
+
+async function write(
+  d: Driver,
+  name: string,
+  producer: Producer,
+  value: number,
+  count = KEY_COUNT,
+) {
+  const raw = topic(name, { key: string, value: json<number>() })
+  for (let id = 0; id < count; id++) {
+    const [key, partition] = producer(id)
+    await d.send(raw, key, value, { partition })
+  }
+}
+
+describe('records that miss their state', () => {
+  for (const [name, build] of Object.entries(PROGRAMS)) {
+    const start = () => driver(app('shop', build), { partitions: PARTITIONS })
+
+    it(`stop ${name}`, async () => {
+      for (const [at, [difference, other]] of Object.entries(OTHERS).entries()) {
+        const d = start()
+        await write(d, 'first', other, 1)
+        if (at % 2 === name.length % 2) await d.restart()
+        await assert.rejects(
+          write(d, 'second', usual, 2),
+          /not co-partitioned.*use keyBy/,
+          difference,
+        )
+      }
+    })
+
+    // Its state lasts forever, so it is split whenever keys move.
+    if (name === 'an aggregate') continue
+    it(`do not occur in ${name} whose producers have changed together`, async () => {
+      const resultsAfter = async (before: Producer, isRestarted: boolean) => {
+        const d = start()
+        await write(d, 'first', before, 1)
+        if (!/keyBy|foreign/.test(name)) await write(d, 'second', before, 2)
+        await d.advance('3s')
+        await write(d, 'first', usual, 10)
+        if (isRestarted) await d.restart()
+        d.read(out)
+        await write(d, 'second', usual, 20)
+        return d.read(out).map(({ value }) => value)
+      }
+      const expected = await resultsAfter(usual, false)
+      for (const [at, [difference, other]] of Object.entries(OTHERS).entries()) {
+        assert.deepEqual(
+          await resultsAfter(other, at % 2 === name.length % 2),
+          expected,
+          difference,
+        )
+      }
+    })
+  }
+
+  const lookup = () => driver(app('shop', PROGRAMS['a lookup']!), { partitions: PARTITIONS })
+  const next: Producer = (id) => [textOf(id), (usual(id)[1] + 1) % PARTITIONS]
+
+  it('stop a lookup in a table of four keys', async () => {
+    const d = lookup()
+    await write(d, 'first', next, 1, 4)
+    await assert.rejects(write(d, 'second', usual, 2, 4), /not co-partitioned/)
+  })
+
+  it('stop a lookup that finds only replaced rows', async () => {
+    const d = lookup()
+    await write(d, 'first', usual, 1)
+    await d.advance(1)
+    await write(d, 'first', next, 2)
+    await assert.rejects(write(d, 'second', usual, 3), /not co-partitioned/)
+  })
+
+  it('are only logged if they are few', async () => {
+    const d = lookup()
+    await write(d, 'first', (id) => (id % 8 === 7 ? next(id) : usual(id)), 1)
+    for (let round = 0; round < 3; round++) await write(d, 'second', usual, 2)
+    assert.equal(d.read(out).length, 3 * KEY_COUNT)
+    assert.equal(d.log.filter((line) => line.includes('not co-partitioned with rows')).length, 9)
+  })
+
+  it('are not keys that have no row anywhere', async () => {
+    const d = lookup()
+    await write(d, 'first', next, 1, 4)
+    await write(d, 'second', next, 2)
+    assert.deepEqual(d.log, [])
+  })
+})
