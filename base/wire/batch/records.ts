@@ -180,8 +180,7 @@ function encodeRecords(records: readonly NewRecord[], baseTimestamp: number): Bu
     at = writeBytes(target, at, value)
     at = writeVarint(target, at, headers.length)
     for (const header of headers) {
-      at = writeVarint(target, at, Buffer.byteLength(header.key))
-      at += target.write(header.key, at)
+      at = writeText(target, at, header.key)
       at = writeBytes(target, at, header.value)
     }
   }
@@ -198,10 +197,25 @@ function recordBodyBytes(record: NewRecord, index: number, baseTimestamp: number
   let bytes = 1 + varintBytes(record.timestampMs - baseTimestamp) + varintBytes(index)
   bytes += sizedBytes(record.key) + sizedBytes(record.value) + varintBytes(headers.length)
   for (const { key, value } of headers) {
-    const keyBytes = Buffer.byteLength(key)
+    const keyBytes = isShortAscii(key) ? key.length : Buffer.byteLength(key)
     bytes += varintBytes(keyBytes) + keyBytes + sizedBytes(value)
   }
   return bytes
+}
+
+/** Such a text is encoded faster by hand than by a native call. */
+function isShortAscii(text: string): boolean {
+  if (text.length > COPIED_BY_HAND_MAX) return false
+  for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) > 0x7f) return false
+  return true
+}
+
+function writeText(target: Buffer, at: number, text: string): number {
+  const isShort = isShortAscii(text)
+  const start = writeVarint(target, at, isShort ? text.length : Buffer.byteLength(text))
+  if (!isShort) return start + target.write(text, start)
+  for (let i = 0; i < text.length; i++) target[start + i] = text.charCodeAt(i)
+  return start + text.length
 }
 
 function sizedBytes(value: Uint8Array | null): number {

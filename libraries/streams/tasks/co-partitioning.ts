@@ -96,11 +96,20 @@ export class CoPartitioning {
     this.#isAlone = isAlone
   }
 
-  /** Checks the key of an input's current record. Throws UserError. */
-  check(input: Input): void {
+  /**
+   * Returns the function that samples the key of an input's current record. It throws UserError.
+   */
+  checkerOf(input: Input): () => void {
+    const { sampler } = this.#keysOf(input.topic)
+    return () => {
+      if (sampler.next(input.index)) this.#check(input)
+    }
+  }
+
+  #check(input: Input): void {
     const { topic, plan, record, index } = input
     const keys = this.#keysOf(topic)
-    const written = keys.sampler.next(index) ? record.keyBytes : null
+    const written = record.keyBytes
     const codec = keyCodecOf(plan)
     if (written === null || codec === undefined) return
     const count = this.#facts.partitionCount(topic)

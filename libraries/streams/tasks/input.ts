@@ -434,8 +434,9 @@ export class Input {
   #doubt(placeMs: ProgressMs): TimeFinding | undefined {
     const timeMs = this.#validMs
     if (timeMs < 0 || timeMs > placeMs || this.isOwn) return undefined
-    const { reachedMs } = this.#clock
     const { writtenMs } = this.record
+    if (timeMs <= writtenMs && !this.#isAssumed) return undefined
+    const { reachedMs } = this.#clock
     const isGuessed =
       this.#isAssumed && reachedMs > 0 && (timeMs < this.#openedMs || this.isFuture(timeMs))
     const knownMs = isGuessed ? Math.min(reachedMs, writtenMs) : writtenMs

@@ -107,7 +107,6 @@ export class Strays {
 
   /** Counts a read, and returns whether to check it. */
   isSampled(reader: Node, owner: Node, partition: number): boolean {
-    if (!this.keys.isIrregular) return false
     const cost = Math.ceil(this.#deps.siblings().length / PARTITIONS_PER_COST)
     return this.#tallyOf(reader, owner).sampler.next(partition, cost)
   }

@@ -305,7 +305,7 @@ export class Operators {
     const { strays, partition, steps } = this.#host
     if (strays === undefined) return () => {}
     return (owner, key, timestampMs, detail) => {
-      if (!strays.isSampled(reader, owner, partition)) return
+      if (!strays.keys.isIrregular || !strays.isSampled(reader, owner, partition)) return
       const keyText = detail?.keyText ?? keyTextOf(owner.store!.key, key)
       const scope = detail?.scope
       const [topic, offset] = [steps.input?.topic, steps.input?.record.offset ?? -1]

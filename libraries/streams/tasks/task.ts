@@ -93,7 +93,6 @@ export class Task implements StepsOwner, Worker, Sibling {
   readonly #steps: Steps
   readonly #time: TaskTime
   readonly #withOwnKeys: readonly string[]
-  readonly #strays: Strays | undefined
   readonly #operators: Operators
   readonly #keepers: readonly Keeper[]
   /** For each input, the step of each of its source nodes. */
@@ -137,14 +136,18 @@ export class Task implements StepsOwner, Worker, Sibling {
     const { lanes } = this.#time
     const awaitRow = (waitMs: number) => this.#awaitRow(waitMs)
     const strays = deps.straysOf(plan)
-    this.#strays = strays
     const host = { plan, partition, steps, lanes, loaded, strays, awaitRow }
     this.#operators = new Operators(host, deps)
     this.#entrances = new Map(
       inputs.map((input) => {
+        const checkKey = input.plan.meets && strays!.keys.checkerOf(input)
         const entrances = input.nodes.map((node) => {
           const forward = this.#operators.entranceOf(node)
-          return [node, () => this.#enter(input, node, forward)] as const
+          const enter = () => {
+            checkKey?.()
+            this.#enter(input, node, forward)
+          }
+          return [node, enter] as const
         })
         return [input, entrances]
       }),
@@ -516,7 +519,6 @@ export class Task implements StepsOwner, Worker, Sibling {
   #enter(input: Input, node: Node, forward: Forward): void {
     const { timestampMs } = input.record
     const { topic, maxAheadMs = input.plan.lenientAheadMs, handler, dead } = node.source!
-    if (input.plan.meets !== undefined) this.#strays!.keys.check(input)
     input.record.checkTime()
     if (handler !== undefined) {
       if (maxAheadMs !== Infinity) checkTimestamp(input, maxAheadMs, dead)
