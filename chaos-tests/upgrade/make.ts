@@ -16,6 +16,7 @@ import { prepareRelease } from '../../tools/rig/toolchains.ts'
 import { contentsOf, fill, firstUserFor } from './contents.ts'
 import { Tap } from './exchange.ts'
 import { type Fixture, readFiles, writeFixture } from './fixture.ts'
+import { fillLevelFive } from './level-five.ts'
 import { clientOf, prepareNode } from './node.ts'
 import { CURRENT_FORMAT, RELEASES, type Release } from './releases.ts'
 import { fillServices } from './services.ts'
@@ -94,6 +95,7 @@ async function make(release: Release | undefined): Promise<Fixture> {
     await server.start()
     await fill(server.bootstrap, format)
     if (format >= 4) await fillServices(node)
+    if (format >= 5) await fillLevelFive(node)
     const writer = clientOf(tap.port)
     await makeTopics(writer)
     tap.isKeeping = true

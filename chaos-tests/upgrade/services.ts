@@ -19,10 +19,10 @@ interface Parcel {
 
 const PARCEL = { type: 'record', name: 'Parcel', fields: [{ name: 'grams', type: 'int' }] }
 const PARCELS: readonly Parcel[] = [{ grams: 120 }, { grams: 4500 }]
-const NEW_YEAR = { cron: '0 8 1 1 *', timeZone: 'Europe/Prague' }
+export const NEW_YEAR = { cron: '0 8 1 1 *', timeZone: 'Europe/Prague' }
 /** The timestamp with which ListOffsets asks for the first offset on the node's disk. */
 const EARLIEST_LOCAL = -4
-const quiet = { handleSignals: false, log: () => {} }
+export const quiet = { handleSignals: false, log: () => {} }
 
 async function parcelsOf({ registryUrl }: ServiceNode, options: { schema?: object } = {}) {
   const registry = schemaRegistry({ url: registryUrl })
@@ -31,7 +31,7 @@ async function parcelsOf({ registryUrl }: ServiceNode, options: { schema?: objec
   return topic('parcels', { value })
 }
 
-const queueOf = (node: ServiceNode, name: string) =>
+export const queueOf = (node: ServiceNode, name: string) =>
   queue(name, string, { brokers: node.server.bootstrap, partitions: 1, ...quiet })
 
 async function firstLocalOffset({ server }: ServiceNode): Promise<number> {
@@ -40,9 +40,10 @@ async function firstLocalOffset({ server }: ServiceNode): Promise<number> {
   return await consumer.offset('parcels', 0, EARLIEST_LOCAL).finally(() => cluster.close())
 }
 
-async function backup({ server }: ServiceNode, words: readonly string[]): Promise<void> {
-  const { code, output } = await runCommand(['backup', ...words, '-b', server.bootstrap])
+export async function command({ server }: ServiceNode, ...words: string[]): Promise<string> {
+  const { code, output } = await runCommand([...words, '-b', server.bootstrap])
   assert.equal(code, 0, output)
+  return output
 }
 
 async function expectParcels(node: ServiceNode, client: Client): Promise<void> {
@@ -66,7 +67,7 @@ export async function fillServices(node: ServiceNode): Promise<void> {
   await reminders.add('renew', { id: 'ann', delay: '366d' })
   await reminders.schedule('greeting', NEW_YEAR, 'greet')
   await reminders.pause()
-  await backup(node, ['create'])
+  await command(node, 'backup', 'create')
 }
 
 export async function expectServices(node: ServiceNode): Promise<void> {
@@ -78,7 +79,7 @@ export async function expectServices(node: ServiceNode): Promise<void> {
   const schedules = (await reminders.schedules()).map(({ next: _, ...rest }) => rest)
   assert.deepEqual(schedules, [{ name: 'greeting', ...NEW_YEAR }])
   assert.equal(await reminders.isPaused(), true)
-  await backup(node, ['verify'])
+  await command(node, 'backup', 'verify')
 }
 
 /** Tiers a record and takes a backup, whichever releases the leader and the controller run. */
@@ -91,7 +92,7 @@ export async function expectUploads(node: ServiceNode, name: string): Promise<vo
     tiered,
     [0, 1, 2].map((partition) => ({ partition, value: name })),
   )
-  await backup(node, ['create'])
+  await command(node, 'backup', 'create')
   const { output } = await runCommand(['cluster', 'health', '-b', node.server.bootstrap])
   assert.doesNotMatch(output, /object-store|damaged/)
 }
@@ -100,6 +101,6 @@ export async function expectUploads(node: ServiceNode, name: string): Promise<vo
 export async function expectRestore(node: ServiceNode): Promise<void> {
   await using client = await connect({ brokers: node.server.bootstrap, ...quiet })
   await client.admin.deleteTopics(['parcels'])
-  await backup(node, ['restore', '--topic', 'parcels', '--yes'])
+  await command(node, 'backup', 'restore', '--topic', 'parcels', '--yes')
   await expectParcels(node, client)
 }

@@ -8,6 +8,7 @@ import { Producer } from '../../libraries/client/producer.ts'
 import { contentsOf, expectFirstUser, runJobs } from './contents.ts'
 import { keyOf, meaningOf, requestOf, sendAgain } from './exchange.ts'
 import { FIXTURES, type Fixture, readFixture, writeFiles } from './fixture.ts'
+import { expectLevelFive } from './level-five.ts'
 import { clientOf, prepareNode } from './node.ts'
 import { RELEASES } from './releases.ts'
 import { expectRestore, expectServices } from './services.ts'
@@ -83,6 +84,7 @@ describe('chaos-tests/upgrade', function () {
           await expectFirstUser(brokers, fixture.format)
           if (fixture.format >= 3)
             assert.deepEqual(await runJobs(brokers, ['new']), ['waiting', 'new'])
+          if (fixture.format >= 5) await expectLevelFive(node)
           if (fixture.format >= 4) {
             await expectServices(node)
             await expectRestore(node)
