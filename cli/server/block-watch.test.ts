@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { type AddressInfo, connect, createServer, type Server } from 'node:net'
+import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 import { skip } from '../../base/testing/skip.ts'
 import { watchForBlocking } from './block-watch.ts'
 
@@ -30,60 +30,58 @@ function isServed(port: number): Promise<boolean> {
 }
 
 describe('cli/server/block-watch', () => {
-  it('keeps the clients during a stall that is shorter than a hang', async function () {
-    if (process.platform !== 'linux') skip(this, 'it needs /proc')
-    const servers = [0, 1].map(() => createServer((socket) => socket.pipe(socket)))
+  let servers: Server[] = []
+  let stop: (() => void) | undefined
+  let connected: Socket | undefined
+
+  /** Watches two echo servers, one for nodes and one for clients, and connects a client. */
+  async function watched(untilHangMs: number) {
+    servers = [0, 1].map(() => createServer((socket) => socket.pipe(socket)))
     await Promise.all(servers.map((one) => once(one.listen(0, '127.0.0.1'), 'listening')))
     const [peerPort, clientPort] = servers.map(portOf) as [number, number]
-    const client = connect(clientPort, '127.0.0.1')
-    await Promise.all([once(servers[1]!, 'connection'), once(client, 'connect')])
-    const stop = watchForBlocking({
-      ...{ peerPort, clientPorts: [clientPort], blockedMs: 100 },
-      untilHangMs: () => 600_000,
+    connected = connect(clientPort, '127.0.0.1')
+    await Promise.all([once(servers[1]!, 'connection'), once(connected, 'connect')])
+    stop = watchForBlocking({
+      peerPort,
+      clientPorts: [clientPort],
+      blockedMs: 100,
+      untilHangMs: () => untilHangMs,
       onDisconnected() {},
       onError: assert.ifError,
     })
-    try {
-      const peer = `require('node:net').connect(${peerPort}, '127.0.0.1')
-        setTimeout(() => process.exit(), 1000)`
-      spawnSync(process.execPath, ['-e', peer], { stdio: 'ignore' })
-      let echo = ''
-      for await (const bytes of client.end('x')) echo += bytes
-      assert.equal(echo, 'x')
-    } finally {
-      stop()
-      client.destroy()
-      for (const server of servers) server.close()
-    }
+    return { peerPort, clientPort, client: connected }
+  }
+
+  before(function () {
+    if (process.platform !== 'linux') skip(this, 'it needs /proc')
   })
 
-  it('disconnects old and new clients once another node has given up', async function () {
-    if (process.platform !== 'linux') skip(this, 'it needs /proc')
-    const servers = [0, 1].map(() => createServer((socket) => socket.pipe(socket)))
-    await Promise.all(servers.map((one) => once(one.listen(0, '127.0.0.1'), 'listening')))
-    const [peerPort, clientPort] = servers.map(portOf) as [number, number]
-    const client = connect(clientPort, '127.0.0.1')
-    await Promise.all([once(servers[1]!, 'connection'), once(client, 'connect')])
-    const stop = watchForBlocking({
-      ...{ peerPort, clientPorts: [clientPort], blockedMs: 100 },
-      untilHangMs: () => 0,
-      onDisconnected() {},
-      onError: assert.ifError,
+  afterEach(() => {
+    stop?.()
+    connected?.destroy()
+    for (const server of servers) server.close()
+  })
+
+  it('keeps the clients during a stall that is shorter than a hang', async () => {
+    const { peerPort, client } = await watched(600_000)
+    const peer = `require('node:net').connect(${peerPort}, '127.0.0.1')
+      setTimeout(() => process.exit(), 1000)`
+    spawnSync(process.execPath, ['-e', peer], { stdio: 'ignore' })
+    let echo = ''
+    for await (const bytes of client.end('x')) echo += bytes
+    assert.equal(echo, 'x')
+  })
+
+  it('disconnects old and new clients once another node has given up', async () => {
+    const { peerPort, clientPort, client } = await watched(0)
+    const { fd } = (client as unknown as { _handle: { fd: number } })._handle
+    const words = ['-e', OTHERS, String(peerPort), String(clientPort)]
+    const { status } = spawnSync(process.execPath, words, {
+      stdio: ['ignore', 'ignore', 'ignore', fd],
+      timeout: 60_000,
     })
-    try {
-      const { fd } = (client as unknown as { _handle: { fd: number } })._handle
-      const words = ['-e', OTHERS, String(peerPort), String(clientPort)]
-      const { status } = spawnSync(process.execPath, words, {
-        stdio: ['ignore', 'ignore', 'ignore', fd],
-        timeout: 60_000,
-      })
-      assert.equal(status, 0)
-      // The child process competes for connections until it has been told that the stall is over.
-      for (let inRow = 0; inRow < 20; ) inRow = (await isServed(clientPort)) ? inRow + 1 : 0
-    } finally {
-      stop()
-      client.destroy()
-      for (const server of servers) server.close()
-    }
+    assert.equal(status, 0)
+    // The child process competes for connections until it has been told that the stall is over.
+    for (let inRow = 0; inRow < 20; ) inRow = (await isServed(clientPort)) ? inRow + 1 : 0
   })
 })
