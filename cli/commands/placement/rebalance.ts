@@ -6,6 +6,7 @@ import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import { counted } from '../../../base/units.ts'
 import type { RebalancePlan, RebalanceStatus } from '../../../base/wire/messages/rebalance.ts'
+import { parseSize } from '../../../http/cluster/setting-units.ts'
 import { planVoters } from '../../../kafka/metadata/placement/voters.ts'
 import {
   cancelRebalance,
@@ -31,7 +32,6 @@ import { followRebalance, keyOf } from './progress.ts'
 import { changeVoters, nodesOf, voterIdsOf, without } from './voter.ts'
 
 const DEFAULT_THROTTLE = `${DEFAULT_THROTTLE_RATE / 1_000_000}MB`
-const UNITS = ['', 'k', 'm', 'g']
 const REPLICATION_FACTOR_MAX = 0x7fff
 
 export interface MoveOptions {
@@ -206,11 +206,7 @@ export class Moves {
 export function bytesPerSecond(text: string): number {
   const lower = text.trim().toLowerCase()
   if (lower === 'none') return Number.MAX_SAFE_INTEGER
-  const [, number, unit = '', binary] =
-    /^(\d+(?:\.\d+)?) ?(?:([kmg])(i)?)?b?(?:\/s)?$/.exec(lower) ?? []
-  const rate = Math.floor(
-    Number(number) * (binary === undefined ? 1000 : 1024) ** UNITS.indexOf(unit),
-  )
+  const rate = parseSize(lower.replace(/\/s$/, ''))
   if (rate >= 1000 && Number.isSafeInteger(rate)) return rate
   const message = `--throttle must be none or at least 1KB, such as 100MB, not '${text}'`
   throw new UserError(message, EXIT.usage)
