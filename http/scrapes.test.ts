@@ -132,6 +132,7 @@ function partition(index: number): ScrapedPartition {
     minIsr: 2,
     traffic: {
       recordsIn: 1_000_000 + index,
+      controlRecordsIn: 0,
       bytesIn: 100_000_000 + index,
       recordsOut: 2_000_000 + index,
       bytesOut: 200_000_000 + index,

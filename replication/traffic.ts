@@ -2,12 +2,15 @@
 import {
   attributesAt,
   CODEC_MASK,
+  isControlAt,
   RECORDS_AT,
   recordCountAt,
 } from '../base/wire/batch/batch-layout.ts'
 
 export class Traffic {
   recordsIn = 0
+  /** The part of `recordsIn` that consumers never see, such as transaction markers. */
+  controlRecordsIn = 0
   bytesIn = 0
   recordsOut = 0
   bytesOut = 0
@@ -19,6 +22,7 @@ export class Traffic {
   countAppend(source: Buffer, start: number, recordCount: number, sizeBytes: number): void {
     this.batchesIn[attributesAt(source, start) & CODEC_MASK]!++
     this.recordsIn += recordCount
+    if (isControlAt(source, start)) this.controlRecordsIn += recordCount
     this.bytesIn += sizeBytes
   }
 

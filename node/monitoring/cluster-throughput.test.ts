@@ -39,7 +39,7 @@ function meterOf(nodeId: number, rates: Readonly<Record<number, number>>): Throu
       topic: 't',
       index: Number(index),
       isLeader: true,
-      traffic: { recordsIn: 0, bytesIn: 0 },
+      traffic: { recordsIn: 0, controlRecordsIn: 0, bytesIn: 0 },
     }
   })
   for (let second = 0; second < 20; second++) {

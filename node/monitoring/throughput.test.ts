@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict'
+import { ATTRIBUTES_AT, CONTROL_BIT } from '../../base/wire/batch/batch-layout.ts'
+import { encodeBatch } from '../../base/wire/batch/records.ts'
+import { Traffic } from '../../replication/traffic.ts'
 import { ThroughputMeter } from './throughput.ts'
 
 const flowOf = (index: number, isLeader = true) => {
-  return { topic: 't', index, isLeader, traffic: { recordsIn: 0, bytesIn: 0 } }
+  return { topic: 't', index, isLeader, traffic: { recordsIn: 0, controlRecordsIn: 0, bytesIn: 0 } }
 }
 
 describe('node/monitoring/throughput', () => {
@@ -28,7 +31,7 @@ describe('node/monitoring/throughput', () => {
     const meter = new ThroughputMeter(1)
     meter.sample([], 0, 0)
     const topics = ['orders', '__consumer_offsets', 'app-sums-changelog', 'app-by-repartition']
-    const traffic = { recordsIn: 5, bytesIn: 0 }
+    const traffic = { recordsIn: 5, controlRecordsIn: 0, bytesIn: 0 }
     meter.sample(
       topics.map((topic) => ({ ...flowOf(0), topic, traffic })),
       1000,
@@ -38,10 +41,22 @@ describe('node/monitoring/throughput', () => {
     assert.deepEqual(meter.read().history.at(-1), sample)
   })
 
+  it('does not count transaction markers as records', () => {
+    const meter = new ThroughputMeter(1)
+    meter.sample([], 0, 0)
+    const traffic = new Traffic()
+    const batch = encodeBatch([{ key: null, value: null, timestampMs: 0, headers: [] }])
+    traffic.countAppend(batch, 0, 1, batch.length)
+    batch[ATTRIBUTES_AT + 1]! |= CONTROL_BIT
+    traffic.countAppend(batch, 0, 1, batch.length)
+    meter.sample([{ ...flowOf(0), traffic }], 1000, 1000)
+    assert.deepEqual(meter.read().total, { recordsPerSecond: 1, bytesPerSecond: 2 * batch.length })
+  })
+
   it('shows the first records of a new topic', () => {
     const meter = new ThroughputMeter(1)
     meter.sample([], 0, 0)
-    const flow = { ...flowOf(0), traffic: { recordsIn: 100, bytesIn: 5000 } }
+    const flow = { ...flowOf(0), traffic: { recordsIn: 100, controlRecordsIn: 0, bytesIn: 5000 } }
     meter.sample([flow], 1000, 1000)
     assert.deepEqual(meter.read().total, { recordsPerSecond: 100, bytesPerSecond: 5000 })
     assert.equal(meter.read().history.at(-1)?.recordsPerSecond, 100)
@@ -55,7 +70,10 @@ describe('node/monitoring/throughput', () => {
 
   it('measures a returning leader from its first second', () => {
     const meter = new ThroughputMeter(1)
-    const flow = { ...flowOf(0), traffic: { recordsIn: 1_000_000, bytesIn: 0 } }
+    const flow = {
+      ...flowOf(0),
+      traffic: { recordsIn: 1_000_000, controlRecordsIn: 0, bytesIn: 0 },
+    }
     meter.sample([flow], 0, 0)
     flow.isLeader = false
     for (let second = 1; second <= 3; second++) meter.sample([flow], second * 1000, second * 1000)

@@ -13,7 +13,7 @@ export interface Flow {
   readonly topic: string
   readonly index: number
   readonly isLeader: boolean
-  readonly traffic: { readonly recordsIn: number; readonly bytesIn: number }
+  readonly traffic: Readonly<Record<'recordsIn' | 'controlRecordsIn' | 'bytesIn', number>>
 }
 
 export interface PartitionRate {
@@ -76,7 +76,7 @@ export class ThroughputMeter {
         track = new Track()
         this.#tracks.set(flow, track)
       }
-      track.records[slot] = flow.traffic.recordsIn
+      track.records[slot] = flow.traffic.recordsIn - flow.traffic.controlRecordsIn
       track.bytes[slot] = flow.traffic.bytesIn
       // A partition that was absent from the last sample had counters of 0. A new track starts with
       // zeros too, so the first interval can already be measured.
