@@ -83,13 +83,24 @@ function table(head: readonly string[], rows: readonly (readonly string[])[]): s
   return [line(head), line(head.map(() => '---')), ...rows.map(line)].join('\n')
 }
 
+/** Refers to the topic or group setting that a broker setting would otherwise repeat. */
+function descriptionOf({ name, documentation }: Setting): string {
+  for (const [kind, settings] of Object.entries({ topic: TOPIC_SETTINGS, group: GROUP_SETTINGS })) {
+    const own = settings.find(({ synonyms }) => synonyms.some((one) => one.name === name))
+    if (own === undefined || !documentation.startsWith(own.documentation)) continue
+    const rest = documentation.slice(own.documentation.length)
+    return `The default of the ${kind} setting ${code(own.name)}.${rest}`
+  }
+  return documentation
+}
+
 const brokerRow = (setting: Setting) => [
   code(setting.name),
   defaultOf(setting),
   values(setting),
   CHANGE[isReadAtStartup(setting.name) ? 'read-only' : setting.mode] +
     (setting.isDynamicOnly ? ', runtime only' : ''),
-  cell(setting.documentation),
+  cell(descriptionOf(setting)),
 ]
 
 const plainRow = (setting: Setting) => [
@@ -118,6 +129,16 @@ function byReason(settings: readonly Setting[]): [reason: string, names: string]
 
 const HEAD = ['Name', 'Default', 'Values', 'Dynamic', 'Description']
 const PLAIN_HEAD = ['Name', 'Default', 'Values', 'Broker default', 'Description']
+
+function settingsOfResource(settings: readonly Setting[]): string {
+  const ignored = settings.filter(({ noEffect }) => noEffect !== undefined)
+  const working = settings.filter(({ noEffect }) => noEffect === undefined)
+  return [
+    table(PLAIN_HEAD, working.map(plainRow)),
+    'These settings are accepted, but have no effect:',
+    table(['Reason', 'Names'], byReason(ignored)),
+  ].join('\n\n')
+}
 
 /** The whole page, ending in a newline. */
 export function configurationPage(): string {
@@ -154,10 +175,10 @@ export function configurationPage(): string {
     '\n## Topic settings\n',
     'Topic settings can be changed at runtime. A topic that does not set one inherits the value of',
     'the broker setting in the "Broker default" column.\n',
-    table(PLAIN_HEAD, TOPIC_SETTINGS.filter((setting) => !setting.isInternal).map(plainRow)),
+    settingsOfResource(TOPIC_SETTINGS.filter((setting) => !setting.isInternal)),
     '\n## Group settings\n',
-    'Group settings can be changed at runtime, but apply only to unsupported group types.\n',
-    table(PLAIN_HEAD, GROUP_SETTINGS.map(plainRow)),
+    'Group settings can be changed at runtime, and apply to one consumer group or share group.\n',
+    settingsOfResource(GROUP_SETTINGS),
     '\n## Client metrics settings\n',
     table(PLAIN_HEAD, CLIENT_METRICS_SETTINGS.map(plainRow)),
     '\n## Quotas\n',

@@ -23,26 +23,29 @@ const cells = (line: string) =>
     .slice(1, -1)
     .map((cell) => cell.trim())
 
-/** The table of docs/internals/client-tests.md whose first cell is 'Check'. */
-function matrix(): { clients: readonly string[]; rows: readonly (readonly string[])[] } {
+/** Returns each check that the page lists, with the clients that do not run it. */
+function matrix(): (readonly [check: string, exempt: string])[] {
   const lines = read('docs/internals/client-tests.md').split('\n')
-  const head = lines.findIndex((line) => line.startsWith('| Check |'))
+  const head = lines.findIndex((line) => line.startsWith('| Checks |'))
   assert.ok(head !== -1, 'docs/internals/client-tests.md has the matrix')
   const end = lines.findIndex((line, at) => at > head && !line.startsWith('|'))
-  return { clients: cells(lines[head]!).slice(1), rows: lines.slice(head + 2, end).map(cells) }
+  return lines
+    .slice(head + 2, end)
+    .map(cells)
+    .flatMap(([checks, exempt]) =>
+      [...checks!.matchAll(/`(.+?)`/g)].map(([, check]) => [check!, exempt!] as const),
+    )
 }
 
 describe('the matrix of docs/internals/client-tests.md', () => {
   it('lists exactly the checks that each driver has', () => {
-    const { clients, rows } = matrix()
-    assert.deepEqual(clients, Object.keys(DRIVERS))
+    const rows = matrix()
     assert.ok(rows.length >= 12)
     for (const [client, files] of Object.entries(DRIVERS)) {
       const source = files.map((file) => read(`tools/compat/${file}`)).join('\n')
-      for (const row of rows) {
-        const isListed: boolean = row[1 + clients.indexOf(client)] === 'yes'
-        const hasCheck = ["'", '"', '`'].some((quote) => source.includes(`${quote}${row[0]}`))
-        assert.equal(hasCheck, isListed, `${client}: ${row[0]}`)
+      for (const [check, exempt] of rows) {
+        const hasCheck = ["'", '"', '`'].some((quote) => source.includes(`${quote}${check}`))
+        assert.equal(hasCheck, !exempt.split(', ').includes(client), `${client}: ${check}`)
       }
     }
   })

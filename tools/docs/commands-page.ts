@@ -6,23 +6,37 @@ import { generatedFrom, prose, table } from './markdown.ts'
 
 /** An option that this many commands define alike is listed once. */
 const SHARED_MIN = 20
+/** An option that this many commands define alike is described under the first of them. */
+const LINKED_MIN = 3
+const LIST = new Intl.ListFormat('en-GB')
 
 export async function commandsPage(): Promise<string> {
   const commands = leavesOf(await makeProgram())
   const counts = new Map<string, number>()
   for (const row of commands.flatMap(optionsOf)) counts.set(row, (counts.get(row) ?? 0) + 1)
   const shared = [...counts.keys()].filter((row) => counts.get(row)! >= SHARED_MIN)
+  const firstWith = (row: string) => commands.find((one) => optionsOf(one).includes(row))!
   const sections = commands.map((command) => {
-    const own = optionsOf(command).filter((row) => !shared.includes(row))
+    const all = optionsOf(command).filter((row) => !shared.includes(row))
+    const own = all.filter((row) => counts.get(row)! < LINKED_MIN || firstWith(row) === command)
+    const links = all
+      .filter((row) => !own.includes(row))
+      .map((row) => `[\`${/--[\w-]+/.exec(row)![0]}\`](#${namesOf(firstWith(row)).join('-')})`)
     const given = command.registeredArguments
       .filter(({ description }) => description !== '')
       .map((one) => `\`${one.name()}\`\t${one.description}`)
     const name = namesOf(command).join(' ')
     return [
       `## ${name}`,
-      `\`\`\`text\n${name} ${command.usage()}\n\`\`\``,
+      ...(command.registeredArguments.length === 0
+        ? []
+        : [`\`\`\`text\n${name} ${command.usage()}\n\`\`\``]),
       prose(command.description()).replace(/[^.]$/, '$&.'),
+
       ...(given.length + own.length === 0 ? [] : [tableOf([...given, ...own])]),
+      ...(links.length === 0
+        ? []
+        : [`It ${own.length > 0 ? 'also ' : ''}takes ${LIST.format(links)}.`]),
     ].join('\n\n')
   })
   const head = `# Commands

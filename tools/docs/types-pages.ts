@@ -18,19 +18,31 @@ const STATEMENT = /^(?:\/\*\*(?:(?!\*\/)[\s\S])*\*\/\n)?(\w.*(?:\n[ }\])>].*)*)/
 const DECLARED = /^export (?:declare )?(?:abstract )?(?:interface|type|function|class|const) (\w+)/
 const FORWARDED = /^export (?:type )?(?:\*|\{([^}]*)\}) from '(.*)\.ts'/
 
-/** Returns the pages by their paths below docs/reference. */
+/** Returns the pages by their paths below docs/reference. A shared declaration is printed once. */
 export function typesPages(): [path: string, text: string][] {
+  const pageOfDeclaration = new Map<string, string>()
   return Object.entries(LIBRARIES).map(([name, [entry, guide]]) => {
-    const sections = [...exportsOf(entry)]
-      .sort(([a], [b]) => a.localeCompare(b, 'en'))
-      .map(([symbol, text]) => `## ${symbol}\n\n\`\`\`ts\n${text}\n\`\`\`\n`)
+    const page = `${name.replace('/', '-')}.md`
+    const exported = [...exportsOf(entry)].sort(([a], [b]) => a.localeCompare(b, 'en'))
+    const sections: string[] = []
+    const links: string[] = []
+    for (const [symbol, text] of exported) {
+      const earlier = pageOfDeclaration.get(text)
+      if (earlier !== undefined) {
+        links.push(`[\`${symbol}\`](${earlier}#${symbol.toLowerCase()})`)
+        continue
+      }
+      pageOfDeclaration.set(text, page)
+      sections.push(`## ${symbol}\n\n\`\`\`ts\n${text}\n\`\`\`\n`)
+    }
     const head = `# Types of odradek/${name}
 
 This page lists what \`odradek/${name}\` exports.
 The [guide](../../build/${guide}.md) explains how to use it.
 ${generatedFrom(`${entry}.ts`)}
 `
-    return [`types/${name.replace('/', '-')}.md`, [head, ...sections].join('\n')]
+    const shared = `The library shares these exports with another one:\n${links.join(',\n')}.\n`
+    return [`types/${page}`, [head, ...(links.length > 0 ? [shared] : []), ...sections].join('\n')]
   })
 }
 
