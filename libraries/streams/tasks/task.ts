@@ -48,6 +48,7 @@ export interface TaskDeps extends StepsDeps, TimeDeps, OperatorsDeps {
   readonly clock: Clock
   readonly activity: Activity
   readonly straysOf: (plan: Plan) => Strays | undefined
+  readonly commitEveryMs: number
   readonly mayCommitInPart?: boolean
   readonly onBehind: (topic: string, behindMs: number) => void
   /** Called when a store has a value with a part that its codec does not preserve. */
@@ -103,6 +104,8 @@ export class Task implements StepsOwner, Worker, Sibling {
   readonly #samples = new Map<Node, { input: Input; samples: readonly RowSample[] }>()
   /** Whether an operator's time has advanced since the last commit. */
   #hasTimePassed = false
+  /** Whether the task has done more than follow watermarks since then, or a tick has passed. */
+  #isCommitDue = false
   #inputBytes = 0
   /** Whether the task has stopped because its partitions are released, and not for an error. */
   #isFinishing = false
@@ -293,7 +296,7 @@ export class Task implements StepsOwner, Worker, Sibling {
   }
 
   run(moment: Moment | undefined, work: () => void): void {
-    this.#hasTimePassed = true
+    this.#hasTimePassed = this.#isCommitDue = true
     this.#steps.open(undefined, moment)
     try {
       this.#steps.undo.begin()
@@ -334,6 +337,7 @@ export class Task implements StepsOwner, Worker, Sibling {
 
   /** Passes the current record to its source nodes. Returns false if it remains unprocessed. */
   #runRecord(input: Input): boolean {
+    this.#isCommitDue = true
     const entrances = this.#entrances.get(input)!
     let hasFailed = false
     for (const [node, enter] of entrances) {
@@ -375,6 +379,7 @@ export class Task implements StepsOwner, Worker, Sibling {
 
   /** Accounts for inputs without records, and makes the next commit report the time downstream. */
   tick(): void {
+    this.#isCommitDue = true
     this.#time.tick()
   }
 
@@ -419,7 +424,7 @@ export class Task implements StepsOwner, Worker, Sibling {
     for (const node of this.plan.part.stores) if (isTakenLast(node)) this.#takeStore(node, stores)
     if (this.state === 'broken') return undefined
     this.#flush = undefined
-    this.#hasTimePassed = false
+    this.#hasTimePassed = this.#isCommitDue = false
     this.#inputBytes = 0
     const { reports, notes } = this.#time.takeReports()
     for (const input of this.inputs) {
@@ -458,8 +463,13 @@ export class Task implements StepsOwner, Worker, Sibling {
 
   #hasNews(): boolean {
     const { results } = this.#steps
-    if (this.#hasTimePassed || this.uncommittedBytes > 0 || results.hasFinished) return true
-    if (this.state === 'running' && this.#time.hasNews) return true
+    const isRunning = this.state === 'running'
+    if (this.uncommittedBytes > 0 || results.hasFinished) return true
+    if (isRunning && this.#time.hasNews) return true
+    // Every upstream commit sends a watermark to every partition, and most of them change nothing.
+    const canWait = isRunning && !this.#isCommitDue && this.#deps.commitEveryMs > 0
+    if (canWait && !this.plan.hasCalls && this.inputs.some(({ isOwn }) => isOwn)) return false
+    if (this.#hasTimePassed) return true
     return this.inputs.some((input) => {
       if (input.ahead !== undefined && input.ahead !== input.committed.ahead) return true
       return !isSamePosition(this.#positionOf(input), input.committed)
