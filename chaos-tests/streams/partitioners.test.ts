@@ -1,8 +1,9 @@
-/** Tests lookups in tables with another partitioner, however the partitions are assigned. */
+/** Tests topics with another partitioner, however the partitions are assigned. */
 import assert from 'node:assert/strict'
-import { partitionForKey } from '../../libraries/client/partitioner.ts'
+import { crc32, partitionForKey } from '../../libraries/client/partitioner.ts'
 import { app, json, string, topic } from '../../libraries/streams/app.ts'
-import { Site } from './backlog/site.ts'
+import type { Definition } from '../../libraries/streams/graph/definition.ts'
+import { Site, type Written } from './backlog/site.ts'
 
 const PARTITIONS = 3
 const KEY_COUNT = 90
@@ -77,5 +78,62 @@ describe('a table with another partitioner', () => {
       await site.write('orders', recordsOf(0, usual))
       await site.start('p', shop('copy'))
       assert.equal(await sumOf(site, KEY_COUNT), KEY_COUNT + KEY_COUNT / 3 - 2)
+    }))
+})
+
+describe('misplaced keys whose state another process has', () => {
+  const COUNT = 8
+  const crc = (key: string) => crc32(Buffer.from(key)) % COUNT
+  const murmur = (key: string) => partitionForKey(Buffer.from(key), COUNT)
+  const keyed = (name: string) => topic(name, { key: json<unknown>(), value: json<number>() })
+  const ids = Array.from({ length: 90 }, (_, at) => 10 + at)
+  const compact = ids.map((id) => `{"region":"eu","id":${id}}`)
+  const written = (keys: string[], partitionOf: typeof crc) =>
+    keys.map((key) => ({ key, value: 1, partition: partitionOf(key) }))
+  const lookup = () =>
+    app('shop', (t) => {
+      t.stream(keyed('orders'))
+        .keyBy('by-key', (_, key) => key, json<unknown>())
+        .leftLookup(t.table('rows', keyed('rows')), (_, row) => row ?? 0)
+        .to(keyed('out'))
+    })
+  const count = () => app('shop', (t) => void t.stream(keyed('orders')).count('n'))
+
+  /** Returns whether the application has stopped. */
+  async function play(site: Site, build: () => Definition, processes: number, orders: Written[]) {
+    for (let at = 0; at < processes; at++) await site.start(`p${at}`, build)
+    await site.runFor(10_000)
+    for (let round = 0; round < 2; round++) {
+      await site.write('orders', orders)
+      await site.runFor(2000)
+    }
+    for (const name of [...site.running.keys()]) site.kill(name)
+    return site.lines.some((line) => /ended: .*not co-partitioned/.test(line))
+  }
+
+  for (const processes of [COUNT / 2, COUNT]) {
+    // CRC-32 is linear, so all the rows that a partition looks for are in a single other one.
+    it(`stop ${processes} processes if the table has spaces and CRC-32`, () =>
+      Site.play('spaces', async (site) => {
+        for (const name of ['rows', 'orders', 'out']) await site.create(name, COUNT)
+        const spaced = ids.map((id) => `{"region": "eu", "id": ${id}}`)
+        await site.write('rows', written(spaced, crc))
+        assert.ok(await play(site, lookup, processes, written(compact, murmur)))
+      }))
+
+    it(`stop ${processes} processes if two producers share a stream`, () =>
+      Site.play('shared', async (site) => {
+        await site.create('orders', COUNT)
+        const orders = compact.flatMap((key) => [murmur, crc].flatMap((one) => written([key], one)))
+        assert.ok(await play(site, count, processes, orders))
+      }))
+  }
+
+  it('are not suspected if one custom partitioner has placed them all', () =>
+    Site.play('custom', async (site) => {
+      await site.create('orders', COUNT)
+      const orders = compact.map((key, at) => ({ key, value: 1, partition: at % COUNT }))
+      assert.equal(await play(site, count, COUNT, orders), false)
+      assert.ok(site.events.every(({ event }) => event !== 'streams.key_misplaced'))
     }))
 })

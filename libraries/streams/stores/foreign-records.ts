@@ -15,6 +15,7 @@ import { sourceOf } from './store-form.ts'
 
 type AnyCodec = Codec<unknown>
 type Headers = readonly RecordHeader[]
+type RecordPlace = Pick<ConsumedRecord, 'topic' | 'partition' | 'offset'>
 
 /** Whether each value of a codec has only one encoding. */
 export const isExact = (codec: AnyCodec): boolean => codec === string || codec === bytes
@@ -31,14 +32,27 @@ export function ownKeyOf(codec: AnyCodec, key: Buffer, headers: Headers): Buffer
     const value = codec.decodeWithHeaders
       ? codec.decodeWithHeaders(key, headers)
       : codec.decode(key)
-    const own = Buffer.from(codec.encode(value))
-    // Decoding rounds a 64-bit integer in JSON, which would make different keys equal.
-    const integers = codec.name === 'json' ? `${key}`.match(LONG_INTEGERS) : null
-    return integers?.some((digits) => !own.includes(digits)) ? key : own
+    return Buffer.from(codec.encode(value))
   } catch (error) {
     if (error instanceof NotReadyError) throw error
     return key
   }
+}
+
+/** Whether decoding has rounded a 64-bit integer in a JSON key, so that other keys can equal it. */
+export function isRounded(codec: AnyCodec, written: Buffer, own: Buffer): boolean {
+  const integers = codec.name === 'json' ? `${written}`.match(LONG_INTEGERS) : null
+  return integers?.some((digits) => !own.includes(digits)) === true
+}
+
+export const roundedKeyText = ({ topic, partition, offset }: RecordPlace): string =>
+  `the key at ${topic}-${partition} offset ${offset} has an integer that decoding rounds, so it ` +
+  'can share its row or state with other keys; read the topic with the key codec string'
+
+/** Like `ownKeyOf`, for a handler, which receives the bytes and so can keep rounded keys apart. */
+export function handlerKeyOf(codec: AnyCodec, key: Buffer, headers: Headers): Buffer {
+  const own = ownKeyOf(codec, key, headers)
+  return isRounded(codec, key, own) ? key : own
 }
 
 /** Returns a variant of a JSON codec that writes properties in the order of their names. */
@@ -100,12 +114,13 @@ function withFrame({ framing }: AnyCodec, value: Buffer, headers: Headers): Buff
 /** Returns a function that converts a record of a table's topic to its entry in the store. */
 export function rewriterOf(store: Store, waiter: SchemaWaiter): StoreSource['rewrite'] {
   if (isExact(store.key) && !hasSchemas(store)) return undefined
+  const keyOf = store.handler === undefined ? ownKeyOf : handlerKeyOf
   const rewrite = (record: ConsumedRecord): ConsumedRecord => {
     const { key, value, headers } = record
     if (value !== null) store.value.framing?.prepare(value, headers)
     return {
       ...record,
-      key: key && ownKeyOf(store.key, key, headers),
+      key: key && keyOf(store.key, key, headers),
       value: value && withFrame(store.value, value, headers),
     }
   }

@@ -7,7 +7,7 @@
  */
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import type { CommittedStore } from '../state/committed-store.ts'
-import { isExact, ownKeyOf } from './foreign-records.ts'
+import { handlerKeyOf, isExact } from './foreign-records.ts'
 import type { Store } from './store.ts'
 
 /** Whether a store's keys can have spellings. Every release has encoded keys with schemas again. */
@@ -15,7 +15,7 @@ export const canHaveSpellings = ({ key }: Store): boolean =>
   !isExact(key) && key.framing === undefined
 
 const ownIdOf = ({ key }: Store, stored: string): string =>
-  textOf(ownKeyOf(key, bytesOf(stored), []))
+  textOf(handlerKeyOf(key, bytesOf(stored), []))
 
 /** Yields the keys that are not in the store's own encoding. Counts all keys in `scan`. */
 export async function* spellingsIn(store: Store, rows: CommittedStore, scan: { keyCount: number }) {

@@ -1,7 +1,7 @@
 /** Tests keys with windows, global tables and JSON keys. `strays.test.ts` tests partitioners. */
 import assert from 'node:assert/strict'
 import { app, type Builder, json, type Stream, string, topic, tumbling } from '../app.ts'
-import { driver } from '../testing/driver.ts'
+import { type Driver, driver } from '../testing/driver.ts'
 
 type Side = (t: Builder, name: string) => Stream<unknown, number>
 
@@ -139,5 +139,44 @@ describe('JSON keys', () => {
       d.read(out).map(({ value }) => value),
       [1, 1],
     )
+  })
+})
+
+describe('a JSON key with an integer that decoding rounds', () => {
+  const keyed = (name: string) => topic(name, { key: json<unknown>(), value: json<number>() })
+  const keys = Array.from(
+    { length: 24 },
+    (_, at) => `{"id":${2n ** 60n + BigInt(at) * 4097n + 1n}}`,
+  )
+  const start = (global: boolean, isRepartitioned = false) => {
+    const shop = app('shop', (t) => {
+      const orders = t.stream(keyed('orders'))
+      const placed = isRepartitioned ? orders.keyBy('by-key', (_, key) => key, json()) : orders
+      const rows = global
+        ? t.table('rows', keyed('rows'), { global })
+        : t.table('rows', keyed('rows'))
+      placed.leftLookup(rows, (_, row) => row ?? 0).to(out)
+    })
+    return driver(shop, { partitions: 6 })
+  }
+  const write = async (d: Driver, name: string) => {
+    for (const key of keys) await d.send(withKeys(name, string), key, 1)
+  }
+
+  for (const global of [false, true]) {
+    it(`is logged, and finds its row in a restored ${global ? 'global ' : ''}table`, async () => {
+      const d = start(global)
+      await write(d, 'rows')
+      assert.equal(d.log.filter((line) => line.includes('rounds')).length, 1)
+      await d.restart()
+      await write(d, 'orders')
+      assert.equal(d.read(out).filter(({ value }) => value === 1).length, keys.length)
+    })
+  }
+
+  it('stops a lookup after keyBy, which places the rounded key', async () => {
+    const d = start(false, true)
+    await write(d, 'rows')
+    await assert.rejects(write(d, 'orders'), /not co-partitioned/)
   })
 })

@@ -9,10 +9,10 @@ import { UserError } from '../../../base/errors.ts'
 import { partitionForKey } from '../../client/partitioner.ts'
 import { encodeText } from '../../client/topics/codec.ts'
 import type { TaskContext } from '../graph/graph.ts'
-import { ownKeyOf } from '../stores/foreign-records.ts'
+import { handlerKeyOf, isRounded, ownKeyOf, roundedKeyText } from '../stores/foreign-records.ts'
 import type { Store } from '../stores/store.ts'
 import type { Input } from './input.ts'
-import { isPlacedByRule, KeyRules, type Partitioner } from './key-rules.ts'
+import { isPlacedByRule, KeyRules, Mixture, type Partitioner } from './key-rules.ts'
 import { PropertyOrders } from './property-orders.ts'
 
 /** The first records of a process and of each partition are all checked, and then a sample. */
@@ -23,9 +23,10 @@ const RECORDS_PER_SAMPLE = 101
 export const REMEDY =
   'repartition the topics whose producers use another partitioner or key encoding, or that have ' +
   'gained partitions. For a stream, use keyBy, and list the properties of a JSON key in one ' +
-  'order. For a table that is only looked up, use { global: true } and a new name. For any other ' +
-  'table, run a second application that copies its topic with ' +
-  't.table(...).updates(...).keyBy(...).to(copy), and read the copy under a new name'
+  'order; if the operators after it have state that is split, give them new names. For a table ' +
+  'that is only looked up, use { global: true } and a new name. For any other table, run a ' +
+  'second application that copies its topic with t.table(...).updates(...).keyBy(...).to(copy), ' +
+  'and read the copy under a new name'
 
 export interface PlacementFacts {
   partitionCount(topic: string): number
@@ -58,10 +59,12 @@ class TopicKeys {
   /** The partitioners that fit its keys as they were written, and as the codec encodes them. */
   readonly rules = new KeyRules()
   readonly ownRules = new KeyRules()
+  readonly mixture = new Mixture()
   /** Whether the sampled records have the encoding of the codec. Undefined before the first. */
   hasOwnEncoding: boolean | undefined
   isStream = false
   isLogged = false
+  isRounded = false
 
   get partitionerName(): string {
     return (this.hasOwnEncoding === undefined ? this.ownRules : this.rules).name ?? 'custom'
@@ -89,11 +92,18 @@ export class CoPartitioning {
   /** Whether this process has only one of the partitions. */
   readonly #isAlone: () => boolean
   readonly #topics = new Map<string, TopicKeys>()
+  /** For each partition, the number of sampled keys that belong there but are in another. */
+  readonly #homes = new Map<number, number>()
 
   constructor(facts: PlacementFacts, warn: TaskContext['warn'], isAlone: () => boolean) {
     this.#facts = facts
     this.#warn = warn
     this.#isAlone = isAlone
+  }
+
+  /** The partitions in which misplaced keys belong, the most common first. */
+  get homes(): number[] {
+    return [...this.#homes].sort(([, a], [, b]) => b - a).map(([partition]) => partition)
   }
 
   /**
@@ -116,10 +126,18 @@ export class CoPartitioning {
     if (count > 1) checkWindows(input)
     const isHandled = plan.nodes[0]!.source!.handler !== undefined
     if (keys.sampler.isAtStart && (count > 1 || isHandled)) checkCodecs(input, written)
-    const key = ownKeyOf(codec, written, record.rawHeaders)
+    const key = (isHandled ? handlerKeyOf : ownKeyOf)(codec, written, record.rawHeaders)
+    if (!keys.isRounded && isRounded(codec, written, key)) {
+      keys.isRounded = true
+      const place = { topic, partition: index, offset: record.offset }
+      this.#warn(roundedKeyText(place), { event: 'streams.key_rounded', ...place })
+    }
     const isOwnEncoding = written.equals(key)
     if (isOwnEncoding && !input.isOwn && keys.ownRules.rejects(key, index, count)) {
       this.#doubt(input, 'does not follow the partitioner of the earlier keys of its topic')
+    }
+    if (!input.isOwn && keys.mixture.add(written, index, count)) {
+      this.#doubt(input, 'is in a topic whose producers seem to use several partitioners')
     }
     if (!keys.rules.isKnown) keys.hasOwnEncoding = keys.hasOwnEncoding !== false && isOwnEncoding
     keys.rules.sample(written, index, count)
@@ -143,7 +161,9 @@ export class CoPartitioning {
     const partitioner = this.#facts.partitionerOf(topic) ?? partitionForKey
     this.#keysOf(topic).ownRules.sample(key, partition, count)
     if (codecName === 'json') this.orders.add(key)
-    this.isIrregular ||= this.orders.hasSeveral || partitioner(key, count) !== partition
+    const home = partitioner(key, count)
+    if (home !== partition) this.#homes.set(home, (this.#homes.get(home) ?? 0) + 1)
+    this.isIrregular ||= this.orders.hasSeveral || home !== partition
   }
 
   #compare(input: Input, key: Buffer, count: number): void {
@@ -157,7 +177,10 @@ export class CoPartitioning {
       if ((keys.isLogged && !mustStop) || !keys.contradicts(other, count)) continue
       const names = `${name} (${other.partitionerName}) and ${topic} (${keys.partitionerName})`
       if (mustStop) throw new UserError(`topics ${names} are not co-partitioned; ${REMEDY}`)
-      this.#doubt(input, `may miss its equals, because ${names} have different partitioners`)
+      this.#doubt(
+        input,
+        `may miss its equals, because ${names} partition or encode keys differently`,
+      )
     }
   }
 

@@ -2,8 +2,9 @@
 
 import { textOf } from '../../../base/byte-text.ts'
 import type { ConsumedRecord } from '../../client/fetched-batches.ts'
+import type { TaskContext } from '../graph/graph.ts'
 import { MemoryStore } from '../state/memory-store.ts'
-import { rewriterOf } from '../stores/foreign-records.ts'
+import { isRounded, rewriterOf, roundedKeyText } from '../stores/foreign-records.ts'
 import type { SchemaWaiter } from '../stores/schema-codecs.ts'
 import type { Store } from '../stores/store.ts'
 import { type Change, decoded } from '../stores/store-cache.ts'
@@ -23,8 +24,18 @@ export class GlobalTables {
   readonly #queries: Queries
   readonly #drops: Drops
   readonly #waiter: SchemaWaiter
+  readonly #warn: TaskContext['warn']
+  /** The tables of which a rounded key has been logged. */
+  readonly #rounded = new Set<Store>()
 
-  constructor(stores: readonly Store[], queries: Queries, drops: Drops, waiter: SchemaWaiter) {
+  constructor(
+    stores: readonly Store[],
+    queries: Queries,
+    drops: Drops,
+    waiter: SchemaWaiter,
+    warn: TaskContext['warn'],
+  ) {
+    this.#warn = warn
     this.topics = [...new Set(stores.map(({ changelog }) => changelog))]
     this.#waiter = waiter
     this.#rows = new Map(stores.map((store) => [store, new MemoryStore()]))
@@ -43,8 +54,19 @@ export class GlobalTables {
     for (const store of this.#rows.keys()) {
       const rewrite = rewriterOf(store, this.#waiter)
       for (const record of records) {
-        if (record.topic === store.changelog)
-          this.#write(store, rewrite ? await rewrite(record) : record)
+        if (record.topic !== store.changelog) continue
+        const own = rewrite ? await rewrite(record) : record
+        this.#write(store, own)
+        if (record.key === null || this.#rounded.has(store)) continue
+        if (!isRounded(store.key, record.key, own.key!)) continue
+        this.#rounded.add(store)
+        const { topic, partition, offset } = record
+        this.#warn(roundedKeyText(record), {
+          event: 'streams.key_rounded',
+          topic,
+          partition,
+          offset,
+        })
       }
     }
   }

@@ -11,6 +11,9 @@ export type Partitioner = (key: Uint8Array, partitionCount: number) => number
 
 /** The number of distinct keys to sample, enough to make a chance match unlikely. */
 const KEYS = 12
+const MIXTURE_KEYS = 500
+/** A partitioner has placed keys if it fits this many standard deviations more than by chance. */
+const DEVIATIONS = 4
 const RULES = [
   { name: 'murmur2', partitionOf: partitionForKey },
   { name: 'CRC-32', partitionOf: (key: Uint8Array, count: number) => crc32(key) % count },
@@ -58,6 +61,27 @@ export class KeyRules {
   excludes(other: KeyRules, count: number): boolean {
     const misplaced = [...other.#keys].filter(([key, at]) => this.rejects(bytesOf(key), at, count))
     return misplaced.length > KEYS / 4
+  }
+}
+
+/** Detects a topic in which a known partitioner has placed some of the keys, but not all. */
+export class Mixture {
+  readonly #seen = new Set<string>()
+  readonly #fitCounts = RULES.map(() => 0)
+
+  /** Samples a key, and returns whether the topic is mixed. */
+  add(key: Uint8Array, partition: number, count: number): boolean {
+    const seenCount = this.#seen.size
+    if (count < 2 || seenCount === MIXTURE_KEYS) return false
+    const { size } = this.#seen.add(`${partition} ${crc32(key)}`)
+    if (size === seenCount) return false
+    for (const [at, { partitionOf }] of RULES.entries()) {
+      if (partitionOf(key, count) === partition) this.#fitCounts[at]!++
+    }
+    const fitCount = Math.max(...this.#fitCounts)
+    const byChance = size / count
+    const deviation = Math.sqrt(byChance * (1 - 1 / count))
+    return fitCount < size && fitCount > byChance + DEVIATIONS * deviation + 2
   }
 }
 

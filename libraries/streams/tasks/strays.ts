@@ -72,14 +72,18 @@ class Tally {
     return this.#strayCount
   }
 
-  /** Returns true if the key is a stray, and strays are common. */
-  add(text: string, isStray: boolean): boolean {
+  /**
+   * Returns true if the key is a stray, and strays are common. `coverage` is the fraction of the
+   * partitions that were searched, and thus of the strays that can be found.
+   */
+  add(text: string, isStray: boolean, coverage: number): boolean {
     if (!this.#checked.has(text) && ++this.#checkedCount >= RECENT_KEYS) this.#forget()
     this.#checked.add(text)
     if (!isStray) return false
     if (!this.#strays.has(text)) this.#strayCount++
     this.#strays.add(text)
-    return this.#strayCount >= STRAY_FRACTION * this.#checkedCount + STRAYS_MARGIN
+    const keyCount = this.#strayCount + coverage * (this.#checkedCount - this.#strayCount)
+    return this.#strayCount >= STRAY_FRACTION * keyCount + STRAYS_MARGIN
   }
 
   #forget(): void {
@@ -99,6 +103,8 @@ export class Strays {
    */
   readonly #waiting: (readonly [Read, ownMs: EventMs])[] = []
   #isCopying = false
+  /** The partitions that are copied. They stay the same, because each copy has to be restored. */
+  #copied: number[] = []
 
   constructor(deps: StraysDeps) {
     this.#deps = deps
@@ -118,11 +124,34 @@ export class Strays {
     if (own === undefined) return
     const ownMs = own.stateMs(read.owner, read.keyText)
     const found = this.#search(read, ownMs, places)
-    const canCopy = places.length === 1 && hasPlainKeys(read.owner.store!)
-    if (found === undefined && canCopy && this.keys.isMixed && read.reader.source === undefined) {
+    if (found === undefined && this.#needsCopies(read, places.length)) {
       if (this.#waiting.length < RECENT_KEYS) this.#waiting.push([read, ownMs])
       if (!this.#isCopying) void this.#searchCopies()
     } else this.#judge(read, ownMs, found)
+  }
+
+  #needsCopies({ reader, owner }: Read, ownCount: number): boolean {
+    if (!this.keys.isMixed || reader.source !== undefined) return false
+    return hasPlainKeys(owner.store!) && ownCount < this.#partitionCountOf(owner)
+  }
+
+  /**
+   * Chooses up to two partitions of other processes. CRC-32 is linear, so another key encoding can
+   * swap the keys of two partitions. The one in which this process's keys belong is thus the first.
+   */
+  #partitionsToCopy(count: number): number[] {
+    const own = this.#deps.siblings().map(({ partition }) => partition)
+    const isOther = (partition: number) => !own.includes(partition)
+    if (this.#copied.length === 0 || !this.#copied.every(isOther)) {
+      const next = own.map((partition) => (partition + 1) % count)
+      const chosen = [this.keys.homes.find(isOther), next.find(isOther)]
+      this.#copied = [...new Set(chosen)].filter((partition) => partition !== undefined)
+    }
+    return this.#copied
+  }
+
+  #partitionCountOf({ store }: Node): number {
+    return this.#deps.facts.partitionCount(store!.changelog)
   }
 
   /** Returns where the state is that a read has missed, if there is any. */
@@ -145,24 +174,25 @@ export class Strays {
     return undefined
   }
 
-  /** A process with only one partition searches a copy of the next one. */
   async #searchCopies(): Promise<void> {
-    const { remote, facts, warn } = this.#deps
+    const { remote, warn } = this.#deps
     this.#isCopying = true
     try {
       while (remote !== undefined && this.#waiting.length > 0) {
         const reads = this.#waiting.splice(0)
-        const [first] = reads[0]!
-        const partition = (first.partition + 1) % facts.partitionCount(first.owner.store!.changelog)
-        const copies = new Map<Node, CommittedStore>()
-        const owners = reads.flatMap(([{ reader, owner }]) => [owner, ...joinedBy(reader)])
-        for (const one of new Set(owners)) copies.set(one, await remote(one.store!, partition))
-        const stateMs: Place['stateMs'] = (one, text) => {
-          return copies.get(one)!.get(text)?.timestampMs ?? -1
+        const owners = new Set(reads.flatMap(([{ reader, owner }]) => [owner, ...joinedBy(reader)]))
+        const count = this.#partitionCountOf(reads[0]![0].owner)
+        const places: Place[] = []
+        for (const partition of this.#partitionsToCopy(count)) {
+          const copies = new Map<Node, CommittedStore>()
+          for (const one of owners) copies.set(one, await remote(one.store!, partition))
+          const stateMs: Place['stateMs'] = (one, text) => {
+            return copies.get(one)!.get(text)?.timestampMs ?? -1
+          }
+          places.push({ partition, isUpToDate: true, stateMs })
         }
         for (const [read, ownMs] of reads) {
-          const place = { partition, isUpToDate: true, stateMs }
-          this.#judge(read, ownMs, this.#search(read, ownMs, [place]))
+          this.#judge(read, ownMs, this.#search(read, ownMs, places))
         }
       }
     } catch (error) {
@@ -177,7 +207,10 @@ export class Strays {
     if (found === undefined && ownMs < 0) return
     const { reader, owner, keyText, partition, topic, offset } = read
     const tally = this.#tallyOf(reader, owner)
-    const isCommon = tally.add(keyText, found !== undefined)
+    const ownCount = this.#deps.siblings().length
+    const searchedCount = ownCount + (this.#needsCopies(read, ownCount) ? this.#copied.length : 0)
+    const coverage = Math.min(1, searchedCount / this.#partitionCountOf(owner))
+    const isCommon = tally.add(keyText, found !== undefined, coverage)
     if (found === undefined) return
     const where = topic ? `${topic}-${partition} offset ${offset}` : `partition ${partition}`
     const text = `the key ${quoted(keyText)} in ${where}`

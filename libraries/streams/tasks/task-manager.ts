@@ -171,8 +171,8 @@ export class Tasks {
       partitionerOf: (store) => topics.partitionerOf(store.changelog),
       hasUnknownPlacement: (store) => topics.hasUnknownPlacement?.(store.changelog) === true,
     })
-    this.globals = new GlobalTables(app.globals, this.queries, this.drops, this.waiter)
     const { warn, onTimeFinding } = new Warnings(clock, log)
+    this.globals = new GlobalTables(app.globals, this.queries, this.drops, this.waiter, warn)
     this.#taskDeps = {
       ...deps,
       warn,
