@@ -13,7 +13,7 @@ export interface Known {
 export const KNOWN: readonly Known[] = [
   {
     request: /ApiVersions/,
-    path: /^apiKeys\.100[0-2]$/,
+    path: /^apiKeys\.1\d{3}$/,
     kafka: /^absent$/,
     reason: 'the APIs from key 1000 on, such as QueueJobs, are our own',
   },
