@@ -80,10 +80,21 @@ describe('tools/docs/pages', () => {
     }
   })
 
+  const { files } = JSON.parse(read('package.json')) as { files: string[] }
+  const isListed = (path: string) => files.some((one) => `${path}/`.startsWith(`${one}/`))
+  const isPacked = (path: string) => isListed(path) && !isListed(`!${path}`)
+
+  it('the folders in the package bring no tests with them', () => {
+    const paths = ['deploy', 'docs'].flatMap((folder) =>
+      readdirSync(`${ROOT}${folder}`, { recursive: true, encoding: 'utf8' }).map((name) =>
+        posix.join(folder, name.replaceAll('\\', '/')),
+      ),
+    )
+    const tests = paths.filter((path) => /\.(test|suite)\./.test(path))
+    assert.deepEqual(tests.filter(isPacked), [])
+  })
+
   it('pages in the package link to and run only files in the package', () => {
-    const { files } = JSON.parse(read('package.json')) as { files: string[] }
-    const isListed = (path: string) => files.some((one) => `${path}/`.startsWith(`${one}/`))
-    const isPacked = (path: string) => isListed(path) && !isListed(`!${path}`)
     for (const page of [...PAGES, 'README.md', 'CHANGELOG.md', 'SECURITY.md'].filter(isPacked)) {
       const links = [...read(page).matchAll(/\]\((?!https?:)([^)#]+)/g)]
       const used = read(page).match(/\bdeploy\/[\w/.-]+/g) ?? []
