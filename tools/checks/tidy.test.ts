@@ -520,6 +520,18 @@ function importTests(findings: Findings, files: () => readonly SourceFile[]): vo
     )
   })
 
+  it('imports only existing files in the scripts that the compiler does not check', () => {
+    const missing = trackedFiles()
+      .filter((path) => /\.[cm]?js$/.test(path))
+      .flatMap((path) =>
+        [...readFileSync(join(ROOT, path), 'utf8').matchAll(IMPORTED)]
+          .map((match) => match[1]!)
+          .filter((name) => name.startsWith('.') && !existsSync(join(ROOT, path, '..', name)))
+          .map((name) => `${path}: ${name}`),
+      )
+    assertNone(missing)
+  })
+
   it('declares the import graph in each tsconfig.json', () => {
     const parts = trackedFiles()
       .filter((path) => path.endsWith('/tsconfig.json'))

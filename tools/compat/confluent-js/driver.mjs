@@ -9,7 +9,7 @@ import {
   expectError,
   REPLICAS,
   waitFor,
-} from '../../dist/compat/driver.js'
+} from '../../../dist/tools/compat/driver.js'
 
 const LIMIT_MS = 30_000
 const { KafkaJS } = createRequire(import.meta.url)(process.argv[2])
