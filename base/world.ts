@@ -10,7 +10,7 @@ import type { Metrics } from './metrics.ts'
 import type { Network } from './network.ts'
 import type { ObjectStore, StoreLocation } from './object-store.ts'
 import type { Random } from './random.ts'
-import type { TlsTrust } from './real/tls.ts'
+import type { TlsTrust } from './real/tls-trust.ts'
 import type { Rpc } from './rpc.ts'
 
 export interface World {

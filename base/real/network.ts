@@ -7,7 +7,8 @@ import { isError } from '../errors.ts'
 import type { Connection, ConnectionHandler, Listener, ListenOptions, Network } from '../network.ts'
 import { realNames } from './names.ts'
 import { type OnBytes, onReadInto, type ReceiveMode, receiveFrom } from './receive.ts'
-import { certificateOf, peerAddress, TlsClient, type TlsListeners, type TlsTrust } from './tls.ts'
+import { certificateOf, peerAddress, TlsClient, type TlsListeners } from './tls.ts'
+import type { TlsTrust } from './tls-trust.ts'
 
 export const BACKLOG = 1024
 /** The idle time before TCP keepalive starts, which detects a vanished peer within minutes. */

@@ -7,6 +7,7 @@ import { messageOf } from '../errors.ts'
 import type { CertificateDemand, ListenOptions } from '../network.ts'
 import { asTrustAnchors } from '../pem.ts'
 import type { OnBytes } from './receive.ts'
+import type { TlsTrust } from './tls-trust.ts'
 
 export interface TlsCertificate {
   /** The certificate followed by any intermediate CA certificates, in PEM format. */
@@ -15,23 +16,6 @@ export interface TlsCertificate {
   readonly key: string
   /** The CAs that are trusted for client certificates, in PEM format. */
   readonly authorities?: string | undefined
-}
-
-/** How a client verifies servers. */
-export interface TlsTrust {
-  /** The trusted CAs in PEM format, or undefined for Node's default CAs. */
-  readonly authorities: string | undefined
-  /** Enables hostname verification. */
-  readonly checksHost: boolean
-  /** The client certificate, for servers that request one. */
-  readonly identity?: Pick<TlsCertificate, 'chain' | 'key'> | undefined
-  /** Further options of `tls.connect`, which replace our defaults. */
-  readonly options?: tls.ConnectionOptions
-  /**
-   * The hosts and certificates that `options.checkServerIdentity` has accepted. They stand in for
-   * that function in another thread.
-   */
-  readonly accepted?: Set<string>
 }
 
 export interface TlsOptions {

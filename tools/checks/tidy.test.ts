@@ -285,7 +285,6 @@ const OUTERMOST: readonly string[] = ['chaos-tests', 'tools/compat', 'tools/benc
 const INSTALL_SCRIPTS: Readonly<Record<string, string>> = {
   'classic-level':
     'looks for the prebuilt binary that is in the package, or compiles one: optional',
-  protobufjs: 'warns of odd version ranges',
 }
 
 const AMBIENT_NAMES = new RegExp(

@@ -1,6 +1,7 @@
 /** Validates the option `tls`. Throws UserError. */
 import { messageOf, UserError } from '../../../base/errors.ts'
-import { secureContextOf, type TlsTrust } from '../../../base/real/tls.ts'
+import { secureContextOf } from '../../../base/real/tls.ts'
+import type { TlsTrust } from '../../../base/real/tls-trust.ts'
 import { clientIdentity } from '../../../base/security/client-identity.ts'
 import { KeyStoreError } from '../../../base/security/key-store.ts'
 import type { ConnectionOptions, TlsOptions } from './connection-options.ts'
