@@ -142,6 +142,23 @@ describe('records that miss their state', () => {
     await assert.rejects(write(d, 'second', usual, 3), /not co-partitioned/)
   })
 
+  it('are only logged if the program combines its results after keyBy', async () => {
+    const shop = app('shop', (t) => {
+      t.stream(first)
+        .count('parts')
+        .updates(every)
+        .map(() => 1)
+        .keyBy('by-key', (_, key) => key, json<unknown>())
+        .count('sums')
+        .updates(every)
+        .to(out)
+    })
+    const d = driver(shop, { partitions: PARTITIONS })
+    for (let at = 0; at < 3; at++) await write(d, 'first', (id) => [textOf(id), at], 1)
+    assert.equal(d.read(out).filter(({ value }) => value === 3).length, KEY_COUNT)
+    assert.equal(d.log.filter((line) => line.includes('co-partitioned with parts')).length, 1)
+  })
+
   it('are only logged if they are few', async () => {
     const d = lookup()
     await write(d, 'first', (id) => (id % 8 === 7 ? next(id) : usual(id)), 1)

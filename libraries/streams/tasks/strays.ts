@@ -43,6 +43,8 @@ export interface Read {
   /** The operator that has the record, and the one that has the state. */
   readonly reader: Node
   readonly owner: Node
+  /** Whether the state may be split on purpose, because its results are repartitioned. */
+  readonly isPartial: boolean
   readonly partition: number
   readonly keyText: string
   readonly scope: string | undefined
@@ -210,18 +212,21 @@ export class Strays {
     const ownCount = this.#deps.siblings().length
     const searchedCount = ownCount + (this.#needsCopies(read, ownCount) ? this.#copied.length : 0)
     const coverage = Math.min(1, searchedCount / this.#partitionCountOf(owner))
+    const countBefore = tally.strayCount
     const isCommon = tally.add(keyText, found !== undefined, coverage)
     if (found === undefined) return
     const where = topic ? `${topic}-${partition} offset ${offset}` : `partition ${partition}`
     const text = `the key ${quoted(keyText)} in ${where}`
     const fields = { event: 'streams.key_misplaced', topic, partition, offset }
-    if (reader.source !== undefined) {
-      // The row is being moved, which is how a table is repaired.
-      const line = `${text} does not replace the row that ${owner.name} has ${found}`
-      if (tally.strayCount === 1) this.#deps.warn(line, fields)
+    const isRow = reader.source !== undefined
+    const line = isRow
+      ? `${text} does not replace the row that ${owner.name} has ${found}`
+      : `${text} is not co-partitioned with ${owner.name}, which has it ${found}`
+    // A row that moves is how a table is repaired.
+    if (isRow || read.isPartial) {
+      if (countBefore === 0) this.#deps.warn(line, fields)
       return
     }
-    const line = `${text} is not co-partitioned with ${owner.name}, which has it ${found}`
     // Mutation test: streams-ignore-stray
     if (isCommon) this.#stop(new UserError(`${this.#deps.app}: ${line}; ${REMEDY}`))
     else this.#deps.warn(line, fields)

@@ -2,7 +2,7 @@
 import type { ProducerRecord } from '../../client/producer-record.ts'
 import { ROW_CHANGES, type RowChange } from '../flow/tables/table.ts'
 import { eagerPortOf } from '../flow/updates.ts'
-import { isDeclared } from '../graph/dataflow.ts'
+import { isDeclared, reachable } from '../graph/dataflow.ts'
 import type { Forward, Keeper, LoadedStore, Node, Row, TaskContext } from '../graph/graph.ts'
 import { historiesOf, isUnordered, pendingFor } from '../graph/stages.ts'
 import type { CommittedStore } from '../state/committed-store.ts'
@@ -302,14 +302,26 @@ export class Operators {
   }
 
   #keyCheckOf(reader: Node): TaskContext['checkKey'] {
-    const { strays, partition, steps } = this.#host
+    const { strays, partition, steps, plan } = this.#host
     if (strays === undefined) return () => {}
+    const after = reachable([reader], (node) => plan.flow.takers(node).map((one) => one.node))
+    const isPartial = plan.inputs.size === 1 && [...after].some(({ sink }) => sink?.isOwn)
     return (owner, key, timestampMs, detail) => {
       if (!strays.keys.isIrregular || !strays.isSampled(reader, owner, partition)) return
       const keyText = detail?.keyText ?? keyTextOf(owner.store!.key, key)
       const scope = detail?.scope
       const [topic, offset] = [steps.input?.topic, steps.input?.record.offset ?? -1]
-      strays.check({ reader, owner, partition, keyText, scope, timestampMs, topic, offset })
+      strays.check({
+        reader,
+        owner,
+        isPartial,
+        partition,
+        keyText,
+        scope,
+        timestampMs,
+        topic,
+        offset,
+      })
     }
   }
 
