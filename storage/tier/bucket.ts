@@ -75,7 +75,7 @@ export class Bucket {
     copy: { askedBytes: 0, paidBytes: 0, atMs: 0 },
     fetch: { askedBytes: 0, paidBytes: 0, atMs: 0 },
   }
-  readonly #priority: ProducerPriority
+  readonly #priorities: Readonly<Record<'copy' | 'fetch', ProducerPriority>>
   #isClosed = false
 
   constructor(deps: BucketDeps) {
@@ -84,7 +84,8 @@ export class Bucket {
     this.random = deps.random
     this.#testName = `test-${deps.random.bytes(4).toString('hex')}`
     this.buffers = new SpareBuffers(deps.clock)
-    this.#priority = new ProducerPriority({ ...deps, sleep: (delayMs) => this.sleep(delayMs) })
+    const priority = () => new ProducerPriority({ ...deps, sleep: (ms) => this.sleep(ms) })
+    this.#priorities = { copy: priority(), fetch: priority() }
   }
 
   get isClosed(): boolean {
@@ -247,7 +248,7 @@ export class Bucket {
     for (; waitMs >= 1 && !this.#isClosed; waitMs = msUntilPaid(aheadBytes)) {
       await this.sleep(Math.min(waitMs, PACE_MS_MAX))
     }
-    await this.#priority.admit(sizeBytes)
+    await this.#priorities[direction].admit(sizeBytes)
   }
 
   /** Resolves after `delayMs`, or earlier if the bucket is closed. */

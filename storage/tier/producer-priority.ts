@@ -1,5 +1,6 @@
 /**
- * Makes a node's transfers to and from the object store yield to its producers.
+ * Makes a node's transfers in one direction yield to its producers. Uploads and downloads each have
+ * an instance, so that neither waits behind the other or uses its credit.
  *
  * While records are being appended, transfers start one after another, and each waits until a timer
  * shows that the event loop has time to spare. They may move as many bytes as were appended without
@@ -13,7 +14,7 @@ const ACTIVE_MS = 1000
 const PROBE_MS = 10
 /** A timer that is later than this shows a busy event loop, or a machine without a free core. */
 const LATE_MS = 1
-/** Transfers reach this rate however busy the node is. */
+/** However busy the node is, transfers reach this rate in addition to that of the appends. */
 const BYTES_PER_MS_MIN = 20_000
 const CREDIT_BYTES_MAX = 64 * 1024 * 1024
 
@@ -44,9 +45,10 @@ export class ProducerPriority {
   async #wait(sizeBytes: number): Promise<void> {
     const { clock, sleep } = this.#deps
     let nowMs = clock.monotonicMs()
-    const untilMs = nowMs + sizeBytes / BYTES_PER_MS_MIN
-    while (this.#mustYield(sizeBytes, nowMs) && nowMs + PROBE_MS <= untilMs) {
+    const startMs = nowMs
+    while (this.#areProducersActive(nowMs)) {
       const dueMs = nowMs + PROBE_MS
+      if (dueMs > startMs + (sizeBytes - this.#creditBytes) / BYTES_PER_MS_MIN) break
       await sleep(PROBE_MS)
       nowMs = clock.monotonicMs()
       if (nowMs <= dueMs + LATE_MS) break
@@ -54,11 +56,12 @@ export class ProducerPriority {
     this.#creditBytes = Math.max(0, this.#creditBytes - sizeBytes)
   }
 
-  #mustYield(sizeBytes: number, nowMs: number): boolean {
+  /** Also adds the latest appends to the credit. */
+  #areProducersActive(nowMs: number): boolean {
     const newBytes = this.#deps.appendedBytes() - this.#appendedBytes
     this.#appendedBytes += newBytes
     this.#creditBytes = Math.min(CREDIT_BYTES_MAX, this.#creditBytes + newBytes)
     if (newBytes > 0) this.#activeUntilMs = nowMs + ACTIVE_MS
-    return nowMs < this.#activeUntilMs && this.#creditBytes < sizeBytes
+    return nowMs < this.#activeUntilMs
   }
 }
