@@ -355,6 +355,35 @@ describe('the first leader after a full cluster outage', () => {
     })
   }
 
+  for (const order of [
+    [0, 1],
+    [1, 0],
+  ]) {
+    it(`yields to the complete log beside a diverged one, in the order ${order}`, async () => {
+      const cluster = await TestCluster.start({ seed: 45, minInsyncReplicas: 1, checkpointMs: 1e6 })
+      await write(cluster, 0, 5)
+      for (const other of ['n1', 'n2']) cluster.world.links.cut('n0', other)
+      send(cluster.leaderOf()!, values(100, 130), Infinity, 1)
+      await cluster.run(50)
+      cluster.node(0).kill()
+      cluster.controller.fence(0)
+      cluster.world.links.healAll()
+      await cluster.run(500)
+      await write(cluster, 5, 7)
+      const old = copyOf(cluster.node(2).host.disk, 'data')
+      await write(cluster, 7, 10)
+      stopAll(cluster)
+      await cluster.world.complete(putBack(cluster.node(2).host.disk, 'data', old))
+      for (const nodeId of [2, ...order]) {
+        await cluster.boot(nodeId)
+        await cluster.run(300)
+      }
+      assert.equal(cluster.leaderOf()!.logEndOffset, 10)
+      await cluster.run(5000) // The new leader waits for the diverged log too.
+      await checkKept(cluster)
+    })
+  }
+
   it('continues with a lagging follower if the eligible one stays down', async () => {
     const cluster = await outage(43, 5)
     for (const nodeId of [2, 1]) await cluster.boot(nodeId)

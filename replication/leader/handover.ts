@@ -35,6 +35,8 @@ export class Handover {
   /** The epoch in which the nodes in `#asked` were offered the leadership. */
   #epoch = -1
   readonly #asked = new Set<number>()
+  /** The followers whose offer was just rejected. The others get their turn meanwhile. */
+  readonly #backingOff = new Set<number>()
   #isInProgress = false
   /** The epoch in which a consumer first asked for an offset past the log end. */
   #questionedEpoch = -1
@@ -153,7 +155,9 @@ export class Handover {
     if (log.latestEpoch === leaderEpoch) return false
     // An offer may be rejected only for now, so it is repeated while the follower is awaited.
     const isAwaited = this.isPending() && this.#awaited?.ids.has(followerId) === true
-    if (this.#epoch === leaderEpoch && this.#asked.has(followerId) && !isAwaited) return false
+    const wasAsked = this.#epoch === leaderEpoch && this.#asked.has(followerId)
+    if (wasAsked && !isAwaited) return false
+    if (wasAsked && this.#backingOff.has(followerId)) return true
     this.#offer(followerId)
     this.#asked.add(followerId)
     return true
@@ -173,16 +177,21 @@ export class Handover {
     this.#epoch = leaderEpoch
     this.#isInProgress = true
     this.#givenUpEpoch = endOffset === undefined ? undefined : leaderEpoch
-    const withdraw = () => {
-      if (this.#epoch !== leaderEpoch) return
-      this.#isInProgress = false
-      this.#givenUpEpoch = undefined
+    const reconsider = () => {
       if (this.#owner.leaderEpoch === leaderEpoch) this.#onRejected()
     }
     void this.#deps.onYield(this.#owner, followerId, endOffset).then((isDone) => {
-      if (isDone) return
-      if (this.#awaited?.ids.has(followerId)) this.#deps.clock.after(OFFER_BACKOFF_MS, withdraw)
-      else withdraw()
+      if (isDone || this.#epoch !== leaderEpoch) return
+      this.#isInProgress = false
+      this.#givenUpEpoch = undefined
+      if (this.#awaited?.ids.has(followerId)) {
+        this.#backingOff.add(followerId)
+        this.#deps.clock.after(OFFER_BACKOFF_MS, () => {
+          this.#backingOff.delete(followerId)
+          reconsider()
+        })
+      }
+      reconsider()
     })
   }
 }
