@@ -143,6 +143,8 @@ export class Tasks {
   #tasksByPart: ReadonlyMap<Part, readonly Task[]> = new Map()
   readonly #strays = new Map<Part, Strays>()
   #ticker: Timer | undefined
+  /** The monotonic time of the last commit that had the results of records. */
+  #busyMs = Number.NEGATIVE_INFINITY
   #openedCount = 0
   /** The position among the tasks at which the next turn begins. */
   #firstTask = 0
@@ -185,6 +187,7 @@ export class Tasks {
       highestOf: (topic) => this.#highest.get(topic) ?? NO_TIME,
       onBehind: (topic, behindMs) => this.#logBehind(topic, behindMs),
       onLossy: (store, part) => this.#logLossy(store, part),
+      isBusy: () => deps.commitEveryMs > 0 && clock.monotonicMs() - this.#busyMs < TICK_MS,
       untilMs: () => this.untilMs,
       wantedMs: () => this.#wantedMs,
       onWanted: (seenMs) => {
@@ -409,6 +412,7 @@ export class Tasks {
     for (const slot of this.#slots.values()) {
       const { task, inputs } = slot
       if (task === undefined || task.state === 'broken') continue
+      if (task.uncommittedBytes > 0) this.#busyMs = nowMs
       const isDue = nowMs - slot.takenMs >= this.#deps.commitEveryMs
       const mayDrain = isDue || task.state === 'stopped' || this.#isFull
       const made = this.#guarded(task, () => task.take(mayDrain))

@@ -48,7 +48,8 @@ export interface TaskDeps extends StepsDeps, TimeDeps, OperatorsDeps {
   readonly clock: Clock
   readonly activity: Activity
   readonly straysOf: (plan: Plan) => Strays | undefined
-  readonly commitEveryMs: number
+  /** Whether the process has had records recently, so that more watermarks are likely to follow. */
+  readonly isBusy: () => boolean
   readonly mayCommitInPart?: boolean
   readonly onBehind: (topic: string, behindMs: number) => void
   /** Called when a store has a value with a part that its codec does not preserve. */
@@ -467,7 +468,7 @@ export class Task implements StepsOwner, Worker, Sibling {
     if (this.uncommittedBytes > 0 || results.hasFinished) return true
     if (isRunning && this.#time.hasNews) return true
     // Every upstream commit sends a watermark to every partition, and most of them change nothing.
-    const canWait = isRunning && !this.#isCommitDue && this.#deps.commitEveryMs > 0
+    const canWait = isRunning && !this.#isCommitDue && this.#deps.isBusy()
     if (canWait && !this.plan.hasCalls && this.inputs.some(({ isOwn }) => isOwn)) return false
     if (this.#hasTimePassed) return true
     return this.inputs.some((input) => {
