@@ -129,6 +129,22 @@ describe('misplaced keys whose state another process has', () => {
       }))
   }
 
+  for (const processes of [1, COUNT / 2]) {
+    it(`stop ${processes} processes if one stream of a join has spaces and CRC-32`, () =>
+      Site.play('joined', async (site) => {
+        for (const name of ['rows', 'orders', 'out']) await site.create(name, COUNT)
+        const spaced = ids.map((id) => `{"region": "eu", "id": ${id}}`)
+        await site.write('rows', written(spaced, crc))
+        const join = () =>
+          app('shop', (t) => {
+            t.stream(keyed('orders'))
+              .join('pairs', t.stream(keyed('rows')), { before: '1h', grace: '1m' }, (one) => one)
+              .to(keyed('out'))
+          })
+        assert.ok(await play(site, join, processes, written(compact, crc)))
+      }))
+  }
+
   it('are not suspected if one custom partitioner has placed them all', () =>
     Site.play('custom', async (site) => {
       await site.create('orders', COUNT)

@@ -89,16 +89,16 @@ export class CoPartitioning {
   readonly orders = new PropertyOrders()
   readonly #facts: PlacementFacts
   readonly #warn: TaskContext['warn']
-  /** Whether this process has only one of the partitions. */
-  readonly #isAlone: () => boolean
+  /** The number of partitions that this process has. */
+  readonly #ownCount: () => number
   readonly #topics = new Map<string, TopicKeys>()
   /** For each partition, the number of sampled keys that belong there but are in another. */
   readonly #homes = new Map<number, number>()
 
-  constructor(facts: PlacementFacts, warn: TaskContext['warn'], isAlone: () => boolean) {
+  constructor(facts: PlacementFacts, warn: TaskContext['warn'], ownCount: () => number) {
     this.#facts = facts
     this.#warn = warn
-    this.#isAlone = isAlone
+    this.#ownCount = ownCount
   }
 
   /** The partitions in which misplaced keys belong, the most common first. */
@@ -172,8 +172,10 @@ export class CoPartitioning {
     if (this.#missesOwn(input, key, count)) this.#doubt(input, 'is not where keyBy would put it')
     for (const { name } of plan.meets!) {
       const other = this.#keysOf(name)
-      // The state of windows and joins cannot be searched in another process.
-      const mustStop = plan.isTimed && keys.isStream && other.isStream && this.#isAlone()
+      // The state of windows and joins cannot be searched in another process, and with CRC-32,
+      // another encoding can put all of it there.
+      const isHidden = this.#ownCount() < (keys.hasOwnEncoding === other.hasOwnEncoding ? 2 : count)
+      const mustStop = plan.isTimed && keys.isStream && other.isStream && isHidden
       if ((keys.isLogged && !mustStop) || !keys.contradicts(other, count)) continue
       const names = `${name} (${other.partitionerName}) and ${topic} (${keys.partitionerName})`
       if (mustStop) throw new UserError(`topics ${names} are not co-partitioned; ${REMEDY}`)

@@ -110,7 +110,7 @@ export class Strays {
 
   constructor(deps: StraysDeps) {
     this.#deps = deps
-    this.keys = new CoPartitioning(deps.facts, deps.warn, () => deps.siblings().length === 1)
+    this.keys = new CoPartitioning(deps.facts, deps.warn, () => deps.siblings().length)
   }
 
   /** Counts a read, and returns whether to check it. */
