@@ -12,6 +12,7 @@ import type { AddressInfo } from 'node:net'
 import type { Browser } from 'playwright-core'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
+import { SCHEMA_NOT_FOUND, SUBJECT_NOT_FOUND } from '../../libraries/schemas/rest-types.ts'
 import { ApiClient } from '../testing/api-client.ts'
 import { startApiCluster } from '../testing/api-cluster.ts'
 import { TOKEN_AUDIENCE, TokenLogin } from '../testing/token-login.ts'
@@ -747,7 +748,8 @@ describe('console', () => {
     ])
     const registry = createServer(({ url }, response) => {
       response.writeHead(schemas.has(url) ? 200 : 404, { connection: 'close' })
-      response.end(JSON.stringify(schemas.get(url) ?? {}))
+      const code = url!.startsWith('/subjects/') ? SUBJECT_NOT_FOUND : SCHEMA_NOT_FOUND
+      response.end(JSON.stringify(schemas.get(url) ?? { error_code: code, message: 'Not found' }))
     })
     /** The certificate is signed by the CA of `odradek dev`, which Chromium does not know. */
     const openSecurely = (path: string) =>
