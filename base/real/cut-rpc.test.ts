@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Rpc, RpcError, RpcStream, RpcStreamHandler } from '../rpc.ts'
+import { until } from '../testing/until.ts'
 import { CutList, CutRpc } from './cut-rpc.ts'
 
 /** Echoes every message. */
@@ -68,6 +69,30 @@ describe('base/real/cut-rpc', () => {
     stream.send(text('c'))
     assert.deepEqual([echo.reached, heard.messages], [['a'], ['a']])
     assert.deepEqual(heard.ends, ['unavailable'])
+  })
+
+  it('breaks an idle stream during a long partition, as a keepalive would', async () => {
+    const [heard, other] = [new Heard(), new Heard()]
+    const peers = [peer(), rpc.peer({ host: 'node', port: 3 })]
+    peers[0]!.stream('m', heard)
+    peers[1]!.stream('m', other)
+    cut.add('node:2')
+    await until('the stream breaks', () => heard.ends.length > 0, { timeoutMs: 10_000 })
+    assert.deepEqual([heard.ends, other.ends], [['unavailable'], []])
+    for (const one of peers) one.close()
+  })
+
+  it('breaks the streams that wait for a response after a short partition', async () => {
+    const [opened, unopened] = [new Heard(), new Heard()]
+    const one = peer()
+    const stream = one.stream('m', opened)
+    cut.add('node:2')
+    stream.send(text('a'))
+    one.stream('m', unopened)
+    cut.clear()
+    const ends = () => [...opened.ends, ...unopened.ends]
+    await until('both streams break', () => ends().length === 2, { timeoutMs: 10_000 })
+    assert.deepEqual(ends(), ['unavailable', 'unavailable'])
   })
 
   it('leaves other links alone', () => {

@@ -1,6 +1,8 @@
 /**
  * Network partitions for `odradek chaos cut` against `odradek dev`. This wrapper around a node's
- * RPC silently drops all traffic to and from the addresses listed in a file.
+ * RPC silently drops all traffic to and from the addresses listed in a file. No stream stays silent
+ * for long: it breaks during a lasting partition, as when the transport's keepalive gets no
+ * response, and after a short one if it has lost a message.
  *
  * Invariant: a stream that lost a message fails before it delivers another one, so streams stay
  * ordered and free of gaps.
@@ -18,6 +20,8 @@ import {
 
 /** How long the contents of the file are cached. */
 const POLL_AGAIN_MS = 20
+/** Streams break when two checks in a row find a partition, which matches the real keepalive. */
+const KEEP_ALIVE_MS = 400
 
 /**
  * The blocked addresses, read from a file with one 'host:port' per line. A missing file is empty.
@@ -77,7 +81,9 @@ class CutPeer implements RpcPeer {
   readonly #peer: RpcPeer
   readonly #address: string
   readonly #isCut: () => boolean
-  readonly #lost = new Set<LostStream>()
+  readonly #streams = new Set<CutStream | LostStream>()
+  /** Runs while there are streams. */
+  #keepAlive: NodeJS.Timeout | undefined
 
   constructor(peer: RpcPeer, address: string, isCut: () => boolean) {
     this.#peer = peer
@@ -86,15 +92,17 @@ class CutPeer implements RpcPeer {
   }
 
   stream(method: string, handler: RpcStreamHandler): RpcStream {
+    this.#keepAlive ??= this.#startKeepAlive()
     if (!this.#isCut()) {
-      const stream = new CutStream(handler, this.#isCut)
+      const stream = new CutStream(handler, this.#isCut, () => this.#forget(stream))
+      this.#streams.add(stream)
       stream.open(this.#peer.stream(method, stream))
       return stream
     }
     const lost = new LostStream(this.#address, this.#isCut, (error) => {
-      if (this.#lost.delete(lost)) queueMicrotask(() => handler.onClose(error))
+      if (this.#forget(lost)) queueMicrotask(() => handler.onClose(error))
     })
-    this.#lost.add(lost)
+    this.#streams.add(lost)
     return lost
   }
 
@@ -105,13 +113,36 @@ class CutPeer implements RpcPeer {
   }
 
   close(): void {
-    for (const lost of [...this.#lost]) lost.cancel()
+    for (const stream of [...this.#streams]) {
+      if (stream instanceof LostStream) stream.cancel()
+      else this.#forget(stream)
+    }
     this.#peer.close()
+  }
+
+  #startKeepAlive(): NodeJS.Timeout {
+    let wasCut = false
+    return setInterval(() => {
+      const isCut = this.#isCut()
+      for (const stream of [...this.#streams]) if (isCut ? wasCut : stream.hasLost) stream.fail()
+      wasCut = isCut
+    }, KEEP_ALIVE_MS).unref()
+  }
+
+  /** Returns false if the stream had already ended. */
+  #forget(stream: CutStream | LostStream): boolean {
+    if (!this.#streams.delete(stream)) return false
+    if (this.#streams.size === 0) {
+      clearInterval(this.#keepAlive)
+      this.#keepAlive = undefined
+    }
+    return true
   }
 }
 
 /** A stream that was opened during a partition and never reaches its peer. */
 class LostStream implements RpcStream {
+  readonly hasLost = true
   readonly remote: string
   readonly #isCut: () => boolean
   readonly #onEnd: (error: RpcError) => void
@@ -123,8 +154,12 @@ class LostStream implements RpcStream {
   }
 
   send(): boolean {
-    if (!this.#isCut()) this.#onEnd(new RpcError('unavailable', 'the network is partitioned'))
+    if (!this.#isCut()) this.fail()
     return true
+  }
+
+  fail(): void {
+    this.#onEnd(new RpcError('unavailable', 'the network is partitioned'))
   }
 
   end(): void {
@@ -138,15 +173,18 @@ class LostStream implements RpcStream {
 
 /** Intercepts the messages between a stream and its handler. */
 class CutStream implements RpcStream, RpcStreamHandler {
+  /** Whether a message was dropped. */
+  hasLost = false
   readonly #handler: RpcStreamHandler
   readonly #isCut: () => boolean
+  readonly #onEnd: () => void
   #stream: RpcStream | undefined
-  #hasLost = false
   #isClosed = false
 
-  constructor(handler: RpcStreamHandler, isCut: () => boolean) {
+  constructor(handler: RpcStreamHandler, isCut: () => boolean, onEnd: () => void) {
     this.#handler = handler
     this.#isCut = isCut
+    this.#onEnd = onEnd
   }
 
   open(stream: RpcStream): void {
@@ -166,12 +204,18 @@ class CutStream implements RpcStream, RpcStreamHandler {
   }
 
   end(): void {
-    if (this.#hasLost) this.#stream!.cancel()
+    if (this.hasLost) this.#stream!.cancel()
     else this.#stream!.end()
   }
 
   cancel(): void {
     this.#stream!.cancel()
+  }
+
+  /** Closes the stream as broken by the partition. */
+  fail(): void {
+    this.hasLost = true
+    this.cancel()
   }
 
   onMessage(message: Buffer): void {
@@ -185,17 +229,18 @@ class CutStream implements RpcStream, RpcStreamHandler {
   onClose(error: RpcError | undefined): void {
     if (this.#isClosed) return
     this.#isClosed = true
+    this.#onEnd()
     const broken = new RpcError('unavailable', 'the network is partitioned')
-    this.#handler.onClose(this.#hasLost ? broken : error)
+    this.#handler.onClose(this.hasLost ? broken : error)
   }
 
   /** Returns false if a message must be dropped. The first one after healing cancels the stream. */
   #passes(): boolean {
     if (this.#isCut()) {
-      this.#hasLost = true
+      this.hasLost = true
       return false
     }
-    if (this.#hasLost) this.#stream!.cancel()
-    return !this.#hasLost
+    if (this.hasLost) this.#stream!.cancel()
+    return !this.hasLost
   }
 }

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
@@ -10,6 +11,7 @@ import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
 import { REQUEST_HEADER } from '../../http/api/common.ts'
 import type { FaultAction } from '../../http/api/diagnosis.ts'
 import { ApiClient } from '../../http/testing/api-client.ts'
+import { HANG_MS } from '../../kafka/metadata/brokers/slowness.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
 import { planNodes } from './dev-node.ts'
 import { PROBE_TOPIC } from './loss-probe.ts'
@@ -102,6 +104,18 @@ describe('cli/dev/dev-faults', function () {
       return topics[0]!.partitions[0]!.errorCode === 0
     }).finally(() => client.close())
     await until('they are reported as lost', async () => (await probe())!.lost === 2)
+  })
+
+  it('does not demote a node for having been isolated', async () => {
+    await inject(3, 'isolate')
+    await untilDown('node-3')
+    await sleep(2 * HANG_MS)
+    await inject(3, 'reconnect')
+    await untilDown()
+    const { findings } = await api.call('findings', {})
+    const slow = findings.filter(({ kind }) => kind === 'slow-node')
+    // A busy machine may starve a node, but it does not make the loopback interface slow.
+    assert.doesNotMatch(slow.map(({ evidence }) => evidence).join(), /network is slow/)
   })
 
   it('prints the findings with doctor, and stops although a node is paused', async () => {
