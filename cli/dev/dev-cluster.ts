@@ -115,8 +115,11 @@ export class DevCluster {
     const rejection = this.#rejectionOf(fault, senderId)
     if (rejection !== undefined) return { rejection }
     if (!dryRun) {
-      this.#apply(this.nodes.find(({ plan }) => plan.id === id)!, action)
+      const node = this.nodes.find(({ plan }) => plan.id === id)!
+      this.#apply(node, action)
       printStatus(`node ${id} ${what}, as requested through node ${senderId}`)
+      // Until the process has exited, the node counts as running and cannot be restarted.
+      if (action === 'kill') await node.gone
     }
     const data = ['--data', this.#root]
     const command = chaos === undefined ? '' : commandOf(`chaos ${chaos}`, [String(id)], data)
