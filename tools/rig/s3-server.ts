@@ -113,9 +113,14 @@ export class S3Proxy {
   /** The file with the proxy's self-signed certificate, if it uses TLS. */
   readonly certificateFile: string
   delayMs = 0
-  /** Every Nth request gets status 503 or loses its connection. 0 means none. */
+  /**
+   * Every Nth request gets status 503 or loses its connection. 0 means none. Concurrent requests
+   * could make all retries of one request fail by chance, so none fails three times in a row.
+   */
   failEvery = 0
   #count = 0
+  /** The number of consecutive failures of each request. */
+  readonly #failures = new Map<string, number>()
   readonly #directory = temporaryDirectory('s3-proxy')
   readonly #server: http.Server
   readonly #agent = new http.Agent({ keepAlive: true })
@@ -153,16 +158,29 @@ export class S3Proxy {
     return { key, cert: readFileSync(this.certificateFile) }
   }
 
+  #failureOf({ method, url, headers }: http.IncomingMessage): 'busy' | 'lost' | undefined {
+    if (this.failEvery === 0) return undefined
+    const key = `${method} ${url} ${headers.range}`
+    const failures = this.#failures.get(key) ?? 0
+    if (++this.#count % this.failEvery !== 0 || failures === 2) {
+      this.#failures.delete(key)
+      return undefined
+    }
+    this.#failures.set(key, failures + 1)
+    return this.#count % (2 * this.failEvery) === 0 ? 'busy' : 'lost'
+  }
+
   async #forward(request: http.IncomingMessage, response: http.ServerResponse): Promise<void> {
-    const turn = this.failEvery > 0 ? ++this.#count % (2 * this.failEvery) : -1
+    const failure = this.#failureOf(request)
     if (this.delayMs > 0) await sleep(this.delayMs)
-    if (turn === 0) return void response.writeHead(503).end('<Error><Code>SlowDown</Code></Error>')
+    if (failure === 'busy')
+      return void response.writeHead(503).end('<Error><Code>SlowDown</Code></Error>')
     const { method, url: path, headers } = request
     const target = { host: '127.0.0.1', port: this.#target.port, agent: this.#agent }
     const forwarded = http.request({ ...target, method, path, headers }, (reply) => {
       reply.on('error', () => response.destroy())
       // The request has taken effect, and only its response is lost.
-      if (turn === this.failEvery) reply.resume().on('end', () => response.destroy())
+      if (failure === 'lost') reply.resume().on('end', () => response.destroy())
       else reply.pipe(response.writeHead(reply.statusCode!, reply.headers))
     })
     request.on('error', () => forwarded.destroy())
