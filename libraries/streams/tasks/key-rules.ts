@@ -14,6 +14,8 @@ const KEYS = 12
 const MIXTURE_KEYS = 500
 /** A partitioner has placed keys if it fits this many standard deviations more than by chance. */
 const DEVIATIONS = 4
+/** This many keys can have been written by hand, so they do not make a topic mixed. */
+const ODD_KEYS_MAX = 2
 const RULES = [
   { name: 'murmur2', partitionOf: partitionForKey },
   { name: 'CRC-32', partitionOf: (key: Uint8Array, count: number) => crc32(key) % count },
@@ -81,7 +83,7 @@ export class Mixture {
     const fitCount = Math.max(...this.#fitCounts)
     const byChance = size / count
     const deviation = Math.sqrt(byChance * (1 - 1 / count))
-    return fitCount < size && fitCount > byChance + DEVIATIONS * deviation + 2
+    return size - fitCount > ODD_KEYS_MAX && fitCount > byChance + DEVIATIONS * deviation + 2
   }
 }
 
