@@ -22,6 +22,8 @@ const PARCELS: readonly Parcel[] = [{ grams: 120 }, { grams: 4500 }]
 export const NEW_YEAR = { cron: '0 8 1 1 *', timeZone: 'Europe/Prague' }
 /** The timestamp with which ListOffsets asks for the first offset on the node's disk. */
 const EARLIEST_LOCAL = -4
+/** On an overloaded machine, nodes get fenced and a partition may have no leader for a while. */
+const LEADER_LIMIT_MS = 90_000
 export const quiet = { handleSignals: false, log: () => {} }
 
 async function parcelsOf({ registryUrl }: ServiceNode, options: { schema?: object } = {}) {
@@ -36,7 +38,7 @@ export const queueOf = (node: ServiceNode, name: string) =>
 
 async function firstLocalOffset({ server }: ServiceNode): Promise<number> {
   const cluster = clientOf(server.ports.kafka)
-  const consumer = new Fetcher(cluster, { startAt: 'earliest' })
+  const consumer = new Fetcher(cluster, { startAt: 'earliest', retryTimeoutMs: LEADER_LIMIT_MS })
   return await consumer.offset('parcels', 0, EARLIEST_LOCAL).finally(() => cluster.close())
 }
 
