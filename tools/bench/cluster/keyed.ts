@@ -174,6 +174,7 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
       { partitions: 6, rate: 20_000, codec },
     ]),
   ),
+  'keyed-unsynced-gzip': { partitions: 6, rate: 20_000, codec: 'gzip', configs: UNSYNCED },
   'keyed-1000p': { partitions: 1000, rate: 3000 },
   'keyed-max-1000p': { partitions: 1000 },
   'keyed-unsynced-1000p': { partitions: 1000, rate: 3000, configs: UNSYNCED },
