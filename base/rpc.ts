@@ -28,6 +28,7 @@ export interface RpcIdentity {
 }
 
 export interface RpcStreamHandler {
+  /** On a stream that carries records, the message is valid only during the call. */
   onMessage(message: Buffer): void
   /** Called when backpressure ends, after `send` returned false. */
   onDrain(): void

@@ -4,6 +4,7 @@
  * call that adds them.
  */
 
+import type { SecureContextOptions } from 'node:tls'
 import type { ChannelCredentials, experimental, ServerCredentials } from '@grpc/grpc-js'
 import { asTrustAnchors } from '../base/pem.ts'
 import { secureContextOf } from '../base/real/tls.ts'
@@ -32,16 +33,17 @@ export class LinkCertificates implements experimental.CertificateProvider {
 
   /** Limits the TLS versions of incoming connections. grpc-js has no option for this. */
   restrictServer(credentials: ServerCredentials): ServerCredentials {
-    return Object.assign(credentials, { calculateSecureContextOptions: () => this.#context() })
+    return Object.assign(credentials, { calculateSecureContextOptions: () => this.context() })
   }
 
   /** Limits the TLS versions of outgoing connections. */
   restrictChannel(credentials: ChannelCredentials): ChannelCredentials {
-    const getLatestSecureContext = () => secureContextOf(this.#context())
+    const getLatestSecureContext = () => secureContextOf(this.context())
     return Object.assign(credentials, { getLatestSecureContext })
   }
 
-  #context() {
+  /** The options for a TLS context with the latest certificates. */
+  context(): SecureContextOptions {
     const { oldest: minVersion, newest: maxVersion } = this.#versions
     const { chain: cert, key, authorities } = this.current
     return { cert, key, ca: asTrustAnchors(authorities), minVersion, maxVersion }

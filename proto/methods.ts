@@ -20,6 +20,8 @@ export const CLUSTER_TRANSACT = 'cluster/transact'
 export interface RpcMethod {
   readonly name: string
   readonly isStream: boolean
+  /** The stream carries records, so it uses a plain socket if the peer allows (bulk-sockets.ts). */
+  readonly isBulk?: boolean
   /** The gRPC path. Defaults to `grpcPath(name)`. */
   readonly path?: string
 }
@@ -27,8 +29,8 @@ export interface RpcMethod {
 /** All methods defined in the .proto files. */
 export const METHODS: readonly RpcMethod[] = [
   { name: RAFT_EXCHANGE, isStream: true },
-  { name: REPLICATION_FETCH, isStream: true },
-  { name: REPLICATION_ECHO, isStream: true },
+  { name: REPLICATION_FETCH, isStream: true, isBulk: true },
+  { name: REPLICATION_ECHO, isStream: true, isBulk: true },
   { name: CLUSTER_PULSE, isStream: true },
   { name: CLUSTER_SESSION, isStream: true },
   { name: CLUSTER_FORWARD, isStream: false },

@@ -4,30 +4,13 @@
  */
 
 import { connect as openSocket, type Socket } from 'node:net'
-import type { ChannelCredentials, ConnectionInjector } from '@grpc/grpc-js'
+import type { ChannelCredentials } from '@grpc/grpc-js'
 import type { Address } from '../base/address.ts'
 
 /** The first byte of a TLS connection, which is the content type of a handshake record. */
-const TLS_HANDSHAKE = 0x16
+export const TLS_HANDSHAKE = 0x16
 /** The errors that a TLS client gets from a plaintext server. */
 const OF_PLAIN = /wrong version number|ECONNRESET|before secure TLS connection/
-
-/** Passes a connection to the gRPC server as TLS or plaintext, depending on its first byte. */
-export function injectByFirstByte(
-  socket: Socket,
-  injectors: { readonly secure: ConnectionInjector; readonly plain: ConnectionInjector },
-): void {
-  socket.once('readable', () => {
-    const chunks: Buffer[] = []
-    for (let chunk = socket.read(); chunk !== null; chunk = socket.read()) chunks.push(chunk)
-    if (chunks.length === 0) return
-    // On Node 26, HTTP/2 throws if another buffered chunk follows one that ends the session.
-    const first = Buffer.concat(chunks)
-    socket.unshift(first)
-    const injector = first[0] === TLS_HANDSHAKE ? injectors.secure : injectors.plain
-    injector.injectConnection(socket)
-  })
-}
 
 /** Modifies the credentials to fall back to plaintext if the peer does not support TLS. */
 export function orPlain(credentials: ChannelCredentials): ChannelCredentials {

@@ -1,7 +1,8 @@
 /**
  * Implements `Rpc` on grpc-js, with the methods of the .proto files. Messages are passed through as
  * bytes, because callers encode them. The receiver of bulk data should be the gRPC client, because
- * only a client can enlarge its flow-control window.
+ * only a client can enlarge its flow-control window. Methods that carry records use plain sockets
+ * on the same port where they can (bulk-sockets.ts).
  *
  * A server that loses its client sees the code 'cancelled', whatever the cause.
  */
@@ -22,7 +23,8 @@ import {
   type RpcStreamHandler,
 } from '../base/rpc.ts'
 import { RPC_REQUEST_BYTES_MAX, RPC_RESPONSE_BYTES_MAX } from '../base/size-limits.ts'
-import { authenticator } from './authentication.ts'
+import { type AuthenticationDeps, authenticator } from './authentication.ts'
+import { BulkClient, BulkServer, PREFACE_START } from './bulk-sockets.ts'
 import { identityIn, type NodeCertificates, rejectionReason } from './certificates.ts'
 import { asBuffer, GrpcStream } from './grpc-stream.ts'
 import { LinkCertificates, type TlsVersions } from './link-certificates.ts'
@@ -33,7 +35,7 @@ import {
   type ConnectionLimits,
 } from './listener.ts'
 import { grpcPath, METHODS, type RpcMethod } from './methods.ts'
-import { injectByFirstByte, orPlain } from './mixed-links.ts'
+import { orPlain, TLS_HANDSHAKE } from './mixed-links.ts'
 import { channelTo } from './name-resolver.ts'
 import { ChannelSockets } from './sockets.ts'
 
@@ -125,7 +127,7 @@ export class GrpcRpc implements Rpc {
   }
 
   async serve(options: Address, service: RpcService): Promise<RpcServer> {
-    const authenticate = authenticator({
+    const authentication: AuthenticationDeps = {
       own: () => this.#certificates?.current.identity,
       allowsPlaintext: this.#isMixed,
       onAccepted: (endpoints) => listener.authenticated(endpoints),
@@ -135,10 +137,10 @@ export class GrpcRpc implements Rpc {
           audit: 'login',
           ...rejection,
         }),
-    })
+    }
     const server = new grpc.Server({
       ...this.#options,
-      interceptors: [authenticate],
+      interceptors: [authenticator(authentication)],
       'grpc.max_receive_message_length': this.#messageBytesMax,
       'grpc.max_send_message_length': RPC_RESPONSE_BYTES_MAX,
       'grpc.max_concurrent_streams': STREAMS_PER_CONNECTION_MAX,
@@ -152,10 +154,22 @@ export class GrpcRpc implements Rpc {
         : answer(service, name)
     }
     server.addService(definitionOf(this.#methods), implementation)
+    const bulk = new BulkServer({
+      clock: this.#clock,
+      certificates: this.#certificates,
+      ...authentication,
+      messageBytesMax: this.#messageBytesMax,
+      service: {
+        onStream: (method, stream) => {
+          if (bulkMethodsOf(this.#methods).has(method)) return service.onStream(method, stream)
+          throw new RpcError('unsupported', `${method} is served only over gRPC`)
+        },
+      },
+    })
     const listener: ClusterListener = new ClusterListener({
       clock: this.#clock,
       limits: this.#limits,
-      serve: this.#injectorOf(server),
+      serve: this.#dispatcherOf(server, bulk),
       onLimit: (address, limit) =>
         this.#warn('Closed a connection to the cluster port because there are too many', {
           event: 'peer.connection_limit_reached',
@@ -165,18 +179,31 @@ export class GrpcRpc implements Rpc {
     })
     try {
       const port = await listener.listen(options)
-      return new GrpcServer(server, port, { clock: this.#clock, streams, listener })
+      return new GrpcServer(server, port, { clock: this.#clock, streams, listener, bulk })
     } catch (error) {
       server.forceShutdown()
       throw error
     }
   }
 
-  #injectorOf(server: grpc.Server): ClusterListenerDeps['serve'] {
-    const injector = server.createConnectionInjector(serverCredentials(this.#certificates))
-    if (!this.#isMixed) return (socket) => injector.injectConnection(socket)
-    const plain = server.createConnectionInjector(serverCredentials(undefined))
-    return (socket) => injectByFirstByte(socket, { secure: injector, plain })
+  /** Tells the protocols on the port apart by the first byte of a connection. */
+  #dispatcherOf(server: grpc.Server, bulk: BulkServer): ClusterListenerDeps['serve'] {
+    const own = server.createConnectionInjector(serverCredentials(this.#certificates))
+    const other = this.#isMixed
+      ? server.createConnectionInjector(serverCredentials(undefined))
+      : own
+    return (socket) => {
+      socket.once('readable', () => {
+        const chunks: Buffer[] = []
+        for (let chunk = socket.read(); chunk !== null; chunk = socket.read()) chunks.push(chunk)
+        if (chunks.length === 0) return
+        // On Node 26, HTTP/2 throws if another buffered chunk follows one that ends the session.
+        const first = Buffer.concat(chunks)
+        socket.unshift(first)
+        if (first[0] === PREFACE_START) bulk.accept(socket)
+        else (first[0] === TLS_HANDSHAKE ? own : other).injectConnection(socket)
+      })
+    }
   }
 
   #warn(message: string, fields: { event: string } & Record<string, string | number>): void {
@@ -194,7 +221,12 @@ export class GrpcRpc implements Rpc {
   peer(options: Address): RpcPeer {
     const { credentials: secure, refusal } = channelCredentials(this.#certificates)
     const credentials = this.#isMixed ? orPlain(secure) : secure
-    const deps = { clock: this.#clock, methods: this.#methods, remote: hostPort(options) }
+    const bulk = new BulkClient({
+      clock: this.#clock,
+      address: options,
+      certificates: this.#certificates,
+    })
+    const deps = { clock: this.#clock, methods: this.#methods, remote: hostPort(options), bulk }
     const channel = channelTo(options)
     return new GrpcPeer(
       { ...deps, target: channel.target, credentials, refusal },
@@ -254,6 +286,7 @@ class GrpcServer implements RpcServer {
   readonly #clock: Clock
   readonly #streams: Set<GrpcStream>
   readonly #listener: ClusterListener
+  readonly #bulk: BulkServer
   #closing: Promise<void> | undefined
 
   constructor(
@@ -263,9 +296,11 @@ class GrpcServer implements RpcServer {
       readonly clock: Clock
       readonly streams: Set<GrpcStream>
       readonly listener: ClusterListener
+      readonly bulk: BulkServer
     },
   ) {
     this.#listener = deps.listener
+    this.#bulk = deps.bulk
     this.#server = server
     this.port = port
     this.#clock = deps.clock
@@ -281,6 +316,7 @@ class GrpcServer implements RpcServer {
     this.#listener.close()
     const error = new RpcError('unavailable', 'the server is shutting down')
     for (const stream of [...this.#streams]) stream.breakOff(error)
+    this.#bulk.close(error)
     await new Promise<void>((resolve) => {
       const timer = this.#clock.after(SHUTDOWN_MS, () => {
         this.#server.forceShutdown()
@@ -301,6 +337,7 @@ interface PeerDeps {
   /** The remote address as a gRPC target. */
   readonly target: string
   readonly credentials: grpc.ChannelCredentials
+  readonly bulk: BulkClient
   /** Returns the reason why the peer's certificate was rejected, if it was. */
   refusal(): string | undefined
 }
@@ -311,6 +348,8 @@ class GrpcPeer implements RpcPeer {
   readonly #paths: ReadonlyMap<string, string>
   readonly #refusal: () => string | undefined
   readonly #client: grpc.Client
+  readonly #bulk: BulkClient
+  readonly #bulkMethods: ReadonlySet<string>
   readonly #sockets = new ChannelSockets()
   readonly #streams = new Set<GrpcStream>()
   readonly #calls = new Set<grpc.ClientUnaryCall>()
@@ -320,10 +359,14 @@ class GrpcPeer implements RpcPeer {
     this.#remote = deps.remote
     this.#paths = new Map(deps.methods.map((one) => [keyOf(one.name, one.isStream), pathOf(one)]))
     this.#refusal = deps.refusal
+    this.#bulk = deps.bulk
+    this.#bulkMethods = bulkMethodsOf(deps.methods)
     this.#client = new grpc.Client(deps.target, this.#sockets.watch(deps.credentials), options)
   }
 
   stream(method: string, handler: RpcStreamHandler): RpcStream {
+    const isBulk = this.#bulkMethods.has(method) && !this.#bulk.isRejected
+    if (isBulk) return this.#bulk.stream(method, handler)
     const path = this.#path(method, true)
     const call = this.#client.makeBidiStreamRequest(path, passThrough, passThrough)
     const deps = {
@@ -369,6 +412,7 @@ class GrpcPeer implements RpcPeer {
   close(): void {
     for (const stream of [...this.#streams]) stream.cancel()
     for (const call of this.#calls) call.cancel()
+    this.#bulk.close()
     this.#client.close()
     this.#sockets.close()
   }
@@ -386,6 +430,10 @@ class GrpcPeer implements RpcPeer {
     assert(path !== undefined, `${method} is a known RPC method`)
     return path
   }
+}
+
+function bulkMethodsOf(methods: readonly RpcMethod[]): ReadonlySet<string> {
+  return new Set(methods.filter(({ isBulk }) => isBulk).map(({ name }) => name))
 }
 
 function keyOf(name: string, isStream: boolean): string {
