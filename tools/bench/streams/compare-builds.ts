@@ -23,6 +23,8 @@ interface Case {
   readonly unit: string
   /** The number of measurements in each run. */
   readonly repeats: number
+  /** Whether both builds run at once on one core, which cancels even brief changes in its speed. */
+  readonly isConcurrent?: boolean
   /** Returns the CPU time of the build in a directory. */
   measure(root: string): Promise<number>
 }
@@ -65,7 +67,7 @@ function nexmarkCase(query: Query): Case {
     const results = await measureNexmark(command, query, NEXMARK_SECONDS)
     return 1e6 / Number(results['records/CPU-s'])
   }
-  return { unit: 'µs/record', repeats: 1, measure }
+  return { unit: 'µs/record', repeats: 1, isConcurrent: true, measure }
 }
 
 const CASES: Readonly<Record<string, Case>> = {
@@ -105,13 +107,14 @@ if (positionals.length !== 1 || !isValid) {
 
 process.stdout.write(`${'case'.padEnd(8)}${'this build'.padEnd(34)}${'other'.padEnd(34)}ratio\n`)
 for (const name of names) {
-  const { unit, repeats, measure } = CASES[name]!
+  const { unit, repeats, isConcurrent = false, measure } = CASES[name]!
   const own = { root: ROOT, times: [] as number[] }
   const other = { root: resolve(positionals[0]!), times: [] as number[] }
   for (let run = 0; run < runs * repeats; run++) {
-    for (const { root, times } of run % 2 === 0 ? [own, other] : [other, own]) {
-      times.push(await measure(root))
-    }
+    const builds = run % 2 === 0 ? [own, other] : [other, own]
+    const add = async ({ root, times }: typeof own) => times.push(await measure(root))
+    if (isConcurrent) await Promise.all(builds.map(add))
+    else for (const build of builds) await add(build)
   }
   const ratio = spread(own.times.map((time, run) => other.times[run]! / time)).median
   if (ratio < RATIO_MIN) process.exitCode = 1
