@@ -23,7 +23,7 @@ interface Case {
   readonly unit: string
   /** The number of measurements in each run. */
   readonly repeats: number
-  /** Whether both builds run at once on one core, which cancels even brief changes in its speed. */
+  /** Whether the builds run concurrently on one core, so that changes in its speed affect both. */
   readonly isConcurrent?: boolean
   /** Returns the CPU time of the build in a directory. */
   measure(root: string): Promise<number>
