@@ -2,7 +2,8 @@
  * Samples the keys of a sub-topology's topics and stores, to learn how they have been placed.
  *
  * A key in an unexpected partition proves nothing, because it can be left over from an earlier
- * partitioning. It only starts the search for records that miss their state (strays.ts).
+ * partitioning. It starts the search for records that miss their state (strays.ts). Windows and
+ * joins in other processes cannot be searched, so for those the samples stop the application.
  */
 import { bytesOf } from '../../../base/byte-text.ts'
 import { UserError } from '../../../base/errors.ts'
