@@ -36,7 +36,8 @@ hostname "$name"
 echo "$name" >etc/hostname
 echo '127.0.0.1 localhost' >etc/hosts
 for k in 1 2 3 4 5 6 7 8 9; do echo "10.77.0.$k host$k"; done >>etc/hosts
-echo 'nameserver 127.0.0.1' >etc/resolv.conf
+# Podman would replace a loopback address with public DNS servers.
+echo "nameserver 10.77.0.${host##*/}" >etc/resolv.conf
 # systemd would empty /tmp, where the repository may be mounted.
 ln -sf /dev/null etc/tmpfiles.d/tmp.conf
 
