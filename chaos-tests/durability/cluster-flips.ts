@@ -203,7 +203,7 @@ class Run {
       this.tally.violations.push(`a node did not start: ${node.logTail(5)}`)
     }
     this.tally.failedStarts++
-    process.stdout.write(`startup failed: ${node.logTail(3).trim().slice(0, 300)}\n`)
+    process.stdout.write(`startup failed: ${node.logTail(2).trim().slice(0, 300)}\n`)
     restoreNodeFiles(node.dataDirectory, copy)
     if (!(await tryStart(node))) throw new Error(`a node does not start: ${node.logTail(20)}`)
   }

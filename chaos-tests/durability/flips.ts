@@ -208,7 +208,7 @@ async function round(deps: {
   const hasLogged = () => EVIDENCE.test(server.logTail(1_000_000).slice(logBefore))
   if (!(await tryStart(server))) {
     tally.failedStarts++
-    process.stdout.write(`startup failed: ${server.logTail(3).trim().slice(0, 500)}\n`)
+    process.stdout.write(`startup failed: ${server.logTail(2).trim().slice(0, 500)}\n`)
     if (flips.every(({ owner }) => owner !== undefined)) violation('the node did not start')
     else if (!hasLogged()) violation('the node did not start and gave no reason')
     return
