@@ -428,6 +428,7 @@ describe('console', () => {
       await keyboard.type('gg')
       await tab.seesRow('ledger')
       await keyboard.type('/billing')
+      await tab.page.waitForURL(/q=billing/)
       await tab.page.getByRole('link', { name: 'ledger' }).waitFor({ state: 'detached' })
       for (const key of ['Escape', 'j', 'Enter']) await keyboard.press(key)
       await tab.page.getByRole('heading', { name: 'billing' }).waitFor()
