@@ -863,4 +863,11 @@ export const BUGS: readonly Bug[] = [
     test: JOURNAL,
   },
   ...FIXED_BUGS,
+  {
+    id: 'truncate-hidden-epoch',
+    name: "a follower truncates an epoch that the leader's hole hides",
+    file: 'replication/leader/admission.js',
+    mutation: never,
+    test: 'chaos-tests/sim/scenarios/unreadable-ends.test.js',
+  },
 ]

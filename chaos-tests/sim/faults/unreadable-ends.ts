@@ -1,12 +1,13 @@
 /**
  * Makes a block near the end of each replica's log unreadable while all nodes are down. Every
  * record stays readable on some replica, and so does the end of one log, so the partition has to
- * recover without an operator.
+ * recover without an operator. If a block hides the start of a leader epoch, another replica also
+ * keeps the record after it, which proves that its copy is the right one.
  */
 import { StorageError } from '../../../base/errors.ts'
 import type { SimDisk } from '../../../base/sim/disk.ts'
 import type { SimRandom } from '../../../base/sim/random.ts'
-import { baseOffsetAt, lastOffsetAt } from '../../../base/wire/batch/batch-layout.ts'
+import { baseOffsetAt, lastOffsetAt, leaderEpochAt } from '../../../base/wire/batch/batch-layout.ts'
 import { BLOCK_BYTES } from '../../../storage/log/files/unreadable.ts'
 import { intactBatches } from '../../../storage/log/repair/donors.ts'
 import { DATA_DIRECTORY } from '../runner/cluster.ts'
@@ -21,6 +22,8 @@ interface Block {
   readonly fromOffset: number
   readonly toOffset: number
   readonly isEdge: boolean
+  /** The batches before and after the block have different leader epochs. */
+  readonly hidesEpoch: boolean
 }
 
 /** Damages the log `name` on `disks`, which must all be in sync. Returns what it did. */
@@ -45,9 +48,11 @@ export function breakEnds(disks: readonly SimDisk[], name: string, random: SimRa
     const isLast = lost.length === 0 || random.chance(0.3)
     breakOne(disk, blocks, isLast ? blocks.at(-1) : undefined)
   }
-  const isElsewhere = ({ fromOffset, toOffset }: Block) =>
+  const isElsewhere = ({ fromOffset, toOffset, hidesEpoch }: Block) =>
     toOffset < sharedEnd &&
-    lost.some((one) => one.toOffset <= fromOffset || one.fromOffset >= toOffset)
+    lost.some(
+      (one) => one.toOffset <= fromOffset || one.fromOffset >= toOffset + (hidesEpoch ? 1 : 0),
+    )
   breakOne(keeper!.disk, keeper!.blocks.filter(isElsewhere))
   return faults
 }
@@ -64,11 +69,13 @@ function segmentsOf(disk: SimDisk, directory: string): string[] {
 }
 
 function blocksOf(disk: SimDisk, directory: string): Block[] {
-  const blocks: Block[] = []
+  const blocks: Omit<Block, 'hidesEpoch'>[] = []
+  const all: Buffer[] = []
   for (const name of segmentsOf(disk, directory)) {
     const path = `${directory}/${name}`
     const bytes = disk.peek(path)
     const batches = intactBatches(bytes)
+    for (const batch of batches) all.push(batch)
     for (let position = 0; ; position += BLOCK_BYTES) {
       const hit = batches.filter(({ byteOffset, length }) => {
         const start = byteOffset - bytes.byteOffset
@@ -84,5 +91,10 @@ function blocksOf(disk: SimDisk, directory: string): Block[] {
       })
     }
   }
-  return blocks.slice(-BLOCKS_MAX)
+  return blocks.slice(-BLOCKS_MAX).map((block) => {
+    const before = all.findLast((batch) => lastOffsetAt(batch, 0) < block.fromOffset)
+    const after = all.find((batch) => baseOffsetAt(batch, 0) >= block.toOffset)
+    const [first, last] = [before, after].map((batch) => (batch ? leaderEpochAt(batch, 0) : 0))
+    return { ...block, hidesEpoch: first !== last }
+  })
 }

@@ -69,6 +69,20 @@ function tear(topic: CorruptedTopic, id: number, offset: number): void {
   topic.appendGarbage(id, 0)
 }
 
+/** Crashes all nodes before they have saved the epochs that begin at offsets 6 and 9. */
+async function crashAfterElections(topic: CorruptedTopic, all: Operated): Promise<void> {
+  topic.valueBytes = 9000
+  await topic.configure({ 'segment.ms': '600000' })
+  for (const count of [6, 3]) {
+    await topic.write(count)
+    await topic.stop(ALL, 'kill')
+    await all.start(...ALL)
+    await all.until('all are in sync', () => all.partition('t')!.isr.length === ALL.length)
+  }
+  await topic.write(9)
+  await topic.stop(ALL, 'kill')
+}
+
 /** Checks that the partition accepts writes, and that one replica alone then has every record. */
 async function recovers(topic: CorruptedTopic, id: number): Promise<void> {
   await topic.write(1)
@@ -143,6 +157,55 @@ describe('chaos-tests/sim: unreadable log ends', () => {
       story(name, play, { replicas })
     }
   }
+
+  for (let seed = FIRST; seed <= LAST; seed++) {
+    const random = new SimRandom(`hidden/${seed + 1}`)
+    story(`holes on all replicas hide unsaved epochs, seed ${seed}`, async (topic, all) => {
+      await crashAfterElections(topic, all)
+      for (let offset = 4; offset < 12; offset++) {
+        const keeper = random.pick(ALL)
+        for (const id of ALL) if (id !== keeper && random.chance(0.8)) topic.flip(id, offset)
+      }
+      await all.start(...ALL)
+      await recovers(topic, random.pick(ALL))
+    })
+  }
+
+  story(
+    'the only replica finds hidden epochs when its blocks are readable again',
+    async (topic, all) => {
+      topic.valueBytes = 9000
+      await topic.configure({ 'segment.ms': '600000' })
+      await topic.write(6)
+      await topic.keepOnly(2)
+      await topic.write(6)
+      assert.ok(topic.replica(2)!.log.epochForOffset(6) > 0)
+      await topic.stop([2], 'kill')
+      const [path] = [5, 6, 7, 8].map((offset) => topic.breakBlock(2, offset))
+      await all.start(2)
+      await all.cluster.sim.runFor(10_000)
+      all.node(2).host.disk.restoreSectors(path!)
+      await recovers(topic, 2)
+    },
+    { replicas: [1] },
+  )
+
+  story('copies of a hidden epoch are kept until an operator accepts them', async (topic, all) => {
+    await crashAfterElections(topic, all)
+    for (let offset = 5; offset < 9; offset++) topic.flip(1, offset)
+    for (let offset = 9; offset < 18; offset++) {
+      for (const id of [2, 3]) topic.breakBlock(id, offset)
+    }
+    await all.start(...ALL)
+    await all.cluster.sim.runFor(30_000)
+    // After a checkpoint and a restart, the leader has to find its hole again.
+    await topic.stop([1], 'clean')
+    await all.start(1)
+    await all.cluster.sim.runFor(30_000)
+    for (const id of [2, 3]) assert.equal(topic.replica(id)!.logEndOffset, 9)
+    await topic.configure({ 'corrupt.skip.ranges': '0:5-8' })
+    await recovers(topic, 1)
+  })
 
   story('records full of zeros do not make a bad block a torn write', async (topic, all) => {
     topic.filler = '\0'

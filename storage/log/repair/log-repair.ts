@@ -24,7 +24,7 @@ import type { LogWork } from '../write/log-work.ts'
 import { discard, Replacement } from '../write/replacement.ts'
 import { trustedEnd } from '../write/truncation.ts'
 import { type Donor, Donors } from './donors.ts'
-import { restoreFirstEpochs } from './first-epochs.ts'
+import { restoreEpochsInHoles, restoreFirstEpochs } from './hidden-epochs.ts'
 import { type ScrubPace, scrubSegments } from './scrubber.ts'
 import { HoleTooWide, RewriteAbandoned, SegmentRewrite } from './segment-rewrite.ts'
 
@@ -80,12 +80,30 @@ export class LogRepair {
 
   async #run(options: RepairOptions): Promise<RepairResult> {
     const state = this.#state
-    const result: RepairResult = { replacedSegments: 0, incompatibleFrom: undefined }
     if (options.topicId !== undefined) await this.#restoreDirectory(options.topicId)
     // Verify all segments first. Other replicas cannot repair their logs from this one until it
     // knows its own corrupt ranges.
-    for (const segment of state.integrity.damagedSegments) await this.#verified(segment)
-    await restoreFirstEpochs(state, this.#work, options.donors)
+    let hasNewResults = false
+    for (const segment of state.integrity.damagedSegments) {
+      const known = segment.verification
+      if ((await this.#verified(segment)) !== known) hasNewResults = true
+    }
+    const { donors, skippable } = options
+    await restoreFirstEpochs(state, this.#work, donors)
+    const isAlone = !donors.some(({ isReplica }) => isReplica)
+    if (isAlone && hasNewResults && (await restoreEpochsInHoles(state, this.#work, [], []))) {
+      for (const segment of state.integrity.damagedSegments) state.integrity.suspect(segment)
+    }
+    const first = await this.#repairSegments(options)
+    if (first.incompatibleFrom === undefined) return first
+    if (!(await restoreEpochsInHoles(state, this.#work, donors, skippable))) return first
+    const second = await this.#repairSegments(options)
+    return { ...second, replacedSegments: first.replacedSegments + second.replacedSegments }
+  }
+
+  async #repairSegments(options: RepairOptions): Promise<RepairResult> {
+    const state = this.#state
+    const result: RepairResult = { replacedSegments: 0, incompatibleFrom: undefined }
     for (const segment of state.integrity.damagedSegments) {
       const verification = await this.#sealed(segment)
       if (verification === undefined || segment.verification === undefined) continue

@@ -54,14 +54,14 @@ export class LeaderEpochs {
     assert(count < 2 || this.#entries[count - 2]!.epoch < epoch, 'leader epochs increase')
   }
 
-  /** Adds the history before the first entry. `earlier` must end with that entry's epoch. */
-  prepend(earlier: readonly EpochStart[]): void {
-    const [first, ...later] = this.#entries
-    const last = earlier.at(-1)
-    assert(last !== undefined && last.epoch === first?.epoch, 'the histories share an epoch')
-    assert(last.startOffset <= first.startOffset, 'the shared epoch does not start later')
-    this.#entries = [...earlier, ...later]
-    this.#markUnsaved(earlier[0]!.startOffset)
+  /** Adds what another log with the same history knows. The earlier start of an epoch counts. */
+  merge(others: readonly EpochStart[]): void {
+    const all = [...this.#entries, ...others]
+    all.sort((a, b) => a.epoch - b.epoch || a.startOffset - b.startOffset)
+    const merged = new LeaderEpochs()
+    for (const { epoch, startOffset } of all) merged.assign(epoch, startOffset)
+    this.#entries = merged.#entries
+    if (others.length > 0) this.#markUnsaved(others[0]!.startOffset)
   }
 
   /** The epoch of the record at `offset`, or -1 if it is unknown. */
