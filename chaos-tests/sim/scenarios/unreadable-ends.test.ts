@@ -83,6 +83,25 @@ async function crashAfterElections(topic: CorruptedTopic, all: Operated): Promis
   await topic.stop(ALL, 'kill')
 }
 
+/**
+ * Leaves an uncommitted record 6 on the `stale` node. The others commit another one in a later
+ * epoch and crash, and it is corrupt on the `damaged` node.
+ */
+async function divergeAtHole(topic: CorruptedTopic, all: Operated) {
+  const { leader: stale } = all.partition('t')!
+  const rest = ALL.filter((id) => id !== stale)
+  all.kill(...rest)
+  appendUncommitted(topic, stale, 1)
+  await topic.stop([stale], 'kill')
+  await all.start(...rest)
+  await all.until('two are in sync', () => rest.every((id) => all.partition('t')!.isr.includes(id)))
+  await topic.write(4)
+  const { leader: damaged } = all.partition('t')!
+  await topic.stop(rest, 'kill')
+  topic.flip(damaged, 6)
+  return { stale, damaged, intact: rest.find((id) => id !== damaged)! }
+}
+
 /** Checks that the partition accepts writes, and that one replica alone then has every record. */
 async function recovers(topic: CorruptedTopic, id: number): Promise<void> {
   await topic.write(1)
@@ -189,6 +208,48 @@ describe('chaos-tests/sim: unreadable log ends', () => {
     },
     { replicas: [1] },
   )
+
+  story('an uncommitted record does not fill a hole that hides an epoch', async (topic, all) => {
+    await topic.configure({ 'segment.ms': '600000' })
+    await topic.write(6)
+    await all.cluster.sim.runFor(500)
+    const { damaged } = await divergeAtHole(topic, all)
+    await all.start(...ALL)
+    await recovers(topic, damaged)
+  })
+
+  story('an unproven copy is not accepted while a replica is down', async (topic, all) => {
+    await topic.configure({ 'segment.ms': '600000' })
+    await topic.write(6)
+    await topic.stop(ALL, 'kill')
+    await all.start(...ALL)
+    await all.until('all are in sync', () => all.partition('t')!.isr.length === ALL.length)
+    await all.cluster.sim.runFor(500)
+    const { stale, damaged, intact } = await divergeAtHole(topic, all)
+    await all.start(stale, damaged)
+    await all.cluster.sim.runFor(10_000)
+    await topic.configure({ 'corrupt.skip.ranges': '0:6-6' })
+    await all.cluster.sim.runFor(10_000)
+    await all.start(intact)
+    await recovers(topic, damaged)
+  })
+
+  story('a hole that hides an epoch spans two segments', async (topic, all) => {
+    await topic.configure({ 'segment.ms': '600000' })
+    await topic.write(6)
+    await topic.stop(ALL, 'kill')
+    await all.start(...ALL)
+    await all.until('all are in sync', () => all.partition('t')!.isr.length === ALL.length)
+    await topic.write(1)
+    await topic.configure({ 'segment.ms': '100' })
+    await all.cluster.sim.runFor(150)
+    await topic.write(6)
+    await topic.stop(ALL, 'kill')
+    for (const offset of [6, 7]) for (const id of [1, 2]) topic.flip(id, offset)
+    topic.flip(3, 10)
+    await all.start(...ALL)
+    await recovers(topic, 1)
+  })
 
   story('copies of a hidden epoch are kept until an operator accepts them', async (topic, all) => {
     await crashAfterElections(topic, all)

@@ -49,25 +49,76 @@ export async function restoreEpochsInHoles(
   state: LogState,
   work: LogWork,
   donors: readonly Donor[],
-  skippable: readonly CorruptRange[],
 ): Promise<boolean> {
   let hasChanged = false
-  for (const { fromOffset, toOffset } of state.integrity.holes) {
-    const isSkippable = skippable.some(
-      (range) => range.fromOffset < toOffset && range.toOffset >= toOffset,
-    )
-    for (const isLossAccepted of isSkippable ? [false, true] : [false]) {
-      for (const donor of donors.length === 0 ? [undefined] : donors) {
-        const next = state.epochs.entries.findLast(({ startOffset }) => startOffset <= toOffset)
-        if (next === undefined || next.startOffset <= fromOffset || work.isClosed) break
-        const wanted = { fromOffset, next, isLossAccepted }
-        const find = () => (donor ? epochsOf(donor, state, wanted) : ownEpochs(state, wanted))
-        hasChanged = (await restore(state, work, next, find)) || hasChanged
-      }
-      if (hasChanged) break
+  for (const hole of joinedHoles(state)) {
+    for (const donor of donors.length === 0 ? [undefined] : donors) {
+      const wanted = wantedIn(state, hole)
+      if (wanted === undefined || work.isClosed) break
+      const find = () => (donor ? epochsOf(donor, state, wanted) : ownEpochs(state, wanted))
+      hasChanged = (await restore(state, work, wanted.next, find)) || hasChanged
     }
   }
   return hasChanged
+}
+
+/**
+ * Takes unproven epochs for the holes that the operator has given up, if every replica responds and
+ * all copies agree. Returns true if any were missing. Rejects with StorageError.
+ */
+export async function acceptEpochsInHoles(
+  state: LogState,
+  work: LogWork,
+  donors: readonly Donor[],
+  skippable: readonly CorruptRange[],
+): Promise<boolean> {
+  let hasChanged = false
+  for (const hole of joinedHoles(state)) {
+    const wanted = wantedIn(state, hole)
+    const isGivenUp = skippable.some(({ fromOffset, toOffset }) => {
+      return fromOffset <= hole.fromOffset && toOffset >= hole.toOffset
+    })
+    if (wanted === undefined || !isGivenUp || work.isClosed) continue
+    const find = () => agreedEpochs(donors, state, { ...wanted, isLossAccepted: true })
+    hasChanged = (await restore(state, work, wanted.next, find)) || hasChanged
+  }
+  return hasChanged
+}
+
+/** The log lists the holes of each segment separately. */
+function joinedHoles({ integrity }: LogState): CorruptRange[] {
+  const joined: CorruptRange[] = []
+  for (const hole of integrity.holes) {
+    const before = joined.at(-1)?.toOffset === hole.fromOffset ? joined.pop() : undefined
+    joined.push({ ...hole, fromOffset: (before ?? hole).fromOffset })
+  }
+  return joined
+}
+
+/** Returns undefined if the epoch after the hole is the one before it, so that none is hidden. */
+function wantedIn(state: LogState, { fromOffset, toOffset }: CorruptRange): Wanted | undefined {
+  const next = state.epochs.entries.findLast(({ startOffset }) => startOffset <= toOffset)
+  return next !== undefined && next.startOffset > fromOffset ? { fromOffset, next } : undefined
+}
+
+async function agreedEpochs(
+  donors: readonly Donor[],
+  state: LogState,
+  wanted: Wanted,
+): Promise<readonly EpochStart[]> {
+  let isAnySilent = false
+  const histories = new Map<string, readonly EpochStart[]>()
+  for (const donor of donors.filter(({ isReplica }) => isReplica)) {
+    const read: Donor['read'] = async (fromOffset, toOffset) => {
+      const copy = await donor.read(fromOffset, toOffset)
+      isAnySilent ||= copy.state === 'UNAVAILABLE' || copy.state === 'UNSUPPORTED'
+      return copy
+    }
+    const found = await epochsOf({ ...donor, read }, state, wanted)
+    const news = found.filter(({ epoch, startOffset }) => state.epochs.at(startOffset) !== epoch)
+    if (news.length > 0) histories.set(JSON.stringify(news), news)
+  }
+  return isAnySilent || histories.size !== 1 ? [] : [...histories.values()][0]!
 }
 
 /** Adds the epochs that `find` returns, and returns true if the cache lacked any of them. */

@@ -24,7 +24,7 @@ import type { LogWork } from '../write/log-work.ts'
 import { discard, Replacement } from '../write/replacement.ts'
 import { trustedEnd } from '../write/truncation.ts'
 import { type Donor, Donors } from './donors.ts'
-import { restoreEpochsInHoles, restoreFirstEpochs } from './hidden-epochs.ts'
+import { acceptEpochsInHoles, restoreEpochsInHoles, restoreFirstEpochs } from './hidden-epochs.ts'
 import { type ScrubPace, scrubSegments } from './scrubber.ts'
 import { HoleTooWide, RewriteAbandoned, SegmentRewrite } from './segment-rewrite.ts'
 
@@ -34,6 +34,8 @@ export interface RepairOptions {
   readonly skippable: readonly CorruptRange[]
   /** Allows the repair to create the log's directory again if it was removed. */
   readonly topicId?: string
+  /** The donors are left out, so their absence does not mean that this is the only replica. */
+  readonly isClosing?: boolean
 }
 
 export interface RepairResult {
@@ -72,7 +74,7 @@ export class LogRepair {
   /** Writes those records to new files, before the log closes. Rejects with StorageError. */
   async saveUnsoundFiles(): Promise<void> {
     this.#work.write()
-    await this.run({ donors: [], skippable: [] }).catch((error: unknown) => {
+    await this.run({ donors: [], skippable: [], isClosing: true }).catch((error: unknown) => {
       // On a full disk, the log must still close.
       if (!isShortage(error)) throw error
     })
@@ -88,15 +90,17 @@ export class LogRepair {
       const known = segment.verification
       if ((await this.#verified(segment)) !== known) hasNewResults = true
     }
-    const { donors, skippable } = options
+    const { donors, skippable, isClosing = false } = options
     await restoreFirstEpochs(state, this.#work, donors)
-    const isAlone = !donors.some(({ isReplica }) => isReplica)
-    if (isAlone && hasNewResults && (await restoreEpochsInHoles(state, this.#work, [], []))) {
+    // The epochs come first, because a diverged copy may match an incomplete cache.
+    if (donors.some(({ isReplica }) => isReplica)) {
+      await restoreEpochsInHoles(state, this.#work, donors)
+    } else if (hasNewResults && !isClosing && (await restoreEpochsInHoles(state, this.#work, []))) {
       for (const segment of state.integrity.damagedSegments) state.integrity.suspect(segment)
     }
     const first = await this.#repairSegments(options)
     if (first.incompatibleFrom === undefined) return first
-    if (!(await restoreEpochsInHoles(state, this.#work, donors, skippable))) return first
+    if (!(await acceptEpochsInHoles(state, this.#work, donors, skippable))) return first
     const second = await this.#repairSegments(options)
     return { ...second, replacedSegments: first.replacedSegments + second.replacedSegments }
   }
