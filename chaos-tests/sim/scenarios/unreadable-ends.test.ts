@@ -249,6 +249,7 @@ describe('chaos-tests/sim: unreadable log ends', () => {
     topic.flip(3, 10)
     await all.start(...ALL)
     await recovers(topic, 1)
+    for (const id of ALL) assert.deepEqual(topic.events(id, 'replica.refetch'), [])
   })
 
   story('copies of a hidden epoch are kept until an operator accepts them', async (topic, all) => {
