@@ -446,6 +446,8 @@ export class Partition implements ServingReplica, SyncOwner, Led {
   /** Reads a range of records for another replica that is repairing its log. */
   async copyRange({ fromOffset, toOffset, isVerifyOnly }: RangeRequest): Promise<RangeCopy> {
     if (!this.isLogReadable) return noCopy('UNAVAILABLE')
+    // The follower would truncate records that may prove its copy of this log's hole right.
+    if (isVerifyOnly && this.log.hasHiddenEpochs) return noCopy('CORRUPT', toOffset)
     const copy = await copyRange(this.log, fromOffset, toOffset, isVerifyOnly)
     return isVerifyOnly ? noCopy(copy.state, copy.nextOffset) : copy
   }

@@ -3,17 +3,15 @@
  * with the leader's (KIP-101, KIP-279, KIP-595). A divergent follower truncates and asks again.
  */
 import { assert } from '../../base/assert.ts'
-import { CorruptionError, StorageError } from '../../base/errors.ts'
+import { CorruptionError } from '../../base/errors.ts'
 import { batchSizeAt, leaderEpochAt, RECORDS_AT } from '../../base/wire/batch/batch-layout.ts'
 import {
   FENCED_LEADER_EPOCH,
   KAFKA_STORAGE_ERROR,
-  NONE,
   NOT_LEADER_OR_FOLLOWER,
   OFFSET_OUT_OF_RANGE,
 } from '../../base/wire/errors.ts'
 import type { EpochEnd, PartitionLog } from '../../storage/log/partition-log.ts'
-import { ReadPlan } from '../../storage/log/read/reader.ts'
 import type { Subscribe } from '../stream/messages.ts'
 import type { Leader } from './leader.ts'
 import type { RemoteReplica } from './remote-replica.ts'
@@ -50,13 +48,10 @@ export function admit(asked: Admitting, followerId: number, subscribe: Subscribe
   const { fetchOffset, lastEpoch } = subscribe
   if (isBeforeAll(log, fetchOffset)) return refused(OFFSET_OUT_OF_RANGE)
   if (lastEpoch >= 0) {
-    const { epoch, endOffset } = endOfEpoch(log, leaderEpoch, lastEpoch)
-    // A hole may hide the follower's epoch, whose only copy the follower would then truncate.
-    const isUnknown = epoch < lastEpoch && lastEpoch < log.latestEpoch
+    // The follower may have the only copy of a hole, or a diverged one that would pass for it.
     // Mutation test: truncate-hidden-epoch
-    if (isUnknown && isUnreadable(log, Math.min(endOffset, fetchOffset) - 1)) {
-      return refused(KAFKA_STORAGE_ERROR)
-    }
+    if (log.mayHideEpoch(lastEpoch, fetchOffset)) return refused(KAFKA_STORAGE_ERROR)
+    const { epoch, endOffset } = endOfEpoch(log, leaderEpoch, lastEpoch)
     // Mutation test: skip-epoch-check
     if (epoch < lastEpoch || endOffset < fetchOffset) return { kind: 'diverged', epoch, endOffset }
   }
@@ -66,21 +61,6 @@ export function admit(asked: Admitting, followerId: number, subscribe: Subscribe
 
 function refused(error: number): Admission {
   return { kind: 'refused', error }
-}
-
-/** Reads the batch, because a log does not know its holes after a restart. That starts a repair. */
-function isUnreadable({ reader, logEndOffset }: PartitionLog, offset: number): boolean {
-  const plan = new ReadPlan()
-  reader.locate(offset, logEndOffset, plan)
-  if (plan.segment === undefined) return plan.error !== NONE && plan.error !== OFFSET_OUT_OF_RANGE
-  try {
-    const target = Buffer.allocUnsafe(plan.firstBatchBytes)
-    reader.copy(plan, logEndOffset, target, 0, target.length)
-    return false
-  } catch (error) {
-    if (error instanceof StorageError || error instanceof CorruptionError) return true
-    throw error
-  }
 }
 
 /** Whether `offset` precedes the first batch, which may begin below the log start offset. */

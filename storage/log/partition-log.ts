@@ -279,6 +279,16 @@ export class PartitionLog implements CleanableLog {
     return this.#state.epochs.endOf(requestedEpoch, this.#state.logEndOffset)
   }
 
+  /** Whether the leader epochs of some corrupt records are not known. */
+  get hasHiddenEpochs(): boolean {
+    return this.#state.epochs.hidden.length > 0
+  }
+
+  /** Whether a log that ends in `epoch` at `endOffset` cannot be compared with this one yet. */
+  mayHideEpoch(epoch: number, endOffset: number): boolean {
+    return this.#state.epochs.mayHide(epoch, endOffset, this.#state.logEndOffset)
+  }
+
   /** The leader epoch of the record at `offset`, or -1 if it is unknown. */
   epochForOffset(offset: number): number {
     return this.#state.epochs.at(offset)

@@ -2,47 +2,15 @@
 
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { maxTimestampAt } from '../../../base/wire/batch/batch-layout.ts'
 import { electLeaders } from '../../../base/wire/messages/43-elect-leaders.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { replicaSymptoms } from '../../../node/health/replicas.ts'
-import { AppendOutcome } from '../../../storage/log/write/append-outcome.ts'
-import { recordBatch } from '../../../tools/rig/frames.ts'
 import { breakEnds } from '../faults/unreadable-ends.ts'
-import { CorruptedTopic } from './corrupted-topic.ts'
-import { Operated } from './operated-cluster.ts'
+import type { CorruptedTopic } from './corrupted-topic.ts'
+import { ALL, append, appendUncommitted, FIRST, LAST, recovers, story } from './crash-stories.ts'
+import type { Operated } from './operated-cluster.ts'
 
-const ALL = [1, 2, 3]
 const UNCLEAN = 1
-/** `UNREADABLE_SEEDS=100-130` runs other seeds. */
-const [FIRST = 0, LAST = 11] = process.env['UNREADABLE_SEEDS']?.split('-').map(Number) ?? []
-
-function story(
-  name: string,
-  play: (topic: CorruptedTopic, all: Operated) => Promise<void>,
-  { replicas = ALL, hasJournal = false, voterIds = ALL } = {},
-): void {
-  it(name, async () => {
-    const settingsOf = () => ({
-      'log.journal.enable': `${hasJournal}`,
-      'offsets.topic.num.partitions': '2',
-      'transaction.state.log.num.partitions': '2',
-    })
-    const begin = async (all: Operated) => {
-      await all.make('t', replicas, Math.min(2, replicas.length))
-      const topic = new CorruptedTopic(all, 't')
-      topic.valueBytes = 1500
-      await topic.configure({ 'segment.ms': '100' })
-      try {
-        await play(topic, all)
-      } catch (error) {
-        if (error instanceof Error) error.message += `\n${topic.faults.join('\n')}`
-        throw error
-      }
-    }
-    await Operated.play(name, begin, { nodes: Math.max(...voterIds), voterIds, settingsOf })
-  })
-}
 
 function electUnclean(all: Operated) {
   const topicPartitions = [{ topic: 't', partitions: [0] }]
@@ -50,65 +18,10 @@ function electUnclean(all: Operated) {
   return all.withClient((client) => client.request(undefined, electLeaders, request))
 }
 
-/** Writes one record with acks=1, and returns the error code. */
-function append(topic: CorruptedTopic, id: number): number {
-  const batch = recordBatch({ values: [Buffer.alloc(1500, 'late')] })
-  const options = { acks: 1, nowMs: maxTimestampAt(batch, 0), allowsZstd: true } as const
-  const outcome = new AppendOutcome()
-  topic.replica(id)!.writes.append(batch, 0, batch.length, options, outcome)
-  return outcome.error
-}
-
-function appendUncommitted(topic: CorruptedTopic, id: number, count: number): void {
-  for (let i = 0; i < count; i++) assert.equal(append(topic, id), 0)
-}
-
 /** Makes the log end in a torn write at `offset`. */
 function tear(topic: CorruptedTopic, id: number, offset: number): void {
   topic.shorten(id, offset)
   topic.appendGarbage(id, 0)
-}
-
-/** Crashes all nodes before they have saved the epochs that begin at offsets 6 and 9. */
-async function crashAfterElections(topic: CorruptedTopic, all: Operated): Promise<void> {
-  topic.valueBytes = 9000
-  await topic.configure({ 'segment.ms': '600000' })
-  for (const count of [6, 3]) {
-    await topic.write(count)
-    await topic.stop(ALL, 'kill')
-    await all.start(...ALL)
-    await all.until('all are in sync', () => all.partition('t')!.isr.length === ALL.length)
-  }
-  await topic.write(9)
-  await topic.stop(ALL, 'kill')
-}
-
-/**
- * Leaves an uncommitted record 6 on the `stale` node. The others commit another one in a later
- * epoch and crash, and it is corrupt on the `damaged` node.
- */
-async function divergeAtHole(topic: CorruptedTopic, all: Operated) {
-  const { leader: stale } = all.partition('t')!
-  const rest = ALL.filter((id) => id !== stale)
-  all.kill(...rest)
-  appendUncommitted(topic, stale, 1)
-  await topic.stop([stale], 'kill')
-  await all.start(...rest)
-  await all.until('two are in sync', () => rest.every((id) => all.partition('t')!.isr.includes(id)))
-  await topic.write(4)
-  const { leader: damaged } = all.partition('t')!
-  await topic.stop(rest, 'kill')
-  topic.flip(damaged, 6)
-  return { stale, damaged, intact: rest.find((id) => id !== damaged)! }
-}
-
-/** Checks that the partition accepts writes, and that one replica alone then has every record. */
-async function recovers(topic: CorruptedTopic, id: number): Promise<void> {
-  await topic.write(1)
-  await topic.repaired()
-  assert.deepEqual(await topic.read(), topic.values)
-  await topic.keepOnly(id)
-  assert.deepEqual(await topic.read(), topic.values)
 }
 
 /** Checks that the partition has no leader, and that the logs on `ids` are kept and reported. */
@@ -143,130 +56,6 @@ describe('chaos-tests/sim: unreadable log ends', () => {
     for (const id of ALL) topic.breakBlock(id, id === 2 ? 0 : 9)
     await all.start(...ALL)
     await recovers(topic, 2)
-  })
-
-  for (const elections of [0, 2]) {
-    for (const replicas of [[1], ALL]) {
-      const play = async (topic: CorruptedTopic, all: Operated) => {
-        topic.valueBytes = 20
-        for (let i = 0; i < elections; i++) {
-          await topic.write(3)
-          const { leader } = all.partition('t')!
-          await topic.stop([leader], 'clean')
-          await all.start(leader)
-          await all.until('all are in sync', () => all.partition('t')!.isr.includes(leader))
-        }
-        await topic.write(3)
-        topic.valueBytes = 1500
-        await topic.write(10)
-        await all.cluster.sim.runFor(10_000)
-        await topic.write(10)
-        await topic.stop(ALL, 'kill')
-        topic.flipEpochCheckpoint(1)
-        const path = topic.breakBlock(1, 0)
-        for (const id of replicas.slice(1)) topic.breakBlock(id, topic.values.length - 1)
-        await all.start(...ALL)
-        await all.cluster.sim.runFor(1000)
-        assert.equal(topic.events(1, 'log.epochs_rebuilt').length, 1)
-        if (replicas.length === 1) all.node(1).host.disk.restoreSectors(path)
-        else await all.until('it repairs', () => topic.events(1, 'log.range_repaired').length > 0)
-        await recovers(topic, 1)
-      }
-      const name = `the first block hides ${elections + 1} epochs of ${replicas.length} replicas`
-      story(name, play, { replicas })
-    }
-  }
-
-  for (let seed = FIRST; seed <= LAST; seed++) {
-    const random = new SimRandom(`hidden/${seed + 1}`)
-    story(`holes on all replicas hide unsaved epochs, seed ${seed}`, async (topic, all) => {
-      await crashAfterElections(topic, all)
-      for (let offset = 4; offset < 12; offset++) {
-        const keeper = random.pick(ALL)
-        for (const id of ALL) if (id !== keeper && random.chance(0.8)) topic.flip(id, offset)
-      }
-      await all.start(...ALL)
-      await recovers(topic, random.pick(ALL))
-    })
-  }
-
-  story(
-    'the only replica finds hidden epochs when its blocks are readable again',
-    async (topic, all) => {
-      topic.valueBytes = 9000
-      await topic.configure({ 'segment.ms': '600000' })
-      await topic.write(6)
-      await topic.keepOnly(2)
-      await topic.write(6)
-      assert.ok(topic.replica(2)!.log.epochForOffset(6) > 0)
-      await topic.stop([2], 'kill')
-      const [path] = [5, 6, 7, 8].map((offset) => topic.breakBlock(2, offset))
-      await all.start(2)
-      await all.cluster.sim.runFor(10_000)
-      all.node(2).host.disk.restoreSectors(path!)
-      await recovers(topic, 2)
-    },
-    { replicas: [1] },
-  )
-
-  story('an uncommitted record does not fill a hole that hides an epoch', async (topic, all) => {
-    await topic.configure({ 'segment.ms': '600000' })
-    await topic.write(6)
-    await all.cluster.sim.runFor(500)
-    const { damaged } = await divergeAtHole(topic, all)
-    await all.start(...ALL)
-    await recovers(topic, damaged)
-  })
-
-  story('an unproven copy is not accepted while a replica is down', async (topic, all) => {
-    await topic.configure({ 'segment.ms': '600000' })
-    await topic.write(6)
-    await topic.stop(ALL, 'kill')
-    await all.start(...ALL)
-    await all.until('all are in sync', () => all.partition('t')!.isr.length === ALL.length)
-    await all.cluster.sim.runFor(500)
-    const { stale, damaged, intact } = await divergeAtHole(topic, all)
-    await all.start(stale, damaged)
-    await all.cluster.sim.runFor(10_000)
-    await topic.configure({ 'corrupt.skip.ranges': '0:6-6' })
-    await all.cluster.sim.runFor(10_000)
-    await all.start(intact)
-    await recovers(topic, damaged)
-  })
-
-  story('a hole that hides an epoch spans two segments', async (topic, all) => {
-    await topic.configure({ 'segment.ms': '600000' })
-    await topic.write(6)
-    await topic.stop(ALL, 'kill')
-    await all.start(...ALL)
-    await all.until('all are in sync', () => all.partition('t')!.isr.length === ALL.length)
-    await topic.write(1)
-    await topic.configure({ 'segment.ms': '100' })
-    await all.cluster.sim.runFor(150)
-    await topic.write(6)
-    await topic.stop(ALL, 'kill')
-    for (const offset of [6, 7]) for (const id of [1, 2]) topic.flip(id, offset)
-    topic.flip(3, 10)
-    await all.start(...ALL)
-    await recovers(topic, 1)
-    for (const id of ALL) assert.deepEqual(topic.events(id, 'replica.refetch'), [])
-  })
-
-  story('copies of a hidden epoch are kept until an operator accepts them', async (topic, all) => {
-    await crashAfterElections(topic, all)
-    for (let offset = 5; offset < 9; offset++) topic.flip(1, offset)
-    for (let offset = 9; offset < 18; offset++) {
-      for (const id of [2, 3]) topic.breakBlock(id, offset)
-    }
-    await all.start(...ALL)
-    await all.cluster.sim.runFor(30_000)
-    // After a checkpoint and a restart, the leader has to find its hole again.
-    await topic.stop([1], 'clean')
-    await all.start(1)
-    await all.cluster.sim.runFor(30_000)
-    for (const id of [2, 3]) assert.equal(topic.replica(id)!.logEndOffset, 9)
-    await topic.configure({ 'corrupt.skip.ranges': '0:5-8' })
-    await recovers(topic, 1)
   })
 
   story('records full of zeros do not make a bad block a torn write', async (topic, all) => {

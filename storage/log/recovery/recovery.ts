@@ -14,6 +14,7 @@ import { TRUNCATION_MARKER } from '../files/names.ts'
 import { LogShared } from '../files/shared-resources.ts'
 import { readOrGarbage } from '../files/unreadable.ts'
 import { holdTail } from '../files/unreplayed-tail.ts'
+import type { CorruptRange } from '../segment/corrupt-ranges.ts'
 import type { Segment } from '../segment/segment.ts'
 import { hasFailedSync, markFailedSync } from '../state/failed-sync.ts'
 import { type LogOptions, LogState, type NewLogOptions } from '../state/log-state.ts'
@@ -73,6 +74,8 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
   await dropNeverSynced(state, options)
   loadEpochs(state)
   const savedEpoch = state.epochs.latest
+  const lastSavedStart = state.epochs.entries.at(-1)?.startOffset ?? 0
+  let savedTo = options.recoveryPoint >= 0 ? options.recoveryPoint : lastSavedStart
   findMissingSegments(state, options)
   if (options.isCleanShutdown && !hasFailedSync(state) && openClean(state, listing, options)) {
     state.syncedOffset = state.logEndOffset
@@ -97,9 +100,12 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
   await rebuildMissing(state, listing)
   if (!areEpochsIntact(state) || epochBefore(state, options.recoveryPoint) > savedEpoch) {
     await rebuildEpochs(state)
+    savedTo = 0
   }
   state.epochs.truncateFromStart(state.logStartOffset)
+  for (const range of state.epochs.hidden) state.integrity.suspectRange(range)
   for (const segment of state.integrity.damagedSegments) await examine(state, segment)
+  hideEpochsOfHoles(state, savedTo)
   await loadSalvage(state)
   if (lacksAnEnd(state)) state.integrity.report({ kind: 'short' })
   state.checkOrder()
@@ -261,6 +267,19 @@ function loadEpochs(state: LogState): void {
     state.epochs.clear()
   }
   state.epochs.markSaved()
+}
+
+/** The epochs from `savedTo` on were read from the records, so a hole there may hide one. */
+function hideEpochsOfHoles({ epochs, integrity, logEndOffset }: LogState, savedTo: number): void {
+  // The log lists the holes of each segment separately.
+  const joined: CorruptRange[] = []
+  for (const { fromOffset, toOffset } of integrity.holes) {
+    const before = joined.at(-1)?.toOffset === fromOffset ? joined.pop() : undefined
+    joined.push({ fromOffset: Math.max(before?.fromOffset ?? fromOffset, savedTo), toOffset })
+  }
+  for (const hole of joined.filter(({ fromOffset, toOffset }) => fromOffset < toOffset)) {
+    if (epochs.at(hole.fromOffset) !== epochs.following(hole, logEndOffset)) epochs.hide(hole)
+  }
 }
 
 /** Every record has an epoch, so a non-empty log needs an entry at or before its start offset. */

@@ -172,6 +172,8 @@ export class Donors {
     const { epochs } = this.#state
     const { records, nextOffset } = copy
     if (nextOffset <= fromOffset || nextOffset > toOffset) return false
+    // Mutation test: fill-hidden-epoch
+    if (epochs.isHidden({ fromOffset, toOffset: nextOffset })) return false
     if (copy.epoch !== epochs.at(nextOffset - 1)) return false
     let expected = leastOffset
     for (let at = 0; at < records.length; at += batchSizeAt(records, at)) {

@@ -1,180 +1,115 @@
 /**
- * Restores the entries of the leader epoch cache that corrupt records hide. Recovery reads unsaved
- * epochs from the records, so it misses those that begin in a hole, and no copy of the hole would
- * be accepted.
+ * Takes the leader epochs that a hole hides from other replicas. No copy of those offsets is
+ * accepted before that, because a diverged replica's records could pass for the right ones.
  *
  * Two logs that both have a record of an epoch are identical up to the earlier of those records. So
- * the epochs can be taken from any log that has a record of the epoch that follows the hole.
+ * a donor is proven right if it shares an epoch that follows the hole.
  */
 
 import { baseOffsetAt, leaderEpochAt } from '../../../base/wire/batch/batch-layout.ts'
 import type { CorruptRange } from '../segment/corrupt-ranges.ts'
-import { scanIntact } from '../segment/scan.ts'
-import { type EpochStart, LeaderEpochs } from '../state/leader-epochs.ts'
 import type { LogState } from '../state/log-state.ts'
-import { saveEpochs } from '../state/segment-files.ts'
-import type { LogWork } from '../write/log-work.ts'
 import { type Donor, intactBatches } from './donors.ts'
+import type { RangeCopy } from './range-messages.ts'
 
-/** The epochs from `fromOffset` up to the known entry `next`. */
-interface Wanted {
-  readonly fromOffset: number
-  readonly next: EpochStart
-  /** The operator has given up the records, so a copy is used even if nothing proves it right. */
-  readonly isLossAccepted?: boolean
+/** Consecutive offsets of one epoch, for which a donor has intact records or a compaction gap. */
+interface Run extends CorruptRange {
+  readonly epoch: number
 }
 
-/** Does nothing if the cache begins at the log start offset. Rejects with StorageError. */
-export async function restoreFirstEpochs(
-  state: LogState,
-  work: LogWork,
-  donors: readonly Donor[],
-): Promise<void> {
-  for (const donor of [undefined, ...donors]) {
-    const [next] = state.epochs.entries
-    if (next === undefined || next.startOffset <= state.logStartOffset || work.isClosed) return
-    const hole = state.integrity.holes[0]
-    if (donor === undefined && hole !== undefined && hole.fromOffset < next.startOffset) continue
-    const wanted = { fromOffset: state.logStartOffset, next }
-    const find = () => (donor ? epochsOf(donor, state, wanted) : ownEpochs(state, wanted))
-    await restore(state, work, next, find)
-  }
+/** The epoch of a run without records, which stays in the epoch before it. */
+const GAP = -1
+
+interface History {
+  readonly runs: readonly Run[]
+  readonly verdict: 'proven' | 'unproven' | 'silent'
 }
 
-/**
- * Returns true if any epochs were missing in the log's holes. Without donors, they are read from
- * the log's own records. Rejects with StorageError.
- */
-export async function restoreEpochsInHoles(
+/** `skippable` are the ranges that the operator has given up. Never rejects. */
+export async function restoreEpochs(
   state: LogState,
-  work: LogWork,
-  donors: readonly Donor[],
-): Promise<boolean> {
-  let hasChanged = false
-  for (const hole of joinedHoles(state)) {
-    for (const donor of donors.length === 0 ? [undefined] : donors) {
-      const wanted = wantedIn(state, hole)
-      if (wanted === undefined || work.isClosed) break
-      const find = () => (donor ? epochsOf(donor, state, wanted) : ownEpochs(state, wanted))
-      hasChanged = (await restore(state, work, wanted.next, find)) || hasChanged
-    }
-  }
-  return hasChanged
-}
-
-/**
- * Takes unproven epochs for the holes that the operator has given up, if every replica responds and
- * all copies agree. Returns true if any were missing. Rejects with StorageError.
- */
-export async function acceptEpochsInHoles(
-  state: LogState,
-  work: LogWork,
   donors: readonly Donor[],
   skippable: readonly CorruptRange[],
-): Promise<boolean> {
-  let hasChanged = false
-  for (const hole of joinedHoles(state)) {
-    const wanted = wantedIn(state, hole)
-    const isGivenUp = skippable.some(({ fromOffset, toOffset }) => {
-      return fromOffset <= hole.fromOffset && toOffset >= hole.toOffset
-    })
-    if (wanted === undefined || !isGivenUp || work.isClosed) continue
-    const find = () => agreedEpochs(donors, state, { ...wanted, isLossAccepted: true })
-    hasChanged = (await restore(state, work, wanted.next, find)) || hasChanged
-  }
-  return hasChanged
-}
-
-/** The log lists the holes of each segment separately. */
-function joinedHoles({ integrity }: LogState): CorruptRange[] {
-  const joined: CorruptRange[] = []
-  for (const hole of integrity.holes) {
-    const before = joined.at(-1)?.toOffset === hole.fromOffset ? joined.pop() : undefined
-    joined.push({ ...hole, fromOffset: (before ?? hole).fromOffset })
-  }
-  return joined
-}
-
-/** Returns undefined if the epoch after the hole is the one before it, so that none is hidden. */
-function wantedIn(state: LogState, { fromOffset, toOffset }: CorruptRange): Wanted | undefined {
-  const next = state.epochs.entries.findLast(({ startOffset }) => startOffset <= toOffset)
-  return next !== undefined && next.startOffset > fromOffset ? { fromOffset, next } : undefined
-}
-
-async function agreedEpochs(
-  donors: readonly Donor[],
-  state: LogState,
-  wanted: Wanted,
-): Promise<readonly EpochStart[]> {
-  let isAnySilent = false
-  const histories = new Map<string, readonly EpochStart[]>()
-  for (const donor of donors.filter(({ isReplica }) => isReplica)) {
-    const read: Donor['read'] = async (fromOffset, toOffset) => {
-      const copy = await donor.read(fromOffset, toOffset)
-      isAnySilent ||= copy.state === 'UNAVAILABLE' || copy.state === 'UNSUPPORTED'
-      return copy
+): Promise<void> {
+  for (const range of state.epochs.hidden) {
+    const histories = new Map<Donor, History>()
+    for (const donor of donors) {
+      if (!state.epochs.isHidden(range)) break
+      const history = await historyOf(donor, state, range)
+      if (history.verdict === 'proven') adopt(state, history.runs, range)
+      histories.set(donor, history)
     }
-    const found = await epochsOf({ ...donor, read }, state, wanted)
-    const news = found.filter(({ epoch, startOffset }) => state.epochs.at(startOffset) !== epoch)
-    if (news.length > 0) histories.set(JSON.stringify(news), news)
+    // The leader's history is the partition's. Without it, the latest epochs win.
+    const leader = donors.find(({ isLeader }) => isLeader === true)
+    const deciding = leader ? [leader] : donors.filter(({ isReplica }) => isReplica)
+    if (deciding.some((donor) => histories.get(donor)?.verdict === 'silent')) continue
+    const runs = deciding.flatMap((donor) => histories.get(donor)?.runs ?? [])
+    // No record follows a hole at the log's end, so it is continued like a truncated log.
+    const isAtEnd = range.toOffset >= state.logEndOffset && runs.length > 0
+    if (isAtEnd) adopt(state, runs, range)
+    for (const givenUp of skippable.map((one) => clipped(one, range))) {
+      adopt(state, runs, givenUp)
+      state.epochs.reveal(givenUp)
+    }
   }
-  return isAnySilent || histories.size !== 1 ? [] : [...histories.values()][0]!
 }
 
-/** Adds the epochs that `find` returns, and returns true if the cache lacked any of them. */
-async function restore(
-  state: LogState,
-  work: LogWork,
-  next: EpochStart,
-  find: () => Promise<readonly EpochStart[]>,
-): Promise<boolean> {
-  const { cuts, epochs } = state
-  const found = await find()
-  if (found.every(({ epoch, startOffset }) => epochs.at(startOffset) === epoch)) return false
-  await work.changeEnd(async () => () => {
-    if (state.cuts === cuts && epochs.entries.includes(next)) epochs.merge(found)
-    epochs.truncateFromStart(state.logStartOffset)
-    return state.retries.run(() => saveEpochs(state))
+function adopt(
+  { epochs, logEndOffset }: LogState,
+  runs: readonly Run[],
+  within: CorruptRange,
+): void {
+  const parts = runs.map((run) => clipped(run, within))
+  for (const part of parts) epochs.learn(part.epoch, part, logEndOffset)
+  for (const part of parts) epochs.reveal(part)
+}
+
+function clipped<Range extends CorruptRange>(range: Range, within: CorruptRange): Range {
+  const fromOffset = Math.max(range.fromOffset, within.fromOffset)
+  return { ...range, fromOffset, toOffset: Math.min(range.toOffset, within.toOffset) }
+}
+
+/** Reads the donor's log from just before the range until it is proven right, or cannot be. */
+async function historyOf(donor: Donor, state: LogState, range: CorruptRange): Promise<History> {
+  const { epochs } = state
+  const runs: Run[] = []
+  for (let offset = Math.max(range.fromOffset - 1, state.logStartOffset); ; ) {
+    const copy = await donor.read(offset, Number.MAX_SAFE_INTEGER)
+    const isSilent = copy.state === 'UNAVAILABLE' || copy.state === 'UNSUPPORTED'
+    if (copy.nextOffset <= offset) return { runs, verdict: isSilent ? 'silent' : 'unproven' }
+    const following = epochs.following(range, state.logEndOffset)
+    for (const run of runsOf(copy, offset, epochs.at(offset) < 0)) {
+      const isBefore = run.fromOffset < range.fromOffset && run.epoch !== GAP
+      if (isBefore && !epochs.allows(run.epoch, run.fromOffset)) {
+        return { runs: [], verdict: 'unproven' }
+      }
+      if (run.epoch >= following) {
+        if (!epochs.entries.some(({ epoch }) => epoch === run.epoch)) continue
+        const rest = run.epoch === following ? [{ ...run, toOffset: range.toOffset }] : []
+        return { runs: [...runs, ...rest], verdict: 'proven' }
+      }
+      runs.push(run)
+    }
+    if (copy.state === 'INTACT' && copy.nextOffset > range.toOffset) {
+      return { runs, verdict: 'unproven' }
+    }
+    offset = copy.nextOffset
+  }
+}
+
+/** With `isFirst`, no earlier epoch is known, so a leading gap joins the epoch after it. */
+function runsOf(copy: RangeCopy, fromOffset: number, isFirst: boolean): Run[] {
+  if (copy.state !== 'INTACT') return []
+  const starts = intactBatches(copy.records).map((batch) => {
+    return { epoch: leaderEpochAt(batch, 0), offset: baseOffsetAt(batch, 0) }
   })
-  return true
-}
-
-/** Reads the epochs from this log, in case its records have become readable again. */
-async function ownEpochs(
-  state: LogState,
-  { fromOffset, next }: Wanted,
-): Promise<readonly EpochStart[]> {
-  const epochs = new LeaderEpochs()
-  for (const segment of state.segmentsFrom(fromOffset)) {
-    if (segment.baseOffset >= next.startOffset) break
-    await scanIntact(segment, 0, (buffer, at, _end, _position, base, last) => {
-      if (last < fromOffset || base >= next.startOffset) return
-      epochs.assign(leaderEpochAt(buffer, at), Math.max(base, fromOffset))
-    })
-  }
-  const isBetween = (epochs.entries[0]?.epoch ?? -1) >= state.epochs.at(fromOffset)
-  return isBetween && epochs.latest <= next.epoch ? epochs.entries : []
-}
-
-/** Returns the epochs of the donor's intact records, or none if it may have another history. */
-async function epochsOf(
-  donor: Donor,
-  { epochs: known, logStartOffset }: LogState,
-  { fromOffset, next, isLossAccepted }: Wanted,
-): Promise<readonly EpochStart[]> {
-  const epochs = new LeaderEpochs()
-  const isUnknown = known.at(fromOffset) < 0
-  for (let offset = Math.max(fromOffset - 1, logStartOffset); ; ) {
-    const { records, nextOffset } = await donor.read(offset, Number.MAX_SAFE_INTEGER)
-    if (nextOffset <= offset) return isLossAccepted === true ? epochs.entries : []
-    for (const batch of intactBatches(records)) {
-      const [epoch, baseOffset] = [leaderEpochAt(batch, 0), baseOffsetAt(batch, 0)]
-      if (baseOffset < fromOffset && !known.allows(epoch, baseOffset)) return []
-      if (epoch > next.epoch || (epoch < next.epoch && baseOffset >= next.startOffset)) return []
-      // Compaction may have removed the first records, and a cache must begin at the log's start.
-      epochs.assign(epoch, isUnknown && epochs.latest < 0 ? offset : baseOffset)
-      if (epoch === next.epoch) return epochs.entries
-    }
-    offset = nextOffset
-  }
+  starts.push({ epoch: copy.epoch, offset: copy.nextOffset - 1 })
+  const { epoch, offset } = starts[0]!
+  if (offset > fromOffset) starts.unshift({ epoch: isFirst ? epoch : GAP, offset: fromOffset })
+  const changes = starts.filter((one, i) => one.epoch !== starts[i - 1]?.epoch)
+  return changes.map((one, i) => ({
+    epoch: one.epoch,
+    fromOffset: one.offset,
+    toOffset: changes[i + 1]?.offset ?? copy.nextOffset,
+  }))
 }

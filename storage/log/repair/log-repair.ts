@@ -24,7 +24,7 @@ import type { LogWork } from '../write/log-work.ts'
 import { discard, Replacement } from '../write/replacement.ts'
 import { trustedEnd } from '../write/truncation.ts'
 import { type Donor, Donors } from './donors.ts'
-import { acceptEpochsInHoles, restoreEpochsInHoles, restoreFirstEpochs } from './hidden-epochs.ts'
+import { restoreEpochs } from './hidden-epochs.ts'
 import { type ScrubPace, scrubSegments } from './scrubber.ts'
 import { HoleTooWide, RewriteAbandoned, SegmentRewrite } from './segment-rewrite.ts'
 
@@ -34,8 +34,6 @@ export interface RepairOptions {
   readonly skippable: readonly CorruptRange[]
   /** Allows the repair to create the log's directory again if it was removed. */
   readonly topicId?: string
-  /** The donors are left out, so their absence does not mean that this is the only replica. */
-  readonly isClosing?: boolean
 }
 
 export interface RepairResult {
@@ -74,7 +72,7 @@ export class LogRepair {
   /** Writes those records to new files, before the log closes. Rejects with StorageError. */
   async saveUnsoundFiles(): Promise<void> {
     this.#work.write()
-    await this.run({ donors: [], skippable: [], isClosing: true }).catch((error: unknown) => {
+    await this.run({ donors: [], skippable: [] }).catch((error: unknown) => {
       // On a full disk, the log must still close.
       if (!isShortage(error)) throw error
     })
@@ -82,32 +80,12 @@ export class LogRepair {
 
   async #run(options: RepairOptions): Promise<RepairResult> {
     const state = this.#state
+    const result: RepairResult = { replacedSegments: 0, incompatibleFrom: undefined }
     if (options.topicId !== undefined) await this.#restoreDirectory(options.topicId)
     // Verify all segments first. Other replicas cannot repair their logs from this one until it
     // knows its own corrupt ranges.
-    let hasNewResults = false
-    for (const segment of state.integrity.damagedSegments) {
-      const known = segment.verification
-      if ((await this.#verified(segment)) !== known) hasNewResults = true
-    }
-    const { donors, skippable, isClosing = false } = options
-    await restoreFirstEpochs(state, this.#work, donors)
-    // The epochs come first, because a diverged copy may match an incomplete cache.
-    if (donors.some(({ isReplica }) => isReplica)) {
-      await restoreEpochsInHoles(state, this.#work, donors)
-    } else if (hasNewResults && !isClosing && (await restoreEpochsInHoles(state, this.#work, []))) {
-      for (const segment of state.integrity.damagedSegments) state.integrity.suspect(segment)
-    }
-    const first = await this.#repairSegments(options)
-    if (first.incompatibleFrom === undefined) return first
-    if (!(await acceptEpochsInHoles(state, this.#work, donors, skippable))) return first
-    const second = await this.#repairSegments(options)
-    return { ...second, replacedSegments: first.replacedSegments + second.replacedSegments }
-  }
-
-  async #repairSegments(options: RepairOptions): Promise<RepairResult> {
-    const state = this.#state
-    const result: RepairResult = { replacedSegments: 0, incompatibleFrom: undefined }
+    for (const segment of state.integrity.damagedSegments) await this.#verified(segment)
+    await restoreEpochs(state, options.donors, options.skippable)
     for (const segment of state.integrity.damagedSegments) {
       const verification = await this.#sealed(segment)
       if (verification === undefined || segment.verification === undefined) continue
@@ -298,7 +276,7 @@ export class LogRepair {
     if (!(await this.#work.replace([segment], target, cuts, true))) return false
     const repaired = state.segmentAt(segment.baseOffset)
     this.#report(holes, rewrite, donors)
-    if (rewrite.unavailable.length > 0) {
+    if (rewrite.unavailable.length > 0 || state.epochs.hidden.length > 0) {
       state.integrity.suspect(repaired)
       await examine(state, repaired)
     }

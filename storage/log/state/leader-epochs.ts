@@ -3,10 +3,14 @@
  * epochs, which determines where a follower truncates (KIP-101, KIP-279) and which epoch a stored
  * batch must carry.
  *
+ * Recovery reads unsaved epochs from the records, so it cannot see those of corrupt records. Such
+ * offsets are *hidden*: `at` is only a lower bound for them, until the records or a copy are read.
+ *
  * Invariant: epochs and start offsets are strictly increasing.
  */
 import { assert } from '../../../base/assert.ts'
 import { parseTable, renderTable } from '../files/checkpoints.ts'
+import type { CorruptRange } from '../segment/corrupt-ranges.ts'
 
 export interface EpochEnd {
   readonly epoch: number
@@ -19,9 +23,13 @@ export interface EpochStart {
 }
 
 const UNKNOWN: EpochEnd = { epoch: -1, endOffset: -1 }
+const NONE: readonly never[] = []
+const END = Number.MAX_SAFE_INTEGER
 
 export class LeaderEpochs {
   #entries: EpochStart[] = []
+  /** In offset order, and never adjacent. */
+  #hidden: readonly CorruptRange[] = NONE
   /**
    * The first offset whose epoch is not in the saved file; undefined when the file is up to date.
    */
@@ -35,6 +43,10 @@ export class LeaderEpochs {
 
   get entries(): readonly EpochStart[] {
     return this.#entries
+  }
+
+  get hidden(): readonly CorruptRange[] {
+    return this.#hidden
   }
 
   get unsavedFrom(): number | undefined {
@@ -54,14 +66,60 @@ export class LeaderEpochs {
     assert(count < 2 || this.#entries[count - 2]!.epoch < epoch, 'leader epochs increase')
   }
 
-  /** Adds what another log with the same history knows. The earlier start of an epoch counts. */
-  merge(others: readonly EpochStart[]): void {
-    const all = [...this.#entries, ...others]
-    all.sort((a, b) => a.epoch - b.epoch || a.startOffset - b.startOffset)
-    const merged = new LeaderEpochs()
-    for (const { epoch, startOffset } of all) merged.assign(epoch, startOffset)
-    this.#entries = merged.#entries
-    if (others.length > 0) this.#markUnsaved(others[0]!.startOffset)
+  /** Records that an epoch may begin anywhere in the range. */
+  hide({ fromOffset, toOffset }: CorruptRange): void {
+    const before = this.#hidden.filter((one) => one.toOffset < fromOffset)
+    const after = this.#hidden.filter((one) => one.fromOffset > toOffset)
+    const touched = this.#hidden.slice(before.length, this.#hidden.length - after.length)
+    const joined = {
+      fromOffset: Math.min(fromOffset, touched[0]?.fromOffset ?? END),
+      toOffset: Math.max(toOffset, touched.at(-1)?.toOffset ?? 0),
+    }
+    this.#hidden = [...before, joined, ...after]
+    this.#markUnsaved(fromOffset)
+  }
+
+  isHidden(range: CorruptRange): boolean {
+    return this.#hiddenIn(range) !== undefined
+  }
+
+  /** The epoch of the record after a hidden range, or infinity if the log ends there. */
+  following({ toOffset }: CorruptRange, logEndOffset: number): number {
+    return toOffset < logEndOffset ? this.at(toOffset) : Number.POSITIVE_INFINITY
+  }
+
+  /** Whether a log that ends in `epoch` at `endOffset` cannot be compared with this one yet. */
+  mayHide(epoch: number, endOffset: number, logEndOffset: number): boolean {
+    return this.#hidden.some((one) => {
+      const isBetween =
+        this.at(one.fromOffset) <= epoch && epoch < this.following(one, logEndOffset)
+      return isBetween && one.fromOffset < endOffset
+    })
+  }
+
+  /** Adds the epoch of records that reach into a hidden range, unless it is out of order there. */
+  learn(epoch: number, records: CorruptRange, logEndOffset: number): void {
+    const range = this.#hiddenIn(records)
+    if (range === undefined) return
+    const startOffset = Math.max(records.fromOffset, range.fromOffset)
+    if (epoch <= this.at(startOffset) || epoch > this.following(range, logEndOffset)) return
+    const before = this.#entries.filter((one) => one.startOffset < startOffset)
+    const after = this.#entries.filter((one) => one.epoch > epoch)
+    this.#entries = [...before, { epoch, startOffset }, ...after]
+    this.#markUnsaved(END)
+  }
+
+  /** Records that the epochs of the range are known. */
+  reveal(range: CorruptRange): void {
+    if (!this.isHidden(range)) return
+    this.#hidden = this.#hidden
+      .flatMap(({ fromOffset, toOffset }) => [
+        { fromOffset, toOffset: Math.min(toOffset, range.fromOffset) },
+        { fromOffset: Math.max(fromOffset, range.toOffset), toOffset },
+      ])
+      .filter(({ fromOffset, toOffset }) => fromOffset < toOffset)
+    // After a crash, the range is hidden again and its records are verified, so this can wait.
+    this.#markUnsaved(END)
   }
 
   /** The epoch of the record at `offset`, or -1 if it is unknown. */
@@ -74,7 +132,7 @@ export class LeaderEpochs {
 
   /** The first offset after `offset` for which `at` may return another epoch. */
   nextStart(offset: number): number {
-    let start = Number.MAX_SAFE_INTEGER
+    let start = END
     for (let i = this.#entries.length - 1; i >= 0 && this.#entries[i]!.startOffset > offset; i--) {
       start = this.#entries[i]!.startOffset
     }
@@ -102,6 +160,7 @@ export class LeaderEpochs {
   }
 
   truncateFromEnd(endOffset: number): void {
+    this.reveal({ fromOffset: endOffset, toOffset: END })
     const before = this.#entries.length
     this.#dropFrom(endOffset)
     if (this.#entries.length !== before) this.#markUnsaved(endOffset)
@@ -109,22 +168,27 @@ export class LeaderEpochs {
 
   /** Drops entries below the new log start offset. The epoch that contains it now starts there. */
   truncateFromStart(startOffset: number): void {
+    this.reveal({ fromOffset: 0, toOffset: startOffset })
     const kept = this.#entries.filter((entry) => entry.startOffset > startOffset)
     if (kept.length === this.#entries.length) return
     const holder = this.#entries[this.#entries.length - kept.length - 1]!
     if (kept.length === this.#entries.length - 1 && holder.startOffset === startOffset) return
     this.#entries = [{ epoch: holder.epoch, startOffset }, ...kept]
-    this.#markUnsaved(Number.MAX_SAFE_INTEGER)
+    this.#markUnsaved(END)
   }
 
   clear(): void {
+    this.reveal({ fromOffset: 0, toOffset: END })
     if (this.#entries.length > 0) this.#markUnsaved(0)
     this.#entries = []
   }
 
-  /** Encodes the entries in Kafka's checkpoint file format. */
+  /** Encodes the entries in Kafka's checkpoint file format, followed by any hidden ranges. */
   encode(): string {
-    return renderTable(this.#entries.map(({ epoch, startOffset }) => `${epoch} ${startOffset}`))
+    return renderTable([
+      ...this.#entries.map(({ epoch, startOffset }) => `${epoch} ${startOffset}`),
+      ...this.#hidden.map(({ fromOffset, toOffset }) => `hidden ${fromOffset} ${toOffset}`),
+    ])
   }
 
   /** Returns the current file contents to write. Must be followed by `endSave`. */
@@ -149,10 +213,17 @@ export class LeaderEpochs {
   /** Loads a checkpoint file. If it is invalid, returns false and leaves the cache empty. */
   decode(text: string): boolean {
     this.#entries = []
+    this.#hidden = NONE
     const rows = parseTable(text)
     if (rows === undefined) return false
     const entries: EpochStart[] = []
+    const hidden: CorruptRange[] = []
     for (const row of rows) {
+      const range = /^hidden (\d{1,16}) (\d{1,16})$/.exec(row)
+      if (range !== null) {
+        hidden.push({ fromOffset: Number(range[1]), toOffset: Number(range[2]) })
+        continue
+      }
       const match = /^(\d{1,10}) (\d{1,16})$/.exec(row)
       if (match === null) return false
       const entry = { epoch: Number(match[1]), startOffset: Number(match[2]) }
@@ -162,7 +233,13 @@ export class LeaderEpochs {
       entries.push(entry)
     }
     this.#entries = entries
+    if (hidden.length > 0) this.#hidden = hidden
     return true
+  }
+
+  #hiddenIn({ fromOffset, toOffset }: CorruptRange): CorruptRange | undefined {
+    if (fromOffset >= toOffset) return undefined
+    return this.#hidden.find((one) => one.fromOffset < toOffset && one.toOffset > fromOffset)
   }
 
   #dropFrom(offset: number): void {
@@ -172,6 +249,6 @@ export class LeaderEpochs {
   }
 
   #markUnsaved(offset: number): void {
-    this.#unsavedFrom = Math.min(this.#unsavedFrom ?? Number.MAX_SAFE_INTEGER, offset)
+    this.#unsavedFrom = Math.min(this.#unsavedFrom ?? END, offset)
   }
 }

@@ -40,6 +40,7 @@ export async function rebuildEpochs(state: LogState): Promise<void> {
   let unreadableBytes = 0
   for (const segment of segments) {
     const bytes = await scanIntact(segment, 0, visit)
+    if (bytes > 0) state.integrity.suspect(segment)
     if (segment.unreadableTo > 0) unreadableBytes += bytes
     else corruptBytes += bytes
   }

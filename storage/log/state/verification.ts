@@ -53,8 +53,8 @@ export async function verifySegment(
         // Batches that were appended during the scan are not part of this result.
         if (position >= writtenBytes || !isCurrent()) return true
         isMisplaced =
-          !state.epochs.allows(leaderEpochAt(buffer, at), baseOffset) ||
-          segment.contradictsIndex(position, lastOffset)
+          segment.contradictsIndex(position, lastOffset) ||
+          !acceptsEpoch(state, leaderEpochAt(buffer, at), baseOffset, lastOffset)
         if (!isMisplaced) map.addBatch(position + next - at, lastOffset + 1)
         return isMisplaced
       },
@@ -69,6 +69,7 @@ export async function verifySegment(
   }
   if (map.offset < endOffset && !mayEndEarly(state, segment)) map.addHole(writtenBytes, endOffset)
   const stretches = map.finish(endOffset)
+  for (const stretch of stretches) if (!stretch.isHole) state.epochs.reveal(stretch)
   return {
     stretches,
     holes: stretches.filter(({ isHole }) => isHole),
@@ -76,6 +77,15 @@ export async function verifySegment(
     isSealed,
     undecided: [],
   }
+}
+
+/** A batch that recovery could not read may begin an epoch, which the cache then learns. */
+function acceptsEpoch(state: LogState, epoch: number, base: number, last: number): boolean {
+  const { epochs, logEndOffset } = state
+  if (epochs.hidden.length > 0) {
+    epochs.learn(epoch, { fromOffset: base, toOffset: last + 1 }, logEndOffset)
+  }
+  return epochs.allows(epoch, base)
 }
 
 /**

@@ -1,0 +1,191 @@
+/** A hole hides the start of a leader epoch that the checkpoint does not have. */
+
+import assert from 'node:assert/strict'
+import { SimRandom } from '../../../base/sim/random.ts'
+import type { CorruptedTopic } from './corrupted-topic.ts'
+import { ALL, appendUncommitted, FIRST, LAST, recovers, story } from './crash-stories.ts'
+import type { Operated } from './operated-cluster.ts'
+
+async function beginEpoch(topic: CorruptedTopic, all: Operated): Promise<void> {
+  await topic.stop(ALL, 'kill')
+  await all.start(...ALL)
+  await all.until('all are in sync', () => all.partition('t')!.isr.length === ALL.length)
+}
+
+/** Crashes all nodes before they have saved the epochs that begin at offsets 6 and 9. */
+async function crashAfterElections(topic: CorruptedTopic, all: Operated): Promise<void> {
+  topic.valueBytes = 9000
+  await topic.configure({ 'segment.ms': '600000' })
+  for (const count of [6, 3]) {
+    await topic.write(count)
+    await beginEpoch(topic, all)
+  }
+  await topic.write(9)
+  await topic.stop(ALL, 'kill')
+}
+
+/**
+ * Leaves uncommitted records from offset 6 on the `stale` node, in the epoch of record 5 or a later
+ * one. The others commit four records in their place, and crash. `damaged` was their leader.
+ */
+async function diverge(topic: CorruptedTopic, all: Operated, random: SimRandom) {
+  await topic.configure({ 'segment.ms': '600000' })
+  await topic.write(6)
+  if (random.chance(0.4)) await beginEpoch(topic, all)
+  await all.cluster.sim.runFor(500)
+  const { leader: stale } = all.partition('t')!
+  const rest = ALL.filter((id) => id !== stale)
+  all.kill(...rest)
+  appendUncommitted(topic, stale, 1 + random.below(5))
+  await topic.stop([stale], 'kill')
+  await all.start(...rest)
+  await all.until('two are in sync', () => rest.every((id) => all.partition('t')!.isr.includes(id)))
+  await topic.write(4)
+  const { leader: damaged } = all.partition('t')!
+  await topic.stop(rest, 'kill')
+  return { stale, damaged, intact: rest.find((id) => id !== damaged)! }
+}
+
+describe('chaos-tests/sim: hidden leader epochs', () => {
+  for (const elections of [0, 2]) {
+    for (const replicas of [[1], ALL]) {
+      const play = async (topic: CorruptedTopic, all: Operated) => {
+        topic.valueBytes = 20
+        for (let i = 0; i < elections; i++) {
+          await topic.write(3)
+          const { leader } = all.partition('t')!
+          await topic.stop([leader], 'clean')
+          await all.start(leader)
+          await all.until('all are in sync', () => all.partition('t')!.isr.includes(leader))
+        }
+        await topic.write(3)
+        topic.valueBytes = 1500
+        await topic.write(10)
+        await all.cluster.sim.runFor(10_000)
+        await topic.write(10)
+        await topic.stop(ALL, 'kill')
+        topic.flipEpochCheckpoint(1)
+        const path = topic.breakBlock(1, 0)
+        for (const id of replicas.slice(1)) topic.breakBlock(id, topic.values.length - 1)
+        await all.start(...ALL)
+        await all.cluster.sim.runFor(1000)
+        assert.equal(topic.events(1, 'log.epochs_rebuilt').length, 1)
+        if (replicas.length === 1) all.node(1).host.disk.restoreSectors(path)
+        else await all.until('it repairs', () => topic.events(1, 'log.range_repaired').length > 0)
+        await recovers(topic, 1)
+      }
+      const name = `the first block hides ${elections + 1} epochs of ${replicas.length} replicas`
+      story(name, play, { replicas })
+    }
+  }
+
+  for (let seed = FIRST; seed <= LAST; seed++) {
+    const random = new SimRandom(`hidden/${seed + 1}`)
+    story(`holes on all replicas hide unsaved epochs, seed ${seed}`, async (topic, all) => {
+      await crashAfterElections(topic, all)
+      for (let offset = 4; offset < 12; offset++) {
+        const keeper = random.pick(ALL)
+        for (const id of ALL) if (id !== keeper && random.chance(0.8)) topic.flip(id, offset)
+      }
+      await all.start(...ALL)
+      await recovers(topic, random.pick(ALL))
+    })
+
+    story(`a diverged replica does not fill a hole, seed ${seed}`, async (topic, all) => {
+      const random = new SimRandom(`diverged/${seed}`)
+      const { stale, damaged, intact } = await diverge(topic, all, random)
+      const flips = 1 + random.below(3)
+      for (let i = 0; i < flips; i++) topic.flip(damaged, 6 + i)
+      await all.start(stale, damaged)
+      await all.cluster.sim.runFor(10_000)
+      if (random.chance(0.5)) {
+        await topic.stop([damaged], random.pick(['clean', 'kill'] as const))
+        await all.start(damaged)
+      }
+      if (random.chance(0.3)) await topic.configure({ 'corrupt.skip.ranges': '0:6-8' })
+      await all.cluster.sim.runFor(5000)
+      await all.start(intact)
+      await recovers(topic, random.pick(ALL))
+    })
+  }
+
+  story(
+    'the only replica finds hidden epochs when its blocks are readable again',
+    async (topic, all) => {
+      topic.valueBytes = 9000
+      await topic.configure({ 'segment.ms': '600000' })
+      await topic.write(6)
+      await topic.keepOnly(2)
+      await topic.write(6)
+      assert.ok(topic.replica(2)!.log.epochForOffset(6) > 0)
+      await topic.stop([2], 'kill')
+      const [path] = [5, 6, 7, 8].map((offset) => topic.breakBlock(2, offset))
+      await all.start(2)
+      await all.cluster.sim.runFor(10_000)
+      all.node(2).host.disk.restoreSectors(path!)
+      await recovers(topic, 2)
+    },
+    { replicas: [1] },
+  )
+
+  story('a hole that hides an epoch spans two segments', async (topic, all) => {
+    await topic.configure({ 'segment.ms': '600000' })
+    await topic.write(6)
+    await beginEpoch(topic, all)
+    await topic.write(1)
+    await topic.configure({ 'segment.ms': '100' })
+    await all.cluster.sim.runFor(150)
+    await topic.write(6)
+    await topic.stop(ALL, 'kill')
+    for (const offset of [6, 7]) for (const id of [1, 2]) topic.flip(id, offset)
+    topic.flip(3, 10)
+    await all.start(...ALL)
+    await recovers(topic, 1)
+    for (const id of ALL) assert.deepEqual(topic.events(id, 'replica.refetch'), [])
+  })
+
+  story('copies of a hidden epoch are kept until an operator accepts them', async (topic, all) => {
+    await crashAfterElections(topic, all)
+    for (let offset = 5; offset < 9; offset++) topic.flip(1, offset)
+    for (let offset = 9; offset < 18; offset++) {
+      for (const id of [2, 3]) topic.breakBlock(id, offset)
+    }
+    await all.start(...ALL)
+    await all.cluster.sim.runFor(30_000)
+    // After a checkpoint and a restart, the leader has to find its hole again.
+    await topic.stop([1], 'clean')
+    await all.start(1)
+    await all.cluster.sim.runFor(30_000)
+    for (const id of [2, 3]) assert.equal(topic.replica(id)!.logEndOffset, 9)
+    await topic.configure({ 'corrupt.skip.ranges': '0:5-8' })
+    await recovers(topic, 1)
+  })
+
+  story('the only copy of a hidden epoch becomes readable again', async (topic, all) => {
+    await crashAfterElections(topic, all)
+    const [path] = [5, 6, 7, 8].map((offset) => topic.breakBlock(1, offset))
+    for (const id of [2, 3]) for (const offset of [6, 7, 8]) topic.flip(id, offset)
+    await all.start(...ALL)
+    await all.cluster.sim.runFor(10_000)
+    all.node(1).host.disk.restoreSectors(path!)
+    await recovers(topic, 2)
+  })
+
+  for (const id of ALL) {
+    story(`a hole at the end of node ${id} hides the latest epoch`, async (topic, all) => {
+      await topic.configure({ 'segment.ms': '600000' })
+      await topic.write(6)
+      await beginEpoch(topic, all)
+      await topic.write(1)
+      await all.cluster.sim.runFor(10_000)
+      await topic.stop(ALL, 'kill')
+      topic.flipEpochCheckpoint(id)
+      topic.flip(id, 6)
+      // These holes keep the controller from preferring another leader.
+      for (const other of ALL) if (other !== id) topic.flipEpochCheckpoint(other)
+      for (const other of ALL) if (other !== id) topic.flip(other, other)
+      await all.start(...ALL)
+      await recovers(topic, id)
+    })
+  }
+})
