@@ -155,15 +155,17 @@ function corruption(replica: Partition, ranges: readonly CorruptRange[]): Sympto
     const skipped = formatRange(log.integrity.firstSkippable ?? ranges[0]!)
     const offsets = listed.join(',') + (ranges.length > listed.length ? ',...' : '')
     const subject = /^\d+$/.test(offsets) ? `Offset ${offsets} is` : `Offsets ${offsets} are`
+    const advice = log.hasHiddenEpochs
+      ? 'The leader changed there, so a copy may be uncommitted. If this finding remains with ' +
+        'all replicas online, accept such a copy, or the loss if there is none, with'
+      : 'Only if every replica reports the same offsets or has not reached them, ' +
+        'restore a backup or give them up with'
     return {
       offsets,
       evidence: `${subject} corrupt or missing in ${log.directory}.`,
       action:
-        'The repair is automatic; bring all replicas online so ' +
-        'that it can use their copies. Only ' +
-        'if every replica reports the same offsets or has not reached them, ' +
-        'restore a backup or give them up with ' +
-        `\`odradek partition skip-corrupt ${topic}:${index} --offsets ${skipped}\`.`,
+        'The repair is automatic; bring all replicas online so that it can use their copies. ' +
+        `${advice} \`odradek partition skip-corrupt ${topic}:${index} --offsets ${skipped}\`.`,
     }
   }
   return { kind: 'corrupt-records', resource: replica, graceMs: 0, explain }

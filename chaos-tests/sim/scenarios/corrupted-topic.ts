@@ -11,6 +11,7 @@ import {
   isControlAt,
   LEADER_EPOCH_AT,
   lastOffsetAt,
+  MAGIC_AT,
   RECORDS_AT,
 } from '../../../base/wire/batch/batch-layout.ts'
 import { incrementalAlterConfigs } from '../../../base/wire/messages/44-incremental-alter-configs.ts'
@@ -187,7 +188,7 @@ export class CorruptedTopic {
     return names.map(({ name }) => `${directory}/${name}`).sort()
   }
 
-  /** Records the location of each batch in the node's log, which must still be intact. */
+  /** Records the location of each batch in the node's log, up to a segment's first invalid size. */
   scan(id: number): void {
     const batches: StoredBatch[] = []
     for (const path of this.files(id).filter((one) => one.endsWith('.log'))) {
@@ -199,6 +200,7 @@ export class CorruptedTopic {
       ) {
         const baseOffset = baseOffsetAt(bytes, position)
         const sizeBytes = batchSizeAt(bytes, position)
+        if (sizeBytes < RECORDS_AT) break
         batches.push({
           path,
           position,
@@ -219,6 +221,12 @@ export class CorruptedTopic {
   flip(id: number, offset: number): void {
     const { path, position, sizeBytes } = this.#batch(id, offset)
     this.#all.node(id).host.disk.flip(path, position + sizeBytes - 10)
+  }
+
+  /** Flips one bit in a batch's magic byte, so that its header cannot be parsed either. */
+  flipHeader(id: number, offset: number): void {
+    const { path, position } = this.#batch(id, offset)
+    this.#all.node(id).host.disk.flip(path, position + MAGIC_AT)
   }
 
   /** Makes the block with the end of a record unreadable, and returns the path of its file. */

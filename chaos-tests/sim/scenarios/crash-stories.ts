@@ -14,10 +14,11 @@ export const [FIRST = 0, LAST = 11] = process.env['UNREADABLE_SEEDS']?.split('-'
 export function story(
   name: string,
   play: (topic: CorruptedTopic, all: Operated) => Promise<void>,
-  { replicas = ALL, hasJournal = false, voterIds = ALL } = {},
+  { replicas = ALL, hasJournal = false, voterIds = ALL, cleanerIds = ALL } = {},
 ): void {
   it(name, async () => {
-    const settingsOf = () => ({
+    const settingsOf = (id: number) => ({
+      ...(cleanerIds.includes(id) ? {} : { 'log.cleaner.backoff.ms': '600000' }),
       'log.journal.enable': `${hasJournal}`,
       'offsets.topic.num.partitions': '2',
       'transaction.state.log.num.partitions': '2',

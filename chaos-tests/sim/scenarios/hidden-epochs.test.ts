@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { replicaSymptoms } from '../../../node/health/replicas.ts'
 import type { CorruptedTopic } from './corrupted-topic.ts'
 import { ALL, appendUncommitted, FIRST, LAST, recovers, story } from './crash-stories.ts'
 import type { Operated } from './operated-cluster.ts'
@@ -25,25 +26,33 @@ async function crashAfterElections(topic: CorruptedTopic, all: Operated): Promis
 }
 
 /**
- * Leaves uncommitted records from offset 6 on the `stale` node, in the epoch of record 5 or a later
- * one. The others commit four records in their place, and crash. `damaged` was their leader.
+ * Leaves `count` uncommitted records from offset 6 on the `stale` node, and stops it. The others
+ * continue with `damaged` as their leader.
  */
-async function diverge(topic: CorruptedTopic, all: Operated, random: SimRandom) {
+async function diverge(topic: CorruptedTopic, all: Operated, count: number, isInNewEpoch = false) {
   await topic.configure({ 'segment.ms': '600000' })
   await topic.write(6)
-  if (random.chance(0.4)) await beginEpoch(topic, all)
+  if (isInNewEpoch) await beginEpoch(topic, all)
   await all.cluster.sim.runFor(500)
   const { leader: stale } = all.partition('t')!
   const rest = ALL.filter((id) => id !== stale)
   all.kill(...rest)
-  appendUncommitted(topic, stale, 1 + random.below(5))
+  appendUncommitted(topic, stale, count)
   await topic.stop([stale], 'kill')
   await all.start(...rest)
   await all.until('two are in sync', () => rest.every((id) => all.partition('t')!.isr.includes(id)))
-  await topic.write(4)
+  await topic.write(4, 20, 1)
   const { leader: damaged } = all.partition('t')!
-  await topic.stop(rest, 'kill')
   return { stale, damaged, intact: rest.find((id) => id !== damaged)! }
+}
+
+function isStored(topic: CorruptedTopic, all: Operated, id: number, text: string): boolean {
+  const segments = topic.files(id).filter((path) => path.endsWith('.log'))
+  return segments.some((path) => all.node(id).host.disk.peek(path).includes(text))
+}
+
+function assertNoneUncommitted(topic: CorruptedTopic, all: Operated): void {
+  for (const id of ALL) assert.ok(!isStored(topic, all, id, 'latelate'), `node ${id}`)
 }
 
 describe('chaos-tests/sim: hidden leader epochs', () => {
@@ -93,19 +102,27 @@ describe('chaos-tests/sim: hidden leader epochs', () => {
 
     story(`a diverged replica does not fill a hole, seed ${seed}`, async (topic, all) => {
       const random = new SimRandom(`diverged/${seed}`)
-      const { stale, damaged, intact } = await diverge(topic, all, random)
-      const flips = 1 + random.below(3)
-      for (let i = 0; i < flips; i++) topic.flip(damaged, 6 + i)
+      const nodes = await diverge(topic, all, random.between(1, 5), random.chance(0.4))
+      const { stale, damaged, intact } = nodes
+      const isCheckpointLost = seed % 2 === 0
+      if (isCheckpointLost) await all.cluster.sim.runFor(7000)
+      await topic.write(2)
+      await topic.stop([damaged, intact], 'kill')
+      if (isCheckpointLost) topic.flipEpochCheckpoint(damaged)
+      const flip = random.chance(0.6) ? 'flipHeader' : 'flip'
+      for (const offset of random.pick([[6], [5, 6], [6, 7, 8], [6, 7, 8, 9]])) {
+        topic[flip](damaged, offset)
+      }
       await all.start(stale, damaged)
       await all.cluster.sim.runFor(10_000)
       if (random.chance(0.5)) {
         await topic.stop([damaged], random.pick(['clean', 'kill'] as const))
         await all.start(damaged)
       }
-      if (random.chance(0.3)) await topic.configure({ 'corrupt.skip.ranges': '0:6-8' })
+      if (random.chance(0.3)) await topic.configure({ 'corrupt.skip.ranges': '0:5-9' })
       await all.cluster.sim.runFor(5000)
       await all.start(intact)
-      await recovers(topic, random.pick(ALL))
+      await recovers(topic, random.pick([damaged, stale]))
     })
   }
 
@@ -160,6 +177,69 @@ describe('chaos-tests/sim: hidden leader epochs', () => {
     await topic.configure({ 'corrupt.skip.ranges': '0:5-8' })
     await recovers(topic, 1)
   })
+
+  story(
+    'a lost checkpoint is noticed although the header before the recovery point is corrupt',
+    async (topic, all) => {
+      const { stale, damaged, intact } = await diverge(topic, all, 4)
+      await all.cluster.sim.runFor(7000)
+      await topic.write(2)
+      await topic.stop([damaged, intact], 'kill')
+      topic.flipEpochCheckpoint(damaged)
+      for (const offset of [6, 7, 8, 9]) topic.flipHeader(damaged, offset)
+      await all.start(stale, damaged)
+      await all.cluster.sim.runFor(3000)
+      await all.start(intact)
+      await recovers(topic, damaged)
+    },
+  )
+
+  story(
+    'the proven replica has compacted the start of the epoch away',
+    async (topic, all) => {
+      assert.deepEqual(await diverge(topic, all, 3), { stale: 1, damaged: 2, intact: 3 })
+      await topic.configure({ 'segment.ms': '100' })
+      await all.cluster.sim.runFor(150)
+      await topic.write(1)
+      const compaction = { 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0.01' }
+      await topic.configure({ ...compaction, 'min.insync.replicas': '1' })
+      await all.until('node 3 has compacted', () => !isStored(topic, all, 3, 'k0:7:'))
+      const epoch = topic.replica(2)!.log.epochForOffset(6)
+      await topic.stop([3], 'clean')
+      await topic.stop([2], 'kill')
+      topic.flipEpochCheckpoint(2)
+      for (const offset of [6, 7, 8]) topic.flip(2, offset)
+      await all.start(1, 2)
+      await all.cluster.sim.runFor(2000)
+      await all.start(3)
+      await topic.repaired()
+      assert.equal(topic.replica(2)!.log.epochForOffset(6), epoch)
+      assertNoneUncommitted(topic, all)
+    },
+    { voterIds: [4], cleanerIds: [3] },
+  )
+
+  story(
+    'health says how to accept the only copy, which nothing can prove right',
+    async (topic, all) => {
+      await topic.configure({ 'segment.ms': '600000', 'min.insync.replicas': '1' })
+      await topic.write(6)
+      await topic.stop([1], 'clean')
+      await topic.write(3)
+      await topic.stop([2], 'kill')
+      topic.flip(2, 5)
+      await all.start(1, 2)
+      await all.cluster.sim.runFor(30_000)
+      const { partitions, store } = all.node(2).running!
+      const coordinators = { phase: () => undefined }
+      const symptoms = [...replicaSymptoms({ nodeId: 2, partitions, store, coordinators })]
+      const { action } = symptoms.find(({ kind }) => kind === 'corrupt-records')!.explain()
+      assert.match(action, /accept such a copy.*skip-corrupt t:0 --offsets 5`/)
+      await topic.configure({ 'corrupt.skip.ranges': '0:5-5' })
+      await recovers(topic, 2)
+    },
+    { replicas: [1, 2] },
+  )
 
   story('the only copy of a hidden epoch becomes readable again', async (topic, all) => {
     await crashAfterElections(topic, all)

@@ -80,7 +80,7 @@ export async function skipCorrupt(
   }
   const noun = offsets.includes('-') ? 'offsets' : 'offset'
   const what = `corrupt records at ${noun} ${offsets} of ${topic}:${index}`
-  await ask(`permanently drop the ${what}?`, yes === true)
+  await ask(`permanently drop the ${what}, unless a replica has a copy?`, yes === true)
   await alterSkipRanges(cluster, topic, 'append', value)
   const resource = `${topic}-${index}`
   const target = { resource, replicas: partition.replicaNodes, range, topic, value }

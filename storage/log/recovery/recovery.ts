@@ -98,7 +98,8 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
   state.writtenOffset = state.logEndOffset
   if (state.logStartOffset > state.logEndOffset) await restartAtLogStart(state)
   await rebuildMissing(state, listing)
-  if (!areEpochsIntact(state) || epochBefore(state, options.recoveryPoint) > savedEpoch) {
+  const isLost = savedEpoch < 0 && options.recoveryPoint > state.logStartOffset
+  if (isLost || !areEpochsIntact(state) || epochBefore(state, options.recoveryPoint) > savedEpoch) {
     await rebuildEpochs(state)
     savedTo = 0
   }

@@ -6,7 +6,7 @@
  * a donor is proven right if it shares an epoch that follows the hole.
  */
 
-import { baseOffsetAt, leaderEpochAt } from '../../../base/wire/batch/batch-layout.ts'
+import { baseOffsetAt, lastOffsetAt, leaderEpochAt } from '../../../base/wire/batch/batch-layout.ts'
 import type { CorruptRange } from '../segment/corrupt-ranges.ts'
 import type { LogState } from '../state/log-state.ts'
 import { type Donor, intactBatches } from './donors.ts'
@@ -17,8 +17,10 @@ interface Run extends CorruptRange {
   readonly epoch: number
 }
 
-/** The epoch of a run without records, which stays in the epoch before it. */
-const GAP = -1
+interface Point {
+  readonly offset: number
+  readonly epoch: number
+}
 
 interface History {
   readonly runs: readonly Run[]
@@ -44,9 +46,8 @@ export async function restoreEpochs(
     const deciding = leader ? [leader] : donors.filter(({ isReplica }) => isReplica)
     if (deciding.some((donor) => histories.get(donor)?.verdict === 'silent')) continue
     const runs = deciding.flatMap((donor) => histories.get(donor)?.runs ?? [])
-    // No record follows a hole at the log's end, so it is continued like a truncated log.
-    const isAtEnd = range.toOffset >= state.logEndOffset && runs.length > 0
-    if (isAtEnd) adopt(state, runs, range)
+    // No record follows a hole at the log's end, so copying it is like fetching from the leader.
+    if (leader && range.toOffset >= state.logEndOffset) adopt(state, runs, range)
     for (const givenUp of skippable.map((one) => clipped(one, range))) {
       adopt(state, runs, givenUp)
       state.epochs.reveal(givenUp)
@@ -77,9 +78,11 @@ async function historyOf(donor: Donor, state: LogState, range: CorruptRange): Pr
     const copy = await donor.read(offset, Number.MAX_SAFE_INTEGER)
     const isSilent = copy.state === 'UNAVAILABLE' || copy.state === 'UNSUPPORTED'
     if (copy.nextOffset <= offset) return { runs, verdict: isSilent ? 'silent' : 'unproven' }
+    const copied = copy.state === 'INTACT' ? await runsOf(donor, copy, offset) : []
+    if (copied === undefined) return { runs, verdict: 'silent' }
     const following = epochs.following(range, state.logEndOffset)
-    for (const run of runsOf(copy, offset, epochs.at(offset) < 0)) {
-      const isBefore = run.fromOffset < range.fromOffset && run.epoch !== GAP
+    for (const run of copied) {
+      const isBefore = run.fromOffset < range.fromOffset && run.epoch >= 0
       if (isBefore && !epochs.allows(run.epoch, run.fromOffset)) {
         return { runs: [], verdict: 'unproven' }
       }
@@ -97,19 +100,39 @@ async function historyOf(donor: Donor, state: LogState, range: CorruptRange): Pr
   }
 }
 
-/** With `isFirst`, no earlier epoch is known, so a leading gap joins the epoch after it. */
-function runsOf(copy: RangeCopy, fromOffset: number, isFirst: boolean): Run[] {
-  if (copy.state !== 'INTACT') return []
-  const starts = intactBatches(copy.records).map((batch) => {
-    return { epoch: leaderEpochAt(batch, 0), offset: baseOffsetAt(batch, 0) }
+/**
+ * Divides an intact copy by epoch. An epoch may begin in a compaction gap, which is then searched
+ * with the donor's epoch cache. Returns undefined if the donor stops responding.
+ */
+async function runsOf(donor: Donor, copy: RangeCopy, offset: number): Promise<Run[] | undefined> {
+  const points = intactBatches(copy.records).flatMap((batch): Point[] => {
+    const epoch = leaderEpochAt(batch, 0)
+    return [baseOffsetAt(batch, 0), lastOffsetAt(batch, 0)].map((offset) => ({ offset, epoch }))
   })
-  starts.push({ epoch: copy.epoch, offset: copy.nextOffset - 1 })
-  const { epoch, offset } = starts[0]!
-  if (offset > fromOffset) starts.unshift({ epoch: isFirst ? epoch : GAP, offset: fromOffset })
-  const changes = starts.filter((one, i) => one.epoch !== starts[i - 1]?.epoch)
-  return changes.map((one, i) => ({
-    epoch: one.epoch,
-    fromOffset: one.offset,
-    toOffset: changes[i + 1]?.offset ?? copy.nextOffset,
-  }))
+  points.push({ offset: copy.nextOffset - 1, epoch: copy.epoch })
+  const first = points[0]!.offset <= offset ? points[0] : await pointAt(donor, offset)
+  if (first === undefined) return undefined
+  const starts = [first]
+  let low = first
+  for (const point of points) {
+    for (let high = point; low.epoch < point.epoch; high = point) {
+      while (high.offset - low.offset > 1) {
+        const middle = await pointAt(donor, low.offset + Math.floor((high.offset - low.offset) / 2))
+        if (middle === undefined) return undefined
+        if (middle.epoch > low.epoch) high = middle
+        else low = middle
+      }
+      starts.push(high)
+      low = high
+    }
+    low = point
+  }
+  return starts.map(({ epoch, offset: fromOffset }, i) => {
+    return { epoch, fromOffset, toOffset: starts[i + 1]?.offset ?? copy.nextOffset }
+  })
+}
+
+async function pointAt(donor: Donor, offset: number): Promise<Point | undefined> {
+  const { state, epoch } = await donor.read(offset, offset + 1)
+  return state === 'INTACT' ? { offset, epoch } : undefined
 }
