@@ -148,7 +148,7 @@ class Pipe {
       [near, this.#far, this.#forth],
       [this.#far, near, this.#back],
     ] as const) {
-      socket.on('error', () => other.resetAndDestroy())
+      socket.on('error', () => reset(other))
       socket.on('end', () => direction.end())
       socket.on('close', (hadError) => {
         direction.stop()
@@ -165,8 +165,8 @@ class Pipe {
   }
 
   reset(): void {
-    this.#near.resetAndDestroy()
-    this.#far.resetAndDestroy()
+    reset(this.#near)
+    reset(this.#far)
   }
 
   /** Returns all bytes sent so far, or none if they exceeded the recording limit. */
@@ -179,6 +179,12 @@ class Pipe {
     if (this.#keptBytes > KEPT_BYTES_MAX) this.#kept = []
     else this.#kept.push(Buffer.from(chunk))
   }
+}
+
+/** Node cannot reset a socket that is shutting down, and would leave it open. */
+function reset(socket: Socket): void {
+  if (socket.writableEnded && !socket.writableFinished) socket.destroy()
+  else socket.resetAndDestroy()
 }
 
 type DirectionFaults = Omit<LinkFaults, 'isStalledForth' | 'isStalledBack'> & { isStalled: boolean }
