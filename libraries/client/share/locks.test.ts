@@ -114,6 +114,22 @@ describe('libraries/client/share', () => {
     }
   })
 
+  it('doubts a lock before it expires, wherever the checks fall', () => {
+    const random = new SimRandom('doubt')
+    for (let round = 0; round < 200; round++) {
+      const durationMs = random.pick([1000, 2000, random.between(1000, 60_000)])
+      const lock = locks.acquire(0, grantOf(1), { sinceMs: 0, durationMs })
+      let nowMs = random.below(100)
+      let doubtedMs = Number.NaN
+      lock.onDoubt = () => {
+        doubtedMs = nowMs
+      }
+      for (; !lock.isLost; nowMs += 100) locks.check(nowMs)
+      const isInTime = doubtedMs < durationMs && doubtedMs >= 0.85 * durationMs
+      assert.ok(isInTime, `doubted after ${doubtedMs} of ${durationMs} ms`)
+    }
+  })
+
   it('disowns nothing on a broker that does not keep locks', () => {
     locks.onFetch()
     locks.interrupt()

@@ -216,7 +216,9 @@ export class PartitionLocks {
       const { sinceMs, durationMs } = lock.lease
       lock.excusedMs += Math.min(excusedMs, nowMs - sinceMs)
       if (isThrottled) lock.throttledMs += Math.min(excusedMs, nowMs - sinceMs)
-      const isOverdue = nowMs >= Math.max(sinceMs + lock.throttledMs, extendedMs) + durationMs
+      // The next check could come after the leader has given the record to another member.
+      const safeMs = durationMs - Math.min(NOTICE_MS, durationMs / 8)
+      const isOverdue = nowMs >= Math.max(sinceMs + lock.throttledMs, extendedMs) + safeMs
       if (isOverdue || nowMs - lock.excusedMs >= lock.reconnectByMs) {
         lock.onDoubt?.()
         lock.onDoubt = undefined
