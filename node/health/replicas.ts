@@ -156,8 +156,8 @@ function corruption(replica: Partition, ranges: readonly CorruptRange[]): Sympto
     const offsets = listed.join(',') + (ranges.length > listed.length ? ',...' : '')
     const subject = /^\d+$/.test(offsets) ? `Offset ${offsets} is` : `Offsets ${offsets} are`
     const advice = log.hasHiddenEpochs
-      ? 'The leader changed there, so a copy may be uncommitted. If this finding remains with ' +
-        'all replicas online, accept such a copy, or the loss if there is none, with'
+      ? 'A leader change may be hidden, so a copy may be uncommitted. If this finding remains ' +
+        'with all replicas online, accept such a copy, or the loss if there is none, with'
       : 'Only if every replica reports the same offsets or has not reached them, ' +
         'restore a backup or give them up with'
     return {
