@@ -51,6 +51,8 @@ const KINDS: readonly (readonly [kind: Operator['kind'], weight: number])[] = [
 const WITHOUT_KEY = ['filter', 'map', 'flatMap', 'split', 'merge', 'keyBy', 'to']
 const OPERATORS_MAX = 9
 const RECORDS_MAX = 40
+/** Limits the combinations of records in chained joins, which would otherwise exhaust the heap. */
+const COMBINATIONS_MAX = 200_000
 const SOURCES_MAX = 3
 /** These keys sort differently as UTF-16 strings and as UTF-8 bytes. */
 const KEYS = ['a', 'b', 'ä', '～', '😀']
@@ -134,7 +136,8 @@ export const topologies: fc.Arbitrary<Topology> = fc
     // A foreign-key join skips the results of a row that changes again before they are ready.
     const canBatch = !operators.all.some(({ kind }) => kind === 'joinBy' || kind === 'leftJoinBy')
     let timestampMs = 30
-    const records = steps.map(({ source, key, value, step, isTriedInVain, after }): InputRecord => {
+    const taken = steps.slice(0, Math.floor(COMBINATIONS_MAX ** (1 / operators.degree)))
+    const records = taken.map(({ source, key, value, step, isTriedInVain, after }): InputRecord => {
       timestampMs = Math.max(0, timestampMs + step)
       const topic = operators.topics[source % operators.topics.length]!
       const isKept = after !== undefined && (canBatch || after !== 'together with the next')
@@ -154,11 +157,18 @@ class Operators {
   readonly keyless = new Set<string>()
   readonly #outputs: Output[] = []
   readonly #sourceTables: number[] = []
+  /** For each stream or table, the number of input records that stream joins put in one result. */
+  readonly #degrees: number[] = []
   /** Indexes of the streams and tables that have a downstream operator. */
   readonly #read = new Set<number>()
 
   constructor() {
     this.#source('stream')
+  }
+
+  /** `n` input records can produce about `n ** degree` results. */
+  get degree(): number {
+    return Math.max(...this.#degrees)
   }
 
   add(draft: Unresolved): void {
@@ -287,5 +297,9 @@ class Operators {
     if ('from' in operator) this.#read.add(operator.from)
     if ('with' in operator) this.#read.add(operator.with)
     this.#outputs.push(...outputs)
+    const left = 'from' in operator ? this.#degrees[operator.from]! : 1
+    const right = 'with' in operator ? this.#degrees[operator.with]! : 0
+    const degree = 'bounds' in operator ? left + right : Math.max(left, right)
+    this.#degrees.push(...outputs.map(() => degree))
   }
 }

@@ -30,9 +30,10 @@ if (values.record) {
   await recordKept(java)
 } else {
   const seed = Number(values.seed ?? Date.now() % 1e9)
+  process.stdout.write(`seed ${seed}\n`)
   try {
     await checkRandom(java, seed, Number(values.cases))
-    process.stdout.write(`${values.cases} topologies matched, seed ${seed}\n`)
+    process.stdout.write(`${values.cases} topologies matched\n`)
   } catch (error) {
     process.stdout.write(`${messageOf(error)}\n`)
     process.exitCode = 1
