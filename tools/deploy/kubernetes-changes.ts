@@ -83,11 +83,13 @@ async function waitsForSingleReplica(release: HelmRelease): Promise<undefined> {
 async function breakNode(release: HelmRelease, pod: number): Promise<() => Promise<void>> {
   const volume = await release.kubectl(`get pvc data-odradek-${pod} -o jsonpath={.spec.volumeName}`)
   const path = `${await release.kubectl(`get pv ${volume} -o jsonpath={.spec.local.path}`)}/data`
-  await release.kubectl(`delete pod odradek-${pod} --grace-period=1 --wait=false`)
+  // During a rollout, the pod is absent between its deletion and its replacement.
+  const deletion = `delete pod odradek-${pod} --ignore-not-found`
+  await release.kubectl(`${deletion} --grace-period=1 --wait=false`)
   chmodSync(path, 0)
   return async () => {
     chmodSync(path, 0o770)
-    await release.kubectl(`delete pod odradek-${pod}`)
+    await release.kubectl(deletion)
   }
 }
 
