@@ -127,6 +127,7 @@ describe('libraries/client/share', () => {
       for (; !lock.isLost; nowMs += 100) locks.check(nowMs)
       const isInTime = doubtedMs < durationMs && doubtedMs >= 0.85 * durationMs
       assert.ok(isInTime, `doubted after ${doubtedMs} of ${durationMs} ms`)
+      assert.ok(lock.untilMs <= doubtedMs, 'no job starts once its lock is in doubt')
     }
   })
 

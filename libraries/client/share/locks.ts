@@ -42,7 +42,7 @@ export interface Grant {
 export interface Lock extends Grant {
   readonly offset: number
   readonly isLost: boolean
-  /** The monotonic time from which another member may have the record, unless it is renewed. */
+  /** The monotonic time from which the lock is in doubt, unless it is renewed. */
   readonly untilMs: number
   /** Called once if the lock is lost before `acknowledge` is called. */
   onLost: (() => void) | undefined
@@ -116,7 +116,13 @@ class HeldLock implements Lock {
   }
 
   get untilMs(): number {
-    return Math.min(this.lease.sinceMs + this.lease.durationMs, this.reconnectByMs)
+    return Math.min(this.lease.sinceMs + this.safeMs, this.reconnectByMs)
+  }
+
+  /** The lease without its end, in which the next check could come after another delivery. */
+  get safeMs(): number {
+    const { durationMs } = this.lease
+    return durationMs - Math.min(NOTICE_MS, durationMs / 8)
   }
 
   acknowledge(type: Outcome, release?: Release): Promise<boolean> {
@@ -216,9 +222,7 @@ export class PartitionLocks {
       const { sinceMs, durationMs } = lock.lease
       lock.excusedMs += Math.min(excusedMs, nowMs - sinceMs)
       if (isThrottled) lock.throttledMs += Math.min(excusedMs, nowMs - sinceMs)
-      // The next check could come after the leader has given the record to another member.
-      const safeMs = durationMs - Math.min(NOTICE_MS, durationMs / 8)
-      const isOverdue = nowMs >= Math.max(sinceMs + lock.throttledMs, extendedMs) + safeMs
+      const isOverdue = nowMs >= Math.max(sinceMs + lock.throttledMs, extendedMs) + lock.safeMs
       if (isOverdue || nowMs - lock.excusedMs >= lock.reconnectByMs) {
         lock.onDoubt?.()
         lock.onDoubt = undefined
