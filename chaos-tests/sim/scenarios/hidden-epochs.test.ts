@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { electLeaders, UNCLEAN_ELECTION } from '../../../base/wire/messages/43-elect-leaders.ts'
 import { replicaSymptoms } from '../../../node/health/replicas.ts'
 import type { CorruptedTopic } from './corrupted-topic.ts'
 import { ALL, appendUncommitted, FIRST, LAST, recovers, story } from './crash-stories.ts'
@@ -239,6 +240,36 @@ describe('chaos-tests/sim: hidden leader epochs', () => {
       await recovers(topic, 2)
     },
     { replicas: [1, 2] },
+  )
+
+  story(
+    'a leader rejects an unproven copy of the end of its log',
+    async (topic, all) => {
+      await topic.configure({ 'segment.ms': '600000' })
+      await topic.write(6)
+      await topic.stop([2], 'clean')
+      appendUncommitted(topic, 1, 3)
+      await topic.stop([1], 'clean')
+      await all.start(2)
+      await topic.configure({ 'min.insync.replicas': '1' })
+      await topic.write(3)
+      await topic.stop([2], 'clean')
+      topic.flipEpochCheckpoint(2)
+      for (const offset of [6, 7, 8]) topic.flip(2, offset)
+      await all.start(2)
+      // Without this election, the controller would prefer node 1, which has no hole.
+      const topicPartitions = [{ topic: 't', partitions: [0] }]
+      const election = { electionType: UNCLEAN_ELECTION, topicPartitions, timeoutMs: 5000 }
+      await all.withClient((client) => client.request(undefined, electLeaders, election))
+      await all.until('node 2 leads', () => topic.replica(2)?.isLeader === true)
+      await all.start(1)
+      await all.cluster.sim.runFor(10_000)
+      assert.ok(isStored(topic, all, 1, 'latelate'), 'node 1 has the diverged copy')
+      assert.ok(!isStored(topic, all, 2, 'latelate'), 'the leader has no uncommitted record')
+      assert.ok(topic.replica(2)!.log.hasHiddenEpochs)
+      assert.deepEqual(all.partition('t')!.isr, [2])
+    },
+    { replicas: [1, 2], voterIds: [3] },
   )
 
   story('the only copy of a hidden epoch becomes readable again', async (topic, all) => {

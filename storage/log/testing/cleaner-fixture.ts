@@ -103,7 +103,8 @@ export class MemoryLog implements CleanableLog {
   readonly partition = 0
   readonly directory = '/data/compacted-0'
   config: LogConfig = { ...DEFAULT_LOG_CONFIG, isCompacted: true, isDeleted: false }
-  readonly logStartOffset = 0
+  logStartOffset = 0
+  leaderEpoch = 0
   logEndOffset = 0
   compression: Codec = 'none'
   readonly producers = new Map<number, LastOfProducer>()
@@ -129,7 +130,7 @@ export class MemoryLog implements CleanableLog {
       value: value === null ? null : Buffer.from(value),
     }))
     const baseOffset = this.logEndOffset
-    const common = { baseOffset, leaderEpoch: 3, compression: this.compression }
+    const common = { baseOffset, leaderEpoch: this.leaderEpoch, compression: this.compression }
     this.#push(encodeBatch(list, { ...common, ...options }), records.length)
   }
 
@@ -150,6 +151,7 @@ export class MemoryLog implements CleanableLog {
     const lastOffset = this.logEndOffset
     const batch = encodeBatch([marker], {
       baseOffset: lastOffset,
+      leaderEpoch: this.leaderEpoch,
       producerId,
       producerEpoch: 0,
       isTransactional: true,

@@ -1,0 +1,198 @@
+/** Replicas that have diverged end with the same records, whatever hides where they diverged. */
+
+import assert from 'node:assert/strict'
+import { SimRandom } from '../../../base/sim/random.ts'
+import {
+  baseOffsetAt,
+  leaderEpochAt,
+  recordCountAt,
+} from '../../../base/wire/batch/batch-layout.ts'
+import { intactBatches } from '../../../storage/log/repair/donors.ts'
+import type { CorruptedTopic } from './corrupted-topic.ts'
+import { ALL, appendUncommitted, FIRST, LAST, recovers, story } from './crash-stories.ts'
+import type { Operated } from './operated-cluster.ts'
+
+/** The controller is on a node of its own, so that any replica can run alone. */
+const APART = { voterIds: [4] }
+
+/** The offset and the epoch of each record that the node stores. */
+function stored(topic: CorruptedTopic, all: Operated, id: number): string[] {
+  const segments = topic.files(id).filter((path) => path.endsWith('.log'))
+  return segments
+    .flatMap((path) => intactBatches(all.node(id).host.disk.peek(path)))
+    .filter((batch) => recordCountAt(batch, 0) > 0)
+    .map((batch) => `${baseOffsetAt(batch, 0)}@${leaderEpochAt(batch, 0)}`)
+}
+
+async function assertIdentical(topic: CorruptedTopic, all: Operated): Promise<void> {
+  await topic.repaired()
+  await topic.stop(ALL, 'clean')
+  for (const id of [2, 3]) assert.deepEqual(stored(topic, all, id), stored(topic, all, 1))
+}
+
+/** Commits offsets 0 to 5, leaves `count` uncommitted records on node 1, and stops all replicas. */
+async function leaveUncommitted(topic: CorruptedTopic, all: Operated, count: number) {
+  await topic.configure({ 'segment.ms': '600000' })
+  await topic.write(6)
+  await all.cluster.sim.runFor(500)
+  await topic.stop([3], 'clean')
+  await topic.stop([2], 'clean')
+  appendUncommitted(topic, 1, count)
+  await topic.stop([1], 'clean')
+}
+
+async function join(all: Operated, id: number): Promise<void> {
+  await all.start(id)
+  await all.until(`node ${id} is in sync`, () => all.partition('t')!.isr.includes(id))
+}
+
+async function lead(topic: CorruptedTopic, all: Operated, id: number): Promise<void> {
+  await all.start(id)
+  await all.until(`node ${id} leads`, () => topic.replica(id)?.isLeader === true)
+}
+
+/**
+ * Lets `leader` and node 3 commit `count` records, and stops them. Only `leader` stays eligible.
+ */
+async function commit(topic: CorruptedTopic, all: Operated, leader: number, count: number) {
+  await lead(topic, all, leader)
+  await join(all, 3)
+  await topic.write(count)
+  await topic.configure({ 'min.insync.replicas': '1' })
+  await topic.stop([3], 'clean')
+  await topic.stop([leader], 'clean')
+}
+
+/** Leaves a record that node `id` alone has, in an epoch of its own. */
+async function writeAlone(topic: CorruptedTopic, all: Operated, id: number): Promise<void> {
+  await lead(topic, all, id)
+  await topic.write(1)
+  await topic.stop([id], 'clean')
+}
+
+function hide(topic: CorruptedTopic, id: number, fromOffset: number, toOffset: number): void {
+  topic.flipEpochCheckpoint(id)
+  for (let offset = fromOffset; offset < toOffset; offset++) topic.flip(id, offset)
+  topic.faults.push(`${id}: offsets ${fromOffset} to ${toOffset - 1}`)
+}
+
+describe('chaos-tests/sim: one history', () => {
+  for (let seed = FIRST; seed <= LAST; seed++) {
+    story(
+      `a diverged follower and its leader both have holes, seed ${seed}`,
+      async (topic, all) => {
+        const random = new SimRandom(`both/${seed}`)
+        const endOffset = 6 + random.between(2, 3)
+        await leaveUncommitted(topic, all, endOffset - 6)
+        await commit(topic, all, 2, 4)
+        hide(topic, 1, random.between(6, endOffset - 1), endOffset)
+        hide(topic, 2, random.between(5, 6), random.between(7, 9))
+        await all.start(2, 1)
+        await all.cluster.sim.runFor(10_000)
+        await all.start(3)
+        await topic.repaired()
+        assert.deepEqual(await topic.read(), topic.values)
+        await assertIdentical(topic, all)
+      },
+      APART,
+    )
+
+    story(
+      `skip-corrupt chooses between two histories, seed ${seed}`,
+      async (topic, all) => {
+        const random = new SimRandom(`two/${seed}`)
+        const [own, other] = [random.between(1, 3), random.between(1, 4)]
+        await leaveUncommitted(topic, all, own)
+        await lead(topic, all, 2)
+        await all.cluster.sim.runFor(1000)
+        appendUncommitted(topic, 2, other)
+        await topic.stop([2], 'clean')
+        await commit(topic, all, 1, 1)
+        await writeAlone(topic, all, 1)
+        const endOffset = 7 + own
+        hide(topic, 1, random.between(5, endOffset - 1), endOffset)
+        for (const [id, lastOffset] of [[2, 5 + other] as const, [3, endOffset - 1] as const]) {
+          const offset = random.between(5, lastOffset)
+          if (random.chance(0.4)) hide(topic, id, offset, offset + 1)
+        }
+        const isIntact = !topic.faults.some((fault) => fault.startsWith('3:'))
+        const committed = isIntact ? stored(topic, all, 3) : []
+        await all.start(1, 2, 3)
+        await all.cluster.sim.runFor(15_000)
+        await topic.configure({ 'corrupt.skip.ranges': '0:5-9' })
+        await assertIdentical(topic, all)
+        assert.deepEqual(stored(topic, all, 1).slice(0, committed.length), committed)
+      },
+      APART,
+    )
+  }
+
+  story(
+    'a leader that has copied a compacted log truncates a diverged follower',
+    async (topic, all) => {
+      await leaveUncommitted(topic, all, 3)
+      await commit(topic, all, 2, 4)
+      all.wipe(3)
+      await lead(topic, all, 2)
+      await topic.configure({ 'segment.ms': '100' })
+      for (const key of ['k6', 'k7', 'k8']) await topic.writeTombstone(key)
+      await topic.write(1)
+      await topic.configure({ 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0.01' })
+      await all.until('node 2 has compacted', () => stored(topic, all, 2)[6]!.startsWith('9@'))
+      await join(all, 3)
+      await topic.stop([2], 'clean')
+      await join(all, 1)
+      await all.start(2)
+      await assertIdentical(topic, all)
+    },
+    { ...APART, cleanerIds: [2] },
+  )
+
+  story(
+    'a replica that copies a skipped range learns where an epoch begins in it',
+    async (topic, all) => {
+      await leaveUncommitted(topic, all, 3)
+      await commit(topic, all, 2, 4)
+      for (const offset of [5, 6, 7, 8]) topic.flip(2, offset)
+      all.wipe(3)
+      await lead(topic, all, 2)
+      await all.start(3)
+      await topic.configure({ 'corrupt.skip.ranges': '0:5-8' })
+      await all.moved('t', [2, 3])
+      await topic.repaired()
+      const epochsOf = (id: number) => {
+        return [5, 6, 8].map((offset) => topic.replica(id)!.log.epochForOffset(offset))
+      }
+      assert.ok(epochsOf(2)[0]! < epochsOf(2)[1]!)
+      assert.deepEqual(epochsOf(3), epochsOf(2))
+    },
+    APART,
+  )
+
+  for (const isHidden of [true, false]) {
+    story(
+      `skip-corrupt does not wait for a lost replica, epoch ${isHidden ? 'hidden' : 'known'}`,
+      async (topic, all) => {
+        await topic.configure({ 'segment.ms': '600000', 'min.insync.replicas': '1' })
+        await topic.write(isHidden ? 6 : 5)
+        await topic.stop([2, 3], 'clean')
+        if (!isHidden) await topic.write(1)
+        await topic.stop([1], 'clean')
+        await writeAlone(topic, all, 1)
+        if (isHidden) topic.flipEpochCheckpoint(1)
+        else topic.values.splice(5, 1)
+        topic.flip(1, 5)
+        await all.start(1, 2)
+        await topic.configure({ 'corrupt.skip.ranges': '0:5-5' })
+        await all.cluster.sim.runFor(15_000)
+        assert.ok(
+          topic.replica(1)!.log.integrity.needsRepair,
+          'it waits for a replica that is down',
+        )
+        await all.moved('t', [1, 2])
+        await recovers(topic, 2)
+      },
+      APART,
+    )
+  }
+})
