@@ -46,7 +46,7 @@ import {
   writeInt64,
 } from '../../../base/wire/batch/batch-layout.ts'
 import { CODECS, type Codec, canCompress, compress } from '../../../base/wire/batch/compression.ts'
-import { emptyBatch } from '../../../base/wire/batch/empty-batch.ts'
+import { emptyBatch, placeholderFor } from '../../../base/wire/batch/empty-batch.ts'
 import { RecordCursor } from '../../../base/wire/batch/record-cursor.ts'
 import { DECODED_BYTES_MAX, recordBytes } from '../../../base/wire/batch/records.ts'
 import type { AbortedEntry } from '../producers/transaction-index.ts'
@@ -244,8 +244,10 @@ export class BatchCleaner {
     this.#options.tally.droppedRecords += count
     const isLastOfLog = lastOffsetAt(source, position) + 1 === this.logEndOffset
     const isFirstOfEpoch = baseOffsetAt(source, position) === this.#epochOffset
-    if (!isLastOfLog && !isFirstOfEpoch && !this.#isLastOfProducer(source, position)) return
-    const batch = emptyBatch(source, position)
+    const isLastOfProducer = this.#isLastOfProducer(source, position)
+    if (!isLastOfLog && !isFirstOfEpoch && !isLastOfProducer) return
+    // Some clients fail on an empty control batch, so none remains that a producer does not need.
+    const batch = (isLastOfProducer ? emptyBatch : placeholderFor)(source, position)
     assert(
       lastOffsetAt(batch, 0) === lastOffsetAt(source, position),
       'compaction preserves the last offset',

@@ -236,7 +236,7 @@ describe('storage/log/compaction/cleaner', () => {
     assert.equal(log.headers()[0]!.baseOffset, 2, 'an expired producer needs no batch')
   })
 
-  it('keeps the first batch of each leader epoch, and the marker of its transaction', async () => {
+  it('keeps the first batch of each leader epoch, outside any transaction', async () => {
     for (let seed = 0; seed < 50; seed++) {
       const random = new SimRandom(`epochs/${seed}`)
       const { cleaner, log } = setUp()
@@ -263,7 +263,8 @@ describe('storage/log/compaction/cleaner', () => {
         assert.deepEqual(starts(), before, `seed ${seed}`)
         const open = new Set<number>()
         for (const { producerId, isTransactional, isControl, recordCount } of log.headers()) {
-          if (isControl && recordCount > 0) open.delete(producerId)
+          assert.ok(!isControl || recordCount > 0, `seed ${seed} leaves an empty marker`)
+          if (isControl) open.delete(producerId)
           else if (isTransactional && !isControl) open.add(producerId)
         }
         assert.deepEqual([...open], [], `seed ${seed}`)
