@@ -7,6 +7,7 @@ import {
   leaderEpochAt,
   recordCountAt,
 } from '../../../base/wire/batch/batch-layout.ts'
+import { deleteRecords } from '../../../base/wire/messages/21-delete-records.ts'
 import { intactBatches } from '../../../storage/log/repair/donors.ts'
 import type { CorruptedTopic } from './corrupted-topic.ts'
 import { ALL, appendUncommitted, FIRST, LAST, recovers, story } from './crash-stories.ts'
@@ -110,16 +111,20 @@ describe('chaos-tests/sim: one history', () => {
         await commit(topic, all, 1, 1)
         await writeAlone(topic, all, 1)
         const endOffset = 7 + own
-        hide(topic, 1, random.between(5, endOffset - 1), endOffset)
-        for (const [id, lastOffset] of [[2, 5 + other] as const, [3, endOffset - 1] as const]) {
-          const offset = random.between(5, lastOffset)
-          if (random.chance(0.4)) hide(topic, id, offset, offset + 1)
+        const committed = stored(topic, all, 3)
+        const fromOffset = random.pick([endOffset - 1, random.between(5, endOffset - 1)])
+        hide(topic, 1, fromOffset, endOffset)
+        const second = random.between(5, 5 + other)
+        const third = random.pick([fromOffset - 1, random.between(4, endOffset - 1)])
+        if (random.chance(0.4)) hide(topic, 2, second, second + 1)
+        if (random.chance(0.7)) {
+          hide(topic, 3, third, third + 1)
+          // No copy remains of this record, so the operator may get either history from there on.
+          if (third >= fromOffset) committed.length = fromOffset
         }
-        const isIntact = !topic.faults.some((fault) => fault.startsWith('3:'))
-        const committed = isIntact ? stored(topic, all, 3) : []
         await all.start(1, 2, 3)
         await all.cluster.sim.runFor(15_000)
-        await topic.configure({ 'corrupt.skip.ranges': '0:5-9' })
+        await topic.configure({ 'corrupt.skip.ranges': '0:4-9' })
         await assertIdentical(topic, all)
         assert.deepEqual(stored(topic, all, 1).slice(0, committed.length), committed)
       },
@@ -165,6 +170,27 @@ describe('chaos-tests/sim: one history', () => {
       }
       assert.ok(epochsOf(2)[0]! < epochsOf(2)[1]!)
       assert.deepEqual(epochsOf(3), epochsOf(2))
+    },
+    APART,
+  )
+
+  story(
+    'a follower copies its hidden end although the leader has deleted the record before it',
+    async (topic, all) => {
+      await topic.configure({ 'segment.ms': '600000' })
+      await topic.write(8)
+      await topic.stop([3], 'clean')
+      hide(topic, 3, 6, 8)
+      const topics = [{ name: 't', partitions: [{ partitionIndex: 0, offset: 6 }] }]
+      await all.withClient(async (client) => {
+        await client.topic('t')
+        await client.request(1, deleteRecords, { topics, timeoutMs: 5000 })
+      })
+      assert.equal(topic.replica(1)!.log.logStartOffset, 6)
+      await all.start(3)
+      await topic.repaired()
+      await topic.keepOnly(3)
+      assert.deepEqual(await topic.read(6), topic.values.slice(6))
     },
     APART,
   )

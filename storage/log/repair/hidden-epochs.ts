@@ -4,7 +4,7 @@
  *
  * Two logs that both have a record of an epoch are identical up to the earlier of those records. So
  * a donor is proven right if it shares an epoch that follows the hole, and it continues this log if
- * it shares the record before the hole. Epochs are taken from one such donor at a time, so that the
+ * it shares the record before the hole. Epochs are taken from one donor at a time, so that the
  * log never combines two histories.
  */
 
@@ -20,9 +20,10 @@ interface Run extends CorruptRange {
 }
 
 interface History {
-  /** Empty unless the donor is proven right or continues this log. */
+  /** Begins with the donor's last intact run before the hole, if it has one. */
   readonly runs: readonly Run[]
-  readonly verdict: 'proven' | 'unproven' | 'silent'
+  /** `possible`: the donor agrees with this log, but lacks the record before the hole. */
+  readonly verdict: 'proven' | 'continues' | 'possible' | 'diverged' | 'silent'
 }
 
 const SILENT: History = { runs: [], verdict: 'silent' }
@@ -47,18 +48,18 @@ async function narrow(
   skippable: readonly CorruptRange[],
 ): Promise<boolean> {
   const leader = donors.find(({ isLeader }) => isLeader === true)
-  let latest: readonly Run[] = []
-  let isWaiting = false
+  const deciding: History[] = []
   for (const donor of donors) {
-    const { runs, verdict } = await historyOf(donor, state, range)
-    if (verdict === 'proven' && adopt(state, runs, range)) return true
-    // The leader's history is the partition's. Without it, the one with the latest epoch wins.
+    const history = await historyOf(donor, state, range)
+    if (history.verdict === 'proven' && adopt(state, history.runs, range)) return true
+    // The leader's history is the partition's.
     if (leader ? donor !== leader : !donor.isReplica) continue
-    isWaiting ||= verdict === 'silent' && donor.isGivenUp !== true
-    const within = runs.filter((run) => !isEmpty(clipped(run, range)))
-    if ((within.at(-1)?.epoch ?? -1) > (latest.at(-1)?.epoch ?? -1)) latest = within
+    if (history.verdict !== 'silent' || donor.isGivenUp !== true) deciding.push(history)
   }
-  if (isWaiting) return false
+  if (deciding.some(({ verdict }) => verdict === 'silent')) return false
+  // A follower can wait for its leader's repair, and would pass for a proven donor if it guessed.
+  if (leader && deciding[0]?.verdict === 'possible') return false
+  const latest = latestOf(deciding, range)
   // No record follows a hole at the log's end, so copying it is like fetching from the leader.
   if (leader && range.toOffset >= state.logEndOffset) return adopt(state, latest, range)
   return skippable.some((one) => {
@@ -67,6 +68,19 @@ async function narrow(
     // Nobody has these records. A leader decides that they continue the previous epoch.
     return !leader && adopt(state, [{ ...givenUp, epoch: -1 }], givenUp)
   })
+}
+
+/** The runs in the range of the donor that reaches the latest epoch there and has not diverged. */
+function latestOf(histories: readonly History[], range: CorruptRange): readonly Run[] {
+  const diverged = histories.flatMap(({ runs, verdict }) => (verdict === 'diverged' ? runs : []))
+  let latest: readonly Run[] = []
+  for (const { runs } of histories) {
+    const within = runs.filter((run) => !isEmpty(clipped(run, range)))
+    // A donor that shares an epoch with a diverged one has diverged too.
+    if (within.some(({ epoch }) => diverged.some((run) => run.epoch === epoch))) continue
+    if ((within.at(-1)?.epoch ?? -1) > (latest.at(-1)?.epoch ?? -1)) latest = within
+  }
+  return latest
 }
 
 function adopt(
@@ -89,37 +103,51 @@ function clipped<Range extends CorruptRange>(range: Range, within: CorruptRange)
   return { ...range, fromOffset, toOffset: Math.min(range.toOffset, within.toOffset) }
 }
 
-/** Reads the donor's log from just before the range until it is proven right, or cannot be. */
+/** Reads the donor's log from before the range until it is proven right, or cannot be. */
 async function historyOf(donor: Donor, state: LogState, range: CorruptRange): Promise<History> {
   const { epochs } = state
   const runs: Run[] = []
-  const unproven = (): History => {
-    const isFirst = range.fromOffset <= state.logStartOffset
-    const continues = isFirst || runs.some(({ fromOffset }) => fromOffset < range.fromOffset)
-    return { runs: continues ? runs : [], verdict: 'unproven' }
-  }
-  for (let offset = Math.max(range.fromOffset - 1, state.logStartOffset); ; ) {
+  for (let offset = await intactBefore(donor, state, range); ; ) {
     const copy = await donor.read(offset, Number.MAX_SAFE_INTEGER)
     const isSilent = copy.state === 'UNAVAILABLE' || copy.state === 'UNSUPPORTED'
-    if (copy.nextOffset <= offset) return isSilent ? SILENT : unproven()
+    if (copy.nextOffset <= offset) return isSilent ? SILENT : compare(state, range, runs)
     const copied = copy.state === 'INTACT' ? await runsOf(donor, copy, offset) : []
     if (copied === undefined) return SILENT
     const following = epochs.following(range, state.logEndOffset)
     for (const run of copied) {
-      const isBefore = run.fromOffset < range.fromOffset && run.epoch >= 0
-      if (isBefore && !epochs.allows(run.epoch, run.fromOffset)) {
-        return { runs: [], verdict: 'unproven' }
+      if (run.epoch < following) runs.push(run)
+      else if (epochs.entries.some(({ epoch }) => epoch === run.epoch)) {
+        if (run.epoch === following) runs.push({ ...run, toOffset: range.toOffset })
+        const history = compare(state, range, runs)
+        return history.verdict === 'diverged' ? history : { ...history, verdict: 'proven' }
       }
-      if (run.epoch >= following) {
-        if (!epochs.entries.some(({ epoch }) => epoch === run.epoch)) continue
-        const rest = run.epoch === following ? [{ ...run, toOffset: range.toOffset }] : []
-        return { runs: [...runs, ...rest], verdict: 'proven' }
-      }
-      runs.push(run)
     }
-    if (copy.state === 'INTACT' && copy.nextOffset > range.toOffset) return unproven()
+    const isPast = copy.state === 'INTACT' && copy.nextOffset > range.toOffset
+    if (isPast) return compare(state, range, runs)
     offset = copy.nextOffset
   }
+}
+
+/** An offset shortly before the range that is not corrupt on the donor, or the log start offset. */
+async function intactBefore(donor: Donor, state: LogState, range: CorruptRange): Promise<number> {
+  for (let back = 1; range.fromOffset - back > state.logStartOffset; back *= 2) {
+    const offset = range.fromOffset - back
+    if ((await donor.read(offset, offset + 1)).state !== 'CORRUPT') return offset
+  }
+  return state.logStartOffset
+}
+
+/** Compares the donor's last intact record before the range with this log. */
+function compare(state: LogState, range: CorruptRange, all: readonly Run[]): History {
+  const { epochs, logStartOffset } = state
+  const index = all.findLastIndex(({ fromOffset }) => fromOffset < range.fromOffset)
+  const runs = all.slice(Math.max(index, 0))
+  if (range.fromOffset <= logStartOffset) return { runs, verdict: 'continues' }
+  if (index < 0) return { runs, verdict: 'possible' }
+  const { epoch, toOffset } = clipped(runs[0]!, { fromOffset: 0, toOffset: range.fromOffset })
+  const isKnown = epoch >= 0 && !epochs.isHidden({ fromOffset: toOffset - 1, toOffset })
+  if (isKnown && !epochs.allows(epoch, toOffset - 1)) return { runs, verdict: 'diverged' }
+  return { runs, verdict: toOffset === range.fromOffset ? 'continues' : 'possible' }
 }
 
 /** Divides an intact copy by epoch. Returns undefined if the donor stops responding. */
