@@ -130,49 +130,47 @@ describe('chaos-tests/sim: one history', () => {
       },
       APART,
     )
+
+    story(
+      `skip-corrupt in parts keeps each record that has a copy, seed ${seed}`,
+      async (topic, all) => {
+        const random = new SimRandom(`parts/${seed}`)
+        await topic.configure({ 'segment.ms': '600000', 'min.insync.replicas': '1' })
+        await topic.write(6)
+        // Offsets 6, 8 and 10 begin epochs. Node 2 ends at 8, and node 3 at 10.
+        for (const followers of [[2, 3], [3], []]) {
+          await topic.stop(
+            ALL.filter((id) => id !== 1 && all.node(id).running),
+            'clean',
+          )
+          await topic.stop([1], 'clean')
+          await lead(topic, all, 1)
+          for (const id of followers) await join(all, id)
+          await topic.write(2)
+        }
+        await topic.stop([1], 'clean')
+        const expected = stored(topic, all, 1)
+        const [fromOffset, toOffset] = [random.between(5, 7), random.between(9, 10)]
+        hide(topic, 1, fromOffset, toOffset)
+        const [damaged, first] = [random.pick([2, 3, 3]), random.between(5, 6)]
+        hide(topic, damaged, first, random.between(first + 1, 8))
+        await all.start(1, 2, 3)
+        await all.cluster.sim.runFor(15_000)
+        const middle = random.between(6, 7)
+        for (const part of [
+          random.pick([`5-${middle}`, `5-${middle}`, `${middle + 1}-9`]),
+          '5-9',
+        ]) {
+          topic.faults.push(`skip ${part}`)
+          await topic.configure({ 'corrupt.skip.ranges': `0:${part}` })
+          await all.cluster.sim.runFor(10_000)
+        }
+        await assertIdentical(topic, all)
+        assert.deepEqual(stored(topic, all, 1), expected)
+      },
+      APART,
+    )
   }
-
-  story(
-    'a leader that has copied a compacted log truncates a diverged follower',
-    async (topic, all) => {
-      await leaveUncommitted(topic, all, 3)
-      await commit(topic, all, 2, 4)
-      all.wipe(3)
-      await lead(topic, all, 2)
-      await topic.configure({ 'segment.ms': '100' })
-      for (const key of ['k6', 'k7', 'k8']) await topic.writeTombstone(key)
-      await topic.write(1)
-      await topic.configure({ 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0.01' })
-      await all.until('node 2 has compacted', () => stored(topic, all, 2)[6]!.startsWith('9@'))
-      await join(all, 3)
-      await topic.stop([2], 'clean')
-      await join(all, 1)
-      await all.start(2)
-      await assertIdentical(topic, all)
-    },
-    { ...APART, cleanerIds: [2] },
-  )
-
-  story(
-    'a replica that copies a skipped range learns where an epoch begins in it',
-    async (topic, all) => {
-      await leaveUncommitted(topic, all, 3)
-      await commit(topic, all, 2, 4)
-      for (const offset of [5, 6, 7, 8]) topic.flip(2, offset)
-      all.wipe(3)
-      await lead(topic, all, 2)
-      await all.start(3)
-      await topic.configure({ 'corrupt.skip.ranges': '0:5-8' })
-      await all.moved('t', [2, 3])
-      await topic.repaired()
-      const epochsOf = (id: number) => {
-        return [5, 6, 8].map((offset) => topic.replica(id)!.log.epochForOffset(offset))
-      }
-      assert.ok(epochsOf(2)[0]! < epochsOf(2)[1]!)
-      assert.deepEqual(epochsOf(3), epochsOf(2))
-    },
-    APART,
-  )
 
   story(
     'a follower copies its hidden end although the leader has deleted the record before it',

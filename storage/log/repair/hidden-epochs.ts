@@ -8,7 +8,7 @@
  * log never combines two histories.
  */
 
-import { baseOffsetAt, leaderEpochAt } from '../../../base/wire/batch/batch-layout.ts'
+import { baseOffsetAt, lastOffsetAt, leaderEpochAt } from '../../../base/wire/batch/batch-layout.ts'
 import type { CorruptRange } from '../segment/corrupt-ranges.ts'
 import type { LogState } from '../state/log-state.ts'
 import { type Donor, intactBatches } from './donors.ts'
@@ -16,6 +16,11 @@ import type { RangeCopy } from './range-messages.ts'
 
 /** Consecutive offsets of one epoch, for which a donor has intact records or a compaction gap. */
 interface Run extends CorruptRange {
+  readonly epoch: number
+}
+
+interface Point {
+  readonly offset: number
   readonly epoch: number
 }
 
@@ -59,28 +64,26 @@ async function narrow(
   if (deciding.some(({ verdict }) => verdict === 'silent')) return false
   // A follower can wait for its leader's repair, and would pass for a proven donor if it guessed.
   if (leader && deciding[0]?.verdict === 'possible') return false
-  const latest = latestOf(deciding, range)
+  const copies = undiverged(deciding, range)
+  const take = (part: CorruptRange) => copies.some((runs) => adopt(state, runs, part))
   // No record follows a hole at the log's end, so copying it is like fetching from the leader.
-  if (leader && range.toOffset >= state.logEndOffset) return adopt(state, latest, range)
+  if (leader && range.toOffset >= state.logEndOffset) return take(range)
   return skippable.some((one) => {
     const givenUp = clipped(one, range)
-    if (adopt(state, latest, givenUp)) return true
-    // Nobody has these records. A leader decides that they continue the previous epoch.
-    return !leader && adopt(state, [{ ...givenUp, epoch: -1 }], givenUp)
+    // If nobody has these records, a leader decides that they continue the previous epoch.
+    return take(givenUp) || (!leader && adopt(state, [{ ...givenUp, epoch: -1 }], givenUp))
   })
 }
 
-/** The runs in the range of the donor that reaches the latest epoch there and has not diverged. */
-function latestOf(histories: readonly History[], range: CorruptRange): readonly Run[] {
+/** The runs in the range of each donor that has not diverged, the latest epoch first. */
+function undiverged(histories: readonly History[], range: CorruptRange): Run[][] {
   const diverged = histories.flatMap(({ runs, verdict }) => (verdict === 'diverged' ? runs : []))
-  let latest: readonly Run[] = []
-  for (const { runs } of histories) {
-    const within = runs.filter((run) => !isEmpty(clipped(run, range)))
-    // A donor that shares an epoch with a diverged one has diverged too.
-    if (within.some(({ epoch }) => diverged.some((run) => run.epoch === epoch))) continue
-    if ((within.at(-1)?.epoch ?? -1) > (latest.at(-1)?.epoch ?? -1)) latest = within
-  }
-  return latest
+  // A donor that shares an epoch with a diverged one has diverged too.
+  const isForeign = ({ epoch }: Run) => diverged.some((run) => run.epoch === epoch)
+  return histories
+    .map(({ runs }) => runs.filter((run) => !isEmpty(clipped(run, range))))
+    .filter((runs) => runs.length > 0 && !runs.some(isForeign))
+    .sort((one, other) => other.at(-1)!.epoch - one.at(-1)!.epoch)
 }
 
 function adopt(
@@ -150,18 +153,39 @@ function compare(state: LogState, range: CorruptRange, all: readonly Run[]): His
   return { runs, verdict: toOffset === range.fromOffset ? 'continues' : 'possible' }
 }
 
-/** Divides an intact copy by epoch. Returns undefined if the donor stops responding. */
+/**
+ * Divides an intact copy by epoch. An epoch may begin in a compaction gap, which is then searched
+ * with the donor's epoch cache. Returns undefined if the donor stops responding.
+ */
 async function runsOf(donor: Donor, copy: RangeCopy, offset: number): Promise<Run[] | undefined> {
-  const starts = intactBatches(copy.records).map((batch) => {
-    return { epoch: leaderEpochAt(batch, 0), fromOffset: baseOffsetAt(batch, 0) }
+  const points = intactBatches(copy.records).flatMap((batch): Point[] => {
+    const epoch = leaderEpochAt(batch, 0)
+    return [baseOffsetAt(batch, 0), lastOffsetAt(batch, 0)].map((offset) => ({ offset, epoch }))
   })
-  // Compaction keeps the first batch of each epoch, so a gap has one epoch throughout.
-  if ((starts[0]?.fromOffset ?? copy.nextOffset) > offset) {
-    const { state, epoch } = await donor.read(offset, offset + 1)
-    if (state !== 'INTACT') return undefined
-    starts.unshift({ epoch, fromOffset: offset })
+  points.push({ offset: copy.nextOffset - 1, epoch: copy.epoch })
+  const first = points[0]!.offset <= offset ? points[0] : await pointAt(donor, offset)
+  if (first === undefined) return undefined
+  const starts = [first]
+  let low = first
+  for (const point of points) {
+    for (let high = point; low.epoch < point.epoch; high = point) {
+      while (high.offset - low.offset > 1) {
+        const middle = await pointAt(donor, low.offset + Math.floor((high.offset - low.offset) / 2))
+        if (middle === undefined) return undefined
+        if (middle.epoch > low.epoch) high = middle
+        else low = middle
+      }
+      starts.push(high)
+      low = high
+    }
+    low = point
   }
-  return starts
-    .filter(({ epoch }, i) => epoch !== starts[i - 1]?.epoch)
-    .map((start, i, all) => ({ ...start, toOffset: all[i + 1]?.fromOffset ?? copy.nextOffset }))
+  return starts.map(({ epoch, offset: fromOffset }, i) => {
+    return { epoch, fromOffset, toOffset: starts[i + 1]?.offset ?? copy.nextOffset }
+  })
+}
+
+async function pointAt(donor: Donor, offset: number): Promise<Point | undefined> {
+  const { state, epoch } = await donor.read(offset, offset + 1)
+  return state === 'INTACT' ? { offset, epoch } : undefined
 }
