@@ -4,15 +4,10 @@ import {
   attributesAt,
   BASE_TIMESTAMP_AT,
   BATCH_LENGTH_AT,
-  baseOffsetAt,
   CODEC_MASK,
   DELETE_HORIZON_BIT,
   KNOWN_ATTRIBUTES,
-  LAST_OFFSET_DELTA_AT,
   LOG_OVERHEAD_BYTES,
-  lastOffsetDeltaAt,
-  leaderEpochAt,
-  maxTimestampAt,
   NO_TIMESTAMP,
   RECORD_COUNT_AT,
   RECORDS_AT,
@@ -31,16 +26,6 @@ export function emptyBatch(source: Buffer, position: number): Buffer {
   writeInt16(batch, ATTRIBUTES_AT, attributes & ~CODEC_MASK & ~DELETE_HORIZON_BIT)
   writeInt64(batch, BASE_TIMESTAMP_AT, NO_TIMESTAMP)
   writeInt32(batch, RECORD_COUNT_AT, 0)
-  sealBatch(batch, 0, RECORDS_AT)
-  return batch
-}
-
-/** Returns an empty batch with the offsets, epoch and timestamp of this one, but no producer. */
-export function placeholderFor(source: Buffer, position: number): Buffer {
-  const baseOffset = baseOffsetAt(source, position)
-  const leaderEpoch = leaderEpochAt(source, position)
-  const batch = placeholderBatch(maxTimestampAt(source, position), { baseOffset, leaderEpoch })
-  writeInt32(batch, LAST_OFFSET_DELTA_AT, lastOffsetDeltaAt(source, position))
   sealBatch(batch, 0, RECORDS_AT)
   return batch
 }

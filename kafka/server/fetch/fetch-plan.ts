@@ -24,7 +24,6 @@ import {
 import { ReadPlan } from '../../../storage/log/partition-log.ts'
 import type { DataPort, Isolation, PartitionPort, TopicPort } from '../../broker.ts'
 import type { ClientPermissions } from '../../client-permissions.ts'
-import { locateRecords } from './empty-batches.ts'
 import { type FetchEntries, FetchEntry, IncludedEntries, NO_ROW } from './fetch-entries.ts'
 
 /** Maximum size of a partition's response fields, excluding records and aborted transactions. */
@@ -233,7 +232,7 @@ export class FetchPlanner {
 function locate(entry: FetchEntry): void {
   entry.plan ??= new ReadPlan()
   const { plan } = entry
-  locateRecords(hosted(entry).reads, entry.fetchOffset, entry.limitOffset, plan)
+  hosted(entry).reads.locate(entry.fetchOffset, entry.limitOffset, plan)
   entry.error = locateError(entry, plan)
   if (entry.error === 0) entry.readableBytes = Math.max(plan.availableBytes, plan.firstBatchBytes)
 }

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { emptyBatch } from '../../../base/wire/batch/empty-batch.ts'
 import { fetch as api } from '../../api/01-fetch.ts'
 import type { Api } from '../../api/define.ts'
 import { batchOf, type Client, decodeResponse, Fixture, topicId } from '../testing/fixture.ts'
@@ -92,19 +91,6 @@ describe('kafka/server/fetch/fetch', () => {
     client.fetch(version, requestOf(version, asks, rest))
   const partsOf = (body: Json): Json[] => body.responses.flatMap((topic: Json) => topic.partitions)
   const errorsOf = (body: Json): number[] => partsOf(body).map((each) => each.errorCode)
-
-  it('begins with an empty batch only if no record follows it', () => {
-    const random = new SimRandom('empty')
-    const isEmpty: boolean[] = []
-    for (let round = 0; round < 40; round++) {
-      isEmpty.push(random.chance(0.6))
-      fill(0, isEmpty.at(-1) ? emptyBatch(batchOf(2), 0) : batchOf(2))
-      for (let offset = 0; offset < 2 * isEmpty.length; offset++) {
-        const [{ records }] = partsOf(fetched(11, [{ offset, maxBytes: 1 }]))
-        assert.deepEqual(records, partition().batches.at(isEmpty.indexOf(false, offset >> 1)))
-      }
-    }
-  })
 
   for (const version of VERSIONS) {
     it(`v${version}: records byte for byte, with the offsets of the partition`, () => {

@@ -30,7 +30,6 @@ import {
   KNOWN_ATTRIBUTES,
   LOG_OVERHEAD_BYTES,
   lastOffsetAt,
-  leaderEpochAt,
   MAX_TIMESTAMP_AT,
   maxTimestampAt,
   NO_TIMESTAMP,
@@ -46,7 +45,7 @@ import {
   writeInt64,
 } from '../../../base/wire/batch/batch-layout.ts'
 import { CODECS, type Codec, canCompress, compress } from '../../../base/wire/batch/compression.ts'
-import { emptyBatch, placeholderFor } from '../../../base/wire/batch/empty-batch.ts'
+import { emptyBatch } from '../../../base/wire/batch/empty-batch.ts'
 import { RecordCursor } from '../../../base/wire/batch/record-cursor.ts'
 import { DECODED_BYTES_MAX, recordBytes } from '../../../base/wire/batch/records.ts'
 import type { AbortedEntry } from '../producers/transaction-index.ts'
@@ -88,14 +87,10 @@ export class BatchCleaner {
   lastOfProducers: ReadonlyMap<number, LastOfProducer> = new Map()
   /** The batch that ends here is never removed, because readers need it to reach the log end. */
   logEndOffset = -1
-  logStartOffset = 0
   /** The offset after the last expired tombstone or marker that was removed, or 0 if none was. */
   deletionsGoneTo = 0
   readonly #options: BatchCleanerOptions
   readonly #cursor = new RecordCursor()
-  /** The latest leader epoch so far, and its first batch. Epoch 0 can only begin with the log. */
-  #epoch = 0
-  #epochOffset = -1
 
   constructor(options: BatchCleanerOptions) {
     this.#options = options
@@ -123,11 +118,6 @@ export class BatchCleaner {
   /** Writes the retained records of the batch to `sink`. */
   async cleanBatch(source: Buffer, position: number, sink: BatchSink): Promise<void> {
     const end = position + batchSizeAt(source, position)
-    const epoch = leaderEpochAt(source, position)
-    if (epoch > this.#epoch && lastOffsetAt(source, position) >= this.logStartOffset) {
-      this.#epoch = epoch
-      this.#epochOffset = baseOffsetAt(source, position)
-    }
     const isDiscarded = this.#isDiscarded(source, position, (range) =>
       sink.cleaned.appendAborted(range),
     )
@@ -236,18 +226,12 @@ export class BatchCleaner {
     this.deletionsGoneTo = Math.max(this.deletionsGoneTo, offset + 1)
   }
 
-  /**
-   * Drops a batch. An empty one remains if it ends the log, has a producer's last sequence, or
-   * begins a leader epoch. A replica that copies this log learns the epoch's start only from it.
-   */
+  /** Drops a batch. An empty one remains if it ends the log or has a producer's last sequence. */
   #drop(source: Buffer, position: number, count: number, sink: BatchSink): void {
     this.#options.tally.droppedRecords += count
     const isLastOfLog = lastOffsetAt(source, position) + 1 === this.logEndOffset
-    const isFirstOfEpoch = baseOffsetAt(source, position) === this.#epochOffset
-    const isLastOfProducer = this.#isLastOfProducer(source, position)
-    if (!isLastOfLog && !isFirstOfEpoch && !isLastOfProducer) return
-    // Some clients fail on an empty control batch, so none remains that a producer does not need.
-    const batch = (isLastOfProducer ? emptyBatch : placeholderFor)(source, position)
+    if (!isLastOfLog && !this.#isLastOfProducer(source, position)) return
+    const batch = emptyBatch(source, position)
     assert(
       lastOffsetAt(batch, 0) === lastOffsetAt(source, position),
       'compaction preserves the last offset',

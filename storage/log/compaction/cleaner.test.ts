@@ -90,7 +90,6 @@ describe('storage/log/compaction/cleaner', () => {
 
   it('keeps base and last offset, epoch and timestamps of a batch that loses records', async () => {
     const { cleaner, log } = setUp()
-    log.leaderEpoch = 3
     log.append(['a', '1'], ['b', '1'], ['a', '2'])
     log.append(['b', '2'])
     log.roll()
@@ -234,42 +233,6 @@ describe('storage/log/compaction/cleaner', () => {
     log.roll()
     await cleaner.clean(log, NOW_MS)
     assert.equal(log.headers()[0]!.baseOffset, 2, 'an expired producer needs no batch')
-  })
-
-  it('keeps the first batch of each leader epoch, outside any transaction', async () => {
-    for (let seed = 0; seed < 50; seed++) {
-      const random = new SimRandom(`epochs/${seed}`)
-      const { cleaner, log } = setUp()
-      const starts = () => {
-        const headers = log.headers().filter(({ lastOffset }) => lastOffset >= log.logStartOffset)
-        return headers
-          .filter(({ leaderEpoch }, i) => leaderEpoch > (headers[i - 1]?.leaderEpoch ?? 0))
-          .map(({ leaderEpoch, baseOffset }) => [leaderEpoch, baseOffset])
-      }
-      for (let pass = 0; pass < 4; pass++) {
-        for (let id = 10 * pass; id < 10 * pass + 10; id++) {
-          if (random.chance(0.3)) log.leaderEpoch++
-          if (random.chance(0.5)) log.append(['a', `${id}`])
-          else {
-            log.appendTransactional(id, ['a', `${id}`])
-            if (random.chance(0.3)) log.leaderEpoch++
-            log.endTransaction(id, random.chance(0.5))
-          }
-        }
-        log.roll()
-        if (pass === 0) log.logStartOffset = random.below(5)
-        const before = starts()
-        await cleaner.clean(log, NOW_MS + 2 * pass * DAY_MS)
-        assert.deepEqual(starts(), before, `seed ${seed}`)
-        const open = new Set<number>()
-        for (const { producerId, isTransactional, isControl, recordCount } of log.headers()) {
-          assert.ok(!isControl || recordCount > 0, `seed ${seed} leaves an empty marker`)
-          if (isControl) open.delete(producerId)
-          else if (isTransactional && !isControl) open.add(producerId)
-        }
-        assert.deepEqual([...open], [], `seed ${seed}`)
-      }
-    }
   })
 
   it('cleans a log of more keys than the map holds in several passes', async () => {

@@ -339,7 +339,6 @@ class Pass {
     const aborted = log.abortedRanges(start, segments.at(-1)?.nextOffset ?? mapEnd)
     const written = { start, end: mapEnd, transactions: new CleanedTransactions(aborted) }
     const writing = this.#batchCleaner(map, written, nowMs)
-    writing.logStartOffset = log.logStartOffset
     for (const group of groupSegments(segments, log.config.segmentBytes)) {
       writing.lastOfProducers = log.compaction.lastOfProducers()
       writing.logEndOffset = log.logEndOffset

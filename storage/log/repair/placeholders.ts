@@ -42,13 +42,6 @@ export function placeholders(
     .sort((one, other) => one.last!.lastOffset - other.last!.lastOffset)
   const batches: Buffer[] = []
   let nextOffset = freeOffset
-  // A replica that copies this log learns where an epoch begins only from its first batch.
-  const markEpochsBefore = (endOffset: number) => {
-    for (const { startOffset } of state.epochs.entries) {
-      if (startOffset < nextOffset || startOffset >= endOffset) continue
-      batches.push(placeholderAt(state, startOffset))
-    }
-  }
   for (const { producerId, epoch, last, transactionStart } of affected) {
     const offset = Math.max(nextOffset, last!.lastOffset)
     if (offset >= toOffset) break
@@ -59,11 +52,9 @@ export function placeholders(
       isTransactional: transactionStart >= 0 && transactionStart < toOffset,
       timestampMs: last!.timestampMs,
     }
-    markEpochsBefore(offset)
     batches.push(placeholderAt(state, offset, header))
     nextOffset = offset + 1
   }
-  markEpochsBefore(toOffset - 1)
   // A fetch advances only by receiving a batch, so it could not cross a gap that ends at the log
   // end offset or at the last stable offset.
   if (nextOffset < toOffset) batches.push(placeholderAt(state, toOffset - 1))

@@ -103,8 +103,7 @@ export class MemoryLog implements CleanableLog {
   readonly partition = 0
   readonly directory = '/data/compacted-0'
   config: LogConfig = { ...DEFAULT_LOG_CONFIG, isCompacted: true, isDeleted: false }
-  logStartOffset = 0
-  leaderEpoch = 0
+  readonly logStartOffset = 0
   logEndOffset = 0
   compression: Codec = 'none'
   readonly producers = new Map<number, LastOfProducer>()
@@ -130,7 +129,7 @@ export class MemoryLog implements CleanableLog {
       value: value === null ? null : Buffer.from(value),
     }))
     const baseOffset = this.logEndOffset
-    const common = { baseOffset, leaderEpoch: this.leaderEpoch, compression: this.compression }
+    const common = { baseOffset, leaderEpoch: 3, compression: this.compression }
     this.#push(encodeBatch(list, { ...common, ...options }), records.length)
   }
 
@@ -151,7 +150,6 @@ export class MemoryLog implements CleanableLog {
     const lastOffset = this.logEndOffset
     const batch = encodeBatch([marker], {
       baseOffset: lastOffset,
-      leaderEpoch: this.leaderEpoch,
       producerId,
       producerEpoch: 0,
       isTransactional: true,
