@@ -200,10 +200,6 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     return this.#leadership.replicas
   }
 
-  get removing(): readonly number[] {
-    return this.#leadership.removing ?? []
-  }
-
   /** The committed ISR. A leader learns of changes before they reach the metadata image. */
   get isr(): readonly number[] {
     return this.#leader?.isr.committed ?? this.#leadership.isr

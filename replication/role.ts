@@ -30,8 +30,6 @@ export interface Leadership {
   readonly replicas: readonly number[]
   /** The number of replicas without those that a reassignment is adding. Default: all. */
   readonly replicationFactor?: number
-  /** The replicas that a reassignment is removing. */
-  readonly removing?: readonly number[]
   readonly isr: readonly number[]
   /** Eligible leader replicas (KIP-966): outside the ISR, but with all committed records. */
   readonly eligible?: readonly number[]
@@ -73,7 +71,6 @@ export interface Replica {
   readonly leaderId: number
   readonly leaderEpoch: number
   readonly replicas: readonly number[]
-  readonly removing: readonly number[]
   readonly isr: readonly number[]
 }
 

@@ -771,14 +771,14 @@ export class Partitions implements DataPort {
 
   #lead(partition: Partition, image: PartitionImage): void {
     const { leader, leaderEpoch, partitionEpoch, replicas, isr } = image
-    const { eligibleLeaderReplicas: eligible, removingReplicas: removing, tier, restore } = image
+    const { eligibleLeaderReplicas: eligible, tier, restore } = image
     partition.tier.update(tier, this.image.recoveryId ?? '', restore)
     if (leader === this.#deps.nodeId && !this.#mayLead(partition, image)) {
       partition.hold.passOver(leader, leaderEpoch, partition.leaderEpoch)
       return
     }
     const roles = { leaderId: leader, replicas, replicationFactor: replicationFactorOf(image) }
-    partition.lead({ ...roles, leaderEpoch, partitionEpoch, isr, eligible, removing })
+    partition.lead({ ...roles, leaderEpoch, partitionEpoch, isr, eligible })
   }
 
   /**

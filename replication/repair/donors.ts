@@ -11,7 +11,6 @@ export function donorsOf(owner: Replica, deps: ReplicaDeps, nodeIds: readonly nu
       nodeId,
       isReplica: replicas.includes(nodeId),
       isLeader: nodeId === leaderId,
-      isGivenUp: owner.removing.includes(nodeId) && deps.isServing?.(nodeId) === false,
       read: (fromOffset, toOffset) => {
         return deps.readRange(nodeId, {
           topicId,

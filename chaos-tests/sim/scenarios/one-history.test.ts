@@ -193,30 +193,45 @@ describe('chaos-tests/sim: one history', () => {
     APART,
   )
 
-  for (const isHidden of [true, false]) {
-    story(
-      `skip-corrupt does not wait for a lost replica, epoch ${isHidden ? 'hidden' : 'known'}`,
-      async (topic, all) => {
-        await topic.configure({ 'segment.ms': '600000', 'min.insync.replicas': '1' })
-        await topic.write(isHidden ? 6 : 5)
-        await topic.stop([2, 3], 'clean')
-        if (!isHidden) await topic.write(1)
-        await topic.stop([1], 'clean')
-        await writeAlone(topic, all, 1)
-        if (isHidden) topic.flipEpochCheckpoint(1)
-        else topic.values.splice(5, 1)
-        topic.flip(1, 5)
-        await all.start(1, 2)
-        await topic.configure({ 'corrupt.skip.ranges': '0:5-5' })
-        await all.cluster.sim.runFor(15_000)
-        assert.ok(
-          topic.replica(1)!.log.integrity.needsRepair,
-          'it waits for a replica that is down',
-        )
-        await all.moved('t', [1, 2])
-        await recovers(topic, 2)
-      },
-      APART,
-    )
+  for (const isDiverged of [false, true]) {
+    for (const part of ['8-9', '6-6', '7-8']) {
+      story(
+        `skipping ${part} of a hidden range decides nothing${isDiverged ? ', diverged' : ''}`,
+        async (topic, all) => {
+          await leaveUncommitted(topic, all, isDiverged ? 4 : 0)
+          await commit(topic, all, 2, 2)
+          for (let i = 0; i < 3; i++) await writeAlone(topic, all, 2)
+          const committed = stored(topic, all, 3)
+          hide(topic, 2, 6, 10)
+          await all.start(2, 1, 3)
+          for (const range of [part, '6-9']) {
+            await all.cluster.sim.runFor(10_000)
+            await topic.configure({ 'corrupt.skip.ranges': `0:${range}` })
+          }
+          await assertIdentical(topic, all)
+          assert.deepEqual(stored(topic, all, 2).slice(0, -1), committed)
+        },
+        APART,
+      )
+    }
   }
+
+  story(
+    'skip-corrupt uses the copy of a former replica after another one is lost',
+    async (topic, all) => {
+      await leaveUncommitted(topic, all, 0)
+      await commit(topic, all, 2, 2)
+      await writeAlone(topic, all, 2)
+      hide(topic, 2, 6, 8)
+      await all.start(2, 3)
+      await topic.configure({ 'min.insync.replicas': '2' })
+      await all.cluster.sim.runFor(5000)
+      await all.moved('t', [2])
+      await all.cluster.sim.runFor(60_000)
+      await topic.configure({ 'corrupt.skip.ranges': '0:6-7' })
+      await all.moved('t', [2, 3])
+      await recovers(topic, 3)
+    },
+    APART,
+  )
 })

@@ -27,8 +27,6 @@ export interface Donor {
   /** False for a broker that is not a replica, but may have kept a copy after a reassignment. */
   readonly isReplica: boolean
   readonly isLeader?: boolean
-  /** It is down, and a reassignment is removing it. `skip-corrupt` does not wait for it. */
-  readonly isGivenUp?: boolean
   /** Reads a range from the donor. Never rejects; failures are reported in `RangeCopy.state`. */
   read(fromOffset: number, toOffset: number): Promise<RangeCopy>
 }
@@ -127,9 +125,7 @@ export class Donors {
         return donation
       }
     }
-    const isAnySilent = [...this.#silent].some(({ isReplica, isGivenUp }) => {
-      return isReplica && !(isGivenUp && wanted?.isLossAccepted)
-    })
+    const isAnySilent = [...this.#silent].some(({ isReplica }) => isReplica)
     const isCertain = !hasUnusableCopy && !isAnySilent && !awaitsLeader
     if (gap !== undefined && wanted !== undefined && isCertain) return gap
     const isDeleted = deletions === this.replicaCount

@@ -58,21 +58,44 @@ async function narrow(
     const history = await historyOf(donor, state, range)
     if (history.verdict === 'proven' && adopt(state, history.runs, range)) return true
     // The leader's history is the partition's.
-    if (leader ? donor !== leader : !donor.isReplica) continue
-    if (history.verdict !== 'silent' || donor.isGivenUp !== true) deciding.push(history)
+    if (leader && donor !== leader) continue
+    if (history.verdict !== 'silent' || donor.isReplica) deciding.push(history)
   }
   if (deciding.some(({ verdict }) => verdict === 'silent')) return false
   // A follower can wait for its leader's repair, and would pass for a proven donor if it guessed.
   if (leader && deciding[0]?.verdict === 'possible') return false
-  const copies = undiverged(deciding, range)
-  const take = (part: CorruptRange) => copies.some((runs) => adopt(state, runs, part))
   // No record follows a hole at the log's end, so copying it is like fetching from the leader.
-  if (leader && range.toOffset >= state.logEndOffset) return take(range)
-  return skippable.some((one) => {
-    const givenUp = clipped(one, range)
-    // If nobody has these records, a leader decides that they continue the previous epoch.
-    return take(givenUp) || (!leader && adopt(state, [{ ...givenUp, epoch: -1 }], givenUp))
-  })
+  const isFetch = leader !== undefined && range.toOffset >= state.logEndOffset
+  if (!isFetch && !isCovered(range, skippable)) return false
+  if (undiverged(deciding, range).some((runs) => adopt(state, runs, range))) return true
+  // If nobody has these records, a leader decides that they continue the previous epoch.
+  return !leader && adopt(state, [{ ...range, epoch: -1 }], range)
+}
+
+/**
+ * Removes the hidden ranges that the operator has given up only in part. An epoch that is assumed
+ * for one part would count as proof for the rest.
+ */
+export function applicableSkips(
+  { epochs }: LogState,
+  skippable: readonly CorruptRange[],
+): readonly CorruptRange[] {
+  let skips = skippable
+  for (const range of epochs.hidden.filter((one) => !isCovered(one, skippable))) {
+    const before = { fromOffset: 0, toOffset: range.fromOffset }
+    const after = { fromOffset: range.toOffset, toOffset: Number.MAX_SAFE_INTEGER }
+    skips = skips.flatMap((one) => [clipped(one, before), clipped(one, after)])
+    skips = skips.filter((one) => !isEmpty(one))
+  }
+  return skips
+}
+
+function isCovered(range: CorruptRange, skippable: readonly CorruptRange[]): boolean {
+  let offset = range.fromOffset
+  for (const one of skippable.toSorted((a, b) => a.fromOffset - b.fromOffset)) {
+    if (one.fromOffset <= offset) offset = Math.max(offset, one.toOffset)
+  }
+  return offset >= range.toOffset
 }
 
 /** The runs in the range of each donor that has not diverged, the latest epoch first. */

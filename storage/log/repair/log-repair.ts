@@ -24,7 +24,7 @@ import type { LogWork } from '../write/log-work.ts'
 import { discard, Replacement } from '../write/replacement.ts'
 import { trustedEnd } from '../write/truncation.ts'
 import { type Donor, Donors } from './donors.ts'
-import { restoreEpochs } from './hidden-epochs.ts'
+import { applicableSkips, restoreEpochs } from './hidden-epochs.ts'
 import { type ScrubPace, scrubSegments } from './scrubber.ts'
 import { HoleTooWide, RewriteAbandoned, SegmentRewrite } from './segment-rewrite.ts'
 
@@ -86,13 +86,14 @@ export class LogRepair {
     // knows its own corrupt ranges.
     for (const segment of state.integrity.damagedSegments) await this.#verified(segment)
     await restoreEpochs(state, options.donors, options.skippable)
+    const skippable = applicableSkips(state, options.skippable)
     for (const segment of state.integrity.damagedSegments) {
       const verification = await this.#sealed(segment)
       if (verification === undefined || segment.verification === undefined) continue
       const donors = new Donors(state, options.donors)
       try {
         if (await this.#dropDeletedFront(segment, donors)) continue
-        const deps = { state, segment, verification, donors, skippable: options.skippable }
+        const deps = { state, segment, verification, donors, skippable }
         const rewrite = new SegmentRewrite(deps)
         if (await this.#replace(segment, rewrite, donors)) {
           result.replacedSegments++
