@@ -4,12 +4,12 @@
  *
  * Two logs that both have a record of an epoch are identical up to the earlier of those records. So
  * a donor is proven right if it shares an epoch that follows the hole, and it continues this log if
- * it shares the record before the hole. Epochs are taken from one donor at a time, so that the
- * log never combines two histories.
+ * it shares the record before the hole. Epochs are taken from one donor at a time, and the other
+ * donors are then compared with the result.
  */
 
 import { baseOffsetAt, lastOffsetAt, leaderEpochAt } from '../../../base/wire/batch/batch-layout.ts'
-import type { CorruptRange } from '../segment/corrupt-ranges.ts'
+import { type CorruptRange, isCovered } from '../segment/corrupt-ranges.ts'
 import type { LogState } from '../state/log-state.ts'
 import { type Donor, intactBatches } from './donors.ts'
 import type { RangeCopy } from './range-messages.ts'
@@ -88,14 +88,6 @@ export function applicableSkips(
     skips = skips.filter((one) => !isEmpty(one))
   }
   return skips
-}
-
-function isCovered(range: CorruptRange, skippable: readonly CorruptRange[]): boolean {
-  let offset = range.fromOffset
-  for (const one of skippable.toSorted((a, b) => a.fromOffset - b.fromOffset)) {
-    if (one.fromOffset <= offset) offset = Math.max(offset, one.toOffset)
-  }
-  return offset >= range.toOffset
 }
 
 /** The runs in the range of each donor that has not diverged, the latest epoch first. */

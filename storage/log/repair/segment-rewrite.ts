@@ -5,7 +5,12 @@
  */
 
 import { baseOffsetAt, batchSizeAt, lastOffsetAt } from '../../../base/wire/batch/batch-layout.ts'
-import type { CorruptRange, Stretch, Verification } from '../segment/corrupt-ranges.ts'
+import {
+  type CorruptRange,
+  isCovered,
+  type Stretch,
+  type Verification,
+} from '../segment/corrupt-ranges.ts'
 import { scanSegment } from '../segment/scan.ts'
 import { RELATIVE_OFFSET_MAX, type Segment } from '../segment/segment.ts'
 import type { LogState } from '../state/log-state.ts'
@@ -186,21 +191,17 @@ export class SegmentRewrite {
     leastOffset: number,
     hole: Stretch | undefined,
   ) {
-    const { state, segment, donors } = this.#deps
+    const { state, segment, donors, skippable } = this.#deps
     // Only the log start offset can lie inside a batch.
     const least = fromOffset === state.logStartOffset ? leastOffset : fromOffset
     const range = { fromOffset, toOffset, leastOffset: Math.max(least, segment.baseOffset) }
-    const isLossAccepted = this.#skippableAt(fromOffset) !== undefined
+    const isLossAccepted = isCovered({ fromOffset, toOffset: fromOffset + 1 }, skippable)
     const result: Donation | Miss = await donors.fetch(
       range,
       hole && { segment, hole, isLossAccepted },
     )
     this.#checkCurrent()
     return result
-  }
-
-  #skippableAt(offset: number): CorruptRange | undefined {
-    return this.#deps.skippable.find((one) => one.fromOffset <= offset && offset < one.toOffset)
   }
 
   /**
@@ -218,12 +219,8 @@ export class SegmentRewrite {
   #maySkip(fromOffset: number, miss: Miss, hole: Stretch): boolean {
     if (!miss.isCertain) return false
     if (this.#isGap(fromOffset, miss)) return true
-    for (let offset = fromOffset; offset < Math.min(miss.retryOffset, hole.toOffset); ) {
-      const range = this.#skippableAt(offset)
-      if (range === undefined) return false
-      offset = range.toOffset
-    }
-    return true
+    const toOffset = Math.min(miss.retryOffset, hole.toOffset)
+    return isCovered({ fromOffset, toOffset }, this.#deps.skippable)
   }
 
   async #skip(miss: Miss, hole: Stretch): Promise<boolean> {

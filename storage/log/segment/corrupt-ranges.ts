@@ -1,4 +1,4 @@
-/** Types that describe which parts of a segment are intact and which are corrupt. */
+/** Describes which parts of a segment are intact and which are corrupt. */
 
 /**
  * Records in [fromOffset, toOffset) that were durable but are now lost or unreadable. An empty
@@ -7,6 +7,15 @@
 export interface CorruptRange {
   readonly fromOffset: number
   readonly toOffset: number
+}
+
+/** Whether every offset of `range` lies in one of `ranges`, which may overlap. */
+export function isCovered(range: CorruptRange, ranges: readonly CorruptRange[]): boolean {
+  let offset = range.fromOffset
+  for (const one of ranges.toSorted((a, b) => a.fromOffset - b.fromOffset)) {
+    if (one.fromOffset <= offset) offset = Math.max(offset, one.toOffset)
+  }
+  return offset >= range.toOffset
 }
 
 /** The bytes [fromPosition, toPosition) of a segment, which should hold the given offsets. */
