@@ -200,6 +200,10 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     return this.#leadership.replicas
   }
 
+  get replicationFactor(): number {
+    return this.#leadership.replicationFactor ?? this.replicas.length
+  }
+
   /** The committed ISR. A leader learns of changes before they reach the metadata image. */
   get isr(): readonly number[] {
     return this.#leader?.isr.committed ?? this.#leadership.isr
@@ -357,8 +361,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
 
   /** The effective min.insync.replicas, capped at the number of replicas (KIP-966). */
   get minIsr(): number {
-    const { replicas, replicationFactor = replicas.length } = this.#leadership
-    return Math.min(this.minInsyncReplicas, replicationFactor)
+    return Math.min(this.minInsyncReplicas, this.replicationFactor)
   }
 
   /** Schedules `flush` for the end of this turn. */

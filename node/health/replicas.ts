@@ -5,6 +5,7 @@ import { errorName, NONE } from '../../base/wire/errors.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { Doubt } from '../../storage/log/integrity/doubts.ts'
 import type { CorruptRange } from '../../storage/log/partition-log.ts'
+import { joined } from '../../storage/log/segment/corrupt-ranges.ts'
 import type { LogStore } from '../../storage/log/store/store.ts'
 import type { Coordinators } from '../coordination/coordinators.ts'
 import type { Partitions } from '../replicas/partitions.ts'
@@ -82,7 +83,7 @@ function* inDoubt(replica: Partition, doubts: readonly Doubt[]): Generator<Sympt
   const holes = doubts.filter((doubt) => doubt.kind === 'hole')
   const corrupt =
     pendingVerification(replica, doubts) ??
-    corruption(replica, holes) ??
+    corruption(replica, joined(holes)) ??
     stalledRepair(replica, doubts)
   if (corrupt !== undefined) yield corrupt
   const failed = doubts.find((doubt) => doubt.kind === 'storage-failed')

@@ -3,8 +3,9 @@
  * reassigned replicas, and those of deleted topics.
  *
  * Invariants: a reassigned log is deleted only when all new replicas are in sync and their leader
- * has committed its records, except for those that are in quarantine. The log of an unknown topic
- * is deleted only if the metadata records the topic's deletion. Otherwise the metadata may be older
+ * has committed its records, except for those that are in quarantine. A new replica must have
+ * copied those records, or the leader must have verified them. The log of an unknown topic is
+ * deleted only if the metadata records the topic's deletion. Otherwise the metadata may be older
  * than the log, so the log is kept.
  */
 
@@ -20,7 +21,10 @@ import {
   topicById,
 } from '../../kafka/metadata/image/image.ts'
 import { divergenceOffset } from '../../replication/follower/truncation.ts'
+import { type Verdict, verifyCopy } from '../../replication/repair/donors.ts'
+import type { ReplicaDeps } from '../../replication/role.ts'
 import type { PartitionLog } from '../../storage/log/partition-log.ts'
+import type { RangeRequest } from '../../storage/log/repair/range-messages.ts'
 import { ignoreStorageError } from '../../storage/log/shortage.ts'
 import type { ListedLog, LogStore } from '../../storage/log/store/store.ts'
 import { endOfLog, type LogEnd, type LogEndQuery, NO_LOG } from './log-ends.ts'
@@ -43,6 +47,7 @@ export interface DisownedLogsDeps {
   isClosed(): boolean
   /** Queries another node's log ends. Resolves to undefined if it does not respond. */
   ask(nodeId: number, questions: readonly LogEndQuery[]): Promise<readonly LogEnd[] | undefined>
+  readonly readRange: ReplicaDeps['readRange']
 }
 
 /** The state of a replica's log when the replica was removed from this node. */
@@ -53,6 +58,8 @@ export interface Departure {
   readonly committedEnd: number
   /** The epoch of the leader that took over, if it was in sync; -1 if unknown. */
   readonly successorEpoch: number
+  /** Another node has taken this replica's place, and so has just copied the records. */
+  readonly isReplaced: boolean
 }
 
 /** A log that is kept until the new replicas have its records. */
@@ -65,6 +72,8 @@ interface KeptLog extends Departure {
   readonly sinceMs: number
   /** The leader is known to lack the records from `endOffset` on. */
   readonly hasDiverged?: boolean
+  /** A leader has found its copy intact below this offset. */
+  verifiedOffset: number
   hasWarned: boolean
 }
 
@@ -161,7 +170,7 @@ export class DisownedLogs {
   async leave(topicId: string, log: PartitionLog, departure?: Departure): Promise<void> {
     const { clock, store } = this.#deps
     const { topic, partition, logStartOffset } = log
-    const { committedEnd = 0, successorEpoch = -1 } = departure ?? {}
+    const { committedEnd = 0, successorEpoch = -1, isReplaced = false } = departure ?? {}
     const endOffset = Math.min(departure?.endOffset ?? log.logEndOffset, log.logEndOffset)
     // Mutation test: delete-moved-log
     if (endOffset <= logStartOffset) {
@@ -171,8 +180,9 @@ export class DisownedLogs {
     store.retire(topic, partition)
     const epoch = log.epochForOffset(endOffset - 1)
     const sinceMs = clock.monotonicMs()
-    const known = { epoch, endOffset, committedEnd, successorEpoch }
-    const kept = { topic, topicId, partition, ...known, sinceMs, hasWarned: false }
+    const known = { epoch, endOffset, committedEnd, successorEpoch, isReplaced }
+    const progress = { sinceMs, verifiedOffset: logStartOffset, hasWarned: false }
+    const kept = { topic, topicId, partition, ...known, ...progress }
     this.#kept.set(keyOf(topicId, partition), kept)
     this.#askSoon()
   }
@@ -254,6 +264,12 @@ export class DisownedLogs {
       if (image === undefined || end === undefined || !isStable(image)) continue
       const coverage = compare(kept, end, image.leaderEpoch)
       if (coverage === 'unknown' || (coverage === 'lacking' && this.#stepBack(kept, end))) continue
+      if (coverage === 'covered' && !kept.isReplaced) {
+        const isWanted = () => {
+          return !this.#deps.isClosed() && this.#isCurrent(kept) && this.#imageOf(kept) === image
+        }
+        if ((await this.#verify(kept, leaderId, isWanted)) !== 'intact' || !isWanted()) continue
+      }
       if (coverage === 'lacking' || kept.hasDiverged === true) {
         await this.#quarantineLacked(kept, leaderId, coverage === 'covered')
         continue
@@ -266,6 +282,16 @@ export class DisownedLogs {
       })
       await this.#remove(topic, partition)
     }
+  }
+
+  /** A leader knows of corruption only after reading the records, and forgets it in a restart. */
+  #verify(kept: KeptLog, leaderId: number, isWanted: () => boolean): Promise<Verdict> {
+    const { topicId, partition, verifiedOffset: fromOffset, endOffset: toOffset } = kept
+    const read = (rest: RangeRequest) => {
+      kept.verifiedOffset = rest.fromOffset
+      return this.#deps.readRange(leaderId, rest)
+    }
+    return verifyCopy({ topicId, partition, fromOffset, toOffset }, read, isWanted)
   }
 
   /** False if the partition has returned to this node or been deleted in the meantime. */

@@ -95,7 +95,9 @@ class Fixture {
           minInsyncReplicas: 1,
           throttledReplicas: this.throttledReplicas,
         }),
-        readRange: async () => noCopy('UNAVAILABLE'),
+        readRange: async (_, { isVerifyOnly, toOffset }) => {
+          return isVerifyOnly ? noCopy('INTACT', toOffset) : noCopy('UNAVAILABLE')
+        },
         peers: {
           open: (leaderId) => {
             this.opened.push(leaderId)

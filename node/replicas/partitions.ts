@@ -176,6 +176,7 @@ export class Partitions implements DataPort {
       isHosted: (topicId, index) => this.#byId.get(topicId)?.partitions[index] !== undefined,
       isClosed: () => this.#isClosed,
       ask: (id, questions) => deps.askLogEnds(id, questions),
+      readRange: deps.readRange,
     })
     this.#evidence = this.#createEvidence()
     this.moves = this.#createMoves()
@@ -749,13 +750,10 @@ export class Partitions implements DataPort {
     const isClean =
       next?.partitionEpoch === partitionEpoch + 1 && next.leaderRecoveryState === RECOVERED
     const successorEpoch = isClean ? next.leaderEpoch : -1
-    const committedEnd = watermark.sure
-    if (leader === undefined) {
-      return { endOffset: log.logEndOffset, committedEnd, successorEpoch }
-    }
+    const isReplaced = (next?.replicas.length ?? 0) >= partition.replicationFactor
     // A leader acknowledges nothing above its high watermark, but earlier leaders may have.
-    const endOffset = Math.max(highWatermark, leader.startOffset)
-    return { endOffset, committedEnd, successorEpoch }
+    const endOffset = leader ? Math.max(highWatermark, leader.startOffset) : log.logEndOffset
+    return { endOffset, committedEnd: watermark.sure, successorEpoch, isReplaced }
   }
 
   #retire(partition: Partition): void {

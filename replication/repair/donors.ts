@@ -1,6 +1,9 @@
 /** The other nodes from which a replica reads ranges of its partition. */
 import type { Donor } from '../../storage/log/repair/donors.ts'
+import type { RangeCopy, RangeRequest } from '../../storage/log/repair/range-messages.ts'
 import type { Replica, ReplicaDeps } from '../role.ts'
+
+export type Verdict = 'intact' | 'corrupt' | 'unknown'
 
 /** Returns the donors on `nodeIds`, except for this node. */
 export function donorsOf(owner: Replica, deps: ReplicaDeps, nodeIds: readonly number[]): Donor[] {
@@ -33,17 +36,27 @@ export async function checkLeader(
   owner: Replica,
   deps: ReplicaDeps,
   fromOffset: number,
-): Promise<'intact' | 'corrupt' | 'unknown'> {
+): Promise<Verdict> {
   const { leaderId, topicId, index: partition } = owner
   if (leaderId < 0 || leaderId === deps.nodeId) return 'unknown'
-  const request = { topicId, partition, toOffset: owner.log.logEndOffset, isVerifyOnly: true }
-  for (let offset = fromOffset; offset < request.toOffset; ) {
-    const { state, nextOffset } = await deps.readRange(leaderId, { ...request, fromOffset: offset })
+  const request = { topicId, partition, fromOffset, toOffset: owner.log.logEndOffset }
+  const read = (range: RangeRequest) => deps.readRange(leaderId, range)
+  return verifyCopy(request, read, () => owner.leaderId === leaderId)
+}
+
+/** Has another node read the range from its device, for as long as `isWanted` returns true. */
+export async function verifyCopy(
+  range: Omit<RangeRequest, 'isVerifyOnly'>,
+  read: (rest: RangeRequest) => Promise<RangeCopy>,
+  isWanted: () => boolean,
+): Promise<Verdict> {
+  for (let { fromOffset } = range; fromOffset < range.toOffset; ) {
+    const { state, nextOffset } = await read({ ...range, fromOffset, isVerifyOnly: true })
     if (state === 'CORRUPT' || state === 'UNPROVEN') return 'corrupt'
-    if (state === 'UNAVAILABLE' || owner.leaderId !== leaderId) return 'unknown'
+    if (state === 'UNAVAILABLE' || !isWanted()) return 'unknown'
     if (state === 'UNSUPPORTED' || state === 'ABSENT') break
-    if (nextOffset <= offset) return 'unknown'
-    offset = nextOffset
+    if (nextOffset <= fromOffset) return 'unknown'
+    fromOffset = nextOffset
   }
   return 'intact'
 }

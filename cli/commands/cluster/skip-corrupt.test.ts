@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mayBeCorrupt, partlyCoveredLoss } from './skip-corrupt.ts'
+import { mayBeCorrupt, offlineAdvice, partlyCoveredLoss } from './skip-corrupt.ts'
 
 const TARGET = { resource: 'orders-0', range: { fromOffset: 20, toOffset: 30 } }
 
@@ -29,6 +29,14 @@ describe('cli/commands/cluster/skip-corrupt', () => {
     assert.equal(loss('20-29', '20-29'), undefined)
     assert.equal(loss('0-99', '25'), undefined)
     assert.equal(loss('...', '...'), undefined)
+  })
+
+  it('names every offline node, and says whether the skip waits for it', () => {
+    const nodes = [1, 2, 3, 4].map((id) => ({ id, isFenced: id % 2 === 1 }))
+    const [replicas, others] = offlineAdvice({ replicaNodes: [1, 2], offlineReplicas: [1] }, nodes)
+    assert.match(replicas!, /until the offline replicas \(1\) are back/)
+    assert.match(others!, /does not wait for .* \(3\)/)
+    assert.deepEqual(offlineAdvice({ replicaNodes: [2], offlineReplicas: [] }, [nodes[1]!]), [])
   })
 
   it('waits if the range may be among those that a node does not list', () => {

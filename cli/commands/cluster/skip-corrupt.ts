@@ -11,7 +11,7 @@ import {
 import { once, remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { ClientError, KafkaError } from '../../../libraries/client/errors.ts'
-import { brokersOf } from '../../client/brokers.ts'
+import { brokersOf, registeredNodes } from '../../client/brokers.ts'
 import { healthOfNode, type NodeHealth } from '../../client/node-health.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
 import { ask } from '../../confirm.ts'
@@ -72,12 +72,7 @@ export async function skipCorrupt(
   if (partition === undefined) {
     throw new UserError(`Partition ${topic}:${index} does not exist`, EXIT.notFound)
   }
-  if (partition.offlineReplicas.length > 0) {
-    const offline = partition.offlineReplicas.join(',')
-    printStatus(
-      `Nothing is dropped until the offline replicas (${offline}) are back, or reassigned away.`,
-    )
-  }
+  for (const line of offlineAdvice(partition, await registeredNodes(cluster))) printStatus(line)
   const noun = offsets.includes('-') ? 'offsets' : 'offset'
   const what = `corrupt records at ${noun} ${offsets} of ${topic}:${index}`
   await ask(`permanently drop the ${what}, unless a replica has a copy?`, yes === true)
@@ -101,6 +96,30 @@ export async function skipCorrupt(
   }
   printStatus(`Not every replica has confirmed yet that it has dropped the ${what}.`)
   printStatus(`The range stays in ${SKIP_RANGES}. Run this command again later to remove it.`)
+}
+
+/** The metadata does not list former replicas, so any other offline node may have kept a copy. */
+export function offlineAdvice(
+  { replicaNodes, offlineReplicas }: Record<'replicaNodes' | 'offlineReplicas', readonly number[]>,
+  nodes: readonly { readonly id: number; readonly isFenced: boolean }[],
+): string[] {
+  const others = nodes
+    .filter(({ id, isFenced }) => isFenced && !replicaNodes.includes(id))
+    .map(({ id }) => id)
+  const lines: string[] = []
+  if (offlineReplicas.length > 0) {
+    lines.push(
+      `Nothing is dropped until the offline replicas (${offlineReplicas}) are back. ` +
+        'If a disk is lost, start its node with an empty directory.',
+    )
+  }
+  if (others.length > 0) {
+    lines.push(
+      `warning: this does not wait for the offline nodes that are not replicas (${others}). ` +
+        'If one of them was a replica before, start it first, because it may have the records.',
+    )
+  }
+  return lines
 }
 
 function alterSkipRanges(

@@ -5,7 +5,7 @@
  * Invariants: a damaged segment stays listed until it is verified as intact, replaced or removed.
  * The truncation marker exists for as long as the doubts that it stands for.
  */
-import type { CorruptRange, Verification } from '../segment/corrupt-ranges.ts'
+import { type CorruptRange, joined, type Verification } from '../segment/corrupt-ranges.ts'
 import type { Segment } from '../segment/segment.ts'
 import {
   type Doubt,
@@ -214,14 +214,16 @@ export class Integrity {
 
   /**
    * The first range that a repair can drop on its own. A segment with unreadable blocks is replaced
-   * only once none of its holes remains, so the range then spans all of them.
+   * only once none of its holes remains, so the range then spans all of them. It continues into the
+   * next segments, because a hidden range is skipped only as a whole.
    */
   get firstSkippable(): CorruptRange | undefined {
-    const segment = this.damagedSegments.find((one) => this.#holesOf(one).length > 0)
-    if (segment === undefined) return undefined
-    const holes = this.#holesOf(segment)
-    const { toOffset } = holes.at(segment.unreadableTo > 0 ? -1 : 0)!
-    return { fromOffset: holes[0]!.fromOffset, toOffset }
+    const ranges = this.damagedSegments.flatMap((segment) => {
+      const holes = this.#holesOf(segment)
+      if (segment.unreadableTo === 0 || holes.length === 0) return holes
+      return [{ fromOffset: holes[0]!.fromOffset, toOffset: holes.at(-1)!.toOffset }]
+    })
+    return joined(ranges)[0]
   }
 
   #holesOf({ holes }: Segment): CorruptRange[] {

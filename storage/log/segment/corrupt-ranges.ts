@@ -9,6 +9,16 @@ export interface CorruptRange {
   readonly toOffset: number
 }
 
+/** Joins the ranges that touch each other. They must be in order, and must not overlap. */
+export function joined(ranges: readonly CorruptRange[]): CorruptRange[] {
+  const result: CorruptRange[] = []
+  for (const { fromOffset, toOffset } of ranges) {
+    const before = result.at(-1)?.toOffset === fromOffset ? result.pop() : undefined
+    result.push({ fromOffset: before?.fromOffset ?? fromOffset, toOffset })
+  }
+  return result
+}
+
 /** Whether every offset of `range` lies in one of `ranges`, which may overlap. */
 export function isCovered(range: CorruptRange, ranges: readonly CorruptRange[]): boolean {
   let offset = range.fromOffset
