@@ -200,10 +200,6 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     return this.#leadership.replicas
   }
 
-  get replicationFactor(): number {
-    return this.#leadership.replicationFactor ?? this.replicas.length
-  }
-
   /** The committed ISR. A leader learns of changes before they reach the metadata image. */
   get isr(): readonly number[] {
     return this.#leader?.isr.committed ?? this.#leadership.isr
@@ -361,7 +357,8 @@ export class Partition implements ServingReplica, SyncOwner, Led {
 
   /** The effective min.insync.replicas, capped at the number of replicas (KIP-966). */
   get minIsr(): number {
-    return Math.min(this.minInsyncReplicas, this.replicationFactor)
+    const { replicas, replicationFactor = replicas.length } = this.#leadership
+    return Math.min(this.minInsyncReplicas, replicationFactor)
   }
 
   /** Schedules `flush` for the end of this turn. */

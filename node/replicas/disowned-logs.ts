@@ -3,10 +3,9 @@
  * reassigned replicas, and those of deleted topics.
  *
  * Invariants: a reassigned log is deleted only when all new replicas are in sync and their leader
- * has committed its records, except for those that are in quarantine. A new replica must have
- * copied those records, or the leader must have verified them. The log of an unknown topic is
- * deleted only if the metadata records the topic's deletion. Otherwise the metadata may be older
- * than the log, so the log is kept.
+ * has committed and verified its records, except for those that are in quarantine. The log of an
+ * unknown topic is deleted only if the metadata records the topic's deletion. Otherwise the
+ * metadata may be older than the log, so the log is kept.
  */
 
 import { Backoff } from '../../base/backoff.ts'
@@ -21,10 +20,10 @@ import {
   topicById,
 } from '../../kafka/metadata/image/image.ts'
 import { divergenceOffset } from '../../replication/follower/truncation.ts'
-import { type Verdict, verifyCopy } from '../../replication/repair/donors.ts'
+import { type ReadRange, type Verdict, verifyCopy } from '../../replication/repair/donors.ts'
+import { noCopy } from '../../replication/repair/range-copy.ts'
 import type { ReplicaDeps } from '../../replication/role.ts'
 import type { PartitionLog } from '../../storage/log/partition-log.ts'
-import type { RangeRequest } from '../../storage/log/repair/range-messages.ts'
 import { ignoreStorageError } from '../../storage/log/shortage.ts'
 import type { ListedLog, LogStore } from '../../storage/log/store/store.ts'
 import { endOfLog, type LogEnd, type LogEndQuery, NO_LOG } from './log-ends.ts'
@@ -32,6 +31,8 @@ import { endOfLog, type LogEnd, type LogEndQuery, NO_LOG } from './log-ends.ts'
 /** Leaders are polled with exponential backoff, and immediately when the metadata changes. */
 const POLL_BACKOFF_MS = 50
 const POLL_BACKOFF_MAX_MS = 30_000
+/** A leader verifies for this long in each poll, so that its disk has pauses for other work. */
+const VERIFY_MS = POLL_BACKOFF_MS
 /** A warning is logged for a log that has been kept this long. */
 const WARN_AFTER_MS = 300_000
 
@@ -58,8 +59,6 @@ export interface Departure {
   readonly committedEnd: number
   /** The epoch of the leader that took over, if it was in sync; -1 if unknown. */
   readonly successorEpoch: number
-  /** Another node has taken this replica's place, and so has just copied the records. */
-  readonly isReplaced: boolean
 }
 
 /** A log that is kept until the new replicas have its records. */
@@ -170,7 +169,7 @@ export class DisownedLogs {
   async leave(topicId: string, log: PartitionLog, departure?: Departure): Promise<void> {
     const { clock, store } = this.#deps
     const { topic, partition, logStartOffset } = log
-    const { committedEnd = 0, successorEpoch = -1, isReplaced = false } = departure ?? {}
+    const { committedEnd = 0, successorEpoch = -1 } = departure ?? {}
     const endOffset = Math.min(departure?.endOffset ?? log.logEndOffset, log.logEndOffset)
     // Mutation test: delete-moved-log
     if (endOffset <= logStartOffset) {
@@ -180,7 +179,7 @@ export class DisownedLogs {
     store.retire(topic, partition)
     const epoch = log.epochForOffset(endOffset - 1)
     const sinceMs = clock.monotonicMs()
-    const known = { epoch, endOffset, committedEnd, successorEpoch, isReplaced }
+    const known = { epoch, endOffset, committedEnd, successorEpoch }
     const progress = { sinceMs, verifiedOffset: logStartOffset, hasWarned: false }
     const kept = { topic, topicId, partition, ...known, ...progress }
     this.#kept.set(keyOf(topicId, partition), kept)
@@ -255,6 +254,7 @@ export class DisownedLogs {
 
   async #askOne(leaderId: number, logs: readonly KeptLog[]): Promise<void> {
     const ends = await this.#deps.ask(leaderId, logs)
+    const read = this.#limitedReads(leaderId)
     for (const [at, kept] of logs.entries()) {
       const { topic, topicId, partition } = kept
       if (this.#deps.isClosed()) return
@@ -264,11 +264,11 @@ export class DisownedLogs {
       if (image === undefined || end === undefined || !isStable(image)) continue
       const coverage = compare(kept, end, image.leaderEpoch)
       if (coverage === 'unknown' || (coverage === 'lacking' && this.#stepBack(kept, end))) continue
-      if (coverage === 'covered' && !kept.isReplaced) {
+      if (coverage === 'covered') {
         const isWanted = () => {
           return !this.#deps.isClosed() && this.#isCurrent(kept) && this.#imageOf(kept) === image
         }
-        if ((await this.#verify(kept, leaderId, isWanted)) !== 'intact' || !isWanted()) continue
+        if ((await verifyAtLeader(kept, read, isWanted)) !== 'intact' || !isWanted()) continue
       }
       if (coverage === 'lacking' || kept.hasDiverged === true) {
         await this.#quarantineLacked(kept, leaderId, coverage === 'covered')
@@ -284,14 +284,20 @@ export class DisownedLogs {
     }
   }
 
-  /** A leader knows of corruption only after reading the records, and forgets it in a restart. */
-  #verify(kept: KeptLog, leaderId: number, isWanted: () => boolean): Promise<Verdict> {
-    const { topicId, partition, verifiedOffset: fromOffset, endOffset: toOffset } = kept
-    const read = (rest: RangeRequest) => {
-      kept.verifiedOffset = rest.fromOffset
-      return this.#deps.readRange(leaderId, rest)
+  /** Reads fail once they have taken `VERIFY_MS` together, and the next poll then follows soon. */
+  #limitedReads(leaderId: number): ReadRange {
+    const { clock, readRange } = this.#deps
+    let spentMs = 0
+    return async (range) => {
+      if (spentMs >= VERIFY_MS) {
+        this.#backoff.reset()
+        return noCopy('UNAVAILABLE')
+      }
+      const startMs = clock.monotonicMs()
+      const copy = await readRange(leaderId, range)
+      spentMs += clock.monotonicMs() - startMs
+      return copy
     }
-    return verifyCopy({ topicId, partition, fromOffset, toOffset }, read, isWanted)
   }
 
   /** False if the partition has returned to this node or been deleted in the meantime. */
@@ -406,6 +412,16 @@ export class DisownedLogs {
   close(): void {
     this.#timer?.cancel()
   }
+}
+
+/** A leader knows of corruption only after reading the records, and forgets it in a restart. */
+function verifyAtLeader(kept: KeptLog, read: ReadRange, isWanted: () => boolean): Promise<Verdict> {
+  const { topicId, partition, verifiedOffset: fromOffset, endOffset: toOffset } = kept
+  const readOn: ReadRange = (rest) => {
+    kept.verifiedOffset = rest.fromOffset
+    return read(rest)
+  }
+  return verifyCopy({ topicId, partition, fromOffset, toOffset }, readOn, isWanted)
 }
 
 /** Whether the partition has a leader, no reassignment in progress, and a full ISR. */

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { delay } from '../../base/clock.ts'
 import { StorageError } from '../../base/errors.ts'
 import { SILENT } from '../../base/logger.ts'
 import { SimWorld } from '../../base/sim/world.ts'
@@ -59,6 +60,9 @@ class Fixture {
   /** The response of other nodes to any log end query. */
   readonly ends = new Map<number, LogEnd>()
   readonly asked: string[] = []
+  /** The offset and the time of each read with which a leader verifies one record. */
+  readonly verified: [number, number][] = []
+  verifyMs = 0
   #before = -1
 
   constructor(seed: number) {
@@ -95,8 +99,11 @@ class Fixture {
           minInsyncReplicas: 1,
           throttledReplicas: this.throttledReplicas,
         }),
-        readRange: async (_, { isVerifyOnly, toOffset }) => {
-          return isVerifyOnly ? noCopy('INTACT', toOffset) : noCopy('UNAVAILABLE')
+        readRange: async (_, { isVerifyOnly, fromOffset }) => {
+          if (!isVerifyOnly) return noCopy('UNAVAILABLE')
+          this.verified.push([fromOffset, clock.monotonicMs()])
+          await delay(clock, this.verifyMs)
+          return noCopy('INTACT', fromOffset + 1)
         },
         peers: {
           open: (leaderId) => {
@@ -331,6 +338,19 @@ describe('node/replicas/partitions', () => {
         [fixture.logs, fixture.strays, fixture.partitions.reassignedLogCount],
         [[], [], 0],
       )
+      await fixture.stop()
+    })
+
+    it('is kept until a slow leader has verified each record once, with pauses', async () => {
+      const fixture = await moved(27)
+      fixture.verifyMs = 200
+      fixture.ends.set(2, leading(5, 5))
+      await fixture.world.runFor(1000)
+      assert.deepEqual(fixture.logs, ['t-0'])
+      await fixture.world.runFor(1000)
+      const { logs, verified } = fixture
+      assert.deepEqual([logs, verified.map(([offset]) => offset)], [[], [0, 1, 2, 3, 4]])
+      assert.ok(verified.slice(1).every(([, atMs], i) => atMs - verified[i]![1] > 220))
       await fixture.stop()
     })
 

@@ -750,10 +750,13 @@ export class Partitions implements DataPort {
     const isClean =
       next?.partitionEpoch === partitionEpoch + 1 && next.leaderRecoveryState === RECOVERED
     const successorEpoch = isClean ? next.leaderEpoch : -1
-    const isReplaced = (next?.replicas.length ?? 0) >= partition.replicationFactor
+    const committedEnd = watermark.sure
+    if (leader === undefined) {
+      return { endOffset: log.logEndOffset, committedEnd, successorEpoch }
+    }
     // A leader acknowledges nothing above its high watermark, but earlier leaders may have.
-    const endOffset = leader ? Math.max(highWatermark, leader.startOffset) : log.logEndOffset
-    return { endOffset, committedEnd: watermark.sure, successorEpoch, isReplaced }
+    const endOffset = Math.max(highWatermark, leader.startOffset)
+    return { endOffset, committedEnd, successorEpoch }
   }
 
   #retire(partition: Partition): void {

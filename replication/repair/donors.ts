@@ -3,6 +3,7 @@ import type { Donor } from '../../storage/log/repair/donors.ts'
 import type { RangeCopy, RangeRequest } from '../../storage/log/repair/range-messages.ts'
 import type { Replica, ReplicaDeps } from '../role.ts'
 
+export type ReadRange = (range: RangeRequest) => Promise<RangeCopy>
 export type Verdict = 'intact' | 'corrupt' | 'unknown'
 
 /** Returns the donors on `nodeIds`, except for this node. */
@@ -40,14 +41,14 @@ export async function checkLeader(
   const { leaderId, topicId, index: partition } = owner
   if (leaderId < 0 || leaderId === deps.nodeId) return 'unknown'
   const request = { topicId, partition, fromOffset, toOffset: owner.log.logEndOffset }
-  const read = (range: RangeRequest) => deps.readRange(leaderId, range)
+  const read: ReadRange = (range) => deps.readRange(leaderId, range)
   return verifyCopy(request, read, () => owner.leaderId === leaderId)
 }
 
 /** Has another node read the range from its device, for as long as `isWanted` returns true. */
 export async function verifyCopy(
   range: Omit<RangeRequest, 'isVerifyOnly'>,
-  read: (rest: RangeRequest) => Promise<RangeCopy>,
+  read: ReadRange,
   isWanted: () => boolean,
 ): Promise<Verdict> {
   for (let { fromOffset } = range; fromOffset < range.toOffset; ) {

@@ -70,6 +70,27 @@ describe('chaos-tests/sim: lost replicas', () => {
     )
 
     story(
+      `a former replica that is assigned back does not replace an intact copy, seed ${seed}`,
+      async (topic, all) => {
+        const random = new SimRandom(`back/${seed}`)
+        topic.valueBytes = random.pick([1500, 1500, 200_000])
+        await topic.write(12, random.between(3, 12))
+        await topic.repaired()
+        await topic.stop([1], 'clean')
+        await all.moved('t', [2, 3])
+        await topic.stop([2], 'clean')
+        const offset = random.between(0, 10)
+        for (const id of [1, 2]) topic.flip(id, offset)
+        await all.move('t', [2, 1])
+        await all.start(1, 2)
+        await all.until('its log is deleted', () => !all.logs(3).includes('t-0'))
+        await topic.repaired()
+        assert.deepEqual(await topic.read(), topic.values)
+      },
+      APART,
+    )
+
+    story(
       `the advised skip-corrupt finishes, also after a disk is replaced, seed ${seed}`,
       async (topic, all) => {
         const random = new SimRandom(`advised/${seed}`)
