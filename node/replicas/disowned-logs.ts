@@ -352,7 +352,8 @@ export class DisownedLogs {
     kept.hasWarned = true
     const { topic, partition } = kept
     const { leader, isr, replicas } = this.#imageOf(kept) ?? {}
-    const message = 'Keeping a reassigned log until all new replicas are in sync'
+    const message =
+      'Keeping a reassigned log until its replicas are in sync and the leader has verified its copy'
     logger.warn(message, {
       event: 'replica.reassigned_log_kept',
       topic,
