@@ -232,15 +232,20 @@ describe('libraries/streams/task-assignor', () => {
     assert.equal(processIdOf(assignor.subscribe(['orders'], [], -1)), 'abc')
   })
 
-  it('assigns thousands of partitions quickly', () => {
-    const random = new SimRandom(3)
-    const group = new Group(random, { counts: new Map([['orders', 10_000]]), together: [] })
-    for (let at = 0; at < 50; at++) group.join(`process-${at}`)
-    group.settle()
-    group.join('late')
-    const before = process.cpuUsage()
-    group.round()
-    const { user } = process.cpuUsage(before)
-    assert.ok(user < 1_000_000, `${user} us of CPU time`)
+  it('takes time in proportion to the number of partitions', () => {
+    const cpuTimeOf = (count: number) => {
+      const shape = { counts: new Map([['orders', count]]), together: [] }
+      const group = new Group(new SimRandom(3), shape)
+      for (let at = 0; at < 50; at++) group.join(`process-${at}`)
+      group.settle()
+      group.join('late')
+      const before = process.cpuUsage()
+      group.round()
+      const { user, system } = process.cpuUsage(before)
+      return user + system
+    }
+    // A ratio holds on a slow machine too. Quadratic growth would give about 100.
+    const ratio = cpuTimeOf(10_000) / cpuTimeOf(1000)
+    assert.ok(ratio < 50, `ten times the partitions took ${ratio} times as long`)
   })
 })
