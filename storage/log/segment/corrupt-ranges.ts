@@ -19,7 +19,7 @@ export function joined(ranges: readonly CorruptRange[]): CorruptRange[] {
   return result
 }
 
-/** Whether every offset of `range` lies in one of `ranges`, which may overlap. */
+/** Whether every offset of `range` is in one of `ranges`, which may overlap. */
 export function isCovered(range: CorruptRange, ranges: readonly CorruptRange[]): boolean {
   let offset = range.fromOffset
   for (const one of ranges.toSorted((a, b) => a.fromOffset - b.fromOffset)) {
