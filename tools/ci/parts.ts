@@ -43,6 +43,11 @@ export const PARTS: readonly Part[] = [
     suites: /^chaos-tests\/sim\//,
     commands: ['SEEDS=100 node dist/tools/test/run.js chaos-tests/sim/scenarios/tier.test.ts'],
   },
+  {
+    name: 'sim-default',
+    description: 'The simulation with its default seeds, which users are told to try',
+    commands: ['npm run chaos'],
+  },
   ...Array.from({ length: CROWDED_HOURS }, (_, index) => ({
     name: `sim-crowded-${index + 1}`,
     description: 'One simulated hour of heavy load with faults',
