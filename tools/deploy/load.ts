@@ -12,6 +12,8 @@ const VALUE = Buffer.alloc(1000, '.')
 /** The limit of in-flight sends per partition, so that an overloaded cluster is loaded evenly. */
 const SENDS_MAX = 64
 const DRAIN_MS = 120_000
+/** Reading gets time in proportion to the records, because a slow run leaves more of them. */
+const READ_MS_PER_RECORD = 0.1
 
 export interface LoadResult {
   readonly sent: number
@@ -69,7 +71,8 @@ export class Load {
     this.#isStopping = true
     try {
       await eventually('the last sends', 2 * DRAIN_MS, async () => !traffic.isSending || undefined)
-      const problems = await Promise.all(PARTITIONS.map((one) => traffic.audit(one, DRAIN_MS)))
+      const readMs = DRAIN_MS + Math.round(tally.acked * READ_MS_PER_RECORD)
+      const problems = await Promise.all(PARTITIONS.map((one) => traffic.audit(one, readMs)))
       // A timeout is reported through `unseen`.
       await eventually('the group', DRAIN_MS, async () => tally.lag === 0 || undefined).catch(
         () => {},
@@ -78,8 +81,12 @@ export class Load {
         sent: tally.acked,
         failures: [traffic.firstFailure, ...problems].filter((one) => one !== undefined),
         longestSendMs: Math.round(traffic.longestSendMs),
-        // The cluster is whole again, so a log that ends early has lost its last records.
-        lost: tally.acked - [...tally.audits.values()].reduce((sum, { found }) => sum + found, 0),
+        // The cluster is whole again, so a log that ends early has lost its last records. A
+        // partition that could not be read counts as a failure instead.
+        lost: [...tally.audits].reduce(
+          (sum, [one, { found }]) => sum + tally.ackedIn(one) - found,
+          0,
+        ),
         doubled: tally.duplicated,
         unseen: tally.lag,
         megabytesPerSecond: (tally.acked * VALUE.length) / 1e6 / tookSeconds,
