@@ -42,8 +42,14 @@ describe('odradek/queue features', function () {
     for (const name of ['kept', 'newer']) await q.jobs.schedule(name, { cron: '0 0 29 2 *' }, name)
     await restored.jobs.schedule('newer', { cron: '0 1 29 2 *' }, 'newer')
     await q.until('the job is due', async () => (await q.jobs.counts()).waiting === 2)
-    const folder = join(nodes.nodes[0]!.dataDirectory, `${q.name}-0`)
-    await q.odradek('topic', 'restore', folder, '--to', `${restored.name}:0`)
+    const source = nodes.nodes[0]!
+    const folder = join(source.dataDirectory, `${q.name}-0`)
+    // On a running node, a job could become due between the command's passes over the directory.
+    await source.stop()
+    await q
+      .odradek('topic', 'restore', folder, '--to', `${restored.name}:0`)
+      .finally(() => source.start())
+    await waitUntilInSync(q.client.cluster, null, 60_000)
     const crons = (await restored.jobs.schedules()).map(({ cron }) => cron)
     assert.deepEqual(crons, ['0 0 29 2 *', '0 1 29 2 *'])
     await restored.jobs.work({ onCompleted: restored.onCompleted }, (job) =>
