@@ -447,15 +447,21 @@ describe('chaos-tests/checkers', () => {
       ...[at(assign('o', 1, -1), day), at(commit('o', 1, 3), day + 5)],
     ]
     assert.deepEqual([...doubleOwners(history), ...staleCommits(history)], [])
-    const first = [at(assign('m', 1, -1), 1), at(assign('n', 1, -1), day)]
-    assert.deepEqual(doubleOwners(first), [])
+    // A generation whose assignment is lost appears in no history, so any can be the first.
+    for (const generation of [1, 2, 3]) {
+      const [m, n] = [assign('m', generation, -1), assign('n', generation, -1)]
+      assert.deepEqual(doubleOwners([at(m, 1), at(n, day)]), [])
+      assert.equal(doubleOwners([at(m, day), at(n, day)]).length, 1)
+      assert.equal(
+        doubleOwners([at(m, 1), at(commit('m', generation, 2), 3), at(n, day)]).length,
+        1,
+      )
+    }
     const early = [at(assign('m', 1, -1), 1), at(assign('n', 1, -1), 1000)]
     assert.equal(doubleOwners(early).length, 1)
     assert.deepEqual(doubleOwners([groupExpiry(500), ...early]), [])
     const meanwhile = { ...assign('o', 1, -1), startMs: 599_000, endMs: 601_000 } as Entry
     assert.deepEqual(doubleOwners([...history.slice(0, 2), meanwhile]), [])
-    const together = [at(assign('m', 1, -1), day), at(assign('n', 1, -1), day)]
-    assert.equal(doubleOwners(together).length, 1)
     const kept = [...history, at(commit('m', 1, 2), 3)]
     assert.equal(doubleOwners(kept).length, 1)
     assert.equal(staleCommits(kept).length, 1)

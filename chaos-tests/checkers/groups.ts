@@ -47,7 +47,7 @@ function assignmentsOf(history: History): Assignment[] {
     const isExpired =
       endMs! >= (marker?.atMs ?? GROUP_EXPIRY_MS) &&
       (keptSinceMs.get(group) ?? Number.POSITIVE_INFINITY) >= startMs &&
-      isFirstAgain(assign, before)
+      hasRestarted(assign, before)
     const assignment = { ...assign, incarnation: (before?.incarnation ?? 1) + (isExpired ? 1 : 0) }
     last.set(group, assignment)
     return assignment
@@ -56,12 +56,11 @@ function assignmentsOf(history: History): Assignment[] {
 
 /**
  * Returns whether the group has expired and been recreated between two assignments. That is the
- * case if the generation decreased, or if a later join got generation 1 again.
+ * case if the generation decreased, or if a later join got the same generation again.
  */
-function isFirstAgain({ generation, startMs }: Assign, before: Assign | undefined): boolean {
+function hasRestarted({ generation, startMs }: Assign, before: Assign | undefined): boolean {
   if (before === undefined) return false
-  const isFirst = generation === 1 && before.generation === 1
-  return generation < before.generation || (isFirst && startMs > before.endMs!)
+  return generation === before.generation ? startMs > before.endMs! : generation < before.generation
 }
 
 export function doubleOwners(history: History): Violation[] {
