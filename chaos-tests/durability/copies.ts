@@ -10,6 +10,7 @@ import { spawn } from 'node:child_process'
 import { createWriteStream } from 'node:fs'
 import { join } from 'node:path'
 import { checkedArgs, oneOf, whole } from '../../base/testing/flags.ts'
+import { NONE, TOPIC_ALREADY_EXISTS } from '../../base/wire/errors.ts'
 import { createTopics } from '../../base/wire/messages/19-create-topics.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { Fetcher } from '../../libraries/client/fetcher.ts'
@@ -45,7 +46,10 @@ async function makeTopics(client: Cluster): Promise<void> {
   const body = { topics, timeoutMs: 20_000, validateOnly: false }
   const response = await client.askAny(createTopics, () => body)
   const errors = response.topics.map(({ errorCode }) => errorCode)
-  if (errors.some((code) => code !== 0)) throw new Error(`failed to create the topics: ${errors}`)
+  // The cluster is new, so a topic exists only if an earlier attempt of this request created it.
+  if (errors.some((code) => code !== NONE && code !== TOPIC_ALREADY_EXISTS)) {
+    throw new Error(`failed to create the topics: ${errors}`)
+  }
 }
 
 /** Runs the Java program that copies the records. */
