@@ -452,10 +452,13 @@ describe('chaos-tests/checkers', () => {
       const [m, n] = [assign('m', generation, -1), assign('n', generation, -1)]
       assert.deepEqual(doubleOwners([at(m, 1), at(n, day)]), [])
       assert.equal(doubleOwners([at(m, day), at(n, day)]).length, 1)
-      assert.equal(
-        doubleOwners([at(m, 1), at(commit('m', generation, 2), 3), at(n, day)]).length,
-        1,
-      )
+      const countWith = (member: string, atMs: number) =>
+        doubleOwners([at(m, 1), at(n, day), at(commit(member, generation, 2), atMs)]).length
+      assert.equal(countWith('m', 3), 1)
+      assert.equal(countWith('m', day + 5), 1, 'm is still a member, so the group was never empty')
+      assert.equal(countWith('n', day + 5), 0)
+      const rejoined = [at(m, 1), at(n, day), at(assign('m', generation + 1, -1), day + 5)]
+      assert.deepEqual(doubleOwners([...rejoined, at(commit('m', generation + 1, 2), day + 9)]), [])
     }
     const early = [at(assign('m', 1, -1), 1), at(assign('n', 1, -1), 1000)]
     assert.equal(doubleOwners(early).length, 1)

@@ -30,11 +30,7 @@ interface Assignment extends Assign {
  * eventually expires, and its next incarnation starts again at generation 1.
  */
 function assignmentsOf(history: History): Assignment[] {
-  const keptSinceMs = new Map<string, number>()
-  for (const { group, outcome, endMs } of entriesOf(history, 'commit')) {
-    if (outcome !== 'ok') continue
-    keptSinceMs.set(group, Math.min(endMs!, keptSinceMs.get(group) ?? Number.POSITIVE_INFINITY))
-  }
+  const keptSinceMs = keptSince(history)
   const marker = entriesOf(history, 'fault').find(({ name }) => name === GROUP_EXPIRY)
   const last = new Map<string, Assignment>()
   // Generation -1 means that the member was removed before it had fetched its committed offsets.
@@ -52,6 +48,32 @@ function assignmentsOf(history: History): Assignment[] {
     last.set(group, assignment)
     return assignment
   })
+}
+
+/**
+ * Returns the time after which each group cannot have expired. A successful commit keeps the group,
+ * and also proves that its member has been in the group since it received that assignment.
+ */
+function keptSince(history: History): Map<string, number> {
+  const timeOf = (entry: Assign | Commit) => (entry.op === 'assign' ? entry.endMs! : entry.startMs)
+  const commits = entriesOf(history, 'commit').filter(({ outcome }) => outcome === 'ok')
+  const inOrder = [...entriesOf(history, 'assign'), ...commits].sort(
+    (a, b) => timeOf(a) - timeOf(b),
+  )
+  const latest = new Map<string, Assign>()
+  const sinceMs = new Map<string, number>()
+  for (const entry of inOrder) {
+    const { group, member, generation } = entry
+    const key = `${group} ${member}`
+    if (entry.op === 'assign') {
+      latest.set(key, entry)
+      continue
+    }
+    const assign = latest.get(key)
+    const { endMs } = assign?.generation === generation ? assign : entry
+    sinceMs.set(group, Math.min(endMs!, sinceMs.get(group) ?? Number.POSITIVE_INFINITY))
+  }
+  return sinceMs
 }
 
 /**
