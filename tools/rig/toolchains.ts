@@ -159,6 +159,7 @@ async function prepareJars(pom: string): Promise<string> {
 const JAVA_SOURCES = [
   'Interop.java',
   'ClientApi.java',
+  'Assignment.java',
   'ClientChecks.java',
   'ToolChecks.java',
   'ClusterToolChecks.java',
@@ -187,6 +188,7 @@ export async function prepareJava(): Promise<string> {
 }
 
 const OLDER_SOURCES = [
+  'Assignment.java',
   'ClientChecks.java',
   'Suite.java',
   'older/ClientApi.java',

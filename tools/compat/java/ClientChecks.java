@@ -4,12 +4,11 @@ import java.util.Arrays;
 import java.util.Collection;
 import java.util.Collections;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Properties;
 import java.util.Set;
-import java.util.TreeSet;
-import java.util.concurrent.ConcurrentSkipListSet;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicReference;
@@ -201,7 +200,7 @@ final class ClientChecks {
 
   /** A group member in its own thread. It can leave the group, or stop without leaving. */
   private static final class Member implements Runnable, ConsumerRebalanceListener {
-    final Set<Integer> assigned = new ConcurrentSkipListSet<>();
+    final Assignment assigned = new Assignment();
     final AtomicReference<ClientApi.Ending> ending = new AtomicReference<>();
     private final KafkaConsumer<byte[], byte[]> consumer;
     private final String topic;
@@ -228,21 +227,22 @@ final class ClientChecks {
 
     @Override
     public void onPartitionsAssigned(Collection<TopicPartition> partitions) {
-      partitions.forEach(partition -> assigned.add(partition.partition()));
+      assigned.addAll(partitions);
     }
 
     @Override
     public void onPartitionsRevoked(Collection<TopicPartition> partitions) {
-      partitions.forEach(partition -> assigned.remove(partition.partition()));
+      assigned.removeAll(partitions);
     }
   }
 
   private static void sharedBy(List<Member> members, int each, long limitMs) throws Exception {
     Suite.waitFor(limitMs, "12 partitions on " + members.size() + " members", () -> {
-      Set<Integer> all = new TreeSet<>();
+      Set<TopicPartition> all = new HashSet<>();
       for (Member member : members) {
-        all.addAll(member.assigned);
-        if (member.assigned.size() != each) return false;
+        Set<TopicPartition> assigned = member.assigned.snapshot();
+        if (assigned.size() != each) return false;
+        all.addAll(assigned);
       }
       return all.size() == 12;
     });
@@ -276,11 +276,11 @@ final class ClientChecks {
     Member first = new Member(topic, options);
     Member second = new Member(topic, "group.id", topic, "group.instance.id", "second", "session.timeout.ms", "30000");
     Suite.waitFor(20_000, "one partition each", () -> first.assigned.size() == 1 && second.assigned.size() == 1);
-    Set<Integer> before = new TreeSet<>(first.assigned);
+    Set<TopicPartition> before = first.assigned.snapshot();
     first.end(ClientApi.Ending.CLOSE);
     Suite.expectEqual(second.assigned.size(), 1, "partitions of the other while the first is away");
     Member again = new Member(topic, options);
-    Suite.waitFor(10_000, "its partition again", () -> again.assigned.equals(before));
+    Suite.waitFor(10_000, "its partition again", () -> again.assigned.snapshot().equals(before));
     Suite.expectEqual(second.assigned.size(), 1, "partitions of the other");
     again.end(ClientApi.Ending.LEAVE);
     second.end(ClientApi.Ending.LEAVE);

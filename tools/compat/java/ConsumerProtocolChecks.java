@@ -69,7 +69,7 @@ final class ConsumerProtocolChecks {
 
   /** Polls in its own thread, and fails the check if it is assigned another member's partition. */
   private final class Member implements ConsumerRebalanceListener {
-    final Set<TopicPartition> assigned = ConcurrentHashMap.newKeySet();
+    final Assignment assigned = new Assignment();
     volatile int revoked;
     private volatile boolean isStopped;
     private final Thread thread;
@@ -216,7 +216,7 @@ final class ConsumerProtocolChecks {
     Member one = new Member(topic, "group.instance.id", "one", "group.remote.assignor", "range");
     Member two = new Member(topic, "group.instance.id", "two", "group.remote.assignor", "range");
     eachHas(2);
-    Set<TopicPartition> before = Set.copyOf(two.assigned);
+    Set<TopicPartition> before = two.assigned.snapshot();
     int epoch = describe(topic).groupEpoch().get();
     try (KafkaConsumer<byte[], byte[]> twin = consumer(topic, "group.instance.id", "two")) {
       twin.subscribe(List.of(topic));
@@ -225,7 +225,7 @@ final class ConsumerProtocolChecks {
     two.stop();
     two = new Member(topic, "group.instance.id", "two", "group.remote.assignor", "range");
     eachHas(2);
-    Suite.expectEqual(two.assigned, before, "partitions of the replacement");
+    Suite.expectEqual(two.assigned.snapshot(), before, "partitions of the replacement");
     Suite.expectEqual(describe(topic).groupEpoch().get(), epoch, "group epoch");
     Suite.expectEqual(describe(topic).partitionAssignor(), "range", "assignor");
     one.stop();

@@ -41,7 +41,7 @@ public final class JoinLatency {
   }
 
   private static final class Member extends Thread implements ConsumerRebalanceListener {
-    final Set<Integer> assigned = ConcurrentHashMap.newKeySet();
+    final Assignment assigned = new Assignment();
     volatile long subscribedMs;
     volatile long firstRecordMs;
     volatile boolean isStopped;
@@ -66,13 +66,13 @@ public final class JoinLatency {
 
     @Override
     public void onPartitionsAssigned(Collection<TopicPartition> partitions) {
-      partitions.forEach(partition -> assigned.add(partition.partition()));
+      assigned.addAll(partitions);
     }
 
     @Override
     public void onPartitionsRevoked(Collection<TopicPartition> partitions) {
       partitions.forEach(partition -> MOVED.add(partition.partition()));
-      partitions.forEach(partition -> assigned.remove(partition.partition()));
+      assigned.removeAll(partitions);
     }
   }
 
