@@ -43,7 +43,10 @@ function clusterHandlers(node: Source) {
         controller: node.quorum.leaderId,
         metadataOffset: image.offset,
         nodes: [...image.brokers.values()].map(({ id, epoch, isFenced, rack, endpoints }) => ({
-          ...{ id, epoch, isFenced, rack },
+          id,
+          epoch,
+          isFenced,
+          rack,
           endpoints: endpoints.map(({ name, host, port }) => ({ name, host, port })),
         })),
       }
@@ -95,7 +98,11 @@ function topicHandlers(node: Source) {
       const partitions = topic.partitions.map(({ index, leader, leaderEpoch, replicas, isr }) => {
         const hosted = node.partitions.find(name, index)
         return {
-          ...{ index, leader, leaderEpoch, replicas, isr },
+          index,
+          leader,
+          leaderEpoch,
+          replicas,
+          isr,
           logStartOffset: hosted?.earliestOffset ?? null,
           highWatermark: hosted?.highWatermark ?? null,
           logEndOffset: hosted?.logEndOffset ?? null,

@@ -170,7 +170,10 @@ export class Node {
     this.#producerExpiration = new ProducerExpiration({ clock, store, settings: current })
     const brokerEpoch = () => member.brokerEpoch(quorum.image)
     const tier = NodeTier.open({
-      ...{ world, logger, member, clusterId: identity.clusterId },
+      world,
+      logger,
+      member,
+      clusterId: identity.clusterId,
       appendedBytes: () => store.probe.appendedBytes,
     })
     this.tier = tier
@@ -237,17 +240,29 @@ export class Node {
     const schemas = this.schemas.writer
     this.coordinators = new Coordinators({ ...common, controller, schemas, lags: this.lags })
     this.mirror = new NodeMirror({
-      ...{ ...common, coordinators: this.coordinators, ignoresCase: store.ignoresCase },
+      ...common,
+      coordinators: this.coordinators,
+      ignoresCase: store.ignoresCase,
       clusterId: identity.clusterId,
       relay: () => this.relay,
     })
     this.health = new HealthMonitor({
-      ...{ clock: world.clock, disk: world.disk, coordinators: this.coordinators },
-      ...{ settings, store, partitions, member, tier, mirror: this.mirror },
+      clock: world.clock,
+      disk: world.disk,
+      coordinators: this.coordinators,
+      settings,
+      store,
+      partitions,
+      member,
+      tier,
+      mirror: this.mirror,
       isRejectingClients: () => this.server.counts.isOutOfDescriptors,
     })
     this.backups = new NodeBackups({
-      ...{ ...common, tier, coordinators: this.coordinators, ignoresCase: store.ignoresCase },
+      ...common,
+      tier,
+      coordinators: this.coordinators,
+      ignoresCase: store.ignoresCase,
       relay: () => this.relay,
     })
     this.#telemetry = telemetryOf(deps)
@@ -590,7 +605,10 @@ function telemetryOf({ world, settings, logger, member }: NodeDeps): ClientTelem
   const { clock, random, fetch } = world
   if (endpoint === null || endpoint === '' || fetch === undefined) return undefined
   return new ClientTelemetry({
-    ...{ clock, random, logger, nodeId: settings.nodeId },
+    clock,
+    random,
+    logger,
+    nodeId: settings.nodeId,
     exporter: new OtlpExporter({ clock, logger, fetch }, endpoint),
     maxBytes: settings.number('telemetry.max.bytes'),
     configs: () => member.quorum.image.configs,

@@ -80,7 +80,9 @@ function certificateTests(): void {
   }))
   rpcSuite('gRPC with certificates where they are optional', () => ({
     rpc: new GrpcRpc({
-      ...{ clock: realClock, methods: SUITE_METHODS, certificates: one },
+      clock: realClock,
+      methods: SUITE_METHODS,
+      certificates: one,
       takesPlain: true,
     }),
     host,

@@ -148,7 +148,10 @@ export class ReplicaTier {
     if (this.#pointer?.range.manifest) {
       logger.warn("Restarting the log at the tier's end, which it does not continue", {
         event: 'replica.restarted_at_tier',
-        ...{ topic, partition, offset, endOffset: log.logEndOffset },
+        topic,
+        partition,
+        offset,
+        endOffset: log.logEndOffset,
       })
     }
     watermark.cut(offset)

@@ -297,7 +297,9 @@ export class TestNode {
     await resume()
     node.schemas.follow()
     this.#registry = await listen({
-      ...{ settings: node.settings, logger, port: this.#registry?.port ?? 0 },
+      settings: node.settings,
+      logger,
+      port: this.#registry?.port ?? 0,
       run: (work) => resume().then(() => work(node, resume)),
     })
   }

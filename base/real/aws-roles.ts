@@ -53,7 +53,9 @@ async function assumeRole(environment: Environment, tokenFile: string, region: s
   const RoleArn = environment['AWS_ROLE_ARN']
   if (!RoleArn) throw new ObjectStoreError('rejected', 'the variable AWS_ROLE_ARN is not set')
   const body = new URLSearchParams({
-    ...{ Action: 'AssumeRoleWithWebIdentity', Version: '2011-06-15', RoleArn },
+    Action: 'AssumeRoleWithWebIdentity',
+    Version: '2011-06-15',
+    RoleArn,
     RoleSessionName: environment['AWS_ROLE_SESSION_NAME'] || 'odradek',
     WebIdentityToken: checkedToken(await readFile(tokenFile, 'utf8')),
   })

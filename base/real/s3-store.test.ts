@@ -63,7 +63,8 @@ describe('base/real/s3-store', () => {
     const keys = { accessKeyId: 'AKIAIOSFODNN7EXAMPLE', secretAccessKey, sessionToken: undefined }
     const sign = (path: string, query: string, more = {}) => {
       const headers = {
-        ...{ host: 'examplebucket.s3.amazonaws.com', ...more },
+        host: 'examplebucket.s3.amazonaws.com',
+        ...more,
         'x-amz-content-sha256': 'e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855',
       }
       const request = { method: 'GET', path, query, headers }
@@ -81,7 +82,8 @@ describe('base/real/s3-store', () => {
 
   it('takes credentials from the settings, a file or the environment, in that order', async () => {
     const environment = {
-      ...{ AWS_ACCESS_KEY_ID: 'VARIABLE', AWS_SECRET_ACCESS_KEY: 'hush' },
+      AWS_ACCESS_KEY_ID: 'VARIABLE',
+      AWS_SECRET_ACCESS_KEY: 'hush',
       AWS_SESSION_TOKEN: 'a/token+=',
     }
     const credentialsFile = join(directory, 'credentials')

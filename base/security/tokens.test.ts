@@ -63,7 +63,11 @@ describe('base/security/tokens', () => {
   const verifier = (given: Partial<TokenOptions> = {}) =>
     new TokenVerifier({ ...OPTIONS, ...given }, { clock, fetch: provider.fetch })
   const claims = (given: JWTPayload = {}): JWTPayload => ({
-    ...{ iss: ISSUER, aud: 'kafka', sub: 'alice', iat: nowSeconds(), exp: nowSeconds() + HOUR },
+    iss: ISSUER,
+    aud: 'kafka',
+    sub: 'alice',
+    iat: nowSeconds(),
+    exp: nowSeconds() + HOUR,
     ...given,
   })
   const sign = (given: JWTPayload = {}, by = key, kid = 'one') =>

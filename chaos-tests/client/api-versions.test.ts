@@ -153,7 +153,10 @@ describe('every version of every API', () => {
     const transactionalId = newName()
     const { producerId, producerEpoch } = await prepare('InitProducerId', { transactionalId })
     return {
-      ...{ transactionalId, producerId, producerEpoch, groupId: 'group' },
+      transactionalId,
+      producerId,
+      producerEpoch,
+      groupId: 'group',
       transactionalIds: transactionalId,
       v3AndBelowTransactionalId: transactionalId,
       v3AndBelowProducerId: producerId,

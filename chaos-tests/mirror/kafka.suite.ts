@@ -67,9 +67,13 @@ describe('chaos-tests/mirror: from Apache Kafka and back', function () {
     const state = join(directory, 'state')
     if (!keepsState) rmSync(state, { recursive: true })
     const properties = {
-      ...{ 'bootstrap.servers': party.bootstrap, 'application.id': 'words', 'state.dir': state },
-      ...{ 'processing.guarantee': 'exactly_once_v2', 'session.timeout.ms': '6000' },
-      ...{ 'heartbeat.interval.ms': '1000', 'repartition.purge.interval.ms': '999999999' },
+      'bootstrap.servers': party.bootstrap,
+      'application.id': 'words',
+      'state.dir': state,
+      'processing.guarantee': 'exactly_once_v2',
+      'session.timeout.ms': '6000',
+      'heartbeat.interval.ms': '1000',
+      'repartition.purge.interval.ms': '999999999',
     }
     writeFileSync(file, linesOf(properties))
     const className = 'org.apache.kafka.streams.examples.wordcount.WordCountDemo'

@@ -19,8 +19,13 @@ describe('chaos-tests/mirror: applications that are stopped too late', function 
   async function backDuring(change: () => Promise<unknown>): Promise<void> {
     const status = await expectStatus(here.requests)
     const options: BackOptions = {
-      ...{ bootstrap: here.bootstrap, output: 'text', timeout: '30000' },
-      ...{ yes: true, quietFor: '300ms', wait: '60s', exclude: ['local'] },
+      bootstrap: here.bootstrap,
+      output: 'text',
+      timeout: '30000',
+      yes: true,
+      quietFor: '300ms',
+      wait: '60s',
+      exclude: ['local'],
     }
     let changed: Promise<unknown> | undefined
     await withSides(here.cluster, status.source, options, (sides) => {

@@ -48,7 +48,10 @@ const allow = (resource: Resource, ...operations: Operation[]) =>
   operations.map((operation) => ({
     resourceType: RESOURCES[resource],
     resourceName: resource === 'cluster' ? CLUSTER_NAME : '*',
-    ...{ patternType: 3, principal: 'User:mirror', host: '*', permissionType: 3 },
+    patternType: 3,
+    principal: 'User:mirror',
+    host: '*',
+    permissionType: 3,
     operation: OPERATIONS[operation],
   }))
 
@@ -71,7 +74,8 @@ function secure(directory: string, [plain, controller, port]: number[]): Record<
   writeFileSync(join(directory, 'ca.pem'), ca.certificate.repeat(60)) // as large as a real bundle
   const module = 'org.apache.kafka.common.security.scram.ScramLoginModule required'
   const client = {
-    ...{ 'security.protocol': 'SASL_SSL', 'sasl.mechanism': 'SCRAM-SHA-512' },
+    'security.protocol': 'SASL_SSL',
+    'sasl.mechanism': 'SCRAM-SHA-512',
     'sasl.jaas.config': `${module} username="mirror" password="${PASSWORD}";`,
     'ssl.truststore.location': join(directory, 'ca.pem'),
   }
@@ -83,7 +87,8 @@ function secure(directory: string, [plain, controller, port]: number[]): Record<
     'listener.security.protocol.map': 'CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SAFE:SASL_SSL',
     'listener.name.safe.sasl.enabled.mechanisms': 'SCRAM-SHA-512',
     'listener.name.safe.scram-sha-512.sasl.jaas.config': `${module};`,
-    ...{ 'ssl.keystore.type': 'PEM', 'ssl.keystore.location': join(directory, 'kafka.pem') },
+    'ssl.keystore.type': 'PEM',
+    'ssl.keystore.location': join(directory, 'kafka.pem'),
   }
 }
 
@@ -116,7 +121,9 @@ describe('chaos-tests/mirror: a secured and unreliable source', function () {
     const ports = await freePorts(3)
     address = `127.0.0.1:${ports[2]}`
     broker = await startServer({
-      ...{ peer: 'kafka', kafkaLibs, readyTimeoutMs: 180_000 },
+      peer: 'kafka',
+      kafkaLibs,
+      readyTimeoutMs: 180_000,
       ports: { kafka: ports[0]!, controller: ports[1]!, http: 0 },
       properties: { ...AUTHORIZED, ...secure(directory, ports), 'log.cleaner.backoff.ms': '200' },
       runtimeArguments: ['-Xms256M', '-XX:TieredStopAtLevel=1'],
@@ -162,8 +169,10 @@ describe('chaos-tests/mirror: a secured and unreliable source', function () {
     }
     await kafka.create('orders', 2, { 'unclean.leader.election.enable': true })
     await kafka.create('table', 1, {
-      ...{ 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': 0 },
-      ...{ 'segment.ms': 100, 'delete.retention.ms': 1000 },
+      'cleanup.policy': 'compact',
+      'min.cleanable.dirty.ratio': 0,
+      'segment.ms': 100,
+      'delete.retention.ms': 1000,
     })
     await here.create('taken')
     await kafka.generate(random, 'orders', 30)

@@ -14,8 +14,11 @@ describe('odradek/queue on a tiered topic', () => {
     await using nodes = await startCluster({ nodes: 1, tiered: true, settings })
     await using q = new QueueFixture(nodes.bootstrap)
     await createTopic(q.client.cluster, q.name, 1, {
-      ...{ 'remote.storage.enable': 'true', 'queue.enable': 'true' },
-      ...{ 'retention.ms': '4000', 'local.retention.ms': '500', 'segment.ms': '500' },
+      'remote.storage.enable': 'true',
+      'queue.enable': 'true',
+      'retention.ms': '4000',
+      'local.retention.ms': '500',
+      'segment.ms': '500',
     })
     for (let i = 0; i < 4; i++) {
       await q.add(randomBytes(50_000).toString('hex'))

@@ -94,7 +94,10 @@ describe('chaos-tests/upgrade: real processes', function () {
     const ports = await freePorts(3)
     const properties = { ...settingsFor(format), ...firstUserFor(format) }
     group = await ServerGroup.start({
-      ...{ peer: 'odradek', count: 3, program, properties },
+      peer: 'odradek',
+      count: 3,
+      program,
+      properties,
       propertiesOf: (at) => ({
         ...serviceSettings(format, store!, ports[at]!),
         'log.retention.check.interval.ms': '200',

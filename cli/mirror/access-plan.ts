@@ -23,8 +23,13 @@ import { CONCURRENT_REQUESTS } from './groups.ts'
 import { listed, type Side } from './sides.ts'
 
 const ALL_ACLS = {
-  ...{ resourceType: ANY, resourceName: null, patternType: ANY, principal: null, host: null },
-  ...{ operation: ANY, permissionType: ANY },
+  resourceType: ANY,
+  resourceName: null,
+  patternType: ANY,
+  principal: null,
+  host: null,
+  operation: ANY,
+  permissionType: ANY,
 }
 const ACLS_PER_REQUEST = 1000
 

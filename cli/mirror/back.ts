@@ -399,7 +399,10 @@ async function backlogsOf({ here, source }: Sides, { starts, anchors, ends, grou
       }
       if (endOffset === fromOffset && (anchor || sourceEndOffset === fromOffset)) return []
       const range = {
-        ...{ fromOffset, endOffset, sourceFromOffset, sourceEndOffset },
+        fromOffset,
+        endOffset,
+        sourceFromOffset,
+        sourceEndOffset,
         earliestOffset: earliest.get(topic)?.offsets[partition] ?? 0,
         sourceEarliestOffset: sourceEarliest.get(topic)?.offsets[partition] ?? 0,
       }

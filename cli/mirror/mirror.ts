@@ -36,8 +36,14 @@ import {
 
 const START_LIMIT_MS = 60_000
 const NEW_SOURCE: MirrorSource = {
-  ...{ clusterId: '', bootstrap: [], throttleRate: -1, include: [], exclude: [] },
-  ...{ configFile: '', sourceRegistry: '', registry: '' },
+  clusterId: '',
+  bootstrap: [],
+  throttleRate: -1,
+  include: [],
+  exclude: [],
+  configFile: '',
+  sourceRegistry: '',
+  registry: '',
 }
 
 interface CreateOptions extends SourceOptions {
@@ -189,8 +195,12 @@ async function status(cluster: Cluster, format: Format): Promise<void> {
     const known = (offset: number) => (offset < 0 ? null : offset)
     const rows = mirror.topics.flatMap(({ name: topic, partitions }) =>
       partitions.map((one) => ({
-        ...{ topic, partition: one.partition, state: one.state, lag: lagOf(one) ?? null },
-        ...{ copiedOffset: known(one.copiedOffset), sourceEndOffset: known(one.sourceEndOffset) },
+        topic,
+        partition: one.partition,
+        state: one.state,
+        lag: lagOf(one) ?? null,
+        copiedOffset: known(one.copiedOffset),
+        sourceEndOffset: known(one.sourceEndOffset),
         problem: problemOf(mirror, one) ?? null,
       })),
     )

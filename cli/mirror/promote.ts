@@ -165,7 +165,10 @@ async function promoteTopics(
 
 function rangesOf(starts: Ends, ends: Ends): MirrorTopic[] {
   return [...ends].map(([name, { offsets }]) => ({
-    ...{ name, sourceTopicId: '', partitionCount: 0, configs: [] },
+    name,
+    sourceTopicId: '',
+    partitionCount: 0,
+    configs: [],
     ranges: offsets.map((endOffset, at) => {
       return { earliestOffset: starts.get(name)?.offsets[at] ?? -1, endOffset }
     }),

@@ -22,8 +22,12 @@ export const BACKUP_HANDLERS: Handlers = {
     const items = list.backups
       .filter((backup) => backup.isOwn && backup.isComplete)
       .map(({ id, createdMs, topicCount, groupCount, sizeBytes, uploadedBytes }) => ({
-        ...{ id, createdMs: Math.floor(createdMs), topicCount, groupCount },
-        ...{ sizeBytes: String(sizeBytes), uploadedBytes: String(uploadedBytes) },
+        id,
+        createdMs: Math.floor(createdMs),
+        topicCount,
+        groupCount,
+        sizeBytes: String(sizeBytes),
+        uploadedBytes: String(uploadedBytes),
       }))
     const interval = intervalMs < 0 ? null : intervalMs
     return { hasStore: true, items, intervalMs: interval, isRunning, lastError }

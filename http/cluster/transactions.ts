@@ -80,7 +80,10 @@ export const COORDINATED_TRANSACTIONS: NodeQuery<
     const transactions = all.transactions.map((one) => {
       const { transactionalId: id, producerIds, producerEpoch, state, startedMs, timeoutMs } = one
       return {
-        ...{ producerIds, producerEpoch, state, timeoutMs },
+        producerIds,
+        producerEpoch,
+        state,
+        timeoutMs,
         transactionalId: permissions.allows('describe', 'transactionalId', id) ? id : null,
         coordinator: node.settings.nodeId,
         startedAtMs: startedMs,

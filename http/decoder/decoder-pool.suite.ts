@@ -8,8 +8,16 @@ import type { Job } from './jobs.ts'
 function jobOf(value: Buffer, options: Partial<Job> = {}): Omit<Job, 'sources'> {
   const bytes = encodeBatch([{ timestampMs: 0, key: null, value }], { compression: 'gzip' })
   return {
-    ...{ topic: 't', filter: '', keyDecoder: 'auto', valueDecoder: 'auto', form: 'list' },
-    ...{ partition: 0, fromOffset: 0, toOffset: 1, isBackward: false, matchesMax: 1 },
+    topic: 't',
+    filter: '',
+    keyDecoder: 'auto',
+    valueDecoder: 'auto',
+    form: 'list',
+    partition: 0,
+    fromOffset: 0,
+    toOffset: 1,
+    isBackward: false,
+    matchesMax: 1,
     fetched: [{ bytes, aborted: [] }],
     ...options,
   }

@@ -33,8 +33,16 @@ function run(
     },
   ])
   const job: Job = {
-    ...{ topic: 't', filter: '', keyDecoder: 'auto', valueDecoder: 'auto', form: 'list' },
-    ...{ partition: 0, fromOffset: 0, toOffset: 1, isBackward: false, matchesMax: 1 },
+    topic: 't',
+    filter: '',
+    keyDecoder: 'auto',
+    valueDecoder: 'auto',
+    form: 'list',
+    partition: 0,
+    fromOffset: 0,
+    toOffset: 1,
+    isBackward: false,
+    matchesMax: 1,
     sources: { directory: null, registryScope: null },
     fetched: [{ bytes, aborted: [] }],
     ...options,

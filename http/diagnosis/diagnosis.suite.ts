@@ -91,9 +91,13 @@ async function join(group: string, topic: string, offset?: number): Promise<Grou
 
 async function allowAnn(resource: 'topic' | 'group', resourceName: string): Promise<void> {
   const acl = {
-    ...{ resourceType: RESOURCES[resource], resourceName, resourcePatternType: PATTERNS.literal },
-    ...{ principal: 'User:ann', host: '*' },
-    ...{ operation: OPERATIONS.describe, permissionType: PERMISSIONS.allow },
+    resourceType: RESOURCES[resource],
+    resourceName,
+    resourcePatternType: PATTERNS.literal,
+    principal: 'User:ann',
+    host: '*',
+    operation: OPERATIONS.describe,
+    permissionType: PERMISSIONS.allow,
   }
   await run(client.request(undefined, createAcls, { creations: [acl] }))
   await world.runFor(500)
@@ -241,7 +245,11 @@ describe('node/diagnosis: consumers', function () {
     /** Starts a worker that never finishes the jobs that `hangs` selects. */
     const work = async (group: string, topic: string, hangs: (offset: number) => boolean) => {
       const worker = new ShareConsumer(client, {
-        ...{ group, topic, random: world.random, capacity: () => 10, onRetry() {} },
+        group,
+        topic,
+        random: world.random,
+        capacity: () => 10,
+        onRetry() {},
         onDeliveries(deliveries) {
           for (const { lock } of deliveries)
             if (!hangs(lock.offset)) void lock.acknowledge('accept')

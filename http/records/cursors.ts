@@ -23,7 +23,9 @@ export class Cursors {
   readonly #random: Pick<Random, 'bytes'>
   readonly #stored = new Map<string, string>()
   readonly #shares = new FairShares({
-    ...{ unit: 'bytes of cursors', total: STORED_BYTES_MAX, perAccount: Number.POSITIVE_INFINITY },
+    unit: 'bytes of cursors',
+    total: STORED_BYTES_MAX,
+    perAccount: Number.POSITIVE_INFINITY,
     isCache: true,
   })
 

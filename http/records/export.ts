@@ -24,7 +24,10 @@ export function exportHandler(reader: RecordReader): Handler<'exportRecords'> {
       const { limit: matchesMax = EXPORTED_DEFAULT } = request
       let sizeBytes = 0
       const selected = await reader.read(request, apiContext, {
-        ...{ ...UNLIMITED, matchesMax, form: 'line-size', needsAllPartitions: true },
+        ...UNLIMITED,
+        matchesMax,
+        form: 'line-size',
+        needsAllPartitions: true,
         async deliver(matches) {
           for (const match of matches) sizeBytes += match.sizeBytes
         },

@@ -54,7 +54,10 @@ describe('http/records/queues: dead letters under ACLs', () => {
     admin.request(undefined, createAcls, {
       creations: [
         {
-          ...{ resourceType: RESOURCES[resource], resourceName, principal: 'User:eve', host: '*' },
+          resourceType: RESOURCES[resource],
+          resourceName,
+          principal: 'User:eve',
+          host: '*',
           resourcePatternType: PATTERNS.literal,
           operation: OPERATIONS.all,
           permissionType: PERMISSIONS.allow,
@@ -83,8 +86,14 @@ describe('http/records/queues: dead letters under ACLs', () => {
       const batches =
         lastOffset === undefined ? [] : [{ firstOffset: 0, lastOffset, acknowledgeTypes: [REJECT] }]
       return admin.request(1, shareFetch, {
-        ...{ ...member, shareSessionEpoch, maxWaitMs: 50, minBytes: 1, maxBytes: 1e6 },
-        ...{ maxRecords: 10, batchSize: 10, forgottenTopicsData: [] },
+        ...member,
+        shareSessionEpoch,
+        maxWaitMs: 50,
+        minBytes: 1,
+        maxBytes: 1e6,
+        maxRecords: 10,
+        batchSize: 10,
+        forgottenTopicsData: [],
         topics: [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches: batches }] }],
       })
     }

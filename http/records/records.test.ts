@@ -326,7 +326,10 @@ describe('http/records', () => {
     const { producerId, producerEpoch } = (await open())[0]!
     // The coordinator has lost track of this partition.
     const batch = encodeBatch([{ timestampMs: clock.nowMs(), key: null, value: null }], {
-      ...{ producerId: Number(producerId), producerEpoch, baseSequence: 0, isTransactional: true },
+      producerId: Number(producerId),
+      producerEpoch,
+      baseSequence: 0,
+      isTransactional: true,
     })
     cluster.nodes[0]!.node.partitions.find('hung', 0)!.writes.appendAsCoordinator(
       batch,

@@ -140,7 +140,11 @@ describe('http/server: a cluster with users and ACLs', () => {
         ['User:*', topic, 'news', PATTERNS.literal],
       ] as const
     ).map(([principal, resourceType, resourceName, resourcePatternType]) => ({
-      ...{ principal, resourceType, resourceName, resourcePatternType, host: '*' },
+      principal,
+      resourceType,
+      resourceName,
+      resourcePatternType,
+      host: '*',
       operation: OPERATIONS.all,
       permissionType: PERMISSIONS.allow,
     }))

@@ -6,7 +6,11 @@ export function contextOf(cluster: UserCluster, showsRecords: boolean): ApiConte
   const controller = new AbortController()
   const { permissions, user } = cluster
   return {
-    ...{ cluster, permissions, showsRecords, principal: user.principal, account: user.principal },
+    cluster,
+    permissions,
+    showsRecords,
+    principal: user.principal,
+    account: user.principal,
     signal: controller.signal,
     abort: (reason) => controller.abort(reason),
   }

@@ -22,9 +22,15 @@ describe('kafka/api delegation tokens', () => {
   const hmac = Buffer.from('the password')
   const user = (principalName: string) => ({ principalType: 'User', principalName })
   const token = {
-    ...{ ...noToken(NONE), ...user('alice'), hmac, renewers: [user('bob')] },
-    ...{ issueTimestamp: 1, expiryTimestamp: 2, maxTimestamp: 3 },
-    ...{ tokenRequesterPrincipalType: 'User', tokenRequesterPrincipalName: 'scheduler' },
+    ...noToken(NONE),
+    ...user('alice'),
+    hmac,
+    renewers: [user('bob')],
+    issueTimestamp: 1,
+    expiryTimestamp: 2,
+    maxTimestamp: 3,
+    tokenRequesterPrincipalType: 'User',
+    tokenRequesterPrincipalName: 'scheduler',
   }
   const ended = async () => ({ errorCode: NONE, expiryTimestampMs: 2 })
   const controller = new FakeController()

@@ -274,7 +274,14 @@ export class KafkaServer {
     const { random, clock, logger } = this.#world
     const { failedLoginDelayMs, sessionMsMax } = this.options
     const logins = new SaslListener({
-      ...{ clock, logger, random, users, mechanisms, tokens, failedLoginDelayMs, sessionMsMax },
+      clock,
+      logger,
+      random,
+      users,
+      mechanisms,
+      tokens,
+      failedLoginDelayMs,
+      sessionMsMax,
       checks: this.#checks,
       plainUsers,
       sessionMsMaxOf,

@@ -99,7 +99,10 @@ async function send(url: URL, { method, path, body }: RestRequest, options: Http
     ...(authorization !== undefined && { authorization }),
   }
   const settings = {
-    ...{ ...options.tls, method, headers, signal: AbortSignal.timeout(options.timeoutMs) },
+    ...options.tls,
+    method,
+    headers,
+    signal: AbortSignal.timeout(options.timeoutMs),
     path: url.pathname.replace(/\/$/, '') + path,
   }
   return new Promise<IncomingMessage>((resolve, reject) => {

@@ -35,8 +35,14 @@ export interface SchemaRegistry {
 
 const TIMEOUT_MS = 10_000
 const CODEC_OPTIONS = {
-  ...{ subject: true, topic: true, strategy: true, isKey: true },
-  ...{ schema: true, version: true, references: true, register: true },
+  subject: true,
+  topic: true,
+  strategy: true,
+  isKey: true,
+  schema: true,
+  version: true,
+  references: true,
+  register: true,
 } as const
 const PROTOBUF_OPTIONS = { ...CODEC_OPTIONS, message: true, mapEntries: true } as const
 

@@ -124,14 +124,12 @@ describe('libraries/schemas/spellings: Protobuf', () => {
       D: '1e2',
     }
     assert.deepEqual(JSON.parse(printJson(readBack(given))), {
-      ...{
-        the_struct: given.theStruct,
-        ...same,
-        wrapper: 7,
-        mask: given.mask,
-        values: given.values,
-        d: 100,
-      },
+      the_struct: given.theStruct,
+      ...same,
+      wrapper: 7,
+      mask: given.mask,
+      values: given.values,
+      d: 100,
     })
     assert.throws(() => readBack({ theStruct: {}, the_struct: {} }), INVALID)
   })

@@ -76,7 +76,9 @@ export class BackupService {
     const owner = new StoreOwner(deps, () => this.#newestId)
     this.#owner = owner
     this.#sweeper = new Sweeper({
-      ...{ bucket: tier.bucket, logger, clock },
+      bucket: tier.bucket,
+      logger,
+      clock,
       namespace: () => tier.namespace,
       mayDelete: () => owner.mayDelete,
       onForeignUpload: (key, version) => owner.noteUpload(key, version).catch(supersede),
@@ -235,7 +237,11 @@ export class BackupService {
       }
       this.#failure = undefined
       logger.info('Created a backup', {
-        ...{ event: 'backup.created', backupId, sizeBytes, uploadedBytes, warnings },
+        event: 'backup.created',
+        backupId,
+        sizeBytes,
+        uploadedBytes,
+        warnings,
         openTransactions: backup.openTransactions.length,
       })
       await this.#retained().catch(failureOf) // The sweep tries again.

@@ -71,10 +71,16 @@ export async function createBackup(
       const catalog = { ...catalogOf(image, reports, gaps), writers }
       const { topics, warnings } = catalog
       const backup: Summary = {
-        ...{ originId: tier.clusterId, stamp, isContested: tier.rivalKey !== undefined },
+        originId: tier.clusterId,
+        stamp,
+        isContested: tier.rivalKey !== undefined,
         isComplete: gaps.length === 0,
-        ...{ id: backupId, clusterId, createdMs, uploadedBytes: job.doneBytes },
-        ...{ topicCount: topics.length, groupCount: countGroups(topics) },
+        id: backupId,
+        clusterId,
+        createdMs,
+        uploadedBytes: job.doneBytes,
+        topicCount: topics.length,
+        groupCount: countGroups(topics),
         sizeBytes: topics.reduce((sum, topic) => sum + sizeOf(topic), 0),
       }
       job.check()
@@ -188,7 +194,9 @@ function catalogOf(image: MetadataImage, reports: NodeReport[], gaps: string[]):
     const { restore } = partitions[0]!
     topics.push({
       ...(restore?.sourceTopic === '' && !restore.mirrorId && { restoredFrom: restore.backupId }),
-      ...{ name, id, replicationFactor: replicationFactorOf(partitions[0]!) },
+      name,
+      id,
+      replicationFactor: replicationFactorOf(partitions[0]!),
       configs: Object.fromEntries(overridesOf(image, RESOURCE.topic, name)),
       partitions: partitions.map(({ index }) => saved.get(partitionKey(id, index))!),
       offsets: offsets.get(id)?.filter(exists) ?? [],

@@ -99,8 +99,12 @@ export class Cut {
   /** The partitions of the transaction coordinator, with their epochs, when commits had drained. */
   #coordinated: (readonly [Partition, number])[] = []
   #report: NodeReport = {
-    ...{ partitions: [], offsets: [], shares: [] },
-    ...{ openTransactions: [], transactionalIds: [], warnings: [] },
+    partitions: [],
+    offsets: [],
+    shares: [],
+    openTransactions: [],
+    transactionalIds: [],
+    warnings: [],
   }
   #phase: 'holding' | 'copying' | 'stored' | 'closed' = 'holding'
   #failure: Unavailable | undefined
@@ -279,7 +283,11 @@ export class Cut {
         await uploadAgain(deps, term, tiered.storedLog(), () => true, onProgress)
       const damages = [tiered, led.copy].flatMap((scrubber) => scrubber?.damages ?? [])
       const copy = await copyPartition({
-        ...{ ...end, ...deps, namespace, previous: ranges.get(key), nowMs: clock.nowMs() },
+        ...end,
+        ...deps,
+        namespace,
+        previous: ranges.get(key),
+        nowMs: clock.nowMs(),
         sampledBlocks: Math.floor(SAMPLED_BLOCKS / this.#ends.length + bucket.random.unit()),
         suspectOffsets: damages.map(({ offset }) => offset),
         onStored: (range) => ranges.set(key, range),

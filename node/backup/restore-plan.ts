@@ -116,8 +116,11 @@ export async function prepareRestore(
   const plan = {
     backup: describeBackup(backup, tier.isOwn(backup)),
     ...(Object.keys(configs).length > 0 && { configs }),
-    ...{ topics: planned, warnings, settingCount: count('ConfigRecord') },
-    ...{ aclCount: count('AccessControlEntryRecord'), quotaCount: count('ClientQuotaRecord') },
+    topics: planned,
+    warnings,
+    settingCount: count('ConfigRecord'),
+    aclCount: count('AccessControlEntryRecord'),
+    quotaCount: count('ClientQuotaRecord'),
     userCount: new Set(records.filter(isUser).map(({ name }) => name)).size,
   }
   return { plan, topics, records }

@@ -45,9 +45,17 @@ const APPLY_TIMEOUT_MS = 5000
 const KEPT_WRITERS = 32
 
 const UNCLAIMED: StoreClaim = {
-  ...{ storeId: '', sequence: 0, storedSequence: 0, storedWriterId: '', intervalMs: 0 },
-  ...{ witnesses: {}, isEstablished: false },
-  ...{ rivalClaim: null, rivalUpload: null, dismissed: {}, dismissedVersion: -1 },
+  storeId: '',
+  sequence: 0,
+  storedSequence: 0,
+  storedWriterId: '',
+  intervalMs: 0,
+  witnesses: {},
+  isEstablished: false,
+  rivalClaim: null,
+  rivalUpload: null,
+  dismissed: {},
+  dismissedVersion: -1,
 }
 
 export class StoreOwner {
@@ -217,8 +225,11 @@ export class StoreOwner {
       const dismissal = isTakeOver && dismissalOf(old, others)
       const rival = others.find((one) => !hasStamp((dismissal || old).dismissed, one))
       const claim: StoreClaim = {
-        ...{ ...old, ...(!isSameStore && newStore), ...dismissal },
-        ...{ sequence: old.sequence + 1, intervalMs: this.#intervalMs },
+        ...old,
+        ...(!isSameStore && newStore),
+        ...dismissal,
+        sequence: old.sequence + 1,
+        intervalMs: this.#intervalMs,
         rivalClaim: rival === undefined ? null : renewalKey(namespace, rival),
       }
       const result = { storeId: claim.storeId, sequence: claim.sequence, writerId: this.#writerId }

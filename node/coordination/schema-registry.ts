@@ -31,7 +31,11 @@ export function schemaRegistryOf(deps: {
   const { name } = REGISTRY_TOPIC
   const topic = () => member.quorum.image.topics.get(name)
   return new SchemaRegistry({
-    ...{ clock: member.mesh.time.asClock(), turn, logger, maybe: world.maybe, refreshMetadata },
+    clock: member.mesh.time.asClock(),
+    turn,
+    logger,
+    maybe: world.maybe,
+    refreshMetadata,
     bytesMax: () => member.settings().number('schema.registry.max.bytes'),
     topicId: () => topic()?.id,
     topicSetting: (of, setting) =>

@@ -26,7 +26,11 @@ export function coordinatedTransactions(
     const { producerId, previousProducerId, state, startedMs, updatedMs, timeoutMs } = transaction
     if (!UNFINISHED_STATES.includes(state)) continue
     transactions.push({
-      ...{ transactionalId, state, startedMs, updatedMs, timeoutMs },
+      transactionalId,
+      state,
+      startedMs,
+      updatedMs,
+      timeoutMs,
       producerIds: [producerId, previousProducerId],
       producerEpoch: transaction.epoch,
       partitions: [...transaction.partitions].flatMap(([topic, indexes]) =>

@@ -164,7 +164,11 @@ function findingOf(symptom: Symptom, node: number, durationMs: number): HealthFi
   const { evidence, action, offsets = '' } = symptom.explain()
   const isPartition = 'topic' in resource
   return {
-    ...{ kind, evidence, action, offsets, durationMs },
+    kind,
+    evidence,
+    action,
+    offsets,
+    durationMs,
     severity: kind === 'slow-node' ? 'warning' : 'critical',
     title: TITLES[kind](nameOf(resource), node),
     resource: nameOf(resource),

@@ -75,16 +75,23 @@ export class HealthMonitor {
       isRejectingClients: () => deps.isRejectingClients(),
     })
     this.#lost = new LostRecords({
-      ...{ nodeId, clock, disk, directories: settings.logDirectories },
+      nodeId,
+      clock,
+      disk,
+      directories: settings.logDirectories,
       losses: [partitions.incomplete, member.controller.elections.unclean],
     })
     this.tier = new TierHealth({
-      ...{ nodeId, clock, tier: deps.tier },
+      nodeId,
+      clock,
+      tier: deps.tier,
       appendedBytes: () => store.probe.appendedBytes,
       freeBytes: () => this.#shortages.freeBytes,
     })
     this.#placement = new PlacementReview({
-      ...{ nodeId, clock, quorum: member.quorum },
+      nodeId,
+      clock,
+      quorum: member.quorum,
       context: () => ({
         image: member.quorum.image,
         settings: member.settings(),

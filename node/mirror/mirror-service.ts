@@ -213,7 +213,9 @@ export class MirrorService {
     const withRole = (role: TopicRole) =>
       all.flatMap(({ id, name }) => (topicRoles(image).get(id) === role ? name : []))
     return {
-      ...{ ...mirror, sourceError, ownTopics: withRole('own') },
+      ...mirror,
+      sourceError,
+      ownTopics: withRole('own'),
       returnedTopics: withRole('returned'),
       uncopiedTopics,
       anchors: all.flatMap((topic) => anchorsOf(image, topic)),
@@ -263,7 +265,10 @@ function statusOf(
     const isLeaderless = isCopied(partition) && leaderOf(image, partition) < 0
     const error = restore.stopReason || (isLeaderless ? 'The partition has no leader' : null)
     const status: PartitionStatus = {
-      ...{ partition: index, copiedOffset: -1, hasOpenTransaction: false, error },
+      partition: index,
+      copiedOffset: -1,
+      hasOpenTransaction: false,
+      error,
       state: restore.stopReason ? 'stopped' : isLeaderless ? 'retrying' : 'starting',
       ...(isCopied(partition) && copy),
       sourceEndOffset: end ?? copy?.sourceEndOffset ?? -1,

@@ -170,7 +170,10 @@ export class NodeMirror implements MirrorPort {
     const { world, logger, member } = this.#deps
     const term = termOf(partition, member)
     return {
-      ...{ term, logger, clock: world.clock, finishing: this.#finishing },
+      term,
+      logger,
+      clock: world.clock,
+      finishing: this.#finishing,
       feed: () => this.#feed(),
       nowMs: () => member.mesh.time.asClock().nowMs(),
       note: (changes: MirrorNote['changes']) => this.#note(term, changes),

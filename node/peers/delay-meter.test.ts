@@ -21,7 +21,10 @@ async function isNoticed(seed: number, periodMs: number): Promise<boolean> {
     1000 * Math.max(1, 0.8 * periodMs - ((sim.scheduler.nowMs + phaseMs) % periodMs))
   let isSlow = false
   const meter = new DelayMeter({
-    ...{ world, peers, directories: ['/data'], isEnabled: () => true },
+    world,
+    peers,
+    directories: ['/data'],
+    isEnabled: () => true,
     onMeasured() {
       isSlow ||= (meter.delays()?.disks[0]?.typicalMs ?? 0) >= THRESHOLD_MS
     },

@@ -117,7 +117,10 @@ export class Mesh {
     this.#startedAtMs = clock.monotonicMs()
     this.#confirmation = new Confirmation(self.nodeId, () => this.#membership?.quorum)
     this.peers = new Peers({
-      ...{ clock, logger, rpc, self },
+      clock,
+      logger,
+      rpc,
+      self,
       registeredAddress: (id, incarnationId) => {
         const broker = this.#membership?.quorum.image.brokers.get(id)
         if (broker?.incarnationId !== incarnationId) return undefined

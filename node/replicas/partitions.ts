@@ -170,7 +170,9 @@ export class Partitions implements DataPort {
       check: (partition, nowMs) => partition.watch(nowMs),
     })
     this.#disowned = new DisownedLogs({
-      ...{ nodeId, clock, logger },
+      nodeId,
+      clock,
+      logger,
       store: deps.store,
       image: () => this.#image,
       isHosted: (topicId, index) => this.#byId.get(topicId)?.partitions[index] !== undefined,
@@ -251,7 +253,12 @@ export class Partitions implements DataPort {
   #createEvidence(): ReplicaEvidence {
     const { nodeId, clock, logger, store, directories, controller } = this.#deps
     return new ReplicaEvidence({
-      ...{ nodeId, clock, logger, store, directories, controller },
+      nodeId,
+      clock,
+      logger,
+      store,
+      directories,
+      controller,
       image: () => this.#image,
       brokerEpoch: () => this.#brokerEpoch,
       find: (topicId, index) => this.#byId.get(topicId)?.partitions[index],
@@ -261,7 +268,11 @@ export class Partitions implements DataPort {
   #createUnreadableLogs(): UnreadableLogs {
     const { nodeId, clock, logger, store, readRange } = this.#deps
     return new UnreadableLogs({
-      ...{ nodeId, clock, logger, store, readRange },
+      nodeId,
+      clock,
+      logger,
+      store,
+      readRange,
       failures: this.#failures,
       skippedRanges: (id, index) => this.#byId.get(id)?.settings.skippedRanges?.get(index) ?? [],
       image: () => this.#image,
@@ -273,7 +284,9 @@ export class Partitions implements DataPort {
   #createMoves(): DirectoryMoves {
     const { store, clock, logger } = this.#deps
     return new DirectoryMoves({
-      ...{ store, clock, logger },
+      store,
+      clock,
+      logger,
       image: () => this.#image,
       find: (topic, index) => this.find(topic, index),
       bytesPerSecond: () => this.#deps.moveRate?.() ?? Number.POSITIVE_INFINITY,

@@ -87,7 +87,10 @@ export class NodeTier implements TierAccess {
     if (config === undefined || world.openObjectStore === undefined) return undefined
     const bucket = new Bucket({
       store: world.openObjectStore(config.location),
-      ...{ prefix: config.prefix, clock: world.clock, random: world.random.split('tier'), logger },
+      prefix: config.prefix,
+      clock: world.clock,
+      random: world.random.split('tier'),
+      logger,
       rateOf: (direction) =>
         direction === 'copy'
           ? member.settings().number('remote.log.manager.copy.max.bytes.per.second')
@@ -113,7 +116,11 @@ export class NodeTier implements TierAccess {
     this.checkIntervalMs = checkIntervalMs
     this.tickMs = Math.max(50, Math.min(TICK_MS, checkIntervalMs))
     this.#ledDeps = {
-      ...{ bucket, logger, checkIntervalMs, clock: this.clock, maybe: world.maybe },
+      bucket,
+      logger,
+      checkIntervalMs,
+      clock: this.clock,
+      maybe: world.maybe,
       uploads: this.uploads,
       restores: new Slots(CONCURRENT_RESTORES),
       holdOf: (...partition) => this.holdOf?.(...partition),

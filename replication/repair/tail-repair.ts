@@ -61,13 +61,19 @@ export class TailRepair {
     if (logEndOffset > fromOffset) {
       logger.warn('Restored the end of the log with records from other replicas', {
         event: 'replica.tail_restored',
-        ...{ topic, partition, fromOffset, toOffset: logEndOffset },
+        topic,
+        partition,
+        fromOffset,
+        toOffset: logEndOffset,
       })
     }
     if (logEndOffset < salvagedTo) {
       logger.warn('Discarded intact batches after a torn write; no replica could fill the gap', {
         event: 'replica.tail_dropped',
-        ...{ topic, partition, fromOffset: logEndOffset, toOffset: salvagedTo },
+        topic,
+        partition,
+        fromOffset: logEndOffset,
+        toOffset: salvagedTo,
       })
     }
   }

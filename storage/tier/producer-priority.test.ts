@@ -42,7 +42,10 @@ async function onBusyNode(appendRate: number, uploaders: number, readers: number
   clock.after = (delayMs, act) => after(delayMs + 3, act)
   const random = new SimRandom(1)
   const bucket = new Bucket({
-    ...{ store: new SimBucket('b', clock, random).connect(clock), prefix: '', clock, random },
+    store: new SimBucket('b', clock, random).connect(clock),
+    prefix: '',
+    clock,
+    random,
     logger: SILENT,
     rateOf: () => Number.MAX_SAFE_INTEGER,
     appendedBytes: () => (scheduler.nowMs * appendRate * MEGABYTE) / 1000,

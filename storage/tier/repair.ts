@@ -38,7 +38,10 @@ export async function repair(deps: RepairDeps, term: Term, scrubber: Scrubber): 
       isUploaded = true
       deps.logger.warn('Uploaded an object that could not be read again from the local log', {
         event: 'tier.object_repaired',
-        ...{ topic, partition, offset, error: message },
+        topic,
+        partition,
+        offset,
+        error: message,
       })
     }).catch((error: unknown) => {
       if (!isObjectError(error)) throw error // Otherwise the damage stays, and is reported.

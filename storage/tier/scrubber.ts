@@ -183,7 +183,9 @@ export class Scrubber {
     const { topic, index: partition } = this.#partition
     this.#deps.logger.error('Records in the object store cannot be read', {
       event: 'tier.object_damaged',
-      ...{ topic, partition, offset: place.offset },
+      topic,
+      partition,
+      offset: place.offset,
       error: message,
     })
   }

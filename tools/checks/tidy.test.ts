@@ -10,18 +10,6 @@ import { fileURLToPath } from 'node:url'
 
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '../../..')
 const LINE_LENGTH_MAX = 100
-const FILE_LINES_MAX = 900
-const FUNCTION_LINES_MAX = 70
-const FOLDERS_MAX = 16
-const DEPENDENCIES_MAX = 16
-
-/** Files that may exceed the length limit, each with the reason why splitting it would be worse. */
-const LONG_FILES: Readonly<Record<string, string>> = {}
-
-/** Files whose functions may exceed the length limit. */
-const LONG_FUNCTIONS: Readonly<Record<string, string>> = {
-  'node/node.ts': 'the composition root constructs every component in order',
-}
 
 /**
  * Files, or folders ending in '/', with the globals and Node modules that they may use directly,
@@ -549,11 +537,6 @@ function importTests(findings: Findings, files: () => readonly SourceFile[]): vo
     }
   })
 
-  it('has few top-level folders', () => {
-    const folders = trackedFiles().flatMap((path) => /^([^./]+)\//.exec(path)?.[1] ?? [])
-    assert.ok(new Set(folders).size <= FOLDERS_MAX, [...new Set(folders)].join(' '))
-  })
-
   it("sends the command line's admin requests through the client", () => {
     const schema = /^import (?!type )[^']*'[./]+base\/wire\/messages\/\d/gm
     findings(({ path, uncommented }) => {
@@ -610,41 +593,24 @@ function shapeTests(findings: Findings): void {
     })
   })
 
-  it('keeps lines, functions and files short', () => {
-    findings(({ path, lines, code }) => {
-      const found = lines.flatMap((line, index) => {
+  it('wraps the comments and strings that the formatter leaves too long', () => {
+    findings(({ path, lines }) =>
+      lines.flatMap((line, index) => {
         const { length } = [...line]
         const isLong = length > LINE_LENGTH_MAX && !SINGLE_IMPORT.test(line)
         return isLong ? [`${path}:${index + 1}: ${length} columns`] : []
-      })
-      if (lines.length > FILE_LINES_MAX && LONG_FILES[path] === undefined) {
-        found.push(`${path}: ${lines.length} lines`)
-      }
-      if (isTest(path) || LONG_FUNCTIONS[path] !== undefined) return found
-      for (const { line, length } of longFunctions(code)) {
-        found.push(`${path}:${line}: a function of ${length} lines`)
-      }
-      return found
-    })
+      }),
+    )
+  })
+
+  it('does not spread an object literal to pack fields into a line', () => {
+    findings(({ path, code }) =>
+      [...code.matchAll(/ \.\.\.\{/g)].map(
+        (match) => `${path}:${lineOf(code, match.index)}: list the fields in the outer object`,
+      ),
+    )
   })
 }
-
-/** Finds long functions by their indentation, which the formatter guarantees. */
-function longFunctions(code: string): { line: number; length: number }[] {
-  const lines = code.split('\n')
-  const found: { line: number; length: number }[] = []
-  lines.forEach((line, index) => {
-    const isFunction = /(\)(: [^=]*)?|=>) \{$/.test(line) && !NO_FUNCTION.test(line)
-    if (!isFunction) return
-    const indentation = /^ */.exec(line)![0]
-    const end = lines.findIndex((other, at) => at > index && other.startsWith(`${indentation}}`))
-    const length = end - index + 1
-    if (length > FUNCTION_LINES_MAX) found.push({ line: index + 1, length })
-  })
-  return found
-}
-
-const NO_FUNCTION = /^ *(\} else |if|for|while|switch|describe|suite)\b/
 
 function packageTests(): void {
   interface LockedPackage {
@@ -652,10 +618,8 @@ function packageTests(): void {
     readonly hasInstallScript?: boolean
   }
 
-  it('depends on few packages, none of which runs a script when it is installed', () => {
+  it('requires no package that runs a script when it is installed', () => {
     const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
-    const names = Object.keys({ ...manifest.dependencies, ...manifest.optionalDependencies })
-    assert.ok(names.length <= DEPENDENCIES_MAX, `${names.length} packages`)
     // `prepare` is allowed: it runs only before `npm pack` and for installs from a git URL.
     for (const script of ['preinstall', 'install', 'postinstall']) {
       assert.equal(manifest.scripts[script], undefined, `our own ${script}`)

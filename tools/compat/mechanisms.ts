@@ -159,7 +159,10 @@ async function prepare(
   })
   await makeTopic(kafka!, { name: TOPIC, partitions: 1 })
   const stage = {
-    ...{ directory, authority, ...alice, store: storeOf(directory, 'alice', alice) },
+    directory,
+    authority,
+    ...alice,
+    store: storeOf(directory, 'alice', alice),
     ports: { SSL: ssl!, SASL_SSL: sasl! },
     token: await provider.sign('alice'),
     tokenEnds: Math.floor(realClock.nowMs() / 1000) + 3600,

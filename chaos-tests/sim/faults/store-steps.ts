@@ -33,7 +33,8 @@ export function withStore<P extends PlanWithoutStore>(plan: P, random: SimRandom
     return isTiered ? { ...topic, configs: { ...topic.configs, ...tier } } : topic
   })
   const settings = {
-    ...{ ...plan.settings, ...localStoreSettings(STORE) },
+    ...plan.settings,
+    ...localStoreSettings(STORE),
     'remote.log.delete.delay.ms': random.pick(['1000', '5000']),
     'backup.retention.ms': random.pick(['-1', '-1', '10000']),
   }

@@ -201,7 +201,11 @@ export function makePlan(seed: number, random: SimRandom, options: PlanOptions =
     disk: swarm.pick(['fast', 'typical', 'typical', 'slow']),
     topics,
     actors: makeActors(random, {
-      ...{ logs, tables, nodes, racks: layout.racks, pace },
+      logs,
+      tables,
+      nodes,
+      racks: layout.racks,
+      pace,
       areClocksRight: !faults.some(({ name }) => CLOCKS.has(name)),
     }),
     faults,

@@ -18,7 +18,9 @@ const CONFIGS = {
   plain: {},
   tiered: { 'remote.storage.enable': 'true', 'local.retention.ms': '500', 'retention.ms': '-1' },
   compacted: {
-    ...{ 'cleanup.policy': 'compact', 'segment.ms': '500', 'delete.retention.ms': '500' },
+    'cleanup.policy': 'compact',
+    'segment.ms': '500',
+    'delete.retention.ms': '500',
     'min.cleanable.dirty.ratio': '0',
   },
 }

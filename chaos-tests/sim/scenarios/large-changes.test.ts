@@ -15,9 +15,13 @@ const ALLOW = 3
 /** Sends one CreateAcls request, which is one atomic change, of slightly more than `sizeBytes`. */
 async function createLongAcls(all: Operated, nodeId: number, sizeBytes: number) {
   const creations = Array.from({ length: ACL_COUNT }, (_, index) => ({
-    ...{ resourceType: TOPIC, resourceName: 't', resourcePatternType: LITERAL },
+    resourceType: TOPIC,
+    resourceName: 't',
+    resourcePatternType: LITERAL,
     principal: `User:${index}`.padEnd(Math.floor(sizeBytes / ACL_COUNT), 'x'),
-    ...{ host: '*', operation: READ, permissionType: ALLOW },
+    host: '*',
+    operation: READ,
+    permissionType: ALLOW,
   }))
   const { results } = await all.withClient(async (client) => {
     await client.controller()

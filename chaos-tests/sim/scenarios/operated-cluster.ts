@@ -264,8 +264,15 @@ export class Operated {
     const probe = new LogProbe()
     const forced = await this.ask(
       forceQuorum({
-        ...{ disk, clock, random, logger, probe, maybe: () => false },
-        ...{ directory, directoryId, nodeId: id },
+        disk,
+        clock,
+        random,
+        logger,
+        probe,
+        maybe: () => false,
+        directory,
+        directoryId,
+        nodeId: id,
         ...(lostIds !== undefined && { lostIds }),
       }),
     )

@@ -235,8 +235,12 @@ describe('chaos-tests/sim: node and cluster identity', () => {
       const [observer] = found.topics[0]!.partitions[0]!.observers
       const added = await day.ask(
         day.client.request(undefined, addRaftVoter, {
-          ...{ clusterId: null, timeoutMs: 3000, listeners: [], ackWhenCommitted: true },
-          ...{ voterId: observer!.replicaId, voterDirectoryId: observer!.replicaDirectoryId! },
+          clusterId: null,
+          timeoutMs: 3000,
+          listeners: [],
+          ackWhenCommitted: true,
+          voterId: observer!.replicaId,
+          voterDirectoryId: observer!.replicaDirectoryId!,
         }),
       )
       assert.equal(added.errorCode, 0, added.errorMessage ?? '')

@@ -424,8 +424,12 @@ function accessTests(): void {
   type Rule = [keyof typeof RESOURCES, string, keyof typeof OPERATIONS, 'allow' | 'deny']
   const grant = (all: Operated, ...rules: Rule[]) => {
     const creations = rules.map(([resource, resourceName, operation, permission]) => ({
-      ...{ resourceType: RESOURCES[resource], resourceName, resourcePatternType: PATTERNS.literal },
-      ...{ principal: 'User:*', host: '*', operation: OPERATIONS[operation] },
+      resourceType: RESOURCES[resource],
+      resourceName,
+      resourcePatternType: PATTERNS.literal,
+      principal: 'User:*',
+      host: '*',
+      operation: OPERATIONS[operation],
       permissionType: PERMISSIONS[permission],
     }))
     return all.withClient((one) => one.request(undefined, createAcls, { creations }))

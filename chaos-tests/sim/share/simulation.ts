@@ -176,8 +176,11 @@ class ShareRun {
       pending = (response?.records ?? []).flatMap(({ partition, offset }) => {
         const isSame = this.#leaderships(nodeId)[partition] === leaderships[partition]
         const held: Held = {
-          ...{ record: `${partition}:${offset}`, memberId: member.memberId, requestedMs },
-          ...{ receivedMs: cluster.nowMs, endedMs: requestedMs + LOCK_MS },
+          record: `${partition}:${offset}`,
+          memberId: member.memberId,
+          requestedMs,
+          receivedMs: cluster.nowMs,
+          endedMs: requestedMs + LOCK_MS,
           leadership: isSame ? leaderships[partition] : undefined,
         }
         this.held.push(held)

@@ -215,7 +215,9 @@ function makeBookmarkers(random: SimRandom): Actor[] {
 function makeTransactors(random: SimRandom, nodes: number, pace: Pace): Actor[] {
   if (pace.isOperated || !random.chance(0.3)) return []
   const spec: TransactorSpec = {
-    ...{ kind: 'transactor', topic: 'x', replicas: Math.min(nodes, 3) },
+    kind: 'transactor',
+    topic: 'x',
+    replicas: Math.min(nodes, 3),
     abortChance: random.pick([0.1, 0.4]),
     successionChance: random.pick([0, 0.1]),
     pauseMs: random.pick([200, 1000]) * pace.gapFactor,
@@ -238,8 +240,10 @@ export function makeTopicRecreator(
 ): Actor {
   const common = { topic, pauseMs: random.pick([50, 300, 1000]), timeoutMs: 2000 }
   const spec: TopicRecreatorSpec = {
-    ...{ kind: 'remaker', ...common },
-    ...{ replicas: Math.min(nodes, 3), recordsMax: random.pick([3, 20]) },
+    kind: 'remaker',
+    ...common,
+    replicas: Math.min(nodes, 3),
+    recordsMax: random.pick([3, 20]),
   }
   return { id, fromMs: random.below(2000), spec }
 }
@@ -272,8 +276,10 @@ function makeTuners(random: SimRandom, shape: ClusterShape): Actor[] {
   if (!random.chance(pace.tunerChance)) return []
   const common = { topic: random.pick(logs).name, replicas: Math.min(3, nodes) }
   const spec: TunerSpec = {
-    ...{ kind: 'tuner', ...common },
-    ...{ pauseMs: random.pick([200, 2000]), timeoutMs: 2000 },
+    kind: 'tuner',
+    ...common,
+    pauseMs: random.pick([200, 2000]),
+    timeoutMs: 2000,
     ...(areClocksRight && random.chance(0.7) ? { hasRetention: true } : {}),
     segmentMs: SEGMENT_MS.map((ms) => ms * pace.gapFactor),
   }

@@ -124,8 +124,13 @@ class OffsetCommitter {
   ): Promise<boolean> {
     const { recorder, name: client } = this.#context
     const entry = recorder.begin<Bookmark>({
-      ...{ op: 'bookmark', client, group: this.#group, did, offset },
-      ...{ startMs: recorder.nowMs, outcome: 'unknown' },
+      op: 'bookmark',
+      client,
+      group: this.#group,
+      did,
+      offset,
+      startMs: recorder.nowMs,
+      outcome: 'unknown',
     })
     try {
       entry.offset = await work()

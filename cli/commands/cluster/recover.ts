@@ -79,7 +79,10 @@ async function recover(file: string, options: RecoverOptions): Promise<void> {
     const topicIds = () => new Set<string>()
     const directory = await findMetadataLog({
       ...deps,
-      ...{ nodeId, directories, wanted, topicIds },
+      nodeId,
+      directories,
+      wanted,
+      topicIds,
     })
     const meta = readMetaProperties(disk, directory)
     if (meta === undefined) {

@@ -166,8 +166,12 @@ async function storeFindings(settings: Settings): Promise<Finding[]> {
   const config = storeConfigOf(settings)
   if (config === undefined) return []
   const bucket = new Bucket({
-    ...{ store: openObjectStore(config.location), prefix: config.prefix },
-    ...{ clock: realClock, random: realRandom, logger: SILENT, rateOf: () => Infinity },
+    store: openObjectStore(config.location),
+    prefix: config.prefix,
+    clock: realClock,
+    random: realRandom,
+    logger: SILENT,
+    rateOf: () => Infinity,
     appendedBytes: () => 0,
   })
   try {

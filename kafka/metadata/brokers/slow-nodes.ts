@@ -131,7 +131,11 @@ export class SlowNodes {
       if (before.has(broker)) continue
       logger.warn('Demoted a broker that is much slower than its peers', {
         event: 'controller.broker_demoted',
-        ...{ broker, cause, where, delayMs, peerMs },
+        broker,
+        cause,
+        where,
+        delayMs,
+        peerMs,
       })
     }
     for (const broker of before.keys()) {

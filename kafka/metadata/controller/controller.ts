@@ -238,7 +238,10 @@ export class Controller implements ControllerPort {
       ...(deps.runningAs && { runningAs: (id: number) => deps.runningAs!(id) }),
     })
     this.#slowNodes = new SlowNodes({
-      ...{ nodeId: deps.nodeId, clock, logger, quorum },
+      nodeId: deps.nodeId,
+      clock,
+      logger,
+      quorum,
       decisions: this.#decisions,
       sessions: this.#sessions,
       settings: () => deps.settings(),
@@ -252,7 +255,9 @@ export class Controller implements ControllerPort {
       ask: deps.askLogEnds ?? (() => Promise.resolve(undefined)),
     })
     this.#rebalancer = new Rebalancer({
-      ...{ clock, logger, quorum },
+      clock,
+      logger,
+      quorum,
       decisions: this.#decisions,
       sessions: this.#sessions,
       settings: () => deps.settings(),

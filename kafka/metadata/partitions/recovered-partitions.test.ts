@@ -37,7 +37,10 @@ class Recovery {
     })
     recovery.fixture = fixture
     const partition = partitionRecord(idOf(1), 0, {
-      ...{ replicas: [...replicas], isr: [], leader: -1, leaderRecoveryState: state },
+      replicas: [...replicas],
+      isr: [],
+      leader: -1,
+      leaderRecoveryState: state,
       directories: replicas.map((id) => idOf(100 + id)),
     })
     await fixture.complete(fixture.quorum.propose([topicRecord('t', idOf(1)), partition]))

@@ -132,13 +132,22 @@ export class RaftQuorum implements MetadataQuorum {
     this.#foreign = new ForeignLeaders({ clock, logger, clusterId, membership })
     const { nodeId, directory, disk, repairPeers: peers, voterIds } = options
     this.#rivals = new RivalRecoveries({
-      ...{ nodeId, disk, directory, clock, logger },
+      nodeId,
+      disk,
+      directory,
+      clock,
+      logger,
       history: () => historyOf(this.image),
       status: () => this.#driver!.status,
       onFatal: (error) => this.#onFatal(error),
     })
     this.#repair = new LogRepair({
-      ...{ nodeId, directory, disk, clock, logger, peers },
+      nodeId,
+      directory,
+      disk,
+      clock,
+      logger,
+      peers,
       hasOtherVoters: voterIds.some((id) => id !== nodeId),
       isStopped: () => this.#isStopped,
     })

@@ -105,14 +105,16 @@ export function decideAddTopic(
   const copies = (topicId: string, from: number) =>
     Array.from({ length: partitionCount - from }, (_, at) =>
       restoreRecord(topicId, from + at, {
-        ...{ clusterId: '', backupId: '', sourceTopic: '', stage: 'positions', restoredMs: 0 },
-        ...{
-          mirrorId,
-          sourceTopicId,
-          syncedMs: Math.floor(nowMs),
-          hasGaps: false,
-          stopReason: '',
-        },
+        clusterId: '',
+        backupId: '',
+        sourceTopic: '',
+        stage: 'positions',
+        restoredMs: 0,
+        mirrorId,
+        sourceTopicId,
+        syncedMs: Math.floor(nowMs),
+        hasGaps: false,
+        stopReason: '',
         source: { ...OPEN_RANGE, sizeBytes: 0, oldestTimestampMs: -1, parts: [] },
       }),
     )

@@ -55,7 +55,11 @@ export function decideRestoreTopic(
       source,
       sourceTopic,
       restoredMs: 0,
-      ...{ mirrorId: '', sourceTopicId: '', syncedMs: 0, hasGaps: false, stopReason: '' },
+      mirrorId: '',
+      sourceTopicId: '',
+      syncedMs: 0,
+      hasGaps: false,
+      stopReason: '',
     }),
   )
   return { records: [...created.records, ...restores], result: undefined }

@@ -76,7 +76,11 @@ async function identify(
   // An import keeps its text, and thereby its GUID.
   const text = isImport && !isBinary ? submission.text : canonical
   const schema = {
-    ...{ format, text, references, metadata, guid: guidOf({ text, references, metadata }) },
+    format,
+    text,
+    references,
+    metadata,
+    guid: guidOf({ text, references, metadata }),
     hash: hashOf(format, canonical, references),
     normalHash: hashOf(format, normalText, sorted),
   }

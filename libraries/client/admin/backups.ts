@@ -70,9 +70,9 @@ export async function listBackups(requests: AdminRequests): Promise<BackupList> 
   const backups = list.backups.map((backup) => {
     const { clusterId, error } = backup
     const states = { isOwn: clusterId === list.clusterId, isComplete: error === undefined }
-    return { ...{ directory: clusterId, ...states }, ...backup }
+    return { ...states, ...backup, directory: backup.directory ?? clusterId }
   })
-  return { ...{ directory: list.clusterId }, ...list, backups }
+  return { ...list, directory: list.directory ?? list.clusterId, backups }
 }
 
 /** Makes the cluster accept its store as it is, and declares that other writers in it are gone. */

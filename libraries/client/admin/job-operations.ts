@@ -52,8 +52,16 @@ export interface JobPartitions {
 }
 
 export const BLANK: Omit<JobOperation, 'kind' | 'id'> = {
-  ...{ token: 0, home: -1, delayMs: 0, runAtMs: 0, cron: '', timeZone: '', everyMs: 0 },
-  ...{ key: null, value: null, headers: [] },
+  token: 0,
+  home: -1,
+  delayMs: 0,
+  runAtMs: 0,
+  cron: '',
+  timeZone: '',
+  everyMs: 0,
+  key: null,
+  value: null,
+  headers: [],
 }
 
 const ROUND_BYTES = 1024 * 1024

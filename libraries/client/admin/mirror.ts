@@ -144,7 +144,9 @@ export async function writeFillers(
   count: number,
 ): Promise<number[]> {
   const markers = Array.from({ length: count }, (_, at) => ({
-    ...{ producerId: LAST_PRODUCER_ID - at, producerEpoch: 0, coordinatorEpoch: 0 },
+    producerId: LAST_PRODUCER_ID - at,
+    producerEpoch: 0,
+    coordinatorEpoch: 0,
     transactionResult: false,
     topics: [{ name: topic, partitionIndexes: [partition] }],
   }))

@@ -210,9 +210,13 @@ export class ReplayPlanner {
 
   async #isUnderAcls(resourceName: string): Promise<boolean> {
     const filter = {
-      ...{ resourceType: RESOURCES.topic, resourceName, patternType: PATTERNS.literal },
-      ...{ principal: null, host: null },
-      ...{ operation: OPERATIONS.write, permissionType: PERMISSIONS.allow },
+      resourceType: RESOURCES.topic,
+      resourceName,
+      patternType: PATTERNS.literal,
+      principal: null,
+      host: null,
+      operation: OPERATIONS.write,
+      permissionType: PERMISSIONS.allow,
     }
     this.#hasAcls ??= await findAcls(this.#requests, [filter]).then(
       () => true,

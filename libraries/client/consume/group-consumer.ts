@@ -168,7 +168,12 @@ async function writeDeadLetter(
   const caveat = isValueOmitted ? ' without its value and headers, to fit max.message.bytes' : ''
   host.log(`${error.message}; it was sent to ${deadLetter}${caveat}`, {
     event: 'client.dead_lettered',
-    ...{ group, topic, partition, offset, deadLetterTopic: deadLetter, isValueOmitted },
+    group,
+    topic,
+    partition,
+    offset,
+    deadLetterTopic: deadLetter,
+    isValueOmitted,
   })
 }
 

@@ -121,7 +121,9 @@ class Merger {
     const { readable, symbols, default: fallback = type.default } = old as typeof type
     if (symbols.some((one) => !type.indexes.has(one))) this.#differences.narrowed.add(path)
     return {
-      ...{ ...type, aliases, default: fallback },
+      ...type,
+      aliases,
+      default: fallback,
       readable: new Set([...type.symbols, ...(readable ?? symbols)]),
     }
   }
@@ -162,7 +164,9 @@ class Merger {
     const isPartial = earlier.history?.isPartial === true
     if (declared.name !== name || hasOtherDefault) this.#differences.changed.add(path)
     return {
-      ...{ ...declared, name, type: this.merge(declared.type, earlier.type, path) },
+      ...declared,
+      name,
+      type: this.merge(declared.type, earlier.type, path),
       aliases: distinct(laterNames, earlier.aliases, declared.aliases),
       history: { declared, defaulted, laterNames, isPartial, isNullIfOmitted: isNull },
     }

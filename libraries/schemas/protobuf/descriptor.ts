@@ -292,7 +292,11 @@ class Undescriber {
     const inclusive = ({ start = 0, end = 0 }): Range => [start, end - 1]
     return {
       ...newMessage(descriptor.name ?? '', isMapEntry),
-      ...{ ...scope, fullName, fields, oneofs, reservedNames: descriptor.reserved_name },
+      ...scope,
+      fullName,
+      fields,
+      oneofs,
+      reservedNames: descriptor.reserved_name,
       reservedNumbers: descriptor.reserved_range.map(inclusive),
       extensionRanges: descriptor.extension_range.map(inclusive),
     }
@@ -317,7 +321,13 @@ class Undescriber {
       options.unshift({ name: 'default', value: type === 'string' ? string(fallback) : bytes })
     }
     return {
-      ...{ name, number, type, form, oneof, options, extendee: field.extendee || undefined },
+      name,
+      number,
+      type,
+      form,
+      oneof,
+      options,
+      extendee: field.extendee || undefined,
       label: label === 'optional' && !isWritten ? undefined : label,
     }
   }
@@ -325,7 +335,10 @@ class Undescriber {
   #enum(descriptor: Descriptor): Enum {
     const { name = '' } = descriptor
     return {
-      ...{ kind: 'enum', name, fullName: name, reservedNames: descriptor.reserved_name },
+      kind: 'enum',
+      name,
+      fullName: name,
+      reservedNames: descriptor.reserved_name,
       values: descriptor.value.map((one) => {
         const { name = '', number = 0 } = one
         return { name, number, options: this.#options('EnumValue', one) }

@@ -121,7 +121,10 @@ class Tokens {
 class Parser {
   readonly #tokens: Tokens
   readonly #file: ProtoFile = {
-    ...{ syntax: undefined, package: '', imports: [], services: [] },
+    syntax: undefined,
+    package: '',
+    imports: [],
+    services: [],
     ...newScope(),
   }
   #depth = 0

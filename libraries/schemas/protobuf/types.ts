@@ -131,8 +131,16 @@ export const SCALARS: ReadonlyMap<string, Scalar> = new Map(
 export const newScope = (): Scope => ({ messages: [], enums: [], extensions: [], options: [] })
 
 export const newMessage = (name: string, isMapEntry = false): Message => ({
-  ...{ kind: 'message', name, fullName: name, isMapEntry, fields: [], oneofs: new Map() },
-  ...{ reservedNumbers: [], reservedNames: [], extensionRanges: [], ...newScope() },
+  kind: 'message',
+  name,
+  fullName: name,
+  isMapEntry,
+  fields: [],
+  oneofs: new Map(),
+  reservedNumbers: [],
+  reservedNames: [],
+  extensionRanges: [],
+  ...newScope(),
 })
 
 export const optionOf = (options: readonly Option[], name: string): Constant | undefined =>
@@ -178,7 +186,13 @@ export function hasPresence(field: Field, message: Message): boolean {
 }
 
 const ESCAPES: Readonly<Record<string, string>> = {
-  ...{ a: '\x07', b: '\b', f: '\f', n: '\n', r: '\r', t: '\t', v: '\v' },
+  a: '\x07',
+  b: '\b',
+  f: '\f',
+  n: '\n',
+  r: '\r',
+  t: '\t',
+  v: '\v',
 }
 const ESCAPE = /\\(?:x([\da-f]{1,2})|([0-7]{1,3})|u(0{4}[\da-f]{4}|[\da-f]{4})|([\s\S]))/gi
 

@@ -71,8 +71,14 @@ describe('node/diagnosis/rules', () => {
     const examine = (minutes: number, gbAt: (minute: number) => number, limits = {}) => {
       const sizeBytes = seriesOf(minutes, (minute) => GB * gbAt(minute))
       const topic: TopicUsage = {
-        ...{ topic: 't', sizeBytes, replicaCount: 2, segmentMs: Infinity, segmentBytes: GB },
-        ...{ retentionMs: Infinity, retentionBytes: Infinity, ...limits },
+        topic: 't',
+        sizeBytes,
+        replicaCount: 2,
+        segmentMs: Infinity,
+        segmentBytes: GB,
+        retentionMs: Infinity,
+        retentionBytes: Infinity,
+        ...limits,
       }
       const disk = { node: 1, directory: '/data', sizeBytes: 100 * GB, usedBytes: sizeBytes }
       const found = diskFilling({ ...disk, topics: [topic] })
@@ -111,8 +117,13 @@ describe('node/diagnosis/rules', () => {
 
   describe('rebalance storm', () => {
     const entry = (atS: number, reason: RebalanceEntry['reason'], more = {}): RebalanceEntry => ({
-      ...{ atMs: 1000 * atS, reason, durationMs: 3000 },
-      ...{ memberId: 'm', clientId: 'c', clientReason: null, ...more },
+      atMs: 1000 * atS,
+      reason,
+      durationMs: 3000,
+      memberId: 'm',
+      clientId: 'c',
+      clientReason: null,
+      ...more,
     })
     const times = (count: number, entriesAt: (at: number) => RebalanceEntry | RebalanceEntry[]) =>
       Array.from({ length: count }, (_, at) => entriesAt(at)).flat()

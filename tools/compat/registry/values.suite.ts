@@ -82,16 +82,18 @@ const PROTO = `syntax = "proto3"; package shop;
   message Rule { int32 min = 1; repeated string tags = 2; double ratio = 3; }
   extend google.protobuf.FieldOptions { Rule rule = 50000; }`
 const PROTO_JSON = JSON.stringify({
-  ...{ ID: '-9223372036854775808', pages: { a: '-1' }, note: '', kind: 'ROBOT' },
-  ...{
-    weights: [0.1, 'NaN'],
-    blob: 'AP8=',
-    at: '2026-03-29T03:30:00.000000001+02:00',
-    took: '-1.5s',
-  },
+  ID: '-9223372036854775808',
+  pages: { a: '-1' },
+  note: '',
+  kind: 'ROBOT',
+  weights: [0.1, 'NaN'],
+  blob: 'AP8=',
+  at: '2026-03-29T03:30:00.000000001+02:00',
+  took: '-1.5s',
   details: { a: [1.5, null, { b: true }] },
   cause: { '@type': 'type.googleapis.com/shop.Created', id: 1 },
-  ...{ count: '18446744073709551615', mask: 'userName,at.seconds' },
+  count: '18446744073709551615',
+  mask: 'userName,at.seconds',
 })
 
 function stepsFor(language: string, descriptors: string) {
@@ -198,7 +200,10 @@ describe('compat/registry: values', function () {
     const [card, bank] = ['Card', 'Bank'].map((name) => recordOf(name, { n: 'int' }))
     const text = JSON.stringify(
       recordOf('Order', {
-        ...{ id: 'long', ratio: 'float', note: ['null', 'string'], payment: ['null', card, bank] },
+        id: 'long',
+        ratio: 'float',
+        note: ['null', 'string'],
+        payment: ['null', card, bank],
         kind: { type: 'enum', name: 'Kind', symbols: ['A', 'B'] },
         lists: { type: 'map', values: { type: 'array', items: ['double', 'boolean'] } },
         day: logical('int', 'date'),

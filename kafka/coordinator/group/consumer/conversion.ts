@@ -41,7 +41,10 @@ export function adoptClassicMember(
   const subscription = parseSubscription(preferred.metadata)
   if (subscription === undefined) return undefined
   const metadata = {
-    ...{ instanceId, clientId, clientHost, rebalanceTimeoutMs },
+    instanceId,
+    clientId,
+    clientHost,
+    rebalanceTimeoutMs,
     rackId: subscription.rackId,
     subscribedTopicNames: [...new Set(subscription.topics)].sort(),
     subscribedTopicRegex: null,

@@ -252,8 +252,13 @@ describe('offsets of a consumer group', () => {
       const offset = { committedOffset: 2, committedLeaderEpoch: -1, committedMetadata: '' }
       const partitions = [{ partitionIndex, ...offset }]
       const pending = w.coordinator.txnOffsetCommit(context(5), {
-        ...{ transactionalId: 't', groupId: 'group', producerId: 1, producerEpoch: 0 },
-        ...{ generationId: 2, memberId: 'a', groupInstanceId: null },
+        transactionalId: 't',
+        groupId: 'group',
+        producerId: 1,
+        producerEpoch: 0,
+        generationId: 2,
+        memberId: 'a',
+        groupInstanceId: null,
         topics: [{ name: 'orders', topicId: w.topics.get('orders')!.id, partitions }],
       })
       return (await w.complete(pending)).topics[0]!.partitions[0]!.errorCode

@@ -22,9 +22,16 @@ export class ConsumerWorld extends GroupWorld {
     const { principal = 'User:app', apiVersion = 1, ...fields } = beat
     const joining = { rebalanceTimeoutMs: 30_000, subscribedTopicNames: ['orders'] }
     const request: ConsumerGroupHeartbeatRequest = {
-      ...{ groupId: 'group', memberId, memberEpoch, instanceId: null, rackId: null },
-      ...{ rebalanceTimeoutMs: -1, subscribedTopicNames: null, subscribedTopicRegex: null },
-      ...{ serverAssignor: null, topicPartitions: null },
+      groupId: 'group',
+      memberId,
+      memberEpoch,
+      instanceId: null,
+      rackId: null,
+      rebalanceTimeoutMs: -1,
+      subscribedTopicNames: null,
+      subscribedTopicRegex: null,
+      serverAssignor: null,
+      topicPartitions: null,
       ...(memberEpoch === 0 && { ...joining, topicPartitions: [] }),
       ...fields,
     }

@@ -153,8 +153,12 @@ export class ClassicConsumer extends SimulatedConsumer {
     this.#generationId = joined.generationId!
     const synced = await this.receive(
       world.coordinator.syncGroup(context(5), {
-        ...{ groupId: 'group', generationId: this.#generationId, memberId: this.memberId },
-        ...{ groupInstanceId: null, protocolType: null, protocolName: null },
+        groupId: 'group',
+        generationId: this.#generationId,
+        memberId: this.memberId,
+        groupInstanceId: null,
+        protocolType: null,
+        protocolName: null,
         assignments: this.#assign(joined.members),
       }),
     )
