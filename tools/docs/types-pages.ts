@@ -49,7 +49,10 @@ ${generatedFrom(`${entry}.ts`)}
 /** Returns the declaration of each name that a module exports. */
 function exportsOf(module: string): Map<string, string> {
   const found = new Map<string, string>()
-  const source = readFileSync(join(ROOT, 'dist', `${module}.d.ts`), 'utf8').replaceAll('\r', '')
+  const source = readFileSync(join(ROOT, 'dist/types', `${module}.d.ts`), 'utf8').replaceAll(
+    '\r',
+    '',
+  )
   for (const [whole, statement] of source.matchAll(STATEMENT)) {
     const name = DECLARED.exec(statement!)?.[1]
     const [, names, path] = FORWARDED.exec(statement!) ?? []

@@ -1,4 +1,5 @@
 /** Writes the files that the `exports` of package.json name: the code and the types. */
+import { execFileSync } from 'node:child_process'
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { brotliCompressSync } from 'node:zlib'
@@ -30,6 +31,8 @@ const SHARED = [
   'dist/libraries/client/topics/topic.js',
 ]
 const FOLDER = 'dist/libraries'
+/** A temporary folder, which keeps these declarations apart from those of `tsc -b`. */
+const DECLARATIONS = 'dist/.declarations'
 /** Matches the relative specifier of an import, a re-export or an import type in a declaration. */
 const IMPORTED = /(?:from |import\(|import )['"](\.[^'"]*)\.[jt]s['"]/g
 
@@ -38,7 +41,6 @@ export async function writeLibraries(root: string): Promise<void> {
   await writeEsModules(root, define)
   await writeCommonJs(root, define)
   await writeTesting(root)
-  writeTypes(root)
 }
 
 /** Returns the compressed script of the keep-alive thread, which needs no file and no package. */
@@ -123,15 +125,16 @@ async function writeTesting(root: string): Promise<void> {
  * Copies the declarations that the libraries refer to into `dist/types`. They are marked as
  * CommonJS, which both kinds of module can import, and each library gets a `.d.mts` file as well.
  */
-function writeTypes(root: string): void {
+export function writeTypes(root: string): void {
   const folder = join(root, 'dist/types')
   rmSync(folder, { recursive: true, force: true })
   const entries = [...Object.values(LIBRARIES), TESTING].map((path) =>
     path.slice('dist/'.length, -3),
   )
+  emitDeclarations(root, entries)
   const modules = new Set(entries.map((entry) => join(entry)))
   for (const module of modules) {
-    const source = join(root, 'dist', `${module}.d.ts`)
+    const source = join(root, DECLARATIONS, `${module}.d.ts`)
     mkdirSync(dirname(join(folder, module)), { recursive: true })
     copyFileSync(source, join(folder, `${module}.d.ts`))
     for (const [, path] of readFileSync(source, 'utf8').matchAll(IMPORTED)) {
@@ -142,5 +145,26 @@ function writeTypes(root: string): void {
     const line = ['export *', 'from', `'./${basename(entry)}.js'`].join(' ')
     writeFileSync(join(folder, `${entry}.d.mts`), `${line}\n`)
   }
+  rmSync(join(root, DECLARATIONS), { recursive: true })
   writeFileSync(join(folder, 'package.json'), '{ "type": "commonjs" }\n')
+}
+
+/** Emits the declarations of these modules and of all that they import, without checking types. */
+function emitDeclarations(root: string, modules: readonly string[]): void {
+  const folder = join(root, DECLARATIONS)
+  const project = {
+    extends: join(root, 'tsconfig.base.json'),
+    compilerOptions: {
+      rootDir: root,
+      outDir: '.',
+      composite: false,
+      noCheck: true,
+      emitDeclarationOnly: true,
+    },
+    files: modules.map((module) => join(root, `${module}.ts`)),
+  }
+  mkdirSync(folder, { recursive: true })
+  writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(project))
+  const tsc = join(root, 'node_modules/typescript/bin/tsc')
+  execFileSync(process.execPath, [tsc, '-p', folder], { stdio: ['ignore', 2, 2] })
 }

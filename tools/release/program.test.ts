@@ -16,7 +16,7 @@ import { dirname, join } from 'node:path'
 import { ROOT } from '../deploy/tools.ts'
 import { writeCompiled } from './program.ts'
 import { recordStartCache } from './start-cache.ts'
-import { isCompiled, isUpToDate } from './up-to-date.ts'
+import { isUpToDate } from './up-to-date.ts'
 
 /** A preloaded script that prints whether V8 rejected the code cache. */
 const LISTEN = `
@@ -155,29 +155,6 @@ describe('tools/release/program', () => {
     assert.equal(isWritten(), false)
     appendFileSync(join(folder, 'program.v8'), '-of-another-kind')
     assert.equal(isWritten(), true)
-  })
-
-  it('is recompiled after a source or option changes, or a folder is added', () => {
-    const write = (path: string, inSeconds: number) => {
-      const at = Date.now() / 1000 + inSeconds
-      mkdirSync(dirname(join(root, path)), { recursive: true })
-      writeFileSync(join(root, path), '')
-      utimesSync(join(root, path), at, at)
-    }
-    const listParts = (...paths: string[]) => {
-      const references = paths.map((path) => ({ path }))
-      writeFileSync(join(root, 'tsconfig.json'), JSON.stringify({ references }))
-    }
-    listParts('node')
-    for (const path of ['node/tsconfig.json', 'node/peers/link.ts', 'tsconfig.base.json']) {
-      write(path, 3600)
-      assert.equal(isCompiled(root), false, path)
-      write(path, -3600)
-      assert.equal(isCompiled(root), true, path)
-    }
-    write('storage/log/tsconfig.json', -3600)
-    listParts('node', 'storage/log')
-    assert.equal(isCompiled(root), false)
   })
 
   it('can be run by its name, as npx does', () => {

@@ -8,17 +8,16 @@ import {
   fstatSync,
   openSync,
   readdirSync,
-  readFileSync,
   readSync,
   statSync,
 } from 'node:fs'
-import { basename, join, sep } from 'node:path'
+import { join } from 'node:path'
 
 /** The length of the digest at the end of the bundle. */
 const SUM_LENGTH = 64
-/** The compiler writes one file here for each part, with the name of the part's folder. */
+/** Each run of the compiler that may affect the bundles writes a file here. */
 const BUILDS = 'dist/.tsbuildinfo'
-const SOURCE = /\.c?tsx?$|tsconfig\.json$/
+const SOURCE = /(?<!\.test|\.suite)\.ts$/
 /** Folders whose files are bundled without passing through the compiler. */
 const UNCOMPILED = ['http/console/static', 'http/console/styles']
 
@@ -41,19 +40,18 @@ export function isUpToDate(root: string): boolean {
   return endOf(compiled, mark.length) === mark
 }
 
-/** Returns true if no source file or compiler option has changed since the last compile. */
-export function isCompiled(root: string): boolean {
-  const optionsMs = writtenAtMs(join(root, 'tsconfig.base.json'))
-  const { references } = JSON.parse(readFileSync(join(root, 'tsconfig.json'), 'utf8'))
-  const parts: string[] = references.map(({ path }: { path: string }) => join(root, path))
-  return parts.every((part) => {
-    const compiledMs = writtenAtMs(join(root, BUILDS, basename(part)))
-    const nested = parts.filter((other) => other.startsWith(part + sep))
-    const sources = readdirSync(part, { recursive: true, encoding: 'utf8' })
-      .map((name) => join(part, name))
-      .filter((path) => SOURCE.test(path) && !nested.some((other) => path.startsWith(other + sep)))
-    return optionsMs <= compiledMs && sources.every((path) => writtenAtMs(path) <= compiledMs)
-  })
+/** Returns true if no source has changed in the folders from which the package has declarations. */
+export function areTypesUpToDate(root: string): boolean {
+  const types = join(root, 'dist/types')
+  const writtenMs = writtenAtMs(join(types, 'package.json'))
+  if (writtenMs <= writtenAtMs(join(root, 'dist/tools/release/libraries.js'))) return false
+  return readdirSync(types, { withFileTypes: true })
+    .filter((entry) => entry.isDirectory())
+    .every(({ name }) =>
+      readdirSync(join(root, name), { recursive: true, encoding: 'utf8' })
+        .filter((path) => SOURCE.test(path))
+        .every((path) => writtenAtMs(join(root, name, path)) < writtenMs),
+    )
 }
 
 function filesIn(folder: string): string[] {
