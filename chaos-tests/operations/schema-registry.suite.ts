@@ -19,7 +19,7 @@ import {
   startRegistryGroup,
 } from '../../tools/rig/registry-group.ts'
 import { prepareRelease, Unavailable } from '../../tools/rig/toolchains.ts'
-import { PREVIOUS_RELEASE } from '../upgrade/releases.ts'
+import { RELEASES } from '../upgrade/releases.ts'
 
 const CLUSTER = 'Zm9vYmFyYmF6cXV4cXV1eA'
 const INT = { schema: '"int"' }
@@ -234,7 +234,8 @@ describe('operations/schema-registry: three nodes', function () {
 
 describe('operations/schema-registry: a rolling upgrade', () => {
   it('keeps IDs and keys, and rejects a strategy until all nodes have it', async function () {
-    const program = await prepareRelease(PREVIOUS_RELEASE.commit).catch((error) => {
+    const withoutStrategies = RELEASES.findLast(({ format }) => format < 5)!
+    const program = await prepareRelease(withoutStrategies.commit).catch((error) => {
       return error instanceof Unavailable ? skip(this, error.message) : Promise.reject(error)
     })
     const { group, urls } = await startRegistryGroup({ peer: 'odradek', count: 3, program })

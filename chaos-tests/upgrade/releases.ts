@@ -18,7 +18,10 @@ export const RELEASES: readonly Release[] = [
   { name: '9d283f4', commit: '9d283f4', format: 2 },
   { name: '0.1.0', commit: 'bcc1b6d', format: 3 },
   { name: '0.2.0', commit: 'eecc54d1', format: 4 },
+  { name: '0.3.0', commit: '78910fac', format: 5 },
 ]
 
-/** Rolling upgrade and rollback are supported from this release only. */
 export const PREVIOUS_RELEASE: Release = RELEASES.at(-1)!
+
+/** The releases whose nodes can run beside the current code, for a rolling upgrade or a rollback. */
+export const PEER_RELEASES: readonly Release[] = RELEASES.filter(({ format }) => format >= 4)

@@ -16,7 +16,7 @@ import {
   settingsFor,
 } from './contents.ts'
 import { clientOf, registryUrlOf, serviceSettings } from './node.ts'
-import { PREVIOUS_RELEASE, RELEASES, type Release } from './releases.ts'
+import { PEER_RELEASES, RELEASES, type Release } from './releases.ts'
 import { expectRestore, expectServices, expectUploads, fillServices } from './services.ts'
 
 const numbers = topic('numbers', { key: string, value: json<number>() })
@@ -113,30 +113,32 @@ describe('chaos-tests/upgrade: real processes', function () {
     return { group, program, services, contents: await contentsOf(group.bootstrap, format) }
   }
 
-  it(`upgrades from ${PREVIOUS_RELEASE.name}, rolls back and upgrades again`, async function () {
-    const { group, program, services, contents } = await start(this, PREVIOUS_RELEASE)
-    const { bootstrap, nodes } = group
-    await using traffic = await startTraffic(bootstrap)
-    for (const [round, next] of [undefined, program, undefined].entries()) {
-      for (const [at, node] of nodes.entries()) {
-        await node.stop()
-        node.options.program = next
-        await node.start()
-        await untilInSync(group)
-        await traffic.expectProgress()
-        assert.deepEqual(await contentsOf(bootstrap, PREVIOUS_RELEASE.format), contents)
-        const job = `${round} ${at}`
-        assert.deepEqual(await runJobs(bootstrap, [job], ['waiting']), ['waiting', job])
-        await expectUploads(services[at]!, `tiered-${round}-${at}`)
-        await expectServices(services[at]!)
+  for (const release of PEER_RELEASES) {
+    it(`upgrades from ${release.name}, rolls back and upgrades again`, async function () {
+      const { group, program, services, contents } = await start(this, release)
+      const { bootstrap, nodes } = group
+      await using traffic = await startTraffic(bootstrap)
+      for (const [round, next] of [undefined, program, undefined].entries()) {
+        for (const [at, node] of nodes.entries()) {
+          await node.stop()
+          node.options.program = next
+          await node.start()
+          await untilInSync(group)
+          await traffic.expectProgress()
+          assert.deepEqual(await contentsOf(bootstrap, release.format), contents)
+          const job = `${round} ${at}`
+          assert.deepEqual(await runJobs(bootstrap, [job], ['waiting']), ['waiting', job])
+          await expectUploads(services[at]!, `tiered-${round}-${at}`)
+          await expectServices(services[at]!)
+        }
       }
-    }
-    await traffic.check()
-    await expectRestore(services[0]!)
-    await expectFirstUser(bootstrap, PREVIOUS_RELEASE.format)
-  })
+      await traffic.check()
+      await expectRestore(services[0]!)
+      await expectFirstUser(bootstrap, release.format)
+    })
+  }
 
-  for (const release of RELEASES.slice(0, -1)) {
+  for (const release of RELEASES.filter((one) => !PEER_RELEASES.includes(one))) {
     it(`reports a peer that runs ${release.name}`, async function () {
       const node = (await start(this, release)).group.nodes[0]!
       await node.stop()
