@@ -148,6 +148,11 @@ export const PARTS: readonly Part[] = [
     commands: ['npm run differential'],
   },
   {
+    name: 'programs',
+    description: 'The programs of earlier releases, against the packed package',
+    commands: ['node dist/chaos-tests/programs/run.js'],
+  },
+  {
     name: 'package',
     description: 'The package as a user installs it',
     commands: ['npm run package:check'],
