@@ -138,8 +138,16 @@ export function baseTimestampAt(source: Uint8Array, batch: number): number {
   return readInt64(source, batch + BASE_TIMESTAMP_AT)
 }
 
+/**
+ * Limits a timestamp to the safe integers, so that it can be indexed and sent. Only a batch that
+ * was copied from Kafka can exceed them, for example with a timestamp in nanoseconds.
+ */
+export function safeTimestamp(timestampMs: number): number {
+  return Math.max(Number.MIN_SAFE_INTEGER, Math.min(timestampMs, Number.MAX_SAFE_INTEGER))
+}
+
 export function maxTimestampAt(source: Uint8Array, batch: number): number {
-  return readInt64(source, batch + MAX_TIMESTAMP_AT)
+  return safeTimestamp(readInt64(source, batch + MAX_TIMESTAMP_AT))
 }
 
 export function producerIdAt(source: Uint8Array, batch: number): number {

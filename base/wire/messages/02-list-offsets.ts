@@ -37,7 +37,7 @@ const response = struct({
     partitions: array({
       partitionIndex: int32(),
       errorCode: int16(),
-      timestamp: int64({ default: -1 }),
+      timestamp: int64({ default: -1, saturates: true }),
       offset: int64({ default: -1 }),
       leaderEpoch: int32({ since: 4, default: -1 }),
     }),

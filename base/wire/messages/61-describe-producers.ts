@@ -33,7 +33,7 @@ const response = struct({
         producerId: int64(),
         producerEpoch: int32(),
         lastSequence: int32({ default: -1 }),
-        lastTimestamp: int64({ default: -1 }),
+        lastTimestamp: int64({ default: -1, saturates: true }),
         coordinatorEpoch: int32(),
         currentTxnStartOffset: int64({ default: -1 }),
       }),

@@ -39,6 +39,7 @@ import {
   RECORDS_AT,
   readInt16,
   recordCountAt,
+  safeTimestamp,
   sealBatch,
   writeInt16,
   writeInt32,
@@ -345,7 +346,7 @@ function rebuildBatch(source: Buffer, position: number, rebuild: Rebuild): Buffe
     assert(isThere, 'the records were validated')
     if (kept[index] === 0) continue
     const timestamp = baseTimestamp + cursor.timestampDelta
-    maxTimestamp = Math.max(maxTimestamp, timestamp)
+    maxTimestamp = Math.max(maxTimestamp, safeTimestamp(timestamp))
     count++
     at =
       deleteHorizonMs === undefined

@@ -10,6 +10,7 @@ import {
   readInt16,
   readInt32,
   readInt64,
+  safeTimestamp,
   writeInt16,
   writeInt32,
   writeInt64,
@@ -102,7 +103,7 @@ export function decodeSnapshot(bytes: Buffer, producers: Producers, nowMs: numbe
 function readEntry(bytes: Buffer, at: number, nowMs: number): Producer | undefined {
   const producerId = readInt64(bytes, at)
   const lastOffset = readInt64(bytes, at + 14)
-  const timestampMs = readInt64(bytes, at + 26)
+  const timestampMs = safeTimestamp(readInt64(bytes, at + 26))
   const transactionStart = readInt64(bytes, at + 38)
   const numbers = [producerId, lastOffset, timestampMs, transactionStart]
   if (!numbers.every(Number.isSafeInteger) || producerId < 0) return undefined
@@ -136,7 +137,7 @@ function readTrailer(bytes: Buffer, start: number, producers: Producers): boolea
         lastSequence: readInt32(bytes, at),
         lastOffset: readInt64(bytes, at + 4),
         offsetDelta: readInt32(bytes, at + 12),
-        timestampMs: readInt64(bytes, at + 16),
+        timestampMs: safeTimestamp(readInt64(bytes, at + 16)),
       })
     }
   }

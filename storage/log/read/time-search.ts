@@ -12,6 +12,7 @@ import {
   leaderEpochAt,
   maxTimestampAt,
   RECORDS_AT,
+  safeTimestamp,
 } from '../../../base/wire/batch/batch-layout.ts'
 import { CODECS, DecompressionError, decompress } from '../../../base/wire/batch/compression.ts'
 import { RecordCursor } from '../../../base/wire/batch/record-cursor.ts'
@@ -164,7 +165,7 @@ export function eachRecord(
   cursor.reset(records, 0, records.length)
   while (!cursor.isAtEnd() && cursor.next()) {
     const timestampMs = isAppendTime ? maxTimestampMs : baseTimestampMs + cursor.timestampDelta
-    if (visit(baseOffset + cursor.offsetDelta, timestampMs)) return
+    if (visit(baseOffset + cursor.offsetDelta, safeTimestamp(timestampMs))) return
   }
 }
 

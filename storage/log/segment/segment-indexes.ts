@@ -14,6 +14,7 @@ import {
   readInt32,
   readInt64,
   readUint32,
+  safeTimestamp,
   writeInt32,
   writeInt64,
 } from '../../../base/wire/batch/batch-layout.ts'
@@ -301,7 +302,7 @@ export class SegmentIndexes {
 
   /** Takes the largest timestamp and the gaps flag from `sums`, without loading an index. */
   adopt(sums: Sums): void {
-    this.maxTimestampMs = sums.maxTimestampMs
+    this.maxTimestampMs = safeTimestamp(sums.maxTimestampMs)
     this.maxTimestampOffset = sums.maxTimestampOffset
     this.#segment.hasGaps = sums.gaps === 1
   }
