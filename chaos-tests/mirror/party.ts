@@ -41,9 +41,9 @@ export class Party {
   readonly cluster: Cluster
   readonly requests: AdminRequests
 
-  constructor(bootstrap: string) {
+  constructor(bootstrap: string, cluster = clientOf(bootstrap)) {
     this.bootstrap = bootstrap
-    this.cluster = clientOf(bootstrap)
+    this.cluster = cluster
     this.requests = remoteRequests(this.cluster)
   }
 
@@ -98,7 +98,7 @@ export class Party {
       key: Buffer.from(`key-${random.below(20)}`),
       value: random.below(10) === 0 ? null : bytes(300),
       headers: random.below(3) > 0 ? [] : [{ key: 'h', value: random.below(2) ? bytes(9) : null }],
-      timestampMs: Date.now() - random.below(1_000_000),
+      timestampMs: Math.floor(this.cluster.clock.nowMs()) - random.below(1_000_000),
     })
     const end = (writer: TransactionalProducer) =>
       random.below(3) === 0 ? writer.abort() : writer.commit()

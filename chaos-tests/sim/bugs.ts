@@ -33,9 +33,31 @@ const OBJECTION = 'replication/follower/objection.test.js'
 
 const TIER = 'chaos-tests/sim/scenarios/tier.test.js'
 const BACKUP = 'chaos-tests/sim/scenarios/backup.test.js'
+const MIRROR_COPY = 'chaos-tests/mirror/copy.test.js'
 
 export const BUGS: readonly Bug[] = [
   ...STREAMS_BUGS,
+  {
+    id: 'compact-mirror-copy',
+    name: "a mirror's copy is compacted before its promotion",
+    file: 'storage/log/store/cleaning-schedule.js',
+    mutation: never,
+    test: MIRROR_COPY,
+  },
+  {
+    id: 'mirror-busy-never-synced',
+    name: 'the copy of a busy partition never counts as caught up',
+    file: 'node/mirror/source-reader.js',
+    mutation: value('[latest]'),
+    test: MIRROR_COPY,
+  },
+  {
+    id: 'mirror-missed-tombstones',
+    name: 'a copy continues although it may have missed tombstones',
+    file: 'node/mirror/source-reader.js',
+    mutation: never,
+    test: MIRROR_COPY,
+  },
   {
     id: 'delete-beside-rival',
     name: 'a clone deletes objects although it has seen the claims of its original',

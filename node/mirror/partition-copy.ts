@@ -23,7 +23,7 @@ const RETRY_MS = 500
 const SOURCE_RETRY_MS = 10_000
 /** A shorter failure is an ordinary leader change. */
 const FAILURE_GRACE_MS = 5000
-const SAVE_MS_MIN = 60_000
+const SAVE_MS_MIN = 5000
 
 export interface CopyDeps extends Pick<ReaderDeps, 'term' | 'note'> {
   readonly clock: Clock
@@ -117,7 +117,8 @@ export class PartitionCopy {
     if (!isCompacted || clock.monotonicMs() < this.#saveAtMs) return
     const syncedMs = Math.floor(nowMs() - this.behindMs)
     const isDue = syncedMs - this.#restore.syncedMs > deleteRetentionMs / 4
-    if (!isDue || term.highWatermark() < term.log.logEndOffset) return
+    // With a shorter retention, the saved time would be too old to help.
+    if (!isDue || deleteRetentionMs <= SAVE_MS_MIN) return
     this.#saveAtMs = clock.monotonicMs() + SAVE_MS_MIN
     note({ syncedMs }).catch(() => {}) // It is tried again.
   }

@@ -2,6 +2,7 @@
  * Turns the fetches of one partition into the input of `restorePartition`, and checks that they
  * continue the log. One reader serves one attempt, which begins at the log's end.
  */
+import { assert } from '../../base/assert.ts'
 import { StorageError } from '../../base/errors.ts'
 import {
   baseOffsetAt,
@@ -43,7 +44,7 @@ export interface Progress {
   isVerified: boolean
   /** The source has no batch between the log's end and this offset. */
   emptyToOffset: number
-  /** The copy has every deletion that the source had applied at this time. */
+  /** The committed copy has every tombstone that the source had at this time. */
   syncedMs: number
   failure: Failure | undefined
 }
@@ -75,6 +76,8 @@ export class SourceReader implements Subscriber {
   /** Set until the next step is asked for, which shows that the last one has been applied. */
   #hasDelivered = false
   #end: PartitionEnd | undefined
+  /** The source's end at an earlier fetch, which the committed copy has yet to reach. */
+  #awaitedEnd: PartitionEnd | undefined
   #error: Error | undefined
   #idlePolls = 0
   #wake: (() => void) | undefined
@@ -108,10 +111,20 @@ export class SourceReader implements Subscriber {
     if (progress.failure?.kind === 'outage') progress.failure = undefined
     if (log.logEndOffset <= Math.max(log.logStartOffset, end.logStartOffset))
       progress.isVerified = true
-    const hasValues = log.logEndOffset > log.logStartOffset
-    if (!hasValues || log.logEndOffset >= end.highWatermark) progress.syncedMs = end.sentMs
+    this.#advanceSyncedTime(end)
     if (progress.isVerified && log.logEndOffset >= end.highWatermark) progress.failure = undefined
     if (this.#deletableOffset > term.earliestOffset()) this.wake()
+  }
+
+  /** A busy partition is never at the source's end, but it passes the ends of earlier fetches. */
+  #advanceSyncedTime(latest: PartitionEnd): void {
+    const { progress, term } = this.#deps
+    const isEmpty = term.log.logEndOffset === term.log.logStartOffset
+    // Mutation test: mirror-busy-never-synced
+    const ends = [this.#awaitedEnd ?? latest, latest]
+    const reached = ends.findLast((end) => isEmpty || end.highWatermark <= term.highWatermark())
+    if (reached !== undefined) progress.syncedMs = reached.sentMs
+    if (reached !== undefined || this.#awaitedEnd === undefined) this.#awaitedEnd = latest
   }
 
   onBatches(batches: Buffer): void {
@@ -195,7 +208,9 @@ export class SourceReader implements Subscriber {
   async #checkBlock(): Promise<void> {
     const { term, progress, restore, note } = this.#deps
     const endOffset = term.log.logEndOffset
-    const sourceStart = this.#end!.logStartOffset
+    assert(this.#end !== undefined, 'a fetch reports its end before its batches')
+    assert(this.#steps.length === 0, 'the log has all earlier blocks')
+    const sourceStart = this.#end.logStartOffset
     let block = this.#blocks.shift()!
     if (baseOffsetAt(block, 0) < endOffset) {
       await this.#compareLast(block.subarray(0, batchSizeAt(block, 0)))
@@ -205,8 +220,9 @@ export class SourceReader implements Subscriber {
     if (block.length === 0) return
     if (hasGaps(block, Math.max(endOffset, sourceStart))) {
       const missed = this.#missedDeletions()
+      // Mutation test: mirror-missed-tombstones
       if (missed !== undefined) throw missed
-      if (!term.log.config.isCompacted && !restore().hasGaps) await note({ hasGaps: true })
+      if (!restore().hasGaps) await note({ hasGaps: true })
     }
     const firstOffset = baseOffsetAt(block, 0)
     if (endOffset < Math.min(sourceStart, firstOffset)) this.#skipTo(firstOffset)

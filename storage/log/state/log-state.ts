@@ -121,7 +121,10 @@ export class LogState {
   compactions = 0
   /** No compacted segment replaces another while there is a hold. Allocated lazily. */
   copyHolds: Set<CopyHold> | undefined = undefined
-  /** Retention takes no record to be older than this time, at which the log was restored. */
+  /**
+   * Retention takes no record to be older than this time, at which the log was restored. It is
+   * infinite during a restore or a mirror's copy, which suspends all retention and compaction.
+   */
   retainedSinceMs = 0
   /** The offset below which a tiered log may delete records, because its tier has them. */
   tieredOffset: () => number = () => 0

@@ -128,6 +128,8 @@ export class Cleaning {
   #needOf(log: PartitionLog): CleaningNeed | undefined {
     const nowMs = this.#deps.expiryTimeMs()
     if (nowMs === undefined || !log.config.isCompacted || log.isFailed) return undefined
+    // Mutation test: compact-mirror-copy
+    if (log.upkeep.retainedSinceMs === Number.POSITIVE_INFINITY) return undefined
     if (this.#isSkipped(log)) return undefined
     log.upkeep.noteHighWatermark(this.#deps.watermarkOf(log))
     try {
