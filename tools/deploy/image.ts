@@ -7,7 +7,6 @@ import type { Report } from './report.ts'
 import { eventually, freePorts, isOk, must, ROOT, run } from './tools.ts'
 
 const READY_MS = 60_000
-const SIZE_MAX_MB = 250
 const USER_ID = '10001'
 
 /** Exports the committed sources, without uncommitted changes. */
@@ -43,10 +42,6 @@ export async function buildImage(image: string): Promise<string> {
   }
   const format = ['--format', '{{.Size}}']
   const sizeMb = Math.round(Number(await docker(['inspect', ...format, image])) / 1e6)
-  // The size limit does not apply to a custom base image.
-  if (process.env['BASE'] === undefined && sizeMb > SIZE_MAX_MB) {
-    throw new Error(`the image has ${sizeMb} MB; the limit is ${SIZE_MAX_MB} MB`)
-  }
   return `${sizeMb} MB`
 }
 

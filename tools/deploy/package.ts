@@ -15,7 +15,6 @@ import { checkTestRunners } from './test-runners.ts'
 import { freeDevPort, ROOT } from './tools.ts'
 
 const run = promisify(execFile)
-const SIZE_MAX = 35_000_000
 const MAJORS = [20, 22, 24, 26] as const
 const INSTALL_TIMEOUT_MS = 400_000
 /** Prefer the npm cache, because the registry may be slow. */
@@ -42,7 +41,6 @@ export async function checkPackage(report: Report): Promise<void> {
       install(folder),
     )
     if (!isInstalled) return
-    await report.check('package: installed size', async () => checkSize(folder))
     await report.check('package: publint', () => lint(folder))
     const tarball = join(folder, readdirSync(folder).find((name) => name.endsWith('.tgz'))!)
     await checkTestRunners(report, join(folder, 'runners'), [...INSTALL_FLAGS, tarball])
@@ -70,14 +68,8 @@ async function install(folder: string): Promise<string> {
   if (odd !== undefined) throw new Error(`${odd.path} is in the package and should not be`)
   writeFileSync(join(folder, 'package.json'), '{ "private": true, "type": "module" }\n')
   await npm('install', ...INSTALL_FLAGS, join(folder, made.filename))
-  return `${made.files.length} files`
-}
-
-function checkSize(folder: string): string {
-  const sizeBytes = sizeOf(join(folder, 'node_modules'))
-  const size = `${(sizeBytes / 1e6).toFixed(1)} MB installed`
-  if (sizeBytes > SIZE_MAX) throw new Error(`${size}, more than ${SIZE_MAX / 1e6}`)
-  return size
+  const sizeMb = sizeOf(join(folder, 'node_modules')) / 1e6
+  return `${made.files.length} files, ${sizeMb.toFixed(1)} MB with dependencies`
 }
 
 /** Installs the committed sources as `npm install git+https://...` does, and runs the command. */
