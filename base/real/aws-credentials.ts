@@ -40,9 +40,10 @@ export class CredentialSource {
     if (this.#loaded === undefined || performance.now() - this.#loadedAtMs > RELOAD_MS) {
       this.#loadedAtMs = performance.now()
       this.#loaded = this.#role === undefined ? this.#load() : this.#renew(this.#role)
-      this.#loaded.catch(() => {
-        // The file may have been read while it was being replaced.
-        if (this.#role === undefined) this.#loaded = undefined
+      this.#loaded.catch(({ code }: ObjectStoreError) => {
+        // The store's retry needs a new attempt, and a file may have been read during its update.
+        const isRetried = code === 'unavailable' && leftMs <= RELOAD_MS
+        if (isRetried || this.#role === undefined) this.#loaded = undefined
       })
     }
     // No request waits for a renewal while the role's credentials are valid.
@@ -57,9 +58,9 @@ export class CredentialSource {
   }
 
   async #renew(role: Role): Promise<AwsCredentials> {
-    const { AccessKeyId, SecretAccessKey, Token, Expiration = '' } = await role.fetch()
-    const credentials = checked(role.name, AccessKeyId, SecretAccessKey, Token)
-    this.#issued = { credentials, expiresAtMs: Date.parse(Expiration), isRejected: false }
+    const { accessKeyId, secretAccessKey, sessionToken, expiration } = await role.fetch()
+    const credentials = checked(role.name, accessKeyId, secretAccessKey, sessionToken)
+    this.#issued = { credentials, expiresAtMs: expiration?.getTime() || 0, isRejected: false }
     return credentials
   }
 

@@ -9,11 +9,17 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { inspect } from 'node:util'
+import { ObjectStoreError } from '../object-store.ts'
 import { until } from '../testing/until.ts'
 import type { Environment } from './aws-service.ts'
 import { S3Store } from './s3-store.ts'
 
 const ROLES = '/latest/meta-data/iam/security-credentials/'
+const ACTION = 'AssumeRoleWithWebIdentity'
+
+const xml = (name: string, content: string) => `<${name}>${content}</${name}>`
+const stsError = (code: string) =>
+  xml('ErrorResponse', xml('Error', xml('Code', code) + xml('Message', 'hush')))
 
 describe('base/real/aws-roles', () => {
   let server: Server
@@ -24,7 +30,9 @@ describe('base/real/aws-roles', () => {
   let lifetimeMs: number
   let failure: [status: number, body: string] | 'hang' | undefined
   let skippedMs = 0
+  let paths: string[]
   const stores: S3Store[] = []
+  const ownEnvironment = process.env
 
   /** Returns undefined for a request that lacks its token. S3 returns the credentials it got. */
   function respond({ method, url, headers }: IncomingMessage, body: string): string | undefined {
@@ -43,7 +51,8 @@ describe('base/real/aws-roles', () => {
     const keys = { AccessKeyId: `KEY${++issued}`, SecretAccessKey: 'hush', Expiration }
     if (!isSts) return JSON.stringify({ ...keys, Token: 'token' })
     const fields = Object.entries({ ...keys, SessionToken: 'token' })
-    return fields.map(([name, value]) => `<${name}>${value}</${name}>`).join('')
+    const credentials = xml('Credentials', fields.map(([name, it]) => xml(name, it)).join(''))
+    return xml(`${ACTION}Response`, xml(`${ACTION}Result`, credentials))
   }
 
   function open(variables: Environment, usesInstanceProfile: boolean): () => Promise<string> {
@@ -51,7 +60,9 @@ describe('base/real/aws-roles', () => {
     const keys = { accessKeyId: undefined, secretAccessKey: undefined, credentialsFile: undefined }
     const mocks = { AWS_ENDPOINT_URL_STS: origin, AWS_EC2_METADATA_SERVICE_ENDPOINT: origin }
     const location = { kind: 's3', ...place, ...keys, usesInstanceProfile } as const
-    const store = new S3Store(location, { ...mocks, ...variables })
+    // Amazon's providers read `process.env` themselves, and default to real addresses.
+    process.env = { HOME: directory, ...mocks, ...variables }
+    const store = new S3Store(location, process.env)
     stores.push(store)
     return async () => {
       // The age of the credentials is checked before the first await.
@@ -79,6 +90,7 @@ describe('base/real/aws-roles', () => {
       AWS_CONTAINER_AUTHORIZATION_TOKEN: 'hush-token',
     }),
     'an instance': () => ({}),
+    'an instance behind a proxy': () => ({ AWS_EC2_METADATA_SERVICE_ENDPOINT: `${origin}/proxy/` }),
   }
 
   beforeEach(async () => {
@@ -86,10 +98,13 @@ describe('base/real/aws-roles', () => {
     tokenFile = join(directory, 'token')
     writeFileSync(tokenFile, 'hush-token\n')
     issued = 0
+    paths = []
     lifetimeMs = 3_600_000
     failure = undefined
     server = createServer(async (request, response) => {
       const body = await text(request)
+      paths.push(request.url!)
+      request.url = request.url!.replace(/^\/proxy/, '')
       const failed = request.url!.startsWith('/logs/') ? undefined : failure
       if (failed === 'hang') return
       const result = failed?.[1] ?? respond(request, body)
@@ -97,6 +112,10 @@ describe('base/real/aws-roles', () => {
     })
     await once(server.listen(0, '127.0.0.1'), 'listening')
     origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  })
+
+  after(() => {
+    process.env = ownEnvironment
   })
 
   afterEach(async () => {
@@ -108,12 +127,14 @@ describe('base/real/aws-roles', () => {
 
   for (const [name, variables] of Object.entries(sources)) {
     it(`renews the credentials of ${name} only shortly before they expire`, async () => {
-      const used = open(variables(), name === 'an instance')
+      const used = open(variables(), name.startsWith('an instance'))
       lifetimeMs = 60_000
       assert.deepEqual(await Promise.all([used(), used()]), ['KEY1 token', 'KEY1 token'])
       failure = 'hang'
+      paths = []
       passReloadInterval()
       assert.equal(await Promise.race([used(), sleep(4000, 'late', { ref: false })]), 'KEY1 token')
+      await until('the renewal hangs', () => paths.length > 1)
       failure = undefined
       lifetimeMs = 3_600_000
       await until('they are renewed', async () => {
@@ -127,21 +148,80 @@ describe('base/real/aws-roles', () => {
     })
 
     it(`reports a failure for ${name}, and quotes no secret`, async () => {
-      const used = open(variables(), name === 'an instance')
+      const used = open(variables(), name.startsWith('an instance'))
       for (const [status, body, code] of [
-        [403, '<Code>AccessDenied</Code><Message>hush</Message>', 'rejected'],
-        [400, '<Code>Throttling</Code>', 'unavailable'],
-        [200, '{"SecretAccessKey":hush', 'rejected'],
-        [200, '{"SecretAccessKey":"hush"}', 'rejected'],
+        [403, stsError('AccessDenied'), 'rejected'],
+        [429, stsError('Throttling'), 'unavailable'],
+        [200, '{"SecretAccessKey":hush', undefined],
+        [200, '{"SecretAccessKey":"hush"}', undefined],
       ] as const) {
         failure = [status, body]
         passReloadInterval()
         const error = await used().catch((error) => error)
-        assert.equal(error.code, code, body)
+        assert.ok(error instanceof ObjectStoreError, body)
+        if (code !== undefined) assert.equal(error.code, code, error.message)
         assert.doesNotMatch(inspect(error, { depth: 10 }), /hush/)
       }
     })
+
+    it(`lets the store's next attempt succeed after one 503 for ${name}`, async () => {
+      const used = open(variables(), name.startsWith('an instance'))
+      failure = [503, '']
+      await assert.rejects(used(), { code: 'unavailable' })
+      failure = undefined
+      assert.equal(await used(), 'KEY1 token')
+    })
   }
+
+  it('retries the temporary errors that STS reports with status 400', async () => {
+    const used = open(sources['a web identity']!(), false)
+    for (const code of ['InvalidIdentityToken', 'IDPCommunicationError', 'Throttling']) {
+      failure = [400, stsError(code)]
+      await assert.rejects(used(), { code: 'unavailable', message: new RegExp(code) })
+    }
+    failure = undefined
+    assert.equal(await used(), 'KEY1 token')
+  })
+
+  it('does not ask STS again for each request after it has denied access', async () => {
+    const used = open(sources['a web identity']!(), false)
+    failure = [403, stsError('AccessDenied')]
+    for (let count = 0; count < 3; count++) await assert.rejects(used(), { code: 'rejected' })
+    assert.equal(paths.length, 1)
+  })
+
+  it("reaches only STS, whatever options the environment has for Amazon's clients", async () => {
+    const options = {
+      AWS_DEFAULTS_MODE: 'auto',
+      AWS_USE_FIPS_ENDPOINT: 'true',
+      AWS_USE_DUALSTACK_ENDPOINT: 'true',
+      AWS_PROFILE: 'missing',
+    }
+    assert.equal(await open({ ...sources['a web identity']!(), ...options }, false)(), 'KEY1 token')
+    assert.deepEqual(paths, ['/', '/logs/key'])
+  })
+
+  it('keeps the path of an endpoint', async () => {
+    await open(sources['an instance behind a proxy']!(), true)()
+    assert.equal(paths.splice(0)[0], '/proxy/latest/api/token')
+    await open({ ...sources['a web identity']!(), AWS_ENDPOINT_URL_STS: `${origin}/sts` }, false)()
+    assert.equal(paths[0], '/sts')
+  })
+
+  it("accepts a container's response without a token, or with a time zone", async () => {
+    const keys = { AccessKeyId: 'OWN', SecretAccessKey: 'hush' }
+    for (const Token of [undefined, 'token']) {
+      failure = [200, JSON.stringify({ ...keys, Token, Expiration: '2999-01-01T00:00:00+00:00' })]
+      assert.equal(await open(sources['a container with a token']!(), false)(), `OWN ${Token}`)
+    }
+  })
+
+  it('obeys AWS_EC2_METADATA_DISABLED', async () => {
+    const used = open({ AWS_EC2_METADATA_DISABLED: 'true' }, true)
+    await assert.rejects(used(), { code: 'rejected', message: /AWS_EC2_METADATA_DISABLED/ })
+    assert.deepEqual(paths, [])
+    assert.equal(await open({ AWS_EC2_METADATA_DISABLED: 'false' }, true)(), 'KEY1 token')
+  })
 
   it("asks EC2's metadata service only if it is enabled and there is no other source", async () => {
     failure = [500, '']

@@ -1,23 +1,25 @@
 /**
- * Fetches the temporary credentials of an IAM role: with a web identity token (EKS), from a
- * container's credential endpoint (ECS and EKS Pod Identity), or from EC2's metadata service.
+ * Gets the temporary credentials of an IAM role from Amazon's providers: with a web identity token
+ * (EKS), from a container's endpoint (ECS and EKS Pod Identity), or from EC2's metadata service.
+ *
+ * The packages are loaded on first use. Each fetch creates a new provider and makes one attempt,
+ * because a provider caches errors and makes requests wait for a renewal.
  */
 import { readFile } from 'node:fs/promises'
+import type * as container from '@aws-sdk/credential-provider-http'
+import type * as webIdentity from '@aws-sdk/credential-provider-web-identity'
+import type * as instance from '@smithy/credential-provider-imds'
 import { messageOf } from '../errors.ts'
 import { ObjectStoreError } from '../object-store.ts'
-import { awsOrigin, type Environment, elements, errorCodeIn, isRetriable } from './aws-service.ts'
+import { awsOrigin, type Environment, isRetriable } from './aws-service.ts'
+import { ownRequire } from './modules.ts'
 
 const TIMEOUT_MS = 5000
-const ECS_ORIGIN = 'http://169.254.170.2'
-const EC2_ORIGIN = 'http://169.254.169.254'
-const EC2_ROLES = '/latest/meta-data/iam/security-credentials/'
-/** Loopback, and the agents of ECS and EKS. Any other host gets the token only over HTTPS. */
-const LOCAL_HOST = /^(localhost|127(\.\d+){3}|\[::1\]|169\.254\.170\.23?|\[fd00:ec2::23\])$/
+/** Ends a fetch whose response has begun and then stalls, which not every provider notices. */
+const FETCH_MS_MAX = 3 * TIMEOUT_MS
 
-/** The fields of a response, under the names that the container endpoint and EC2 use. */
-export type RoleCredentials = Partial<
-  Record<'AccessKeyId' | 'SecretAccessKey' | 'Token' | 'Expiration', string | undefined>
->
+type RoleCredentials = instance.InstanceMetadataCredentials
+type ClientPlugin = NonNullable<webIdentity.FromWebTokenInit['clientPlugins']>[number]
 
 export interface Role {
   /** Completes "The S3 credentials from ...". */
@@ -32,87 +34,131 @@ export function roleOf(
 ): Role | undefined {
   const tokenFile = environment['AWS_WEB_IDENTITY_TOKEN_FILE']
   if (tokenFile) return role('STS', () => assumeRole(environment, tokenFile, region))
-  const path = environment['AWS_CONTAINER_CREDENTIALS_RELATIVE_URI']
-  const url = path ? ECS_ORIGIN + path : environment['AWS_CONTAINER_CREDENTIALS_FULL_URI']
-  if (url) return role("the container's endpoint", () => containerCredentials(environment, url))
-  if (!usesInstanceProfile) return undefined
-  const origin = environment['AWS_EC2_METADATA_SERVICE_ENDPOINT'] || EC2_ORIGIN
-  return role("EC2's metadata service", () => instanceCredentials(origin))
+  const path = environment['AWS_CONTAINER_CREDENTIALS_RELATIVE_URI'] ?? ''
+  const url = path ? '' : (environment['AWS_CONTAINER_CREDENTIALS_FULL_URI'] ?? '')
+  if (path || url)
+    return role("the container's endpoint", () => ofContainer(environment, path, url))
+  return usesInstanceProfile ? role("EC2's metadata service", ofInstance) : undefined
 }
 
 function role(name: string, fetch: Role['fetch']): Role {
-  const explain = (error: unknown) => {
-    const code = error instanceof ObjectStoreError ? error.code : 'unavailable'
-    const reason = messageOf((error as Error).cause ?? error)
-    throw new ObjectStoreError(code, `Cannot get the S3 credentials from ${name}: ${reason}`)
-  }
-  return { name, fetch: () => fetch().catch(explain) }
+  const limited = () =>
+    new Promise<RoleCredentials>((resolve, reject) => {
+      const fail = (error: Error) => reject(explained(name, error))
+      const timer = setTimeout(fail, FETCH_MS_MAX, new Error('the request took too long')).unref()
+      fetch()
+        .finally(() => clearTimeout(timer))
+        .then(resolve, fail)
+    })
+  return { name, fetch: limited }
+}
+
+/** Each provider reports an HTTP status in its own way. The container's has it in the message. */
+type ProviderError = Error & { statusCode?: number; $metadata?: { httpStatusCode?: number } }
+
+/** Leaves out the messages of STS and of `JSON.parse`, which can quote a token or a key. */
+function explained(source: string, error: ProviderError): ObjectStoreError {
+  const failure = (code: ObjectStoreError['code'], reason: string) =>
+    new ObjectStoreError(code, `Cannot get the S3 credentials from ${source}: ${reason}`)
+  if (error instanceof ObjectStoreError) return failure(error.code, error.message)
+  if (error.name === 'SyntaxError') return failure('rejected', 'the response is not JSON')
+  const { $metadata, statusCode, message, name } = error
+  const status = $metadata?.httpStatusCode ?? statusCode ?? /status: (\d+)$/.exec(message)?.[1]
+  if (status === undefined) return failure('unavailable', messageOf(error.cause ?? error) || name)
+  const code = $metadata !== undefined && /^\w{1,64}$/.test(name) ? name : ''
+  const kind = isRetriable(Number(status), code) ? 'unavailable' : 'rejected'
+  return failure(kind, `HTTP ${status} ${code}`.trim())
 }
 
 async function assumeRole(environment: Environment, tokenFile: string, region: string) {
-  const RoleArn = environment['AWS_ROLE_ARN']
-  if (!RoleArn) throw new ObjectStoreError('rejected', 'the variable AWS_ROLE_ARN is not set')
-  const body = new URLSearchParams({
-    Action: 'AssumeRoleWithWebIdentity',
-    Version: '2011-06-15',
-    RoleArn,
-    RoleSessionName: environment['AWS_ROLE_SESSION_NAME'] || 'odradek',
-    WebIdentityToken: checkedToken(await readFile(tokenFile, 'utf8')),
-  })
-  const url = environment['AWS_ENDPOINT_URL_STS'] || environment['AWS_ENDPOINT_URL']
-  const xml = await request(url || awsOrigin('sts', region), { method: 'POST', body })
-  const names = ['AccessKeyId', 'SecretAccessKey', 'SessionToken', 'Expiration']
-  const [AccessKeyId, SecretAccessKey, Token, Expiration] = names.map((it) => elements(xml, it)[0])
-  return { AccessKeyId, SecretAccessKey, Token, Expiration }
+  const roleArn = environment['AWS_ROLE_ARN']
+  if (!roleArn) throw new ObjectStoreError('rejected', 'the variable AWS_ROLE_ARN is not set')
+  const endpoint = environment['AWS_ENDPOINT_URL_STS'] || environment['AWS_ENDPOINT_URL']
+  const url = new URL(endpoint || awsOrigin('sts', region))
+  // The warning concerns later versions of the package, and would put plain text into the log.
+  process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true'
+  const provider: typeof webIdentity = ownRequire()('@aws-sdk/credential-provider-web-identity')
+  return provider.fromWebToken({
+    roleArn,
+    roleSessionName: environment['AWS_ROLE_SESSION_NAME'] || 'odradek',
+    webIdentityToken: (await readFile(tokenFile, 'utf8')).trim(),
+    clientConfig: {
+      endpointProvider: () => ({ url }),
+      // The request is not signed, and the client would reject the region names of other services.
+      region: 'us-east-1',
+      // The mode `auto` would ask EC2's metadata service.
+      defaultsMode: 'legacy',
+      maxAttempts: 1,
+      requestHandler: { socketTimeout: TIMEOUT_MS },
+    },
+    clientPlugins: [exactPath(url.pathname)],
+  })()
 }
 
-async function containerCredentials(environment: Environment, url: string) {
-  const { protocol, hostname } = new URL(url)
-  if (protocol !== 'https:' && !(protocol === 'http:' && LOCAL_HOST.test(hostname))) {
-    const message = 'its URL must use HTTPS, or HTTP with a loopback address or an agent of AWS'
-    throw new ObjectStoreError('rejected', message)
-  }
+/** Keeps the client from appending a slash to the path of an endpoint. */
+const exactPath = (path: string): ClientPlugin => ({
+  applyToStack: (stack) =>
+    stack.add(
+      (next) => (args) => next({ ...args, request: Object.assign(args.request!, { path }) }),
+      { step: 'build' },
+    ),
+})
+
+async function ofContainer(environment: Environment, path: string, url: string) {
+  // The provider would send the file's final newline, which is invalid in a header.
   const file = environment['AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE']
-  const given = environment['AWS_CONTAINER_AUTHORIZATION_TOKEN']
-  const token = file ? await readFile(file, 'utf8') : given
-  return parsed(
-    await request(url, token ? { headers: { authorization: checkedToken(token) } } : {}),
-  )
+  const given = environment['AWS_CONTAINER_AUTHORIZATION_TOKEN'] ?? ''
+  const token = (file ? await readFile(file, 'utf8') : given).trim()
+  const provider: typeof container = ownRequire()('@aws-sdk/credential-provider-http')
+  const fetch = provider.fromHttp({
+    awsContainerCredentialsRelativeUri: path,
+    awsContainerCredentialsFullUri: url,
+    awsContainerAuthorizationToken: token,
+    awsContainerAuthorizationTokenFile: '',
+    timeout: TIMEOUT_MS,
+    maxRetries: 0,
+  })
+  return fetch().catch(async (error: Error) => {
+    // An endpoint that is not Amazon's may omit the session token, or write a time with an offset.
+    if (url === '' || !/required format|RFC-3339/.test(error.message)) throw error
+    return parsed(await request('GET', url, token ? { authorization: token } : {}))
+  })
 }
 
-/** Uses version 2 of the service, which begins with a request for a session token. */
-async function instanceCredentials(origin: string) {
+/** This provider takes its endpoint only from `process.env`, so a test must set it there. */
+async function ofInstance(): Promise<RoleCredentials> {
+  if (/^(true|1)$/i.test(process.env['AWS_EC2_METADATA_DISABLED'] ?? '')) {
+    throw new ObjectStoreError('rejected', 'the variable AWS_EC2_METADATA_DISABLED forbids it')
+  }
+  const endpoint = process.env['AWS_EC2_METADATA_SERVICE_ENDPOINT']?.replace(/\/$/, '')
+  if (endpoint && !/^http:\/\/[^/]+$/.test(endpoint)) return throughProxy(endpoint)
+  const provider: typeof instance = ownRequire()('@smithy/credential-provider-imds')
+  return provider.fromInstanceMetadataSource({ timeout: TIMEOUT_MS })()
+}
+
+/** Asks a metadata endpoint that has HTTPS or a path, neither of which the provider supports. */
+async function throughProxy(endpoint: string): Promise<RoleCredentials> {
   const lifetime = { 'x-aws-ec2-metadata-token-ttl-seconds': '60' }
-  const at = (path: string) => origin.replace(/\/$/, '') + path
-  const token = await request(at('/latest/api/token'), { method: 'PUT', headers: lifetime })
-  const headers = { 'x-aws-ec2-metadata-token': checkedToken(token) }
-  const name = (await request(at(EC2_ROLES), { headers })).trim()
-  return parsed(await request(at(EC2_ROLES + name), { headers }))
+  const token = await request('PUT', `${endpoint}/latest/api/token`, lifetime)
+  const roles = `${endpoint}/latest/meta-data/iam/security-credentials/`
+  const get = (name: string) => request('GET', roles + name, { 'x-aws-ec2-metadata-token': token })
+  return parsed(await get(await get('')))
 }
 
-async function request(url: string, options: RequestInit): Promise<string> {
+async function request(method: string, url: string, headers: Record<string, string>) {
   const signal = AbortSignal.timeout(TIMEOUT_MS)
-  const response = await fetch(url, { ...options, signal, redirect: 'manual' })
-  const text = await response.text()
+  const response = await fetch(url, { method, headers, signal, redirect: 'manual' })
+  const text = (await response.text()).trim()
   if (response.ok) return text
-  const code = errorCodeIn(text)
-  const kind = isRetriable(response.status, code) ? 'unavailable' : 'rejected'
-  throw new ObjectStoreError(kind, `HTTP ${response.status} ${code}`.trim())
+  throw Object.assign(new Error(), { statusCode: response.status })
 }
 
-/** The error of `fetch` for an invalid header would quote the token. */
-function checkedToken(text: string): string {
-  if (/^[ -~]+$/.test(text.trim())) return text.trim()
-  throw new ObjectStoreError('rejected', 'the token is empty or contains control characters')
-}
-
-/** The error of `JSON.parse` would quote the credentials. */
 function parsed(json: string): RoleCredentials {
-  try {
-    return Object.fromEntries(
-      Object.entries(JSON.parse(json)).filter(([, value]) => typeof value === 'string'),
-    )
-  } catch {
-    throw new ObjectStoreError('rejected', 'the response is not a JSON object')
+  const body = JSON.parse(json)
+  return {
+    accessKeyId: String(body.AccessKeyId ?? ''),
+    secretAccessKey: String(body.SecretAccessKey ?? ''),
+    sessionToken: String(body.Token ?? ''),
+    expiration: new Date(body.Expiration),
   }
 }

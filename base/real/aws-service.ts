@@ -5,8 +5,15 @@ export type Environment = Readonly<Record<string, string | undefined>>
 const RETRIED_STATUSES: ReadonlySet<number> = new Set([408, 409, 429])
 /** S3 passes on the errors of KMS with the prefix `KMS.`, and with status 400. */
 const RETRIED_CODES: ReadonlySet<string> = new Set([
-  ...['RequestTimeout', 'BadDigest', 'Throttling', 'IDPCommunicationError'],
-  ...['KMSInternal', 'DependencyTimeout', 'KeyUnavailable'],
+  'RequestTimeout',
+  'BadDigest',
+  'Throttling',
+  'IDPCommunicationError',
+  // STS also returns this while it cannot fetch the keys of the token's issuer.
+  'InvalidIdentityToken',
+  'KMSInternal',
+  'DependencyTimeout',
+  'KeyUnavailable',
 ])
 
 const ENTITIES: Readonly<Record<string, string>> = {

@@ -152,6 +152,9 @@ const AMBIENT_IN_TESTS: Readonly<Record<string, string>> = {
 const DOORS: Readonly<Record<string, readonly string[]>> = {
   level: ['base/real/kv.ts'],
   'node-gyp-build': ['base/real/kv.ts'], // of level
+  '@aws-sdk/credential-provider-http': ['base/real/aws-roles.ts'],
+  '@aws-sdk/credential-provider-web-identity': ['base/real/aws-roles.ts'],
+  '@smithy/credential-provider-imds': ['base/real/aws-roles.ts'],
   pino: ['base/real/logger.ts'],
   avsc: ['.test.ts'],
   protobufjs: ['.test.ts'],
@@ -277,6 +280,7 @@ const OUTERMOST: readonly string[] = ['chaos-tests', 'tools/compat', 'tools/benc
 const INSTALL_SCRIPTS: Readonly<Record<string, string>> = {
   'classic-level':
     'looks for the prebuilt binary that is in the package, or compiles one: optional',
+  protobufjs: 'only warns about the version range of a package that depends on it',
 }
 
 const AMBIENT_NAMES = new RegExp(
@@ -618,7 +622,7 @@ function packageTests(): void {
     readonly hasInstallScript?: boolean
   }
 
-  it('requires no package that runs a script when it is installed', () => {
+  it('depends on no package that needs its install script', () => {
     const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
     // `prepare` is allowed: it runs only before `npm pack` and for installs from a git URL.
     for (const script of ['preinstall', 'install', 'postinstall']) {

@@ -11,7 +11,7 @@ import { COMMON_JS, LIBZSTD_INPUT, lazyEntries } from './esbuild-options.ts'
 import { fullCache, recordStartCache } from './start-cache.ts'
 
 const NATIVE = ['@node-rs/crc32', 'level', 'lz4-napi', 'snappy']
-const PACKAGE = /^node_modules\/(@[^/]+\/)?[^/]+/
+const PACKAGE = /^(.*\/)?node_modules\/(@[^/]+\/)?[^/]+/
 const LICENCE = /^(licen[cs]e|notice)/i
 const RULE = `\n${'-'.repeat(80)}\n\n`
 
