@@ -2,7 +2,7 @@
  * Command output. Data goes to standard output and everything else to standard error. Color is used
  * only on terminals, and a closed pipe (`| head`) ends the program quietly.
  */
-import { fstatSync, writeFileSync } from 'node:fs'
+import { type BigIntStats, fstatSync, writeFileSync } from 'node:fs'
 import colors from 'picocolors'
 import { UserError } from '../base/errors.ts'
 
@@ -44,9 +44,15 @@ export function print(line: string): void {
 /** Whether the command uses `writeData`, and so handles a failed write itself. */
 let isWriteAwaited = false
 
+/**
+ * After a plain `fstatSync` of a pipe, Node's `require` does not resolve symbolic links, so a
+ * package that pnpm has linked cannot find its dependencies. The bigint form has no such effect.
+ */
+export const statOfStream = (fd: number): BigIntStats => fstatSync(fd, { bigint: true })
+
 /** Makes sure that a failure to write standard output is never taken for success. */
 export function guardOutput(): void {
-  if (fstatSync(1).isFile()) {
+  if (statOfStream(1).isFile()) {
     // Node ignores a short write to a file, which is how a disk that fills up first shows.
     process.stdout._write = (chunk: Buffer, _encoding, done) => {
       try {

@@ -1,5 +1,5 @@
 /** odradek produce TOPIC: produces a value, a file, or each line of standard input. */
-import { createReadStream, fstatSync } from 'node:fs'
+import { createReadStream } from 'node:fs'
 import { type Command, Option } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
@@ -8,7 +8,7 @@ import { Producer, type ProducerRecord } from '../../../libraries/client/produce
 import type { MapEntries } from '../../../libraries/schemas/schema.ts'
 import { mapEntriesOption, type RegistryOptions, registryOption } from '../../client/registry.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
-import { printStatus } from '../../output.ts'
+import { printStatus, statOfStream } from '../../output.ts'
 import { checkCharset, linesOf, RECORD_BYTES_MAX } from '../../records/input-lines.ts'
 import { LineParser, type RecordOptions } from '../../records/line-parser.ts'
 import { type Line, LineSender } from '../../records/line-sender.ts'
@@ -178,7 +178,8 @@ async function readWhole(file: string): Promise<Buffer> {
 
 function standardInput(): AsyncIterable<Buffer> {
   // Node presents a directory as an empty stream.
-  if (fstatSync(0).isDirectory()) throw new UserError('standard input is a directory', EXIT.usage)
+  if (statOfStream(0).isDirectory())
+    throw new UserError('standard input is a directory', EXIT.usage)
   if (process.stdin.isTTY) printStatus('reading from the terminal; press Ctrl-D to finish')
   return process.stdin
 }
