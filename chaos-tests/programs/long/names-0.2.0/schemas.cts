@@ -1,0 +1,11 @@
+export type {
+  CodecOptions,
+  ProtobufOptions,
+  RegistryError,
+  RegistryOptions,
+  SchemaRegistry,
+  avro,
+  jsonSchema,
+  protobuf,
+  schemaRegistry,
+} from 'odradek/schemas'

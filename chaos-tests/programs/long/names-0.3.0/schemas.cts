@@ -1,0 +1,17 @@
+export type {
+  AnyOf,
+  CodecOptions,
+  InvalidSchemaError,
+  InvalidValueError,
+  ProtobufOptions,
+  RegistryError,
+  RegistryOptions,
+  SchemaRegistry,
+  UserError,
+  UserErrorCode,
+  anyOf,
+  avro,
+  jsonSchema,
+  protobuf,
+  schemaRegistry,
+} from 'odradek/schemas'
