@@ -10,6 +10,7 @@ import { bytes, type Client, connect, topic } from '../../libraries/client/clien
 import { type Codec, whenReady } from '../../libraries/client/topics/codec.ts'
 import { queue } from '../../libraries/queue/queue.ts'
 import { Catalog } from '../../libraries/schemas/catalog.ts'
+import { codecOf } from '../../libraries/schemas/codecs.ts'
 import type { ParsedSchema } from '../../libraries/schemas/formats.ts'
 import { idFrame, PARTS } from '../../libraries/schemas/framing.ts'
 import { serialize } from '../../libraries/schemas/history.ts'
@@ -234,7 +235,10 @@ describe('odradek/schemas: versions, types and permissions', function () {
     await client.admin.createTopics(['hers', 'dead', 'out'], { partitions: 1 })
     await allow('hers')
     await register('hers-value', record('R', ID))
-    const value = await avro<object>(registryOf('ann'), { subject: 'hers-value' })
+    // This codec retries a rejection for 1.5 seconds instead of a minute.
+    const transport = httpTransport({ urls: [urlOf('ann')], timeoutMs: 10_000 })
+    const catalog = new Catalog(new RestClient(transport), 1500)
+    const value = (await codecOf('AVRO', catalog, { subject: 'hers-value' })).codec as Codec<object>
     const secret = await register('secret', record('Secret'))
     await assert.rejects(read(value, idFrame(secret.id)), /is not a version of hers-value/)
     const references = [{ name: 'Secret', subject: 'secret', version: 1 }]

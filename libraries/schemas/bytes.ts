@@ -1,6 +1,6 @@
 /** The primitives that the binary encodings of Avro and Protobuf share. */
-import { integerOf, numberOf, scaledBy } from './json-text.ts'
-import { InvalidValueError, mismatch, type Style } from './schema.ts'
+import { integerOf, numberOf } from './json-text.ts'
+import { mismatch, type Style } from './schema.ts'
 import { Typed } from './typed.ts'
 
 const VARINT_BYTES_MAX = 10
@@ -8,7 +8,6 @@ const VARINT_BYTES_MAX = 10
 const SMALL_VARINT_BYTES = 7
 const SMALL_MAX = 2 ** 49
 const FLOAT_DIGITS_MAX = 9
-const DOUBLE_DIGITS_MAX = 17
 
 /** An integer that a double can hold exactly becomes a number. */
 export const narrowed = (value: bigint): number | bigint =>
@@ -42,46 +41,23 @@ export function expectInteger(value: unknown, bits: 32 | 64, isSigned = true): n
   const integer = integerOf(value)
   const limit = 2 ** (isSigned ? bits - 1 : bits)
   if (integer !== undefined && integer >= (isSigned ? -limit : 0) && integer < limit) return integer
-  if (bits === 64 && integer === undefined && Number.isInteger(value)) {
-    throw mismatch('a bigint, because a number of this size may have been rounded', value)
-  }
   throw mismatch(`${isSigned ? 'an' : 'an unsigned'} integer of ${bits} bits`, value)
 }
 
-/** A fraction becomes the nearest value of the type, but an integer must keep all its digits. */
+/** A number becomes the nearest value of the type. */
 export function expectFloat(value: unknown, type: 'float' | 'double', style: Style): number {
   const isWord = style === 'json' && ['NaN', 'Infinity', '-Infinity'].includes(value as string)
   const number = isWord ? Number(value) : numberOf(value)
   if (number === undefined) throw mismatch('a number', value)
   if (isWord || (typeof value === 'number' && !Number.isFinite(value))) return number
-  const kept = type === 'float' ? Math.fround(number) : number
-  if (!Number.isFinite(kept) || (kept === 0 && /^[^e]*[1-9]/i.test(String(value)))) {
-    throw mismatch(`within the range of a ${type}`, value)
-  }
-  if (kept === value || !Number.isInteger(kept)) return number
-  const integer = integerOf(value)
-  if (integer === undefined || BigInt(integer) === BigInt(kept)) return number
-  if (style === 'json' && isSpellingOf(kept, type, String(value), BigInt(integer))) return number
-  throw new InvalidValueError(`would be rounded from ${integer} to ${BigInt(kept)} as a ${type}`)
-}
-
-/**
- * Whether JSON text, whose exact value is `integer`, is how a large float or double is printed. We
- * print the fewest digits that identify it. Other languages may print more, with a point or an
- * exponent.
- */
-function isSpellingOf(kept: number, type: 'float' | 'double', text: string, integer: bigint) {
-  if (scaledBy(String(type === 'float' ? shortestFloat(kept) : kept), 0) === integer) return true
-  const digitCount = Math.min(String(integer).replace(/^-|0+$/g, '').length, DOUBLE_DIGITS_MAX)
-  return /[.e]/i.test(text) && scaledBy(kept.toPrecision(digitCount), 0) === integer
+  if (Number.isFinite(type === 'float' ? Math.fround(number) : number)) return number
+  throw mismatch(`within the range of a ${type}`, value)
 }
 
 /** Returns the size of a string in UTF-8. */
 export function expectText(value: unknown): number {
   if (typeof value !== 'string') throw mismatch('a string', value)
-  const sizeBytes = Buffer.byteLength(value)
-  if (sizeBytes === value.length || !/\p{Cs}/u.test(value)) return sizeBytes
-  throw new InvalidValueError('has half of a surrogate pair, which UTF-8 cannot represent')
+  return Buffer.byteLength(value)
 }
 
 export function expectBytes(value: unknown, style: Style): Uint8Array {

@@ -15,11 +15,14 @@ const REQUESTS_MAX = 8
 /** A cache of parsed schemas. Its methods reject with RegistryError or InvalidSchemaError. */
 export class Catalog {
   readonly client: RestClient
+  /** How long codecs retry a rejection, because credentials and ACLs take time to propagate. */
+  readonly rejectedMsMax: number
   /** An ID never changes its meaning, so nothing here expires. */
   readonly #schemas = new Map<SchemaKey, Promise<ParsedSchema | undefined>>()
   #sizeBytes = 0
 
-  constructor(client: RestClient) {
+  constructor(client: RestClient, rejectedMsMax = 60_000) {
+    this.rejectedMsMax = rejectedMsMax
     this.client = client
   }
 

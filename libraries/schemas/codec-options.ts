@@ -9,10 +9,7 @@ export interface CodecOptions {
   readonly strategy?: 'TopicNameStrategy' | 'RecordNameStrategy' | 'TopicRecordNameStrategy'
   /** Whether the codec is for keys. The default is true if the subject ends in `-key`. */
   readonly isKey?: boolean
-  /**
-   * The schema of the program's values. Without it or `version`, the values have every field of the
-   * subject's versions, in the form in which the field first appeared.
-   */
+  /** The schema of the program's values. Leaving out both this and `version` is deprecated. */
   readonly schema?: string | object
   /** The version of the subject to use as `schema`. */
   readonly version?: number
@@ -20,6 +17,9 @@ export interface CodecOptions {
   /** Whether to register `schema`. A codec with an unregistered schema can only decode. */
   readonly register?: boolean
 }
+
+/** Names the schema for which a program was written. */
+export type NamedSchema = { readonly schema: string | object } | { readonly version: number }
 
 export interface ProtobufOptions extends CodecOptions {
   /** The type of the values. The default is the first message of the (oldest) schema. */

@@ -130,10 +130,11 @@ export function numberOf(value: unknown): number | undefined {
   return value instanceof LosslessNumber ? Number(value.value) : undefined
 }
 
-/** Returns undefined unless the value is exactly an integer, and cannot have been rounded. */
+/** Returns undefined unless the value is an integer. A number above 2^53 counts as printed. */
 export function integerOf(value: unknown): number | bigint | undefined {
   if (typeof value === 'bigint' || Number.isSafeInteger(value)) return value as number | bigint
-  return value instanceof LosslessNumber ? scaledBy(value.value, 0) : undefined
+  const isNumber = value instanceof LosslessNumber || Number.isInteger(value)
+  return isNumber ? scaledBy(String(value), 0) : undefined
 }
 
 /** Multiplies a decimal by 10^`scale`. Returns undefined unless that gives an integer. */

@@ -2,21 +2,21 @@
  * `odradek/schemas`: codecs for Avro, Protobuf and JSON Schema, with any compatible registry.
  *
  *     const registry = schemaRegistry({ url: 'http://localhost:8081' })
- *     const value = await avro<Order>(registry, { subject: 'orders-value' })
+ *     const value = await avro<Order>(registry, { subject: 'orders-value', version: 1 })
  *     const orders = topic('orders', { value })
  */
 import { UserError } from '../../base/errors.ts'
 import { checkOptionNames } from '../../base/option-names.ts'
 import type { Codec } from '../client/topics/codec.ts'
 import { Catalog } from './catalog.ts'
-import type { CodecOptions, ProtobufOptions } from './codec-options.ts'
+import type { NamedSchema, ProtobufOptions } from './codec-options.ts'
 import { anyOfCodecs, codecOf, type Member } from './codecs.ts'
 import { httpTransport } from './http-transport.ts'
 import { RestClient } from './rest-client.ts'
 import { type Format, MAP_ENTRIES, shown } from './schema.ts'
 
 export { UserError, type UserErrorCode } from '../../base/errors.ts'
-export type { CodecOptions, ProtobufOptions } from './codec-options.ts'
+export type { CodecOptions, NamedSchema, ProtobufOptions } from './codec-options.ts'
 export { RegistryError } from './rest-types.ts'
 export { InvalidSchemaError, InvalidValueError } from './schema.ts'
 
@@ -64,16 +64,24 @@ export function schemaRegistry(options: RegistryOptions): SchemaRegistry {
   return registry
 }
 
-// These three functions reject with RegistryError if the registry is down or rejects the schema.
+/**
+ * Creates a codec. Rejects with RegistryError if the registry is down or rejects the schema. Only
+ * `protobuf` accepts the options `message` and `mapEntries`.
+ */
+export interface CodecFactory {
+  <T>(registry: SchemaRegistry, options: ProtobufOptions & NamedSchema): Promise<Codec<T>>
+  /** @deprecated Pass `schema` or `version`, so that the program decides the form of its values. */
+  <T>(registry: SchemaRegistry, options: ProtobufOptions): Promise<Codec<T>>
+}
 
-export const avro = <T>(registry: SchemaRegistry, options: CodecOptions): Promise<Codec<T>> =>
-  create('AVRO', registry, options)
+// The three share one type, because TypeScript cannot call a union of overloaded functions.
+export const avro: CodecFactory = factoryOf('AVRO')
+export const jsonSchema: CodecFactory = factoryOf('JSON')
+export const protobuf: CodecFactory = factoryOf('PROTOBUF')
 
-export const jsonSchema = <T>(registry: SchemaRegistry, options: CodecOptions): Promise<Codec<T>> =>
-  create('JSON', registry, options)
-
-export function protobuf<T>(registry: SchemaRegistry, options: ProtobufOptions): Promise<Codec<T>> {
-  return create('PROTOBUF', registry, options)
+function factoryOf(format: Format): CodecFactory {
+  return <T>(registry: SchemaRegistry, options: ProtobufOptions) =>
+    create<T>(format, registry, options)
 }
 
 /** One of several types of record, as in `{ type: 'created', value: { id: 1 } }`. */

@@ -161,7 +161,7 @@ describe('libraries/schemas/spellings: Protobuf', () => {
   })
 })
 
-describe('libraries/schemas/spellings: encoding never rounds', () => {
+describe('libraries/schemas/spellings: the precision of encoded values', () => {
   const logical = (type: string, logicalType: string) => codecOf('AVRO', { type, logicalType })
 
   it('rejects a time that its type cannot hold, in any time zone', () => {
@@ -181,8 +181,8 @@ describe('libraries/schemas/spellings: encoding never rounds', () => {
       for (const value of [dateOf(midnight), '2026-01-31'])
         assert.deepEqual(date.readBack(value), dateOf(midnight))
       const local = logical('long', 'local-timestamp-millis')
-      for (const value of [dateOf(midnight), '2026-01-31T00:00+01:00'])
-        assert.throws(() => local.encode(value), INVALID)
+      for (const value of [dateOf(midnight), '2026-01-31T01:00+01:00'])
+        assert.equal(local.readBack(value), midnight)
       assert.equal(local.readBack('2026-01-31T00:00'), midnight)
     } finally {
       if (zone === undefined) delete process.env['TZ']
@@ -190,9 +190,9 @@ describe('libraries/schemas/spellings: encoding never rounds', () => {
     }
   })
 
-  it('reads back every integer that it accepts, whatever the numeric type', () => {
+  it('reads back every integer that it accepts, whatever the integer type', () => {
     const codecs = [
-      ...['int', 'long', 'float', 'double'].map((type) => codecOf('AVRO', `"${type}"`, 'json')),
+      ...['int', 'long'].map((type) => codecOf('AVRO', `"${type}"`, 'json')),
       codecOf('JSON', {}, 'json'),
     ]
     const integer = fc.oneof(
@@ -211,11 +211,7 @@ describe('libraries/schemas/spellings: encoding never rounds', () => {
           continue
         }
         const value = decode(bytes)
-        assert.ok(
-          printJson(value) === `${n}` ||
-            BigInt(Math.fround(value as number)) === n ||
-            BigInt(value as number) === n,
-        )
+        assert.equal(printJson(value), `${n}`)
       }
     })
     fc.assert(check, { numRuns: 200, seed: 1 })
@@ -230,8 +226,6 @@ describe('libraries/schemas/spellings: encoding never rounds', () => {
     })
     fc.assert(check, { seed: 1 })
     assert.equal(encode(parseJson('123456790.0')).readFloatLE(), 123456792)
-    for (const text of ['123456790', '16777217.0', '1.6777217E7'])
-      assert.throws(() => encode(parseJson(text)), INVALID)
   })
 
   it('reads a large JSON number as it was written', () => {
@@ -242,21 +236,28 @@ describe('libraries/schemas/spellings: encoding never rounds', () => {
     assert.deepEqual(readBack(value), value)
   })
 
+  it('takes the nearest value of a type, and the branch of a union that keeps it', () => {
+    const cases = [
+      ['"long"', 1700000000123 * 1e6, 1700000000123000000n],
+      ['"float"', 20000001, 20000000],
+      ['"float"', 1e-50, 0],
+      ['"string"', '\ud800', '\ufffd'],
+      ['["float","long"]', 20000001, 20000001],
+      ['["long","double"]', 2 ** 60, 2 ** 60],
+    ]
+    for (const [type, value, expected] of cases)
+      assert.equal(codecOf('AVRO', type).readBack(value), expected)
+  })
+
   it('rejects other values that it would change', () => {
     const cases = [
-      ['"long"', 2 ** 60],
-      ['"float"', 1e-50],
-      ['"double"', 1700000000123000000n],
-      ['"string"', '\ud800'],
+      ['"long"', 2 ** 64],
+      ['"float"', 1e50],
       ['"int"', parseJson('1.0000000000000000001')],
     ]
     for (const [type, value] of cases)
       assert.throws(() => codecOf('AVRO', type).encode(value), INVALID)
     assert.throws(() => codecOf('JSON', {}).encode({ at: dateOf(Number.NaN) }), INVALID)
-    assert.throws(
-      () => codecOf('PROTOBUF', 'message M { optional string s = 1; }').encode({ s: '\udc00' }),
-      INVALID,
-    )
   })
 })
 

@@ -10,6 +10,8 @@ import { isPermanent } from './rest-types.ts'
 import { InvalidSchemaError } from './schema.ts'
 
 const RETRY_MS = 1000
+/** Rejections that are further apart than this are separate incidents. */
+const SERIES_GAP_MS = 60_000
 /** How long an ID counts as unknown, and how many lookups a codec remembers. */
 const MISSING_MS = 10_000
 const KNOWN_MAX = 1000
@@ -25,6 +27,8 @@ export class Writers {
   readonly #subject: string
   readonly #known: ReadonlyMap<SchemaKey, ParsedSchema>
   readonly #lookups = new Map<SchemaKey, Lookup>()
+  /** The monotonic times of the first and the last of the current series of rejections. */
+  readonly #rejections = new Map<SchemaKey, { firstMs: number; lastMs: number }>()
 
   constructor(catalog: Catalog, subject: string, known: ReadonlyMap<SchemaKey, ParsedSchema>) {
     this.#catalog = catalog
@@ -64,19 +68,30 @@ export class Writers {
 
   /**
    * Resolves with the reason if the registry is unavailable. Rejects if it has rejected this
-   * program, because neither waiting nor skipping the record would help.
+   * program for a minute, because neither waiting nor skipping the record would help.
    */
   async #load(key: SchemaKey): Promise<string | undefined> {
     try {
       this.#lookups.set(key, await this.#lookUp(key))
+      this.#rejections.delete(key)
       return undefined
     } catch (cause) {
       const reason = `cannot load schema ${key}: ${messageOf(cause)}`
-      if (!isPermanent(cause)) await delay(realClock, RETRY_MS)
+      const isFinal = isPermanent(cause) && this.#rejectedForMs(key) >= this.#catalog.rejectedMsMax
+      if (!isFinal) await delay(realClock, RETRY_MS)
       this.#lookups.delete(key)
-      if (isPermanent(cause)) throw new UserError(reason, undefined, { cause })
+      if (isFinal) throw new UserError(reason, undefined, { cause })
       return reason
     }
+  }
+
+  /** Notes a rejection, and returns how long its series has lasted. */
+  #rejectedForMs(key: SchemaKey): number {
+    const nowMs = realClock.monotonicMs()
+    const series = this.#rejections.get(key)
+    const firstMs = series && nowMs - series.lastMs < SERIES_GAP_MS ? series.firstMs : nowMs
+    this.#rejections.set(key, { firstMs, lastMs: nowMs })
+    return nowMs - firstMs
   }
 
   async #lookUp(key: SchemaKey): Promise<Lookup> {

@@ -47,7 +47,10 @@ function mayHold(type: AvroType, value: unknown, style: Style): boolean {
 /** Ranks the branches that could hold a value, so that the one that keeps it exactly is first. */
 function costOf(type: AvroType, value: unknown): number {
   if (typeof value === 'string') return type.kind === 'string' || type.kind === 'enum' ? 0 : 1
-  if (type.kind !== 'float' && type.kind !== 'double') return 0
+  if (type.kind !== 'float' && type.kind !== 'double') {
+    // A number above 2^53 may have been rounded, and would be read back as a bigint.
+    return Number.isInteger(value) && !Number.isSafeInteger(value) ? 2 : 0
+  }
   if (typeof value !== 'number') return type.kind === 'float' ? 2 : 1
   if (type.kind === 'double') return 0
   // Other libraries read the exact value of a float, and this one reads its shortest decimal.
@@ -57,7 +60,6 @@ function costOf(type: AvroType, value: unknown): number {
 /** Converts a value in the form of an earlier version to what this version's type takes. */
 function fromForm(type: AvroType, form: AvroType, value: unknown): unknown {
   if (form.kind === 'string' && typeof value === 'string' && type.kind === 'bytes') {
-    expectText(value)
     return Buffer.from(value)
   }
   if (type.kind === 'string' && Buffer.isBuffer(value) && isUtf8(value)) return value.toString()

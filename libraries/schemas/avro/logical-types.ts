@@ -2,7 +2,7 @@
 import { narrowed } from '../bytes.ts'
 import { exactNumber, integerOf, numberOf, scaledBy } from '../json-text.ts'
 import { mismatch, type Style } from '../schema.ts'
-import { dateOf, isDate, isoTime, timeCount } from '../times.ts'
+import { dateOf, isoTime, timeCount } from '../times.ts'
 import { type Order, Typed } from '../typed.ts'
 import type { AvroType } from './types.ts'
 
@@ -67,8 +67,7 @@ export function inScaleOf({ scale = 0 }: LogicalType, decimal: unknown): unknown
 const nanosOf = (digits: number) => 10n ** BigInt(9 - digits)
 
 /** Each encoder leaves a count as it is. The range of its type is checked when it is written. */
-export const isCount = (value: unknown): boolean =>
-  integerOf(value) !== undefined || Number.isInteger(value)
+export const isCount = (value: unknown): boolean => integerOf(value) !== undefined
 
 function shownTime(
   text: string | undefined,
@@ -96,12 +95,6 @@ const DATE: LogicalType = {
   },
 }
 
-/** Whether the clock in a time's own zone, which for a Date is the program's, differs from UTC. */
-function hasOffset(time: unknown): boolean {
-  if (isDate(time)) return time.getTimezoneOffset() !== 0
-  return /:\d\d(\.\d+)?[+-](?!00:?00)/.test(String(time))
-}
-
 function timestamp(digits: number, name: string): LogicalType {
   const isLocal = name === 'local-timestamp'
   const unitNanos = nanosOf(digits)
@@ -121,10 +114,10 @@ function timestamp(digits: number, name: string): LogicalType {
     },
     encode: (value) => {
       if (isCount(value)) return value
-      const count = isLocal && hasOffset(value) ? undefined : timeCount(value, digits)
+      const count = timeCount(value, digits)
       if (count !== undefined) return narrowed(count)
       const example = `"2026-01-31T12:00:00.${'0'.repeat(digits)}${isLocal ? '' : 'Z'}"`
-      throw mismatch(`a time ${isLocal ? 'without a zone, ' : ''}such as ${example}`, value)
+      throw mismatch(`a time such as ${example}`, value)
     },
   }
 }
@@ -164,8 +157,7 @@ function decimal(type: AvroType, precision: number): LogicalType | undefined {
     encode: (value) => {
       if (ArrayBuffer.isView(value)) return value
       const isNumeric = typeof value === 'string' || numberOf(value) !== undefined
-      const isRounded = Number.isInteger(value) && !Number.isSafeInteger(value)
-      const unscaled = isNumeric && !isRounded ? scaledBy(String(value), scale) : undefined
+      const unscaled = isNumeric ? scaledBy(String(value), scale) : undefined
       if (unscaled === undefined || String(unscaled).replace('-', '').length > precision) {
         throw mismatch(`a decimal of up to ${precision} digits, ${scale} after the point`, value)
       }
