@@ -106,7 +106,7 @@ export async function restore(
   target: Target,
   options: RestoreOptions = {},
 ): Promise<void> {
-  const present = await presentIn(cluster, new StoredLog(folder, options), target, options)
+  const present = await presentIn(cluster, new StoredLog(folder, options), target)
   const source = sourceOf(folder, { ...options, present })
   const { log, survey, original } = source
   const { obstacles, settings, partitionCount } = await assess(cluster, source, target)
@@ -141,16 +141,17 @@ export async function restore(
 }
 
 /** Finds nothing in a partition that does not exist, which `assess` then explains. */
-async function presentIn(cluster: Cluster, log: StoredLog, to: Target, { force }: RestoreOptions) {
+async function presentIn(cluster: Cluster, log: StoredLog, to: Target) {
   const { topics } = await cluster.metadata([to.topic])
   if (to.partition >= (topics[0]?.partitions.length ?? 0)) return []
   try {
     return await presentRanges(cluster, log, to)
   } catch (error) {
     if (!hasCode(error, [TOPIC_AUTHORIZATION_FAILED])) throw error
-    if (force === true) return []
-    const reason = `the records that ${nameOf(to)} already has are unknown without Read permission`
-    throw new UserError(rejectionOf(to, [{ effect: 'deleted', reason }], true))
+    printStatus(
+      `Warning: without Read permission, records that ${nameOf(to)} already has are not skipped`,
+    )
+    return []
   }
 }
 
