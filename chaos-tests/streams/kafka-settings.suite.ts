@@ -333,6 +333,27 @@ function requestTests(): void {
     assert.ok(isDiverted)
   })
 
+  it('waits without an error while a quota throttles its fetches', async () => {
+    await makeTopics('quota')
+    await odradek('quota set consumer_byte_rate=20000 --client-id quota')
+    const producer = new Producer(client.cluster)
+    const record = { key: Buffer.from('a'), value: Buffer.from('1'.padEnd(20_000)), partition: 0 }
+    for (let i = 0; i < 20; i++) await producer.send('quota-in', [record])
+    const cluster = clusterOf(accessOf('quota', optionsFor(ports.plain)))
+    const failures: unknown[] = []
+    const onFailure = (_: string, __: number, error: unknown) => failures.push(error)
+    try {
+      const consumer = new Fetcher(cluster, { startAt: 'earliest', onFailure })
+      await consumer.assign([{ topic: 'quota-in', partition: 0 }])
+      for (let count = 0; count < 20; ) count += (await consumer.poll()).length
+    } finally {
+      await cluster.close()
+    }
+    assert.deepEqual(failures, [])
+    await using running = await summer('quota').start(optionsFor(ports.plain))
+    assert.equal((await Promise.race([sums('quota', 20), running.finished]))?.at(-1), 20)
+  })
+
   it('serves a partition while another has a backlog', async () => {
     await client.make('skewed', 2)
     const producer = new Producer(client.cluster)

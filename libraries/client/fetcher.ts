@@ -565,9 +565,13 @@ export class Fetcher {
     }
     const budget = { leftBytes: maxBytes }
     const taking = { found, sentMs, read: (batches: FetchedBatches) => read(batches, budget) }
+    // Kafka enforces a quota with an empty response. The next fetch is delayed (KIP-219).
+    const isThrottled =
+      'response' in outcome && outcome.response.throttleTimeMs > 0 && results.size === 0
     for (const position of positions) {
       const { topic, partition, name, offset } = position
       position.fetch = undefined
+      if (isThrottled && this.#isAssigned(position)) continue
       found.unheard.delete(position)
       if (!this.#isAssigned(position)) continue
       try {

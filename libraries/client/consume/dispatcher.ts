@@ -11,6 +11,7 @@ import { ProcessingError } from '../errors.ts'
 import type { ConsumedRecord } from '../fetched-batches.ts'
 import type { Log } from '../observe/log.ts'
 import { isObserved, isPromise, type Observer, observed } from '../observe/observed.ts'
+import { ESTIMATE_DECAY, nextEstimateMs, waitingMaxOf } from '../read-ahead.ts'
 import { attemptDelayMs, faultOf } from '../retry.ts'
 import { NotReadyError, whenReady } from '../topics/codec.ts'
 import type { Topic } from '../topics/topic.ts'
@@ -83,19 +84,16 @@ interface Queue {
   readonly serial: number
   readonly ready: Job[]
   readonly lanes: Map<string, Lane>
-  /** The lane in which the last record that was read has to wait. */
+  /** The lane of the last record that was read, and how many records in a row it has received. */
   lastLane: Lane | undefined
+  burstLength: number
   waiting: number
 }
 
 /** How many records of a partition may wait for their keys, for each unit of concurrency. */
 const AHEAD_PER_HANDLER = 16
-/** A quick handler can slow down at any time, so a drain allows at least this long for each. */
-const JOB_MS_MIN = 1500
 /** The part of `closeTimeout` that the waiting records may need. */
 const DRAIN_PART = 0.5
-/** The weight of an earlier duration in an estimate falls by this factor with each job. */
-const ESTIMATE_DECAY = 0.9
 /** After starting handlers for this long, yield to the event loop for heartbeats and fetches. */
 const TURN_MS_MAX = 20
 const SWEEP_MS_MAX = 1000
@@ -220,7 +218,14 @@ export class Dispatcher {
   #queueOf(claim: Claim): Queue {
     let queue = this.#queues.get(claim)
     if (queue?.serial !== claim.serial) {
-      queue = { serial: claim.serial, ready: [], lanes: new Map(), lastLane: undefined, waiting: 0 }
+      queue = {
+        serial: claim.serial,
+        ready: [],
+        lanes: new Map(),
+        lastLane: undefined,
+        burstLength: 0,
+        waiting: 0,
+      }
       this.#queues.set(claim, queue)
     }
     return queue
@@ -238,13 +243,14 @@ export class Dispatcher {
       const key = bytes.toString('latin1', keyStart, keyStart + keyLength)
       const busy = queue.lanes.get(key)
       const job = newJob(claim, queue, item, busy ?? newLane(key))
+      queue.burstLength = queue.lastLane === job.lane ? queue.burstLength + 1 : 1
+      queue.lastLane = job.lane
       if (busy === undefined) {
         queue.lanes.set(key, job.lane!)
         return job
       }
       busy.waiting ??= []
       busy.waiting.push(job)
-      queue.lastLane = busy
       queue.waiting++
     }
     return undefined
@@ -254,13 +260,15 @@ export class Dispatcher {
    * Starting a record obliges a drain to run all that wait before it, or else the next owner would
    * repeat it. So reading stops while those of one key, or all together, would take too long.
    */
-  #canDrain({ waiting, lastLane }: Queue): boolean {
+  #canDrain({ waiting, lastLane, burstLength }: Queue): boolean {
     const { concurrency, closeTimeoutMs } = this.#options
     if (waiting >= concurrency * AHEAD_PER_HANDLER) return false
     const drainMs = closeTimeoutMs * DRAIN_PART
-    const jobMs = Math.max(JOB_MS_MIN, this.#jobMs ?? 0)
+    const jobMs = this.#jobMs ?? 0
     const depth = lastLane?.waiting?.length ?? 0
-    if (depth * Math.max(jobMs, lastLane?.jobMs ?? 0) > drainMs) return false
+    const isBurst = burstLength >= depth && this.#jobMs !== undefined
+    const depthMax = waitingMaxOf(lastLane?.jobMs, isBurst, concurrency, drainMs)
+    if (depth > depthMax || depth * (lastLane?.jobMs ?? jobMs) > drainMs) return false
     const { claims } = this.#subscription
     const waitingMax = (concurrency * drainMs) / jobMs
     if (waiting * claims.length <= waitingMax) return true
@@ -558,7 +566,7 @@ export class Dispatcher {
     if (lane !== undefined && isFinished) {
       const tookMs = this.#clock.monotonicMs() - job.startMs
       this.#jobMs = (this.#jobMs ?? tookMs) * ESTIMATE_DECAY + tookMs * (1 - ESTIMATE_DECAY)
-      lane.jobMs = Math.max(tookMs, (lane.jobMs ?? 0) * ESTIMATE_DECAY)
+      lane.jobMs = nextEstimateMs(lane.jobMs, tookMs)
       const next = lane.waiting?.shift()
       if (next === undefined) queue.lanes.delete(lane.key)
       else queue.ready.push(next)

@@ -1,0 +1,35 @@
+/**
+ * Limits how many records may wait for the handler of their key, in consumers and applications.
+ *
+ * Reading past a busy key finds work for idle handlers. But offsets are committed as a prefix, so
+ * a rebalance or `close()` must first drain the records that were passed, or else the next owner
+ * repeats the later ones. The limit is therefore the time that the handler needs for them.
+ */
+
+/** The assumed duration of a key's calls until one of them has ended. */
+const UNMEASURED_MS = 1500
+/** A hot key limits the throughput however far the reading goes, so its drain is this short. */
+const HOT_KEY_MS = 1000
+/** The weight of an earlier duration in an estimate falls by this factor with each call. */
+export const ESTIMATE_DECAY = 0.9
+
+/** Updates the estimate of a key's calls, which rises immediately and falls slowly. */
+export function nextEstimateMs(estimateMs: number | undefined, tookMs: number): number {
+  return Math.max(tookMs, (estimateMs ?? 0) * ESTIMATE_DECAY)
+}
+
+/**
+ * Returns how many records of a key may wait, if a drain may take `drainMs`. They are a burst if
+ * they are consecutive in their partition, so that other keys are found only after the last one.
+ */
+export function waitingMaxOf(
+  callMs: number | undefined,
+  isBurst: boolean,
+  concurrency: number,
+  drainMs: number,
+): number {
+  const unmeasured = drainMs / UNMEASURED_MS
+  // If each burst had to be measured first, those shorter than this would leave handlers idle.
+  if (callMs === undefined) return isBurst ? Math.max(unmeasured, concurrency) : unmeasured
+  return Math.min(drainMs / callMs, isBurst ? Infinity : Math.max(unmeasured, HOT_KEY_MS / callMs))
+}
