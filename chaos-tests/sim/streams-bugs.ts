@@ -56,11 +56,11 @@ export const STREAMS_BUGS = [
     test: FOREIGN,
   },
   {
-    id: 'streams-ignore-stray',
+    id: 'streams-ignore-misplaced',
     name: 'keys in the wrong partition go unnoticed',
-    file: 'libraries/streams/tasks/strays.js',
+    file: 'libraries/streams/tasks/key-check.js',
     mutation: never,
-    test: 'libraries/streams/tasks/strays.test.js',
+    test: 'libraries/streams/tasks/key-check.test.js',
   },
   {
     id: 'streams-skip-merge',

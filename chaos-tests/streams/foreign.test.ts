@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { playForeign } from './model/foreign.ts'
 
 describe('a stream program on the records of other programs', () => {
-  it('matches equal keys and keeps whole rows, or stops with a remedy that works', async () => {
+  it('matches equal keys and keeps whole rows, or warns with a remedy that works', async () => {
     const outcomes = new Set<boolean>()
     for (let seed = 0; seed < 16; seed++) outcomes.add(await playForeign(seed))
     assert.equal(outcomes.size, 2)

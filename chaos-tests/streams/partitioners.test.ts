@@ -38,15 +38,21 @@ const sumOf = async (site: Site, count: number) => {
   return (await site.read('out', count)).reduce((sum, [, value]) => sum + (value as number), 0)
 }
 
+const isReported = ({ running }: Site) =>
+  [...running.values()].every((run) => run.health().status === 'degraded')
+
 describe('a table with another partitioner', () => {
   for (const processCount of [1, PARTITIONS]) {
-    it(`stops the lookups of ${processCount} processes`, () =>
+    it(`is reported by each of ${processCount} processes, also after a restart`, () =>
       Site.play('stopped', async (site) => {
         await prepare(site, processCount)
         await site.write('orders', recordsOf(0, usual))
         await site.runFor(2000)
-        assert.ok(site.lines.some((line) => /ended: .*not co-partitioned with rows/.test(line)))
-        for (const name of [...site.running.keys()]) site.kill(name)
+        assert.ok(isReported(site))
+        for (const name of [...site.running.keys()]) await site.stop(name)
+        const run = await site.start('later', shop('rows'))
+        assert.ok(isReported(site))
+        assert.match(await site.all.ask(run.metrics()), /keys_misplaced\{.*"rows"\} 1/)
       }))
 
     it(`does not stop ${processCount} processes once it has been written again`, () =>
@@ -58,7 +64,7 @@ describe('a table with another partitioner', () => {
       }))
   }
 
-  it('is copied with the latest row of each key by the program that the error recommends', () =>
+  it('is copied with the latest row of each key by the program that the manual recommends', () =>
     Site.play('copied', async (site) => {
       await prepare(site, 0)
       await site.write('rows', recordsOf(2, usual, KEY_COUNT / 3))
@@ -82,7 +88,7 @@ describe('a table with another partitioner', () => {
 })
 
 describe('misplaced keys whose state another process has', () => {
-  const COUNT = 8
+  const COUNT = 4
   const crc = (key: string) => crc32(Buffer.from(key)) % COUNT
   const murmur = (key: string) => partitionForKey(Buffer.from(key), COUNT)
   const keyed = (name: string) => topic(name, { key: json<unknown>(), value: json<number>() })
@@ -99,7 +105,7 @@ describe('misplaced keys whose state another process has', () => {
     })
   const count = () => app('shop', (t) => void t.stream(keyed('orders')).count('n'))
 
-  /** Returns whether the application has stopped. */
+  /** Returns whether every process reports them, and keeps running. */
   async function play(site: Site, build: () => Definition, processes: number, orders: Written[]) {
     for (let at = 0; at < processes; at++) await site.start(`p${at}`, build)
     await site.runFor(10_000)
@@ -107,13 +113,12 @@ describe('misplaced keys whose state another process has', () => {
       await site.write('orders', orders)
       await site.runFor(2000)
     }
-    for (const name of [...site.running.keys()]) site.kill(name)
-    return site.lines.some((line) => /ended: .*not co-partitioned/.test(line))
+    return isReported(site)
   }
 
   for (const processes of [COUNT / 2, COUNT]) {
     // CRC-32 is linear, so all the rows that a partition looks for are in a single other one.
-    it(`stop ${processes} processes if the table has spaces and CRC-32`, () =>
+    it(`are reported by ${processes} processes if the table has spaces and CRC-32`, () =>
       Site.play('spaces', async (site) => {
         for (const name of ['rows', 'orders', 'out']) await site.create(name, COUNT)
         const spaced = ids.map((id) => `{"region": "eu", "id": ${id}}`)
@@ -121,7 +126,7 @@ describe('misplaced keys whose state another process has', () => {
         assert.ok(await play(site, lookup, processes, written(compact, murmur)))
       }))
 
-    it(`stop ${processes} processes if two producers share a stream`, () =>
+    it(`are reported by ${processes} processes if two producers share a stream`, () =>
       Site.play('shared', async (site) => {
         await site.create('orders', COUNT)
         const orders = compact.flatMap((key) => [murmur, crc].flatMap((one) => written([key], one)))
@@ -130,7 +135,7 @@ describe('misplaced keys whose state another process has', () => {
   }
 
   for (const processes of [1, COUNT / 2]) {
-    it(`stop ${processes} processes if one stream of a join has spaces and CRC-32`, () =>
+    it(`are reported by ${processes} processes if one stream of a join has spaces and CRC-32`, () =>
       Site.play('joined', async (site) => {
         for (const name of ['rows', 'orders', 'out']) await site.create(name, COUNT)
         const spaced = ids.map((id) => `{"region": "eu", "id": ${id}}`)
@@ -145,11 +150,39 @@ describe('misplaced keys whose state another process has', () => {
       }))
   }
 
-  it('are not suspected if one custom partitioner has placed them all', () =>
-    Site.play('custom', async (site) => {
+  it('are not reported if CRC-32 fills a topic that was empty at the start', () =>
+    Site.play('empty', async (site) => {
       await site.create('orders', COUNT)
-      const orders = compact.map((key, at) => ({ key, value: 1, partition: at % COUNT }))
-      assert.equal(await play(site, count, COUNT, orders), false)
+      await play(site, count, 2, written(compact, crc))
       assert.ok(site.events.every(({ event }) => event !== 'streams.key_misplaced'))
+    }))
+
+  it('are reported by all processes if only one has read such a key', () =>
+    Site.play('single', async (site) => {
+      await site.create('orders', COUNT)
+      await site.write('orders', written(compact, murmur))
+      await play(
+        site,
+        count,
+        2,
+        written(['1'], (key) => (murmur(key) + 1) % COUNT),
+      )
+      await site.runFor(30_000)
+      assert.ok(isReported(site))
+    }))
+
+  it('do not change the partitioner that an earlier run has chosen', () =>
+    Site.play('stored', async (site) => {
+      for (const name of ['rows', 'orders', 'out']) await site.create(name, COUNT)
+      const few = compact.slice(0, 6)
+      await site.write('rows', written(few, crc))
+      await site.start('p', lookup)
+      await site.stop('p')
+      await site.write(
+        'rows',
+        written(['1'], (key) => (crc(key) + 1) % COUNT),
+      )
+      assert.ok(await play(site, lookup, 1, written(few, murmur)))
+      assert.equal(await sumOf(site, 12), 12)
     }))
 })

@@ -32,6 +32,7 @@ import {
 } from './flow/stream.ts'
 import type { Definition } from './graph/definition.ts'
 import { describe } from './graph/describe.ts'
+import { declaredIn } from './graph/partitioners.ts'
 import type { Running, StartOptions } from './running.ts'
 import { takeUnknownOptions } from './unknown-options.ts'
 
@@ -97,7 +98,7 @@ export type {
 } from './flow/windows/windows.ts'
 export { calendar, hopping, session, sliding, tumbling } from './flow/windows/windows.ts'
 export type { RecordInfo } from './graph/graph.ts'
-export type { Running, StartOptions } from './running.ts'
+export type { AppHealth, Running, StartOptions } from './running.ts'
 export type { Row, SessionRows, TableRows, WindowRows } from './tasks/queries.ts'
 export type { CalendarUnit } from './time/calendar.ts'
 
@@ -159,6 +160,7 @@ export function app<R>(name: string, build: (t: Builder) => R): App<R> {
     throw new UserError(`${name} has an empty topology; call t.each(...) or t.stream(...)`)
   }
   checkSameTime(flow.nodes)
+  for (const part of parts) declaredIn(part)
   const definition = {
     name,
     parts,

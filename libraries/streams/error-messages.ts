@@ -3,6 +3,7 @@ import { messageOf, UserError } from '../../base/errors.ts'
 import { MESSAGE_TOO_LARGE, UNKNOWN_TOPIC_OR_PARTITION } from '../../base/wire/errors.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { KafkaError } from '../client/errors.ts'
+import type { Log } from '../client/observe/log.ts'
 import { explainConnection } from '../client/options/connection-errors.ts'
 import { isTransient } from '../client/retry.ts'
 import type { Definition } from './graph/definition.ts'
@@ -38,6 +39,15 @@ export function unwritable(topic: string, error: unknown): unknown {
     })
   }
   return error
+}
+
+export function logRecreated(log: Log, { name }: Definition, topic: string): void {
+  log(
+    `topic ${topic} has a new ID, so it was recreated or restored. A table that reads it from ` +
+      'offset 0 drops the rows that it lacks, and other state is not corrected; to rebuild all ' +
+      `state, run: npx odradek streams reset ${name}`,
+    { event: 'streams.topic_recreated', topic },
+  )
 }
 
 export function outageMessage(cluster: Cluster, error: unknown): string {

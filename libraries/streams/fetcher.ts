@@ -16,7 +16,7 @@ export interface FetcherOptions {
   readonly log: Log
   readonly onRecords: (topic: string, count: number) => void
   /** Called with the fetched batches. They are queued once the returned promise has resolved. */
-  readonly prepare: (fetched: readonly TopicPartition[]) => Promise<void> | undefined
+  readonly prepare: (fetched: readonly FetchedBatches[]) => Promise<void>
 }
 
 /** Kept short, because a partition that has room again must wait for its broker's next fetch. */
@@ -71,8 +71,7 @@ export class Fetcher {
     if (!(await this.#assign())) return false
     this.#ends.clear()
     const fetched = await this.#consumer.pollBatches()
-    const prepared = this.#options.prepare(fetched)
-    if (prepared !== undefined) await prepared
+    await this.#options.prepare(fetched)
     const loading = this.#tasks.prepare(fetched)
     if (loading !== undefined) await loading
     for (const batches of fetched) {

@@ -2,6 +2,7 @@
 import type { Cluster } from '../client/cluster.ts'
 import { Fetcher } from '../client/fetcher.ts'
 import type { GlobalTables } from './tasks/global-tables.ts'
+import { TopicIds } from './topic-watch.ts'
 
 const POLL_MS = 200
 
@@ -13,11 +14,13 @@ export class GlobalReader {
   readonly #tables: GlobalTables
   readonly #consumer: Fetcher
   readonly #onMissed: OnMissed
+  readonly #ids: TopicIds
 
   constructor(cluster: Cluster, tables: GlobalTables, retryTimeoutMs: number, onMissed: OnMissed) {
     this.#onMissed = onMissed
     this.#cluster = cluster
     this.#tables = tables
+    this.#ids = new TopicIds(cluster, tables.topics)
     this.#consumer = new Fetcher(cluster, {
       startAt: 'earliest',
       isolation: 'committed',
@@ -48,6 +51,7 @@ export class GlobalReader {
 
   async #read(): Promise<boolean> {
     const records = await this.#consumer.poll()
+    for (const topic of this.#ids.takeRecreated()) await this.#tables.clear(topic)
     await this.#tables.apply(records)
     return records.length > 0
   }

@@ -95,11 +95,8 @@ async function correct(cluster: Cluster, name: string, configs: Configs, log: Lo
   const changed = differing.filter(
     ([setting]) => setting in UNLIMITED || !found.get(setting)!.isOverride,
   )
-  try {
-    if (changed.length > 0) await writeConfigs(cluster, topic, Object.fromEntries(changed))
+  if (changed.length > 0 && (await trySetting(cluster, name, Object.fromEntries(changed)))) {
     differing = differing.filter((entry) => !changed.includes(entry))
-  } catch (error) {
-    if (!hasCode(error, [...DENIED, ...INVALID])) throw error
   }
   const harmful = differing.filter(([setting, value]) => {
     return isHarmful(setting, found.get(setting)!.value ?? '', value)
@@ -119,6 +116,21 @@ async function correct(cluster: Cluster, name: string, configs: Configs, log: Lo
     event: 'streams.retention_limited',
     topic: name,
   })
+}
+
+/** Changes settings of a topic. Returns false if an ACL or a policy forbids that. */
+export async function trySetting(
+  cluster: Cluster,
+  name: string,
+  configs: Configs,
+): Promise<boolean> {
+  try {
+    await writeConfigs(cluster, { type: 'topic', name }, configs)
+    return true
+  } catch (error) {
+    if (hasCode(error, [...DENIED, ...INVALID])) return false
+    throw error
+  }
 }
 
 function isHarmful(setting: string, actual: string, wanted: string): boolean {

@@ -18,14 +18,14 @@ const COMPRESSED = 1
 const PLAIN_BYTES_MAX = 512
 
 export function metadataOf(transactionalId: string, progress: Progress): string {
-  const { timeMs = -1, reachedMs = -1, processed, delayMs = -1 } = progress
+  const { timeMs = -1, reachedMs = -1, processed, delayMs = -1, keys } = progress
   const { toOffset = -1, last, hasNoTie } = processed ?? {}
   const { loggedAs, hasWholeRows, withOwnKeys, loops, followers, samples, reports, ahead } =
     progress
   const tie = hasNoTie ? undefined : last?.tie
   const ofStores = { loggedAs, hasWholeRows, withOwnKeys }
   const notes = numberOf(
-    JSON.stringify({ ...ofStores, loops, followers, samples, reports, ahead, tie }),
+    JSON.stringify({ ...ofStores, loops, followers, samples, reports, ahead, tie, keys }),
   )
   const sorted = [toOffset, last?.ms ?? -1, last?.offset ?? -1]
   const numbers = [timeMs, reachedMs, ...sorted, delayMs, notes]

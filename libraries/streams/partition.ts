@@ -27,6 +27,18 @@ export interface Processed {
 /** The number of rows in a `RowSample`, and the checksums of these rows and of their results. */
 export type SampleNote = readonly [count: number, rows: number, results: number]
 
+/** The checksums of the property names of a JSON key: sorted, and in the key's own order. */
+export type PropertyOrder = readonly [set: number, order: number]
+
+/** The findings of the check of a topic's keys. */
+export interface KeyNotes {
+  /** The partitioner that the program declared at the time. */
+  readonly declared?: string | undefined
+  /** The partitioner that some key did not follow. */
+  readonly misplacedBy?: string
+  readonly orders?: readonly PropertyOrder[]
+}
+
 /** What an instance records with an offset, beyond the fields that version 0.1 knows. */
 export interface Notes {
   /** The name of the table whose changelog has the topic's rows as of the offset. */
@@ -45,6 +57,7 @@ export interface Notes {
   readonly reports?: string
   /** While the partition's next record waits, the time of a later record that it already has. */
   readonly ahead?: Highest
+  readonly keys?: KeyNotes
 }
 
 export interface Position extends TopicPartition, Notes {

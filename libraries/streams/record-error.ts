@@ -27,6 +27,9 @@ export class TooLarge extends Error {
   }
 }
 
+/** A key contradicts the partitioner that the program has declared. */
+export class MisplacedKey extends Error {}
+
 /** Creates the error for a key or value that is missing or was written with another codec. */
 export function unreadable(what: string, codec?: string, error?: unknown): Unreadable {
   if (codec === undefined) return new Unreadable(`the record has no ${what}`)
@@ -104,6 +107,7 @@ export function withAdvice({ failed, cause, message }: RecordError, input: strin
   if (cause instanceof TooLarge) advice = 'Write smaller values, raise max.message.bytes'
   if (cause instanceof Unreadable) advice = 'Read the topic with the codec that it was written with'
   if (cause instanceof BadTime) advice = 'Check the clocks of its producer and of this machine'
+  if (cause instanceof MisplacedKey) advice = 'Correct the option partitioner, add keyBy'
   const status = 'It had no effect and will be retried after a restart.'
   const code = cause instanceof Unreadable ? 'undecodable' : 'handler_failed'
   const at = failed.position ?? { topic: input, partition: -1, offset: -1 }

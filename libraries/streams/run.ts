@@ -8,6 +8,7 @@
 
 import type { Timer } from '../../base/clock.ts'
 import type { Disk } from '../../base/disk.ts'
+import { messageOf } from '../../base/errors.ts'
 import type { KvStores } from '../../base/kv.ts'
 import type { Random } from '../../base/random.ts'
 import { PrometheusMetrics } from '../../base/real/exposition.ts'
@@ -21,9 +22,14 @@ import type { Log } from '../client/observe/log.ts'
 import type { Tracer } from '../client/observe/tracing.ts'
 import { isTransient } from '../client/retry.ts'
 import { AtLeastOnce, type Committer, ExactlyOnce } from './committer.ts'
-import { outageMessage, slowCommitMessage, withExplanation } from './error-messages.ts'
+import {
+  logRecreated,
+  outageMessage,
+  slowCommitMessage,
+  withExplanation,
+} from './error-messages.ts'
 import { Fetcher } from './fetcher.ts'
-import { DEPTH_MAX } from './flow/calls/lanes.ts'
+import { DRAIN_MS_MAX } from './flow/calls/lanes.ts'
 import { expireCopy } from './flow/windows/windowed-state.ts'
 import { GlobalReader } from './global-reader.ts'
 import type { Definition } from './graph/definition.ts'
@@ -34,6 +40,7 @@ import { progressIn } from './offset-metadata.ts'
 import type { Output, Position, TopicPartition } from './partition.ts'
 import { committedPositions, committersOf } from './predecessors.ts'
 import { Purge } from './purge.ts'
+import type { AppHealth } from './running.ts'
 import { type Changelog, isEmpty, TopicChangelog } from './state/changelog.ts'
 import type { StoreSource } from './state/committed-store.ts'
 import { StateDirectories } from './state/state-directories.ts'
@@ -45,7 +52,7 @@ import { loadStores, type StoreAccess } from './task-stores.ts'
 import type { Queries, Remote } from './tasks/queries.ts'
 import { Tasks } from './tasks/task-manager.ts'
 import { Spill } from './time/spill.ts'
-import { TopicWatch } from './topic-watch.ts'
+import { TopicIds, TopicWatch } from './topic-watch.ts'
 
 export interface RunOptions {
   readonly guarantee: 'exactly-once' | 'at-least-once'
@@ -90,9 +97,8 @@ interface Commit {
 const FULL_PAUSE_MS = 10
 /** The backoff before retrying a commit that was rejected during a rebalance. */
 const AGAIN_MS = 20
-/** How long a drain waits for one call, and for all the calls that follow each other. */
+/** How long a drain waits for one call. */
 const DRAIN_MS = 3000
-const DRAIN_MS_MAX = (DEPTH_MAX + 1) * DRAIN_MS
 const LAST_COMMIT_MS = 5000
 /**
  * Handlers that block between the requests of a transaction can make it time out. After a commit
@@ -121,6 +127,9 @@ export class Run implements Holder {
   readonly #fetcher: Fetcher
   readonly #topics: TopicWatch
   readonly #topology: StoredTopology
+  readonly #tableIds: TopicIds
+  /** The unclaimed partitions whose committed offsets may belong to an earlier topic. */
+  readonly #recreated = new Set<string>()
   readonly #identity: Identity
   readonly #membership: Membership
   readonly #keeper: KeepAlive | undefined
@@ -157,6 +166,7 @@ export class Run implements Holder {
   /** Until this is set, failures are thrown from `start`. */
   #isStarted = false
   #isClosed = false
+  #failure: string | undefined
   #reader: Promise<void> | undefined
   #closing: Promise<void> | undefined
   readonly #finished: Promise<void>
@@ -166,15 +176,23 @@ export class Run implements Holder {
     this.#cluster = cluster
     this.#app = app
     this.#options = options
-    this.#topics = new TopicWatch(cluster, app, options.log)
     this.#topology = new StoredTopology(cluster, app, options.log)
+    this.#topics = new TopicWatch(cluster, app, this.#topology, options.log)
+    const tables = app.parts.flatMap(({ sources }) => sources.flatMap(({ store }) => store ?? []))
+    this.#tableIds = new TopicIds(
+      cluster,
+      tables.map(({ changelog }) => changelog),
+    )
     this.#tasks = this.#makeTasks()
     this.#purge = new Purge(cluster, app, this.#tasks, options.log)
     this.#fetcher = new Fetcher(cluster, this.#tasks, {
       retryTimeoutMs: QUIET_MS,
       log: options.log,
       onRecords: (topic, count) => this.#stats.recordsIn.add(topic, count),
-      prepare: (fetched) => this.#readPartitionersFor(fetched),
+      prepare: (fetched) => {
+        this.#reloadRecreatedTables()
+        return this.#withRetries(() => this.#topics.facts.prepare(fetched))
+      },
     })
     this.#identity = new Identity({ ...options.disk, app: app.name })
     const ids = { group: app.name, transactionalId: `${app.name}-${this.#identity.id}` }
@@ -217,7 +235,6 @@ export class Run implements Holder {
       spill: new Spill({ ...disk, log, directory: `${disk.root}/${this.#app.name}` }),
       clock: this.#cluster.clock,
       topics: this.#topics.facts,
-      remote: (store, partition) => this.remote(store, partition),
       isEager: false,
       mayCommitInPart: this.#options.guarantee === 'at-least-once',
       groupReports: () => this.#membership.groupReports,
@@ -233,11 +250,14 @@ export class Run implements Holder {
     })
   }
 
-  /** Repartitioned records may look for the first rows that their table has had. */
-  #readPartitionersFor(fetched: readonly TopicPartition[]): Promise<void> | undefined {
-    const { facts } = this.#topics
-    if (!facts.isUndecided || !fetched.some(({ topic }) => facts.isUndecidedFor(topic))) return
-    return this.#withRetries(() => facts.readPartitioners())
+  #reloadRecreatedTables(): void {
+    for (const topic of this.#tableIds.takeRecreated()) {
+      logRecreated(this.#options.log, this.#app, topic)
+      for (const one of this.#openPartitions)
+        if (one.topic === topic) this.#recreated.add(keyOf(one))
+      this.#copies.clear()
+      this.#reset()
+    }
   }
 
   #makeOpener(): StoreOpener {
@@ -297,6 +317,18 @@ export class Run implements Holder {
     return metrics
   }
 
+  health(): AppHealth {
+    if (this.#failure !== undefined)
+      return { isReady: false, status: 'failed', reason: this.#failure }
+    if (this.#isClosed) return { isReady: false, status: 'closed' }
+    if (this.#tasks.partitions.length > 0 && !this.#membership.member.lease.isHeld()) {
+      return { isReady: false, status: 'disconnected', reason: 'the group session has expired' }
+    }
+    const problems = [...this.#tasks.keyChecks.values()].flatMap(({ problem }) => problem ?? [])
+    if (problems.length === 0) return { isReady: true, status: 'running' }
+    return { isReady: true, status: 'degraded', reason: problems.join('\n') }
+  }
+
   get isClosed(): boolean {
     return this.#isClosed
   }
@@ -318,6 +350,7 @@ export class Run implements Holder {
   async start(): Promise<void> {
     await this.prepare()
     await this.#readGlobals()
+    await this.#learnKeys()
     if (this.#options.isDraining === true) await this.#stopClock()
     await this.#committer.open()
     await this.#membership.start()
@@ -487,6 +520,7 @@ export class Run implements Holder {
   #fail(error: unknown): void {
     // Closing makes the requests in flight fail, also after a start that was rejected.
     if (this.#isClosed) return
+    this.#failure = messageOf(error)
     // Work that finished before the failure is still committed.
     this.#closing = this.#close()
       .catch(() => this.end())
@@ -505,10 +539,17 @@ export class Run implements Holder {
         if (this.#isClosed) return
         const isOther = await this.#withRetries(() => this.#topics.check())
         if (isOther) this.#membership.member.onPartitions()
+        await this.#learnKeys()
       }
     } catch (error) {
       if (!this.#isClosed) this.fail(error)
     }
+  }
+
+  async #learnKeys(): Promise<void> {
+    if (this.#tasks.keyChecks.size === 0) return
+    const positions = await this.#withRetries(() => committedPositions(this.#cluster, this.#app))
+    this.#tasks.learnKeys(positions)
   }
 
   async #read(): Promise<void> {
@@ -594,6 +635,7 @@ export class Run implements Holder {
   async release(places: readonly TopicPartition[]): Promise<void> {
     for (const place of places) {
       this.#tickets.delete(keyOf(place))
+      this.#recreated.delete(keyOf(place))
       this.#fetcher.leaving.add(keyOf(place))
     }
     const open = places.filter((place) => this.#tasks.partition(place) !== undefined)
@@ -629,7 +671,11 @@ export class Run implements Holder {
   }
 
   /** Determines a partition's starting offset and restores its state stores. */
-  async #load({ topic, partition, offset, metadata }: CommittedPosition) {
+  async #load(found: CommittedPosition) {
+    const { topic, partition } = found
+    const { offset, metadata } = this.#recreated.has(keyOf(found))
+      ? { offset: 0, metadata: '' }
+      : found
     // Another instance discovered this new partition first.
     if (!this.#topics.knows({ topic, partition })) await this.#topics.check()
     const isAdded = this.#topics.isAdded({ topic, partition })
@@ -774,7 +820,10 @@ export class Run implements Holder {
     if (!(await this.#committer.claim(positions)) || this.#membership.isLost) return false
     const claimed = new Set(positions)
     this.#unclaimed = this.#unclaimed.filter((one) => !claimed.has(one))
-    for (const one of positions) this.#know(one, one.offset)
+    for (const one of positions) {
+      this.#know(one, one.offset)
+      this.#recreated.delete(keyOf(one))
+    }
     return true
   }
 

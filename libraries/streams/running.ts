@@ -28,6 +28,15 @@ export interface StartOptions extends LibraryOptions {
   readonly drain?: boolean
 }
 
+export interface AppHealth {
+  /** True if the status is 'running' or 'degraded'. */
+  readonly isReady: boolean
+  /** A 'degraded' application is running, but misplaced keys may make its results wrong. */
+  readonly status: 'running' | 'degraded' | 'disconnected' | 'closed' | 'failed'
+  /** Explains the status, and names the remedy. */
+  readonly reason?: string
+}
+
 /** A running instance of an application. */
 export interface Running<R = unknown> {
   /** Interactive queries on the tables that the `build` function returned. */
@@ -39,6 +48,8 @@ export interface Running<R = unknown> {
   readonly allStores: StoresOf<R>
   /** Returns the application's metrics in the Prometheus text format. */
   metrics(): Promise<string>
+  /** Returns the state of this instance, without sending a request. */
+  health(): AppHealth
   /** Resolves when the application is closed, and rejects if it stops because of an error. */
   readonly finished: Promise<void>
   /** Commits finished work and leaves the group, so that its partitions are reassigned promptly. */

@@ -84,5 +84,6 @@ export async function start<R>(
   const stores = run.queries.storesOf(made)
   const metrics = () => run.metrics()
   const allStores = run.queries.storesOf(made, run.remote)
-  return { stores, allStores, metrics, finished, close, [Symbol.asyncDispose]: close }
+  const health = () => run.health()
+  return { stores, allStores, metrics, health, finished, close, [Symbol.asyncDispose]: close }
 }

@@ -2,13 +2,16 @@
 import { bytesOf } from '../../base/byte-text.ts'
 import { messageOf, UserError } from '../../base/errors.ts'
 import { TOPIC_AUTHORIZATION_FAILED } from '../../base/wire/errors.ts'
+import { ZERO_UUID } from '../../base/wire/schema.ts'
 import { topicExists } from '../client/admin/setup.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { hasCode } from '../client/errors.ts'
 import { Fetcher } from '../client/fetcher.ts'
 import type { Log } from '../client/observe/log.ts'
 import { Producer } from '../client/producer.ts'
+import { logRecreated } from './error-messages.ts'
 import { type Definition, inputsOf, startAtOf } from './graph/definition.ts'
+import { internalTopicsOf } from './graph/topics.ts'
 import { prepareInternalTopic } from './internal-topic.ts'
 import type { Position, TopicPartition } from './partition.ts'
 import { committedPositions } from './predecessors.ts'
@@ -41,8 +44,11 @@ export class StoredTopology {
   readonly #app: Definition
   readonly #log: Log
   readonly #topic: string
-  /** The description as it is stored. */
-  #text: string | undefined
+  /** The records of the topic as they were last read or written, by key. */
+  #stored = new Map<string, string>()
+  /** The notes that have not been written. They wait until the program has started. */
+  readonly #notes = new Map<string, string>()
+  #isConfirmed = false
   #followers: readonly string[] = []
 
   constructor(cluster: Cluster, app: Definition, log: Log) {
@@ -61,8 +67,8 @@ export class StoredTopology {
     for (const topic of inputsOf(app)) if (!this.#isOwn(topic)) await cluster.refresh(topic)
     const positions = await committedPositions(cluster, app)
     const topics = stateTopicsOf(app)
-    const hasTopic = await this.#exists(this.#topic)
-    const text = hasTopic ? (await this.read()).get(KEY) : undefined
+    await this.refresh()
+    const text = this.#stored.get(KEY)
     const existing = await Promise.all(topics.map((topic) => this.#exists(topic)))
     // Without offsets there is no state yet, whichever topics an administrator has created.
     const hasRun = positions.some(({ offset }) => offset > 0)
@@ -81,7 +87,6 @@ export class StoredTopology {
     const deps = { cluster, waiter, exists: (topic: string) => this.#exists(topic) }
     await checkKeyFunctions(deps, app, positions)
     this.topology = { ...next, ...(await this.#startsOf(stored, positions)) }
-    this.#text = text
     this.#followers = addedFollowersOf(app, next)
     // Once its topics exist, nothing else tells that an operator is new.
     const added = Object.entries(next).filter(([name, { addedCount }]) => {
@@ -89,7 +94,8 @@ export class StoredTopology {
     })
     if (added.length === 0) return
     const unknown = Object.entries(next).filter(([name]) => newNamesOf(app, exists).includes(name))
-    await this.#write({ ...stored, ...Object.fromEntries([...unknown, ...added]) })
+    const topology = { ...stored, ...Object.fromEntries([...unknown, ...added]) }
+    await this.#write([[KEY, JSON.stringify(topology)]])
   }
 
   /** Notes the partitions that begin at their end, as those that are added later must not. */
@@ -130,8 +136,42 @@ export class StoredTopology {
    * Stores the description. Call this once the program has started, so that a failure leaves none.
    */
   async confirm(): Promise<void> {
+    if (Object.keys(this.topology).length === 0) return
+    this.#notes.set(KEY, JSON.stringify(this.topology))
+    for (const topic of new Set([...inputsOf(this.#app), ...internalTopicsOf(this.#app)])) {
+      this.#compareId(topic)
+    }
+    this.#isConfirmed = true
+    await this.#writeNotes()
+  }
+
+  /** A new ID stops nothing, because a topic that was restored or mirrored has one too. */
+  #compareId(topic: string): void {
+    const id = this.#cluster.known(topic)?.id ?? ZERO_UUID
+    if (id === ZERO_UUID) return
+    if ((this.noteOf(`id ${topic}`) ?? id) !== id) logRecreated(this.#log, this.#app, topic)
+    this.#notes.set(`id ${topic}`, id)
+  }
+
+  /** Returns a fact that is stored beside the description, where other releases leave it alone. */
+  noteOf(key: string): string | undefined {
+    return this.#notes.get(key) ?? this.#stored.get(key)
+  }
+
+  async note(key: string, value: string): Promise<void> {
+    this.#notes.set(key, value)
+    if (this.#isConfirmed) await this.#writeNotes()
+  }
+
+  async refresh(): Promise<void> {
+    if (await this.#exists(this.#topic)) this.#stored = await this.read()
+  }
+
+  async #writeNotes(): Promise<void> {
     try {
-      if (Object.keys(this.topology).length > 0) await this.#write(this.topology)
+      const notes = [...this.#notes]
+      await this.#write(notes)
+      for (const [key] of notes) this.#notes.delete(key)
     } catch (error) {
       if (!(error instanceof UserError || hasCode(error, [TOPIC_AUTHORIZATION_FAILED]))) throw error
       const text = `${this.#app.name} cannot compare later releases with this one`
@@ -190,15 +230,17 @@ export class StoredTopology {
     }
   }
 
-  async #write(topology: Topology): Promise<void> {
-    const text = JSON.stringify(topology)
-    if (text === this.#text) return
+  async #write(entries: readonly (readonly [key: string, text: string])[]): Promise<void> {
+    const changed = entries.filter(([key, text]) => this.#stored.get(key) !== text)
+    if (changed.length === 0) return
     const own = { name: this.#topic, partitions: 1, configs: { 'cleanup.policy': 'compact' } }
     await prepareInternalTopic(this.#cluster, own, this.#log)
     await partitionsOfMade(this.#cluster, this.#topic)
-    const record = { key: Buffer.from(KEY), value: Buffer.from(text), partition: 0 }
-    await new Producer(this.#cluster).send(this.#topic, [record])
-    this.#text = text
+    const records = changed.map(([key, text]) => {
+      return { key: Buffer.from(key), value: Buffer.from(text), partition: 0 }
+    })
+    await new Producer(this.#cluster).send(this.#topic, records)
+    for (const [key, text] of changed) this.#stored.set(key, text)
   }
 
   /** Returns one of the chosen repartition topics that has an unprocessed record. */

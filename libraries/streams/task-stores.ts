@@ -6,19 +6,17 @@ import type { Definition } from './graph/definition.ts'
 import type { Backfill, LoadedStore, Node, Source } from './graph/graph.ts'
 import type { Position } from './partition.ts'
 import type { CommittedStore, StoredValue, StoreSource } from './state/committed-store.ts'
-import { CLOCK_KEY, indexedKeyText, PREFIX } from './state/layout.ts'
 import { isRowCodec, topicSourceOf } from './stores/foreign-records.ts'
 import { RowSample, type Verdict } from './stores/row-sample.ts'
 import { notReadyIn, type SchemaWaiter } from './stores/schema-codecs.ts'
 import { canHaveSpellings, Spellings, spellingsIn } from './stores/spellings.ts'
-import { hasPlainKeys, type Store } from './stores/store.ts'
+import type { Store } from './stores/store.ts'
 import { sourceOf } from './stores/store-form.ts'
 import { loadStore } from './tasks/load.ts'
 import { builtKeyOf, followerIn, type Topology, topologyTopicOf } from './topology.ts'
 
 /** The samples are noted in the metadata of an offset, which is limited to 4 KiB. */
 const SAMPLES_MAX = 12
-const FIRST_KEYS = 200
 /** A smaller store is scanned for spellings at each start, which is quick. */
 const NOTED_KEYS_MIN = 10_000
 
@@ -60,8 +58,7 @@ export async function loadStores(
       }
       samples.push(sample)
     }
-    const firstKeys = await firstKeysOf(store!, own)
-    return [store!.name, { ...own, samples, firstKeys, ...(backfill && { backfill }) }] as const
+    return [store!.name, { ...own, samples, ...(backfill && { backfill }) }] as const
   })
   const stores = new Map<string, LoadedStore>(await Promise.all(loaded))
   const byOwner = new Map<string, Store[]>()
@@ -73,19 +70,6 @@ export async function loadStores(
   }
   for (const owned of byOwner.values()) await findSpellings(access, app, position, owned, stores)
   return stores
-}
-
-/** Returns some of the keys by which a store is partitioned, without their windows. */
-async function firstKeysOf(store: Store, { committed, index }: LoadedStore): Promise<string[]> {
-  if (store.kind === 'join') return index!.between('', CLOCK_KEY, FIRST_KEYS).map(indexedKeyText)
-  const keys: string[] = []
-  const hasWindows = store.isPlaced && ['window', 'sliding', 'session'].includes(store.kind)
-  if (!hasWindows && !hasPlainKeys(store) && !store.hasIndexKeys) return keys
-  for await (const [key] of committed.entries(hasWindows ? { to: CLOCK_KEY } : {})) {
-    const keyText = store.hasIndexKeys ? indexedKeyText(key) : key.slice(PREFIX[store.kind])
-    if (keys.push(keyText) === FIRST_KEYS) break
-  }
-  return keys
 }
 
 /**
@@ -214,14 +198,14 @@ async function loadTable(access: StoreAccess, app: Definition, store: Store, pos
   const source = topicSourceOf(store, access.waiter)
   if (changelog === undefined) return { committed: await access.open(source, partition, offset) }
   const backup = { name: store.name, changelog }
+  if (offset === 0) return loadUnreadTable(access, source, backup, partition)
   // Every release keeps the changelog of a table whose topic is not compacted up to date.
   const isCurrent =
     loggedAs === store.name ||
-    offset === 0 ||
     (loggedAs === undefined &&
       !access.isCompacted(topic) &&
       !(await access.isEmpty(backup, partition)))
-  const isWhole = offset === 0 || position.hasWholeRows === true || !isRowCodec(store.value)
+  const isWhole = position.hasWholeRows === true || !isRowCodec(store.value)
   if (isCurrent && isWhole) return { committed: await access.open(backup, partition) }
   const rows = new Map<string, StoredValue | null>()
   const onGap = () => isCurrent || warnOfLostRows(access, app, store, position)
@@ -238,6 +222,27 @@ async function loadTable(access: StoreAccess, app: Definition, store: Store, pos
     return { storeKey, kept, timestampMs: kept?.timestampMs ?? 0 }
   })
   return { committed, seed }
+}
+
+/**
+ * Restores a table whose topic is read from offset 0. Its changelog can still have the rows of an
+ * earlier topic of that name, because brokers delete only the committed offsets with a topic.
+ */
+async function loadUnreadTable(
+  access: StoreAccess,
+  source: StoreSource,
+  backup: StoreSource,
+  partition: number,
+): Promise<LoadedStore> {
+  const committed = await access.open(backup, partition)
+  const stale = new Map<string, number>()
+  for await (const [key, { timestampMs }] of committed.entries()) stale.set(key, timestampMs)
+  if (stale.size === 0) return { committed }
+  await committed.close()
+  const copy = await access.open(source, partition)
+  for await (const [key] of copy.entries()) stale.delete(key)
+  await copy.close()
+  return { committed: await access.open(backup, partition), staleRows: [...stale] }
 }
 
 /**

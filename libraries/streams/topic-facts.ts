@@ -1,16 +1,16 @@
 /** What the tasks need to know about the topics: size limits, retention and partitioners. */
 
-import { bytesOf, textOf } from '../../base/byte-text.ts'
-import { UserError } from '../../base/errors.ts'
+import { groupBy } from '../../base/group-by.ts'
 import { topicExists } from '../client/admin/setup.ts'
 import type { Cluster } from '../client/cluster.ts'
-import { Fetcher } from '../client/fetcher.ts'
-import { changelogOf, type Definition, hasDependents } from './graph/definition.ts'
-import { type Part, type Source, topicsOf } from './graph/graph.ts'
-import { CLOCK_KEY, PREFIX, storeKey } from './state/layout.ts'
-import { ownKeyOf } from './stores/foreign-records.ts'
+import type { FetchedBatches } from '../client/fetched-batches.ts'
+import { changelogOf, type Definition, hasDependents, inputsOf } from './graph/definition.ts'
+import { type PartitionerName, placedTopicsOf } from './graph/partitioners.ts'
+import { internalTopicsOf, ROW_BYTES_MIN, rowTopicsOf } from './graph/topics.ts'
+import { trySetting } from './internal-topic.ts'
+import { PartitionerChoice } from './partitioner-choice.ts'
+import type { StoredTopology } from './stored-topology.ts'
 import type { Store } from './stores/store.ts'
-import { KeyRules, type Partitioner } from './tasks/key-rules.ts'
 import type { TopicFacts } from './tasks/task-manager.ts'
 import { topicSetting } from './topic-setting.ts'
 
@@ -18,8 +18,8 @@ import { topicSetting } from './topic-setting.ts'
 const DEFAULT_MAX_BYTES = 1_048_588
 /** The header of a batch and the lengths in a record, which count toward that limit. */
 const BATCH_OVERHEAD_BYTES = 100
-const SAMPLE_BYTES = 32 * 1024
-const SAMPLE_POLLS = 3
+/** Allows for the keys and headers that the application adds to a record. */
+const ADDED_BYTES = 64 * 1024
 
 export class ClusterTopics implements TopicFacts {
   readonly #cluster: Cluster
@@ -28,20 +28,20 @@ export class ClusterTopics implements TopicFacts {
   readonly #maxBytes = new Map<string, number | undefined>()
   /** The topics of tables that lose no rows to retention. */
   readonly #compacted = new Set<string>()
-  readonly #partitioners = new Map<string, Partitioner>()
-  /** The changelogs of the sub-topologies whose keys follow no known partitioner. */
-  readonly #unplaced = new Set<string>()
-  /** The sub-topologies whose partitioner matters but has not been determined yet. */
-  #undecided: readonly Part[]
+  /** The size limit that was last requested for each internal topic. */
+  readonly #requestedBytes = new Map<string, number>()
+  /** The partitioner of each topic, unless the application places all the keys that meet there. */
+  readonly #choices = new Map<string, PartitionerChoice>()
 
-  constructor(cluster: Cluster, app: Definition) {
+  constructor(cluster: Cluster, app: Definition, topology: StoredTopology) {
     this.#cluster = cluster
     this.#app = app
-    this.#undecided = app.parts.filter(({ sources, stores }) => {
-      if (sources.every(({ source }) => source!.isOwn)) return false
-      const isQueried = stores.some(({ kind }) => kind !== 'timers')
-      return isQueried || sources.some(({ source }) => source!.isOwn)
-    })
+    for (const part of app.parts) {
+      if (part.sources.every(({ source }) => source!.isOwn)) continue
+      const choice = new PartitionerChoice(cluster, part, topology)
+      if (part.stores.length === 0 && !choice.hasRepartitionTopic) continue
+      for (const topic of placedTopicsOf(part)) this.#choices.set(topic, choice)
+    }
     for (const { sink, store, source, calls } of app.parts.flatMap(({ nodes }) => nodes)) {
       const { topic: input, dead } = source ?? {}
       for (const topic of [sink?.topic, store?.changelog, input?.name, dead, calls?.deadLetter]) {
@@ -64,12 +64,12 @@ export class ClusterTopics implements TopicFacts {
     return limit - BATCH_OVERHEAD_BYTES
   }
 
-  partitionerOf(topic: string): Partitioner | undefined {
-    return this.#partitioners.get(topic)
+  partitionerOf(topic: string): PartitionerName {
+    return this.#choices.get(topic)?.name ?? 'java'
   }
 
   hasUnknownPlacement(topic: string): boolean {
-    return this.#unplaced.has(topic)
+    return this.#choices.get(topic)?.hasUnknownPlacement === true
   }
 
   backupOf(store: Store): string | undefined {
@@ -84,14 +84,7 @@ export class ClusterTopics implements TopicFacts {
 
   /** Whether a repartition topic is joined with a topic that has had too few records to tell. */
   get isUndecided(): boolean {
-    return this.#undecided.some(({ sources }) => sources.some(({ source }) => source!.isOwn))
-  }
-
-  /** Whether this is such a repartition topic. */
-  isUndecidedFor(topic: string): boolean {
-    return this.#undecided.some(({ sources }) => {
-      return sources.some(({ source }) => source!.isOwn && source!.topic.name === topic)
-    })
+    return [...this.#choices.values()].some((one) => one.hasRepartitionTopic && !one.name)
   }
 
   /** Finds the tables that can lose rows. Call this once, before the topics are created. */
@@ -119,6 +112,27 @@ export class ClusterTopics implements TopicFacts {
           this.#maxBytes.set(topic, limit === null ? Infinity : Number(limit))
       }),
     )
+    await this.#raiseLimits()
+  }
+
+  /** Lets the internal topics accept the records that the input topics accept. */
+  async #raiseLimits(): Promise<void> {
+    const internal = internalTopicsOf(this.#app)
+    const rowTopics = rowTopicsOf(this.#app)
+    const inputs = inputsOf(this.#app).filter((topic) => !internal.includes(topic))
+    const limits = inputs.map((topic) => this.#maxBytes.get(topic) ?? 0)
+    const inputBytes = Math.max(0, ...limits.filter(Number.isFinite))
+    // The change of a row carries both its old and its new value.
+    const rowBytes = Math.max(ROW_BYTES_MIN, 2 * inputBytes + ADDED_BYTES)
+    for (const topic of internal) {
+      const hasRows = rowTopics.includes(topic)
+      if ((this.#maxBytes.get(topic) ?? Infinity) >= (hasRows ? rowBytes : inputBytes)) continue
+      const limit = Math.min(hasRows ? rowBytes : inputBytes + ADDED_BYTES, 2 ** 31 - 1)
+      if (this.#requestedBytes.get(topic) === limit) continue
+      const isSet = await trySetting(this.#cluster, topic, { 'max.message.bytes': String(limit) })
+      this.#requestedBytes.set(topic, limit)
+      if (isSet) this.#maxBytes.set(topic, limit)
+    }
   }
 
   /** Reading a setting would wait for an output topic that only the first write creates. */
@@ -127,73 +141,14 @@ export class ClusterTopics implements TopicFacts {
     return !(await topicExists(this.#cluster, topic).catch(() => true))
   }
 
-  /**
-   * Infers the partitioner of each sub-topology from the keys in its external topics, so that its
-   * repartition topics and its queries use the same one. Throws UserError if that is too late.
-   */
   async readPartitioners(): Promise<void> {
-    for (const part of this.#undecided) {
-      for (const { source } of part.sources) {
-        if (source!.isOwn || !(await this.#readPartitioner(part, source!.topic))) continue
-        this.#undecided = this.#undecided.filter((one) => one !== part)
-        break
-      }
-    }
+    for (const choice of new Set(this.#choices.values())) await choice.read()
   }
 
-  /** Returns false if the keys in the external topic do not tell yet. */
-  async #readPartitioner(part: Part, { name, key: codec }: Source['topic']): Promise<boolean> {
-    let isOwnEncoding = true
-    const rules = await this.#sample(name, (key) => {
-      // A schema may not be loaded yet, so such keys are not decoded.
-      if (codec?.framing === undefined)
-        isOwnEncoding &&= !codec || ownKeyOf(codec, key, []).equals(key)
-      return key
-    })
-    const { isDecided, other } = rules
-    const changelogs = part.stores.map(({ store }) => store!.changelog)
-    if (rules.name === undefined || !isOwnEncoding) {
-      for (const topic of changelogs) this.#unplaced.add(topic)
+  /** Chooses the partitioners that fetched records depend on. */
+  async prepare(fetched: readonly FetchedBatches[]): Promise<void> {
+    for (const [choice, own] of groupBy(fetched, ({ topic }) => this.#choices.get(topic))) {
+      if (choice?.name === undefined) await choice?.prepare(own)
     }
-    if (other === undefined) return isDecided || this.partitionCount(name) < 2
-    if (part.sources.some((node) => node.source!.isOwn)) await this.#checkState(part, name)
-    for (const topic of [...topicsOf(part), ...changelogs]) this.#partitioners.set(topic, other)
-    return true
-  }
-
-  /** Throws UserError if a sub-topology has state whose keys another partitioner would move. */
-  async #checkState({ stores }: Part, topic: string): Promise<void> {
-    for (const { store } of stores) {
-      const { isCopy, isPlaced, kind, changelog, name } = store!
-      if (isCopy || !isPlaced || kind === 'subscriptions' || kind === 'join') continue
-      const rules = await this.#sample(changelog, (key) => {
-        const own = storeKey(kind, textOf(key))
-        return own === undefined || own === CLOCK_KEY ? undefined : bytesOf(own.slice(PREFIX[kind]))
-      })
-      if (!rules.isDecided || rules.name !== 'murmur2') continue
-      throw new UserError(
-        `${topic} is partitioned with CRC-32, but the state of ${name} was partitioned with ` +
-          `murmur2, so their keys are in different partitions; give ${name} a new name, or ` +
-          `read ${topic} as a global table`,
-      )
-    }
-  }
-
-  async #sample(topic: string, keyOf: (key: Buffer) => Buffer | undefined): Promise<KeyRules> {
-    const rules = new KeyRules()
-    const count = (await this.#cluster.topic(topic)).partitions.length
-    if (count < 2) return rules
-    const options = { startAt: 'earliest', maxWaitMs: 0, partitionBytes: SAMPLE_BYTES } as const
-    const consumer = new Fetcher(this.#cluster, options)
-    await consumer.assign(Array.from({ length: count }, (_, partition) => ({ topic, partition })))
-    for (let polls = 0; polls < SAMPLE_POLLS && !rules.isKnown; polls++) {
-      const records = await consumer.poll()
-      for (const { key, partition } of records) {
-        const own = key === null ? undefined : keyOf(key)
-        if (own !== undefined) rules.sample(own, partition, count)
-      }
-      if (records.length === 0) break
-    }
-    return rules
   }
 }

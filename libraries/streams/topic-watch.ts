@@ -1,10 +1,33 @@
 /** Detects input topics that gain partitions or are deleted while the application runs. */
+import { ZERO_UUID } from '../../base/wire/schema.ts'
 import type { Cluster } from '../client/cluster.ts'
 import type { Log } from '../client/observe/log.ts'
 import { type Definition, inputsOf } from './graph/definition.ts'
 import type { TopicPartition } from './partition.ts'
+import type { StoredTopology } from './stored-topology.ts'
 import { ClusterTopics } from './topic-facts.ts'
 import { prepareTopics } from './topic-setup.ts'
+
+/** Remembers topic IDs, because a name can come to mean another topic. */
+export class TopicIds {
+  readonly #cluster: Cluster
+  readonly #ids: Map<string, string>
+
+  constructor(cluster: Cluster, topics: readonly string[]) {
+    this.#cluster = cluster
+    this.#ids = new Map(topics.map((topic) => [topic, ZERO_UUID]))
+  }
+
+  /** Returns the topics whose ID in the client's metadata has changed since the last call. */
+  takeRecreated(): string[] {
+    return [...this.#ids].flatMap(([topic, before]) => {
+      const id = this.#cluster.known(topic)?.id ?? ZERO_UUID
+      if (id === before || id === ZERO_UUID) return []
+      this.#ids.set(topic, id)
+      return before === ZERO_UUID ? [] : [topic]
+    })
+  }
+}
 
 export class TopicWatch {
   readonly facts: ClusterTopics
@@ -14,11 +37,11 @@ export class TopicWatch {
   readonly #counts = new Map<string, number>()
   #firstCounts: ReadonlyMap<string, number> = new Map()
 
-  constructor(cluster: Cluster, app: Definition, log: Log) {
+  constructor(cluster: Cluster, app: Definition, topology: StoredTopology, log: Log) {
     this.#cluster = cluster
     this.#app = app
     this.#log = log
-    this.facts = new ClusterTopics(cluster, app)
+    this.facts = new ClusterTopics(cluster, app, topology)
   }
 
   /** Checks and creates the topics. Throws UserError, KafkaError or ClientError. */

@@ -210,7 +210,7 @@ export class Bench {
       topics: {
         partitionCount: () => this.partitions,
         maxBytes: () => Infinity,
-        partitionerOf: () => undefined,
+        partitionerOf: () => 'java',
         backupOf,
       },
       isEager: false,

@@ -21,7 +21,6 @@ import { type Driver, driver } from '../../../libraries/streams/testing/driver.t
 type Key = { readonly region: string; readonly id: number }
 type Row = { readonly name: string; readonly tier?: number | undefined }
 
-const REMEDY = '.to(copy)'
 const KEY_COUNT = 30
 const keyOf = (id: number): Key => ({ region: `é${id % 4}`, id })
 const inOrder = (_: unknown, { region, id }: Key): Key => ({ region, id })
@@ -160,24 +159,19 @@ export async function playForeign(seed: number): Promise<boolean> {
     await fill('people')
     await d.upgrade(releaseOf(after))
     await fill('orders')
-    // Fewer misplaced keys than it takes to stop are only logged.
     const isMisplaced = d.logFields.some(({ event }) => event === 'streams.key_misplaced')
-    if (isMisplaced && !isRepartitioned) throw new Error(REMEDY)
+    const isAlike = producers.people === producers.orders && form !== 'keyBy' && form !== 'joinBy'
+    const hasOneOrder = first.spelling !== 'sorted' && producers.orders.spelling !== 'sorted'
+    const mustMatch = isAlike || form === 'global' || (partitions === 1 && hasOneOrder)
+    assert.ok(!(isMisplaced && isRepartitioned), `${what} is reported despite the remedy`)
+    if (isMisplaced && !mustMatch) return false
     const results = new Map(d.read(out).map(({ key, value }) => [key, value]))
     for (let id = 0; id < KEY_COUNT; id++) {
       assert.deepEqual(results.get(id), { name: `p${id}`, tier: id }, `${what} has another row`)
     }
+    return true
   }
-  try {
-    await run(false)
-    return false
-  } catch (error) {
-    if (!String(error).includes(REMEDY)) throw error
-    const isAlike = producers.people === producers.orders && form !== 'keyBy' && form !== 'joinBy'
-    const hasOneOrder = first.spelling !== 'sorted' && producers.orders.spelling !== 'sorted'
-    const mustRun = isAlike || form === 'global' || (partitions === 1 && hasOneOrder)
-    assert.ok(!mustRun, `${what} needs no repartition, but has stopped: ${error}`)
-  }
+  if (await run(false)) return false
   await run(true)
   return true
 }

@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { partitionForKey } from '../../../libraries/client/partitioner.ts'
-import { app } from '../../../libraries/streams/app.ts'
-import { Bench } from './bench.ts'
+import { app, type Builder } from '../../../libraries/streams/app.ts'
+import { plansOf } from '../../../libraries/streams/tasks/plan.ts'
+import { Bench, START_MS } from './bench.ts'
 import { AFTER_SNAPSHOT, DEAD, KEYS, Program, results, type Setting } from './programs.ts'
 import { type InputRecord, Interpreter } from './reference.ts'
 import { withWrongTimes } from './wrong-times.ts'
@@ -88,7 +89,11 @@ export function expectedOf(
   distort = (input: InputRecord[], _: Program) => input,
 ): Expected {
   const program = new Program(random.split('program'), seed)
-  const reference = new Interpreter((t) => program.build(t, { options: {}, later: (run) => run() }))
+  const build = (t: Builder) => program.build(t, { options: {}, later: (run) => run() })
+  const reference = new Interpreter(build)
+  const plans = plansOf(app('model', build).parts, { loops: [], hasKafkaTime: false, quietMs: 0 })
+  reference.wallClockMs = START_MS
+  reference.isJudged = (topic) => plans.some(({ inputs }) => inputs.get(topic)?.isJudged)
   const input = distort(inputOf(program, random.split('input'), partitions, mayBeQuiet), program)
   reference.run(input)
   const own = reference.results.filter(({ topic }) => topic === results.name)
@@ -119,7 +124,7 @@ export async function playModel(seed: number): Promise<Program> {
   const picked = random.pick(MODES)
   const times = random.split('times')
   const expected = expectedOf(random, seed, partitions, true, (sane, program) => {
-    return times.chance(0.5) ? withWrongTimes(sane, program, times, picked !== 'live') : sane
+    return times.chance(0.5) ? withWrongTimes(sane, program, times, picked === 'backlog') : sane
   })
   const { program, input } = expected
   // The rows of a table with `time` take effect before they are written, unless they are a backlog.

@@ -5,7 +5,8 @@
  * 1. A record's place is the highest timestamp so far in its partition, or for its key in a table
  *    with `time`. Among equal places, topics that feed a table which is read come first, then lower
  *    topic names, partitions and offsets. An outlier does not count toward the place: it is more
- *    than 10 s ahead of its partition, and the records after it return to the earlier time.
+ *    than 10 s ahead of the wall clock, or else windows or timers depend on its topic, it is that
+ *    far ahead of its partition, and the records after it return to the earlier time.
  * 2. The clock passes each millisecond before the records of that millisecond. Upstream operators
  *    see it first, and then those with lower names.
  * 3. An operator's event time is the clock, less what the windows and joins upstream of it may
@@ -73,6 +74,9 @@ export class Interpreter implements Flow {
   readonly timed: Timed[] = []
   readonly readTables: Vertex[] = []
   failureCount = 0
+  wallClockMs = Infinity
+  /** Whether windows or timers depend on the time of a topic. */
+  isJudged = (_topic: string) => false
   readonly #sources = new Map<string, Source>()
   /** The topics of the tables with `time`. */
   readonly #unordered = new Set<string>()
@@ -111,9 +115,11 @@ export class Interpreter implements Flow {
       const { topic, partition, key } = record
       const name = `${topic} ${this.#unordered.has(topic) ? key : partition}`
       const clockMs = reachedMs.get(name) ?? 0
-      const rest = this.#unordered.has(topic) ? [] : input.slice(at + 1)
+      const rest = this.isJudged(topic) ? input.slice(at + 1) : []
       const later = rest.filter((one) => one.topic === topic && one.partition === partition)
-      const timesMs = [record, ...later].map(({ timestampMs }) => timestampMs)
+      const timesMs = [record, ...later].map(({ timestampMs }) => {
+        return timestampMs > this.wallClockMs + JUMP_MS ? -Infinity : timestampMs
+      })
       reachedMs.set(name, placeOf(clockMs, timesMs))
       return { ...record, placeMs: reachedMs.get(name)! }
     })

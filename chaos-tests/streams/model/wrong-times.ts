@@ -11,14 +11,14 @@ const AHEAD_MS = 1_800_000
 const FOLLOWERS = 5
 
 /**
- * Unless `mayWait`, all outliers are ahead of the wall clock. A partition that nothing waits for
- * cannot tell any other from a gap while it is the last record.
+ * Except on a backlog, all outliers are ahead of the wall clock and follow another record, because
+ * the library never waits for the records that would expose any other.
  */
 export function withWrongTimes(
   input: readonly InputRecord[],
   program: Program,
   random: SimRandom,
-  mayWait: boolean,
+  isBacklog: boolean,
 ): InputRecord[] {
   const gapAtMs = random.chance(0.4) ? random.between(100, 160) : Infinity
   const partitions = new Map<string, InputRecord[]>()
@@ -43,10 +43,10 @@ export function withWrongTimes(
     const aheadAt = lastAhead > 0 && random.chance(0.7) ? random.below(lastAhead) : -1
     const behindAt = firstAfterGap !== -1 && mayBeLate ? firstAfterGap + random.between(3, 6) : -1
     return records.flatMap((one, at) => {
-      const aheadMs = AHEAD_MS + (mayWait && random.chance(0.5) ? 0 : START_MS)
-      const length = at === aheadAt ? random.pick([1, 1, 2, 3]) : 0
+      const aheadMs = AHEAD_MS + (isBacklog && random.chance(0.5) ? 0 : START_MS)
+      const length = at === aheadAt && (isBacklog || at > 0) ? random.pick([1, 1, 2, 3]) : 0
       const ahead = Array.from({ length }, (_, index) => copy(aheadMs + index))
-      const mayStraggle = at === firstAfterGap && at < lastAhead && mayWait && mayBeLate
+      const mayStraggle = at === firstAfterGap && at < lastAhead && isBacklog && mayBeLate
       const stragglers = Array.from({ length: mayStraggle ? random.below(3) : 0 }, () => copy(100))
       return [...ahead, ...(at === behindAt ? [copy(0)] : []), one, ...stragglers]
     })

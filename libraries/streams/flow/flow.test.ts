@@ -186,7 +186,8 @@ describe('operators', () => {
         await d.send(orders, key, order(key, 1), { partition: crc32Of(key) % 3 })
       }
     }
-    await assert.rejects(sendByCrc32(), /joined: .* in orders-.* is not co-partitioned with people/)
+    await sendByCrc32()
+    assert.ok(d.logFields.some(({ event }) => event === 'streams.key_misplaced'))
   })
 
   it('reject an invalid topology', () => {

@@ -17,6 +17,7 @@ export const TIME_OPTIONS: OptionNames<TimeOptions> = {
   quiet: true,
   strict: true,
   startAt: true,
+  partitioner: true,
 }
 export const MAP_ASYNC_OPTIONS: OptionNames<MapAsyncOptions> = {
   ...RETRY,

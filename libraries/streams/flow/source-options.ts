@@ -1,6 +1,8 @@
 /** The options with which a topic is read. */
 import { UserError } from '../../../base/errors.ts'
 import { type Duration, durationMs } from '../../client/options/duration.ts'
+import { oneOf } from '../../client/options/values.ts'
+import { PARTITIONERS } from '../../client/partitioner.ts'
 import type { Topic } from '../../client/topics/topic.ts'
 import type { Node, RecordInfo, Source } from '../graph/graph.ts'
 import { deadLetterOf } from './calls/options.ts'
@@ -30,6 +32,12 @@ export interface TimeOptions<K = unknown, V = unknown> {
    * its end, or at the first record that was written at or after a time. Default: 'earliest'.
    */
   readonly startAt?: 'earliest' | 'latest' | Date | number
+  /**
+   * The partitioner of this topic and of those whose keys meet its keys. A record whose key is in
+   * another partition then fails, and 'any' accepts every placement. By default, the partitioner is
+   * inferred once, and such a record is processed and reported.
+   */
+  readonly partitioner?: 'java' | 'librdkafka' | 'kafkajs-legacy' | 'any'
 }
 
 export interface StreamOptions<K = unknown, V = unknown> extends TimeOptions<K, V> {
@@ -65,7 +73,9 @@ export function sourceOf(
   isOwn: boolean,
   options: StreamOptions,
 ): Source {
-  const { time, maxAhead, idle, quiet, strict } = options
+  const { time, maxAhead, idle, quiet, strict, partitioner } = options
+  if (partitioner !== undefined)
+    oneOf('partitioner', partitioner, [...Object.keys(PARTITIONERS), 'any'])
   if (idle !== undefined && quiet !== undefined) {
     throw new UserError(`${topic.name} is read with both idle and quiet; set only one of them`)
   }
@@ -81,6 +91,7 @@ export function sourceOf(
     quietMs: msOf(quiet),
     isStrict: strict,
     startAt: startOf(topic.name, options.startAt),
+    partitioner,
   }
 }
 
@@ -103,6 +114,7 @@ export function checkSameOptions(first: Source, options: StreamOptions): void {
     'quietMs',
     'isStrict',
     'startAt',
+    'partitioner',
   ] as const) {
     if (second[field] === defaults[field] || second[field] === first[field]) continue
     throw new UserError(
@@ -111,7 +123,7 @@ export function checkSameOptions(first: Source, options: StreamOptions): void {
   }
 }
 
-/** Rejects a topic whose readers disagree about its time, which they have in common. */
+/** Rejects a topic whose readers disagree about its time or partitioner, which they share. */
 export function checkSameTime(nodes: readonly Node[]): void {
   const sources = nodes.flatMap(({ source }) => source ?? [])
   for (const [option, field] of [
@@ -120,6 +132,7 @@ export function checkSameTime(nodes: readonly Node[]): void {
     ['quiet', 'quietMs'],
     ['strict', 'isStrict'],
     ['startAt', 'startAt'],
+    ['partitioner', 'partitioner'],
   ] as const) {
     const given = new Map<string, unknown>()
     for (const { topic, [field]: value } of sources) {

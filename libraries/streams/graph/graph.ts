@@ -143,6 +143,7 @@ export interface Source {
   readonly isStrict: boolean | undefined
   /** Where to begin in a partition for which no offset has been committed. */
   readonly startAt: 'earliest' | 'latest' | number | undefined
+  readonly partitioner: 'java' | 'librdkafka' | 'kafkajs-legacy' | 'any' | undefined
   /** The `each` handler that this source feeds with undecoded records, if any. */
   readonly handler?: string
 }
@@ -171,8 +172,8 @@ export interface LoadedStore {
   readonly spellings?: Spellings
   /** Whether to note that all keys are in the store's own encoding, which saves the next scan. */
   readonly hasOwnKeys?: true
-  /** Some of the keys, by which to check how they were partitioned. */
-  readonly firstKeys?: readonly string[]
+  /** The rows that a recreated topic lacks. The task deletes them and empties the list. */
+  readonly staleRows?: (readonly [key: string, timestampMs: number])[]
   /** For a table, a sample of its rows for each function that other state depends on. */
   readonly samples?: readonly RowSample[]
 }
@@ -226,11 +227,6 @@ export interface Keeper {
   /** Returns the current row of a table. */
   row?(key: unknown): Row
   /**
-   * Returns the timestamp of the state that a record with this key and timestamp would read, or -1
-   * if there is none. It changes nothing, so another task may call it.
-   */
-  stateMs?(keyText: string, timestampMs: EventMs, scope?: string): EventMs
-  /**
    * Returns the event time at which the next result is due. This is called for every record, so if
    * that time is after `byMs`, any later time will do.
    */
@@ -242,13 +238,6 @@ export interface Keeper {
    * entries.
    */
   pass?(toMs: EventMs): void
-}
-
-export interface KeyDetail {
-  /** The encoded key, if the record has not been decoded. */
-  readonly keyText?: string
-  /** Selects among the entries of one key. */
-  readonly scope?: string
 }
 
 export type DropReason = 'null_key' | 'null_value' | 'late' | 'skipped' | 'unmatched' | 'retention'
@@ -271,11 +260,6 @@ export interface TaskContext {
   isOutlier(timestampMs: EventMs): boolean
   /** Logs a row that a lookup has found only because the clock is ahead of the record's time. */
   checkRowTime(table: Node, row: Row, timestampMs: EventMs): void
-  /**
-   * Called before a record reads the state of its key in `owner`, to check that no other partition
-   * has that state.
-   */
-  checkKey(owner: Node, key: unknown, timestampMs: EventMs, detail?: KeyDetail): void
   /** Logs a warning about a record or a key, at a limited rate. */
   warn(line: string, fields: LogFields): void
   /** Returns the moment at which the operator reaches an event time. */

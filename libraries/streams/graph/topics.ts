@@ -3,8 +3,9 @@
  * repartition topics) that the operators need.
  */
 import { UserError } from '../../../base/errors.ts'
+import { isRowCodec } from '../stores/foreign-records.ts'
 import type { Store } from '../stores/store.ts'
-import type { Definition } from './definition.ts'
+import { changelogOf, type Definition } from './definition.ts'
 import type { Part } from './graph.ts'
 
 /** An internal topic, which the application creates if it does not exist. */
@@ -16,6 +17,26 @@ export interface OwnTopic {
 
 /** The records of a repartition topic are purged once processed. */
 const BETWEEN = { 'cleanup.policy': 'delete' }
+
+/** The size limit of a topic applies after compression, so its rows can be several times larger. */
+export const ROW_BYTES_MIN = 8 * 1024 * 1024
+
+/** Returns the names of the repartition topics, and of the changelogs that stores can have. */
+export function internalTopicsOf({ name, parts }: Definition, isChosen = (_: Store) => true) {
+  return parts.flatMap(({ sources, stores }) => [
+    ...sources.flatMap(({ source }) => (source!.isOwn ? [source!.topic.name] : [])),
+    ...stores.flatMap(({ store }) => (isChosen(store!) ? [changelogOf(name, store!.name)] : [])),
+  ])
+}
+
+/** Returns the internal topics that can carry the rows of a table as they were written. */
+export function rowTopicsOf(app: Definition): string[] {
+  const stores = app.parts.flatMap((part) => part.stores)
+  if (!stores.some(({ store }) => isRowCodec(store!.value))) return []
+  return internalTopicsOf(app, ({ name, value, handler }) => {
+    return isRowCodec(value) || (!app.guards.has(name) && handler === undefined)
+  })
+}
 
 /**
  * Lists the internal topics. `countOf` returns the partition count of a topic, which is undefined

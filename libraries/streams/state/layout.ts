@@ -66,10 +66,6 @@ export function indexPrefix(keyText: string): string {
   return uint32Text(keyText.length) + keyText
 }
 
-export function indexedKeyText(indexKey: string): string {
-  return indexKey.slice(UINT32_BYTES, UINT32_BYTES + uint32At(indexKey, 0))
-}
-
 /** Returns the first time in an index key: a window's start, a session's end or a record's time. */
 export function indexedTimeMs(indexKey: string): number {
   return timeAt(indexKey, UINT32_BYTES + uint32At(indexKey, 0))

@@ -20,7 +20,7 @@ type RecordPlace = Pick<ConsumedRecord, 'topic' | 'partition' | 'offset'>
 /** Whether each value of a codec has only one encoding. */
 export const isExact = (codec: AnyCodec): boolean => codec === string || codec === bytes
 
-export const LONG_INTEGERS = /(?<![.\d])\d{16,}/g
+const LONG_INTEGERS = /(?<![.\d])\d{16,}/g
 
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null
 

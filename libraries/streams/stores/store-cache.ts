@@ -166,12 +166,6 @@ export class StoreCache {
     return { key, value: decoded(this.#store, kept.value), timestampMs: kept.timestampMs }
   }
 
-  /** Returns the timestamp of an entry without decoding or caching it, or -1 if there is none. */
-  timestampOf(storeKey: string, keyText: string): number {
-    const entry = this.#cached(storeKey, keyText) ?? this.#committed.get(storeKey)
-    return entry?.value === undefined ? -1 : entry.timestampMs
-  }
-
   #cached(storeKey: string, keyText: string): CacheEntry | undefined {
     return this.#store.kind === 'window'
       ? this.#windows.get(timeAt(storeKey, 0))?.cells.get(keyText)

@@ -31,8 +31,6 @@ export interface Store {
   readonly changelog: string
   /** Whether an entry's key is the one that has determined its partition. */
   readonly isPlaced: boolean
-  /** Whether each store key begins with the `indexPrefix` of a record's key. */
-  readonly hasIndexKeys?: boolean
   /** Whether the changelog is an input topic, which this application reads but does not write. */
   readonly isCopy: boolean
   /** Whether every instance has all partitions. */
@@ -43,11 +41,6 @@ export interface Store {
   readonly dueMsOf?: (kept: StoredValue) => number
   /** For a copy, whether a record of its topic became a row instead of being dead-lettered. */
   readonly accepts?: (key: Buffer, value: Buffer | null) => boolean
-}
-
-/** Whether the keys of a store are those by which its entries were partitioned. */
-export function hasPlainKeys({ kind, isPlaced }: Store): boolean {
-  return kind === 'table' && isPlaced
 }
 
 /** The codec of keys that have a window. They stay in the partition of their inner key. */

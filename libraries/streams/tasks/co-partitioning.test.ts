@@ -1,4 +1,4 @@
-/** Tests keys with windows, global tables and JSON keys. `strays.test.ts` tests partitioners. */
+/** Tests keys with windows, global tables and JSON keys. `key-check.test.ts` tests partitioners. */
 import assert from 'node:assert/strict'
 import { app, type Builder, json, type Stream, string, topic, tumbling } from '../app.ts'
 import { type Driver, driver } from '../testing/driver.ts'
@@ -110,7 +110,7 @@ describe('JSON keys', () => {
     })
   }
 
-  it('are not confused if they have integers that decoding rounds', async () => {
+  it('are reported only for their second order if decoding rounds their integers', async () => {
     const d = driver(
       app('shop', (t) =>
         t.each('n', rows, { state: json<number>() }, (_, { state }) => state.set(1)),
@@ -120,7 +120,7 @@ describe('JSON keys', () => {
       const long = `"id":12345678901234567${id}`
       await d.send(withKeys('rows', string), id % 2 ? `{${long},"a":1}` : `{"a":1,${long}}`, 1)
     }
-    assert.deepEqual(d.log, [])
+    assert.ok(d.log.length > 0 && d.log.every((line) => line.includes('another order')))
   })
 
   it('keep separate states in a handler if they are integers that decoding rounds', async () => {
@@ -174,9 +174,9 @@ describe('a JSON key with an integer that decoding rounds', () => {
     })
   }
 
-  it('stops a lookup after keyBy, which places the rounded key', async () => {
+  it('is reported in a lookup after keyBy, which places the rounded key', async () => {
     const d = start(false, true)
     await write(d, 'rows')
-    await assert.rejects(write(d, 'orders'), /not co-partitioned/)
+    assert.ok(d.logFields.some(({ event }) => event === 'streams.key_misplaced'))
   })
 })

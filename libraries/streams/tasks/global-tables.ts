@@ -1,6 +1,6 @@
 /** The rows of the global tables, of which every instance holds a whole copy in memory. */
 
-import { textOf } from '../../../base/byte-text.ts'
+import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import type { ConsumedRecord } from '../../client/fetched-batches.ts'
 import type { TaskContext } from '../graph/graph.ts'
 import { MemoryStore } from '../state/memory-store.ts'
@@ -15,6 +15,8 @@ interface Origin {
   readonly partition: number
   readonly timestampMs: number
 }
+
+type RowRecord = Origin & Pick<ConsumedRecord, 'key' | 'value'>
 
 export class GlobalTables {
   readonly topics: readonly string[]
@@ -71,12 +73,23 @@ export class GlobalTables {
     }
   }
 
+  /** Deletes the rows that came from a topic. */
+  async clear(topic: string): Promise<void> {
+    for (const [store, rows] of this.#rows) {
+      if (store.changelog !== topic) continue
+      for await (const [key, { timestampMs }] of rows.entries()) {
+        this.#write(store, { key: bytesOf(key), value: null, partition: 0, timestampMs })
+      }
+      this.#origins.get(store)?.clear()
+    }
+  }
+
   /** Marks the end of the backlog. Later records arrive in the order in which they are written. */
   onCaughtUp(): void {
     this.#origins.clear()
   }
 
-  #write(store: Store, { key, value, partition, timestampMs }: ConsumedRecord): void {
+  #write(store: Store, { key, value, partition, timestampMs }: RowRecord): void {
     const rows = this.#rows.get(store)!
     if (key === null) {
       this.#drops.add(store.name, 'null_key')

@@ -103,9 +103,10 @@ export class InputRecord {
   key(topic: Topic<unknown, unknown>): unknown {
     if (this.#key !== NOT_DECODED && topic === this.#decoding!.topic) return this.#key
     const { bytes, keyStart, keyLength } = this.#reader!
-    return topic.key === undefined
-      ? null
-      : this.#decoded(topic.key, 'key', bytes, keyStart, keyLength)
+    if (topic.key === undefined) return null
+    const key = this.#decoded(topic.key, 'key', bytes, keyStart, keyLength)
+    if (topic === this.#decoding?.topic) this.#key = key
+    return key
   }
 
   /** Decodes the record's value, which may be null. Throws Unreadable. */
@@ -141,11 +142,11 @@ export class InputRecord {
     }
     try {
       const { topic } = this.#decoding
-      this.#key = this.key(topic)
+      const key = this.key(topic)
       this.#value = this.value(topic)
       if (time === undefined) return true
       const info = { timestampMs: this.writtenMs, headers: this.headers }
-      const timeMs = time(this.#value, this.#key, info)
+      const timeMs = time(this.#value, key, info)
       if (typeof timeMs !== 'number' || !(timeMs >= 0 && timeMs <= Number.MAX_SAFE_INTEGER)) {
         throw new BadTime(`time returned ${String(timeMs)} instead of milliseconds since 1970`)
       }

@@ -9,6 +9,7 @@
 import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { BatchReader, FetchedBatches } from '../../client/fetched-batches.ts'
+import { MAX_AHEAD_MS } from '../flow/source-options.ts'
 import type { Node } from '../graph/graph.ts'
 import type { Position, TopicPartition } from '../partition.ts'
 import { Feed, type Highest } from '../time/feed.ts'
@@ -16,10 +17,8 @@ import { FetchProgress, NEVER } from '../time/fetch-progress.ts'
 import {
   GAP_MS_MAX,
   JUMP_MS,
-  type Judgement,
   judge,
   PartitionClock,
-  type TimeFinding,
   WITNESSES_MAX,
   type Witness,
 } from '../time/partition-clock.ts'
@@ -42,20 +41,17 @@ import { InputRecord } from './input-record.ts'
 import type { InputPlan } from './plan.ts'
 import { RecordQueue } from './record-queue.ts'
 import { SortBuffer } from './sort-buffer.ts'
+import { type TimeFinding, TimeFindings } from './time-findings.ts'
 
 /** A fetch that is older than this no longer shows that a partition has no records. */
 const FRESH_MS = 2000
 /** How long a partition without traffic holds time back, and one that never had a record. */
 export const QUIET_MS = 30_000
 const QUIET_IF_EMPTY_MS = 5000
-/** How long a jump in time waits for the records that confirm or disprove it. */
-const JUMP_WAIT_MS = 5000
-/** A record that was written longer than this after its time is a replay, and not just delayed. */
-const DELAY_MS_MAX = 3_600_000
 
 /**
  * - 'empty': no record can be processed, because none is fetched or the sort buffer holds them.
- * - 'undecided': the time of the current record has jumped, and its stamp depends on later records.
+ * - 'undecided': the time of the current record has jumped, and its witnesses are being fetched.
  * - 'ready': the current record has its stamp, and waits for its turn.
  * - 'awaiting row': a lookup has undone the current record, which is tried again.
  */
@@ -70,9 +66,7 @@ export interface InputDeps {
   readonly hasKafkaTime: boolean
   /** Replaces the default for sources that do not set `quiet`. */
   readonly quietMs?: number
-  /** Replaces the time for which a jump at the end of a partition waits. */
-  readonly jumpWaitMs?: number
-  /** Whether `clock` has not begun to run, so that it tells nothing about a timestamp. */
+  /** Set in the test driver. Returns true while `clock` tells nothing about a timestamp. */
   readonly isClockStopped?: () => boolean
   readonly onTimeFinding: (place: TopicPartition, finding: TimeFinding) => void
   /** Called when a handler of the application turns out to write to one of its input topics. */
@@ -114,8 +108,7 @@ export class Input {
   #validMs: EventMs = -1
   /** The records after the current one that have been examined for a jump. */
   readonly #witnesses: Witness[] = []
-  /** Whether the current record's jump counts only because no further records have come. */
-  #isAssumed = false
+  readonly #findings: TimeFindings
   #state: State = 'empty'
   /** Reads the records that follow the current one. */
   readonly #later: InputRecord
@@ -124,8 +117,6 @@ export class Input {
   readonly #reports: { readonly reports: Reports; readonly atMs: WallMs }[] = []
   /** The last reading of the clock, which suffices for timestamps that are not ahead of it. */
   #nowMs = NEVER
-  /** A record with a later time has not waited in a backlog. */
-  readonly #openedMs: number
 
   constructor(plan: InputPlan, position: Position, reader: number, deps: InputDeps) {
     this.plan = plan
@@ -146,9 +137,8 @@ export class Input {
     const { timeMs = -1, reachedMs = -1 } = position
     this.arrivedMs = deps.wallClock.nowMs()
     const clockMs = reachedMs !== -1 || plan.isSorted ? reachedMs : timeMs
-    const options = { jumpMs: plan.jumpMs, waitMs: this.#jumpWaitMs }
-    this.#openedMs = deps.clock.nowMs()
-    this.#clock = new PartitionClock(clockMs, this.#openedMs, this.arrivedMs, options)
+    this.#clock = new PartitionClock(clockMs, deps.clock.nowMs(), this.arrivedMs)
+    this.#findings = new TimeFindings(plan.jumpMs)
     if (!plan.isSorted || (!this.isOwn && reachedMs !== -1)) this.#feed = new Feed(timeMs)
   }
 
@@ -233,11 +223,8 @@ export class Input {
     return idleMs ?? (quietMs === QUIET_MS && this.readTo === 0 ? QUIET_IF_EMPTY_MS : quietMs)
   }
 
-  /** Only an input that can close windows or is strict waits, as nothing else is irreversible. */
-  get #jumpWaitMs(): number {
-    const { isStrict, isTimed, isFollowed, idleMs, quietMs = QUIET_MS } = this.plan
-    const ownMs = isStrict ? (idleMs ?? quietMs) : Math.min(idleMs ?? quietMs, JUMP_WAIT_MS)
-    return this.#deps.jumpWaitMs ?? (isStrict || isTimed || isFollowed ? ownMs : 0)
+  #pacedMsAt(atMs: WallMs): ProgressMs {
+    return this.#clock.pacedMsAt(atMs - Math.max(QUIET_MS, this.#quietMsMax))
   }
 
   /** Called periodically, to account for a partition that has no records. */
@@ -255,8 +242,7 @@ export class Input {
     // An open transaction hides the newest records, which prolongs the wait by its age.
     const hiddenMs = Math.ceil(Math.max(0, fetchedMs - this.fetches.stableMs))
     const { idleMs } = this.plan
-    const silentMs = this.#clock.silentMsAt(fetchedMs - Math.max(QUIET_MS, this.#quietMsMax))
-    if (silentMs > feed.ownMs) feed.ownMs = silentMs
+    feed.ownMs = Math.max(feed.ownMs, this.#pacedMsAt(fetchedMs))
     if (idleMs === undefined) feed.onQuiet(atMs, this.#quietMsMax + hiddenMs, highest)
     else if (this.#silentMs >= idleMs) feed.onActive(atMs - hiddenMs - idleMs)
   }
@@ -277,12 +263,7 @@ export class Input {
     for (const [at, one] of tail.entries()) {
       const clockMs = Number(last?.timeMs ?? this.moment!.ms)
       if (one.timeMs < clockMs) continue
-      const timeMs = this.#mayBeOutlier(one.timeMs)
-        ? this.#settle(
-            judge(clockMs, one.timeMs, this.plan.jumpMs, (index) => tail[at + 1 + index]),
-            one.arrivedMs,
-          ).timeMs
-        : one.timeMs
+      const timeMs = this.#judge(clockMs, one.timeMs, true, (index) => tail[at + 1 + index])
       if (timeMs === undefined) this.#aheadOffset = -1
       if (timeMs === one.timeMs) last = one
     }
@@ -412,38 +393,22 @@ export class Input {
     assert(this.moment !== undefined, 'only a record with a stamp is processed')
     this.doneCount++
     if (this.buffer?.moment === undefined && !(hasFailed && this.#deps.hasKafkaTime)) {
-      assert(this.moment.ms >= this.#clock.reachedMs, "a partition's clock never goes back")
       const { ms } = this.moment
       const validMs = this.plan.isUnordered ? Math.max(this.#validMs, ms) : this.#validMs
-      const isDelayed =
-        validMs < ms - JUMP_MS && this.#witnessedMs(this.record, validMs) >= ms - JUMP_MS
-      const timeMs = this.plan.hasOutliers && !hasFailed && !isDelayed ? validMs : -1
-      const doubt = hasFailed ? undefined : this.#doubt(ms)
-      const finding = this.#clock.pass(this.record.offset, timeMs, ms, this.arrivedMs) ?? doubt
-      if (finding) this.#deps.onTimeFinding({ topic: this.topic, partition: this.index }, finding)
+      const timeMs = this.plan.hasOutliers && !hasFailed ? validMs : -1
+      if (timeMs >= 0) this.#report(timeMs, ms)
+      this.#clock.pass(timeMs, ms, this.arrivedMs)
       this.#feed!.onActive(ms)
     }
     ;(this.buffer ?? this.#queue).shift()
     this.#next()
   }
 
-  /**
-   * Reports an accepted record whose time may have been in the future when it was written. The wall
-   * clock exposes that only until the time has come, so a later run would differ silently.
-   */
-  #doubt(placeMs: ProgressMs): TimeFinding | undefined {
-    const timeMs = this.#validMs
-    if (timeMs < 0 || timeMs > placeMs || this.isOwn) return undefined
-    const { writtenMs } = this.record
-    if (timeMs <= writtenMs && !this.#isAssumed) return undefined
-    const { reachedMs } = this.#clock
-    const isGuessed =
-      this.#isAssumed && reachedMs > 0 && (timeMs < this.#openedMs || this.isFuture(timeMs))
-    const knownMs = isGuessed ? Math.min(reachedMs, writtenMs) : writtenMs
-    const { isTimed, isFollowed, jumpMs, maxAheadMs } = this.plan
-    const limitMs = isTimed || isFollowed ? Math.min(jumpMs, maxAheadMs) : maxAheadMs
-    if (timeMs - knownMs <= limitMs || this.#deps.isClockStopped?.() === true) return undefined
-    return this.#clock.doubt(this.record.offset, timeMs, knownMs)
+  #report(timeMs: EventMs, placeMs: ProgressMs): void {
+    const finding = this.#findings.add(this.record.offset, timeMs, this.#clock.reachedMs, placeMs)
+    // Without windows and timers, no record is late.
+    if (finding === undefined || (finding.kind === 'followed' && !this.plan.isJudged)) return
+    this.#deps.onTimeFinding({ topic: this.topic, partition: this.index }, finding)
   }
 
   /** Returns how far a timestamp is ahead of the clock if that exceeds a limit, and otherwise 0. */
@@ -458,7 +423,6 @@ export class Input {
     const reader = buffer === undefined ? this.#queue.reader : buffer.next()
     this.waitMs = 0
     this.#validMs = -1
-    this.#isAssumed = false
     record.read(reader)
     this.moment = reader && buffer?.moment
     this.#state = reader === undefined ? 'empty' : 'ready'
@@ -472,8 +436,9 @@ export class Input {
     if (this.plan.mayLoop) this.#checkLoop(reader)
     this.#feed ??= new Feed(-1)
     const clockMs = Math.max(0, this.#clock.reachedMs)
-    const isJump = this.#validMs > clockMs + this.plan.jumpMs && this.#mayBeOutlier(this.#validMs)
-    const timeMs = isJump ? this.#judge(clockMs, isEndKnown) : this.#validMs
+    const timeMs = this.#isFutureOutlier(this.#validMs)
+      ? this.#placeOfFuture()
+      : this.#judge(clockMs, this.#validMs, isEndKnown, this.#witnessAt)
     if (timeMs === undefined) {
       this.#state = 'undecided'
       return
@@ -490,9 +455,26 @@ export class Input {
     return isValid && this.aheadMs(timestampMs, this.plan.maxAheadMs) === 0 ? timestampMs : -1
   }
 
-  /** The rows of a table with `time` can be in any order, so only the wall clock can doubt one. */
-  #mayBeOutlier(timeMs: EventMs): boolean {
-    return this.plan.hasOutliers && (!this.plan.isUnordered || this.isFuture(timeMs))
+  #isFutureOutlier(timeMs: EventMs): boolean {
+    if (!this.plan.hasOutliers || !this.isFuture(timeMs)) return false
+    // A test can step through time with its timestamps alone, without advancing its virtual clock.
+    const isTest = this.#deps.isClockStopped !== undefined
+    return !isTest || timeMs > Math.max(0, this.#clock.reachedMs) + this.plan.jumpMs
+  }
+
+  /** Returns the place of a record from the future, which owes nothing to its own time. */
+  #placeOfFuture(): ProgressMs {
+    const { isTimed, isFollowed, isTable, isStrict } = this.plan
+    const { reachedMs } = this.#clock
+    const isHistory = reachedMs > 0 && reachedMs < this.#nowMs - MAX_AHEAD_MS
+    if (isTimed || isFollowed || isTable || isStrict || isHistory)
+      return this.#pacedMsAt(this.arrivedMs)
+    // The record looks up the present rows, unless a record after it needs earlier ones.
+    const nowMs = Math.floor(this.#nowMs)
+    for (let at = 0; reachedMs < nowMs && at < WITNESSES_MAX && this.#witnessAt(at); at++) {
+      if (this.#witnesses[at]!.timeMs >= 0) return -1
+    }
+    return nowMs
   }
 
   /** Whether a time is clearly ahead of the wall clock. */
@@ -500,50 +482,34 @@ export class Input {
     return this.#deps.isClockStopped?.() !== true && this.aheadMs(timeMs, JUMP_MS) > 0
   }
 
-  /** Returns the time to which the current record's jump moves the clock, if that is decided. */
-  #judge(clockMs: ProgressMs, isEndKnown: boolean): number | undefined {
-    const witnesses = this.#witnesses
-    while ((witnesses[0]?.offset ?? Infinity) <= this.record.offset) witnesses.shift()
-    const judgement = judge(clockMs, this.#validMs, this.plan.jumpMs, (at) => {
-      const reader = at < witnesses.length ? undefined : this.#queue.peek()
-      if (reader !== undefined) witnesses.push(this.#witnessOf(reader))
-      return witnesses[at]
-    })
-    if (!judgement.isFinal && !isEndKnown) return undefined
-    const { timeMs, isAssumed = false } = this.#settle(judgement, this.arrivedMs)
-    this.#isAssumed = isAssumed
-    return timeMs
+  /** Returns where a past time moves the clock, or undefined until its witnesses are fetched. */
+  #judge(
+    clockMs: ProgressMs,
+    timeMs: EventMs,
+    isEndKnown: boolean,
+    witnessAt: (index: number) => Witness | undefined,
+  ): number | undefined {
+    const { isJudged, jumpMs } = this.plan
+    if (!isJudged || timeMs <= clockMs + jumpMs) return timeMs
+    const judgement = judge(clockMs, timeMs, jumpMs, witnessAt)
+    const isFinal = judgement.isFinal || (isEndKnown && this.fetches.isAtEnd(this.readTo))
+    return isFinal ? judgement.timeMs : undefined
   }
 
-  /** Completes a judgement for which the fetched records were too few. An outlier gives -1. */
-  #settle(
-    { timeMs, isFinal }: Judgement,
-    arrivedMs: WallMs,
-  ): { timeMs?: number; isAssumed?: boolean } {
-    if (isFinal) return { timeMs }
-    if (!this.fetches.isAtEnd(this.readTo)) return {}
-    // The wait ends with a fetch, so that an outage does not count as silence.
-    const nowMs = Math.max(arrivedMs, this.fetches.atEndMs)
-    const verdict = this.#clock.settle(timeMs, arrivedMs, nowMs, this.isFuture(timeMs))
-    if (verdict === 'undecided') return {}
-    return { timeMs: verdict === 'outlier' ? -1 : timeMs, isAssumed: verdict === 'assumed' }
+  /** Returns a fetched record after the current one. Callers must not skip an index. */
+  readonly #witnessAt = (index: number): Witness | undefined => {
+    const witnesses = this.#witnesses
+    while ((witnesses[0]?.offset ?? Infinity) <= this.record.offset) witnesses.shift()
+    const reader = index < witnesses.length ? undefined : this.#queue.peek()
+    if (reader !== undefined) witnesses.push(this.#witnessOf(reader))
+    return witnesses[index]
   }
 
   #witnessOf(reader: BatchReader): Witness {
     this.#later.read(reader)
     const { offset, sizeBytes } = reader
-    const timeMs = this.#witnessedMs(this.#later, this.#validMsOf(this.#later))
-    return { offset, timeMs, sizeBytes }
-  }
-
-  /**
-   * Returns the time that a record shows to have come. Without windows and timers, no `grace`
-   * covers delayed events, so such an event counts with the time at which it was written.
-   */
-  #witnessedMs({ writtenMs }: InputRecord, timeMs: EventMs): EventMs {
-    const { isTimed, isFollowed } = this.plan
-    if (isTimed || isFollowed || timeMs < 0 || writtenMs - timeMs > DELAY_MS_MAX) return timeMs
-    return Math.max(timeMs, writtenMs)
+    const timeMs = this.#validMsOf(this.#later)
+    return { offset, timeMs: this.#isFutureOutlier(timeMs) ? -1 : timeMs, sizeBytes }
   }
 
   #tieAt(offset: number): string {

@@ -21,6 +21,7 @@ const every = (count: number, stepMs: number, fromMs = NOW_MS): Row[] =>
 async function backlog(build: Build, rows: readonly Row[]): Promise<Driver> {
   const idle = app('shop', (t) => t.stream(topic('other', { value: string })).filter(() => false))
   const d = driver(idle, { partitions: 1, startMs: NOW_MS + 10 * DAY })
+  await d.advance(0)
   for (const [key, timestampMs, value = 1] of rows)
     await d.send(events, key, value, { timestampMs })
   return d.upgrade(app('shop', build))
@@ -151,7 +152,7 @@ describe('a record that is ahead of its partition', () => {
   })
 
   it('does not pass its time on to the later updates of an aggregate', async () => {
-    const rows = every(10, SECOND).toSpliced(3, 0, ['a', NOW_MS + HOUR])
+    const rows = every(10, SECOND).toSpliced(3, 0, ['a', NOW_MS + 10 * DAY + HOUR / 2])
     const d = await backlog(
       (t) => t.stream(events).count('n').updates({ every: 'record' }).to(out),
       rows,
@@ -322,87 +323,40 @@ describe('a record that is ahead of its partition', () => {
   })
 })
 
-describe('a run on a later day', () => {
-  type Options = { readonly deadLetter: string; readonly time?: (value: unknown) => number }
-  const windows = (grace: '5s' | '3h') => (t: Builder, options: Options) =>
-    t
-      .stream(events, options)
-      .window(tumbling('1m', { grace }))
-      .count('n')
-      .final()
-      .to(out, (_, { key }) => key)
-  const PROGRAMS: Record<string, (t: Builder, options: Options) => unknown> = {
-    windows: windows('5s'),
-    'a long grace': windows('3h'),
-    'no state': (t, options) => t.stream(events, options).to(out),
-    expire: (t, options) => t.table('rows', events, options).expire('live', '5m').updates().to(out),
-    timers: (t, options) => {
-      t.each('h', events, { ...options, onTimer: ({ key, send }) => send(out, key, 1) }, (_, c) => {
-        c.timer.in('5m')
-      })
-    },
-  }
-  const right = every(8, 5 * SECOND, NOW_MS + 40 * SECOND).map(([, ms]) => ms)
+describe('records that are ahead of the wall clock', () => {
+  const PRESENT_MS = NOW_MS + 10 * DAY
+  const future = (count: number) => every(count, 1, PRESENT_MS + 30 * MINUTE)
 
-  /** Each record is written at the first of its two times, and claims the second. */
-  async function run(build: Build, rows: readonly number[][], hasTime: boolean, isLive: boolean) {
-    const idle = app('shop', (t) => t.stream(dead).filter(() => false))
-    let nowMs = isLive ? right[0]! - SECOND : NOW_MS + 10 * DAY
-    const d = driver(isLive ? app('shop', build) : idle, { partitions: 1, startMs: nowMs })
-    await d.advance(0)
-    for (const [writtenMs = 0, timeMs = 0] of rows) {
-      await d.advance(Math.max(0, writtenMs - nowMs))
-      nowMs = Math.max(nowMs, writtenMs)
-      const key = timeMs === writtenMs ? 'a' : 'wrong'
-      await d.send(events, key, timeMs, { timestampMs: hasTime ? writtenMs : timeMs })
-    }
-    if (!isLive) await d.upgrade(app('shop', build))
-    const results = d.read(out).map(({ key, value }) => `${key} ${value}`)
-    const others = new Set(results.filter((line) => line.startsWith('a')).slice(-1))
-    return { d, others, deadCount: d.read(dead).length }
+  for (const count of [1, 40, 300]) {
+    it(`make no later record late, although ${count} agree`, async () => {
+      for (const at of [0, 50]) {
+        const rows = every(100, SECOND).toSpliced(at, 0, ...future(count))
+        assert.equal(sumOf(await backlog(counting(), [...rows, ['end', PRESENT_MS]])), 100)
+      }
+    })
   }
 
-  for (const [name, program] of Object.entries(PROGRAMS)) {
-    for (const hasTime of [false, true]) {
-      it(`has the same results with ${name}, time: ${hasTime}, or reports why not`, async () => {
-        const options = { deadLetter: dead.name, ...(hasTime && { time: Number }) }
-        const build: Build = (t) => program(t, options)
-        const sane = right.map((ms) => [ms, ms])
-        assert.deepEqual((await run(build, sane, hasTime, false)).d.log, [])
-        for (const aheadMs of [30 * MINUTE, 2 * HOUR]) {
-          for (const at of [1, 4, 7, 8]) {
-            const rows = sane.toSpliced(at, 0, [right[at - 1]!, right[at - 1]! + aheadMs])
-            const live = await run(build, rows, hasTime, true)
-            const later = await run(build, rows, hasTime, false)
-            const what = `${aheadMs} ms ahead at offset ${at}`
-            if (later.d.logFields.some(({ offset }) => offset === at)) continue
-            assert.deepEqual(later.others, live.others, what)
-            if (later.deadCount === live.deadCount) continue
-            // Nothing but the wall clock shows that such a record is wrong.
-            assert.ok(!hasTime, what)
-            assert.match(live.d.log[0]!, /later day/, what)
-          }
-        }
-      })
+  it('still close their windows if the clock of the only producer is fast', async () => {
+    const d = await backlog(counting(), [['old', NOW_MS]])
+    for (const [key, ms] of every(60, 10 * SECOND, PRESENT_MS + MINUTE)) {
+      await d.send(events, key, 1, { timestampMs: ms })
+      await d.advance('10s')
     }
-  }
-
-  it('does not doubt sparse live traffic after a restart', async () => {
-    const d = driver(app('shop', counting()), { partitions: 1, startMs: NOW_MS })
-    for (let at = 0; at < 3; at++) {
-      await d.advance('1m')
-      await d.send(events, 'a', 1)
-      await d.advance('1m')
-      await d.restart()
-    }
-    assert.deepEqual(d.log, [])
+    assert.equal(sumOf(d), 48)
   })
 
-  it('reports the unconfirmed end of sparse input once', async () => {
-    const rows = every(100, MINUTE).map(([, ms]) => [ms, ms])
-    const build: Build = (t) => windows('5s')(t, { deadLetter: dead.name })
-    assert.equal((await run(build, rows, false, false)).d.log.length, 1)
-    assert.deepEqual((await run(build, rows.slice(1), false, true)).d.log, [])
+  it('look up the rows that exist', async () => {
+    const d = await backlog((t) => t.stream(out).filter(() => false), future(3))
+    await d.send(dead, 'a', 1)
+    await d.upgrade(
+      app('shop', (t) =>
+        t
+          .stream(events)
+          .lookup(t.table('rows', dead), () => 1)
+          .to(out),
+      ),
+    )
+    assert.equal(sumOf(d), 3)
   })
 })
 

@@ -9,7 +9,6 @@ import { Dataflow, deadLetterOf, memoized, reachable, tablesOf } from '../graph/
 import { type Node, type Part, type Source, topicsOf } from '../graph/graph.ts'
 import { isUnordered, type Stage, stagesOf } from '../graph/stages.ts'
 import { isExact } from '../stores/foreign-records.ts'
-import { hasPlainKeys } from '../stores/store.ts'
 import { JUMP_MS } from '../time/partition-clock.ts'
 import { type EventMs, PHASES_MAX, type ProgressMs } from '../time/stamp.ts'
 
@@ -48,8 +47,10 @@ export interface InputPlan {
   readonly isTimed: boolean
   /** Whether the quiet partitions of some operator with windows or timers follow its time. */
   readonly isFollowed: boolean
-  /** Whether some operator depends on its clock, so that a jump in time has to be judged. */
+  /** Whether some operator depends on its clock, so that a future time must not move it. */
   readonly hasOutliers: boolean
+  /** Whether its clock closes windows or fires timers, so that a jump to a past time is judged. */
+  readonly isJudged: boolean
   /** A step in time up to this size is no jump, because the first timed operators all accept it. */
   readonly jumpMs: number
   readonly eventMsAt: TimeMapping
@@ -57,7 +58,7 @@ export interface InputPlan {
   readonly maxAheadMs: number
   readonly lenientAheadMs: number
   /**
-   * The other topics and changelogs whose keys must meet those of this one. Undefined if no state
+   * The other topics whose keys must meet those of this one. Undefined if no state
    * depends on where its keys are, or if the application has placed them all.
    */
   readonly meets: readonly KeyedTopic[] | undefined
@@ -243,6 +244,7 @@ function inputPlanner(
       isSorted,
       mayLoop,
       hasOutliers: hasOrder && (isFollowed || mayLoop || nodes.some(flow.needsOrder)),
+      isJudged: hasOrder && (isTimed || isFollowed) && !isUnordered(first),
       jumpMs: Math.max(JUMP_MS, graceMsOf(flow, nodes)),
       isTimed,
       isFollowed,
@@ -319,16 +321,7 @@ function meetingTopicsOf({ nodes }: Part, { topic: own, isOwn }: Source): KeyedT
     const places = [node, ...tablesOf(node)].flatMap(placesOf)
     const counts = places.flatMap((one) => (one.name === own.name ? [one.windowCount] : []))
     if (counts.length === 0) return []
-    const topics = places.map((one) => {
-      return { ...one, hasOtherWindows: !counts.includes(one.windowCount) }
-    })
-    if (topics.every((one) => one.isOwn || one.name === own.name)) return topics
-    // After a restart, only the state shows where the keys of another topic have been.
-    const stores = [node, ...tablesOf(node)].flatMap(({ store }) => {
-      if (store === undefined || store.isCopy || !hasPlainKeys(store)) return []
-      return [{ name: store.changelog, key: own.key!, isOwn: false, hasOtherWindows: false }]
-    })
-    return [...topics, ...stores]
+    return places.map((one) => ({ ...one, hasOtherWindows: !counts.includes(one.windowCount) }))
   })
   const isSafe = (one: KeyedTopic) => {
     return isOwn && one.isOwn && one.key === own.key && isExact(one.key) && !one.hasOtherWindows

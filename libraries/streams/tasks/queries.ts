@@ -2,7 +2,6 @@
 
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import { UserError } from '../../../base/errors.ts'
-import { partitionForKey } from '../../client/partitioner.ts'
 import {
   type GlobalTable,
   type HandlerState,
@@ -14,12 +13,12 @@ import {
 } from '../flow/stream.ts'
 import { windowedKey } from '../flow/windows/windowed-state.ts'
 import type { Windowed } from '../flow/windows/windows.ts'
+import { type PartitionerName, partitionBy } from '../graph/partitioners.ts'
 import type { CommittedStore, StoredValue } from '../state/committed-store.ts'
 import { CLOCK_KEY, PREFIX, timeText } from '../state/layout.ts'
 import type { SchemaWaiter } from '../stores/schema-codecs.ts'
 import { placingBytes, type Store } from '../stores/store.ts'
 import { type Change, decoded } from '../stores/store-cache.ts'
-import type { Partitioner } from './key-rules.ts'
 
 /** A key and its value in a table. */
 export interface Row<K, V> {
@@ -80,8 +79,7 @@ export interface StoreLocator {
   /** Returns the committed state of the partitions assigned to this instance. */
   committed(store: Store): readonly { readonly partition: number; readonly rows: CommittedStore }[]
   partitionCount(store: Store): number
-  /** Returns the partitioner of the store's keys, if it is known not to be the default one. */
-  partitionerOf(store: Store): Partitioner | undefined
+  partitionerOf(store: Store): PartitionerName
   hasUnknownPlacement(store: Store): boolean
 }
 
@@ -149,7 +147,7 @@ export class Queries {
 
   async #get(store: Store, key: unknown, prefix: string, remote?: Remote): Promise<unknown> {
     const text = textOf(store.key.encode(key))
-    for (const rows of await this.#homesOf(store, key, remote)) {
+    for await (const rows of this.#homesOf(store, key, remote, () => false)) {
       const kept = rows.get(prefix + text)
       if (kept !== undefined) return this.#places.waiter.run(() => decoded(store, kept.value))
     }
@@ -159,7 +157,7 @@ export class Queries {
   async #sessions(store: Store, key: unknown, remote?: Remote): Promise<Row<unknown, unknown>[]> {
     const text = textOf(store.key.encode(key))
     const found: Row<unknown, unknown>[] = []
-    for (const rows of await this.#homesOf(store, key, remote)) {
+    for await (const rows of this.#homesOf(store, key, remote, () => found.length > 0)) {
       for await (const [storeKey, kept] of rows.entries(WINDOWS)) {
         if (storeKey.slice(PREFIX.session) === text)
           found.push(await this.#rowOf(store, storeKey, kept))
@@ -172,32 +170,26 @@ export class Queries {
     return this.#places.waiter.run(() => rowOf(store, storeKey, kept))
   }
 
-  /** Returns the stores that may hold a key. Throws UserError if that needs `remote`. */
-  async #homesOf(store: Store, key: unknown, remote?: Remote): Promise<CommittedStore[]> {
+  /**
+   * Yields the stores that may hold a key, beginning with that of its partition. Throws UserError
+   * if the key has not been found, and the search needs `remote`.
+   */
+  async *#homesOf(store: Store, key: unknown, remote: Remote | undefined, isFound: () => boolean) {
     const here = this.#places.committed(store)
-    const count = this.#places.partitionCount(store)
-    // With every partition at hand, it does not matter which partitioner placed the key.
-    if (store.isGlobal || here.length === count) return this.#all(store, remote)
-    if (this.#places.hasUnknownPlacement(store)) {
-      if (remote !== undefined) return this.#all(store, remote)
-      throw new UserError(
-        `the keys of ${store.name} follow no known partitioner, so another instance may have ` +
-          'this one; query it through allStores',
-        1,
-        { code: 'conflict' },
-      )
-    }
-    const partitioner = this.#places.partitionerOf(store) ?? partitionForKey
-    const partition = partitioner(placingBytes(store.key, key), count)
-    const home = here.find((one) => one.partition === partition)
-    if (home !== undefined) return [home.rows]
-    if (remote !== undefined) return [await remote(store, partition)]
-    throw new UserError(
-      `this key of ${store.name} is in partition ${partition}, which another instance owns; ` +
-        'query it through allStores',
-      1,
-      { code: 'conflict' },
-    )
+    const count = store.isGlobal ? 1 : this.#places.partitionCount(store)
+    const partitioner = this.#places.partitionerOf(store)
+    const partition = partitionBy(partitioner, placingBytes(store.key, key), count)
+    const home =
+      here.find((one) => one.partition === partition)?.rows ?? (await remote?.(store, partition))
+    if (home !== undefined) yield home
+    const isAnywhere = here.length === count || this.#places.hasUnknownPlacement(store)
+    if (isAnywhere) yield* (await this.#all(store, remote)).filter((rows) => rows !== home)
+    const isComplete = isAnywhere ? here.length === count : home !== undefined
+    if (isComplete || remote !== undefined || isFound()) return
+    const text = isAnywhere
+      ? `this key of ${store.name} follows no known partitioner, so another instance may have it`
+      : `this key of ${store.name} is in partition ${partition}, which another instance owns`
+    throw new UserError(`${text}; query it through allStores`, 1, { code: 'conflict' })
   }
 
   async #all(store: Store, remote: Remote | undefined): Promise<CommittedStore[]> {

@@ -13,7 +13,7 @@ import type { Observer } from '../../client/observe/observed.ts'
 import type { NotReadyError } from '../../client/topics/codec.ts'
 import { Calls, type SlowFunction } from '../flow/calls/calls.ts'
 import { allReadersOf, type Definition } from '../graph/definition.ts'
-import { type LoadedStore, type Part, topicsOf } from '../graph/graph.ts'
+import { type LoadedStore, topicsOf } from '../graph/graph.ts'
 import type { Notes, Output, Position, TopicPartition } from '../partition.ts'
 import { PartitionMap } from '../partition-map.ts'
 import type { CommittedStore, StoredValue } from '../state/committed-store.ts'
@@ -25,13 +25,12 @@ import { Spill } from '../time/spill.ts'
 import type { ProgressMs, WallMs } from '../time/stamp.ts'
 import { withoutStamp } from '../time/stamp-headers.ts'
 import { type WallClock, wallClockOf } from '../time/wall-clock.ts'
-import type { PlacementFacts } from './co-partitioning.ts'
 import { Drops } from './drops.ts'
 import { GlobalTables } from './global-tables.ts'
 import { Input, type InputDeps, QUIET_MS } from './input.ts'
+import { type KeyCheck, keyChecksOf, type PlacementFacts } from './key-check.ts'
 import { type Plan, plansOf } from './plan.ts'
-import { Queries, type Remote } from './queries.ts'
-import { Strays } from './strays.ts'
+import { Queries } from './queries.ts'
 import { type TakenStore, Task, type TaskDeps } from './task.ts'
 import { type GroupReports, notedReports } from './task-time.ts'
 import { logUnordered } from './unordered.ts'
@@ -47,13 +46,12 @@ export interface TopicFacts extends PlacementFacts {
   backupOf(store: Store): string | undefined
 }
 
-export interface TasksDeps extends Pick<InputDeps, 'jumpWaitMs' | 'isClockStopped'> {
+export interface TasksDeps extends Pick<InputDeps, 'isClockStopped'> {
   readonly clock: Clock
   /** Measures the timeouts of calls, if `clock` cannot advance while a call is running. */
   readonly timeoutClock?: Clock
   readonly observer?: Observer
   readonly topics: TopicFacts
-  readonly remote?: Remote
   /** Holds the records of the sort buffers. By default, they stay in memory. */
   readonly spill?: Spill
   /** Emit every update of a row, instead of only the last one before each commit. */
@@ -111,6 +109,7 @@ export class Tasks {
   readonly queries: Queries
   readonly globals: GlobalTables
   readonly drops: Drops
+  readonly keyChecks: ReadonlyMap<string, KeyCheck>
   readonly waiter: SchemaWaiter
   /** Set while a task waits for a schema. Resolves when the partitions can be reopened. */
   loading: Promise<void> | undefined
@@ -140,8 +139,6 @@ export class Tasks {
   /** The inputs and the tasks of all slots. A change replaces these lists. */
   #partitions: readonly Input[] = []
   #tasks: readonly Task[] = []
-  #tasksByPart: ReadonlyMap<Part, readonly Task[]> = new Map()
-  readonly #strays = new Map<Part, Strays>()
   #ticker: Timer | undefined
   /** The monotonic time of the last commit that had the results of records. */
   #busyMs = Number.NEGATIVE_INFINITY
@@ -175,10 +172,12 @@ export class Tasks {
     })
     const { warn, onTimeFinding } = new Warnings(clock, log)
     this.globals = new GlobalTables(app.globals, this.queries, this.drops, this.waiter, warn)
+    const checks = app.parts.flatMap((part) => keyChecksOf(part, topics, warn))
+    this.keyChecks = new Map(checks.map((check) => [check.topic, check]))
     this.#taskDeps = {
       ...deps,
       warn,
-      straysOf: (plan) => this.#straysOf(plan),
+      keyChecks: this.keyChecks,
       onTimeFinding,
       app: app.name,
       spill: deps.spill ?? new Spill(),
@@ -238,6 +237,11 @@ export class Tasks {
     this.#plans = this.#plan()
     this.#mustReset ||= this.#slots.size > 0
     return added
+  }
+
+  /** Takes note of what other processes and earlier runs have found out about the keys. */
+  learnKeys(positions: readonly Position[]): void {
+    for (const { topic, keys } of positions) if (keys) this.keyChecks.get(topic)?.learn(keys)
   }
 
   #logBehind(topic: string, behindMs: number): void {
@@ -343,6 +347,7 @@ export class Tasks {
     const { topic, partition } = position
     const { slot } = this.#slotOf(position)
     const { part } = slot.plan
+    this.learnKeys([position])
     const reader = this.activity.numberOf({ name: this.#app.name, topic })
     const input = new Input(slot.plan.inputs.get(topic)!, position, reader, this.#taskDeps)
     this.#inputs.set(topic, partition, input)
@@ -356,20 +361,10 @@ export class Tasks {
     this.#onSlotsChanged()
   }
 
-  #straysOf({ part, inputs }: Plan): Strays | undefined {
-    if ([...inputs.values()].every(({ meets }) => meets === undefined)) return undefined
-    const { topics: facts, remote } = this.#deps
-    const siblings = () => this.#tasksByPart.get(part) ?? []
-    const deps = { app: this.#app.name, facts, warn: this.#taskDeps.warn, siblings, remote }
-    return this.#strays.get(part) ?? this.#strays.set(part, new Strays(deps)).get(part)
-  }
-
   #onSlotsChanged(): void {
     const slots = [...this.#slots.values()]
     this.#partitions = slots.flatMap(({ inputs }) => inputs)
     this.#tasks = slots.flatMap(({ task }) => task ?? [])
-    const tasksOf = (part: Part) => this.#tasks.filter(({ plan }) => plan.part === part)
-    this.#tasksByPart = new Map([...this.#strays.keys()].map((part) => [part, tasksOf(part)]))
   }
 
   /** Drops the whole task that a partition belongs to, since its inputs are processed together. */

@@ -2,26 +2,24 @@
 import type { ProducerRecord } from '../../client/producer-record.ts'
 import { ROW_CHANGES, type RowChange } from '../flow/tables/table.ts'
 import { eagerPortOf } from '../flow/updates.ts'
-import { isDeclared, reachable } from '../graph/dataflow.ts'
+import { isDeclared } from '../graph/dataflow.ts'
 import type { Forward, Keeper, LoadedStore, Node, Row, TaskContext } from '../graph/graph.ts'
+import { type PartitionerName, partitionBy } from '../graph/partitioners.ts'
 import { historiesOf, isUnordered, pendingFor } from '../graph/stages.ts'
 import type { CommittedStore } from '../state/committed-store.ts'
 import { MemoryStore } from '../state/memory-store.ts'
 import { type Entry, entryCodec } from '../stores/pending.ts'
 import { SortedKeys } from '../stores/sorted-keys.ts'
 import type { Store } from '../stores/store.ts'
-import { keyTextOf } from '../stores/store-cache.ts'
 import { isAheadOfClock, JUMP_MS } from '../time/partition-clock.ts'
 import { beforePhases, END, earlier, Moment, type ProgressMs, type WallMs } from '../time/stamp.ts'
 import { withLoopStamp, withStamp } from '../time/stamp-headers.ts'
 import type { WallClock } from '../time/wall-clock.ts'
 import { OperatorClock } from './clock.ts'
-import type { Partitioner } from './key-rules.ts'
 import type { Lane } from './lane.ts'
 import { History, Waiting } from './pending-stores.ts'
 import type { Plan } from './plan.ts'
 import type { Steps } from './steps.ts'
-import type { Strays } from './strays.ts'
 import { durationText } from './warnings.ts'
 
 export interface OperatorsDeps {
@@ -31,8 +29,7 @@ export interface OperatorsDeps {
   readonly isEager: boolean
   readonly hasKafkaTime: boolean
   readonly partitionCount: (topic: string) => number
-  /** Returns the partitioner of a topic, if it is known not to be the default one. */
-  readonly partitionerOf: (topic: string) => Partitioner | undefined
+  readonly partitionerOf: (topic: string) => PartitionerName
   readonly global: (store: Store) => CommittedStore
   /** Called when other tasks should report on the input that existed at a time. */
   readonly onWanted: (seenMs: WallMs) => void
@@ -49,8 +46,6 @@ export interface Host {
   readonly steps: Steps
   readonly lanes: ReadonlyMap<number, Lane>
   readonly loaded: ReadonlyMap<string, LoadedStore>
-  /** Undefined if the application has placed all the keys that the state depends on. */
-  readonly strays: Strays | undefined
   awaitRow(waitMs: number): void
 }
 
@@ -245,7 +240,6 @@ export class Operators {
       written.length > 0 || flow.takers(node).some((one) => flow.needsOrder(one.node))
     const history = this.#histories.get(node)?.history
     const sentTo = new Set<string>()
-    const checkKey = this.#keyCheckOf(node)
     if (node.sink?.isOwn === false) this.#onWriter(node, node.sink.topic)
     return {
       partition,
@@ -279,11 +273,7 @@ export class Operators {
       load: (store) => loaded.get(store.name)!,
       global,
       keep: (owner, keeper) => this.keepers.set(owner, keeper),
-      checkKey,
-      rowOf: (table, key, aheadMs = 0) => {
-        checkKey(table, key, steps.moment.ms + aheadMs)
-        return this.#rowOf(table, key, aheadMs)
-      },
+      rowOf: (table, key, aheadMs = 0) => this.#rowOf(table, key, aheadMs),
       beforeChange:
         history &&
         ((key, row, timestampMs) => {
@@ -298,30 +288,6 @@ export class Operators {
       drop: (owner, reason) => steps.drop(owner, reason),
       awaitRow: (waitMs) => this.#host.awaitRow(waitMs),
       ifFailed: (...recoveries) => steps.ifFailed(recoveries),
-    }
-  }
-
-  #keyCheckOf(reader: Node): TaskContext['checkKey'] {
-    const { strays, partition, steps, plan } = this.#host
-    if (strays === undefined) return () => {}
-    const after = reachable([reader], (node) => plan.flow.takers(node).map((one) => one.node))
-    const isPartial = plan.inputs.size === 1 && [...after].some(({ sink }) => sink?.isOwn)
-    return (owner, key, timestampMs, detail) => {
-      if (!strays.keys.isIrregular || !strays.isSampled(reader, owner, partition)) return
-      const keyText = detail?.keyText ?? keyTextOf(owner.store!.key, key)
-      const scope = detail?.scope
-      const [topic, offset] = [steps.input?.topic, steps.input?.record.offset ?? -1]
-      strays.check({
-        reader,
-        owner,
-        isPartial,
-        partition,
-        keyText,
-        scope,
-        timestampMs,
-        topic,
-        offset,
-      })
     }
   }
 
@@ -381,8 +347,9 @@ export class Operators {
   /** Partitions a record of a repartition topic like the topics that it will be joined with. */
   #placed(topic: string, record: ProducerRecord): ProducerRecord {
     const partitioner = this.#deps.partitionerOf(topic)
-    if (partitioner === undefined || record.key == null) return record
-    return { ...record, partition: partitioner(record.key, this.#deps.partitionCount(topic)) }
+    if (partitioner === 'java' || record.key == null) return record
+    const partition = partitionBy(partitioner, record.key, this.#deps.partitionCount(topic))
+    return { ...record, partition }
   }
 }
 

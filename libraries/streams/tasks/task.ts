@@ -12,6 +12,7 @@ import type { NotReadyError } from '../../client/topics/codec.ts'
 import { CallQueue } from '../flow/calls/call-queue.ts'
 import type { RowChange } from '../flow/tables/table.ts'
 import type { Backfill, Forward, Keeper, LoadedStore, Node } from '../graph/graph.ts'
+import { partitionBy } from '../graph/partitioners.ts'
 import { isSamePosition, type Notes, type Output, type Position } from '../partition.ts'
 import { BadTime, failedRecord } from '../record-error.ts'
 import { changelogKey, uint32Text } from '../state/layout.ts'
@@ -24,11 +25,11 @@ import { type Change, decoded, keyTextOf } from '../stores/store-cache.ts'
 import { formHeaders } from '../stores/store-form.ts'
 import { Moment, type ProgressMs, type WallMs } from '../time/stamp.ts'
 import type { Input } from './input.ts'
+import type { KeyCheck } from './key-check.ts'
 import type { Worker } from './lane.ts'
 import type { Plan } from './plan.ts'
 import { NO_HEADERS } from './results.ts'
 import { Steps, type StepsDeps, type StepsOwner } from './steps.ts'
-import type { Sibling, Strays } from './strays.ts'
 import { Operators, type OperatorsDeps } from './task-operators.ts'
 import { TaskTime, type TimeDeps, type TopicReport } from './task-time.ts'
 import { durationText } from './warnings.ts'
@@ -47,7 +48,7 @@ const LOGGED_BEHIND_MS = 1000
 export interface TaskDeps extends StepsDeps, TimeDeps, OperatorsDeps {
   readonly clock: Clock
   readonly activity: Activity
-  readonly straysOf: (plan: Plan) => Strays | undefined
+  readonly keyChecks: ReadonlyMap<string, KeyCheck>
   /** Whether the process has had records recently, so that more watermarks are likely to follow. */
   readonly isBusy: () => boolean
   readonly mayCommitInPart?: boolean
@@ -82,7 +83,7 @@ export interface Taken {
 /** Thrown by a lookup that has found no row yet, to undo the record and try it again later. */
 const ROW_MISSING = Symbol('row missing')
 
-export class Task implements StepsOwner, Worker, Sibling {
+export class Task implements StepsOwner, Worker {
   readonly partition: number
   readonly serial: number
   readonly inputs: readonly Input[]
@@ -100,7 +101,8 @@ export class Task implements StepsOwner, Worker, Sibling {
   /** For each input, the step of each of its source nodes. */
   readonly #entrances: ReadonlyMap<Input, readonly (readonly [Node, () => void])[]>
   readonly #aheadMax: number
-  readonly #backfills: (readonly [table: Node, Backfill])[] = []
+  /** The changes to restored tables that precede all other work. */
+  readonly #firstSteps: ((start: Moment) => void)[] = []
   /** The samples of each table's rows, and the input with whose offset they are noted. */
   readonly #samples = new Map<Node, { input: Input; samples: readonly RowSample[] }>()
   /** Whether an operator's time has advanced since the last commit. */
@@ -139,16 +141,15 @@ export class Task implements StepsOwner, Worker, Sibling {
     this.#callsToMs = plan.part.nodes.some(({ kind }) => kind === 'timers') ? -1 : Infinity
     const { lanes } = this.#time
     const awaitRow = (waitMs: number) => this.#awaitRow(waitMs)
-    const strays = deps.straysOf(plan)
-    const host = { plan, partition, steps, lanes, loaded, strays, awaitRow }
+    const host = { plan, partition, steps, lanes, loaded, awaitRow }
     this.#operators = new Operators(host, deps)
     this.#entrances = new Map(
       inputs.map((input) => {
-        const checkKey = input.plan.meets && strays!.keys.checkerOf(input)
+        const checkKey = input.plan.meets && deps.keyChecks.get(input.topic)?.checkerOf(input)
         const entrances = input.nodes.map((node) => {
           const forward = this.#operators.entranceOf(node)
           const enter = () => {
-            checkKey?.()
+            checkKey?.(node)
             this.#enter(input, node, forward)
           }
           return [node, enter] as const
@@ -158,12 +159,16 @@ export class Task implements StepsOwner, Worker, Sibling {
     )
     this.#keepers = [...this.#operators.keepers.values()]
     for (const node of plan.part.stores) {
-      const { seed, backfill, samples = [], firstKeys = [] } = loaded.get(node.store!.name)!
-      strays?.keys.addStored(inputs, node.store!, firstKeys)
+      const { seed, backfill, samples = [] } = loaded.get(node.store!.name)!
       const input = inputs.find(({ topic }) => topic === node.store!.changelog) ?? inputs[0]!
       if (samples.length > 0) this.#samples.set(node, { input, samples })
       if (seed !== undefined) this.#log(node.store!, seed.splice(0))
-      if (backfill !== undefined) this.#backfills.push([node, backfill])
+      if (backfill !== undefined)
+        this.#firstSteps.push((start) => this.#backfill(node, backfill, start))
+    }
+    for (const node of plan.part.stores) {
+      const { staleRows } = loaded.get(node.store!.name)!
+      if (staleRows) this.#firstSteps.push((start) => this.#delete(node, staleRows, start))
     }
   }
 
@@ -189,10 +194,6 @@ export class Task implements StepsOwner, Worker, Sibling {
   /** Whether a commit is being prepared, and `take` must be called again when calls have ended. */
   get isFlushing(): boolean {
     return this.#flush !== undefined && this.state !== 'broken'
-  }
-
-  keeperOf(node: Node): Keeper | undefined {
-    return this.#operators.keepers.get(node)
   }
 
   onProgress(): void {
@@ -236,40 +237,49 @@ export class Task implements StepsOwner, Worker, Sibling {
   /** Does the next piece of work. Returns false if there is none or it cannot be done yet. */
   step(): boolean {
     if (this.state === 'broken') return false
-    if (this.#backfills.length > 0) this.#backfill()
+    if (this.#firstSteps.length > 0) this.#runFirstSteps()
     return this.state === 'running' && this.#flush === undefined
       ? this.#time.step()
       : this.#time.finishStep()
   }
 
-  /** Gives the rows of tables to the operators that were added to them, before any other work. */
-  #backfill(): void {
-    const { wallClock } = this.#deps
-    const start = new Moment(0, `\0${uint32Text(this.partition)}`, wallClock.nowMs())
-    for (const [table, { rows, takers }] of this.#backfills.splice(0)) {
-      const store = table.store!
-      for (const { node } of takers) {
-        const forward = this.#operators.follower(table, node)
-        const add = (key: unknown, after: unknown, timestampMs: number) => {
-          const change: RowChange = { before: undefined, after }
-          if (after !== undefined)
-            this.run(start.deferred(), () => forward(key, change, timestampMs))
-        }
-        // A row whose changes are still on their way is given as it was before them.
-        const changing = new Set<string>()
-        for (const { key, value, timestampMs } of this.#operators.waitingFor(table, node)) {
-          const storeKey = keyTextOf(store.key, key)
-          if (!changing.has(storeKey)) add(key, (value as RowChange).before, timestampMs)
-          changing.add(storeKey)
-        }
-        for (const [storeKey, { value, timestampMs }] of rows) {
-          if (changing.has(storeKey)) continue
-          add(store.key.decode(bytesOf(storeKey)), decoded(store, value), timestampMs)
-        }
-      }
-      rows.length = 0
-      for (const { note } of takers) this.#steps.results.released.push(note)
+  #runFirstSteps(): void {
+    const start = new Moment(0, `\0${uint32Text(this.partition)}`, this.#deps.wallClock.nowMs())
+    for (const step of this.#firstSteps.splice(0)) step(start)
+  }
+
+  /** Deletes rows as tombstones would, so that the operators after the table retract them. */
+  #delete(table: Node, rows: NonNullable<LoadedStore['staleRows']>, start: Moment): void {
+    const forward = this.#operators.entranceOf(table)
+    for (const [storeKey, timestampMs] of rows.splice(0)) {
+      const key = table.store!.key.decode(bytesOf(storeKey))
+      this.run(start.deferred(), () => forward(key, null, timestampMs))
     }
+  }
+
+  /** Gives the rows of a table to the operators that were added to it. */
+  #backfill(table: Node, { rows, takers }: Backfill, start: Moment): void {
+    const store = table.store!
+    for (const { node } of takers) {
+      const forward = this.#operators.follower(table, node)
+      const add = (key: unknown, after: unknown, timestampMs: number) => {
+        const change: RowChange = { before: undefined, after }
+        if (after !== undefined) this.run(start.deferred(), () => forward(key, change, timestampMs))
+      }
+      // A row whose changes are still on their way is given as it was before them.
+      const changing = new Set<string>()
+      for (const { key, value, timestampMs } of this.#operators.waitingFor(table, node)) {
+        const storeKey = keyTextOf(store.key, key)
+        if (!changing.has(storeKey)) add(key, (value as RowChange).before, timestampMs)
+        changing.add(storeKey)
+      }
+      for (const [storeKey, { value, timestampMs }] of rows) {
+        if (changing.has(storeKey)) continue
+        add(store.key.decode(bytesOf(storeKey)), decoded(store, value), timestampMs)
+      }
+    }
+    rows.length = 0
+    for (const { note } of takers) this.#steps.results.released.push(note)
   }
 
   get untilMs(): ProgressMs {
@@ -330,8 +340,10 @@ export class Task implements StepsOwner, Worker, Sibling {
   /** Passes on a record that was repartitioned before the right partitioner was known. */
   #isRerouted(input: Input): boolean {
     const partitioner = this.#deps.partitionerOf(input.topic)
-    const partition = partitioner?.(input.record.keyBytes!, this.#deps.partitionCount(input.topic))
-    if (partition === undefined || partition === this.partition) return false
+    if (partitioner === 'java') return false
+    const count = this.#deps.partitionCount(input.topic)
+    const partition = partitionBy(partitioner, input.record.keyBytes!, count)
+    if (partition === this.partition) return false
     this.#steps.send(input.topic, { ...input.record.consumed(true), partition })
     return true
   }
@@ -391,7 +403,7 @@ export class Task implements StepsOwner, Worker, Sibling {
   take(mayDrain: boolean): Taken | undefined {
     const { mustDrain } = this.plan
     const { stores } = this.plan.part
-    if (this.#backfills.length > 0) this.#backfill()
+    if (this.#firstSteps.length > 0) this.#runFirstSteps()
     if (mayDrain || this.#flush !== undefined) this.#steps.flush()
     if (this.#flush === undefined) {
       if (mustDrain && this.hasUnfinished && !mayDrain) return undefined
@@ -442,6 +454,8 @@ export class Task implements StepsOwner, Worker, Sibling {
     let notes: Notes | undefined
     const table = input.nodes[0]!.store
     if (reports !== undefined && input === this.inputs[0]) notes = { reports }
+    const keys = this.#deps.keyChecks.get(input.topic)?.notes
+    if (keys !== undefined) notes = { ...notes, keys }
     if (loops !== undefined) notes = { ...notes, loops }
     if (this.#withOwnKeys.length > 0) notes = { ...notes, withOwnKeys: this.#withOwnKeys }
     if (input.ahead !== undefined) notes = { ...notes, ahead: input.ahead }

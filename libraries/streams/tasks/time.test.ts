@@ -53,7 +53,7 @@ describe('watermarks', () => {
   it('are held back by windows whose results are aggregated again', async () => {
     const rollup = app('rollup', (t) => {
       const hundreds = t
-        .stream(numbers)
+        .stream(numbers, { partitioner: 'any' })
         .window(tumbling(100, { grace: 0 }))
         .count('hundreds')
       countTens(hundreds.final() as never).to(out, () => 'n')

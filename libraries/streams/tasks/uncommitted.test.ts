@@ -31,11 +31,10 @@ class Bench {
       topics: {
         partitionCount: () => 1,
         maxBytes: () => Infinity,
-        partitionerOf: () => undefined,
+        partitionerOf: () => 'java' as const,
         backupOf: () => undefined,
       },
       isEager: false,
-      jumpWaitMs: 0,
       groupReports: () => 'all',
       commitEveryMs: HOUR_MS,
       log: () => {},

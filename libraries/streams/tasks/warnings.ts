@@ -3,7 +3,7 @@ import type { Clock } from '../../../base/clock.ts'
 import { RepeatedLine } from '../../../base/repeated-line.ts'
 import type { Log, LogFields } from '../../client/observe/log.ts'
 import type { TopicPartition } from '../partition.ts'
-import type { TimeFinding } from '../time/partition-clock.ts'
+import type { TimeFinding } from './time-findings.ts'
 
 /** The warnings of each event that are logged before the rate is limited. */
 const UNLIMITED_COUNT = 100
@@ -33,9 +33,11 @@ export class Warnings {
     const { kind, offset, timestampMs, clockMs } = finding
     const distance = durationText(Math.abs(timestampMs - clockMs))
     const side = timestampMs > clockMs ? 'ahead of' : 'behind'
-    const { event, other, outcome } = FINDINGS[kind]
-    const isCompared = clockMs > 0 || kind === 'unconfirmed'
-    const where = isCompared ? `${distance} ${side} ${other}` : 'ahead of later records'
+    const { event, outcome } = FINDINGS[kind]
+    const where =
+      clockMs > 0
+        ? `${distance} ${side} the rest of its partition`
+        : 'ahead of the wall clock or of later records'
     const line = `the time of ${topic}-${partition} offset ${offset} is ${where}${outcome}`
     this.warn(line, { event, topic, partition, offset, timestampMs, clockMs })
   }
@@ -44,24 +46,15 @@ export class Warnings {
 const FINDINGS = {
   outlier: {
     event: 'streams.time_outlier',
-    other: 'the rest of its partition',
     outcome:
       '; it keeps that time but does not move the clock, so it looks up the same rows as ' +
       'the records around it',
   },
   followed: {
     event: 'streams.clock_misled',
-    other: 'the rest of its partition',
     outcome:
       ', and the clock has followed it, but a later record has returned to the earlier time ' +
       'and can be late; check the clocks of the producers',
-  },
-  unconfirmed: {
-    event: 'streams.time_unconfirmed',
-    other: 'its own timestamp or the records before it',
-    outcome:
-      ', and is accepted without confirmation; if that time is wrong, the results can differ ' +
-      'from those of a live run',
   },
 } as const
 

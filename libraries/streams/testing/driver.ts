@@ -16,7 +16,6 @@ import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import type { ConsumedRecord, FetchedBatches } from '../../client/fetched-batches.ts'
 import type { Log, LogFields } from '../../client/observe/log.ts'
 import { type Duration, durationMs } from '../../client/options/duration.ts'
-import { partitionForKey } from '../../client/partitioner.ts'
 import type { ProducerRecord } from '../../client/producer-record.ts'
 import type { Topic } from '../../client/topics/topic.ts'
 import type { App } from '../app.ts'
@@ -27,6 +26,13 @@ import {
   inputsOf,
   startAtOf,
 } from '../graph/definition.ts'
+import {
+  declaredIn,
+  type PartitionerName,
+  partitionBy,
+  placedTopicsOf,
+} from '../graph/partitioners.ts'
+import { ROW_BYTES_MIN, rowTopicsOf } from '../graph/topics.ts'
 import type { Position } from '../partition.ts'
 import { PartitionMap } from '../partition-map.ts'
 import type { StoreSource } from '../state/committed-store.ts'
@@ -105,6 +111,7 @@ export class Driver<R = unknown> {
   /** The records that the global tables have yet to receive. */
   readonly #globalRows: ConsumedRecord[] = []
   #topology: Topology = {}
+  readonly #partitioners = new Map<string, PartitionerName>()
   /** The internal topics that the releases so far would have created. */
   #created: ReadonlySet<string> = new Set()
 
@@ -242,6 +249,10 @@ export class Driver<R = unknown> {
     await this.#settle()
   }
 
+  #partitionerOf(topic: string): PartitionerName {
+    return this.#partitioners.get(topic) ?? 'java'
+  }
+
   #compare(app: Definition): Topology {
     const exists = (topic: string) => this.#created.size === 0 || this.#created.has(topic)
     const positions = inputsOf(app).flatMap((topic) => {
@@ -254,6 +265,11 @@ export class Driver<R = unknown> {
 
   #adopt(app: Definition, topology: Topology): void {
     this.#topology = topology
+    for (const part of app.parts) {
+      const declared = declaredIn(part)
+      if (declared === undefined || declared === 'any') continue
+      for (const topic of placedTopicsOf(part)) this.#partitioners.set(topic, declared)
+    }
     this.#created = new Set([...this.#created, ...inputsOf(app), ...stateTopicsOf(app)])
   }
 
@@ -277,6 +293,7 @@ export class Driver<R = unknown> {
   }
 
   #makeTasks(): Tasks {
+    const rowTopics = rowTopicsOf(this.#app)
     const nodes = this.#app.parts.flatMap((part) => part.nodes)
     const followsClock = nodes.some(
       ({ source }) => (source?.idleMs ?? source?.quietMs) !== undefined,
@@ -287,15 +304,14 @@ export class Driver<R = unknown> {
       wallClock: this.#clock.wallClock,
       topics: {
         partitionCount: () => this.#partitions,
-        maxBytes: () => MAX_BYTES,
-        partitionerOf: () => undefined,
+        maxBytes: (topic) => (rowTopics.includes(topic) ? ROW_BYTES_MIN : MAX_BYTES),
+        partitionerOf: (topic) => this.#partitionerOf(topic),
         backupOf: (store) => this.#backupOf(store),
       },
       isEager: this.#isEager,
       hasKafkaTime: this.#hasKafkaTime,
       groupReports: () => 'all',
       quietMs: 0,
-      jumpWaitMs: 0,
       isClockStopped: () => !this.#hasAdvanced,
       commitEveryMs: 0,
       log: this.#log,
@@ -375,8 +391,10 @@ export class Driver<R = unknown> {
     const { key, value, headers } = given
     const records = this.#topics.get(topic) ?? []
     if (records.length === 0) this.#topics.set(topic, records)
+    const partitioner = this.#partitionerOf(topic)
     const chosen =
-      given.partition ?? (key == null ? records.length : partitionForKey(key, this.#partitions))
+      given.partition ??
+      (key == null ? records.length : partitionBy(partitioner, key, this.#partitions))
     const partition = chosen % this.#partitions
     const offset = this.#ends.get(topic, partition) ?? 0
     this.#ends.set(topic, partition, offset + 1)

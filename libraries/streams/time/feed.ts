@@ -5,7 +5,10 @@
  * A feed without records would stop time forever. So once it has confirmed for `quiet` that it has
  * none, it takes on the time that the other feeds had reached before that wait. A task that has
  * crashed confirms nothing, and therefore holds time back until it has a new owner.
+ *
+ * Invariant: the time of a feed never decreases, and only a quiet feed has waits.
  */
+import { assert } from '../../../base/assert.ts'
 import type { ProgressMs, WallMs } from './stamp.ts'
 
 /** A time that an input has reached, or is going to reach. */
@@ -26,7 +29,9 @@ export class Feed {
   ownMs: ProgressMs
   /** While the feed has no records, how long it waits before it follows the others. */
   quietMs: number | undefined
+  /** The time that the feed has taken on from the others, or -1. */
   #followedMs: ProgressMs = -1
+  /** When the feed first confirmed that it had no records. It applies while `quietMs` is set. */
   #quietSinceMs: WallMs = 0
   /** The highest time among all feeds at each confirmation of the current wait, oldest first. */
   readonly #waits: { readonly atMs: WallMs; readonly highestMs: ProgressMs }[] = []
@@ -39,6 +44,7 @@ export class Feed {
     return Math.max(this.ownMs, this.#followedMs)
   }
 
+  /** Ends a quiet period. `timeMs` is the time that the feed has reached, or -1 to keep it. */
   onActive(timeMs: ProgressMs): void {
     if (timeMs > this.ownMs) this.ownMs = timeMs
     if (this.quietMs === undefined) return
@@ -49,6 +55,7 @@ export class Feed {
   /** Called when the feed confirms that it had no records at `atMs`. */
   onQuiet(atMs: WallMs, quietMs: number, { ms: highestMs, sinceMs = atMs }: Highest): void {
     const waits = this.#waits
+    assert(this.quietMs !== undefined || waits.length === 0, 'only a quiet feed has waits')
     if (this.quietMs === undefined) this.#quietSinceMs = atMs
     this.quietMs = quietMs
     const fromMs = Math.max(this.#quietSinceMs, Math.min(sinceMs, atMs))
@@ -58,6 +65,7 @@ export class Feed {
     if (highestMs > (waits.at(-1)?.highestMs ?? this.#followedMs))
       waits.push({ atMs: fromMs, highestMs })
     while (waits.length > 0 && atMs - waits[0]!.atMs >= quietMs) {
+      assert(waits[0]!.highestMs > this.#followedMs, 'a quiet feed only follows later times')
       this.#followedMs = waits.shift()!.highestMs
     }
   }

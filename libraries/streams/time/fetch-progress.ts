@@ -1,4 +1,9 @@
-/** What the fetches of a partition have shown about the records that exist in it. */
+/**
+ * Tracks which records exist in a partition, as far as its fetches have shown.
+ *
+ * Invariant: a high watermark is remembered only while it is past `endOffset`.
+ */
+import { assert } from '../../../base/assert.ts'
 import type { WallMs } from './stamp.ts'
 
 export const NEVER: WallMs = Number.NEGATIVE_INFINITY
@@ -6,8 +11,9 @@ export const NEVER: WallMs = Number.NEGATIVE_INFINITY
 export class FetchProgress {
   /** The partition's end offset as of the last fetch, or undefined before the first. */
   endOffset: number | undefined
-  /** When the last successful fetch was sent, and the last one that reached the partition's end. */
+  /** When the last successful fetch was sent. */
   fetchedMs = NEVER
+  /** When the last fetch that reached the partition's end was sent. */
   atEndMs = NEVER
   /**
    * The records that were written before this time precede `endOffset`. It is earlier than
@@ -34,6 +40,7 @@ export class FetchProgress {
       this.stableMs = sentMs
       this.#unstable = undefined
     }
+    assert((this.#unstable?.offset ?? Infinity) > endOffset, 'unstable records are past the end')
     this.endOffset = endOffset
     this.fetchedMs = sentMs
     if (offset >= endOffset) this.atEndMs = sentMs

@@ -38,6 +38,7 @@ export class LaneProgress {
     return this.#done
   }
 
+  /** The stamp before which windows may close and timers may fire. */
   get horizon(): Stamp {
     return this.#horizon
   }

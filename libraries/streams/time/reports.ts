@@ -26,9 +26,11 @@ export interface Report extends Progress {
 }
 
 export interface Reports {
+  /** When the reports were written, by the clock of their process. */
   readonly atMs: WallMs
   /** Asks all tasks to report as soon as they have read the input that existed at this time. */
   readonly wantedMs: WallMs
+  /** One report for each writer in that process. */
   readonly tasks: readonly Report[]
 }
 

@@ -3,6 +3,7 @@
  * temporary files. Nothing here has to survive a crash, because the records are still in their
  * repartition topic. A file is unlinked when it is created, so a crash leaves none behind.
  */
+import { assert } from '../../../base/assert.ts'
 import type { Disk, DiskFile } from '../../../base/disk.ts'
 import { StorageError } from '../../../base/errors.ts'
 import type { Random } from '../../../base/random.ts'
@@ -13,6 +14,7 @@ export interface SpillDeps {
   readonly random: Random
   readonly directory: string
   readonly log: Log
+  /** Replaces the default limit on the entries in memory. */
   readonly sortBytes?: number | undefined
 }
 
@@ -23,6 +25,7 @@ interface SpillFile {
   entryCount: number
 }
 
+/** The byte range of an entry in a file. */
 interface OnDisk {
   readonly within: SpillFile
   readonly position: number
@@ -39,7 +42,9 @@ const ID_BYTES = 6
 export class Spill {
   readonly #deps: SpillDeps | undefined
   readonly #limitBytes: number
+  /** The size of the entries in memory. It exceeds the limit only if the disk cannot be written. */
   #memoryBytes = 0
+  /** The file that receives new entries. Every open file has an entry that is not released. */
   #writing: SpillFile | undefined
   #hasWarned = false
 
@@ -73,6 +78,7 @@ export class Spill {
   release(entry: Spilled): void {
     if (Buffer.isBuffer(entry)) this.#memoryBytes -= entry.length
     else if (--entry.within.entryCount === 0) this.#close(entry.within)
+    assert(this.#memoryBytes >= 0, 'an entry is released only once')
   }
 
   #tryToWrite(bytes: Buffer): OnDisk | undefined {

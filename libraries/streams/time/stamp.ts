@@ -13,6 +13,7 @@ export type ProgressMs = number & { readonly kindOfTime?: 'progress' }
 export type WallMs = number & { readonly kindOfTime?: 'wall' }
 
 export interface Stamp {
+  /** The position of the clock at which the work takes place. */
   readonly ms: ProgressMs
   /**
    * Orders the stamps of one millisecond. It has one character per byte, and is one of these:
@@ -99,6 +100,7 @@ export class Moment implements Stamp {
    * since then has no earlier record.
    */
   readonly seenMs: WallMs
+  /** The number of effects that have been derived from this moment, which orders them. */
   #count = 0
 
   constructor(ms: ProgressMs, tie: string, seenMs: WallMs) {

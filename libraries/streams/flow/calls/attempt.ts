@@ -17,8 +17,6 @@ export interface Handler {
   readonly hasStream: boolean
   stateOf(id: string): string | undefined
   dueMsOf(id: string): number | undefined
-  /** Called when a handler depends on the state or the timer that its key has had. */
-  checkKey(id: string, what: 'state' | 'timer', timestampMs: number): void
   checkState(id: string, value: Uint8Array): void
   /** Returns a record as it will be written. Throws if it is too large. */
   prepare(output: Output, cause: Moment): Output
@@ -70,7 +68,6 @@ export class Attempt {
         const codec = this.#codec()
         if (this.change === null) return undefined
         if (this.change !== undefined) return codec.decode(Buffer.from(this.change))
-        this.#handler.checkKey(this.#id, 'state', this.timestampMs)
         const text = this.#handler.stateOf(this.#id)
         if (text === undefined) return undefined
         return decoded({ name: this.#handler.name, value: codec }, text)
@@ -105,7 +102,6 @@ export class Attempt {
     if (dueMs !== null && this.isTimer && dueMs <= this.timestampMs) {
       throw new RangeError('onTimer must set the timer to a later time than the one that fired')
     }
-    this.#handler.checkKey(this.#id, 'timer', this.timestampMs)
     this.dueMs = dueMs === null ? null : Math.ceil(dueMs)
   }
 

@@ -7,6 +7,8 @@ export class CallQueue {
   /** The serial numbers of the queued calls, in ascending order. */
   readonly #queued = new Set<number>()
   #lastStarted = -1
+  #lastLane: string | undefined
+  #burstLength = 0
   /** One check for each lane that was full when a call was added to it. */
   #fullLanes: (() => boolean)[] = []
 
@@ -25,6 +27,13 @@ export class CallQueue {
     if (this.#fullLanes.length === 0) return true
     this.#fullLanes = this.#queued.size === 0 ? [] : this.#fullLanes.filter((isFull) => isFull())
     return this.#fullLanes.length === 0
+  }
+
+  /** Counts a new call, and returns how many calls in a row have had its lane. */
+  countBurst(lane: string | undefined): number {
+    if (lane !== this.#lastLane) this.#burstLength = 0
+    this.#lastLane = lane
+    return ++this.#burstLength
   }
 
   add(serial: number, isFull: () => boolean): void {

@@ -22,7 +22,7 @@ class Bench {
         topics: {
           partitionCount: () => 2,
           maxBytes: () => Infinity,
-          partitionerOf: () => undefined,
+          partitionerOf: () => 'java' as const,
           backupOf: () => undefined,
         },
         isEager: false,

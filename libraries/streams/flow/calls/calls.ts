@@ -93,7 +93,10 @@ export class Calls {
   constructor(policies: readonly CallPolicy[], deps: CallsDeps) {
     this.#deps = deps
     for (const policy of policies) {
-      this.#lanes.set(policy, new Lanes(policy.concurrency, (entry) => this.#work(entry)))
+      this.#lanes.set(
+        policy,
+        new Lanes(policy.concurrency, deps.clock, (entry) => this.#work(entry)),
+      )
     }
   }
 
@@ -135,7 +138,8 @@ export class Calls {
       isReported: false,
     }
     lanes.add(lane, entry)
-    if (entry.isQueued) owner.queue?.add(serial, () => lanes.isFull(lane))
+    const burstLength = owner.queue?.countBurst(job.lane) ?? 0
+    if (entry.isQueued) owner.queue?.add(serial, () => lanes.isFull(lane, burstLength))
   }
 
   /** Returns when the most recent of the running calls of these tasks began. */

@@ -70,7 +70,6 @@ class Keys implements Handler, Keeper {
   readonly hasStream: boolean
   readonly spec: EachSpec
   readonly isTimed: boolean
-  readonly #node: Node
   readonly #task: TaskContext
   readonly #state: HandlerStore | undefined
   readonly #timers: HandlerStore | undefined
@@ -93,7 +92,6 @@ class Keys implements Handler, Keeper {
     this.hasTimers = timers !== undefined
     this.isTimed = node.timing !== undefined
     this.spec = spec
-    this.#node = node
     this.#task = task
     const store = state ?? timers?.store
     this.#spellings = store && task.load(store).spellings
@@ -141,15 +139,6 @@ class Keys implements Handler, Keeper {
   keepSpelling(id: string, { record, from }: Undecoded, { change, dueMs }: Attempt): void {
     if (this.#spellings === undefined || from !== undefined) return
     if ((change ?? dueMs ?? null) !== null) this.#respell(id, textOf(record.key!))
-  }
-
-  stateMs(id: string): number {
-    return this.#state?.stateMs(id) ?? -1
-  }
-
-  checkKey(keyText: string, what: 'state' | 'timer', timestampMs: number): void {
-    const owner = what === 'state' ? this.#node : this.spec.timers!
-    this.#task.checkKey(owner, undefined, timestampMs, { keyText })
   }
 
   stateOf(id: string): string | undefined {

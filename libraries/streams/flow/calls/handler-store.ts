@@ -53,10 +53,6 @@ export class HandlerStore implements Keeper {
     return version === undefined ? this.#committed.get(id as string) : (version.kept ?? undefined)
   }
 
-  stateMs(id: string): number {
-    return this.find(id)?.timestampMs ?? -1
-  }
-
   set(id: string, value: string | null, timestampMs: number, ticket: Ticket): void {
     const kept = value === null ? null : { value, timestampMs }
     const version = { serial: this.#serial++, kept, timestampMs }

@@ -1,20 +1,29 @@
 /** A work queue that runs the jobs of each key in order, for up to `concurrency` keys at a time. */
+import type { Clock } from '../../../../base/clock.ts'
+import { nextEstimateMs, waitingMaxOf } from '../../../client/read-ahead.ts'
 
-/** How many jobs a drain can be expected to run one after the other. */
-export const DEPTH_MAX = 8
+/** How long a drain waits for calls that follow each other, and how much of that is planned. */
+export const DRAIN_MS_MAX = 27_000
+const PLANNED_DRAIN_MS = 12_000
+/** This many jobs may wait for each handler however slow it is, so that keys run concurrently. */
+const WAITING_MIN = 8
 
 export class Lanes<T> {
   readonly #concurrency: number
+  readonly #clock: Clock
   /** Returns undefined if the job completes synchronously. Must never throw or reject. */
   readonly #work: (job: T) => void | Promise<void>
   /** For each key with a running or ready job, the jobs queued after it. */
   readonly #waiting = new Map<string, T[] | undefined>()
+  /** How long the jobs of those keys have recently taken, once one has ended. */
+  readonly #jobMs = new Map<string, number>()
   readonly #ready: { readonly key: string; readonly job: T }[] = []
   #running = 0
   #queuedCount = 0
   #isPaused = false
 
-  constructor(concurrency: number, work: (job: T) => void | Promise<void>) {
+  constructor(concurrency: number, clock: Clock, work: (job: T) => void | Promise<void>) {
+    this.#clock = clock
     this.#concurrency = concurrency
     this.#work = work
   }
@@ -23,11 +32,19 @@ export class Lanes<T> {
     return this.#running > 0
   }
 
-  /** Whether the queued jobs of this key, or of all keys, are as many as a drain can finish. */
-  isFull(key: string): boolean {
-    if (this.#ready.length >= this.#concurrency) return true
-    if (this.#queuedCount >= this.#concurrency * DEPTH_MAX) return true
-    return (this.#waiting.get(key)?.length ?? 0) >= DEPTH_MAX
+  /**
+   * Whether no handler needs more jobs, or a drain could not finish more of this key. `burstLength`
+   * is the number of jobs in a row that the key has received from its task.
+   */
+  isFull(key: string, burstLength: number): boolean {
+    const concurrency = this.#concurrency
+    if (this.#ready.length >= concurrency) return true
+    const isBusy = this.#running + this.#ready.length >= concurrency
+    if (isBusy && this.#queuedCount >= concurrency * WAITING_MIN) return true
+    const depth = this.#waiting.get(key)?.length ?? 0
+    if (depth < WAITING_MIN) return false
+    const isBurst = burstLength >= depth
+    return depth >= waitingMaxOf(this.#jobMs.get(key), isBurst, concurrency, PLANNED_DRAIN_MS)
   }
 
   add(key: string, job: T): void {
@@ -60,11 +77,12 @@ export class Lanes<T> {
 
   /** Fast path: a job that completes synchronously needs no bookkeeping. */
   #startAlone(key: string, job: T): void {
+    const startMs = this.#clock.monotonicMs()
     const done = this.#work(job)
     if (done === undefined) return
     this.#running++
     this.#waiting.set(key, undefined)
-    void this.#wait(key, done)
+    void this.#wait(key, done, startMs)
   }
 
   #start(): void {
@@ -73,14 +91,19 @@ export class Lanes<T> {
       if (next === undefined) return
       this.#queuedCount--
       this.#running++
+      const startMs = this.#clock.monotonicMs()
       const done = this.#work(next.job)
       if (done === undefined) this.#end(next.key)
-      else void this.#wait(next.key, done)
+      else void this.#wait(next.key, done, startMs)
     }
   }
 
-  async #wait(key: string, done: Promise<void>): Promise<void> {
+  async #wait(key: string, done: Promise<void>, startMs: number): Promise<void> {
     await done
+    if (this.#waiting.get(key) !== undefined) {
+      const tookMs = this.#clock.monotonicMs() - startMs
+      this.#jobMs.set(key, nextEstimateMs(this.#jobMs.get(key), tookMs))
+    }
     this.#end(key)
     this.#start()
   }
@@ -88,7 +111,9 @@ export class Lanes<T> {
   #end(key: string): void {
     this.#running--
     const job = this.#waiting.get(key)?.shift()
-    if (job === undefined) this.#waiting.delete(key)
-    else this.#ready.push({ key, job })
+    if (job === undefined) {
+      this.#waiting.delete(key)
+      this.#jobMs.delete(key)
+    } else this.#ready.push({ key, job })
   }
 }

@@ -96,14 +96,6 @@ class JoinBuffer {
     return this.#index.keys.between(prefix + timeText(fromMs), prefix + timeText(toMs + 1), limit)
   }
 
-  /** Returns the time of a record that one of the other side would match, or -1. */
-  stateMs(keyText: string, timestampMs: number): number {
-    const prefix = indexPrefix(keyText)
-    const fromMs = Math.max(0, timestampMs - this.aheadMs)
-    const [found] = this.between(prefix, fromMs, timestampMs + this.backMs, 1)
-    return found === undefined ? -1 : timeAt(found, prefix.length)
-  }
-
   /** Returns the value of the record whose address is at the end of `key`. */
   read(key: string, timestampMs: number): unknown {
     return decoded(this.store, this.#blocks.read(key, timestampMs))
@@ -226,10 +218,6 @@ class Join implements Keeper {
     return (
       other.between(prefix, Math.max(fromMs, other.clock.emittedToMs), openMs - 1, 1).length > 0
     )
-  }
-
-  stateMs(keyText: string, timestampMs: number): number {
-    return this.right.buffer.stateMs(keyText, timestampMs)
   }
 
   dueMs(byMs: number): number {
@@ -363,14 +351,12 @@ export function streamJoin(spec: JoinSpec): readonly [leftBuffer: Node, join: No
       task.keep(leftBuffer, {
         take: () => left.buffer.take(right.buffer),
         onCommitted: () => left.buffer.onCommitted(),
-        stateMs: (keyText, timestampMs) => left.buffer.stateMs(keyText, timestampMs),
       })
       return (key, given, timestampMs) => {
         const isLeft = given instanceof FromLeft
         const value = isLeft ? given.value : given
         if (value === null || value === undefined) return task.drop(node, 'null_value')
         checks[isLeft ? 'left' : 'right'](value, key)
-        task.checkKey(isLeft ? node : leftBuffer, key, timestampMs)
         join.add(isLeft ? left : right, key, value, timestampMs)
       }
     },

@@ -42,13 +42,6 @@ class Deadlines implements Keeper {
     return value === undefined ? undefined : (this.#dueMsOf?.({ value: '', timestampMs }) ?? NEVER)
   }
 
-  stateMs(keyText: string, timestampMs: number, scope = ''): number {
-    const id = indexPrefix(keyText) + scope
-    const seenMs = this.cells.timestampOf(id, id)
-    const dueMs = this.#dueMsOf?.({ value: '', timestampMs: seenMs }) ?? NEVER
-    return dueMs > timestampMs ? seenMs : -1
-  }
-
   set(id: string, dueMs: number | undefined, timestampMs: number): void {
     const beforeMs = this.get(id)
     if (beforeMs === dueMs) return
@@ -111,7 +104,6 @@ export function distinct(input: Edge, store: Store, { by, untilMs, graceMs }: Di
         const identity = by === undefined ? '' : textOfIdentity(by(value, key, info), store.name)
         const dueMs = untilMs?.(timestampMs) ?? NEVER
         const scope = (graceMs === undefined ? '' : dueText(dueMs)) + identity
-        task.checkKey(node, key, timestampMs, { scope })
         const id = indexPrefix(seen.cells.textOf(key)) + scope
         const nowMs = untilMs === undefined ? -1 : task.eventMs()
         if ((seen.get(id) ?? -1) > nowMs) {

@@ -46,10 +46,6 @@ export class Rows implements Keeper {
     return this.#cells.get(key)
   }
 
-  stateMs(keyText: string): number {
-    return this.#cells.timestampOf(keyText, keyText)
-  }
-
   set(key: unknown, value: unknown, timestampMs: number): void {
     const cell = this.#cells.get(key)
     const before = cell.value
@@ -98,7 +94,6 @@ export function aggregate(input: Edge, store: Store, fold: Fold, isIsolated = fa
       task.keep(node, rows)
       return (key, value, timestampMs) => {
         if (value === null) return task.drop(node, 'null_value')
-        task.checkKey(node, key, timestampMs)
         rows.add(fold, key, value, timestampMs)
       }
     },
@@ -119,7 +114,6 @@ export function tableOf(source: Source, copy: Store): Node {
       const rows = new Rows(task, store, out)
       task.keep(node, rows)
       return (key, value, timestampMs) => {
-        task.checkKey(node, key, timestampMs)
         rows.set(key, value ?? undefined, timestampMs)
       }
     },

@@ -37,15 +37,6 @@ class Sessions extends WindowedState<SessionFold> {
     this.#index = new KeyIndex(task.undo, task.load(store).index!)
   }
 
-  stateMs(keyText: string, timestampMs: number): number {
-    const prefix = indexPrefix(keyText)
-    const from = prefix + timeText(Math.max(0, timestampMs - this.#gapMs))
-    const [found] = this.#index.keys.between(from, prefix + CLOCK_KEY, 1)
-    if (found === undefined) return -1
-    const isNear = timeAt(found, prefix.length + TIME_BYTES) <= timestampMs + this.#gapMs
-    return isNear ? timeAt(found, prefix.length) : -1
-  }
-
   protected aggregate(key: unknown, value: unknown, timestampMs: number, onLate: OnLate): void {
     const { fold, cells, clock, updates } = this
     const keyText = cells.textOf(key)

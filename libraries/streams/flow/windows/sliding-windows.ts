@@ -39,14 +39,6 @@ class SlidingWindows extends WindowedState {
     this.#index = new KeyIndex(task.undo, task.load(store).index!)
   }
 
-  stateMs(keyText: string, timestampMs: number): number {
-    const prefix = indexPrefix(keyText)
-    const found = this.#index.keys.before(prefix + timeText(timestampMs + 1))
-    if (!found?.startsWith(prefix)) return -1
-    const latestMs = this.cells.timestampOf(found.slice(prefix.length) + keyText, keyText)
-    return latestMs >= timestampMs - this.store.sizeMs ? latestMs : -1
-  }
-
   protected aggregate(key: unknown, value: unknown, timestampMs: number, onLate: OnLate): void {
     const { sizeMs } = this.store
     const ownMs = Math.max(0, timestampMs - sizeMs)

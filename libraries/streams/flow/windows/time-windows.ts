@@ -4,7 +4,6 @@
  */
 
 import type { Edge, Node, Outputs, TaskContext } from '../../graph/graph.ts'
-import { timeText } from '../../state/layout.ts'
 import type { Store } from '../../stores/store.ts'
 import type { Fold } from '../../stores/store-cache.ts'
 import { type OnLate, WindowedState, windowedNode } from './windowed-state.ts'
@@ -19,11 +18,6 @@ class Windows extends WindowedState {
     super(task, store, fold, out)
     this.#windows = windows
     this.#newestMs = task.load(store).windows!.newestMs
-  }
-
-  stateMs(keyText: string, timestampMs: number): number {
-    const startMs = firstStartMs(this.#windows, timestampMs)
-    return this.cells.timestampOf(timeText(startMs) + keyText, keyText)
   }
 
   protected aggregate(key: unknown, value: unknown, timestampMs: number, onLate: OnLate): void {

@@ -74,8 +74,6 @@ export abstract class WindowedState<F extends Fold = Fold> implements Keeper {
     onLate: OnLate,
   ): void
 
-  abstract stateMs(keyText: string, timestampMs: number): number
-
   add(key: unknown, value: unknown, timestampMs: number, onLate: OnLate): void {
     const { hasKafkaTime } = this.#task
     this.clock.onRecord(timestampMs)
@@ -148,7 +146,6 @@ export function windowedNode(
       task.keep(node, state)
       return (key, value, timestampMs) => {
         if (value === null) return task.drop(node, 'null_value')
-        task.checkKey(node, key, timestampMs)
         state.add(key, value, timestampMs, (startMs, endMs) => {
           task.drop(node, 'late')
           late?.(key, { value, startMs, endMs }, timestampMs)

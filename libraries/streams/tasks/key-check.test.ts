@@ -1,7 +1,17 @@
-/** Tests that a program stops if its records miss their state, and only then. */
+/** Tests that misplaced keys are reported, and fail only if a partitioner is declared. */
 import assert from 'node:assert/strict'
-import { crc32, partitionForKey } from '../../client/partitioner.ts'
-import { app, type Builder, json, session, sliding, string, topic, tumbling } from '../app.ts'
+import { crc32, PARTITIONERS, partitionForKey } from '../../client/partitioner.ts'
+import {
+  app,
+  type Builder,
+  json,
+  type StreamOptions,
+  session,
+  sliding,
+  string,
+  topic,
+  tumbling,
+} from '../app.ts'
 import { type Driver, driver } from '../testing/driver.ts'
 
 const PARTITIONS = 6
@@ -83,26 +93,28 @@ async function write(
   }
 }
 
-describe('records that miss their state', () => {
+const reportsOf = (d: Driver) =>
+  d.logFields.filter(({ event }) => event === 'streams.key_misplaced')
+
+describe('misplaced keys', () => {
   for (const [name, build] of Object.entries(PROGRAMS)) {
     const start = () => driver(app('shop', build), { partitions: PARTITIONS })
 
-    it(`stop ${name}`, async () => {
+    it(`are reported by ${name}, also after a restart`, async () => {
       for (const [at, [difference, other]] of Object.entries(OTHERS).entries()) {
         const d = start()
         await write(d, 'first', other, 1)
         if (at % 2 === name.length % 2) await d.restart()
-        await assert.rejects(
-          write(d, 'second', usual, 2),
-          /not co-partitioned.*use keyBy/,
-          difference,
-        )
+        await write(d, 'second', usual, 2)
+        const { length } = reportsOf(d)
+        await d.restart()
+        assert.ok(length > 0 && reportsOf(d).length > length, difference)
       }
     })
 
     // Its state lasts forever, so it is split whenever keys move.
     if (name === 'an aggregate') continue
-    it(`do not occur in ${name} whose producers have changed together`, async () => {
+    it(`do not affect ${name} whose producers have changed together`, async () => {
       const resultsAfter = async (before: Producer, isRestarted: boolean) => {
         const d = start()
         await write(d, 'first', before, 1)
@@ -112,6 +124,7 @@ describe('records that miss their state', () => {
         if (isRestarted) await d.restart()
         d.read(out)
         await write(d, 'second', usual, 20)
+        assert.equal(reportsOf(d).length > 0, before !== usual)
         return d.read(out).map(({ value }) => value)
       }
       const expected = await resultsAfter(usual, false)
@@ -125,52 +138,59 @@ describe('records that miss their state', () => {
     })
   }
 
-  const lookup = () => driver(app('shop', PROGRAMS['a lookup']!), { partitions: PARTITIONS })
-  const next: Producer = (id) => [textOf(id), (usual(id)[1] + 1) % PARTITIONS]
+  const counting = (options: StreamOptions) =>
+    app('shop', (t) => t.stream(first, options).count('n').updates(every).to(out))
+  const start = (options: StreamOptions) => driver(counting(options), { partitions: PARTITIONS })
 
-  it('stop a lookup in a table of four keys', async () => {
-    const d = lookup()
-    await write(d, 'first', next, 1, 4)
-    await assert.rejects(write(d, 'second', usual, 2, 4), /not co-partitioned/)
+  it("keep one state for each tenant, and are not reported once 'any' is declared", async () => {
+    const d = start({})
+    const writeTenants = async () => {
+      for (let at = 0; at < 3; at++) await write(d, 'first', (id) => [textOf(id), at], 1)
+      return [...new Set(d.read(out).map(({ value }) => value))]
+    }
+    assert.deepEqual(await writeTenants(), [1])
+    assert.ok(d.log[0]!.includes("t.stream(first, { partitioner: 'any' })"))
+    const { length } = d.log
+    await d.upgrade(counting({ partitioner: 'any' }))
+    assert.deepEqual(await writeTenants(), [2])
+    assert.equal(d.log.length, length)
   })
 
-  it('stop a lookup that finds only replaced rows', async () => {
-    const d = lookup()
-    await write(d, 'first', usual, 1)
-    await d.advance(1)
-    await write(d, 'first', next, 2)
-    await assert.rejects(write(d, 'second', usual, 3), /not co-partitioned/)
-  })
+  for (const partitioner of ['java', 'librdkafka', 'kafkajs-legacy'] as const) {
+    const homeOf = (id: number) => PARTITIONERS[partitioner]!(Buffer.from(textOf(id)), PARTITIONS)!
+    const right: Producer = (id) => [textOf(id), homeOf(id)]
+    const next: Producer = (id) => [textOf(id), (homeOf(id) + 1) % PARTITIONS]
 
-  it('are only logged if the program combines its results after keyBy', async () => {
-    const shop = app('shop', (t) => {
-      t.stream(first)
-        .count('parts')
-        .updates(every)
-        .map(() => 1)
-        .keyBy('by-key', (_, key) => key, json<unknown>())
-        .count('sums')
-        .updates(every)
-        .to(out)
+    it(`fail or are dead-lettered if '${partitioner}' is declared`, async () => {
+      await assert.rejects(write(start({ partitioner }), 'first', next, 1), { offset: 0 })
+      const d = start({ partitioner, deadLetter: 'dead' })
+      await write(d, 'first', right, 1)
+      await write(d, 'first', next, 1, 3)
+      await d.send(first, { id: 1, a: 1 }, 1)
+      assert.equal(d.read(out).length, KEY_COUNT)
+      assert.equal(d.read(keyed('dead')).length, 4)
     })
-    const d = driver(shop, { partitions: PARTITIONS })
-    for (let at = 0; at < 3; at++) await write(d, 'first', (id) => [textOf(id), at], 1)
-    assert.equal(d.read(out).filter(({ value }) => value === 3).length, KEY_COUNT)
-    assert.equal(d.log.filter((line) => line.includes('co-partitioned with parts')).length, 1)
-  })
 
-  it('are only logged if they are few', async () => {
-    const d = lookup()
-    await write(d, 'first', (id) => (id % 8 === 7 ? next(id) : usual(id)), 1)
-    for (let round = 0; round < 3; round++) await write(d, 'second', usual, 2)
-    assert.equal(d.read(out).length, 3 * KEY_COUNT)
-    assert.equal(d.log.filter((line) => line.includes('not co-partitioned with rows')).length, 9)
-  })
+    it(`do not occur after keyBy if the table declares '${partitioner}'`, async () => {
+      const shop = app('shop', (t) =>
+        keyBy(t)
+          .lookup(t.table('rows', first, { partitioner }), sum)
+          .to(out),
+      )
+      const d = driver(shop, { partitions: PARTITIONS })
+      await write(d, 'first', right, 1)
+      await write(d, 'second', next, 2)
+      assert.equal(d.read(out).length, KEY_COUNT)
+      assert.deepEqual(d.log, [])
+    })
+  }
 
-  it('are not keys that have no row anywhere', async () => {
-    const d = lookup()
-    await write(d, 'first', next, 1, 4)
-    await write(d, 'second', next, 2)
-    assert.deepEqual(d.log, [])
+  it('are ruled out by rejecting unknown and contradictory declarations', () => {
+    assert.throws(() => counting({ partitioner: 'crc' as never }), /partitioner/)
+    const build = (t: Builder) =>
+      t
+        .stream(second, { partitioner: 'java' })
+        .lookup(t.table('rows', first, { partitioner: 'librdkafka' }), sum)
+    assert.throws(() => app('shop', build), /not co-partitioned/)
   })
 })

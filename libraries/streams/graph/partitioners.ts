@@ -1,0 +1,38 @@
+/** The partitioners that a source can declare. The topics of a sub-topology share one. */
+import { UserError } from '../../../base/errors.ts'
+import { PARTITIONERS } from '../../client/partitioner.ts'
+import { reachable } from './dataflow.ts'
+import type { Node, Part, Source } from './graph.ts'
+
+export type PartitionerName = Exclude<Source['partitioner'], 'any' | undefined>
+
+/** librdkafka sends an empty key to any partition, but the state of that key needs a fixed one. */
+export function partitionBy(name: PartitionerName, key: Uint8Array, count: number): number {
+  return PARTITIONERS[name]!(key, count) ?? 0
+}
+
+/** Returns the input topics and changelogs to which the partitioner of a sub-topology applies. */
+export function placedTopicsOf({ sources, stores }: Part): string[] {
+  const inputs = sources.flatMap(({ source }) => (source!.isAddressed ? [] : [source!.topic.name]))
+  return [...inputs, ...stores.map(({ store }) => store!.changelog)]
+}
+
+/** Returns the sources whose records reach state without being repartitioned. */
+export function statefulSourcesOf({ nodes, sources }: Part): Node[] {
+  const stateful = nodes.filter(({ store, reads = [] }) => store !== undefined || reads.length > 0)
+  const upstream = reachable(stateful, ({ inputs }) => inputs.map(({ node }) => node))
+  return sources.filter((node) => upstream.has(node))
+}
+
+/** Returns the partitioner that these sources declare. Throws UserError if they name two. */
+export function declaredIn(part: Part): Source['partitioner'] {
+  const sources = statefulSourcesOf(part).map(({ source }) => source!)
+  const declaring = sources.filter(({ partitioner }) => partitioner !== undefined)
+  const [first, ...others] = declaring.filter(({ partitioner }) => partitioner !== 'any')
+  const other = others.find(({ partitioner }) => partitioner !== first!.partitioner)
+  if (other === undefined) return (first ?? declaring[0])?.partitioner
+  throw new UserError(
+    `topics ${first!.topic.name} (${first!.partitioner}) and ${other.topic.name} ` +
+      `(${other.partitioner}) are not co-partitioned; repartition one of them with keyBy`,
+  )
+}

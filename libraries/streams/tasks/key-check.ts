@@ -1,0 +1,241 @@
+/**
+ * Checks that equal keys meet (decision 38). A key is misplaced if its own encoding does not hash
+ * to its partition, or if it lists its JSON properties in a second order. That can be deliberate,
+ * so its record fails only if the program has declared a partitioner.
+ */
+import { UserError } from '../../../base/errors.ts'
+import { groupBy } from '../../../base/group-by.ts'
+import { crc32 } from '../../client/partitioner.ts'
+import { type Codec, encodeText } from '../../client/topics/codec.ts'
+import type { Node, Part, Source, TaskContext } from '../graph/graph.ts'
+import {
+  declaredIn,
+  type PartitionerName,
+  partitionBy,
+  statefulSourcesOf,
+} from '../graph/partitioners.ts'
+import type { KeyNotes, PropertyOrder } from '../partition.ts'
+import { MisplacedKey } from '../record-error.ts'
+import { isExact, isRounded, roundedKeyText } from '../stores/foreign-records.ts'
+import { notReadyIn } from '../stores/schema-codecs.ts'
+import type { Input } from './input.ts'
+
+/** The number of records of each partition on which the key codecs of its topics are compared. */
+const CODEC_RECORDS = 100
+/** The orders of a topic are committed in the metadata of its offsets, which holds only 4 KiB. */
+const ORDERS_MAX = 8
+const SECOND_ORDER = 'lists its JSON properties in another order than other keys'
+
+export interface PlacementFacts {
+  partitionCount(topic: string): number
+  /** Returns the partitioner of an input topic or a changelog. */
+  partitionerOf(topic: string): PartitionerName
+}
+
+/** Returns the checks of those input topics of a sub-topology whose keys reach state. */
+export function keyChecksOf(part: Part, facts: PlacementFacts, warn: TaskContext['warn']) {
+  const orders = new Map<number, number>()
+  const sources = groupBy(statefulSourcesOf(part), ({ source }) => source!.topic.name)
+  return Array.from(sources.values(), (nodes) => {
+    const own = nodes.map(({ source }) => source!.partitioner).find(Boolean)
+    return new KeyCheck(nodes, own ?? declaredIn(part), { facts, warn, orders })
+  })
+}
+
+interface KeyCheckDeps {
+  readonly facts: PlacementFacts
+  readonly warn: TaskContext['warn']
+  /** The first order of each set of properties in the sub-topology. See `PropertyOrder`. */
+  readonly orders: Map<number, number>
+}
+
+export class KeyCheck {
+  readonly topic: string
+  /** The number of records with a misplaced key that this process has read. */
+  misplacedCount = 0
+  /** Describes a misplaced key that has reached state, in any process, and the remedies. */
+  problem: string | undefined
+  /** The findings to commit with the topic's offsets. */
+  notes: KeyNotes | undefined
+  readonly #nodes: readonly Node[]
+  readonly #declared: Source['partitioner']
+  readonly #deps: KeyCheckDeps
+  /** The shape of the last key that had the first order of its properties. */
+  #shape = ''
+  #hasLoggedRounding = false
+
+  constructor(nodes: readonly Node[], declared: Source['partitioner'], deps: KeyCheckDeps) {
+    this.topic = nodes[0]!.source!.topic.name
+    this.#nodes = nodes
+    this.#declared = declared
+    this.#deps = deps
+  }
+
+  /** Takes over the findings of another process or an earlier run that had the same rules. */
+  learn({ declared, orders = [], misplacedBy }: KeyNotes): void {
+    if (declared !== this.#declared) return
+    const partitioner = this.#deps.facts.partitionerOf(this.topic)
+    let fault = misplacedBy === partitioner ? this.#onWrongPartition(partitioner) : undefined
+    for (const order of orders) if (!this.#addOrder(order)) fault ??= SECOND_ORDER
+    if (fault === undefined || this.problem !== undefined) return
+    this.#report(`an earlier key of ${this.topic} ${fault}`, {})
+  }
+
+  /** Returns the check of an input's current record, which throws MisplacedKey or UserError. */
+  checkerOf(input: Input): (node: Node) => void {
+    const { topic, index: partition, record, plan } = input
+    let checkedCount = 0
+    let checkedOffset = -1
+    let fault: string | undefined
+    return (node) => {
+      const source = node.source!
+      if (!record.hasKey || !source.topic.key || !this.#nodes.includes(node)) return
+      const { offset } = record
+      // A record enters once for each of its readers, and again after it has waited for a row.
+      if (offset !== checkedOffset) {
+        if (checkedCount++ < CODEC_RECORDS) {
+          const isSplit = this.#deps.facts.partitionCount(topic) > 1
+          if (isSplit) checkWindows(input)
+          if (isSplit || plan.nodes[0]!.source!.handler) checkCodecs(input, source.topic.key)
+        }
+        fault = this.#faultOf(input, source)
+        checkedOffset = offset
+        const isLogged = fault && Number.isInteger(Math.log10(++this.misplacedCount))
+        if (isLogged && this.#declared === undefined) {
+          const text = `the key at ${topic}-${partition} offset ${offset} ${fault}`
+          this.#report(text, { partition, offset })
+        }
+      }
+      if (fault && this.#declared !== undefined) throw new MisplacedKey(`its key ${fault}`)
+    }
+  }
+
+  #faultOf(input: Input, { topic, handler }: Source): string | undefined {
+    const codec = topic.key!
+    let key: unknown
+    let bytes: Uint8Array | undefined
+    try {
+      if (!isExact(codec)) key = input.record.key(topic)
+      if (!input.isOwn) bytes = this.#encode(input, codec, key, handler !== undefined)
+    } catch (error) {
+      if (notReadyIn(error) !== undefined) throw error
+      // The operator reports a key that its codec rejects.
+      return undefined
+    }
+    if (this.#declared === 'any') return undefined
+    if (bytes !== undefined) {
+      const { facts } = this.#deps
+      const partitioner = facts.partitionerOf(this.topic)
+      const count = facts.partitionCount(this.topic)
+      // Mutation test: streams-ignore-misplaced
+      if (count > 1 && partitionBy(partitioner, bytes, count) !== input.index) {
+        return this.#onWrongPartition(partitioner)
+      }
+    }
+    const shape = codec.name.startsWith('json') ? shapeOf(key, false) : ''
+    if (shape === '' || shape === this.#shape) return undefined
+    const order = [crc32(Buffer.from(shapeOf(key, true))), crc32(Buffer.from(shape))] as const
+    if (!this.#addOrder(order)) return SECOND_ORDER
+    this.#shape = shape
+    return undefined
+  }
+
+  /** Returns the bytes under which a key is stored. A handler keeps rounded keys apart. */
+  #encode(input: Input, codec: Codec<unknown>, key: unknown, isHandled: boolean): Uint8Array {
+    const written = input.record.keyBytes!
+    if (isExact(codec)) return written
+    const own = codec.encode(key)
+    if (written.equals(own) || !isRounded(codec, written, Buffer.from(own))) return own
+    if (isHandled) return written
+    if (!this.#hasLoggedRounding) {
+      const place = { topic: this.topic, partition: input.index, offset: input.record.offset }
+      this.#deps.warn(roundedKeyText(place), { event: 'streams.key_rounded', ...place })
+    }
+    this.#hasLoggedRounding = true
+    return own
+  }
+
+  #onWrongPartition(partitioner: PartitionerName): string {
+    if (this.#declared === undefined && this.notes?.misplacedBy !== partitioner) {
+      this.notes = { ...this.notes, misplacedBy: partitioner }
+    }
+    return `is not in the partition where the partitioner '${partitioner}' and its codec put it`
+  }
+
+  /** Returns false if another order of the same properties came first. */
+  #addOrder([set, order]: PropertyOrder): boolean {
+    const isFirst = (this.#deps.orders.get(set) ?? order) === order
+    const orders = this.notes?.orders ?? []
+    const isNew = orders.length < ORDERS_MAX && !orders.some((one) => one[1] === order)
+    if (isNew && isFirst) this.#deps.orders.set(set, order)
+    if (isNew && (isFirst || this.#declared === undefined)) {
+      this.notes = { ...this.notes, declared: this.#declared, orders: [...orders, [set, order]] }
+    }
+    return isFirst
+  }
+
+  #report(text: string, place: { partition?: number; offset?: number }): void {
+    const { topic, misplacedCount: count } = this
+    this.problem = `${text}, so equal keys may not meet. ${remedyFor(this.#nodes[0]!, text)}`
+    this.#deps.warn(this.problem, { event: 'streams.key_misplaced', topic, count, ...place })
+  }
+}
+
+function remedyFor({ source, store }: Node, fault: string): string {
+  const { topic, isOwn, handler } = source!
+  if (isOwn) return 'List the properties in one order in keyBy or groupBy, under a new name'
+  const variable = topic.name.replace(/\W/g, '_')
+  const key = fault.endsWith(SECOND_ORDER) ? '(_, { a, b }) => ({ a, b })' : '(_, key) => key'
+  let call = `t.stream(${variable}, { partitioner: 'any' })`
+  let repair = `t.stream(${variable}).keyBy('${topic.name}-by-key', ${key}, ${variable}.key)`
+  if (handler !== undefined) call = `t.each('${handler}', ${variable}, { partitioner: 'any' }, ...)`
+  else if (store !== undefined) {
+    call = `t.table('${store.name}', ${variable}, { partitioner: 'any' })`
+    repair = `t.table('${store.name}-all', ${variable}, { global: true }), or a repartitioned copy`
+  }
+  return (
+    `If records that belong together share a partition, declare that: ${call}. Otherwise, ` +
+    `declare the producers' partitioner ('java', 'librdkafka' or 'kafkajs-legacy'), ` +
+    `or use ${repair}`
+  )
+}
+
+/** Lists the property names at all levels of a key, in their own order or sorted. */
+function shapeOf(value: unknown, isSorted: boolean): string {
+  if (typeof value !== 'object' || value === null) return ''
+  if (Array.isArray(value)) return value.map((item) => shapeOf(item, isSorted)).join('')
+  const names = Object.keys(value)
+  let shape = ''
+  for (const name of isSorted ? names.sort() : names) {
+    shape += `${name}:${shapeOf((value as Record<string, unknown>)[name], isSorted)},`
+  }
+  return `{${shape}}`
+}
+
+function checkWindows({ plan, topic }: Input): void {
+  const other = plan.meets!.find(({ hasOtherWindows }) => hasOtherWindows)
+  if (other === undefined) return
+  throw new UserError(
+    `topics ${topic} and ${other.name} are not co-partitioned, because the results of a window ` +
+      'stay in the partition of their key without the window; repartition them with keyBy',
+  )
+}
+
+function checkCodecs({ plan, topic, record }: Input, own: Codec<unknown>): void {
+  const other = plan.meets!.find(({ key: codec, hasOtherWindows }) => {
+    if (hasOtherWindows || codec === own) return false
+    try {
+      const key = own.decode(record.keyBytes!)
+      return encodeText(codec, key) !== encodeText(own, key)
+    } catch {
+      // The record fails later, or the other topic cannot have its key.
+      return false
+    }
+  })
+  if (other === undefined) return
+  throw new UserError(
+    `topics ${topic} (${own.name}) and ${other.name} (${other.key.name}) encode the same key ` +
+      'differently, so they are not co-partitioned; give both the same key codec, or repartition ' +
+      'one with keyBy',
+  )
+}
