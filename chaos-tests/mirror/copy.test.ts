@@ -1,4 +1,4 @@
-/** The nodes' side of the mirror, in the simulation. MIRROR_SEEDS sets the number of random runs. */
+/** The nodes' side of the mirror, in the simulation. MIRROR_SEEDS sets the number of seeds. */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../base/sim/random.ts'
 import {
@@ -111,7 +111,11 @@ describe('chaos-tests/mirror: the copy of records', function () {
         await startCopy(pair, { ...COMPACTED, 'delete.retention.ms': '12000' })
         await writeFor(pair, 13_000)
         pair.cluster.kill(pair.nodes[0]!)
+        const { latest } = (await pair.source.ranges(TOPIC))[0]!
         await writeFor(pair, pauseMs)
+        await pair.until('the source has compacted the next record', async () =>
+          (await pair.source.records(TOPIC)).every((line) => !line.startsWith(`0@${latest} `)),
+        )
         pair.cluster.start(pair.nodes[0]!)
         assert.equal(await outcomeOf(pair), state)
       }))

@@ -1,7 +1,8 @@
 /** An application that is still running must keep `promote` and `back` from reporting success. */
 import assert from 'node:assert/strict'
 import { alterMirror } from '../../base/wire/messages/mirror.ts'
-import { type BackOptions, back } from '../../cli/mirror/back.ts'
+import { back } from '../../cli/mirror/back.ts'
+import type { BackOptions } from '../../cli/mirror/back-plan.ts'
 import { expectStatus, withSides } from '../../cli/mirror/sides.ts'
 import type { AdminRequests } from '../../libraries/client/admin/requests.ts'
 import { ServerGroup } from '../../tools/rig/server-group.ts'

@@ -112,7 +112,7 @@ describe('chaos-tests/mirror: between two Odradek clusters', function () {
     await alterConfigs(
       here.requests,
       { topic: 'fresh' },
-      { [AGE_LIMIT]: 60_000, 'max.message.bytes': 1000, 'cleanup.policy': 'compact' },
+      { [AGE_LIMIT]: 60_000, 'max.message.bytes': 1000 },
     )
     await here.must('group', 'delete', 'assigned', '--yes')
     const output = await here.must('mirror', 'back', ...HURRY)

@@ -6,13 +6,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import {
-  CLUSTER_NAME,
-  OPERATIONS,
-  type Operation,
-  RESOURCES,
-  type Resource,
-} from '../../base/security/acls.ts'
+import type { Operation, Resource } from '../../base/security/acls.ts'
 import { makeAuthority, makeCertificate } from '../../base/security/certificate-maker.ts'
 import { SimRandom } from '../../base/sim/random.ts'
 import { skip } from '../../base/testing/skip.ts'
@@ -32,7 +26,7 @@ import {
 } from '../../tools/rig/processes.ts'
 import { type RegistryGroup, startRegistryGroup } from '../../tools/rig/registry-group.ts'
 import { prepareKafkaLibs, Unavailable } from '../../tools/rig/toolchains.ts'
-import { assertSame, HURRY, Party, textRecords, WAIT } from './party.ts'
+import { aclOf, assertSame, HURRY, Party, textRecords, WAIT } from './party.ts'
 
 const PASSWORD = 'a-secret-of-the-mirror'
 const AUTHORIZED = {
@@ -45,15 +39,7 @@ const FIRST_SEGMENT = '00000000000000000000.log'
 const FAR_OFFSET = 5_000_000_000
 
 const allow = (resource: Resource, ...operations: Operation[]) =>
-  operations.map((operation) => ({
-    resourceType: RESOURCES[resource],
-    resourceName: resource === 'cluster' ? CLUSTER_NAME : '*',
-    patternType: 3,
-    principal: 'User:mirror',
-    host: '*',
-    permissionType: 3,
-    operation: OPERATIONS[operation],
-  }))
+  operations.map((operation) => aclOf('mirror', operation, resource))
 
 async function register(url: string, name: string) {
   const response = await fetch(`${url}/subjects/${name}/versions`, {
@@ -191,7 +177,7 @@ describe('chaos-tests/mirror: a secured and unreliable source', function () {
     for (const text of [/already has: taken/, /SCRAM users mirror/, /unclean\S+ .*: orders/]) {
       assert.match(plan, text)
     }
-    assert.equal(await here.must('acl', 'list'), await kafka.must('acl', 'list'))
+    assert.deepEqual([(await here.acls('orders')).length, await here.acls('taken')], [2, []])
     assert.equal(await register(ours.urls[0]!, 'first'), 1)
     assert.equal(await register(ours.urls[0]!, 'early'), undefined)
     await assert.rejects(growTopic(here.requests, 'orders', 3), /being mirrored/)
@@ -270,6 +256,7 @@ describe('chaos-tests/mirror: a secured and unreliable source', function () {
       if (round === 4) await kafka.deleteBefore('shorter', 0, 150)
     }
     assert.equal(await register(theirs.urls[0]!, 'second'), 2)
+    await kafka.must('topic', 'delete', 'taken', '--yes')
     await here.must('mirror', 'promote', ...HURRY)
     await assertSame(kafka, here, names)
     assert.equal(await register(ours.urls[0]!, 'third'), 3)
@@ -279,7 +266,6 @@ describe('chaos-tests/mirror: a secured and unreliable source', function () {
   it('closes the gaps on the way back if it may not write markers', async () => {
     await here.generate(random, 'orders', 60)
     await addAcls(kafka.requests, [...allow('topic', 'write', 'alterConfigs')])
-    // The first run cannot commit the positions, so the second one continues it.
     assert.equal((await here.run('mirror', 'back', ...HURRY)).code, 6)
     await addAcls(kafka.requests, allow('group', 'read'))
     assert.match(

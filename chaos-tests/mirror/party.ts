@@ -2,9 +2,23 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import type { Random } from '../../base/random.ts'
+import {
+  type Acl,
+  ANY,
+  aclKey,
+  CLUSTER_NAME,
+  MATCH,
+  OPERATIONS,
+  type Operation,
+  PATTERNS,
+  PERMISSIONS,
+  RESOURCES,
+  type Resource,
+} from '../../base/security/acls.ts'
 import { until } from '../../base/testing/until.ts'
 import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
 import { readPositions } from '../../cli/mirror/groups.ts'
+import { findAcls } from '../../libraries/client/admin/acls.ts'
 import { readConfigs } from '../../libraries/client/admin/configs.ts'
 import { lookUpRanges } from '../../libraries/client/admin/offset-lookup.ts'
 import { applyWholeReset } from '../../libraries/client/admin/offsets.ts'
@@ -137,6 +151,22 @@ export class Party {
     succeeded(topics[0]?.partitions[0], name)
   }
 
+  /** Returns all ACLs, or those that apply to a topic. */
+  async acls(topic: string | null = null): Promise<Acl[]> {
+    const filter = {
+      resourceType: topic === null ? ANY : RESOURCES.topic,
+      resourceName: topic,
+      patternType: topic === null ? ANY : MATCH,
+      principal: null,
+      host: null,
+      operation: ANY,
+      permissionType: ANY,
+    }
+    return (await findAcls(this.requests, [filter])).sort((a, b) =>
+      aclKey(a) < aclKey(b) ? -1 : 1,
+    )
+  }
+
   async setting(topic: string, name: string) {
     return (await readConfigs(this.requests, { topic })).get(name)?.value
   }
@@ -179,6 +209,20 @@ export async function assertSame(a: Party, b: Party, topics: readonly string[], 
         party.positions(topic),
       ])
     assert.deepEqual(await views(a), await views(b), topic)
+  }
+}
+
+/** Returns an allow ACL. A name such as `a-*` is a prefix. */
+export function aclOf(user: string, operation: Operation, resource: Resource, name = '*'): Acl {
+  const prefix = /^(.+)\*$/.exec(name)?.[1]
+  return {
+    resourceType: RESOURCES[resource],
+    resourceName: resource === 'cluster' ? CLUSTER_NAME : (prefix ?? name),
+    patternType: prefix === undefined ? PATTERNS.literal : PATTERNS.prefixed,
+    principal: `User:${user}`,
+    host: '*',
+    operation: OPERATIONS[operation],
+    permissionType: PERMISSIONS.allow,
   }
 }
 

@@ -33,10 +33,32 @@ const OBJECTION = 'replication/follower/objection.test.js'
 
 const TIER = 'chaos-tests/sim/scenarios/tier.test.js'
 const BACKUP = 'chaos-tests/sim/scenarios/backup.test.js'
+const MIRROR_COMMANDS = 'chaos-tests/mirror/commands.test.js'
 const MIRROR_COPY = 'chaos-tests/mirror/copy.test.js'
 
 export const BUGS: readonly Bug[] = [
   ...STREAMS_BUGS,
+  {
+    id: 'mirror-copy-all-acls',
+    name: "a mirror copies the ACLs of other teams' topics",
+    file: 'cli/mirror/access-plan.js',
+    mutation: rewrite('@.within(@)', '$1.valid'),
+    test: MIRROR_COMMANDS,
+  },
+  {
+    id: 'mirror-promote-deleted',
+    name: 'a promotion copies a topic again that was deleted here',
+    file: 'cli/mirror/promote.js',
+    mutation: rewrite('return @', "return $1 === 'deleted' || $1"),
+    test: MIRROR_COMMANDS,
+  },
+  {
+    id: 'mirror-back-shorter-retention',
+    name: "the way back shortens the source's retention",
+    file: 'cli/mirror/topic-settings.js',
+    mutation: never,
+    test: MIRROR_COMMANDS,
+  },
   {
     id: 'compact-mirror-copy',
     name: "a mirror's copy is compacted before its promotion",

@@ -1,127 +1,245 @@
-/** Finds the ACLs, quotas, group settings and users that one cluster has and the other lacks. */
+/** Plans the ACLs, quotas and group settings that `mirror create` copies with its topics. */
 import { forEachConcurrently } from '../../base/concurrency.ts'
 import {
   type Acl,
-  ANY,
   aclKey,
   aclWords,
-  isAclHost,
   OPERATIONS,
+  PERMISSIONS,
   RESOURCES,
 } from '../../base/security/acls.ts'
 import { counted } from '../../base/units.ts'
-import { INVALID_REQUEST, SECURITY_DISABLED, UNSUPPORTED_VERSION } from '../../base/wire/errors.ts'
-import { addAcls, findAcls } from '../../libraries/client/admin/acls.ts'
+import { INVALID_REQUEST } from '../../base/wire/errors.ts'
+import type { MirrorGroup } from '../../base/wire/messages/mirror.ts'
+import { addAcls } from '../../libraries/client/admin/acls.ts'
 import { alterConfigs, readConfigs } from '../../libraries/client/admin/configs.ts'
 import { alterQuotas, listQuotas } from '../../libraries/client/admin/quotas.ts'
 import type { AdminRequests } from '../../libraries/client/admin/requests.ts'
-import type { GroupListing, Quota } from '../../libraries/client/admin/types.ts'
+import type { Quota } from '../../libraries/client/admin/types.ts'
 import { listUsers } from '../../libraries/client/admin/users.ts'
-import { ClientError, hasCode, KafkaError } from '../../libraries/client/errors.ts'
-import { isTransient } from '../../libraries/client/retry.ts'
-import { CONCURRENT_REQUESTS } from './groups.ts'
-import { listed, type Side } from './sides.ts'
+import { hasCode } from '../../libraries/client/errors.ts'
+import {
+  type AclSet,
+  ALLOW_EVERYONE,
+  describeAcl,
+  groupPattern,
+  type Pattern,
+  prefixOf,
+  type Scope,
+  topicPattern,
+} from './acl-set.ts'
+import { allGroups, CONCURRENT_REQUESTS, groupsIn } from './groups.ts'
+import { expectPermissions } from './permissions.ts'
+import { linesOf, type Plan } from './plan.ts'
+import { isRejection, listed, type Side, type Sides } from './sides.ts'
+import { isServiceTopic, type MovedTopic, namesOf, selectorOf } from './states.ts'
 
-const ALL_ACLS = {
-  resourceType: ANY,
-  resourceName: null,
-  patternType: ANY,
-  principal: null,
-  host: null,
-  operation: ANY,
-  permissionType: ANY,
-}
 const ACLS_PER_REQUEST = 1000
 
 export interface AccessPlan {
   readonly acls: readonly Acl[]
   readonly quotas: readonly Quota[]
   readonly groupSettings: readonly { group: string; name: string; value: string }[]
+  /** The number of groups that read the topics. */
+  readonly groupCount: number
 }
 
-const isRejection = (error: unknown): error is Error =>
-  error instanceof KafkaError
-    ? !isTransient(error)
-    : error instanceof ClientError && error.code === 'unsupported'
+interface Survey {
+  readonly topics: readonly MovedTopic[]
+  /** The source's positions in all topics. */
+  readonly groups: readonly MirrorGroup[]
+  readonly acls: { readonly ours: AclSet; readonly theirs: AclSet }
+}
 
-/** Adds to `leftOut` whatever cannot be copied. Nothing that `to` has is replaced. */
-export async function planAccess(
-  from: Side,
-  to: Side,
-  groups: readonly GroupListing[],
-  leftOut: string[],
-): Promise<AccessPlan> {
-  /** Returns what both sides have, or nothing if the first has nothing or either rejects it. */
-  async function both<T>(what: string, read: (requests: AdminRequests) => Promise<T[]>) {
-    let side = from
-    let theirs: T[] = []
-    try {
-      theirs = await read(from.requests)
-      side = to
-      if (theirs.length > 0) return { theirs, ours: await read(to.requests) }
-    } catch (error) {
-      if (!isRejection(error)) throw error
-      const isAbsent = hasCode(error, [SECURITY_DISABLED, UNSUPPORTED_VERSION])
-      if (side === to || !(isAbsent || error instanceof ClientError)) {
-        const amount = side === to ? counted(theirs.length, what) : `the ${what}s`
-        leftOut.push(`${amount}, because ${side.name} responded ${error.message}`)
+/** Plans for the topics of `plan`, and adds a line for each entry. Nothing here is replaced. */
+export async function planAccess(sides: Sides, survey: Survey, plan: Plan): Promise<AccessPlan> {
+  const { here, source, definition } = sides
+  const names = new Set(namesOf(plan.topics))
+  const otherTopics = survey.topics.filter(
+    ({ name, ours }) => !names.has(name) && (ours || !isServiceTopic(name)),
+  )
+  const isSelected = selectorOf(definition)
+  // No topic name has a `*`, so only a pattern that covers the whole prefix matches one.
+  const isWhole = otherTopics.length === 0 && isSelected('*')
+  const topics: Scope = {
+    moving: [...names].map(topicPattern),
+    others: namesOf(otherTopics).map(topicPattern),
+    includes: (acl) =>
+      acl.resourceType === RESOURCES.topic &&
+      isSelected(prefixOf(acl)?.concat('*') ?? acl.resourceName),
+  }
+  const users = new Set(survey.acls.theirs.within(topics).map(({ principal }) => principal))
+  const readers = new Set(groupsIn(survey.groups, [...names]).map(({ groupId }) => groupId))
+  const local = namesOf(await allGroups(here.requests))
+  const unmoved = isWhole
+    ? []
+    : survey.groups.flatMap(({ groupId }) => (readers.has(groupId) ? [] : groupId))
+  // A group that already runs here keeps its permissions, even if it reads the new topics too.
+  const otherGroups = new Set([...local, ...unmoved])
+  const scope: Scope = {
+    moving: [
+      ...topics.moving,
+      ...[...readers].filter((one) => !otherGroups.has(one)).map(groupPattern),
+    ],
+    others: [...topics.others, ...[...otherGroups].map(groupPattern)],
+    includes: (acl) =>
+      isWhole || topics.includes(acl) || (users.has(acl.principal) && isOfApplication(acl)),
+  }
+  const idempotent = survey.acls.theirs.valid.filter(
+    (acl) =>
+      !isWhole &&
+      acl.resourceType === RESOURCES.cluster &&
+      acl.operation === OPERATIONS.idempotentWrite &&
+      users.has(acl.principal),
+  )
+  // Mutation test: mirror-copy-all-acls
+  const wanted = [...survey.acls.theirs.within(scope), ...idempotent]
+  const acls = planAcls(survey.acls, wanted, plan)
+  warnOfLockouts(survey.acls, scope.moving, plan)
+  plan.warnings = plan.warnings.concat(
+    exposureOf(survey.acls.theirs, survey.acls.ours, here, [...names]),
+  )
+
+  const isShared = otherTopics.some(({ ours }) => ours !== undefined)
+  const quotas = await planQuotas(sides, (user) => !isShared || users.has(`User:${user}`), plan)
+  const known = new Set(namesOf(await readList(here, 'SCRAM users', listUsers, plan)))
+  const missing = namesOf(await readList(source, 'SCRAM users', listUsers, plan)).filter(
+    (name) => !known.has(name),
+  )
+  if (missing.length > 0) {
+    plan.leftOut.push(`the SCRAM users ${listed(missing, 100)}, whose passwords cannot be read`)
+  }
+  const groups = namesOf(await allGroups(source.requests)).filter((name) => !otherGroups.has(name))
+  const groupSettings = await planGroupSettings(source, here, groups, plan)
+  return { acls, quotas, groupSettings, groupCount: readers.size }
+}
+
+/** Whether an ACL names particular groups or transactional IDs. */
+const isOfApplication = (acl: Acl) =>
+  (acl.resourceType === RESOURCES.group || acl.resourceType === RESOURCES.transactionalId) &&
+  prefixOf(acl) !== ''
+
+function planAcls({ ours, theirs }: Survey['acls'], wanted: readonly Acl[], plan: Plan): Acl[] {
+  const { changes, leftOut } = plan
+  if (theirs.absence && !theirs.mayBeOpen) leftOut.push(`the ACLs, because ${theirs.absence}`)
+  if (ours.absence) {
+    if (wanted.length > 0) leftOut.push(`${counted(wanted.length, 'ACL')}, because ${ours.absence}`)
+    return []
+  }
+  const added = wanted.filter((acl) => !ours.implies(acl))
+  const copied = new Set(wanted.map(aclKey))
+  for (const acl of added) changes.push(`add the ACL ${describeAcl(acl)}`)
+  for (const acl of theirs.invalid) leftOut.push(`an invalid ACL: ${describeAcl(acl)}`)
+  for (const acl of theirs.valid) {
+    if (copied.has(aclKey(acl)) || ours.implies(acl)) continue
+    leftOut.push(`an ACL that reaches beyond the copied topics: ${describeAcl(acl)}`)
+  }
+  return added
+}
+
+function warnOfLockouts({ ours, theirs }: Survey['acls'], moving: readonly Pattern[], plan: Plan) {
+  const locked = moving.filter(
+    (one) => !theirs.guards(one) && (ours.guards(one) || !ours.mayBeOpen),
+  )
+  const reason = theirs.absence || `the source may have ${ALLOW_EVERYONE}=true`
+  const notes = locked.map(({ resourceType, resourceName: name }) => {
+    const kind = resourceType === RESOURCES.topic ? 'topics' : 'groups'
+    return { name, text: `${reason}, but here the applications need ACLs for these ${kind}` }
+  })
+  plan.warnings.push(...linesOf(notes))
+}
+
+/** Returns warnings about the access to these topics that `side` grants and `from` does not. */
+export function exposureOf(
+  from: AclSet,
+  to: AclSet,
+  side: Side,
+  names: readonly string[],
+): string[] {
+  const notes = names.flatMap((name) => {
+    const pattern = topicPattern(name)
+    if (from.mayBeOpen && !from.guards(pattern)) return []
+    const getsAcls = !side.isSource && !to.absence && from.on(pattern).length > 0
+    if (!to.guards(pattern) && !getsAcls)
+      return { name, text: `${side.name} may let everyone use these topics` }
+    return to
+      .on(pattern)
+      .filter((acl) => acl.permissionType === PERMISSIONS.allow && !from.implies(acl))
+      .map(aclWords)
+      .map(({ principal, operation }) => ({
+        name,
+        text: `only ${side.name} allows ${principal} ${operation} on these topics`,
+      }))
+  })
+  return linesOf(notes)
+}
+
+async function readList<T>(
+  side: Side,
+  what: string,
+  read: (requests: AdminRequests) => Promise<T[]>,
+  plan: Plan,
+): Promise<T[]> {
+  try {
+    return await read(side.requests)
+  } catch (error) {
+    if (!isRejection(error)) throw error
+    plan.leftOut.push(`the ${what}, because ${side.name} responded ${error.message}`)
+    return []
+  }
+}
+
+async function planQuotas(
+  { here, source }: Sides,
+  isMoving: (user: Quota['entity']['user']) => boolean,
+  plan: Plan,
+): Promise<Quota[]> {
+  const theirs = await readList(source, 'quotas', listQuotas, plan)
+  if (theirs.length === 0) return []
+  await expectPermissions(here, { cluster: ['describeConfigs'] })
+  const keyOf = ({ user, clientId, ip }: Quota['entity']) => JSON.stringify({ user, clientId, ip })
+  const ours = new Map(
+    (await listQuotas(here.requests)).map((one) => [keyOf(one.entity), one.limits]),
+  )
+  const quotas: Quota[] = []
+  for (const { entity, limits } of theirs) {
+    const added: Record<string, number> = {}
+    for (const [name, value] of Object.entries(limits)) {
+      const [quota, own] = [
+        `the quota ${name}=${value} of ${keyOf(entity)}`,
+        ours.get(keyOf(entity))?.[name],
+      ]
+      if (own === value) continue
+      if (own !== undefined || !isMoving(entity.user)) {
+        const reason =
+          own === undefined ? 'it could limit other applications' : `this cluster has ${own}`
+        plan.leftOut.push(`${quota}, as ${reason}`)
+        continue
+      }
+      try {
+        await alterQuotas(here.requests, entity, { [name]: value }, true)
+        added[name] = value
+        plan.changes.push(`add ${quota}`)
+      } catch (error) {
+        if (!hasCode(error, [INVALID_REQUEST])) throw error
+        plan.leftOut.push(`${quota} (${error.message})`)
       }
     }
-    return { theirs: [], ours: [] }
+    if (Object.keys(added).length > 0) quotas.push({ entity, limits: added })
   }
-
-  const acls = await both('ACL', (requests) => findAcls(requests, [ALL_ACLS]))
-  const existing = new Set(acls.ours.map(aclKey))
-  const newAcls = acls.theirs.filter((acl) => {
-    if (existing.has(aclKey(acl))) return false
-    if (!isKnown(acl)) leftOut.push(`an unsupported ACL: ${Object.values(aclWords(acl)).join(' ')}`)
-    return isKnown(acl)
-  })
-  const original = new Set(acls.theirs.map(aclKey))
-  const extra = [...existing].filter((key) => !original.has(key))
-  if (extra.length > 0)
-    leftOut.push(`the removal of ${counted(extra.length, 'ACL')} that only ${to.name} has`)
-
-  const quotas = await both('quota', listQuotas)
-  const keyOf = ({ entity: { user, clientId, ip } }: Quota) =>
-    JSON.stringify({ user, clientId, ip })
-  const limited = new Map(quotas.ours.map((quota) => [keyOf(quota), quota.limits]))
-  const newQuotas = quotas.theirs.flatMap((quota) => {
-    const limits = Object.entries(quota.limits).filter(([name, value]) => {
-      const own = limited.get(keyOf(quota))?.[name]
-      if (own !== undefined && own !== value) {
-        leftOut.push(`the quota ${name}=${value} of ${keyOf(quota)}, as ${to.name} has ${own}`)
-      }
-      return own === undefined
-    })
-    return limits.length > 0 ? { ...quota, limits: Object.fromEntries(limits) } : []
-  })
-
-  const users = await both('SCRAM user', listUsers)
-  const known = new Set(users.ours.map(({ name }) => name))
-  const missing = users.theirs.flatMap(({ name }) => (known.has(name) ? [] : name))
-  if (missing.length > 0) {
-    leftOut.push(`the SCRAM users ${listed(missing, 100)}, whose passwords cannot be read`)
-  }
-  const groupSettings = await planGroupSettings(from, to, groups, leftOut)
-  return { acls: newAcls, quotas: newQuotas, groupSettings }
+  return quotas
 }
-
-const isKnown = ({ resourceType, operation, host }: Acl): boolean =>
-  Object.values<number>(RESOURCES).includes(resourceType) &&
-  Object.values<number>(OPERATIONS).includes(operation) &&
-  isAclHost(host)
 
 async function planGroupSettings(
   from: Side,
   to: Side,
-  groups: readonly GroupListing[],
-  leftOut: string[],
+  groups: readonly string[],
+  { changes, leftOut }: Plan,
 ) {
   const settings: AccessPlan['groupSettings'][number][] = []
   const unreadable: string[] = []
   let isSupported = true
-  await forEachConcurrently(groups, CONCURRENT_REQUESTS, async ({ name: group }) => {
+  await forEachConcurrently(groups, CONCURRENT_REQUESTS, async (group) => {
     if (!isSupported) return
     const theirs = await readConfigs(from.requests, { group }).catch((error: unknown) => {
       if (!isRejection(error) && isSupported) throw error
@@ -137,6 +255,7 @@ async function planGroupSettings(
         if (!own?.isOverride) {
           await alterConfigs(to.requests, { group }, { [name]: value }, true)
           settings.push({ group, name, value })
+          changes.push(`add ${setting}`)
         } else if (own.value !== value) leftOut.push(`${setting}, as ${to.name} has ${own.value}`)
       } catch (error) {
         if (!isRejection(error)) throw error
@@ -150,11 +269,6 @@ async function planGroupSettings(
   return settings
 }
 
-export function describeAccess({ acls, quotas, groupSettings }: AccessPlan): string[] {
-  const counts = { ACL: acls.length, quota: quotas.length, 'group setting': groupSettings.length }
-  return Object.entries(counts).flatMap(([noun, count]) => (count > 0 ? counted(count, noun) : []))
-}
-
 /** The ACLs go in as few requests as possible, because a part of them may lock this user out. */
 export async function applyAccess(requests: AdminRequests, plan: AccessPlan): Promise<void> {
   await forEachConcurrently(plan.quotas, CONCURRENT_REQUESTS, ({ entity, limits }) =>
@@ -163,7 +277,9 @@ export async function applyAccess(requests: AdminRequests, plan: AccessPlan): Pr
   for (const { group, name, value } of plan.groupSettings) {
     await alterConfigs(requests, { group }, { [name]: value })
   }
-  for (let at = 0; at < plan.acls.length; at += ACLS_PER_REQUEST) {
-    await addAcls(requests, plan.acls.slice(at, at + ACLS_PER_REQUEST))
+  // The deny ACLs come first, so that an interruption opens nothing.
+  const acls = plan.acls.toSorted((a, b) => a.permissionType - b.permissionType)
+  for (let at = 0; at < acls.length; at += ACLS_PER_REQUEST) {
+    await addAcls(requests, acls.slice(at, at + ACLS_PER_REQUEST))
   }
 }

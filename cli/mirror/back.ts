@@ -1,144 +1,155 @@
 /** odradek mirror back */
 import { forEachConcurrently } from '../../base/concurrency.ts'
 import { UserError } from '../../base/errors.ts'
+import { groupBy } from '../../base/group-by.ts'
 import { counted } from '../../base/units.ts'
-import type { Anchor, MirrorGroup, MirrorStatus } from '../../base/wire/messages/mirror.ts'
-import { readConfigs } from '../../libraries/client/admin/configs.ts'
-import { changeMirror, lookUpTopics, settledEnds } from '../../libraries/client/admin/mirror.ts'
+import type { MirrorGroup, MirrorStatus } from '../../base/wire/messages/mirror.ts'
+import { alterConfigs, readConfigs } from '../../libraries/client/admin/configs.ts'
+import { changeMirror, settledEnds } from '../../libraries/client/admin/mirror.ts'
 import { applyWholeReset } from '../../libraries/client/admin/offsets.ts'
-import { createTopics, growTopic, untilLed } from '../../libraries/client/admin/topics.ts'
+import {
+  createTopics,
+  describeTopic,
+  growTopic,
+  untilLed,
+} from '../../libraries/client/admin/topics.ts'
 import { ClientError } from '../../libraries/client/errors.ts'
 import { EXIT } from '../client/session.ts'
-import { planImport } from '../commands/topics/schema-import.ts'
-import { ask } from '../confirm.ts'
 import { type Format, printResult, printStatus } from '../output.ts'
-import { describeAccess, planAccess } from './access-plan.ts'
-import {
-  type ListedTopic,
-  type PlannedTopic,
-  planTopics,
-  printPlan,
-  selectorOf,
-  type TopicsPlan,
-  topicsOf,
-  updateSettings,
-} from './copy-plan.ts'
-import { allGroups, CONCURRENT_REQUESTS, hasMembers, readPositions } from './groups.ts'
-import { awaitsPromotion, warnOfQueues } from './promote.ts'
-import {
-  differences,
-  type Ends,
-  movedGroups,
-  POLL_MS,
-  progressPrinter,
-  type QuietOptions,
-  QuietWatch,
-} from './quiet.ts'
-import {
-  acceptsMarkers,
-  type Backlog,
-  foreignRecord,
-  RecordReturn,
-  type Returned,
-} from './return-records.ts'
-import {
-  listed,
-  matcherOf,
-  type Side,
-  type Sides,
-  type SourceOptions,
-  withRegistries,
-} from './sides.ts'
-
-export interface BackOptions extends SourceOptions, QuietOptions {
-  readonly exclude?: readonly string[]
-  readonly renumber?: boolean
-  readonly dryRun?: boolean
-}
-
-const placeOf = (topic: string, partition: number) => `${topic}-${partition}`
+import { type BackOptions, type BackPlan, chooseReturning, placeOf, planBack } from './back-plan.ts'
+import { allGroups, CONCURRENT_REQUESTS, groupsIn, hasMembers, readPositions } from './groups.ts'
+import { Approval, printPlan, updateSettings } from './plan.ts'
+import { warnOfQueues } from './promote.ts'
+import { differences, movedGroups, POLL_MS, progressPrinter, QuietWatch } from './quiet.ts'
+import { type Backlog, RecordReturn, type Returned } from './return-records.ts'
+import { listed, namedTopic, type Sides } from './sides.ts'
+import { awaitsPromotion, namesOf, surveyTopics } from './states.ts'
 
 export async function back(
   sides: Sides,
   status: MirrorStatus,
   format: Format,
   options: BackOptions,
-) {
-  const { here, source } = sides
+): Promise<void> {
+  const { here, definition } = sides
   const { id: mirrorId } = status
-  if (status.topics.every(awaitsPromotion) && status.topics.length > 0) {
+  const wasPromoted =
+    status.returnedTopics.length > 0 || status.deletedTopics?.some((one) => one.state === 'deleted')
+  if (status.topics.every(awaitsPromotion) && status.topics.length > 0 && !wasPromoted) {
     const hint = 'the source is still complete, and `odradek mirror delete` removes the copies'
     throw new UserError(`no topic has been promoted; ${hint}`)
   }
-  const ours = await topicsOf(here)
-  const plan = await planReturn(sides, status, ours, options)
-  const names = plan.topics.map(({ name }) => name)
-  const starts = new Map(
-    status.topics.flatMap(({ name, partitions }) =>
-      partitions.map((one) => [placeOf(name, one.partition), one.copiedOffset] as const),
-    ),
-  )
-  const anchors = new Map(status.anchors.map((one) => [placeOf(one.topic, one.partition), one]))
-  // The applications may already run in the source with the topics of a complete run.
-  const anchored = new Set(status.anchors.map(({ topic }) => topic))
-  const open = names.filter((name) => !anchored.has(name))
-  const checkSource = async () => {
-    const ends = await settledEnds(source.requests, open)
-    expectUnchanged(ends, starts, new Set(status.returnedTopics))
-    return ends
+  if (options.dryRun) {
+    const { plan } = await planBack(sides, status, options)
+    printPlan(plan, format)
+    return printResult(plan, format, 'nothing was changed')
   }
-  const before = await checkSource()
-  const isRenumbered = await mustRenumber(sides, status, plan, options)
-  const schemas = await withRegistries(sides, (to, from) => planImport(from, to))
-  if (schemas?.addsSchemas) plan.warnings.push("new schemas are added to the source's registry")
-  plan.leftOut.push(...(await deletionsOf(sides, names)))
-  printPlan(plan, format)
-  if (options.dryRun) return printResult(plan, format, 'nothing was changed')
-  const where = `${sides.definition.bootstrap}`
-  const question = `write the new records and positions of ${counted(names.length, 'topic')} to`
-  await ask(`${question} ${where}?`, options.yes === true)
-
-  const { ends, groups } = await untilQuiet(here, names, options)
-  await expectNoMembers(
-    sides,
-    groups.filter(({ topics }) => topics.some((one) => !anchored.has(one.name))),
-  )
-  if (sumOf(await checkSource()) !== sumOf(before)) {
-    throw new UserError('a producer is writing to the source; nothing was changed')
+  const planned = await approvedPlan(sides, status, format, options)
+  const { moving } = planned
+  await expectNoMembers(sides, planned)
+  await planned.schemas?.copy()
+  for (const [isRenumbered, some] of groupBy(moving, (topic) => topic.isRenumbered)) {
+    const topics = some.map(({ name }) => namedTopic(name, { renumbered: String(isRenumbered) }))
+    await changeMirror(here.requests, isRenumbered ? 'return-renumbered' : 'return', {
+      mirrorId,
+      topics,
+    })
   }
-  await changeMirror(here.requests, isRenumbered ? 'return-renumbered' : 'return', {
-    mirrorId,
-    topics: names.map((name) => {
-      return { name, sourceTopicId: '', partitionCount: 0, configs: [], ranges: [] }
+  const { results, failures } = await returnRecords(sides, mirrorId, planned)
+  const complete = moving.filter(({ name }) => !failures.has(name))
+  const groups = groupsIn(planned.groups, namesOf(complete))
+  await commitPositions(sides, { ...planned, groups }, results)
+  warnOfQueues(groups, planned.seen.ends)
+  const anchors = complete.flatMap(({ ranges }) =>
+    ranges.map(({ topic, partition, endOffset: offset, sourceFromOffset }) => {
+      const sourceOffset =
+        results.get(placeOf(topic, partition))?.sourceEndOffset ?? sourceFromOffset
+      return { topic, partition, offset, sourceOffset }
     }),
+  )
+  const topics = complete.map(({ name, positions }) => namedTopic(name, { positions }))
+  await changeMirror(here.requests, failures.size > 0 ? 'return' : 'returned', {
+    mirrorId,
+    topics,
+    anchors,
   })
-  await prepareTopics(sides, plan.topics, ends)
-  await withRegistries(sides, async (to, from) => {
-    const schemas = await planImport(from, to)
-    if (schemas.addsSchemas) await schemas.apply(false)
-  })
-  const offsets = { starts, anchors, ends, groups }
-  const { results, failures } = await returnRecords(sides, offsets, isRenumbered)
-  await finish(sides, mirrorId, offsets, results, new Set(failures.keys()))
   if (failures.size > 0) throw incomplete(failures)
-  await expectNothingNew(sides, ours, offsets, options)
-  printOutcome(offsets, results, where, format)
+  await expectNothingNew(sides, status, planned, options)
+
+  const shifted = anchors.filter((one) => one.offset !== one.sourceOffset)
+  const renumbered = shifted.map(({ topic, partition }) => placeOf(topic, partition)).sort()
+  if (renumbered.length > 0) printStatus(`offsets differ in: ${renumbered.join(', ')}`)
+  const recordCount = [...results.values()].reduce((sum, one) => sum + one.writtenCount, 0)
+  const moved = `${counted(recordCount, 'record')} and ${counted(groups.length, 'group')}`
+  const text = `moved back ${moved}; start the applications with ${definition.bootstrap}`
+  printResult({ recordCount, groupCount: groups.length, renumbered }, format, text)
+}
+
+/** Returns a plan that the user has seen, and that was computed while its topics were quiet. */
+async function approvedPlan(
+  sides: Sides,
+  status: MirrorStatus,
+  format: Format,
+  options: BackOptions,
+): Promise<BackPlan> {
+  const { cluster } = sides.here
+  const approval = new Approval(format, options)
+  const question = `apply this plan to ${sides.definition.bootstrap}?`
+  const report = progressPrinter(cluster.clock)
+  let planned = await planBack(sides, status, options)
+  await approval.obtain(planned.plan, question)
+  const watch = new QuietWatch(sides.here, options)
+  for (; ; await cluster.pause(POLL_MS)) {
+    const names = namesOf(planned.moving)
+    const obstacle = (await watch.check(names)) ?? (await watch.checkPositions(names))
+    if (obstacle !== undefined) {
+      report(`waiting: ${obstacle}`)
+      continue
+    }
+    const before = sourceEndsOf(planned)
+    planned = await planBack(sides, status, options)
+    for (const [place, end] of sourceEndsOf(planned)) {
+      if (end === (before.get(place) ?? end)) continue
+      throw new UserError(`a producer is writing to ${place} in the source; nothing was changed`)
+    }
+    if (!(await approval.obtain(planned.plan, question))) return planned
+  }
+}
+
+/** The applications of returned topics may already run in the source. */
+const unreturned = ({ moving }: BackPlan) => moving.filter(({ state }) => state !== 'returned')
+
+function sourceEndsOf(planned: BackPlan): Map<string, number> {
+  const ranges = unreturned(planned).flatMap((topic) => topic.ranges)
+  return new Map(ranges.map((one) => [placeOf(one.topic, one.partition), one.sourceEndOffset]))
+}
+
+async function expectNoMembers({ source }: Sides, planned: BackPlan): Promise<void> {
+  const groups = groupsIn(planned.groups, namesOf(unreturned(planned)))
+  const moving = new Set(groups.map(({ groupId }) => groupId))
+  const active = (await allGroups(source.requests)).filter(
+    (it) => moving.has(it.name) && hasMembers(it),
+  )
+  if (active.length === 0) return
+  const names = listed(namesOf(active))
+  throw new UserError(`in the source, these groups have members: ${names}; nothing was changed`)
 }
 
 /** This cluster keeps accepting writes, so an application may have added to what was moved. */
 async function expectNothingNew(
-  { here, definition }: Sides,
-  known: ReadonlyMap<string, ListedTopic>,
-  { ends, groups }: Offsets,
-  { exclude = [] }: BackOptions,
+  sides: Sides,
+  status: MirrorStatus,
+  { seen }: BackPlan,
+  options: BackOptions,
 ): Promise<void> {
-  const names = [...ends.keys()]
-  const [isSelected, isExcluded] = [selectorOf(definition), matcherOf(exclude)]
-  const created = [...(await topicsOf(here)).values()].flatMap(({ name, id }) =>
-    known.get(name)?.id !== id && isSelected(name) && !isExcluded(name) ? name : [],
+  const { requests } = sides.here
+  const names = [...seen.ends.keys()]
+  const { chosen } = chooseReturning(sides, await surveyTopics(sides, status), options)
+  const created = namesOf(
+    chosen.filter(({ name, ours }) => ours && seen.ends.get(name)?.id !== ours.id),
   )
-  const written = differences(await settledEnds(here.requests, names), ends)
-  const moved = movedGroups(groups, await readPositions(here.requests, new Set(names)))
+  const written = differences(await settledEnds(requests, names), seen.ends)
+  const moved = movedGroups(seen.groups, await readPositions(requests, new Set(names)))
   const changes = [
     ...(created.length > 0 ? [`these topics were created: ${listed(created)}`] : []),
     ...(written.length > 0 ? [`a producer has written to ${listed(written)}`] : []),
@@ -151,62 +162,24 @@ async function expectNothingNew(
   )
 }
 
-/** Commits the positions in the topics that are complete, and records where they end. */
-async function finish(
-  sides: Sides,
-  mirrorId: string,
-  offsets: Offsets,
-  results: ReadonlyMap<string, Returned>,
-  failed: ReadonlySet<string>,
-): Promise<void> {
-  const groups = offsets.groups.map((group) => {
-    return { ...group, topics: group.topics.filter(({ name }) => !failed.has(name)) }
-  })
-  await commitPositions(sides, { ...offsets, groups }, results)
-  warnOfQueues(groups, offsets.ends)
-  const anchors = anchorsOf(offsets, results).filter(({ topic }) => !failed.has(topic))
-  await changeMirror(sides.here.requests, failed.size > 0 ? 'return' : 'returned', {
-    mirrorId,
-    anchors,
-  })
-}
-
-function anchorsOf({ ends, anchors }: Offsets, results: ReadonlyMap<string, Returned>): Anchor[] {
-  return [...ends].flatMap(([topic, { offsets }]) =>
-    offsets.map((offset, partition) => {
-      const place = placeOf(topic, partition)
-      const sourceOffset = results.get(place)?.sourceEndOffset ?? anchors.get(place)?.sourceOffset
-      return { topic, partition, offset, sourceOffset: sourceOffset ?? offset }
-    }),
-  )
-}
-
-/** Adds a warning to the plan if offsets change. */
-async function mustRenumber(
-  { source }: Sides,
-  status: MirrorStatus,
-  plan: TopicsPlan,
-  { renumber = false }: BackOptions,
-) {
-  const [first] = plan.topics
-  const hasMarkers = first === undefined || (await acceptsMarkers(source, first.name))
-  const isRenumbered = status.back?.isRenumbered ?? (renumber || !hasMarkers)
-  if (isRenumbered) {
-    const reason = hasMarkers ? '' : ', because this user may not alter the source cluster'
-    plan.warnings.push(`offsets change after transactions and compacted records${reason}`)
-  } else if (renumber) plan.warnings.push('an earlier run has begun without --renumber')
-  return isRenumbered
-}
-
-async function returnRecords(sides: Sides, offsets: Offsets, isRenumbered: boolean) {
-  const backlogs = await backlogsOf(sides, offsets)
+async function returnRecords(sides: Sides, mirrorId: string, planned: BackPlan) {
+  const { here, source } = sides
+  const noteLifted = (name: string, lifted: string) =>
+    changeMirror(here.requests, 'return', { mirrorId, topics: [namedTopic(name, { lifted })] })
+  for (const { name, notes } of planned.moving.filter((topic) => topic.notes.lifted)) {
+    await alterConfigs(source.requests, { topic: name }, JSON.parse(notes.lifted!))
+    await noteLifted(name, '')
+  }
+  await prepareTopics(sides, planned)
+  const backlogs = await backlogsOf(sides, planned)
   const total = backlogs.reduce((sum, one) => sum + one.endOffset - one.fromOffset, 0)
-  const report = progressPrinter(sides.here.cluster.clock)
+  const report = progressPrinter(here.cluster.clock)
   let done = 0
-  const records = new RecordReturn(sides, isRenumbered, (count) => {
+  const onProgress = (count: number) => {
     done += count
     report(`moved back ${done} of ${counted(total, 'offset')}`)
-  })
+  }
+  const records = new RecordReturn(sides, { onProgress, noteLifted })
   const results = new Map<string, Returned>()
   const failures = new Map<string, UserError>()
   await forEachConcurrently(backlogs, CONCURRENT_REQUESTS, async (backlog) => {
@@ -234,192 +207,53 @@ function incomplete(failures: ReadonlyMap<string, UserError>): UserError {
   )
 }
 
-async function untilQuiet(side: Side, names: readonly string[], options: QuietOptions) {
-  const watch = new QuietWatch(side, options)
-  const report = progressPrinter(side.cluster.clock)
-  for (; ; await side.cluster.pause(POLL_MS)) {
-    const obstacle = (await watch.check(names)) ?? (await watch.checkPositions(names))
-    if (obstacle === undefined) return watch
-    report(`waiting: ${obstacle}`)
-  }
-}
-
-/** The way back deletes nothing, because its purpose may be to undo a deletion. */
-async function deletionsOf({ here, source }: Sides, names: readonly string[]): Promise<string[]> {
-  const ours = await lookUpTopics(here.requests, names, { at: 'earliest' })
-  const theirs = await lookUpTopics(source.requests, names, { at: 'earliest' })
-  const trimmed = [...theirs].flatMap(([name, { offsets }]) =>
-    offsets.flatMap((offset, partition) => {
-      const start = ours.get(name)?.offsets[partition] ?? 0
-      return start > offset ? `${placeOf(name, partition)} before offset ${start}` : []
-    }),
-  )
-  const placesOf = async ({ requests }: Side) =>
-    (await readPositions(requests, new Set(names), false)).flatMap(({ groupId, topics }) =>
-      topics.map(({ name }) => `${groupId} in ${name}`),
-    )
-  const kept = new Set(await placesOf(here))
-  const removed = (await placesOf(source)).filter((place) => !kept.has(place))
-  return [
-    ...(trimmed.length > 0 ? [`the deletion of records: ${trimmed.join(', ')}`] : []),
-    ...(removed.length > 0 ? [`the deletion of positions: ${removed.join(', ')}`] : []),
-  ]
-}
-
-function printOutcome(
-  offsets: Offsets,
-  results: ReadonlyMap<string, Returned>,
-  where: string,
-  format: Format,
-): void {
-  const groupCount = offsets.groups.length
-  const shifted = anchorsOf(offsets, results).filter((one) => one.offset !== one.sourceOffset)
-  const renumbered = shifted.map(({ topic, partition }) => placeOf(topic, partition)).sort()
-  if (renumbered.length > 0) printStatus(`offsets differ in: ${renumbered.join(', ')}`)
-  const recordCount = [...results.values()].reduce((sum, one) => sum + one.writtenCount, 0)
-  const moved = `${counted(recordCount, 'record')} and ${counted(groupCount, 'group')}`
-  const text = `moved back ${moved}; start the applications with ${where}`
-  printResult({ recordCount, groupCount, renumbered }, format, text)
-}
-
-/** Offsets only grow, so the sum changes with any of them. */
-function sumOf(ends: Ends): string {
-  const offsets = [...ends.values()].flatMap((topic) => topic.offsets)
-  return String(offsets.reduce((sum, offset) => sum + BigInt(offset), 0n))
-}
-
-/** The topics in `begun` may have the records of an earlier run, which are compared later. */
-function expectUnchanged(
-  ends: Ends,
-  starts: ReadonlyMap<string, number>,
-  begun: ReadonlySet<string>,
-): void {
-  for (const [topic, { offsets }] of ends) {
-    if (begun.has(topic)) continue
-    for (const [partition, end] of offsets.entries()) {
-      const start = starts.get(placeOf(topic, partition)) ?? 0
-      if (end > start) throw foreignRecord({ topic, partition }, start)
-    }
-  }
-}
-
-async function planReturn(
-  sides: Sides,
-  status: MirrorStatus,
-  ours: ReadonlyMap<string, ListedTopic>,
-  { exclude = [] }: BackOptions,
-): Promise<TopicsPlan> {
-  const { here, source } = sides
-  const theirs = await topicsOf(source)
-  const mirrored = new Map(status.topics.map((topic) => [topic.name, topic]))
-  const [own, returned] = [new Set(status.ownTopics), new Set(status.returnedTopics)]
-  const [isSelected, isExcluded] = [selectorOf(sides.definition), matcherOf(exclude)]
-  const skipped: string[] = []
-  const wanted = [...ours.values()].flatMap((topic) => {
-    const { name } = topic
-    const [copy, original] = [mirrored.get(name), theirs.get(name)]
-    const skip = (reason: string) => void skipped.push(`topic ${name}, ${reason}`)
-    if (copy !== undefined && awaitsPromotion(copy)) return []
-    if (isExcluded(name) || !(copy || isSelected(name))) skip('which is not selected')
-    else if (own.has(name)) skip('which this cluster had before the mirror')
-    else if (copy !== undefined && copy.sourceTopicId !== original?.id) {
-      const advice = 'Leave it out with --exclude'
-      throw new UserError(`the source has deleted topic ${name} since the promotion. ${advice}`)
-    } else if (!copy && original && !returned.has(name)) skip('because the source has its own')
-    else return { ...topic, existingPartitions: original?.partitionCount ?? 0 }
-    return []
-  })
-  const plan = await planTopics(here, source, wanted)
-  plan.leftOut.push(...skipped)
-  const gone = [...theirs.keys()].filter((name) => isSelected(name) && !ours.has(name))
-  if (gone.length > 0)
-    plan.leftOut.push(`the deletion of topics that only the source has: ${gone.join(', ')}`)
-  const access = await planAccess(here, source, await allGroups(here.requests), plan.leftOut)
-  for (const entries of describeAccess(access))
-    plan.leftOut.push(`${entries} that the source lacks`)
-  return plan
-}
-
-async function expectNoMembers({ source }: Sides, groups: readonly MirrorGroup[]): Promise<void> {
-  const moving = new Set(groups.map(({ groupId }) => groupId))
-  const active = (await allGroups(source.requests)).filter(
-    (it) => moving.has(it.name) && hasMembers(it),
-  )
-  if (active.length === 0) return
-  const names = listed(active.map(({ name }) => name))
-  throw new UserError(`in the source, these groups have members: ${names}; nothing was changed`)
-}
-
-async function prepareTopics({ source }: Sides, topics: readonly PlannedTopic[], ends: Ends) {
+async function prepareTopics({ source }: Sides, { plan }: BackPlan): Promise<void> {
   const { requests } = source
-  await forEachConcurrently(topics, CONCURRENT_REQUESTS, async (topic) => {
-    const { name, existingPartitions, settings: configs } = topic
-    const partitions = ends.get(name)?.offsets.length ?? 0
+  await forEachConcurrently(plan.topics, CONCURRENT_REQUESTS, async (topic) => {
+    const { name, partitionCount: partitions, existingPartitions, settings: configs } = topic
     if (partitions <= existingPartitions) return
     if (existingPartitions > 0) await growTopic(requests, name, partitions)
     else await createTopics(requests, [{ name, partitions, configs }])
     await untilLed(requests, name, partitions)
   })
-  await updateSettings(source, topics)
+  await updateSettings(source, plan)
 }
 
-interface Offsets {
-  readonly starts: ReadonlyMap<string, number>
-  /** Where the last complete run has ended. */
-  readonly anchors: ReadonlyMap<string, Anchor>
-  readonly ends: Ends
-  readonly groups: readonly MirrorGroup[]
-}
+const positionsOf = (groups: readonly MirrorGroup[]) =>
+  groups.flatMap(({ groupId, topics }) =>
+    topics.flatMap(({ name: topic, partitions }) =>
+      partitions.map((one) => ({ ...one, groupId, topic, place: placeOf(topic, one.partition) })),
+    ),
+  )
 
-async function backlogsOf({ here, source }: Sides, { starts, anchors, ends, groups }: Offsets) {
-  const names = [...ends.keys()]
-  const sourceEnds = await settledEnds(source.requests, names)
-  const sourceEarliest = await lookUpTopics(source.requests, names, { at: 'earliest' })
-  const earliest = await lookUpTopics(here.requests, names, { at: 'earliest' })
-  const positions = new Map<string, number[]>()
-  for (const { name, partitions } of groups.flatMap(({ topics }) => topics)) {
-    for (const { partition, offset } of partitions) {
-      const place = placeOf(name, partition)
-      if (!positions.has(place)) positions.set(place, [])
-      positions.get(place)!.push(offset)
-    }
-  }
+async function backlogsOf(
+  { here, source }: Sides,
+  { moving, groups }: BackPlan,
+): Promise<Backlog[]> {
+  const positions = groupBy(positionsOf(groups), ({ place }) => place)
   const backlogs: Backlog[] = []
-  await forEachConcurrently(ends, CONCURRENT_REQUESTS, async ([topic, { offsets }]) => {
-    const theirs = sourceEnds.get(topic)
-    const ranges = offsets.flatMap((endOffset, partition) => {
-      const place = placeOf(topic, partition)
-      const [start, anchor] = [starts.get(place) ?? 0, anchors.get(place)]
-      const { offset: fromOffset = start, sourceOffset: sourceFromOffset = start } = anchor ?? {}
-      const sourceEndOffset = theirs?.offsets[partition] ?? -1
-      if (sourceEndOffset < sourceFromOffset) {
-        throw new UserError(
-          `the source lacks records of ${place} before offset ${sourceFromOffset}`,
-        )
-      }
-      if (endOffset === fromOffset && (anchor || sourceEndOffset === fromOffset)) return []
-      const range = {
-        fromOffset,
-        endOffset,
-        sourceFromOffset,
-        sourceEndOffset,
-        earliestOffset: earliest.get(topic)?.offsets[partition] ?? 0,
-        sourceEarliestOffset: sourceEarliest.get(topic)?.offsets[partition] ?? 0,
-      }
-      return { topic, partition, ...range, positions: positions.get(place) ?? [] }
-    })
+  await forEachConcurrently(moving, CONCURRENT_REQUESTS, async (moved) => {
+    const { name: topic, state, isRenumbered } = moved
+    const ranges = moved.ranges.filter(
+      (one) =>
+        one.endOffset > one.fromOffset ||
+        (state !== 'returned' && one.sourceEndOffset > one.sourceFromOffset),
+    )
     if (ranges.length === 0) return
-    const configs = await readConfigs(source.requests, { topic })
-    const maxMessageBytes = Number(configs.get('max.message.bytes')?.value)
-    const isCompacted = configs.get('cleanup.policy')?.value?.includes('compact') === true
-    const keepsTimestamps = configs.get('message.timestamp.type')?.value !== 'LogAppendTime'
+    const ours = await readConfigs(here.requests, { topic })
+    const theirs = await readConfigs(source.requests, { topic })
+    const { id: sourceTopicId } = moved.theirs ?? (await describeTopic(source.requests, topic))
     for (const range of ranges) {
       backlogs.push({
         ...range,
-        sourceTopicId: theirs!.id,
-        maxMessageBytes,
-        isCompacted,
-        keepsTimestamps,
+        isRenumbered,
+        sourceTopicId,
+        positions: positions.get(placeOf(topic, range.partition))?.map((one) => one.offset) ?? [],
+        maxMessageBytes: Number(theirs.get('max.message.bytes')?.value),
+        isCompacted: [ours, theirs].some((one) =>
+          one.get('cleanup.policy')?.value?.includes('compact'),
+        ),
+        keepsTimestamps: theirs.get('message.timestamp.type')?.value !== 'LogAppendTime',
       })
     }
   })
@@ -429,36 +263,31 @@ async function backlogsOf({ here, source }: Sides, { starts, anchors, ends, grou
 /** After a complete run, the groups may have read on in the source, and are not rewound. */
 async function commitPositions(
   { source }: Sides,
-  { groups, anchors, starts }: Offsets,
+  { groups, moving }: BackPlan,
   results: ReadonlyMap<string, Returned>,
 ): Promise<void> {
-  const names = new Set([...anchors.values()].map(({ topic }) => topic))
-  /** An earlier run has closed the gaps before its end. This never skips a record. */
-  const translated = (place: string, offset: number) => {
-    const { offset: ours = 0, sourceOffset = 0 } = anchors.get(place) ?? {}
-    const earlier = Math.max(Math.min(offset, starts.get(place) ?? 0), offset - ours + sourceOffset)
-    return results.get(place)?.moved.get(offset) ?? earlier
-  }
-  const reached = new Map<string, number>()
-  for (const { groupId, topics } of names.size > 0
-    ? await readPositions(source.requests, names)
-    : []) {
-    for (const { name, partitions } of topics) {
-      for (const one of partitions)
-        reached.set(`${placeOf(name, one.partition)} ${groupId}`, one.offset)
-    }
-  }
+  const ranges = new Map(moving.map((topic) => [topic.name, topic.ranges]))
+  const returned = new Set(namesOf(moving.filter(({ state }) => state === 'returned')))
+  const theirs = returned.size > 0 ? await readPositions(source.requests, returned) : []
+  const reached = new Map(
+    positionsOf(theirs).map((one) => [`${one.place} ${one.groupId}`, one.offset]),
+  )
   const ahead = new Set<string>()
-  await forEachConcurrently(groups, CONCURRENT_REQUESTS, async ({ groupId, isShare, topics }) => {
-    const steps = topics.flatMap(({ name: topic, partitions }) =>
-      partitions.flatMap(({ partition, offset, metadata }) => {
-        const next = translated(placeOf(topic, partition), offset)
-        const theirs = reached.get(`${placeOf(topic, partition)} ${groupId}`) ?? -1
-        if (theirs > next) ahead.add(groupId)
-        if (theirs >= next) return []
-        return { topic, partition, metadata, next, current: null, start: 0, end: next }
-      }),
-    )
+  await forEachConcurrently(groups, CONCURRENT_REQUESTS, async (group) => {
+    const { groupId, isShare } = group
+    const steps = positionsOf([group]).flatMap(({ topic, partition, place, offset, metadata }) => {
+      const { promotedOffset, fromOffset, sourceFromOffset } = ranges.get(topic)![partition]!
+      // An earlier run has closed the gaps before its end. This never skips a record.
+      const earlier = Math.max(
+        Math.min(offset, promotedOffset),
+        offset - fromOffset + sourceFromOffset,
+      )
+      const next = results.get(place)?.moved.get(offset) ?? earlier
+      const current = reached.get(`${place} ${groupId}`) ?? -1
+      if (current > next) ahead.add(groupId)
+      if (current >= next) return []
+      return { topic, partition, metadata, next, current: null, start: 0, end: next }
+    })
     try {
       if (steps.length > 0)
         await applyWholeReset(source.requests, { name: groupId, isShare }, steps)

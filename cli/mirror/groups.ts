@@ -52,6 +52,14 @@ export async function readPositions(
   return groups.sort((a, b) => (a.groupId < b.groupId ? -1 : 1))
 }
 
+/** Returns the part of the positions that is in these topics. */
+export function groupsIn(groups: readonly MirrorGroup[], names: readonly string[]): MirrorGroup[] {
+  const wanted = new Set(names)
+  return groups
+    .map((group) => ({ ...group, topics: group.topics.filter(({ name }) => wanted.has(name)) }))
+    .filter(({ topics }) => topics.length > 0)
+}
+
 async function positionsOf(
   requests: AdminRequests,
   listing: GroupListing,

@@ -1,23 +1,19 @@
 /** odradek mirror promote */
 import { UserError } from '../../base/errors.ts'
 import { counted } from '../../base/units.ts'
-import {
-  isPromoted,
-  type MirrorGroup,
-  type MirrorStatus,
-  type MirrorTopic,
-  summaryOf,
-  type TopicStatus,
-} from '../../base/wire/messages/mirror.ts'
+import type { MirrorGroup, MirrorTopic, TopicStatus } from '../../base/wire/messages/mirror.ts'
 import { changeMirror, lookUpTopics } from '../../libraries/client/admin/mirror.ts'
 import { type AdminRequests, remoteRequests } from '../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { withRegistry } from '../client/registry.ts'
 import { EXIT } from '../client/session.ts'
-import { leaveImportMode, planImport } from '../commands/topics/schema-import.ts'
-import { ask } from '../confirm.ts'
+import { modeOf } from '../commands/topics/schema-import.ts'
 import { type Format, printResult, printStatus } from '../output.ts'
-import { applyCopy, planCopy, printPlan, topicsOf, warnOfUncopied } from './copy-plan.ts'
+import { exposureOf } from './access-plan.ts'
+import { AclSet, describeAcl, topicPattern } from './acl-set.ts'
+import { applyCopies, planCopies, warnOfHiddenTopics } from './copies.ts'
+import { readPositions, unverifiedGroups } from './groups.ts'
+import { Approval, linesOf, type Plan } from './plan.ts'
 import {
   type Ends,
   limitsOf,
@@ -26,21 +22,30 @@ import {
   type QuietOptions,
   QuietWatch,
 } from './quiet.ts'
+import { planSchemas } from './schemas.ts'
 import {
   expectStatus,
   listed,
   matcherOf,
-  movedBack,
+  namedTopic,
   ownRegistryOf,
   patientRequests,
   type Sides,
   type SourceOptions,
-  withRegistries,
   withSides,
 } from './sides.ts'
+import {
+  awaitsPromotion,
+  hasOriginal,
+  type MovedTopic,
+  namesOf,
+  selectorOf,
+  statesOf,
+  surveyTopics,
+} from './states.ts'
+import { reportProblems, warnOfUncopied } from './status.ts'
 
 const POSITIONS_PER_REQUEST = 5000
-const PROBLEMS_SHOWN_MAX = 50
 /** A copy gets at least this long to recover from a leader change. */
 const STALL_MS_MIN = 60_000
 
@@ -48,127 +53,193 @@ export interface PromoteOptions extends SourceOptions, QuietOptions {
   readonly topics?: readonly string[]
 }
 
-export const awaitsPromotion = ({ partitions }: TopicStatus): boolean =>
-  !isPromoted(partitions[0]!.state)
-
 export async function promote(cluster: Cluster, format: Format, options: PromoteOptions) {
-  const requests = remoteRequests(cluster)
   limitsOf(options)
-  const before = await expectStatus(requests)
-  if (before.back !== undefined) throw movedBack()
+  const before = await expectStatus(remoteRequests(cluster))
   const isChosen = matcherOf(options.topics ?? ['*'])
   const registry = ownRegistryOf(before.source, options)
-  let groupCount = 0
-  const chosen = before.topics.filter(({ name }) => isChosen(name))
+  const states = statesOf(before)
+  const isPromoted = (name: string) => states.get(name) === 'promoted'
   // A run that only follows an earlier one to its end does not need the source.
-  const isStarted = chosen.length === 0 || chosen.some(awaitsPromotion)
-  if (isStarted) {
+  const isRepeated =
+    !before.topics.some((topic) => isChosen(topic.name) && awaitsPromotion(topic)) &&
+    (options.topics ?? ['*']).every((one) =>
+      namesOf(before.topics)
+        .filter(isPromoted)
+        .some(matcherOf([one])),
+    ) &&
+    (registry === undefined || (await withRegistry(registry, modeOf)) !== 'IMPORT')
+  let groupCount = 0
+  if (!isRepeated) {
     await withSides(cluster, before.source, options, async (sides) => {
-      groupCount = await promoteTopics(sides, before, format, options)
+      groupCount = await promoteTopics(sides, format, options)
     })
   }
-  const status = await untilWritable(cluster, options)
-  const checked = await expectStatus(patientRequests(cluster), true)
-  warnOfUncopied(checked)
-  const left = status.topics.filter(awaitsPromotion)
-  if (registry !== undefined && left.length === 0) await withRegistry(registry, leaveImportMode)
-  const topics = status.topics.flatMap((topic) => (awaitsPromotion(topic) ? [] : topic.name))
+  await untilWritable(cluster, options)
+  const status = await expectStatus(patientRequests(cluster), true)
+  warnOfUncopied(status)
+  const left = namesOf(status.topics.filter(awaitsPromotion))
+  const topics = [...statesOf(status)].flatMap(([name, state]) =>
+    state === 'promoted' ? name : [],
+  )
   if (groupCount > 0) printStatus(`copied the positions of ${counted(groupCount, 'group')}`)
-  if (left.length > 0) printStatus(`still copying ${listed(left.map(({ name }) => name))}`)
+  if (left.length > 0) printStatus(`still copying ${listed(left)}`)
   const text = `promoted ${counted(topics.length, 'topic')}; start their applications here`
   printResult({ topics, groupCount }, format, text)
   // A producer may have written to the source since the last check, or since an earlier run.
-  const promoted = checked.topics.filter((it) => isChosen(it.name) && !awaitsPromotion(it))
-  reportProblems({ ...checked, topics: promoted })
+  const promoted = status.topics.filter((it) => isChosen(it.name) && !awaitsPromotion(it))
+  reportProblems({ ...status, topics: promoted })
 }
 
-/** Throws UserError if there are any. */
-export function reportProblems(mirror: MirrorStatus): void {
-  const problems = mirror.topics.flatMap((topic) =>
-    summaryOf(mirror, topic).problems.map(
-      (one) => `${topic.name}-${one.partition}: ${one.message}`,
-    ),
+/** Decides from each topic's state whether it is promoted. Throws if a pattern selects nothing. */
+function choose({ definition }: Sides, topics: readonly MovedTopic[], options: PromoteOptions) {
+  const [isSelected, isChosen] = [selectorOf(definition), matcherOf(options.topics ?? ['*'])]
+  const isDue = ({ name, state }: MovedTopic) => {
+    // Mutation test: mirror-promote-deleted
+    return state === 'copying' || (state === 'uncopied' && isSelected(name))
+  }
+  for (const pattern of options.topics ?? ['*']) {
+    const matching = topics.filter(({ name }) => matcherOf([pattern])(name))
+    if (matching.some((topic) => isDue(topic) || topic.state === 'promoted')) continue
+    const returned = namesOf(matching.filter(({ copy }) => copy !== undefined))
+    if (returned.length > 0) {
+      throw new UserError(
+        `cannot promote ${listed(returned)} after \`odradek mirror back\`. ` +
+          'Once that has finished, delete the topics here, and repeat `odradek mirror create`',
+      )
+    }
+    if (options.topics) throw new UserError(`no mirrored topic is ${pattern}`, EXIT.notFound)
+  }
+  const matching = topics.filter(({ name }) => isChosen(name))
+  const skipped = matching
+    .filter((one) => one.theirs && isSelected(one.name) && !isDue(one) && one.state !== 'promoted')
+    .map(({ name, state }) => ({ name, text: `topics whose state here is '${state}'` }))
+  return { chosen: matching.filter(isDue), skipped }
+}
+
+/** Changes nothing. `known` are the positions, if they have just been read. */
+async function planPromotion(
+  sides: Sides,
+  options: PromoteOptions,
+  known?: readonly MirrorGroup[],
+) {
+  const { here, source } = sides
+  const status = await expectStatus(here.requests)
+  const topics = await surveyTopics(sides, status)
+  const { chosen, skipped } = choose(sides, topics, options)
+  const plan = await planCopies(sides, chosen)
+  const names = new Set(namesOf(plan.topics))
+  for (const topic of chosen.filter(({ name, copy }) => copy && !names.has(name))) {
+    const reason = hasOriginal(topic)
+      ? 'This cluster rejects its retention'
+      : 'The source has deleted the topic'
+    throw cannotPromote(topic.name, reason)
+  }
+  await compareAccess(sides, plan)
+  plan.leftOut.push(...linesOf(skipped))
+  plan.warnings.push(...(await unverifiedGroups(source.requests)))
+  for (const name of names) plan.changes.push(`promote topic ${name}`)
+  const groups = known ?? (await readPositions(source.requests, names, false))
+  for (const { groupId } of groups) plan.changes.push(`copy the positions of group ${groupId}`)
+  const after = topics.map(
+    (one): MovedTopic => (names.has(one.name) ? { ...one, state: 'promoted' } : one),
   )
-  for (const line of problems.slice(0, PROBLEMS_SHOWN_MAX)) printStatus(line)
-  if (problems.length === 0) return
-  throw new UserError(
-    `the mirror has problems in ${counted(problems.length, 'partition')}`,
-    EXIT.unhealthy,
-  )
+  return { mirrorId: status.id, plan, schemas: await planSchemas(sides, after, 'changes', plan) }
+}
+
+/** A promotion changes no ACL, so it adds a topic only if this cluster already has its ACLs. */
+async function compareAccess(sides: Sides, plan: Plan): Promise<void> {
+  const [ours, theirs] = await Promise.all([AclSet.read(sides.here), AclSet.read(sides.source)])
+  for (const { name, existingPartitions } of ours.absence ? [] : plan.topics) {
+    const missing = theirs.on(topicPattern(name)).filter((acl) => !ours.implies(acl))
+    if (missing.length > 0 && existingPartitions === 0) {
+      throw cannotPromote(
+        name,
+        'The topic is new; repeat `odradek mirror create` to copy it with its ACLs',
+      )
+    }
+    for (const acl of missing)
+      plan.leftOut.push(`an ACL that this cluster lacks: ${describeAcl(acl)}`)
+  }
+  plan.leftOut.push('changes to ACLs, quotas and group settings since `odradek mirror create`')
+  plan.warnings = plan.warnings.concat(exposureOf(theirs, ours, sides.here, namesOf(plan.topics)))
+  await warnOfHiddenTopics(sides, theirs, plan)
 }
 
 /** Returns the number of groups. */
-async function promoteTopics(
+export async function promoteTopics(
   sides: Sides,
-  before: MirrorStatus,
   format: Format,
   options: PromoteOptions,
 ): Promise<number> {
   const { here, source } = sides
-  const { id: mirrorId } = before
-  const isChosen = matcherOf(options.topics ?? ['*'])
-  const shapeOfSource = async () => JSON.stringify([...(await topicsOf(source)).values()])
-  let shape = await shapeOfSource()
-  const plan = await planCopy(sides, before)
-  const all = [...plan.topics, ...before.topics.filter(awaitsPromotion)].map(({ name }) => name)
-  const known = [...all, ...before.topics.map(({ name }) => name)]
-  const unknown = options.topics?.find((pattern) => !known.some(matcherOf([pattern])))
-  if (unknown !== undefined) throw new UserError(`no mirrored topic is ${unknown}`, EXIT.notFound)
-  printPlan(plan, format)
-  const count = new Set(all.filter(isChosen)).size
-  await ask(`stop copying ${counted(count, 'topic')} and accept writes here?`, options.yes === true)
-  await applyCopy(sides, mirrorId, plan)
-
+  const approval = new Approval(format, options)
+  const prepare = async (groups?: readonly MirrorGroup[]) => {
+    const { mirrorId, plan, schemas } = await planPromotion(sides, options, groups)
+    const question = `stop copying ${counted(plan.topics.length, 'topic')} and accept writes here?`
+    const isNew = plan.changes.length > 0 && (await approval.obtain(plan, question))
+    await applyCopies(sides, mirrorId, plan)
+    await schemas?.copy()
+    return {
+      mirrorId,
+      schemas,
+      names: namesOf(plan.topics),
+      isFinal: !isNew,
+    }
+  }
+  let prepared = await prepare()
   const watch = new QuietWatch(source, options)
   const copy = new CopyWatch(here.cluster, options)
   const report = progressPrinter(here.cluster.clock)
-  const chosenTopics = async () =>
-    (await expectStatus(here.requests)).topics.filter(
-      (it) => awaitsPromotion(it) && isChosen(it.name),
+  for (; prepared.names.length > 0; await here.cluster.pause(POLL_MS)) {
+    const { mirrorId, names } = prepared
+    const wanted = new Set(names)
+    const topics = (await expectStatus(here.requests)).topics.filter(
+      (one) => wanted.has(one.name) && awaitsPromotion(one),
     )
-  for (; ; await here.cluster.pause(POLL_MS)) {
-    const topics = await chosenTopics()
-    const names = topics.map(({ name }) => name)
-    if (names.length === 0) return 0
     const obstacle = await watch.check(names)
     const { ends } = watch
-    const isGrown = topics.some(
-      (it) => (ends.get(it.name)?.offsets.length ?? 0) > it.partitions.length,
-    )
-    const waits = [obstacle, copy.check(topics, ends)].filter(Boolean)
-    if (waits.length > 0 && !isGrown) {
-      report(`waiting: ${waits.join('; ')}`)
-      continue
-    }
-    const newShape = await shapeOfSource()
-    if (newShape !== shape || isGrown) {
-      shape = newShape
-      await applyCopy(sides, mirrorId, await planCopy(sides, await expectStatus(here.requests)))
-      continue
-    }
-    await withRegistries(sides, async (from, to) => (await planImport(from, to)).apply(true))
-    const committing = await watch.checkPositions(names)
-    if (committing !== undefined) {
-      report(`waiting: ${committing}`)
+    const waits =
+      [obstacle, copy.check(topics, ends)].filter(Boolean).join('; ') ||
+      (await watch.checkPositions(names))
+    if (waits !== undefined) {
+      report(`waiting: ${waits}`)
       continue
     }
     const { groups } = watch
+    prepared = await prepare(groups)
+    if (!prepared.isFinal || prepared.names.length !== names.length) continue
+    const starts = await startsOf(sides, names)
     await sendPositions(here.requests, mirrorId, groups)
-    const starts = await lookUpTopics(source.requests, names, { at: 'earliest' })
     // An application may have come back in the meantime.
     if ((await watch.check(names)) !== undefined || copy.check(topics, watch.ends)) continue
     await changeMirror(here.requests, 'promote', { mirrorId, topics: rangesOf(starts, ends) })
     warnOfQueues(groups, ends)
-    return groups.length
+    break
   }
+  await prepared.schemas?.handOver()
+  return watch.groups.length
+}
+
+/** Returns the source's log start offsets. Throws UserError if a copy starts later. */
+async function startsOf({ here, source }: Sides, names: readonly string[]): Promise<Ends> {
+  const ours = await lookUpTopics(here.requests, names, { at: 'earliest' })
+  const theirs = await lookUpTopics(source.requests, names, { at: 'earliest' })
+  for (const [name, { offsets }] of ours) {
+    const at = offsets.findIndex((offset, at) => offset > (theirs.get(name)?.offsets[at] ?? offset))
+    if (at < 0) continue
+    const advice = 'delete the topic here, and repeat `odradek mirror create`'
+    throw cannotPromote(
+      `${name}-${at}`,
+      `Only the source has the records before offset ${offsets[at]}; ${advice}`,
+    )
+  }
+  return theirs
 }
 
 function rangesOf(starts: Ends, ends: Ends): MirrorTopic[] {
   return [...ends].map(([name, { offsets }]) => ({
-    name,
-    sourceTopicId: '',
-    partitionCount: 0,
-    configs: [],
+    ...namedTopic(name),
     ranges: offsets.map((endOffset, at) => {
       return { earliestOffset: starts.get(name)?.offsets[at] ?? -1, endOffset }
     }),
@@ -218,7 +289,7 @@ class CopyWatch {
 
 const cannotPromote = (place: string, reason: string) =>
   new UserError(
-    `cannot promote ${place}: ${reason}. Nothing was changed; see \`odradek mirror status\`, or ` +
+    `cannot promote ${place}: ${reason}. Nothing was promoted; see \`odradek mirror status\`, or ` +
       'promote the other topics with --topics',
   )
 
@@ -256,7 +327,7 @@ export function warnOfQueues(groups: readonly MirrorGroup[], ends: Ends): void {
 }
 
 /** The cluster finishes a promotion by itself. */
-async function untilWritable(cluster: Cluster, options: QuietOptions): Promise<MirrorStatus> {
+export async function untilWritable(cluster: Cluster, options: QuietOptions): Promise<void> {
   const requests = patientRequests(cluster)
   const report = progressPrinter(cluster.clock)
   const deadlineMs = cluster.clock.monotonicMs() + Math.max(STALL_MS_MIN, limitsOf(options).waitMs)
@@ -268,7 +339,7 @@ async function untilWritable(cluster: Cluster, options: QuietOptions): Promise<M
     const left = status.topics.flatMap(({ name, partitions }) =>
       partitions.flatMap((one) => (one.state === 'promoting' ? `${name}-${one.partition}` : [])),
     )
-    if (left.length === 0) return status
+    if (left.length === 0) return
     report(`opening ${counted(left.length, 'partition')} for writes`)
     if (cluster.clock.monotonicMs() < deadlineMs) continue
     throw new UserError(

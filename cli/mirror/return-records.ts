@@ -52,10 +52,11 @@ const LIFT_RETRY_MS = 250
 /** After this many polls without progress, the remaining offsets have no batch. */
 const IDLE_POLLS = 20
 
-export interface Backlog {
+/** One partition's offsets in both clusters. */
+export interface Range {
   readonly topic: string
   readonly partition: number
-  readonly sourceTopicId: string
+  readonly promotedOffset: number
   /** Both clusters have the same records up to these offsets. */
   readonly fromOffset: number
   readonly sourceFromOffset: number
@@ -63,6 +64,11 @@ export interface Backlog {
   readonly sourceEndOffset: number
   readonly earliestOffset: number
   readonly sourceEarliestOffset: number
+}
+
+export interface Backlog extends Range {
+  readonly sourceTopicId: string
+  readonly isRenumbered: boolean
   readonly maxMessageBytes: number
   /** False under LogAppendTime. */
   readonly keepsTimestamps: boolean
@@ -126,18 +132,24 @@ async function* recordsIn(side: Side, backlog: Backlog, endOffset: number) {
   for await (const { records } of batchesOf(side, backlog, endOffset)) yield* records
 }
 
+export interface ReturnDeps {
+  onProgress(offsets: number): void
+  /** Stores the changes that restore a topic's limits, in JSON, in case of an interruption. */
+  noteLifted(topic: string, changes: string): Promise<unknown>
+}
+
 export class RecordReturn {
   readonly #sides: Sides
-  readonly #isRenumbered: boolean
-  readonly #onProgress: (offsets: number) => void
+  readonly #deps: ReturnDeps
+  /** By error code and topic. */
+  readonly #lifted = new Map<string, Promise<void>>()
   /** The changes that give each topic its limits back. */
-  readonly #lifted = new Map<string, Promise<[topic: string, ConfigChanges]>>()
+  readonly #limits = new Map<string, ConfigChanges>()
   readonly #writers = new Map<Codec, BatchWriter>()
 
-  constructor(sides: Sides, isRenumbered: boolean, onProgress: (offsets: number) => void) {
+  constructor(sides: Sides, deps: ReturnDeps) {
     this.#sides = sides
-    this.#isRenumbered = isRenumbered
-    this.#onProgress = onProgress
+    this.#deps = deps
   }
 
   /** Throws UserError if the source has records that did not come from here. */
@@ -162,7 +174,7 @@ export class RecordReturn {
       await this.#write(backlog, pending, firstOffset)
       sourceEnd = firstOffset + records.length
       writtenCount += records.length
-      this.#onProgress(records.at(-1)!.offset + 1 - doneOffset)
+      this.#deps.onProgress(records.at(-1)!.offset + 1 - doneOffset)
       doneOffset = records.at(-1)!.offset + 1
       pending = undefined
     }
@@ -174,7 +186,7 @@ export class RecordReturn {
       }
       for (const record of records) {
         while ((positions.at(-1) ?? Infinity) <= record.offset) moved.set(positions.pop()!, next)
-        const target = this.#isRenumbered ? next : record.offset
+        const target = backlog.isRenumbered ? next : record.offset
         await written.compare(target, record)
         if (target >= sourceEndOffset) {
           if (target > next) await flush()
@@ -187,10 +199,10 @@ export class RecordReturn {
     }
     await written.finish()
     await flush()
-    const lastEnd = this.#isRenumbered ? next : endOffset
+    const lastEnd = backlog.isRenumbered ? next : endOffset
     if (sourceEnd > lastEnd) throw foreignRecord(backlog, lastEnd)
     await this.#fill(backlog, sourceEnd, lastEnd)
-    this.#onProgress(endOffset - doneOffset)
+    this.#deps.onProgress(endOffset - doneOffset)
     for (const position of positions) moved.set(position, next)
     return {
       writtenCount,
@@ -231,7 +243,7 @@ export class RecordReturn {
   }
 
   /** Records that were valid when they were written may violate the topic's settings by now. */
-  async #liftLimits(topic: string, errorCode: number): Promise<[string, ConfigChanges]> {
+  async #liftLimits(topic: string, errorCode: number): Promise<void> {
     const { requests } = this.#sides.source
     const configs = await readConfigs(requests, { topic })
     const lifts = Object.entries(LIFTS.get(errorCode)!).filter(([name]) => configs.has(name))
@@ -239,16 +251,19 @@ export class RecordReturn {
     const changes = lifts.filter(
       ([name]) => name !== OLD_TIMESTAMP_LIMIT || !configs.has(AGE_LIMIT),
     )
-    await alterConfigs(requests, { topic }, Object.fromEntries(changes))
+    await alterConfigs(requests, { topic }, Object.fromEntries(changes), true)
     const own = (name: string) => (configs.get(name)!.isOverride ? configs.get(name)!.value : null)
-    return [topic, Object.fromEntries(changes.map(([name]) => [name, own(name)]))]
+    const limits = Object.fromEntries(changes.map(([name]) => [name, own(name)]))
+    this.#limits.set(topic, { ...this.#limits.get(topic), ...limits })
+    await this.#deps.noteLifted(topic, JSON.stringify(this.#limits.get(topic)))
+    await alterConfigs(requests, { topic }, Object.fromEntries(changes))
   }
 
-  /** After an interruption, the next run copies the limits from this cluster instead. */
   async restoreLimits(): Promise<void> {
-    for (const lifted of this.#lifted.values()) {
-      const [topic, changes] = (await lifted.catch(() => undefined)) ?? []
-      if (topic !== undefined) await alterConfigs(this.#sides.source.requests, { topic }, changes!)
+    await Promise.allSettled(this.#lifted.values())
+    for (const [topic, changes] of this.#limits) {
+      await alterConfigs(this.#sides.source.requests, { topic }, changes)
+      await this.#deps.noteLifted(topic, '')
     }
   }
 

@@ -4,12 +4,12 @@ import { resolve } from 'node:path'
 import { messageOf, UserError } from '../../base/errors.ts'
 import { realClock } from '../../base/real/clock.ts'
 import type { ClientSecurity } from '../../base/security/client-security.ts'
-import type { MirrorSource, MirrorStatus } from '../../base/wire/messages/mirror.ts'
+import type { MirrorSource, MirrorStatus, MirrorTopic } from '../../base/wire/messages/mirror.ts'
 import { mirrorStatus } from '../../libraries/client/admin/mirror.ts'
 import { type AdminRequests, remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
-import { ClientError } from '../../libraries/client/errors.ts'
-import { persist } from '../../libraries/client/retry.ts'
+import { ClientError, KafkaError } from '../../libraries/client/errors.ts'
+import { isTransient, persist } from '../../libraries/client/retry.ts'
 import type { RestClient } from '../../libraries/schemas/rest-client.ts'
 import { accessOf, securityOf } from '../client/client-properties.ts'
 import { DEFAULT_URLS, withRegistry } from '../client/registry.ts'
@@ -71,11 +71,20 @@ export async function expectStatus(requests: AdminRequests, checksSource = false
   throw new UserError(`this cluster has no mirror; ${hint}`, EXIT.notFound)
 }
 
-export const movedBack = (): UserError =>
-  new UserError(
-    'the mirror has been moved back; to move in again, run `odradek mirror delete`, and delete ' +
-      'the topics here',
-  )
+/** Whether a cluster has rejected a request for good. */
+export const isRejection = (error: unknown): error is Error =>
+  error instanceof KafkaError
+    ? !isTransient(error)
+    : error instanceof ClientError && error.code === 'unsupported'
+
+/** Returns a topic of an AlterMirror request. */
+export function namedTopic(
+  name: string,
+  values: Readonly<Record<string, string>> = {},
+): MirrorTopic {
+  const configs = Object.entries(values).map(([name, value]) => ({ name, value }))
+  return { name, sourceTopicId: '', partitionCount: 0, configs, ranges: [] }
+}
 
 /** The options replace what `stored` has. Its cluster ID is '' if the mirror is new. */
 export async function withSides(
@@ -149,6 +158,7 @@ async function clusterIdOf(client: Cluster, isNew: boolean): Promise<string> {
 
 /** Returns the URL of this cluster's registry, if the mirror copies schemas. */
 export function ownRegistryOf(stored: MirrorSource, options: SourceOptions): string | undefined {
+  if (options.sourceRegistry === 'none') return undefined
   if (!options.sourceRegistry && stored.sourceRegistry === '') return undefined
   return revealed(options.registry ?? (stored.registry || DEFAULT_URLS), '--registry')
 }

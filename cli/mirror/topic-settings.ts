@@ -30,6 +30,8 @@ const OF_REPLICATION = /^min\.insync\.|^unclean\.leader\.|\.throttled\.replicas$
 export const OLD_TIMESTAMP_LIMIT = 'message.timestamp.difference.max.ms'
 /** The source keeps its segment sizes, which may be smaller than this cluster allows. */
 const INHERITED_BACK = [...INHERITED, OLD_TIMESTAMP_LIMIT].filter((it) => it !== 'segment.bytes')
+/** A lower value of one of these deletes records sooner. */
+const LIFETIMES = /retention\.(ms|bytes)$|compaction\.lag\.ms$|^segment\.(ms|bytes)$|dirty\.ratio$/
 
 type Values = ReadonlyMap<string, Pick<ConfigValue, 'value'>>
 type Changes = Record<string, string>
@@ -41,6 +43,33 @@ export interface TopicSettings {
   /** Each names a setting and the reason. */
   readonly leftOut: readonly string[]
   readonly lacksEssential: boolean
+}
+
+/** Takes the changes that would delete records out of `changes`, and describes them. */
+function withholdDeletions(changes: Changes, current: Values): string[] {
+  const withheld: string[] = []
+  const policy = current.get('cleanup.policy')?.value ?? ''
+  const limitOf = (text: string | null | undefined) => (Number(text) < 0 ? Infinity : Number(text))
+  const withhold = (name: string, value: string) => {
+    withheld.push(`the setting ${name}=${value}, which could delete records in the source`)
+    delete changes[name]
+  }
+  // Compaction would delete the returned records, and retention the old ones, so neither may apply.
+  const keepsAll = changes['cleanup.policy'] === 'delete' && !policy.includes('delete')
+  for (const name of keepsAll ? ['retention.ms', 'retention.bytes'] : []) {
+    const value = changes[name] ?? current.get(name)?.value ?? '-1'
+    if (limitOf(value) < Infinity) withhold(name, value)
+    changes[name] = '-1'
+  }
+  for (const [name, value] of Object.entries(changes)) {
+    const isShorter = LIFETIMES.test(name) && limitOf(value) < limitOf(current.get(name)?.value)
+    const addsCleanup =
+      name === 'cleanup.policy' &&
+      !keepsAll &&
+      value.split(',').some((one) => !policy.includes(one.trim()))
+    if (isShorter || addsCleanup || name.startsWith('remote.')) withhold(name, value)
+  }
+  return withheld
 }
 
 export class SettingsPlanner {
@@ -82,6 +111,8 @@ export class SettingsPlanner {
       } else if (current.has(name)) wanted[name] = value
       else if (isOverride) leftOut.push(`${setting}, which ${this.#to.name} does not have`)
     }
+    // Mutation test: mirror-back-shorter-retention
+    if (exists && this.#to.isSource) leftOut.push(...withholdDeletions(wanted, current))
     if ((await this.#rejection(topic, exists, wanted)) === undefined) {
       return { original, changes: wanted, leftOut, lacksEssential: false }
     }

@@ -13,6 +13,7 @@ import type {
   PartitionStatus,
   TopicStatus,
 } from '../../base/wire/messages/mirror.ts'
+import { RETURN_NOTES } from '../../base/wire/messages/mirror.ts'
 import type { World } from '../../base/world.ts'
 import type { Decision, View } from '../../kafka/metadata/controller/decision.ts'
 import { newUuid } from '../../kafka/metadata/identity/meta-properties.ts'
@@ -24,8 +25,10 @@ import {
 } from '../../kafka/metadata/image/image.ts'
 import {
   awaitsPromotion,
+  deletedTopics,
   isMirrored,
   mirrorOf,
+  returnNote,
   storedAnchors,
   type TopicRole,
   topicRoles,
@@ -35,6 +38,7 @@ import {
   decideAddTopic,
   decideConnect,
   decideDelete,
+  decideDiscard,
   decideNote,
   decidePromote,
   decideReturn,
@@ -125,14 +129,15 @@ export class MirrorService {
     } else if (action === 'position') {
       expectMirror(this.#image, mirrorId)
       await allOf(groups.map((group) => this.#position(group)))
+    } else if (action === 'discard') {
+      await this.#decide((view) => decideDiscard(view, mirrorId, topics))
     } else if (action === 'promote') {
       await this.#decide((view) => decidePromote(view, mirrorId, topics))
     } else if (action === 'delete') await this.#decide((view) => decideDelete(view, mirrorId))
     else if (action === 'return' || action === 'return-renumbered' || action === 'returned') {
       const [isRenumbered, isDone] = [action === 'return-renumbered', action === 'returned']
       const back = { isRenumbered, isDone }
-      const names = topics.map(({ name }) => name)
-      await this.#decide((view) => decideReturn(view, mirrorId, back, names, request.anchors))
+      await this.#decide((view) => decideReturn(view, mirrorId, back, topics, request.anchors))
     } else throw new Unavailable(INVALID_REQUEST, `The mirror action '${action}' is not valid`)
     return mirrorId
   }
@@ -217,6 +222,12 @@ export class MirrorService {
       sourceError,
       ownTopics: withRole('own'),
       returnedTopics: withRole('returned'),
+      returnNotes: withRole('returned').map((topic) => {
+        const { id } = image.topics.get(topic)!
+        const notes = RETURN_NOTES.map((note) => [note, returnNote(image, id, note)])
+        return { topic, ...Object.fromEntries(notes) }
+      }),
+      deletedTopics: deletedTopics(image),
       uncopiedTopics,
       anchors: all.flatMap((topic) => anchorsOf(image, topic)),
       topics: topics.map((topic) => statusOf(image, topic, copies, ends)),

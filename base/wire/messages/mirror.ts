@@ -23,6 +23,7 @@ const topic = struct({
   name: string(),
   sourceTopicId: string(),
   partitionCount: int32(),
+  /** The settings of a new copy, or the `ReturnNotes` of the way back. */
   configs: array({ name: string(), value: string() }),
   /** The source's range of each partition, in a promotion. */
   ranges: array({ earliestOffset: int64(), endOffset: int64() }),
@@ -63,11 +64,13 @@ const alterRequest = struct({
 
 /**
  * `connect` creates the mirror or changes its source's settings, `add` creates or grows topics, and
- * `position` stores the positions of groups. The last three record the progress of the way back.
+ * `position` stores the positions of groups. `discard` deletes copies that have not been promoted.
+ * The last three record the progress of the way back.
  */
 export type MirrorAction =
   | 'connect'
   | 'add'
+  | 'discard'
   | 'position'
   | 'promote'
   | 'delete'
@@ -84,7 +87,7 @@ export type MirrorGroup = Infer<typeof group>
 export interface Mirror {
   readonly id: string
   readonly source: MirrorSource
-  /** Set by `mirror back`. */
+  /** Release 0.3.0 has only this summary of the way back, and reads it after a rollback. */
   readonly back?: {
     readonly isRenumbered: boolean
     readonly isDone: boolean
@@ -109,6 +112,19 @@ export interface TopicStatus {
   readonly partitions: readonly PartitionStatus[]
 }
 
+/**
+ * What the way back records for a topic: whether it is renumbered, a hash of the positions that it
+ * has moved, and the changes that restore the limits that it has lifted in the source.
+ */
+export const RETURN_NOTES = ['renumbered', 'positions', 'lifted'] as const
+export type ReturnNotes = { readonly [name in (typeof RETURN_NOTES)[number]]?: string }
+
+/** A topic that is deleted here is `deleted` if it was promoted, and otherwise `discarded`. */
+export interface DeletedTopic {
+  readonly name: string
+  readonly state: 'deleted' | 'discarded'
+}
+
 export interface MirrorStatus extends Mirror {
   readonly topics: readonly TopicStatus[]
   /** The topics that this cluster had before the mirror. */
@@ -116,6 +132,9 @@ export interface MirrorStatus extends Mirror {
   /** The topics that `mirror back` has begun to copy to the source. */
   readonly returnedTopics: readonly string[]
   readonly anchors: readonly Anchor[]
+  /** A controller of release 0.3.0 omits these two. */
+  readonly returnNotes?: readonly (ReturnNotes & { readonly topic: string })[] | undefined
+  readonly deletedTopics?: readonly DeletedTopic[] | undefined
   /** The source's topics that this cluster lacks, if the source was checked. */
   readonly uncopiedTopics: readonly string[]
   /** Why the controller could not look up the source's end offsets. */
@@ -160,10 +179,15 @@ export const isPromoted = (state: PartitionStatus['state']): boolean =>
   state === 'promoting' || state === 'promoted'
 
 /** Describes a partition that needs the operator's attention. */
-export function problemOf({ back }: Mirror, status: PartitionStatus): string | undefined {
+export function problemOf(
+  mirror: MirrorStatus,
+  topic: string,
+  status: PartitionStatus,
+): string | undefined {
   const { state, copiedOffset, sourceEndOffset, error } = status
   if (error !== null) return error
-  if (!isPromoted(state) || back !== undefined || sourceEndOffset <= copiedOffset) return undefined
+  if (!isPromoted(state) || sourceEndOffset <= copiedOffset) return undefined
+  if (mirror.returnedTopics.includes(topic)) return undefined
   return (
     `A producer has written offsets ${copiedOffset}-${sourceEndOffset - 1} to the source since ` +
     'the promotion, and they are not in this cluster'
@@ -173,7 +197,7 @@ export function problemOf({ back }: Mirror, status: PartitionStatus): string | u
 const STATES_BY_URGENCY = ['stopped', 'retrying', 'starting', 'copying', 'promoting'] as const
 
 /** A topic has the state of its most urgent partition. */
-export function summaryOf(mirror: Mirror, { name, partitions }: TopicStatus) {
+export function summaryOf(mirror: MirrorStatus, { name, partitions }: TopicStatus) {
   const lags = partitions.map(lagOf)
   const urgent = STATES_BY_URGENCY.find((state) => partitions.some((one) => one.state === state))
   return {
@@ -182,7 +206,7 @@ export function summaryOf(mirror: Mirror, { name, partitions }: TopicStatus) {
     state: urgent ?? ('promoted' as const),
     lag: lags.includes(undefined) ? null : lags.reduce((sum: number, lag) => sum + lag!, 0),
     problems: partitions.flatMap((one) => {
-      const message = problemOf(mirror, one)
+      const message = problemOf(mirror, name, one)
       return message === undefined ? [] : { partition: one.partition, message }
     }),
   }

@@ -7,7 +7,7 @@ import {
   UNAVAILABLE,
 } from '../../../libraries/schemas/rest-types.ts'
 import { startCluster, type TestCluster } from '../../../testing/start-cluster.ts'
-import { planImport } from './schema-import.ts'
+import { expectModeChanges, planImport } from './schema-import.ts'
 
 const fixed = (name: string) => ({ schema: JSON.stringify({ type: 'fixed', name, size: 1 }) })
 
@@ -86,5 +86,40 @@ describe('cli/commands/topics/schema-import', function () {
       )
     }
     assert.equal((await target.register('new', fixed('New'))).id, 5)
+  })
+
+  it('makes no request for an unchanged subject', async () => {
+    const paths: string[] = []
+    const counted = (transport: Transport) =>
+      new RestClient((request) => {
+        paths.push(request.path)
+        return transport(request)
+      })
+    const { changes } = await planImport(counted(from), counted(to), { scope: 'changes' })
+    assert.deepEqual([changes, paths.filter((path) => /part|whole|soft/.test(path))], [[], []])
+  })
+
+  it('only adds to an older registry, as a user who may not use other subjects', async () => {
+    const [ours, theirs] = [new RestClient(to), new RestClient(from)]
+    await theirs.call('PUT', '/mode', { mode: 'READWRITE' })
+    await ours.call('DELETE', '/subjects/whole')
+    await ours.call('PUT', '/config', { compatibility: 'NONE' })
+    const older = new RestClient(async (request) => {
+      if (request.path.includes('__import')) throw new RegistryError(403, 'Forbidden')
+      if (request.path.startsWith('/schemas?')) throw new RegistryError(404, 'Not Found')
+      if (request.method === 'DELETE') throw new RegistryError(405, 'Method Not Allowed')
+      return from(request)
+    })
+    await expectModeChanges(older, 'the registry')
+    await (await planImport(ours, older, { scope: 'additions' })).apply(false)
+    assert.deepEqual(await theirs.subjects(), ['new', 'part', 'whole'])
+    assert.deepEqual(await theirs.call('GET', '/mode'), { mode: 'READWRITE' })
+    assert.equal(await theirs.level(undefined), 'BACKWARD')
+    await planImport(older, ours)
+  })
+
+  it('finds out beforehand that a registry has no import mode', async () => {
+    const modeless = new RestClient(() => Promise.reject(new RegistryError(405, 'Not Allowed')))
+    await assert.rejects(expectModeChanges(modeless, 'the registry'), /import mode/)
   })
 })

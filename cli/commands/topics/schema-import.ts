@@ -2,6 +2,7 @@
  * odradek schema import: copies another registry. It reads and checks everything before it changes
  * anything, and skips what an earlier run has copied.
  */
+import { isDeepStrictEqual } from 'node:util'
 import { messageOf, UserError } from '../../../base/errors.ts'
 import { analyze } from '../../../kafka/registry/analysis.ts'
 import { hashOf } from '../../../kafka/registry/identity.ts'
@@ -22,6 +23,10 @@ import { EXIT } from '../../client/session.ts'
 import { printStatus } from '../../output.ts'
 
 const PROBLEMS_SHOWN_MAX = 50
+const VERSIONS_PER_PAGE = 500
+const UNSUPPORTED = [404, 405]
+const DENIED = [401, 403]
+const INVALID = [400, 422]
 const ADVICE = 'run the command again to import the rest'
 /** A schema that is registered and deleted, so that no new schema gets its ID or a lower one. */
 const PLACEHOLDER = {
@@ -35,24 +40,75 @@ interface Step {
   readonly method: string
   readonly path: string
   readonly body?: unknown
+  /** Set if the target already behaves as it will after the request. */
+  readonly isRedundant?: boolean
+}
+
+export interface ImportOptions {
+  /**
+   * `changes` skips the subjects that have the same versions in both registries. `additions` also
+   * leaves alone the versions, settings and modes that the target has.
+   */
+  readonly scope?: 'all' | 'changes' | 'additions'
+  /** False if a later import may bring the schemas that this user cannot see. */
+  readonly isLast?: boolean
 }
 
 const nameOf = ({ subject, version }: Omit<Reference, 'name'>) =>
   `version ${version} of subject ${subject}`
 
+const hasStatus = (error: unknown, statuses: readonly number[]): error is RegistryError =>
+  error instanceof RegistryError && statuses.includes(error.status)
+
 /** Not every registry has modes, or the hashes of deleted schemas. */
-function optional<T>(client: RestClient, path: string): Promise<T | undefined> {
+function optional<T>(
+  client: RestClient,
+  path: string,
+  statuses = UNSUPPORTED,
+): Promise<T | undefined> {
   return client.find<T>(path).catch((error: unknown) => {
-    if (error instanceof RegistryError && [404, 405].includes(error.status)) return undefined
+    if (hasStatus(error, statuses)) return undefined
     throw error
   })
 }
 
-const modeOf = async (client: RestClient, subject?: string) =>
+/**
+ * Returns a fingerprint of each subject's versions in a few requests. The result is empty if the
+ * registry does not list its schemas.
+ */
+async function fingerprintsOf(client: RestClient) {
+  const subjects = new Map<string, Set<string>>()
+  let highestId = 0
+  for (const deleted of [true, false]) {
+    // A registry may limit a page further, or ignore the offset.
+    for (let offset = 0, hasNew = true; hasNew; ) {
+      const path = `/schemas?deleted=${deleted}&offset=${offset}&limit=${VERSIONS_PER_PAGE}`
+      const page = await optional<VersionBody[]>(client, path, [
+        ...UNSUPPORTED,
+        ...DENIED,
+        ...INVALID,
+      ])
+      if (page === undefined) return { subjects: new Map<string, Set<string>>(), highestId: 0 }
+      hasNew = false
+      offset += page.length
+      for (const { subject, version, id, schema, references = [] } of page) {
+        const known = subjects.get(subject) ?? new Set()
+        const entry = JSON.stringify([deleted, version, id, schema, references])
+        hasNew ||= !known.has(entry)
+        subjects.set(subject, known.add(entry))
+        highestId = Math.max(highestId, id)
+      }
+    }
+  }
+  return { subjects, highestId }
+}
+
+export const modeOf = async (client: RestClient, subject?: string) =>
   (await optional<{ mode: string }>(client, subject ? subjectPath(subject, 'mode') : '/mode'))?.mode
 
 class Planner {
   readonly problems: string[] = []
+  readonly leftOut: string[] = []
   readonly steps: Step[] = []
   /** Each version comes after those that it refers to. */
   readonly versions = new Set<VersionBody>()
@@ -62,39 +118,52 @@ class Planner {
   readonly #fetched: FetchedVersions = new Map()
   readonly #source: RestClient
   readonly #target: RestClient
+  readonly #options: Required<ImportOptions>
 
-  constructor(source: RestClient, target: RestClient) {
+  constructor(source: RestClient, target: RestClient, options: ImportOptions) {
     this.#source = source
     this.#target = target
+    this.#options = { scope: 'all', isLast: true, ...options }
   }
 
   async plan(): Promise<void> {
-    for (const subject of await this.#source.subjects(true)) {
-      this.live.set(subject, await this.#source.versions(subject))
+    const { scope } = this.#options
+    const existing = new Set(await this.#target.subjects(true))
+    const [theirs, ours] =
+      scope === 'all' ? [] : await Promise.all([this.#source, this.#target].map(fingerprintsOf))
+    const subjects = (await this.#source.subjects(true)).filter((subject) => {
+      const versions = theirs?.subjects.get(subject)
+      return versions === undefined || !isDeepStrictEqual(versions, ours?.subjects.get(subject))
+    })
+    for (const subject of subjects) {
       for (const version of await this.#source.versions(subject, true))
         await this.#read({ subject, version })
     }
     // With the highest ID first, a failed import leaves none that a new schema could get.
     const highest = this.#all.reduce((a, b) => (b.id > a.id ? b : a), this.#all[0]!)
     for (const version of highest ? [highest, ...this.#all] : []) this.#order(version)
-    await this.#reserveIds(highest?.id ?? 0)
+    await this.#reserveIds(Math.max(highest?.id ?? 0, theirs?.highestId ?? 0), existing)
     const deletions: Step[] = []
     for (const version of this.versions) {
       await this.#checking(nameOf(version), () => this.#planVersion(version, deletions))
     }
     this.steps.push(...deletions.toReversed())
-    for (const subject of [undefined, ...this.live.keys()]) {
+    const configured = subjects.filter((subject) => scope !== 'additions' || !existing.has(subject))
+    if (scope === 'additions')
+      this.leftOut.push('deletions and changed settings of existing subjects')
+    if (scope === 'changes') this.leftOut.push('changed settings of subjects without new versions')
+    for (const subject of scope === 'additions' ? configured : [undefined, ...configured]) {
       const what = `the settings of ${subject ? `subject ${subject}` : 'the registry'}`
       await this.#checking(what, () => this.#planConfig(what, subject))
     }
-    await this.#planModes()
+    await this.#planModes(configured)
   }
 
   async #checking(what: string, check: () => Promise<void>): Promise<void> {
     try {
       await check()
     } catch (error) {
-      const isRejection = error instanceof RegistryError && [400, 422].includes(error.status)
+      const isRejection = hasStatus(error, INVALID)
       if (!(isRejection || error instanceof InvalidSchemaError || error instanceof UserError))
         throw error
       this.problems.push(`${what}: ${messageOf(error)}`)
@@ -104,6 +173,8 @@ class Planner {
   async #read(place: Omit<Reference, 'name'>): Promise<void> {
     const key = `${place.version} ${place.subject}`
     if (this.#fetched.has(key)) return
+    const { subject } = place
+    if (!this.live.has(subject)) this.live.set(subject, await this.#source.versions(subject))
     const body = await this.#source.version(place.subject, place.version)
     this.#fetched.set(key, body)
     for (const reference of body?.references ?? []) await this.#read(reference)
@@ -121,15 +192,28 @@ class Planner {
   }
 
   /** Old records may have the ID of a schema that the source has deleted permanently. */
-  async #reserveIds(highest: number): Promise<void> {
+  async #reserveIds(highest: number, existing: ReadonlySet<string>): Promise<void> {
     if (highest === 0) return
     const found = await this.#source.find<{ maxId?: number }>(
       `/schemas/ids/${highest}?fetchMaxId=true`,
     )
     const id = found?.maxId ?? highest
-    const isTaken = (await optional(this.#target, `/schemas/ids/${id}/hash`)) !== undefined
     const [what, path] = [`the reservation of ID ${id}`, subjectPath(PLACEHOLDER.subject)]
-    const isAdded = id > highest && !isTaken
+    const { scope, isLast } = this.#options
+    if (scope === 'additions') {
+      if (id > highest) this.leftOut.push(`${what}, whose schema has been deleted permanently`)
+      return
+    }
+    const isDeleted = () =>
+      this.#source.schema(id).then(
+        (schema) => schema === undefined,
+        (error: unknown) => (hasStatus(error, DENIED) ? isLast : Promise.reject(error)),
+      )
+    const isAdded =
+      id > highest &&
+      (await isDeleted()) &&
+      (await optional(this.#target, `/schemas/ids/${id}/hash`)) === undefined
+    if (!isAdded && !existing.has(PLACEHOLDER.subject)) return
     // An earlier run may have ended between these steps.
     const has = async (withDeleted: boolean) =>
       isAdded || (await this.#target.versions(PLACEHOLDER.subject, withDeleted)).length > 0
@@ -173,8 +257,9 @@ class Planner {
     const existing = await target.version(subject, version)
     if (existing && existing.id !== id)
       throw new UserError(`it has ID ${id} there, and ID ${existing.id} here`)
+    if (existing && this.#options.scope === 'additions') return
     const wasLive = existing !== undefined && (await target.versions(subject)).includes(version)
-    const [what, path] = [nameOf(given), `${subjectPath(subject)}/versions`]
+    const [what, path] = [`${nameOf(given)} (ID ${id})`, `${subjectPath(subject)}/versions`]
     const isAdded = existing === undefined || (isLive(given) && !wasLive)
     if (isAdded) {
       const mode = (await modeOf(target, subject)) ?? 'IMPORT'
@@ -188,7 +273,11 @@ class Planner {
       })
     }
     if (!isLive(given) && (isAdded || wasLive))
-      deletions.push({ what, method: 'DELETE', path: `${path}/${version}` })
+      deletions.push({
+        what: `the deletion of ${what}`,
+        method: 'DELETE',
+        path: `${path}/${version}`,
+      })
   }
 
   async #planConfig(what: string, subject: string | undefined): Promise<void> {
@@ -203,36 +292,77 @@ class Planner {
     // The target reports a subject's settings together with the global ones, which may change.
     const isFrozen = subject !== undefined && (await modeOf(this.#target, subject)) === 'READONLY'
     if (isFrozen && !isSet) throw new UserError('the subject has the mode READONLY here')
-    if (!isFrozen)
-      this.steps.push({ what, method: 'PUT', path, body: { compatibility, ...others } })
+    if (!isFrozen && !(isSet && this.#options.scope === 'changes' && subject === undefined))
+      this.steps.push({
+        what,
+        method: 'PUT',
+        path,
+        body: { compatibility, ...others },
+        isRedundant: isSet,
+      })
   }
 
   /** The global mode is not copied, because a registry is made read-only in order to be copied. */
-  async #planModes(): Promise<void> {
+  async #planModes(subjects: readonly string[]): Promise<void> {
     // Some registries report the global mode for a subject that has none.
-    const inherited = await modeOf(this.#source, PLACEHOLDER.subject)
-    for (const subject of this.live.keys()) {
+    let inherited = subjects.length > 0 ? await modeOf(this.#source) : undefined
+    try {
+      if (inherited?.startsWith('READONLY'))
+        inherited = await modeOf(this.#source, PLACEHOLDER.subject)
+    } catch (error) {
+      if (!hasStatus(error, DENIED)) throw error
+    }
+    for (const subject of subjects) {
       const mode = await modeOf(this.#source, subject)
       if (!mode?.startsWith('READONLY') || mode === inherited) continue
       const [what, path] = [`the mode of subject ${subject}`, subjectPath(subject, 'mode')]
-      this.steps.push({ what, method: 'PUT', path, body: { mode: 'READONLY' } })
+      const isRedundant = (await modeOf(this.#target, subject)) === 'READONLY'
+      this.steps.push({ what, method: 'PUT', path, body: { mode: 'READONLY' }, isRedundant })
     }
   }
 }
 
 export interface SchemaImport {
-  readonly addsSchemas: boolean
+  /** These describe the import for a plan. */
+  readonly changes: readonly string[]
+  readonly leftOut: readonly string[]
+  readonly additions: readonly string[]
   /** Resolves with a summary. In import mode, the target gives no ID to a new schema. */
   apply(staysInImportMode: boolean): Promise<string>
 }
 
-export async function leaveImportMode(registry: RestClient): Promise<void> {
-  if ((await modeOf(registry)) === 'IMPORT') await registry.call('DELETE', '/mode')
+/** A read-only registry stays read-only. */
+export async function setImportMode(registry: RestClient, isImporting: boolean): Promise<void> {
+  const [from, mode] = isImporting ? ['READWRITE', 'IMPORT'] : ['IMPORT', 'READWRITE']
+  if ((await modeOf(registry)) === from) await setMode(registry, mode)
+}
+
+/** Older Confluent registries have no `DELETE /mode`. */
+const setMode = (registry: RestClient, mode: string) =>
+  registry.call('PUT', '/mode?force=true', { mode })
+
+/** Asks for a mode that does not exist, which a registry rejects only after its other checks. */
+export async function expectModeChanges(registry: RestClient, name: string, advice = '') {
+  try {
+    await setMode(registry, 'NONE')
+  } catch (error) {
+    if (hasStatus(error, INVALID)) return
+    if (!hasStatus(error, [...UNSUPPORTED, ...DENIED])) throw error
+    const message = `${name} cannot be put in import mode (${error.message})${advice}`
+    throw new UserError(
+      `${message}. Nothing was changed`,
+      DENIED.includes(error.status) ? EXIT.denied : EXIT.failure,
+    )
+  }
 }
 
 /** Changes nothing. This function and `apply` reject with UserError or RegistryError. */
-export async function planImport(source: RestClient, target: RestClient): Promise<SchemaImport> {
-  const planner = new Planner(source, target)
+export async function planImport(
+  source: RestClient,
+  target: RestClient,
+  options: ImportOptions = {},
+): Promise<SchemaImport> {
+  const planner = new Planner(source, target, options)
   await planner.plan()
   const { problems, steps, versions, live } = planner
   if (problems.length > 0) {
@@ -243,7 +373,9 @@ export async function planImport(source: RestClient, target: RestClient): Promis
     )
   }
   return {
-    addsSchemas: steps.some(({ method }) => method === 'POST'),
+    changes: [...new Set(steps.flatMap((step) => (step.isRedundant ? [] : `import ${step.what}`)))],
+    leftOut: planner.leftOut,
+    additions: steps.flatMap(({ method, what }) => (method === 'POST' ? what : [])),
     async apply(staysInImportMode) {
       await perform(target, steps, staysInImportMode)
       return `imported ${versions.size} versions of ${live.size} subjects`
@@ -252,8 +384,9 @@ export async function planImport(source: RestClient, target: RestClient): Promis
 }
 
 async function perform(target: RestClient, steps: readonly Step[], staysInImportMode: boolean) {
+  if (steps.length === 0) return setImportMode(target, staysInImportMode)
   const mode = await modeOf(target)
-  await target.call('PUT', '/mode?force=true', { mode: 'IMPORT' })
+  await setMode(target, 'IMPORT')
   let isInterrupted = false
   const interrupt = () => {
     isInterrupted = true
@@ -272,12 +405,8 @@ async function perform(target: RestClient, steps: readonly Step[], staysInImport
     }
   } finally {
     process.off('SIGINT', interrupt).off('SIGTERM', interrupt)
-    const restoring = mode?.startsWith('READONLY')
-      ? target.call('PUT', '/mode', { mode })
-      : staysInImportMode
-        ? undefined
-        : target.call('DELETE', '/mode')
-    await restoring?.catch((error: unknown) => {
+    const usual = staysInImportMode ? 'IMPORT' : 'READWRITE'
+    await setMode(target, mode?.startsWith('READONLY') ? mode : usual).catch((error: unknown) => {
       printStatus(
         `the registry is still in import mode (${messageOf(error)}); run the command again`,
       )

@@ -2,7 +2,7 @@
  * The cluster's mirror, as the metadata records it (docs/internals/decisions/0037-mirror.md). Its
  * definition is stored in config records, and its partitions have a `RestoreImage`.
  */
-import type { Mirror } from '../../../base/wire/messages/mirror.ts'
+import type { DeletedTopic, Mirror } from '../../../base/wire/messages/mirror.ts'
 import { type ConfigOverrides, type MetadataImage, overridesOf, type TopicImage } from './image.ts'
 import type { MetadataRecord } from './records.ts'
 
@@ -35,7 +35,10 @@ export function awaitsPromotion(topic: TopicImage | undefined): boolean {
   return Boolean(restore?.mirrorId) && restore!.stage === 'positions'
 }
 
-/** By topic ID. */
+/**
+ * Has the roles by topic ID, the `ReturnNotes` by `ID:note`, and the deleted topics by `:name`.
+ * They share one resource, because every release clears it when the mirror is deleted.
+ */
 export const topicRoles = (image: MetadataImage): ConfigOverrides =>
   overridesOf(image, MIRROR_RESOURCE, 'topics')
 
@@ -58,6 +61,27 @@ export const mirrorRecord = (mirror: Mirror | null): MetadataRecord =>
 
 export const roleRecord = (topicId: string, role: TopicRole | null): MetadataRecord =>
   record('topics', topicId, role)
+
+export const returnNoteRecord = (topicId: string, note: string, value: string): MetadataRecord =>
+  record('topics', `${topicId}:${note}`, value || null)
+
+export const returnNote = (image: MetadataImage, topicId: string, note: string) =>
+  topicRoles(image).get(`${topicId}:${note}`)
+
+/** Records that a topic is deleted, so that no promotion takes the source's for a new one. */
+export function deletionRecords(image: MetadataImage, topic: TopicImage): MetadataRecord[] {
+  const role = topicRoles(image).get(topic.id)
+  if (role === undefined && !isMirrored(image, topic)) return []
+  const isInSource = role !== undefined || awaitsPromotion(topic)
+  return [record('topics', `:${topic.name}`, isInSource ? 'discarded' : 'deleted')]
+}
+
+export function deletedTopics(image: MetadataImage): DeletedTopic[] {
+  return [...topicRoles(image)].flatMap(([key, state]) => {
+    const name = key.slice(1)
+    return key.startsWith(':') && !image.topics.has(name) ? ({ name, state } as DeletedTopic) : []
+  })
+}
 
 /** By `topicId/partition`, each as `offset:sourceOffset`. */
 export const storedAnchors = (image: MetadataImage): ConfigOverrides =>

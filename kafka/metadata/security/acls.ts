@@ -198,7 +198,7 @@ function knownFilter(requested: DescribeAclsRequest): AclFilter | undefined {
 }
 
 /** Returns an error message if the ACL is invalid, otherwise undefined. */
-function validationError(acl: Acl): string | undefined {
+export function validationError(acl: Acl): string | undefined {
   if (!RESOURCE_TYPES.has(acl.resourceType)) return `Invalid resourceType ${acl.resourceType}`
   if (!PATTERN_TYPES.has(acl.patternType)) return `Invalid patternType ${acl.patternType}`
   if (!OPERATION_CODES.has(acl.operation)) return `Invalid operation ${acl.operation}`

@@ -25,6 +25,7 @@ import {
   isMirrored,
   mirrorOf,
   mirrorRecord,
+  returnNoteRecord,
   roleRecord,
   secretRecords,
   storedAnchors,
@@ -100,7 +101,7 @@ export function decideAddTopic(
   { name, sourceTopicId, partitionCount, configs }: MirrorTopic,
 ): Decision<undefined> {
   const { image } = view
-  if (expectMirror(image, mirrorId).back) throw rejection('The mirror has been moved back')
+  expectMirror(image, mirrorId)
   if (isInternalTopic(name)) throw rejection(`The internal topic ${name} cannot be mirrored`)
   const copies = (topicId: string, from: number) =>
     Array.from({ length: partitionCount - from }, (_, at) =>
@@ -169,21 +170,28 @@ export function decideNote({ image }: View, note: MirrorNote): Decision<undefine
   return changed([restoreRecord(topicId, index, { ...partition.restore, ...changes })])
 }
 
-/** `names` are the topics to which the command is about to write in the source. */
+/** The command is about to write to `topics` in the source, or has reached the `anchors`. */
 export function decideReturn(
   { image }: View,
   mirrorId: string,
   back: NonNullable<Mirror['back']>,
-  names: readonly string[],
+  topics: readonly MirrorTopic[],
   anchors: readonly Anchor[],
 ): Decision<undefined> {
   const mirror = expectMirror(image, mirrorId)
-  const ids = names.flatMap((name) => image.topics.get(name)?.id ?? [])
-  // An interrupted run can only be continued in the way in which it began.
+  const recordsOf = ({ name, configs }: MirrorTopic) => {
+    const topic = image.topics.get(name)
+    if (topic === undefined) return []
+    if (awaitsPromotion(topic)) throw rejection(`Topic ${name} has not been promoted`)
+    const notes = configs.map((note) => returnNoteRecord(topic.id, note.name, note.value))
+    return [roleRecord(topic.id, 'returned'), ...notes]
+  }
+  if (topics.length === 0 && mirror.back === undefined) return changed([])
+  // This flag applies to the topics that have no note of their own.
   const { isRenumbered } = mirror.back ?? back
   return changed([
     mirrorRecord({ ...mirror, back: { ...back, isRenumbered } }),
-    ...ids.map((id) => roleRecord(id, 'returned')),
+    ...topics.flatMap(recordsOf),
     ...anchors.flatMap(({ topic, partition, offset, sourceOffset }) => {
       const { id, partitions = [] } = image.topics.get(topic) ?? {}
       return partitions[partition]
@@ -191,6 +199,26 @@ export function decideReturn(
         : []
     }),
   ])
+}
+
+/** Deletes copies, unless one has been promoted in the meantime. */
+export function decideDiscard(
+  view: View,
+  mirrorId: string,
+  copies: readonly { readonly name: string }[],
+): Decision<undefined> {
+  const { image } = view
+  expectMirror(image, mirrorId)
+  const topics = copies
+    .flatMap(({ name }) => image.topics.get(name) ?? [])
+    .map((topic) => {
+      if (!awaitsPromotion(topic)) throw rejection(`Topic ${topic.name} is no longer a copy`)
+      return { name: null, topicId: topic.id }
+    })
+  const deleted = decideDeleteTopics(view, { topics, topicNames: [], timeoutMs: 0 })
+  const failure = deleted.result.responses.find(({ errorCode }) => errorCode !== NONE)
+  if (failure !== undefined) throw rejection(`Cannot delete the copies: ${failure.errorMessage}`)
+  return changed(deleted.records)
 }
 
 /** Deletes the definition, and the topics that have not been promoted. */
@@ -206,14 +234,11 @@ export function decideDelete(view: View, mirrorId: string): Decision<undefined> 
       `The promotion of ${finishing.name} has not finished; see odradek mirror status`,
     )
   }
-  const topics = mirrored.filter(awaitsPromotion).map(({ id }) => ({ name: null, topicId: id }))
-  const deleted = decideDeleteTopics(view, { topics, topicNames: [], timeoutMs: 0 })
-  const failure = deleted.result.responses.find(({ errorCode }) => errorCode !== NONE)
-  if (failure !== undefined) throw rejection(`Cannot delete the copies: ${failure.errorMessage}`)
+  const deleted = decideDiscard(view, mirrorId, mirrored.filter(awaitsPromotion))
   const roles = [...topicRoles(image).keys()].map((id) => roleRecord(id, null))
   const anchors = [...storedAnchors(image).keys()].map((key) => anchorRecord(key, null))
   return changed([
-    ...deleted.records,
+    ...deleted.records.filter(({ type }) => type !== 'ConfigRecord'),
     ...roles,
     ...anchors,
     ...secretRecords(image, ''),

@@ -40,7 +40,7 @@ import {
   type TopicImage,
   topicById,
 } from '../image/image.ts'
-import { awaitsPromotion } from '../image/mirror.ts'
+import { awaitsPromotion, deletionRecords } from '../image/mirror.ts'
 import { orderingGroupOf } from '../image/queues.ts'
 import type { MetadataRecord } from '../image/records.ts'
 import { wantedReplicas } from '../partitions/partition-change.ts'
@@ -238,7 +238,7 @@ export function decideDeleteTopics(
       const { error: errorCode, message: errorMessage } = rejection
       return { name, topicId, errorCode, errorMessage }
     }
-    records.push({ type: 'RemoveTopicRecord', topicId: found.id })
+    records.push({ type: 'RemoveTopicRecord', topicId: found.id }, ...deletionRecords(image, found))
     return { name: found.name, topicId: found.id, errorCode: 0, errorMessage: null }
   })
   return { records, result: { responses } }

@@ -31,11 +31,12 @@ export async function alterQuotas(
   requests: AdminRequests,
   entity: QuotaEntity,
   changes: QuotaChanges,
+  validateOnly = false,
 ): Promise<void> {
   const ops = Object.entries(changes).map(([key, value]) => {
     return { key, value: value ?? 0, remove: value === null }
   })
-  const body = { entries: [{ entity: onWire(entity), ops }], validateOnly: false }
+  const body = { entries: [{ entity: onWire(entity), ops }], validateOnly }
   await ask(requests, { to: 'any', api: alterClientQuotas, body, isChange: true }, ({ entries }) =>
     succeeded(entries[0], 'quota'),
   )

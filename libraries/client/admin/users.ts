@@ -18,7 +18,8 @@ import { type AdminRequests, ask, askOnce, ifMissing, succeeded } from './reques
 import type { UserDescription } from './types.ts'
 
 export function listUsers(requests: AdminRequests): Promise<UserDescription[]> {
-  const request = { to: 'any', api: describeUserScramCredentials, body: { users: null } } as const
+  // An empty list means all users too, and Kafka 4.3 can leave a request with null unanswered.
+  const request = { to: 'any', api: describeUserScramCredentials, body: { users: [] } } as const
   return ask(requests, request, (response) =>
     succeeded(response, 'users').results.map(({ user: name, credentialInfos }) => ({
       name,

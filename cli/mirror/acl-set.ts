@@ -1,0 +1,146 @@
+/** The ACLs of one cluster, and the part of them that concerns only the resources that move. */
+import { groupBy } from '../../base/group-by.ts'
+import {
+  type Acl,
+  ANY,
+  aclKey,
+  aclWords,
+  PATTERNS,
+  RESOURCES,
+  WILDCARD,
+} from '../../base/security/acls.ts'
+import { SECURITY_DISABLED } from '../../base/wire/errors.ts'
+import { validationError } from '../../kafka/metadata/security/acls.ts'
+import { findAcls } from '../../libraries/client/admin/acls.ts'
+import { readConfigs } from '../../libraries/client/admin/configs.ts'
+import { readMetadata } from '../../libraries/client/admin/topics.ts'
+import { hasCode } from '../../libraries/client/errors.ts'
+import { isRejection, type Side } from './sides.ts'
+
+export const ALLOW_EVERYONE = 'allow.everyone.if.no.acl.found'
+const ALL_ACLS = {
+  resourceType: ANY,
+  resourceName: null,
+  patternType: ANY,
+  principal: null,
+  host: null,
+  operation: ANY,
+  permissionType: ANY,
+}
+
+export type Pattern = Pick<Acl, 'resourceType' | 'resourceName' | 'patternType'>
+
+export interface Scope {
+  /** The resources that move. */
+  readonly moving: readonly Pattern[]
+  /** The resources whose permissions must not change. */
+  readonly others: readonly Pattern[]
+  /** Whether the resources that an ACL will match in the future belong to the move. */
+  includes(acl: Acl): boolean
+}
+
+const literalOf =
+  (resourceType: number) =>
+  (resourceName: string): Pattern => ({ resourceType, resourceName, patternType: PATTERNS.literal })
+export const topicPattern = literalOf(RESOURCES.topic)
+export const groupPattern = literalOf(RESOURCES.group)
+
+/** Returns '' for the wildcard, and undefined for a single name. */
+export function prefixOf({ resourceName, patternType }: Pattern): string | undefined {
+  if (patternType === PATTERNS.prefixed) return resourceName
+  return resourceName === WILDCARD ? '' : undefined
+}
+
+/** Returns the keys of all patterns that contain this one, from the wildcard to its own. */
+function keysOf(pattern: Pattern): string[] {
+  const [type, prefix] = [pattern.resourceType, prefixOf(pattern)]
+  const name = prefix ?? pattern.resourceName
+  const keys = Array.from({ length: name.length + 1 }, (_, at) => `${type}*${name.slice(0, at)}`)
+  return prefix === undefined ? [...keys, `${type}=${name}`] : keys
+}
+
+const keyOf = (pattern: Pattern) => keysOf(pattern).at(-1)!
+
+export function describeAcl(acl: Acl): string {
+  const { permission, principal, operation, resource, name, pattern, host } = aclWords(acl)
+  const from = host === WILDCARD ? '' : ` from ${host}`
+  return `${permission} ${principal} ${operation} on ${pattern} ${resource} ${name}${from}`
+}
+
+export class AclSet {
+  readonly valid: readonly Acl[]
+  readonly invalid: readonly Acl[]
+  /** Why the cluster's ACLs cannot be used. It is empty if they can. */
+  readonly absence: string
+  /** Whether everyone may use a resource without ACLs. Undefined if the cluster does not say. */
+  readonly mayBeOpen: boolean | undefined
+  readonly #byPattern: ReadonlyMap<string, readonly Acl[]>
+
+  constructor(acls: readonly Acl[], mayBeOpen?: boolean, absence = '') {
+    this.valid = acls.filter((acl) => validationError(acl) === undefined)
+    this.invalid = acls.filter((acl) => validationError(acl) !== undefined)
+    this.absence = absence
+    this.mayBeOpen = mayBeOpen
+    this.#byPattern = groupBy(this.valid, keyOf)
+  }
+
+  static async read(side: Side): Promise<AclSet> {
+    try {
+      return new AclSet(await findAcls(side.requests, [ALL_ACLS]), await allowsEveryone(side))
+    } catch (error) {
+      if (!isRejection(error)) throw error
+      const absence = `${side.name} responded ${error.message}`
+      if (!hasCode(error, [SECURITY_DISABLED])) return new AclSet([], undefined, absence)
+      return new AclSet([], true, `${side.name} has no authorizer`)
+    }
+  }
+
+  /** Returns the ACLs that apply to all resources of a pattern, each limited to that pattern. */
+  on(pattern: Pattern): Acl[] {
+    const { resourceName, patternType } = pattern
+    const acls = keysOf(pattern).flatMap((key) => this.#byPattern.get(key) ?? [])
+    return acls.map((acl) => ({ ...acl, resourceName, patternType }))
+  }
+
+  /** Whether the cluster has this ACL, possibly with a wider pattern. */
+  implies(acl: Acl): boolean {
+    const fields = ['principal', 'host', 'operation', 'permissionType'] as const
+    const isSame = (one: Acl) => fields.every((field) => one[field] === acl[field])
+    return keysOf(acl).some((key) => this.#byPattern.get(key)?.some(isSame))
+  }
+
+  /** Whether the resource is known to be closed to users without an ACL. */
+  guards(pattern: Pattern): boolean {
+    return this.mayBeOpen === false || this.on(pattern).length > 0
+  }
+
+  /**
+   * Returns ACLs that decide as these do for the moving resources, and match none of the others. An
+   * ACL that is too wide is repeated on the patterns inside it, so no allow ACL escapes a deny ACL.
+   */
+  within({ moving, others, includes }: Scope): Acl[] {
+    const tooWide = new Set(others.flatMap(keysOf))
+    const included = this.valid.filter((acl) => includes(acl) && !tooWide.has(keyOf(acl)))
+    const roots = new Map([...included, ...moving].map((pattern) => [keyOf(pattern), pattern]))
+    const rootOf = (pattern: Pattern) => keysOf(pattern).find((key) => roots.has(key))
+    const acls = [
+      ...this.valid.filter((acl) => rootOf(acl) !== undefined),
+      ...[...roots].flatMap(([key, pattern]) => (rootOf(pattern) === key ? this.on(pattern) : [])),
+    ]
+    return [...new Map(acls.map((acl) => [aclKey(acl), acl])).values()]
+  }
+}
+
+/** Kafka lists the setting only if it is set, and then hides its value. */
+async function allowsEveryone({ requests }: Side): Promise<boolean | undefined> {
+  try {
+    const { brokers } = await requests.retried(() => readMetadata(requests, []))
+    const setting = (await readConfigs(requests, { broker: brokers[0]!.nodeId })).get(
+      ALLOW_EVERYONE,
+    )
+    return setting && setting.value?.toLowerCase() !== 'false'
+  } catch (error) {
+    if (isRejection(error)) return undefined
+    throw error
+  }
+}

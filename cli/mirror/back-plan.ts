@@ -1,0 +1,267 @@
+/** Plans `mirror back`, and checks its permissions. It changes nothing. */
+import { createHash } from 'node:crypto'
+import { UserError } from '../../base/errors.ts'
+import { groupBy } from '../../base/group-by.ts'
+import { PERMISSIONS } from '../../base/security/acls.ts'
+import { counted } from '../../base/units.ts'
+import type { MirrorGroup, MirrorStatus, ReturnNotes } from '../../base/wire/messages/mirror.ts'
+import { lookUpTopics, settledEnds } from '../../libraries/client/admin/mirror.ts'
+import { exposureOf } from './access-plan.ts'
+import { AclSet, describeAcl, topicPattern } from './acl-set.ts'
+import { groupsIn, readPositions } from './groups.ts'
+import { expectPermissions, hiddenTopics } from './permissions.ts'
+import { linesOf, type Note, type Plan, planTopics, reconfigured } from './plan.ts'
+import type { Ends, QuietOptions } from './quiet.ts'
+import { acceptsMarkers, foreignRecord, type Range } from './return-records.ts'
+import { planSchemaReturn } from './schemas.ts'
+import { listed, matcherOf, type Sides, type SourceOptions } from './sides.ts'
+import { hasOriginal, type MovedTopic, namesOf, selectorOf, surveyTopics } from './states.ts'
+
+export interface BackOptions extends SourceOptions, QuietOptions {
+  readonly exclude?: readonly string[]
+  readonly renumber?: boolean
+  readonly dryRun?: boolean
+}
+
+export interface ReturningTopic extends MovedTopic {
+  /** Indexed by partition. */
+  readonly ranges: readonly Range[]
+  readonly isRenumbered: boolean
+  /** What earlier runs have recorded. */
+  readonly notes: ReturnNotes
+  /** A hash of the groups' positions in the topic. */
+  readonly positions: string
+}
+
+export type BackPlan = Awaited<ReturnType<typeof planBack>>
+
+export const placeOf = (topic: string, partition: number) => `${topic}-${partition}`
+
+const hasRecords = ({ ranges }: ReturningTopic) =>
+  ranges.some((one) => one.endOffset > one.fromOffset)
+
+/** Decides from each topic's state whether it belongs in the source. */
+export function chooseReturning(
+  { definition }: Sides,
+  topics: readonly MovedTopic[],
+  options: BackOptions,
+) {
+  const [isSelected, isExcluded] = [selectorOf(definition), matcherOf(options.exclude ?? [])]
+  const chosen: MovedTopic[] = []
+  const skipped: Note[] = []
+  for (const topic of topics) {
+    const { name, state, theirs } = topic
+    const skip = (text: string) => skipped.push({ name, text })
+    if (state === 'uncopied' || state === 'copying' || state === 'discarded') continue
+    if (state === 'deleted') skip('the deletion of topics')
+    else if (isExcluded(name)) skip('topics that are excluded')
+    else if (state === 'own') skip('topics that this cluster had before the mirror')
+    else if (state !== 'new') chosen.push(topic)
+    else if (!isSelected(name)) skip('new topics that `odradek mirror create` has not selected')
+    else if (theirs !== undefined) skip('new topics whose names the source also has')
+    else chosen.push(topic)
+  }
+  return { chosen, skipped }
+}
+
+export async function planBack(sides: Sides, status: MirrorStatus, options: BackOptions) {
+  const { here, source } = sides
+  const { chosen, skipped } = chooseReturning(sides, await surveyTopics(sides, status), options)
+  const names = namesOf(chosen)
+  const reading = { read: names, describeConfigs: names }
+  await expectPermissions(here, { cluster: ['alter'], topics: reading })
+  await expectPermissions(source, { cluster: ['describe'], topics: reading })
+  const ends = await lookUpTopics(here.requests, names, { at: 'latest', isLogEnd: true })
+  const allGroups = await readPositions(here.requests, new Set(names), false)
+  const hasMarkers = names.length === 0 || (await acceptsMarkers(source, names[0]!))
+  const renumbers = options.renumber === true || !hasMarkers
+  const measured = await measure(sides, status, chosen, { ends, groups: allGroups, renumbers })
+  // A returned topic belongs to the source again, so only what has changed here since is moved.
+  const isRepositioned = (one: ReturningTopic) =>
+    one.state !== 'returned' || one.positions !== one.notes.positions
+  const moving = measured.filter(
+    (one) => isRepositioned(one) || hasRecords(one) || one.notes.lifted,
+  )
+  for (const topic of moving) expectContinuation(topic)
+  const wanted = moving.map(({ ours, theirs }) => ({
+    ...ours!,
+    existingPartitions: theirs?.partitionCount ?? 0,
+  }))
+  const returned = new Set(namesOf(moving.filter(({ state }) => state === 'returned')))
+  const plan = await planTopics(
+    here,
+    source,
+    wanted.filter(({ name }) => !returned.has(name)),
+  )
+  for (const topic of wanted)
+    if (returned.has(topic.name)) plan.topics.push({ ...topic, settings: {} })
+  const planned = new Set(namesOf(plan.topics))
+  const rejected = namesOf(moving).filter((name) => !planned.has(name))
+  if (rejected.length > 0)
+    throw cannotReturn(`the source rejects the retention of ${listed(rejected)}`)
+  const groups = groupsIn(allGroups, namesOf(moving.filter(isRepositioned)))
+
+  const grown = plan.topics.filter((one) => one.partitionCount > one.existingPartitions)
+  const written = moving.filter(hasRecords)
+  const needsMarkers = written.some(({ isRenumbered }) => !isRenumbered)
+  await expectPermissions(source, {
+    cluster: needsMarkers && !hasMarkers ? ['clusterAction'] : [],
+    topics: {
+      write: namesOf(written),
+      create: namesOf(grown.filter((one) => one.existingPartitions === 0)),
+      alter: namesOf(grown.filter((one) => one.existingPartitions > 0)),
+      alterConfigs: namesOf([...reconfigured(plan), ...moving.filter(({ notes }) => notes.lifted)]),
+    },
+    groups: groups.map(({ groupId }) => groupId),
+  })
+  describeRecords(moving, plan)
+  for (const { groupId } of groups) plan.changes.push(`set the positions of group ${groupId}`)
+  if (!hasMarkers) plan.warnings.push('this user may not write transaction markers in the source')
+  if (options.renumber && needsMarkers)
+    plan.warnings.push('an earlier run has begun without --renumber')
+  plan.leftOut.push(...linesOf(skipped), ...(await deletedPositions(sides, moving, allGroups)))
+  await compareAccess(sides, moving, plan)
+  const schemas = moving.length > 0 ? await planSchemaReturn(sides, plan) : undefined
+  return { plan, schemas, moving, groups, seen: { ends, groups: allGroups } }
+}
+
+const cannotReturn = (reason: string) =>
+  new UserError(`${reason}. Nothing was changed; --exclude leaves a topic out`)
+
+/** Finds where each partition starts and ends in both clusters, and how it is numbered. */
+async function measure(
+  { here, source }: Sides,
+  status: MirrorStatus,
+  topics: readonly MovedTopic[],
+  { ends, groups, renumbers }: { ends: Ends; groups: readonly MirrorGroup[]; renumbers: boolean },
+): Promise<ReturningTopic[]> {
+  const names = namesOf(topics)
+  const earliest = await lookUpTopics(here.requests, names, { at: 'earliest' })
+  const sourceEarliest = await lookUpTopics(source.requests, names, { at: 'earliest' })
+  const sourceEnds = await settledEnds(source.requests, names)
+  const anchors = new Map(status.anchors.map((one) => [placeOf(one.topic, one.partition), one]))
+  const allNotes = new Map(status.returnNotes?.map((one) => [one.topic, one]))
+  const positions = groupBy(
+    groups.flatMap(({ groupId, topics }) => topics.map((topic) => ({ groupId, ...topic }))),
+    ({ name }) => name,
+  )
+  return topics.map((topic) => {
+    const { name, copy, state } = topic
+    const notes: ReturnNotes = allNotes.get(name) ?? {}
+    const ranges = (ends.get(name)?.offsets ?? []).map((endOffset, partition) => {
+      const offsetIn = (offsets: Ends) => offsets.get(name)?.offsets[partition] ?? 0
+      const promotedOffset = copy?.partitions[partition]?.copiedOffset ?? 0
+      const anchor = anchors.get(placeOf(name, partition))
+      return {
+        topic: name,
+        partition,
+        promotedOffset,
+        endOffset,
+        fromOffset: anchor?.offset ?? promotedOffset,
+        sourceFromOffset: anchor?.sourceOffset ?? promotedOffset,
+        sourceEndOffset: offsetIn(sourceEnds),
+        earliestOffset: offsetIn(earliest),
+        sourceEarliestOffset: offsetIn(sourceEarliest),
+      }
+    })
+    // Only the records that an earlier run has written fix the numbering.
+    const isBegun = ranges.some(
+      (one) =>
+        one.sourceEndOffset > one.sourceFromOffset &&
+        (state !== 'returned' || one.endOffset > one.fromOffset),
+    )
+    const wasRenumbered = (notes.renumbered ?? String(status.back?.isRenumbered)) === 'true'
+    const isShifted = ranges.some((one) => one.fromOffset !== one.sourceFromOffset)
+    const isRenumbered = isShifted || (isBegun ? wasRenumbered : renumbers)
+    const lines = (positions.get(name) ?? []).flatMap(({ groupId, partitions }) =>
+      partitions.map(({ partition, offset }) => `${partition}@${offset} ${groupId}`),
+    )
+    const hash = createHash('sha256').update(lines.sort().join('\n')).digest('base64')
+    return { ...topic, ranges, notes, isRenumbered, positions: hash }
+  })
+}
+
+/** The records that an earlier run may have written are compared later. */
+function expectContinuation(topic: ReturningTopic): void {
+  const { name, state, copy, ranges } = topic
+  if ((copy !== undefined || state === 'returned') && !hasOriginal(topic)) {
+    throw cannotReturn(`the source has deleted topic ${name}`)
+  }
+  for (const range of ranges) {
+    const { partition, sourceFromOffset: start, sourceEndOffset: end } = range
+    if (end > start && state === 'promoted') throw foreignRecord(range, start)
+    if (end >= start) continue
+    throw cannotReturn(
+      `the source lacks records of ${placeOf(name, partition)} before offset ${start}`,
+    )
+  }
+}
+
+function describeRecords(topics: readonly ReturningTopic[], plan: Plan): void {
+  for (const topic of topics) {
+    const { name, ranges, isRenumbered, notes } = topic
+    const total = (count: (range: Range) => number) =>
+      ranges.reduce((sum, range) => sum + Math.max(0, count(range)), 0)
+    const offsets = counted(
+      total((one) => one.endOffset - Math.max(one.fromOffset, one.earliestOffset)),
+      'offset',
+    )
+    const purged = total((one) => one.earliestOffset - one.sourceEndOffset)
+    const numbering = isRenumbered && hasRecords(topic) ? ', and renumber them after any gap' : ''
+    if (notes.lifted) plan.changes.push(`restore the lifted settings of ${name}: ${notes.lifted}`)
+    plan.changes.push(`move back topic ${name} with ${offsets}${numbering}`)
+    if (purged > 0 && !isRenumbered) {
+      const markers = counted(purged, 'transaction marker')
+      plan.changes.push(
+        `write ${markers} for the deleted offsets of ${name}; --renumber writes none`,
+      )
+    }
+  }
+  if (topics.some(hasRecords)) {
+    plan.changes.push("lift a topic's limits while they would reject its records, and restore them")
+  }
+  const trimmed = topics
+    .flatMap(({ ranges }) => ranges)
+    .filter((one) => one.earliestOffset > one.sourceEarliestOffset)
+    .map((one) => `${placeOf(one.topic, one.partition)} before offset ${one.earliestOffset}`)
+  if (trimmed.length > 0) plan.leftOut.push(`the deletion of records: ${trimmed.join(', ')}`)
+}
+
+/** The way back deletes nothing, because its purpose may be to undo a deletion. */
+async function deletedPositions(
+  { source }: Sides,
+  topics: readonly MovedTopic[],
+  ours: readonly MirrorGroup[],
+): Promise<string[]> {
+  const placesOf = (groups: readonly MirrorGroup[]) =>
+    groups.flatMap(({ groupId, topics }) => topics.map(({ name }) => `${groupId} in ${name}`))
+  const kept = new Set(placesOf(ours))
+  const theirs = await readPositions(source.requests, new Set(namesOf(topics)), false)
+  const removed = placesOf(theirs).filter((place) => !kept.has(place))
+  return removed.length > 0 ? [`the deletion of positions: ${removed.join(', ')}`] : []
+}
+
+/** The way back changes no ACL, so it must not create a topic that the source would not protect. */
+async function compareAccess({ here, source }: Sides, topics: readonly MovedTopic[], plan: Plan) {
+  const [ours, theirs] = await Promise.all([AclSet.read(here), AclSet.read(source)])
+  for (const { name, theirs: original } of theirs.absence ? [] : topics) {
+    const pattern = topicPattern(name)
+    const missing = ours.on(pattern).filter((acl) => !theirs.implies(acl))
+    for (const acl of missing)
+      plan.leftOut.push(`an ACL that the source lacks: ${describeAcl(acl)}`)
+    const isOpened =
+      theirs.on(pattern).length > 0
+        ? missing.some(({ permissionType }) => permissionType === PERMISSIONS.deny)
+        : theirs.mayBeOpen === true && missing.length > 0
+    if (original !== undefined || !isOpened) continue
+    const acls = listed(missing.map(describeAcl))
+    throw cannotReturn(
+      `the new topic ${name} could be open in the source until you add its ACLs there: ${acls}`,
+    )
+  }
+  plan.warnings = plan.warnings.concat(exposureOf(ours, theirs, source, namesOf(topics)))
+  if ((await hiddenTopics(here, ['*'])).length > 0) {
+    plan.leftOut.push('any new topics that this user may not describe here')
+  }
+  plan.leftOut.push('changes to users, ACLs, quotas and group settings')
+}

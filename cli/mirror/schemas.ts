@@ -1,0 +1,110 @@
+/**
+ * Plans the copy of schemas. Only one registry issues IDs at a time: this cluster's stays in import
+ * mode for as long as applications may use the source's.
+ */
+import type { RestClient } from '../../libraries/schemas/rest-client.ts'
+import {
+  expectModeChanges,
+  modeOf,
+  planImport,
+  setImportMode,
+} from '../commands/topics/schema-import.ts'
+import { hiddenTopics } from './permissions.ts'
+import type { Plan } from './plan.ts'
+import { listed, type Sides, withRegistries } from './sides.ts'
+import { awaitsPromotion, isServiceTopic, type MovedTopic, namesOf } from './states.ts'
+
+const STOP_ISSUING =
+  "put this cluster's registry in import mode, so that only the source's issues IDs"
+
+export interface SchemaSteps {
+  /** Copies the schemas. */
+  copy(): Promise<unknown>
+  /** Lets this cluster's registry issue IDs, if the plan says so. */
+  handOver(): Promise<unknown>
+}
+
+/** Says why the source's registry must keep issuing the IDs, if it must. */
+async function sourceUse(
+  { source, definition }: Sides,
+  registry: RestClient,
+  topics: readonly MovedTopic[],
+) {
+  const isFrozen = (await modeOf(registry))?.startsWith('READONLY') === true
+  const used = topics.filter(({ name, state, theirs }) => {
+    if (isFrozen || theirs === undefined || isServiceTopic(name)) return state === 'copying'
+    return state !== 'promoted' && state !== 'deleted'
+  })
+  if (used.length > 0) return `the source still serves ${listed(namesOf(used))}`
+  if (isFrozen || definition.include.length === 0) return undefined
+  const isFiltered = (await hiddenTopics(source, ['*'])).length > 0
+  return isFiltered ? 'the source may have topics that this user cannot see' : undefined
+}
+
+/** Adds the schemas to the plan of `create` or `promote`. `topics` have their states after it. */
+export function planSchemas(
+  sides: Sides,
+  topics: readonly MovedTopic[],
+  scope: 'all' | 'changes',
+  plan: Plan,
+): Promise<SchemaSteps | undefined> {
+  return withRegistries(sides, async (from, to) => {
+    const wasImporting = (await modeOf(to)) === 'IMPORT'
+    // Once our registry has taken over, the source's deletions and settings are outdated.
+    const hasTakenOver = !wasImporting && topics.some(({ copy }) => copy && !awaitsPromotion(copy))
+    const isSettled = hasTakenOver && topics.every(({ state }) => state !== 'copying')
+    const use = isSettled ? undefined : await sourceUse(sides, from, topics)
+    if (hasTakenOver && !isSettled) {
+      plan.warnings.push("the source's registry may reuse the IDs that this cluster's has issued")
+    }
+    const options = {
+      scope: hasTakenOver ? 'additions' : scope,
+      isLast: use === undefined,
+    } as const
+    const schemas = await planImport(from, to, options)
+    await expectModeChanges(to, "this cluster's registry")
+    plan.changes = plan.changes.concat(schemas.changes)
+    plan.leftOut.push(...schemas.leftOut)
+    if (use !== undefined) {
+      if (!wasImporting) plan.changes.push(STOP_ISSUING)
+      plan.warnings.push(
+        `this cluster's registry accepts no new schema, because ${use}; register new schemas in ` +
+          'the source, and repeat `odradek mirror create`',
+      )
+    } else if (wasImporting) plan.changes.push("let this cluster's registry issue the schema IDs")
+    return {
+      copy: () => withRegistries(sides, () => schemas.apply(wasImporting || use !== undefined)),
+      handOver: () => withRegistries(sides, () => setImportMode(to, use !== undefined)),
+    }
+  })
+}
+
+/** Adds the schemas to the plan of `back`, which only adds versions to the source's registry. */
+export function planSchemaReturn(
+  sides: Sides,
+  plan: Plan,
+): Promise<Pick<SchemaSteps, 'copy'> | undefined> {
+  return withRegistries(sides, async (theirs, ours) => {
+    const schemas = await planImport(ours, theirs, { scope: 'additions' })
+    if (schemas.changes.length > 0) {
+      const advice =
+        `. It lacks ${listed(schemas.additions)}. Register them there with the same IDs, or pass ` +
+        '--source-registry none to move back without them'
+      await expectModeChanges(theirs, "the source's registry", advice)
+    }
+    plan.changes = plan.changes.concat(schemas.changes)
+    plan.leftOut.push(...schemas.leftOut)
+    const mode = await modeOf(theirs)
+    if (mode?.startsWith('READONLY')) plan.warnings.push("the source's registry stays read-only")
+    if (mode === 'IMPORT') plan.changes.push("end the import mode of the source's registry")
+    if ((await modeOf(ours)) === 'READWRITE') {
+      await expectModeChanges(ours, "this cluster's registry")
+      plan.changes.push(STOP_ISSUING)
+    }
+    const copy = async () => {
+      await schemas.apply(false)
+      await setImportMode(ours, true)
+    }
+    return { copy: () => withRegistries(sides, copy) }
+  })
+}
