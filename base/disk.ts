@@ -83,6 +83,8 @@ export interface Disk {
   modifiedMs(path: string): number
   /** Lists the entries sorted by name, so that runs are reproducible. */
   list(directory: string): DiskEntry[]
+  /** Like `list`, but on the thread pool and in any order. A log may have 100,000 files. */
+  listAsync(directory: string): Promise<DiskEntry[]>
   /** Creates a directory and any missing parents. Succeeds if it already exists. */
   makeDirectory(path: string): void
   /** Replaces `to` atomically when it is a file. */

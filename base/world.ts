@@ -44,6 +44,11 @@ export interface World {
    */
   maybe(name: string): boolean
   /**
+   * Divides the sizes of caches and flow-control windows, so that the little data of a simulation
+   * fills them. It is absent in production.
+   */
+  readonly sizeDivisor?: number | undefined
+  /**
    * A hint to the garbage collector that this many bytes of new buffers are no longer referenced.
    * It does not affect behavior, and is absent in simulation.
    */

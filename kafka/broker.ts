@@ -113,6 +113,8 @@ export interface PartitionReads {
   preferredReplica(rack: string, fetchOffset: number): number
   /** Returns the high watermark or the last stable offset, depending on the isolation level. */
   readLimit(isolation: Isolation): number
+  /** See LogReader.prefetch. */
+  prefetch?(offset: number): Promise<void> | undefined
   /** See LogReader.locate. `upTo` comes from `readLimit`. */
   locate(fromOffset: number, upTo: number, plan: ReadPlan): void
   copy(plan: ReadPlan, upTo: number, target: Buffer, at: number, limitBytes: number): number
@@ -125,9 +127,11 @@ export interface PartitionReads {
     at: number,
     limitBytes: number,
   ): Promise<number>
+  /** The search may stop once it has found `countMax` transactions. */
   abortedTransactions(
     fromOffset: number,
     toOffset: number,
+    countMax?: number,
   ): readonly { producerId: number; firstOffset: number; lastOffset: number }[]
   /** Adding the same waiter twice has no further effect. */
   addDataWaiter(waiter: DataWaiter): void

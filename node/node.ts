@@ -183,6 +183,7 @@ export class Node {
         store,
         clock,
         turn,
+        sizeDivisor: world.sizeDivisor,
         logger,
         probe: this.replicationProbe,
         settingsOf: (topic) => withValidation(this.schemas, topic, settingsOf(topic, member)),
@@ -330,6 +331,7 @@ export class Node {
     const store = await LogStore.open({
       directories,
       openFilesMax: descriptors.logFiles,
+      sizeDivisor: world.sizeDivisor,
       deps: {
         disk,
         clock,
@@ -379,6 +381,7 @@ export class Node {
       const identity = await joinCluster(world, logger, member, claim)
       const marks = marksOf(world, logger, member, claim)
       const configOf = (topic: string) => settingsOf(topic, member!).log
+      store.expireProducersAfter(() => member!.settings().number('producer.id.expiration.ms'))
       await store.openLogs(configOf, (copy) => {
         return rankOf(copy, member!.quorum.image, settings.nodeId, marks)
       })
@@ -509,6 +512,7 @@ export class Node {
         !isMirrored(partitions.image, partitions.image.topics.get(topic)),
       scrubbing: {
         bytesPerSecond: () => member.settings().number('log.scrub.bytes.per.second'),
+        isRateFixed: () => member.settings().isSet('log.scrub.bytes.per.second'),
         intervalMs: () => member.settings().number('log.scrub.interval.ms'),
       },
     })

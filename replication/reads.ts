@@ -96,6 +96,10 @@ export class ReplicaReads {
     return isolation === 'committed' ? log.lastStableOffset(highWatermark) : highWatermark
   }
 
+  prefetch(offset: number): Promise<void> | undefined {
+    return this.#replica.log.reader.prefetch(offset)
+  }
+
   locate(fromOffset: number, upTo: number, plan: ReadPlan): void {
     const { log, tier } = this.#replica
     if (tier.serves(fromOffset)) tier.locate(fromOffset, plan)
@@ -158,11 +162,12 @@ export class ReplicaReads {
     return this.#replica.log.reader.copyAsync(plan, upTo, target, at, limitBytes)
   }
 
-  abortedTransactions(fromOffset: number, toOffset: number): readonly Aborted[] {
+  abortedTransactions(fromOffset: number, toOffset: number, countMax?: number): readonly Aborted[] {
     const { log, tier } = this.#replica
     const reader = tier.serves(fromOffset) ? tier.reader : undefined
     return (
-      reader?.abortedTransactions(fromOffset, toOffset) ?? log.abortedRanges(fromOffset, toOffset)
+      reader?.abortedTransactions(fromOffset, toOffset) ??
+      log.abortedRanges(fromOffset, toOffset, countMax)
     )
   }
 

@@ -63,6 +63,10 @@ export class FolderDisk implements Disk {
     return this.#deps.disk.list(this.#at(directory))
   }
 
+  listAsync(directory: string): Promise<DiskEntry[]> {
+    return this.#deps.disk.listAsync(this.#at(directory))
+  }
+
   makeDirectory(path: string): void {
     if (!this.#hasEnded) this.#deps.disk.makeDirectory(this.#at(path))
   }

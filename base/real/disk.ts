@@ -16,6 +16,7 @@ import { spaceOf } from './disk-space.ts'
 import { lockFile } from './lock.ts'
 
 const IN_FLIGHT_MAX = 64
+const ENTRIES_PER_TURN = 512
 const WAITING_MAX = 1_000_000
 /** Large files are freed in steps, because freeing 1 GB stalls other fsyncs for hundreds of ms. */
 const REMOVAL_STEP_BYTES = 8 * 1024 * 1024
@@ -219,6 +220,18 @@ export class RealDisk implements Disk {
         .map((entry) => ({ name: entry.name, isDirectory: entry.isDirectory() }))
         .sort((a, b) => (a.name < b.name ? -1 : 1))
     })
+  }
+
+  async listAsync(directory: string): Promise<DiskEntry[]> {
+    const entries: DiskEntry[] = []
+    try {
+      for await (const entry of fs.opendirSync(directory, { bufferSize: ENTRIES_PER_TURN })) {
+        entries.push({ name: entry.name, isDirectory: entry.isDirectory() })
+      }
+    } catch (error) {
+      throw asStorageError(error, directory, 'list')
+    }
+    return entries
   }
 
   makeDirectory(path: string): void {

@@ -140,6 +140,10 @@ export class SimDisk implements Disk {
     })
   }
 
+  async listAsync(directory: string): Promise<DiskEntry[]> {
+    return this.list(directory).reverse()
+  }
+
   makeDirectory(path: string): void {
     this.#check('makeDirectory', path)
     this.#tree.makeDirectory(path)

@@ -36,6 +36,8 @@ class Maybes {
 export interface SimWorldOptions {
   /** The probability that `world.maybe` returns true. */
   readonly maybeProbability?: number
+  /** See `World.sizeDivisor`. */
+  readonly sizeDivisor?: number | undefined
   /** Makes file names case-insensitive. */
   readonly ignoresCase?: boolean
   /** Shares the time and the object stores of another world, but not its machines and network. */
@@ -58,6 +60,7 @@ export class SimWorld {
   readonly #hosts = new Map<string, SimHost>()
   readonly #buckets: Map<string, SimBucket>
   readonly #ignoresCase: boolean
+  readonly #sizeDivisor: number | undefined
   readonly maybes: Maybes
 
   constructor(seed: number | string, options: SimWorldOptions = {}) {
@@ -70,6 +73,7 @@ export class SimWorld {
     this.#fabric = new Fabric(this.scheduler, this.links)
     this.#rpc = new RpcFabric(this.#fabric)
     this.maybes = new Maybes(options.maybeProbability ?? 0)
+    this.#sizeDivisor = options.sizeDivisor
     this.#ignoresCase = options.ignoresCase ?? false
   }
 
@@ -86,6 +90,7 @@ export class SimWorld {
         fabric: this.#fabric,
         rpc: this.#rpc,
         maybes: this.maybes,
+        sizeDivisor: this.#sizeDivisor,
         bucket: (name) => this.bucket(name),
         ignoresCase: this.#ignoresCase,
       })
@@ -149,6 +154,7 @@ interface HostDeps {
   readonly fabric: Fabric
   readonly rpc: RpcFabric
   readonly maybes: Maybes
+  readonly sizeDivisor: number | undefined
   readonly ignoresCase: boolean
   bucket(name: string): SimBucket
 }
@@ -217,6 +223,7 @@ export class SimHost {
       logger: new SimLogger(() => this.#deps.scheduler.nowMs, {}, this.logLines),
       metrics: new SimMetrics(),
       maybe: (name) => this.#deps.maybes.ask(name, maybes),
+      sizeDivisor: this.#deps.sizeDivisor,
       openObjectStore: (location) =>
         this.#deps.bucket(location.kind === 's3' ? location.bucket : location.root).connect(clock),
     }

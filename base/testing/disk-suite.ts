@@ -169,6 +169,8 @@ function namesTests(parts: Setup, at: At): void {
     assert.throws(() => disk.rename(at('missing'), at('c')), code('ENOENT'))
     disk.rename(at('full'), at('moved'))
     assert.deepEqual(disk.list(at('moved')), [{ name: 'x', isDirectory: false }])
+    assert.deepEqual(await disk.listAsync(at('moved')), disk.list(at('moved')))
+    await assert.rejects(disk.listAsync(at('missing')), code('ENOENT'))
     await complete(disk.syncDirectory(parts().directory))
     await assert.rejects(complete(disk.syncDirectory(at('missing'))), code('ENOENT'))
   })

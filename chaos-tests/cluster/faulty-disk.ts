@@ -227,6 +227,10 @@ export class FaultyDisk implements Disk {
     return this.#disk.list(directory)
   }
 
+  listAsync(directory: string): Promise<DiskEntry[]> {
+    return this.#disk.listAsync(directory)
+  }
+
   makeDirectory(path: string): void {
     this.#rules.block('name', path)
     this.#disk.makeDirectory(path)

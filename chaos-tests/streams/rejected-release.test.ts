@@ -1,9 +1,9 @@
 /** Tests on real nodes that a release with a changed key function changes nothing. */
+
 import assert from 'node:assert/strict'
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import { delay } from '../../base/clock.ts'
 import { realClock } from '../../base/real/clock.ts'
+import { retainedMemory } from '../../base/testing/heap.ts'
 import { partitionForKey } from '../../libraries/client/partitioner.ts'
 import { app, json, string, topic } from '../../libraries/streams/app.ts'
 import { startCluster } from '../../testing/cluster.ts'
@@ -26,13 +26,6 @@ const release = (movedKey?: string) =>
     )
     return { sums }
   })
-
-function liveHeapBytes(): number {
-  setFlagsFromString('--expose-gc')
-  runInNewContext('gc()')
-  setFlagsFromString('--no-expose-gc')
-  return process.memoryUsage().heapUsed
-}
 
 describe('chaos-tests/streams: a release with a changed key function', () => {
   it('is rejected beside a running process, whichever partition has the row', async () => {
@@ -85,7 +78,7 @@ describe('chaos-tests/streams: a release with a changed key function', () => {
     let calls = 0
     const heapBytes: number[] = []
     await using _second = await start(() => {
-      if (++calls === 1 || calls === count) heapBytes.push(liveHeapBytes())
+      if (++calls === 1 || calls === count) heapBytes.push(retainedMemory().heapUsed)
       return 'all'
     })
     const growthBytes = heapBytes[1]! - heapBytes[0]!

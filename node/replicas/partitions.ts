@@ -76,6 +76,8 @@ export interface PartitionsDeps {
   readonly store: LogStore
   readonly clock: Clock
   readonly turn: Turn
+  /** See `World.sizeDivisor`. */
+  readonly sizeDivisor?: number | undefined
   readonly logger: Logger
   readonly probe: ReplicationProbe
   settingsOf(topic: string): TopicSettings
@@ -188,7 +190,7 @@ export class Partitions implements DataPort {
     const askLogEnds = deps.askLogEnds.bind(deps)
     this.#handover = new LeaderHandover({ ...reporting, askLogEnds })
     this.#unreadable = this.#createUnreadableLogs()
-    const shared = { clock, turn, logger, probe }
+    const shared = { clock, turn, logger, probe, sizeDivisor: deps.sizeDivisor }
     this.#partitionDeps = {
       ...shared,
       nodeId,

@@ -6,7 +6,6 @@ import type { LogStore } from '../../storage/log/store/store.ts'
 export interface ProducerExpirationDeps {
   readonly clock: Clock
   readonly store: Pick<LogStore, 'expireProducers'>
-  /** The current settings: `producer.id.expiration.ms` can be changed at runtime. */
   settings(): Settings
 }
 
@@ -23,8 +22,7 @@ export class ProducerExpiration {
     if (this.#isClosed) return
     const { clock, store, settings } = this.#deps
     this.#timer = clock.after(settings().number('producer.id.expiration.check.interval.ms'), () => {
-      const expirationMs = settings().number('producer.id.expiration.ms')
-      void store.expireProducers(expirationMs).then(() => this.start())
+      void store.expireProducers().then(() => this.start())
     })
   }
 

@@ -41,6 +41,8 @@ export interface FetcherDeps {
   readonly logger: Logger
   readonly probe: ReplicationProbe
   readonly transport: ReplicaTransport
+  /** See `World.sizeDivisor`. */
+  readonly sizeDivisor?: number | undefined
   /** This node's broker epoch, or -1 while it is not registered. */
   brokerEpoch(): number
 }
@@ -206,6 +208,7 @@ export class Fetcher implements LeaderSink, Flushable {
     const brokerEpoch = this.#deps.brokerEpoch()
     this.#sentBrokerEpoch = brokerEpoch
     this.#writer.hello(this.#deps.nodeId, brokerEpoch, this.#streamCount)
+    this.#writer.revision()
   }
 
   #connectLater(): void {
@@ -265,7 +268,13 @@ export class Fetcher implements LeaderSink, Flushable {
       return
     }
     this.#processedBytes += message.length
-    if (this.#processedBytes - this.#creditedBytes >= CREDIT_BYTES) this.#wake()
+    if (this.#isCreditDue) this.#wake()
+  }
+
+  get #isCreditDue(): boolean {
+    return (
+      this.#processedBytes - this.#creditedBytes >= CREDIT_BYTES / (this.#deps.sizeDivisor ?? 1)
+    )
   }
 
   onData(
@@ -291,7 +300,7 @@ export class Fetcher implements LeaderSink, Flushable {
       }
       if (end > start) {
         if (followed.mustBeginBefore(source, start, end)) return
-        partition.following.appendFetched(source, start, end)
+        partition.following.appendFetched(source, start, end, followed.liveFrom)
       }
       partition.following.onLeaderState(highWatermark, logStartOffset)
       followed.heardHandle = handle
@@ -339,6 +348,11 @@ export class Fetcher implements LeaderSink, Flushable {
     this.#byHandle.get(handle)?.onTombstones(from)
   }
 
+  onProducers(handle: number, liveFrom: number): void {
+    const followed = this.#byHandle.get(handle)
+    if (followed !== undefined) followed.liveFrom = liveFrom
+  }
+
   /** Removes and returns a subscription that the leader has ended. */
   #taken(handle: number): Followed | undefined {
     const followed = this.#byHandle.get(handle)
@@ -379,8 +393,7 @@ export class Fetcher implements LeaderSink, Flushable {
     }
     // Send the rest later, so that the event loops of both nodes get a turn in between.
     if (this.#listed.length > 0) this.#deps.clock.soon(() => this.#wake())
-    const isDue = this.#processedBytes - this.#creditedBytes >= CREDIT_BYTES
-    if (this.#writer.isEmpty && !isDue) return
+    if (this.#writer.isEmpty && !this.#isCreditDue) return
     assert(this.#processedBytes >= this.#creditedBytes, 'credit covers only processed bytes')
     if (this.#processedBytes > this.#creditedBytes) {
       this.#creditedBytes = this.#processedBytes

@@ -46,12 +46,12 @@ export class FollowerRole {
   }
 
   /** Appends the leader's batches in source[start, end). Throws CorruptionError or StorageError. */
-  appendFetched(source: Buffer, start: number, end: number): void {
+  appendFetched(source: Buffer, start: number, end: number, liveFrom = 0): void {
     assert(this.#replica.state === 'following', 'only a follower appends fetched batches')
     const before = this.#replica.log.logEndOffset
     checkEpochs(source, start, end, this.#replica.leaderEpoch, this.#replica.log.directory)
     try {
-      this.#replica.log.appendAsFollower(source, start, end)
+      this.#replica.log.appendAsFollower(source, start, end, liveFrom)
     } finally {
       if (this.#replica.log.isFailed)
         this.#replica.onStorageFailed(this.#replica.log.upkeep.failure)

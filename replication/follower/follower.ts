@@ -26,6 +26,8 @@ export class Followed implements FollowLink {
   handle = 0
   /** The last handle for which the leader has sent something. */
   heardHandle = 0
+  /** See `LeaderSink.onProducers`. */
+  liveFrom = 0
   /**
    * True if `handle` identifies a request to leave the ISR instead of a subscription. The leader
    * responds once the replica has been removed from the ISR.

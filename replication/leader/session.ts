@@ -3,7 +3,7 @@
  * loop turn in which they were written, with many partitions per message. Partitions that do not
  * fit in the flow-control window wait in a queue.
  *
- * Invariants: at most one window plus one message is in flight (backpressure). Partitions take
+ * Invariants: each window is exceeded by at most one message (backpressure). Partitions take
  * turns round-robin, and those for which the follower is in the ISR go first. The work depends on
  * the number of partitions with new data, not on the number of subscriptions.
  */
@@ -12,6 +12,7 @@ import { assert } from '../../base/assert.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { CorruptionError, StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
+import { BoundedQueue } from '../../base/queue.ts'
 import type { RpcError, RpcStream, RpcStreamHandler } from '../../base/rpc.ts'
 import type { Flushable, Turn } from '../../base/turn.ts'
 import {
@@ -34,13 +35,17 @@ import {
   writeDataHeader,
 } from '../stream/messages.ts'
 import { isBeforeAll } from './admission.ts'
-import { type FeedStream, SendQueue, Subscription } from './subscription.ts'
+import { type FeedStream, Subscription } from './subscription.ts'
 import type { Pacer, RebalanceRates } from './throttle.ts'
 
-/** Maximum bytes in flight to one follower. */
-const WINDOW_BYTES = 2 * 1024 * 1024
-/** The part of the window that is reserved for partitions in which the follower is in sync. */
-const LIVE_WINDOW_BYTES = 1024 * 1024
+type SendQueue = BoundedQueue<Subscription>
+/** A subscription is queued only once, so the queues need no limit of their own. */
+const QUEUED_MAX = Number.MAX_SAFE_INTEGER
+
+/** Maximum bytes in flight for the partitions in which the follower is in sync. */
+const LIVE_WINDOW_BYTES = 2 * 1024 * 1024
+/** The same for those that are catching up. It is small, because live records queue behind them. */
+const BEHIND_WINDOW_BYTES = 1024 * 1024
 /** The larger window for a follower that is catching up while no producer waits for it. */
 const CATCH_UP_WINDOW_BYTES = 6 * 1024 * 1024
 /** A stream counts as quiet once no in-sync partition has had records to send for this long. */
@@ -53,6 +58,9 @@ const SHARE_BYTES = 256 * 1024
  * previous read, so that the lagging follower gains on the producers.
  */
 const CATCH_UP_TIMES = 4
+/** The pause for each throttled partition before all are checked again, and its limit. */
+const THROTTLED_MS = 0.025
+const THROTTLED_MS_MAX = 50
 /** High watermarks are sent on their own once the stream has carried no records for this long. */
 const WATERMARK_MS = 10
 /**
@@ -66,6 +74,8 @@ export interface ReplicaServiceDeps {
   readonly turn: Turn
   readonly logger: Logger
   readonly probe: ReplicationProbe
+  /** See `World.sizeDivisor`. */
+  readonly sizeDivisor?: number | undefined
   /** Returns this node's replica, or undefined if it has none yet. */
   find(topicId: string, index: number): Partition | undefined
   /** Bytes per second for catching up on throttled replicas. Undefined means unlimited. */
@@ -107,11 +117,14 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   #followerId = -1
   #brokerEpoch = -1
   #sequence = 0
+  #revision = 0
   readonly #subscriptions = new Map<number, Subscription>()
   readonly #parked = new Map<number, Parked>()
-  readonly #live = new SendQueue()
-  readonly #behind = new SendQueue()
-  readonly #watermarks = new SendQueue()
+  readonly #live: SendQueue = new BoundedQueue(QUEUED_MAX)
+  readonly #behind: SendQueue = new BoundedQueue(QUEUED_MAX)
+  readonly #watermarks: SendQueue = new BoundedQueue(QUEUED_MAX)
+  /** The subscriptions that wait for `#throttleTimer`, or for a write to their partition. */
+  readonly #throttled = new Set<Subscription>()
   readonly #writer = new MessageWriter()
   readonly #buffers = new MessageBuffers()
   /** The subscriptions chosen for the message being built. */
@@ -121,8 +134,11 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   #processedBytes = 0
   /** The last time that records were queued for a partition in which this follower is in sync. */
   #liveMs = Number.NEGATIVE_INFINITY
-  /** The stream position after the last message sent while no producer was waiting. */
-  #quietBytes = 0
+  /** The messages in flight that have catch-up records, and the size of those records in all. */
+  readonly #sentBehind = new BoundedQueue<{ endPosition: number; bytes: number }>(QUEUED_MAX)
+  #behindBytes = 0
+  /** The size of the catch-up records in the message being built. */
+  #unsentBehindBytes = 0
   /** The value of `service.live.bytes` when the last disk read began. */
   #liveBytesAtRead = 0
   /** Catch-up data has already been sent in this turn. */
@@ -200,11 +216,18 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     return this.#sequence < other.#sequence
   }
 
+  onRevision(revision: number): void {
+    this.#revision = revision
+  }
+
   onCredit(receivedBytes: number): void {
     if (receivedBytes < this.#processedBytes || receivedBytes > this.#sentBytes) {
       throw new RangeError(`credit for ${receivedBytes} bytes, but ${this.#sentBytes} were sent`)
     }
     this.#processedBytes = receivedBytes
+    while (this.#sentBehind.length > 0 && this.#sentBehind.peek()!.endPosition <= receivedBytes) {
+      this.#behindBytes -= this.#sentBehind.shift()!.bytes
+    }
     this.#service.recent.clear()
     this.#buffers.onProcessed(receivedBytes)
     this.#wake()
@@ -245,6 +268,10 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
         })
         this.#subscriptions.set(subscribe.handle, subscription)
         this.#sendTombstones(subscription)
+        const { producers, writtenOffset } = partition!.log
+        if (this.#revision >= 1 && subscribe.fetchOffset < writtenOffset) {
+          this.#writer.producers(subscribe.handle, producers.liveFrom(writtenOffset))
+        }
         partition!.leader!.attach(admission.remote, subscription, subscribe, this.#brokerEpoch)
         subscription.onWritten()
         subscription.onWatermark()
@@ -305,7 +332,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     assert(!subscription.isQueued, 'a subscription is in at most one queue')
     subscription.isQueued = true
     if (subscription.isLive) {
-      if (this.#live.size === 0 || !this.queued) this.#liveMs = this.#deps.clock.monotonicMs()
+      if (this.#live.length === 0 || !this.queued) this.#liveMs = this.#deps.clock.monotonicMs()
       this.#live.push(subscription)
     } else this.#behind.push(subscription)
     this.#wake()
@@ -323,7 +350,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     this.#hasSentRecords = false
     this.#watermarkTimer = this.#deps.clock.after(WATERMARK_MS, () => {
       this.#watermarkTimer = undefined
-      if (this.#watermarks.size === 0) return
+      if (this.#watermarks.length === 0) return
       if (this.#hasSentRecords && this.#watermarksDueMs > 0) this.#awaitPause()
       else this.#writeWatermarks()
       if (!this.#writer.isEmpty) this.#wake()
@@ -357,7 +384,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     this.#hasSentBehind = false
     while (!this.#isBlocked && this.#buildMessage()) {}
     // Yield to the event loop before the next catch-up message.
-    if (this.#hasSentBehind && this.#behind.size > 0) this.#deps.clock.soon(() => this.#wake())
+    if (this.#hasSentBehind && this.#behind.length > 0) this.#deps.clock.soon(() => this.#wake())
   }
 
   /** Whether no producer is waiting for this follower. */
@@ -365,13 +392,14 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     return this.#deps.clock.monotonicMs() - this.#liveMs > QUIET_MS
   }
 
-  get #inFlightBytes(): number {
-    return this.#sentBytes - this.#processedBytes
+  /** The space that a window leaves for the next message. */
+  #room(windowBytes: number, inFlightBytes: number): number {
+    return Math.min(MESSAGE_BYTES, windowBytes / (this.#deps.sizeDivisor ?? 1) - inFlightBytes)
   }
 
   #buildMessage(): boolean {
-    const inFlightBytes = this.#sentBytes - Math.max(this.#processedBytes, this.#quietBytes)
-    const room = Math.min(MESSAGE_BYTES, WINDOW_BYTES - inFlightBytes)
+    const liveBytes = this.#sentBytes - this.#processedBytes - this.#behindBytes
+    const room = this.#room(LIVE_WINDOW_BYTES, liveBytes)
     let recordBytes = 0
     if (room > 0) recordBytes = this.#choose(this.#live, room, 0)
     if (!this.#hasSentBehind) recordBytes = this.#chooseBehind(recordBytes)
@@ -387,9 +415,9 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
 
   /** Like `#choose`, for the partitions that are catching up. Runs once per turn. */
   #chooseBehind(before: number): number {
-    const narrowBytes = WINDOW_BYTES - LIVE_WINDOW_BYTES
-    const windowBytes = this.#isQuiet ? CATCH_UP_WINDOW_BYTES : narrowBytes
-    const room = Math.min(MESSAGE_BYTES, windowBytes - this.#inFlightBytes)
+    if (this.#behind.length === 0) return before
+    const windowBytes = this.#isQuiet ? CATCH_UP_WINDOW_BYTES : BEHIND_WINDOW_BYTES
+    const room = Math.min(MESSAGE_BYTES, before + this.#room(windowBytes, this.#behindBytes))
     if (room <= before) return before
     const recordBytes = this.#choose(this.#behind, room, before)
     this.#hasSentBehind = recordBytes > before
@@ -400,7 +428,8 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   #choose(row: SendQueue, room: number, before: number): number {
     assert(room > before, 'the message has space left')
     let recordBytes = before
-    for (let left = row.size; left > 0 && recordBytes < room; left--) {
+    for (let left = row.length; left > 0 && recordBytes < room; left--) {
+      if (row === this.#behind && this.#isReading) break
       const subscription = row.shift()!
       subscription.isQueued = false
       if (subscription.isOver) continue
@@ -410,6 +439,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
       const isInTail = wantedBytes > 0
       const { plan } = subscription
       if (!isInTail) {
+        if (row === this.#behind && this.#prefetch(subscription)) continue
         if (!this.#locate(subscription)) continue
         wantedBytes = Math.max(Math.min(plan.availableBytes, shareBytes), plan.firstBatchBytes)
       }
@@ -429,15 +459,32 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     return recordBytes
   }
 
-  /** Requeues the subscription and returns true if it is throttled. */
+  /** Makes the subscription wait, and returns true, if it is throttled. */
   #isHeldBack(subscription: Subscription): boolean {
     const throttles = this.#service.throttlesOf(subscription.partition, this.#followerId)
     const closed = throttles.find((throttle) => !throttle.isOpen())
     if (closed === undefined) return false
-    this.#putBack(subscription, this.#behind)
-    this.#throttleTimer ??= this.#deps.clock.after(closed.waitMs(), () => {
+    this.#throttled.add(subscription)
+    const leastMs = Math.min(THROTTLED_MS_MAX, this.#behind.length * THROTTLED_MS)
+    this.#throttleTimer ??= this.#deps.clock.after(Math.max(leastMs, closed.waitMs()), () => {
       this.#throttleTimer = undefined
-      this.#wake()
+      for (const one of this.#throttled) if (!one.isOver) one.onWritten()
+      this.#throttled.clear()
+    })
+    return true
+  }
+
+  /** Starts a lookup on the thread pool, and returns true, if `#locate` might block. */
+  #prefetch(subscription: Subscription): boolean {
+    const { partition, nextOffset, prefetchedOffset } = subscription
+    const lookup =
+      nextOffset === prefetchedOffset ? undefined : partition.log.reader.prefetch(nextOffset)
+    if (lookup === undefined) return false
+    subscription.prefetchedOffset = nextOffset
+    subscription.isReading = true
+    void lookup.then(() => {
+      subscription.isReading = false
+      if (!subscription.isOver) subscription.onWritten()
     })
     return true
   }
@@ -588,6 +635,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     } else {
       const throttles = this.#service.throttlesOf(partition, this.#followerId)
       for (const throttle of throttles) throttle.spend(recordBytes)
+      this.#unsentBehindBytes += recordBytes
     }
     writeDataHeader(message, at, { handle, highWatermark, logStartOffset, recordBytes })
   }
@@ -652,7 +700,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
 
   #writeWatermarks(): void {
     this.#watermarksDueMs = this.#deps.clock.monotonicMs() + BUSY_WATERMARK_MS
-    for (let left = this.#watermarks.size; left > 0; left--) {
+    for (let left = this.#watermarks.length; left > 0; left--) {
       const subscription = this.#watermarks.shift()!
       subscription.isWatermarkQueued = false
       if (subscription.isOver || !subscription.hasUpdates) continue
@@ -673,7 +721,11 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     assert(message.length > HEADER_BYTES, 'the message is not empty')
     this.#deps.probe.sent(this.#followerId, message.length)
     this.#sentBytes += message.length
-    if (this.#isQuiet) this.#quietBytes = this.#sentBytes
+    if (this.#unsentBehindBytes > 0) {
+      this.#sentBehind.push({ endPosition: this.#sentBytes, bytes: this.#unsentBehindBytes })
+      this.#behindBytes += this.#unsentBehindBytes
+      this.#unsentBehindBytes = 0
+    }
     if (!this.#stream.send(message)) this.#isBlocked = true
   }
 

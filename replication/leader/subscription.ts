@@ -1,6 +1,6 @@
 /**
  * The leader's state for one partition on one follower's stream: the next offset, and the last high
- * watermark and log start offset sent. `SendQueue` queues the subscriptions that have updates.
+ * watermark and log start offset sent.
  */
 import { assert } from '../../base/assert.ts'
 import { ReadPlan } from '../../storage/log/partition-log.ts'
@@ -26,6 +26,8 @@ export class Subscription implements Feed {
   sentLogStart = -1
   /** The last value sent for `LeaderSink.onTombstones`. The initial 0 is never sent. */
   sentTombstones = 0
+  /** The last offset that was looked up on the thread pool. */
+  prefetchedOffset = -1
   readonly plan = new ReadPlan()
   /** The subscription is in one of the stream's send queues. */
   isQueued = false
@@ -85,30 +87,5 @@ export class Subscription implements Feed {
     if (this.isOver) return
     this.isOver = true
     this.#stream.onEnded(this, error)
-  }
-}
-
-/** A FIFO queue with constant-time `push` and `shift`. */
-export class SendQueue {
-  readonly #items: Subscription[] = []
-  #head = 0
-
-  get size(): number {
-    return this.#items.length - this.#head
-  }
-
-  push(item: Subscription): void {
-    this.#items.push(item)
-  }
-
-  shift(): Subscription | undefined {
-    if (this.size === 0) return undefined
-    const item = this.#items[this.#head++]
-    assert(item !== undefined, 'a queued item exists')
-    if (this.#head === this.#items.length) {
-      this.#items.length = 0
-      this.#head = 0
-    }
-    return item
   }
 }

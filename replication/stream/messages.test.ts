@@ -16,6 +16,7 @@ function follower(said: unknown[][]): FollowerSink {
   return {
     onHello: (...all) => said.push(['hello', ...all]),
     onCredit: (...all) => said.push(['credit', ...all]),
+    onRevision: (...all) => said.push(['revision', ...all]),
     onSubscribe: (...all) => said.push(['subscribe', ...all]),
     onPosition: (...all) => said.push(['position', ...all]),
     onUnsubscribe: (...all) => said.push(['unsubscribe', ...all]),
@@ -30,6 +31,7 @@ function leader(said: unknown[][]): LeaderSink {
     onEnded: (...all) => said.push(['ended', ...all]),
     onDiverged: (...all) => said.push(['diverged', ...all]),
     onTombstones: (...all) => said.push(['tombstones', ...all]),
+    onProducers: (...all) => said.push(['producers', ...all]),
   }
 }
 

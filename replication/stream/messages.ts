@@ -12,6 +12,11 @@ import { readInt64, readUuid, writeInt64, writeUuid } from '../../base/bytes.ts'
 
 export const FORMAT = 1
 export const HEADER_BYTES = 1
+/**
+ * Tells the leader which entries the follower can read: 1 adds PRODUCERS. It is sent as the
+ * position of handle 0, which a leader of revision 0 ignores.
+ */
+const REVISION = 1
 
 const HELLO = 1
 const CREDIT = 2
@@ -23,6 +28,7 @@ const DATA = 16
 const ENDED = 17
 const DIVERGED = 18
 const TOMBSTONES = 19
+const PRODUCERS = 20
 
 const UUID_BYTES = 16
 const HELLO_BYTES = 1 + 4 + 8 + 4
@@ -35,7 +41,7 @@ const LEAVE_BYTES = 1 + 4 + UUID_BYTES + 4 + 4
 export const DATA_HEADER_BYTES = 1 + 4 + 8 + 8 + 4
 const ENDED_BYTES = 1 + 4 + 2 + 8 + 8
 const DIVERGED_BYTES = 1 + 4 + 4 + 8
-const TOMBSTONES_BYTES = 1 + 4 + 8
+const OFFSET_BYTES = 1 + 4 + 8
 
 /** A follower's request to replicate a partition, with the state of its log. */
 export interface Subscribe {
@@ -60,6 +66,7 @@ export interface FollowerSink {
    * process's streams to this leader, so that a superseded stream can be discarded.
    */
   onHello(nodeId: number, brokerEpoch: number, sequence: number): void
+  onRevision(revision: number): void
   /** Flow control: the total bytes that the follower has processed on this stream. */
   onCredit(receivedBytes: number): void
   onSubscribe(subscribe: Subscribe): void
@@ -96,6 +103,8 @@ export interface LeaderSink {
    * and again when compaction removes more.
    */
   onTombstones(handle: number, from: number): void
+  /** The leader's `Producers.liveFrom`. Sent before the records of a follower that is behind. */
+  onProducers(handle: number, liveFrom: number): void
 }
 
 /** Builds a message from entries in a reusable buffer. `take` returns the message. */
@@ -117,6 +126,10 @@ export class MessageWriter {
     this.#buffer.writeInt32BE(nodeId, at)
     writeInt64(this.#buffer, brokerEpoch, at + 4)
     this.#buffer.writeUInt32BE(sequence, at + 12)
+  }
+
+  revision(): void {
+    this.position(0, REVISION, 0)
   }
 
   credit(receivedBytes: number): void {
@@ -144,7 +157,7 @@ export class MessageWriter {
   }
 
   position(handle: number, position: number, logStartOffset: number): void {
-    assert(handle > 0 && position >= 0, 'the handle and position are valid')
+    assert(handle >= 0 && position >= 0, 'the handle and position are valid')
     const at = this.#entry(POSITION, POSITION_BYTES)
     this.#buffer.writeUInt32BE(handle, at)
     writeInt64(this.#buffer, position, at + 4)
@@ -184,9 +197,17 @@ export class MessageWriter {
 
   tombstones(handle: number, from: number): void {
     assert(from > 0, 'offset 0 is never sent')
-    const at = this.#entry(TOMBSTONES, TOMBSTONES_BYTES)
+    this.#offset(TOMBSTONES, handle, from)
+  }
+
+  producers(handle: number, liveFrom: number): void {
+    this.#offset(PRODUCERS, handle, liveFrom)
+  }
+
+  #offset(type: number, handle: number, offset: number): void {
+    const at = this.#entry(type, OFFSET_BYTES)
     this.#buffer.writeUInt32BE(handle, at)
-    writeInt64(this.#buffer, from, at + 4)
+    writeInt64(this.#buffer, offset, at + 4)
   }
 
   /** A data entry without records. */
@@ -276,13 +297,13 @@ export function readFollowerMessage(message: Buffer, sink: FollowerSink): void {
       case SUBSCRIBE:
         sink.onSubscribe(readSubscribe(message, from))
         break
-      case POSITION:
-        sink.onPosition(
-          message.readUInt32BE(from),
-          readOffset(message, from + 4),
-          readOffset(message, from + 12),
-        )
+      case POSITION: {
+        const handle = message.readUInt32BE(from)
+        const position = readOffset(message, from + 4)
+        if (handle === 0) sink.onRevision(position)
+        else sink.onPosition(handle, position, readOffset(message, from + 12))
         break
+      }
       case UNSUBSCRIBE:
         sink.onUnsubscribe(message.readUInt32BE(from), message[from + 4] === 1)
         break
@@ -315,6 +336,8 @@ export function readLeaderMessage(message: Buffer, sink: LeaderSink): void {
     } else if (type === ENDED) {
       const error = message.readInt16BE(from + 4)
       sink.onEnded(handle, error, readOffset(message, from + 6), readOffset(message, from + 14))
+    } else if (type === PRODUCERS) {
+      sink.onProducers(handle, readOffset(message, from + 4))
     } else if (type === TOMBSTONES) {
       sink.onTombstones(handle, readOffset(message, from + 4))
     } else {
@@ -357,7 +380,8 @@ function sizeOfLeaderEntry(type: number): number {
     case DIVERGED:
       return DIVERGED_BYTES
     case TOMBSTONES:
-      return TOMBSTONES_BYTES
+    case PRODUCERS:
+      return OFFSET_BYTES
     default:
       throw new RangeError(`unknown entry type ${type} from a leader`)
   }

@@ -21,6 +21,7 @@ import type { Leadership, Replica } from '../role.ts'
 import { REPLICATION_METHOD, RpcReplicaTransport } from '../stream/transport.ts'
 import { TestController } from './controller.ts'
 
+export const PRODUCER_EXPIRATION_MS = 60_000
 export const TOPIC = 't'
 export const TOPIC_ID = 'AAAAAAAAAAAAAAAAAAAAAQ'
 const PORT = 7000
@@ -101,6 +102,7 @@ export class TestNode {
       }),
       ...(options.hasSmallTail === true && { recentBytes: 16_384 }),
     })
+    this.store.expireProducersAfter(() => PRODUCER_EXPIRATION_MS)
     await this.store.openLogs(() => this.#cluster.config)
     if (!this.isRunning || this.boots !== boots) return
     const find = (topicId: string, index: number) =>
@@ -135,6 +137,7 @@ export class TestNode {
     )
     if (!this.isRunning || this.boots !== boots) return
     this.store.startMaintenance((log) => this.partitions[log.partition]?.watermark.sure, {
+      expiryTimeMs: () => clock.nowMs(),
       areAllInSync: (_topic, index) => this.partitions[index]?.areAllInSync === true,
     })
     this.brokerEpoch = controller.register(this.nodeId)

@@ -77,7 +77,14 @@ export class PartitionLog implements CleanableLog {
   readonly reader: Omit<LogReader, 'forgetHints'>
   readonly producers: Pick<
     Producers,
-    'size' | 'has' | 'get' | 'inTransaction' | 'describe' | 'firstOpenOffset' | 'forgetDecided'
+    | 'size'
+    | 'has'
+    | 'get'
+    | 'inTransaction'
+    | 'describe'
+    | 'firstOpenOffset'
+    | 'forgetDecided'
+    | 'liveFrom'
   >
   readonly tombstones: Pick<Tombstones, 'from' | 'adopt'>
   readonly integrity: Integrity
@@ -165,9 +172,16 @@ export class PartitionLog implements CleanableLog {
     return this.#state.lastStableOffset(highWatermark)
   }
 
-  /** The aborted transactions that overlap [fromOffset, toOffset). Throws CorruptionError. */
-  abortedRanges(fromOffset: number, toOffset: number): AbortedEntry[] {
-    return this.#work.abortedRanges(fromOffset, toOffset)
+  /**
+   * The first `countMax` aborted transactions that overlap [fromOffset, toOffset). Throws
+   * CorruptionError or StorageError.
+   */
+  abortedRanges(
+    fromOffset: number,
+    toOffset: number,
+    countMax = Number.POSITIVE_INFINITY,
+  ): AbortedEntry[] {
+    return this.#work.abortedRanges(fromOffset, toOffset, countMax)
   }
 
   get latestEpoch(): number {
@@ -218,8 +232,9 @@ export class PartitionLog implements CleanableLog {
   /**
    * Appends whole fetched batches, which must start at or after the log end offset. Throws
    * CorruptionError if they are invalid or cannot follow the log, and StorageError if I/O fails.
+   * `liveFrom` is the leader's `Producers.liveFrom`.
    */
-  appendAsFollower(source: Buffer, start: number, end: number): void {
+  appendAsFollower(source: Buffer, start: number, end: number, liveFrom = 0): void {
     const appender = this.#work.writable()
     if (appender === undefined) {
       if (this.isEndChanging && !this.isFailed) {
@@ -230,7 +245,7 @@ export class PartitionLog implements CleanableLog {
       throw new StorageError(code, this.directory, 'append to', { cause: this.#work.failure })
     }
     try {
-      appender.appendAsFollower(source, start, end)
+      appender.appendAsFollower(source, start, end, liveFrom)
     } catch (error) {
       if (error instanceof StorageError) this.#work.onWriteError(error)
       throw error
@@ -263,12 +278,12 @@ export class PartitionLog implements CleanableLog {
 
   /** Finds the first record below `upTo` whose timestamp is at least `timestampMs`. */
   offsetForTimestamp(timestampMs: number, upTo: number): Promise<FoundOffset | undefined> {
-    return searchTime(this.#state, timestampMs, upTo)
+    return this.#state.shared.searches.run(() => searchTime(this.#state, timestampMs, upTo))
   }
 
   /** Finds the first record with the largest timestamp below `upTo`. */
   maxTimestamp(upTo: number): Promise<FoundOffset | undefined> {
-    return searchMaxTimestamp(this.#state, upTo)
+    return this.#state.shared.searches.run(() => searchMaxTimestamp(this.#state, upTo))
   }
 
   /**

@@ -3,10 +3,12 @@ import { DEFAULT_LOG_CONFIG, type LogConfig } from './config.ts'
 import { expiredSegments, rollAfterMs, type SegmentFacts } from './retention.ts'
 
 const NOW_MS = 1_000_000
-const LIMITS = { nowMs: NOW_MS, highWatermark: 1000, logStartOffset: 0 }
+type Segment = SegmentFacts & { largestTimestampMs: number }
+const timeOf = (segment: Segment) => segment.largestTimestampMs
+const LIMITS = { nowMs: NOW_MS, highWatermark: 1000, logStartOffset: 0, timeOf }
 
 /** Segments of ten offsets and 100 bytes each, the oldest first, with these ages. */
-function segments(...agesMs: number[]): SegmentFacts[] {
+function segments(...agesMs: number[]): Segment[] {
   return agesMs.map((ageMs, i) => ({
     baseOffset: i * 10,
     nextOffset: i * 10 + 10,

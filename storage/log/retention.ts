@@ -7,8 +7,6 @@ export interface SegmentFacts {
   /** First offset after the segment. */
   readonly nextOffset: number
   readonly sizeBytes: number
-  /** Largest record timestamp, or the file's modification time if there is none. */
-  readonly largestTimestampMs: number
 }
 
 /** `compaction` means that several segments were merged into one. */
@@ -60,10 +58,15 @@ export function releasedCount(
  * too old or `retentionBytes` is 0; the log then rolls before deleting it. Records from
  * `keptOffset` on do not expire.
  */
-export function expiredSegments(
-  segments: readonly SegmentFacts[],
+export function expiredSegments<T extends SegmentFacts>(
+  segments: readonly T[],
   config: LogConfig,
-  limits: { nowMs: number; highWatermark: number; logStartOffset: number },
+  limits: {
+    nowMs: number
+    highWatermark: number
+    logStartOffset: number
+    timeOf(segment: T): number
+  },
   keptOffset = Number.POSITIVE_INFINITY,
 ): DeletionReason[] {
   assert(segments.length > 0, 'a log has a segment')
@@ -77,7 +80,7 @@ export function expiredSegments(
     if (isActive && segment.sizeBytes === 0) break
     const isBelowStart = !isActive && segment.nextOffset <= limits.logStartOffset
     remainingBytes -= segment.sizeBytes
-    const ageMs = limits.nowMs - segment.largestTimestampMs
+    const ageMs = limits.nowMs - limits.timeOf(segment)
     const isKept = segment.nextOffset > keptOffset
     const expiry = isKept ? undefined : isExpired(config, ageMs, remainingBytes)
     const reason = isBelowStart ? 'start_offset' : expiry

@@ -68,7 +68,7 @@ const MAYBES: readonly string[] = [
   'log.journal',
   'log.snapshot',
   'log.hints',
-  'log.indexes',
+  'log.cold',
   'log.read',
   'log.checkpoint',
   'raft.snapshot',

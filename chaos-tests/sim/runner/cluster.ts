@@ -31,6 +31,8 @@ export interface ClusterOptions {
   readonly nodes: number
   /** Probability that `world.maybe` returns true. */
   readonly maybeProbability: number
+  /** See `World.sizeDivisor`. */
+  readonly sizeDivisor?: number | undefined
   readonly latencyUs?: Latency
   readonly diskLatencyUs?: SimDisk['latencyUs']
   /** Settings for all nodes, on top of the test defaults. */
@@ -149,8 +151,8 @@ export class SimCluster {
   readonly #options: ClusterOptions
 
   constructor(seed: number | string, options: ClusterOptions) {
-    const { maybeProbability, ignoresCase = false, beside } = options
-    this.sim = new SimWorld(seed, { maybeProbability, ignoresCase, beside })
+    const { maybeProbability, sizeDivisor, ignoresCase = false, beside } = options
+    this.sim = new SimWorld(seed, { maybeProbability, sizeDivisor, ignoresCase, beside })
     this.#options = options
     this.usualLatencyUs = options.latencyUs ?? this.sim.links.latencyUs
     this.sim.links.latencyUs = this.usualLatencyUs

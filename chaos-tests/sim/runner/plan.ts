@@ -104,6 +104,8 @@ export interface Plan {
   /** Whether file systems are case-insensitive, as on macOS. */
   readonly ignoresCase?: boolean
   readonly maybeProbability: number
+  /** See `World.sizeDivisor`. */
+  readonly sizeDivisor?: number
   readonly settings: Readonly<Record<string, string>>
   readonly latency: 'near' | 'typical' | 'far'
   readonly disk: 'fast' | 'typical' | 'slow'
@@ -193,6 +195,7 @@ export function makePlan(seed: number, random: SimRandom, options: PlanOptions =
     nodes,
     ...layout,
     maybeProbability: swarm.pick([0, 0, 0.01, 0.1]) / pace.rarity,
+    sizeDivisor: random.split('sizes').pick([1, 64]),
     settings: {
       ...makeSettings(random.split('settings'), nodes),
       ...(pace.scrubsSeldom ? { 'log.scrub.interval.ms': `${scrubIntervalMs(faults)}` } : {}),

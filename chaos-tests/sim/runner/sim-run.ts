@@ -131,6 +131,7 @@ class SimRun {
     this.#cluster = new SimCluster(plan.seed, {
       nodes: plan.nodes,
       maybeProbability: plan.maybeProbability,
+      sizeDivisor: plan.sizeDivisor,
       latencyUs: LATENCIES[plan.latency],
       diskLatencyUs: DISKS[plan.disk],
       settings: plan.settings,

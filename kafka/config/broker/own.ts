@@ -80,7 +80,8 @@ export const OWN_SETTINGS: readonly Setting[] = [
   ),
   int('log.scrub.bytes.per.second', 1_048_576, atLeast(0), MEDIUM, CLUSTER).is(
     'The rate at which the scrubber reads segments in the background, to detect corruption ' +
-      'while another replica can still repair it. 0 disables the scrubber.',
+      'while another replica can still repair it. If this is not set, a node with more than ' +
+      '600 GB reads faster, so that a pass takes a week. 0 disables the scrubber.',
   ),
   bool('log.journal.enable', true, null, MEDIUM, FIXED).is(
     'Make small appends durable through one write-ahead journal per log directory, so that a ' +

@@ -30,6 +30,8 @@ import { type FetchEntries, FetchEntry, IncludedEntries, NO_ROW } from './fetch-
 const PARTITION_BYTES = 112
 /** Allowance for the header, the fixed fields and a few node endpoints. */
 const RESPONSE_BYTES = 256
+/** Stands for the record bytes of a partition that was planned after the response was full. */
+const NOT_LOCATED = -1
 
 export interface PlanLimits {
   readonly usesTopicIds: boolean
@@ -62,6 +64,12 @@ export class FetchPlanner {
   /** True if the response must not be delayed: an error, a diverging epoch or a redirect. */
   isUrgent = false
   isCold = false
+  /** Lookups on the thread pool. The plan lacks their partitions, and must be made again. */
+  readonly lookups: Promise<void>[] = []
+  /** The bytes that are reserved for the partitions of `lookups`. */
+  #reservedBytes = 0
+  /** No more records fit, so the remaining partitions are not looked up in their logs. */
+  #isFull = false
   readonly #data: DataPort
   readonly #kept: FetchEntry[] = [new FetchEntry()]
   readonly #spare = new FetchEntry()
@@ -72,22 +80,25 @@ export class FetchPlanner {
     this.#data = data
   }
 
-  plan(entries: FetchEntries, limits: PlanLimits): void {
+  plan(entries: FetchEntries, limits: PlanLimits, mayPrefetch = false): void {
     const { included } = this
     included.begin(entries)
     this.recordBytes = 0
     this.responseBytes = RESPONSE_BYTES
     this.isUrgent = false
     this.isCold = false
+    if (this.lookups.length > 0) this.lookups.length = 0
+    this.#reservedBytes = 0
+    this.#isFull = false
     this.#lastKey = ''
     for (let row = entries.first; row !== NO_ROW; row = entries.after(row)) {
       const entry = this.#entry(included.count)
       entries.load(row, entry)
-      this.#evaluate(entry, limits)
-      this.#want(entry, limits.maxBytes)
+      const hasRoom = !this.#isFull
+      if (this.#evaluate(entry, limits) && hasRoom) this.#want(entry, limits.maxBytes, mayPrefetch)
       if (isUrgent(entry.error) || isRedirected(entry)) this.isUrgent = true
       if (limits.isIncremental && !hasChanges(entry)) continue
-      included.add(row, entry.topicKey, entry.wantedBytes)
+      included.add(row, entry.topicKey, hasRoom ? entry.wantedBytes : NOT_LOCATED)
       this.responseBytes += PARTITION_BYTES + entry.wantedBytes + 3 * entry.topicKey.length
     }
     this.#lastTopic = undefined
@@ -114,7 +125,7 @@ export class FetchPlanner {
     const wantedBytes = included.wantedBytesAt(i)
     included.entries.load(included.rowAt(i), entry)
     this.#lastKey = ''
-    this.#evaluate(entry, limits)
+    if (this.#evaluate(entry, limits) && wantedBytes !== NOT_LOCATED) locate(entry)
     this.#lastTopic = undefined
     if (wantedBytes > 0 && entry.readableBytes > 0 && entry.plan!.firstBatchBytes <= wantedBytes) {
       entry.wantedBytes = wantedBytes
@@ -144,7 +155,8 @@ export class FetchPlanner {
     this.#spare.forget()
   }
 
-  #evaluate(entry: FetchEntry, limits: PlanLimits): void {
+  /** Returns true if the partition has records for the consumer. */
+  #evaluate(entry: FetchEntry, limits: PlanLimits): boolean {
     entry.readableBytes = 0
     entry.wantedBytes = 0
     entry.divergingEpoch = -1
@@ -152,22 +164,23 @@ export class FetchPlanner {
     entry.partition = undefined
     entry.error = limits.refusal
     if (entry.error === 0) entry.error = this.#resolve(entry, limits)
-    if (entry.error !== 0) return
+    if (entry.error !== 0) return false
     const partition = hosted(entry)
     entry.error = partition.reads.checkReader(entry.leaderEpoch, limits.rack !== '')
     if (entry.error === 0) entry.error = compareEpochs(entry)
-    if (entry.error !== 0 || entry.divergingEpoch !== -1) return
+    if (entry.error !== 0 || entry.divergingEpoch !== -1) return false
     entry.limitOffset = partition.reads.readLimit(limits.isolation)
     const { fetchOffset } = entry
     if (fetchOffset < partition.earliestOffset || fetchOffset > partition.logEndOffset) {
       entry.error = outOfRange(entry)
-      return
+      return false
     }
     entry.preferredReplica = this.#preferredReplica(entry, limits)
-    if (entry.preferredReplica !== -1) return
-    if (fetchOffset < entry.limitOffset) locate(entry)
+    if (entry.preferredReplica !== -1) return false
+    if (fetchOffset < entry.limitOffset) return true
     // A new leader's high watermark may be below one that the client has already seen.
-    else if (!partition.reads.isWatermarkKnown) entry.error = OFFSET_NOT_AVAILABLE
+    if (!partition.reads.isWatermarkKnown) entry.error = OFFSET_NOT_AVAILABLE
+    return false
   }
 
   /** Returns a replica that is closer to the consumer and reachable on its listener, or -1. */
@@ -213,13 +226,22 @@ export class FetchPlanner {
   }
 
   /** Allocates the entry's part of the response size limit. */
-  #want(entry: FetchEntry, maxBytes: number): void {
+  #want(entry: FetchEntry, maxBytes: number, mayPrefetch: boolean): void {
+    const lookup = mayPrefetch ? hosted(entry).reads.prefetch?.(entry.fetchOffset) : undefined
+    if (lookup !== undefined) {
+      this.lookups.push(lookup)
+      this.#reservedBytes += entry.maxBytes
+      this.#isFull = this.recordBytes + this.#reservedBytes >= maxBytes
+      return
+    }
+    locate(entry)
     if (entry.readableBytes === 0) return
     const { firstBatchBytes, isCold, isInTier } = entry.plan!
     const takesFirst = this.recordBytes === 0
     const limitBytes = Math.max(0, Math.min(entry.maxBytes, maxBytes - this.recordBytes))
     let wantedBytes = Math.min(entry.readableBytes, limitBytes)
     if (wantedBytes < firstBatchBytes) wantedBytes = takesFirst ? firstBatchBytes : 0
+    this.#isFull = this.recordBytes + Math.max(wantedBytes, firstBatchBytes) >= maxBytes
     entry.wantedBytes = wantedBytes
     this.recordBytes += wantedBytes
     if (wantedBytes > 0 && isCold) this.isCold = true

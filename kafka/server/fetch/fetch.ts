@@ -90,6 +90,9 @@ class FetchTicket extends Ticket implements DataWaiter, MemoryWaiter, SessionUse
   isListed = false
   /** True while asynchronous reads for the response are in progress. */
   isReading = false
+  /** The lookups on the thread pool that the fetch is waiting for, whatever its deadline. */
+  lookups: Promise<unknown> | undefined = undefined
+  lookupRounds = 0
   /** Set while the response is streamed in parts. */
   parted: ChunkedResponse | undefined = undefined
   /** True once the fetch must stop waiting and return whatever is available. */
@@ -175,6 +178,8 @@ const SMALL_BYTES = 4096
 const SHORT_BYTES = 64 * 1024
 /** After a read fails mid-response, the partition's records are not streamed for this long. */
 const STREAM_BACKOFF_MS = 60_000
+/** Consumers can displace the lookups of one another, so a fetch waits only this often. */
+const LOOKUP_ROUNDS_MAX = 8
 const FREE_TICKETS_MAX = 1024
 /** Estimated heap use per partition of an in-flight request. */
 const ENTRY_BYTES = 96
@@ -348,6 +353,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
   }
 
   #evaluate(ticket: FetchTicket): void {
+    if (ticket.lookups !== undefined) return
     this.#decide(ticket)
     this.#planner.forget()
   }
@@ -365,7 +371,11 @@ export class FetchHandler implements Flushable, FetchTicketListener {
       refusal: ticket.refusal,
       permissions: ticket.permissions,
     }
-    planner.plan(ticket.entries, limits)
+    planner.plan(ticket.entries, limits, ticket.lookupRounds < LOOKUP_ROUNDS_MAX)
+    if (planner.lookups.length > 0) {
+      this.#awaitLookups(ticket)
+      return
+    }
     const isEnough = planner.recordBytes >= ticket.minBytes || planner.isUrgent
     if (!ticket.isDue && !isEnough && ticket.entries.size > 0) {
       this.#wait(ticket)
@@ -392,6 +402,17 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     if (this.#respondInParts(ticket, limits)) return
     if (planner.isCold) this.#respondFromDisk(ticket, limits)
     else this.#respond(ticket, limits)
+  }
+
+  #awaitLookups(ticket: FetchTicket): void {
+    const lookups = Promise.all(this.#planner.lookups)
+    ticket.lookups = lookups
+    ticket.lookupRounds++
+    void lookups.then(() => {
+      if (ticket.lookups !== lookups) return // The fetch has ended.
+      ticket.lookups = undefined
+      this.scheduleRecheck(ticket)
+    })
   }
 
   /** Sends an empty response with a throttle time if the fetch exceeds the quota (KIP-219). */
@@ -651,6 +672,8 @@ export class FetchHandler implements Flushable, FetchTicketListener {
   #finish(ticket: FetchTicket): void {
     const { session } = ticket
     if (session?.user === ticket) session.user = undefined
+    ticket.lookups = undefined
+    ticket.lookupRounds = 0
     ticket.done()
   }
 }
@@ -661,7 +684,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
  */
 function mayHaveAborted({ partition, fetchOffset, limitOffset }: FetchEntry): boolean {
   try {
-    return partition!.reads.abortedTransactions(fetchOffset, limitOffset).length > 0
+    return partition!.reads.abortedTransactions(fetchOffset, limitOffset, 1).length > 0
   } catch (error) {
     if (error instanceof CorruptionError || error instanceof StorageError) return true
     throw error

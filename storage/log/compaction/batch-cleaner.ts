@@ -255,6 +255,14 @@ interface OpenAborted {
   hasBatches: boolean
 }
 
+export interface AbortedSource {
+  /** The aborted transactions that overlap [fromOffset, toOffset). */
+  abortedRanges(fromOffset: number, toOffset: number): readonly AbortedEntry[]
+}
+
+/** A log may have millions of aborted transactions, so a pass loads them this far ahead. */
+const OFFSETS_AHEAD = 4096
+
 /**
  * Tracks the open transactions as a compaction pass reads the log.
  *
@@ -262,15 +270,19 @@ interface OpenAborted {
  * aborted record on disk is always followed by its marker.
  */
 export class CleanedTransactions {
-  /** The aborted transactions, ordered by first offset. */
-  readonly #ranges: readonly AbortedEntry[]
+  readonly #log: AbortedSource
+  readonly #startOffset: number
+  /** The latest aborted transactions that start below `#loadedTo`, ordered by first offset. */
+  #ranges: readonly AbortedEntry[] = []
+  #loadedTo = 0
   #next = 0
   /** Keyed by producer ID. */
   readonly #aborted = new Map<number, OpenAborted>()
   readonly #committed = new Set<number>()
 
-  constructor(ranges: readonly AbortedEntry[]) {
-    this.#ranges = [...ranges].sort((a, b) => a.firstOffset - b.firstOffset)
+  constructor(log: AbortedSource, startOffset: number) {
+    this.#log = log
+    this.#startOffset = startOffset
   }
 
   /** Reads a data batch; true when it belongs to an aborted transaction. */
@@ -309,6 +321,15 @@ export class CleanedTransactions {
   }
 
   #openUpTo(offset: number): void {
+    if (offset >= this.#loadedTo) {
+      const more = this.#log
+        .abortedRanges(Math.max(this.#startOffset, this.#loadedTo), offset + OFFSETS_AHEAD)
+        .filter(({ firstOffset }) => firstOffset >= this.#loadedTo)
+        .sort((a, b) => a.firstOffset - b.firstOffset)
+      this.#ranges = this.#ranges.slice(this.#next).concat(more)
+      this.#next = 0
+      this.#loadedTo = offset + OFFSETS_AHEAD
+    }
     for (;;) {
       const range = this.#ranges[this.#next]
       if (range === undefined || range.firstOffset > offset) return

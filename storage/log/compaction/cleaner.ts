@@ -27,7 +27,12 @@ import type { LogConfig } from '../config.ts'
 import type { AbortedEntry } from '../producers/transaction-index.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/segment.ts'
 import type { LastOfProducer } from './batch-cleaner.ts'
-import { BatchCleaner, CleanedTransactions, type CleaningTally } from './batch-cleaner.ts'
+import {
+  type AbortedSource,
+  BatchCleaner,
+  CleanedTransactions,
+  type CleaningTally,
+} from './batch-cleaner.ts'
 import { KEY_MAP_PLACE_BYTES, KeyMap } from './key-map.ts'
 
 /** A closed segment, as the cleaner sees it. */
@@ -71,7 +76,7 @@ export interface CleanedSegment {
   appendAborted(range: AbortedEntry): void
 }
 
-export interface CleanableLog {
+export interface CleanableLog extends AbortedSource {
   readonly topic: string
   readonly partition: number
   readonly directory: string
@@ -83,8 +88,6 @@ export interface CleanableLog {
   /** A repair may be writing a replacement segment, so compaction must not start one. */
   readonly integrity: { readonly needsRepair: boolean }
   readonly compaction: CleanableSegments
-  /** The aborted transactions that overlap [fromOffset, toOffset), ordered by first offset. */
-  abortedRanges(fromOffset: number, toOffset: number): readonly AbortedEntry[]
 }
 
 export interface CleanableSegments {
@@ -218,8 +221,10 @@ export class Cleaner {
       if (minCompactionLagMs > 0 && segment.maxTimestampMs > nowMs - minCompactionLagMs) break
       dirtyBytes += segment.sizeBytes
       endOffset = segment.nextOffset
-      const ageMs = segment.firstTimestampMs < 0 ? 0 : nowMs - segment.firstTimestampMs
-      if (ageMs > maxCompactionLagMs) isTooOld = true
+      // The first timestamp has to be read from the file, and by default there is no maximum lag.
+      if (isTooOld || maxCompactionLagMs >= nowMs) continue
+      isTooOld =
+        segment.firstTimestampMs >= 0 && nowMs - segment.firstTimestampMs > maxCompactionLagMs
     }
     const dirtyRatio = dirtyBytes === 0 ? 0 : dirtyBytes / (cleanBytes + dirtyBytes)
     const isDue = dirtyBytes > 0 && (isTooOld || dirtyRatio > minCleanableDirtyRatio)
@@ -327,18 +332,13 @@ class Pass {
     const mapped = log.compaction.closedSegments().filter(({ baseOffset, nextOffset }) => {
       return baseOffset < endOffset && nextOffset > firstDirtyOffset
     })
-    const transactions = new CleanedTransactions(log.abortedRanges(firstDirtyOffset, endOffset))
-    const dirty = { start: firstDirtyOffset, end: endOffset, transactions }
-    const reading = this.#batchCleaner(map, dirty, nowMs)
+    const reading = this.#batchCleaner(map, firstDirtyOffset, endOffset, nowMs)
     const mapEnd = await this.#fillMap(reading, mapped)
     this.#tally.readBytes = 0 // The rewrite reads the same bytes again, so count them only once.
     assert(mapEnd > firstDirtyOffset && mapEnd <= endOffset, 'a pass makes progress')
     const segments = log.compaction.closedSegments().filter(({ baseOffset }) => baseOffset < mapEnd)
     const start = segments[0]?.baseOffset ?? mapEnd
-    // The last segment is rewritten in full, although the map may end inside it.
-    const aborted = log.abortedRanges(start, segments.at(-1)?.nextOffset ?? mapEnd)
-    const written = { start, end: mapEnd, transactions: new CleanedTransactions(aborted) }
-    const writing = this.#batchCleaner(map, written, nowMs)
+    const writing = this.#batchCleaner(map, start, mapEnd, nowMs)
     for (const group of groupSegments(segments, log.config.segmentBytes)) {
       writing.lastOfProducers = log.compaction.lastOfProducers()
       writing.logEndOffset = log.logEndOffset
@@ -347,15 +347,11 @@ class Pass {
     return mapEnd
   }
 
-  #batchCleaner(
-    map: KeyMap,
-    { start, end, transactions }: { start: number; end: number; transactions: CleanedTransactions },
-    nowMs: number,
-  ): BatchCleaner {
+  #batchCleaner(map: KeyMap, start: number, end: number, nowMs: number): BatchCleaner {
     return new BatchCleaner({
       map,
       slices: this.#slices,
-      transactions,
+      transactions: new CleanedTransactions(this.#log, start),
       startOffset: start,
       endOffset: end,
       nowMs,

@@ -1,6 +1,6 @@
 /**
  * Resources that all logs of a node share, so that thousands of idle logs are cheap: a bounded
- * cache of open files, the ring buffer of recent batches, and a buffer for reading batch headers.
+ * cache of open files, the ring buffer of recent batches, and buffers for headers and indexes.
  *
  * Invariant: a file with unsynced bytes or an operation in flight is never evicted.
  */
@@ -24,8 +24,7 @@ export const OPEN_FILES_MAX = 2000
 const EVICT_AGAIN_AFTER = 1 / 32
 const WINDOW_BYTES = 16_384
 const WINDOW_READ_BYTES = 8192
-/** Memory limit for the indexes of closed segments. */
-const INDEX_MEMORY_BYTES = 67_108_864
+const INDEX_PAGE_BYTES = 4096
 
 /** A log writes its batches before this many bytes of them are only in memory. */
 export const WRITE_BYTES_MAX = 262_144
@@ -294,25 +293,11 @@ class HeaderWindow {
   }
 }
 
-interface UnloadableSegment {
-  readonly indexes: { readonly memoryBytes: number }
-  unloadIndexes(): void
-}
-
-/** Limits the memory of closed segments' indexes by unloading the oldest loaded ones. */
-class IndexMemory {
-  readonly #segments: UnloadableSegment[] = []
-  #bytes = 0
-
-  admit(segment: UnloadableSegment): void {
-    this.#segments.push(segment)
-    this.#bytes += segment.indexes.memoryBytes
-    while (this.#bytes > INDEX_MEMORY_BYTES && this.#segments.length > 1) {
-      const oldest = this.#segments.shift()!
-      this.#bytes -= oldest.indexes.memoryBytes
-      oldest.unloadIndexes()
-    }
-  }
+/** The page of an index file that was read last. The kernel's page cache keeps all others. */
+export interface IndexPage {
+  readonly buffer: Buffer
+  index: object | undefined
+  number: number
 }
 
 /** Updates a log's checkpoints, which must stay consistent with truncations. */
@@ -337,6 +322,8 @@ export interface SharedOptions {
   readonly snapshotBytes?: number
   /** The size of the ring buffer of recent batches. */
   readonly recentBytes?: number
+  /** See `World.sizeDivisor`. */
+  readonly sizeDivisor?: number | undefined
 }
 
 /** Bytes between snapshots of the active segment, which bounds the scan in crash recovery. */
@@ -347,6 +334,7 @@ const MAINTENANCE_SYNCS = 8
 const FIRST_SYNCS = 64
 /** With more logs than this being fsynced, the thread pool has no capacity for maintenance. */
 const CROWDED_SYNCS = 16
+const COLD_LOOKUPS = 4
 
 export class LogShared {
   readonly files: FileCache
@@ -361,7 +349,14 @@ export class LogShared {
   syncingLogs = 0
   /** Serializes file deletions, because concurrent ones would delay record fsyncs. */
   readonly unlinks = new Slots(1)
-  readonly indexes = new IndexMemory()
+  /** Limits the lookups in old segments, so that one request cannot fill the thread pool. */
+  readonly coldLookups = new Slots(COLD_LOOKUPS)
+  /** Limits the searches by time separately, because one may have to scan a segment. */
+  readonly searches = new Slots(COLD_LOOKUPS)
+  readonly indexPage: IndexPage
+  readonly sizeDivisor: number
+  /** Returns the time up to which idle producers have expired. */
+  producersExpiredToMs = (): number => Number.NEGATIVE_INFINITY
   readonly checkpoints: CheckpointKeeper | undefined
   readonly flushes: FlushSchedule | undefined
   /** Bytes written to a log between checkpoints that save its producer state and indexes. */
@@ -371,9 +366,12 @@ export class LogShared {
   constructor(disk: Disk, probe: LogProbe, options: SharedOptions = {}) {
     this.files = new FileCache(disk, probe, options.openFilesMax)
     this.recent = new RecentMemory(options.recentBytes ?? RECENT_BYTES)
+    this.sizeDivisor = options.sizeDivisor ?? 1
+    const buffer = Buffer.allocUnsafeSlow(INDEX_PAGE_BYTES / this.sizeDivisor)
+    this.indexPage = { buffer, index: undefined, number: 0 }
     this.checkpoints = options.checkpoints
     this.flushes = options.flushes
-    this.snapshotBytes = options.snapshotBytes ?? SNAPSHOT_BYTES
+    this.snapshotBytes = options.snapshotBytes ?? SNAPSHOT_BYTES / this.sizeDivisor
   }
 
   /** Joins the batches of one write. */

@@ -7,7 +7,7 @@ import type { Disk, DiskFile } from '../../../base/disk.ts'
 import { isUnreadable, StorageError } from '../../../base/errors.ts'
 
 /** Stands in for unreadable bytes. Zeros would look like a sector that was never written. */
-const GARBAGE = 0xff
+export const GARBAGE = 0xff
 export const BLOCK_BYTES = 4096
 
 /** The end of a log, which recovery has to drop if the log is to open. */
@@ -81,7 +81,7 @@ export async function readBlocks(
   file: DiskFile,
   target: Uint8Array,
   position: number,
-  onUnreadable: OnUnreadable,
+  onUnreadable?: OnUnreadable,
 ): Promise<number> {
   for (const [at, bytes] of blocksOf(target.length, position)) {
     try {

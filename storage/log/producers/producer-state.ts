@@ -42,7 +42,7 @@ export class Producer {
   coordinatorEpoch = -1
   /** The largest timestamp in the producer's last batch, as in Kafka. */
   lastTimestampMs = -1
-  /** When this process last saw the producer, so that old record timestamps do not expire it. */
+  /** The producer was last active at or before this time, whatever its record timestamps are. */
   seenMs: number
   /** Offset of the producer's last transaction marker seen by this process, or -1. */
   lastMarkerOffset = -1
@@ -279,18 +279,37 @@ export class Producers {
     return ended
   }
 
-  /** Removes idle producers that have no open transaction, and returns how many were removed. */
-  expire(nowMs: number, expirationMs: number): number {
-    let expired = 0
-    for (const producer of this.#byId.values()) {
-      if (producer.transactionStart >= 0) continue
-      const lastMs = Math.max(producer.seenMs, producer.lastTimestampMs)
-      if (nowMs - lastMs < expirationMs) continue
-      this.#byId.delete(producer.producerId)
-      this.#found = undefined
-      expired++
+  /** Applies `expireOne` to all producers, and returns how many were removed. */
+  expire(expiredToMs: number): number {
+    const { size } = this
+    for (const producerId of this.#byId.keys()) this.expireOne(producerId, expiredToMs)
+    return size - this.size
+  }
+
+  /** Removes a producer that has been idle since `expiredToMs` and has no open transaction. */
+  expireOne(producerId: number, expiredToMs: number): void {
+    const producer = this.get(producerId)
+    if (producer === undefined || producer.transactionStart >= 0) return
+    if (Math.max(producer.seenMs, producer.lastTimestampMs) > expiredToMs) return
+    this.#byId.delete(producerId)
+    this.#found = undefined
+  }
+
+  /**
+   * The first offset of a batch whose producer is kept for longer than its timestamps explain. A
+   * replica that copies earlier batches can expire their producers by the timestamps alone.
+   */
+  liveFrom(logEndOffset: number): number {
+    let offset = logEndOffset
+    for (const {
+      batches: [first],
+      seenMs,
+      lastTimestampMs,
+    } of this.#byId.values()) {
+      if (first === undefined || seenMs < lastTimestampMs) continue
+      offset = Math.min(offset, first.lastOffset - first.offsetDelta)
     }
-    return expired
+    return offset
   }
 
   clear(): void {

@@ -32,42 +32,26 @@ export interface AbortedEntry {
   readonly lastStableOffset: number
 }
 
-export function encodeAborted(entries: readonly AbortedEntry[]): Buffer {
-  const bytes = Buffer.alloc(entries.length * ABORTED_ENTRY_BYTES)
-  let at = 0
-  for (const entry of entries) {
-    assert(entry.firstOffset <= entry.lastOffset, 'a transaction starts before it ends')
-    writeInt16(bytes, at, VERSION)
-    writeInt64(bytes, at + 2, entry.producerId)
-    writeInt64(bytes, at + 10, entry.firstOffset)
-    writeInt64(bytes, at + 18, entry.lastOffset)
-    writeInt64(bytes, at + 26, entry.lastStableOffset)
-    at += ABORTED_ENTRY_BYTES
-  }
-  return bytes
+export function writeAborted(bytes: Buffer, at: number, entry: AbortedEntry): void {
+  assert(entry.firstOffset <= entry.lastOffset, 'a transaction starts before it ends')
+  writeInt16(bytes, at, VERSION)
+  writeInt64(bytes, at + 2, entry.producerId)
+  writeInt64(bytes, at + 10, entry.firstOffset)
+  writeInt64(bytes, at + 18, entry.lastOffset)
+  writeInt64(bytes, at + 26, entry.lastStableOffset)
 }
 
-/** Returns undefined unless the bytes are valid entries with increasing marker offsets. */
-export function decodeAborted(bytes: Buffer): AbortedEntry[] | undefined {
-  if (bytes.length % ABORTED_ENTRY_BYTES !== 0) return undefined
-  const entries: AbortedEntry[] = []
-  for (let at = 0; at < bytes.length; at += ABORTED_ENTRY_BYTES) {
-    const entry = {
-      producerId: readInt64(bytes, at + 2),
-      firstOffset: readInt64(bytes, at + 10),
-      lastOffset: readInt64(bytes, at + 18),
-      lastStableOffset: readInt64(bytes, at + 26),
-    }
-    const last = entries.at(-1)
-    const isPlausible =
-      readInt16(bytes, at) === VERSION &&
-      Object.values(entry).every(Number.isSafeInteger) &&
-      entry.firstOffset <= entry.lastOffset &&
-      (last === undefined || last.lastOffset < entry.lastOffset)
-    if (!isPlausible) return undefined
-    entries.push(entry)
+export function readAborted(bytes: Buffer, at: number): AbortedEntry {
+  return {
+    producerId: readInt64(bytes, at + 2),
+    firstOffset: readInt64(bytes, at + 10),
+    lastOffset: abortMarkerOffsetAt(bytes, at),
+    lastStableOffset: readInt64(bytes, at + 26),
   }
-  return entries
+}
+
+export function abortMarkerOffsetAt(bytes: Buffer, at: number): number {
+  return readInt64(bytes, at + 18)
 }
 
 export interface Marker {

@@ -32,6 +32,7 @@ import {
   OFFSET_OUT_OF_RANGE,
 } from '../../../base/wire/errors.ts'
 import { Found, RELATIVE_OFFSET_MAX, Segment } from '../segment/segment.ts'
+import { ignoreStorageError } from '../shortage.ts'
 import type { LogState } from '../state/log-state.ts'
 
 export class ReadPlan {
@@ -81,6 +82,8 @@ const HINTS = 8
 const LOGGED_MAX = 100
 /** A read this far behind the log end is likely to miss the page cache. */
 const COLD_BYTES = 67_108_864
+/** The same for old records, because thousands of logs share the page cache. */
+const COLD_OLD_BYTES = 262_144
 /** Reads that keep failing for this long make a leader give way, whatever the error. */
 const FAILING_MS = 3000
 /** Keeps a leader that no replica can relieve from asking for that all the time. */
@@ -97,6 +100,7 @@ export class LogReader {
   /** Positions where recent reads ended, and the next ones probably start. Allocated lazily. */
   #hints: (Hint | undefined)[] | undefined = undefined
   #nextHint = 0
+  #prefetchedOffset = -1
   #found: Found | undefined = undefined
   /** Corrupt positions that have already been logged. Allocated lazily. */
   #logged: Set<string> | undefined = undefined
@@ -140,6 +144,25 @@ export class LogReader {
   }
 
   /**
+   * If `locate(offset)` may have to wait for the disk, performs its reads on the thread pool and
+   * returns a promise, which never rejects. Otherwise returns undefined.
+   */
+  prefetch(offset: number): Promise<void> | undefined {
+    const state = this.#state
+    if (offset < state.logStartOffset || offset >= state.writtenOffset) return undefined
+    if (offset === this.#prefetchedOffset) return undefined
+    const segment = state.segmentAt(offset)
+    if (segment.isEmpty || this.#hintFor(offset)?.segment === segment) return undefined
+    const { baseOffset, nextOffset, sizeBytes } = segment
+    const position = (sizeBytes * (offset - baseOffset)) / (nextOffset - baseOffset)
+    if (!this.#isCold(segment, position, offset) && !state.deps.maybe('log.cold')) return undefined
+    return state.shared.coldLookups.run(async () => {
+      await segment.prefetch(offset).catch(ignoreStorageError) // The lookup reports any error.
+      this.#prefetchedOffset = offset
+    })
+  }
+
+  /**
    * Base offset of the batch that contains the log start offset, which DeleteRecords (KIP-107) can
    * move into the middle of a batch. Returns the log start offset if no batch can be read there.
    */
@@ -157,7 +180,6 @@ export class LogReader {
     const { deps } = this.#state
     let segment = this.#state.segmentAt(fromOffset)
     if (deps.maybe('log.hints')) this.forgetHints()
-    if (deps.maybe('log.indexes')) segment.unloadIndexes()
     const hint = this.#hintFor(fromOffset)
     // Check the hint's segment: if a segment ends in garbage bytes, a hint can point there although
     // the next batch is in the following segment.
@@ -199,7 +221,7 @@ export class LogReader {
     plan.firstBatchBytes = found.sizeBytes
     plan.nextOffset = Math.max(fromOffset, found.baseOffset)
     plan.availableBytes = Math.max(1, this.#estimate(segment, found.position, fromOffset, limit))
-    plan.isCold = this.#isCold(segment, found.position)
+    plan.isCold = this.#isCold(segment, found.position, fromOffset) || deps.maybe('log.cold')
   }
 
   /** Returns a valid hint for `offset`, discarding stale ones along the way. */
@@ -237,20 +259,19 @@ export class LogReader {
 
   /** Counts the bytes up to `limit`, interpolating if the limit falls inside a segment. */
   #estimate(segment: Segment, position: number, fromOffset: number, limit: number): number {
-    const { next } = segment
-    const end = Math.min(segment.nextOffset, this.#state.writtenOffset)
-    const bytes = segment.writtenBytes - position
-    if (limit < end) return Math.floor((bytes * (limit - fromOffset)) / (end - fromOffset))
-    if (limit === end || next === undefined) return bytes
-    return bytes + this.#estimate(next, 0, next.baseOffset, limit)
+    const last = this.#state.segmentAt(limit - 1)
+    const start = last === segment ? fromOffset : last.baseOffset
+    const end = Math.min(last.nextOffset, this.#state.writtenOffset)
+    const before = Math.max(0, last.logPosition - segment.logPosition - position)
+    const bytes = last.writtenBytes - (last === segment ? position : 0)
+    return before + (limit < end ? Math.floor((bytes * (limit - start)) / (end - start)) : bytes)
   }
 
-  #isCold(segment: Segment, position: number): boolean {
-    let behind = segment.writtenBytes - position
-    for (let { next } = segment; next !== undefined && behind <= COLD_BYTES; next = next.next) {
-      behind += next.writtenBytes
-    }
-    return behind > COLD_BYTES
+  /** Whether the records at `offset`, which is at `position` in the segment, may not be cached. */
+  #isCold(segment: Segment, position: number, offset: number): boolean {
+    const { active, recentOffset, shared } = this.#state
+    const behind = active.logPosition + active.writtenBytes - segment.logPosition - position
+    return behind > (offset < recentOffset ? COLD_OLD_BYTES : COLD_BYTES) / shared.sizeDivisor
   }
 
   /**
@@ -312,6 +333,8 @@ export class LogReader {
   wholeBytes(plan: ReadPlan, upTo: number, limitBytes: number): number {
     const segment = this.#segmentOf(plan)
     if (segment === undefined) return 0
+    // A read that cannot be sized in advance continues in the next segments.
+    if (segment.sizeBytes < limitBytes && segment.nextOffset < upTo) return 0
     try {
       const limit = Math.min(upTo, this.#state.integrity.readLimit(plan.nextOffset))
       return segment.boundaryBefore(plan.position + limitBytes, limit) - plan.position
@@ -321,7 +344,7 @@ export class LogReader {
     }
   }
 
-  /** Like `copy`, but reads on the thread pool and from one segment only. */
+  /** Like `copy`, but reads on the thread pool. */
   async copyAsync(
     plan: ReadPlan,
     upTo: number,
@@ -330,23 +353,26 @@ export class LogReader {
     limitBytes: number,
   ): Promise<number> {
     assert(at + limitBytes <= target.length, 'the range is within the target')
-    const segment = this.#segmentOf(plan)
-    const wanted = wantedBytes(segment, plan, limitBytes)
-    if (segment === undefined || wanted < RECORDS_AT) return 0
-    let length: number
-    try {
-      length = await (plan.isFromDevice
-        ? segment.readFromDevice(target.subarray(at, at + wanted), plan.position)
-        : segment.readAsync(target, at, wanted, plan.position))
-    } catch (error) {
-      this.#onFailure(this.#segmentOf(plan), error)
-      throw error
+    for (let copied = 0; ; ) {
+      const segment = this.#segmentOf(plan)
+      const wanted = wantedBytes(segment, plan, limitBytes - copied)
+      if (segment === undefined || wanted < RECORDS_AT) return copied
+      const start = at + copied
+      let length: number
+      try {
+        length = await (plan.isFromDevice
+          ? segment.readFromDevice(target.subarray(start, start + wanted), plan.position)
+          : segment.readAsync(target, start, wanted, plan.position))
+      } catch (error) {
+        this.#onFailure(this.#segmentOf(plan), error)
+        throw error
+      }
+      if (this.#segmentOf(plan) !== segment) return copied
+      if (length < wanted && copied === 0) this.#onShortFile(segment, plan)
+      const taken = this.#take(segment, plan, upTo, target, start, length, copied === 0)
+      copied += taken
+      if (!this.#moveOn(segment, plan, upTo) || plan.isFromDevice) return copied
     }
-    if (this.#segmentOf(plan) !== segment) return 0
-    if (length < wanted) this.#onShortFile(segment, plan)
-    const taken = this.#take(segment, plan, upTo, target, at, length, true)
-    this.#moveOn(segment, plan, upTo)
-    return taken
   }
 
   /** Reports a file that was truncated or removed externally, unless the log is being truncated. */

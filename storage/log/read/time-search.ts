@@ -17,7 +17,8 @@ import {
 import { CODECS, DecompressionError, decompress } from '../../../base/wire/batch/compression.ts'
 import { RecordCursor } from '../../../base/wire/batch/record-cursor.ts'
 import { scanIntact, type VisitBatch } from '../segment/scan.ts'
-import type { Segment } from '../segment/segment.ts'
+import type { Found, Segment } from '../segment/segment.ts'
+import { TIME_ENTRY_OFFSET } from '../segment/time-index.ts'
 import type { LogState } from '../state/log-state.ts'
 
 /** A batch that decompresses to more than this is treated as a single record. */
@@ -39,11 +40,9 @@ export async function searchTime(
   const least = state.logStartOffset
   for (const segment of state.segmentsFrom(least)) {
     if (segment.baseOffset >= limit) return undefined
-    if (segment.isEmpty || segment.state === 'gone') continue
-    segment.load()
-    if (segment.maxTimestampMs < timestampMs) continue
+    if (segment.isEmpty || segment.maxTimestampMs < timestampMs) continue
     let found: FoundOffset | undefined
-    const start = startOf(segment, timestampMs)
+    const start = await startOf(segment, timestampMs, least)
     await scan(segment, start, (buffer, at, end, _position, baseOffset, lastOffset) => {
       if (baseOffset >= limit) return true
       if (lastOffset < least || maxTimestampAt(buffer, at) < timestampMs) return false
@@ -51,21 +50,37 @@ export async function searchTime(
       return found !== undefined
     })
     if (found !== undefined) return found.offset < limit ? found : undefined
+    if (wasReplaced(state, segment)) return searchTime(state, timestampMs, upTo)
   }
   return undefined
 }
 
 async function scan(segment: Segment, position: number, visit: VisitBatch): Promise<void> {
+  if (segment.state === 'gone') return
   if ((await scanIntact(segment, position, visit)) > 0) segment.checkReadable(position)
 }
 
-/** Position of the batch of the last time index entry at or before `timestampMs`, or 0. */
-function startOf(segment: Segment, timestampMs: number): number {
-  const time = segment.indexes.times!
-  const entry = time.floor(timestampMs)
-  if (entry < 0) return 0
-  const found = segment.find(segment.baseOffset + time.offsetAt(entry))
-  return found.outcome === 'batch' ? found.position : 0
+/** A position before which no record from `least` on has reached `timestampMs`. */
+async function startOf(segment: Segment, timestampMs: number, least: number): Promise<number> {
+  const { times } = segment.indexes
+  await times.prefetch(timestampMs)
+  // The index is not verified, so use two entries, either of which would be a valid start.
+  const entry = times.floor(timestampMs) - 1
+  const offset = entry < 0 ? -1 : segment.baseOffset + times.offsetAt(entry)
+  if (offset <= least) return (await find(segment, least))?.position ?? 0
+  const entryMs = times.timestampAt(entry)
+  const isInOrder = entryMs < timestampMs && times.offsetAt(entry) < times.offsetAt(entry + 1)
+  const found = await find(segment, offset)
+  if (isInOrder && found?.lastOffset === offset && found.maxTimestampMs === entryMs) {
+    return found.position
+  }
+  return segment.verifyIndexes() ? 0 : startOf(segment, timestampMs, least)
+}
+
+async function find(segment: Segment, offset: number): Promise<Found | undefined> {
+  await segment.prefetch(offset)
+  const found = segment.state === 'gone' ? undefined : segment.find(offset)
+  return found?.outcome === 'batch' ? found : undefined
 }
 
 /** Finds the first record with the largest timestamp below `upTo`. */
@@ -75,36 +90,46 @@ export async function searchMaxTimestamp(
 ): Promise<FoundOffset | undefined> {
   const limit = Math.min(upTo, state.writtenOffset)
   const least = state.logStartOffset
+  const segments = state
+    .segmentsFrom(least)
+    .filter((one) => one.baseOffset < limit && !one.isEmpty && one.state !== 'gone')
+    .sort((a, b) => b.maxTimestampMs - a.maxTimestampMs)
   let best: FoundOffset | undefined
-  for (const segment of state.segmentsFrom(least)) {
-    if (segment.baseOffset >= limit || segment.isEmpty || segment.state === 'gone') continue
-    segment.load()
-    if (best !== undefined && segment.maxTimestampMs <= best.timestampMs) continue
+  const isBetter = (timestampMs: number, offset: number) =>
+    best === undefined || (timestampMs - best.timestampMs || best.offset - offset) > 0
+  for (const segment of segments) {
+    if (segment.maxTimestampMs < 0 || !isBetter(segment.maxTimestampMs, segment.baseOffset))
+      continue
     const { maxTimestampOffset } = segment.indexes
     const isWithin = maxTimestampOffset >= least && maxTimestampOffset < limit
-    const candidate = isWithin
-      ? await atOffset(segment, maxTimestampOffset, least)
-      : await youngest(segment, least, limit)
-    if (candidate === undefined) continue
-    if (best === undefined || candidate.timestampMs > best.timestampMs) best = candidate
+    const found =
+      (isWithin ? await atOffset(segment, maxTimestampOffset, least) : undefined) ??
+      (await youngest(segment, least, limit))
+    if (wasReplaced(state, segment)) return searchMaxTimestamp(state, upTo)
+    if (found !== undefined && isBetter(found.timestampMs, found.offset)) best = found
   }
   return best
 }
 
+/** Whether the segment has left an open log during a search, which then has to start again. */
+function wasReplaced(state: LogState, segment: Segment): boolean {
+  return segment.state === 'gone' && state.segmentAt(segment.baseOffset) !== segment
+}
+
+/** Returns undefined if the record with the batch's largest timestamp is below `least`. */
 async function atOffset(
   segment: Segment,
   offset: number,
   least: number,
 ): Promise<FoundOffset | undefined> {
-  const found = segment.find(offset)
-  if (found.outcome !== 'batch') return youngest(segment, least, segment.nextOffset)
+  const found = await find(segment, offset)
+  if (found === undefined) return undefined
   let result: FoundOffset | undefined
   await scan(segment, found.position, (buffer, at, end) => {
     result = firstInBatch(buffer, at, end, maxTimestampAt(buffer, at), least)
     return true
   })
-  // The record with the largest timestamp may be below the log start offset. Scan the rest then.
-  return result ?? youngest(segment, least, segment.nextOffset)
+  return result
 }
 
 async function youngest(
@@ -112,19 +137,28 @@ async function youngest(
   least: number,
   limit: number,
 ): Promise<FoundOffset | undefined> {
+  // The time index knows a timestamp that was reached below the limit.
+  const { times } = segment.indexes
+  const entry = times.floor(limit - 1 - segment.baseOffset, TIME_ENTRY_OFFSET) - 1
+  const reachedMs =
+    entry < 0 ? -1 : Math.min(times.timestampAt(entry), times.timestampAt(entry + 1))
   let best: FoundOffset | undefined
-  await scan(segment, 0, (buffer, at, end, _position, baseOffset, lastOffset) => {
-    if (baseOffset >= limit) return true
-    const maxTimestampMs = maxTimestampAt(buffer, at)
-    if (lastOffset < least || maxTimestampMs < 0) return false
-    if (best !== undefined && maxTimestampMs <= best.timestampMs) return false
-    eachRecord(buffer, at, end, (offset, timestampMs) => {
-      if (offset < least || (best !== undefined && timestampMs <= best.timestampMs)) return false
-      best = { offset, timestampMs, leaderEpoch: leaderEpochAt(buffer, at) }
+  await scan(
+    segment,
+    await startOf(segment, reachedMs, least),
+    (buffer, at, end, _position, baseOffset, lastOffset) => {
+      if (baseOffset >= limit) return true
+      const maxTimestampMs = maxTimestampAt(buffer, at)
+      if (lastOffset < least || maxTimestampMs < 0) return false
+      if (best !== undefined && maxTimestampMs <= best.timestampMs) return false
+      eachRecord(buffer, at, end, (offset, timestampMs) => {
+        if (offset < least || (best !== undefined && timestampMs <= best.timestampMs)) return false
+        best = { offset, timestampMs, leaderEpoch: leaderEpochAt(buffer, at) }
+        return false
+      })
       return false
-    })
-    return false
-  })
+    },
+  )
   return best
 }
 

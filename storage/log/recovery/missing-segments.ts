@@ -4,11 +4,19 @@
  * before the next one begins therefore proves a loss, even in a compacted log.
  */
 
+import type { Slices } from '../../../base/slices.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { LogOptions, LogState } from '../state/log-state.ts'
 
-/** Inserts a placeholder for each lost range, and reports files that have become shorter. */
-export function findMissingSegments(state: LogState, options: LogOptions): void {
+/**
+ * Loads the `.sums` file of each closed segment. Inserts a placeholder for each lost range, and
+ * reports files that have become shorter.
+ */
+export async function findMissingSegments(
+  state: LogState,
+  options: LogOptions,
+  slices: Slices,
+): Promise<void> {
   const { first } = state
   const found = state.segmentsFrom()
   const { logStartOffset, recoveryPoint } = options
@@ -21,6 +29,7 @@ export function findMissingSegments(state: LogState, options: LogOptions): void 
     state.integrity.settle('lost-start')
   }
   for (const segment of found) {
+    if (slices.isOver()) await slices.rest()
     // After the recovery point, a power loss explains missing data.
     if (segment.state === 'active' || segment.nextOffset > recoveryPoint) continue
     const sums = segment.indexes.storedSums()
@@ -31,6 +40,7 @@ export function findMissingSegments(state: LogState, options: LogOptions): void 
     const { nextOffset } = segment
     if (sums.logBytes > segment.writtenBytes) state.integrity.suspect(segment)
     const isComplete = sums.logBytes === segment.writtenBytes
+    if (isComplete) segment.indexes.load(sums)
     if (!isComplete || sums.nextOffset <= segment.baseOffset) continue
     // Mutation test: missing-segment-is-gap
     if (sums.nextOffset >= nextOffset) continue

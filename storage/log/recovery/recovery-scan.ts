@@ -11,6 +11,7 @@ import { resync } from '../segment/resync.ts'
 import { type ScanEnd, scanSegment, type VisitBatch } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { Sums } from '../segment/segment-indexes.ts'
+import { ignoreStorageError } from '../shortage.ts'
 import { hasFailedSync, removeFailedSyncMarker, rewriteFrom } from '../state/failed-sync.ts'
 import type { LogOptions, LogState } from '../state/log-state.ts'
 import { producersAt } from '../state/rebuild-producers.ts'
@@ -21,11 +22,12 @@ import {
   makeGapsDurable,
   markTruncation,
   removeIfThere,
-  removeIndexes,
   removeSegment,
+  saveActiveIndexes,
   saveSealedOrLater,
   sayFull,
   snapshotPath,
+  trimIndexes,
   writeSnapshot,
 } from '../state/segment-files.ts'
 import { placeholder } from './missing-segments.ts'
@@ -48,7 +50,7 @@ export async function recoverTail(
   const recoveryPoint = Math.max(0, options.recoveryPoint)
   const isKnown = options.recoveryPoint >= 0
   state.active.nextOffset = Number.MAX_SAFE_INTEGER
-  const start = findStart(state, recoveryPoint)
+  const start = await findStart(state, recoveryPoint)
   for (let { next } = start.segment; next !== undefined; next = next.next) {
     resetIndexes(next)
     listing.summed.delete(next.baseOffset)
@@ -79,18 +81,19 @@ export async function recoverTail(
   await syncAll(state, start.segment)
   if (mustRewrite) await removeFailedSyncMarker(state)
   state.syncedOffset = state.logEndOffset
+  saveActiveIndexes(state)
 }
 
 /** Finds the last position at or below the recovery point from which the indexes can be resumed. */
-function findStart(state: LogState, recoveryPoint: number): TailStart {
+async function findStart(state: LogState, recoveryPoint: number): Promise<TailStart> {
   const next = state.segmentAt(recoveryPoint)
-  if (next.baseOffset === recoveryPoint && next.previous && isComplete(next.previous)) {
+  if (next.baseOffset === recoveryPoint && next.previous && (await isComplete(next.previous))) {
     next.previous.indexes.isDurable = false // It may have been closed after the checkpoint.
     return fromStartOf(next)
   }
   // A segment that ends at the recovery point is scanned too if its indexes are incomplete.
   const segment = state.segmentAt(recoveryPoint - 1)
-  const sums = loadSaved(segment)
+  const sums = await loadSaved(segment)
   const savedOffset = Math.min(recoveryPoint, sums?.nextOffset ?? 0)
   const start = sums && continueIndex(segment, savedOffset)
   return start === undefined ? fromStartOf(segment) : { segment, ...start, savedOffset }
@@ -102,9 +105,12 @@ function fromStartOf(segment: Segment): TailStart {
 }
 
 /** Loads the saved parts of all three indexes. Returns undefined if any is invalid. */
-function loadSaved({ indexes }: Segment): Sums | undefined {
+async function loadSaved({ indexes }: Segment): Promise<Sums | undefined> {
   const sums = indexes.usableSums()
-  return sums && indexes.load(sums) && indexes.aborted !== undefined ? sums : undefined
+  if (sums === undefined) return undefined
+  indexes.load(sums)
+  for (const index of indexes.files) if (!(await index.verifyAsync())) return undefined
+  return indexes.aborted.isLost ? undefined : sums
 }
 
 /**
@@ -124,17 +130,16 @@ async function restoreProducers(
 }
 
 /** Whether the saved indexes and checksums of a closed segment are complete and valid. */
-function isComplete(segment: Segment): boolean {
-  const sums = loadSaved(segment)
-  segment.unloadIndexes()
+async function isComplete(segment: Segment): Promise<boolean> {
+  const sums = await loadSaved(segment)
   return sums?.logBytes === segment.writtenBytes && sums.nextOffset === segment.nextOffset
 }
 
 function resetIndexes(segment: Segment): void {
   const { indexes } = segment
   indexes.clear()
-  indexes.forgetSaved()
-  indexes.aborted = []
+  indexes.forgetSums()
+  indexes.aborted.reset()
   indexes.needsRebuild = false
   segment.hasGaps = indexes.allowsGaps()
 }
@@ -144,7 +149,7 @@ function continueIndex(
   segment: Segment,
   limit: number,
 ): { position: number; offset: number } | undefined {
-  const index = segment.indexes.offsets!
+  const index = segment.indexes.offsets
   const entry = index.floor(limit - 1 - segment.baseOffset)
   if (entry < 0) return undefined
   const position = index.positionAt(entry)
@@ -154,9 +159,8 @@ function continueIndex(
     return undefined
   }
   const { indexes } = segment
-  indexes.rewind(entry, batch.lastOffset)
+  indexes.rewind(position, batch.lastOffset, limit)
   indexes.bytesSinceEntry = Number.MAX_SAFE_INTEGER // The scan adds the entry again.
-  indexes.aborted = indexes.aborted!.filter(({ lastOffset }) => lastOffset < limit)
   indexes.needsRebuild = false
   return { position, offset: batch.baseOffset }
 }
@@ -179,6 +183,8 @@ class Tail {
   #segment: Segment
   /** The offset after the last valid batch. A higher base offset indicates a gap. */
   #expected = 0
+  /** No batch of the segment was written after this time. */
+  #modifiedMs = 0
 
   constructor(state: LogState, options: TailOptions) {
     this.#state = state
@@ -201,6 +207,8 @@ class Tail {
       offset = end.offset
       position = 0
       if (next === undefined) return offset
+      releaseEntries(segment)
+      this.#state.expireProducers()
       if (offset === next.baseOffset) {
         // The snapshot written when the segment rolled may not have survived the crash.
         await saveSnapshot(this.#state, offset)
@@ -227,6 +235,7 @@ class Tail {
   ): Promise<ScanEnd | undefined> {
     this.#segment = segment
     this.#expected = offset
+    this.#modifiedMs = segment.modifiedMs()
     const isLast = segment.next === undefined
     let from = { position, offset, epoch, allowsGaps: segment.hasGaps }
     for (;;) {
@@ -260,7 +269,7 @@ class Tail {
   }
 
   readonly #visit: VisitBatch = (buffer, at, end, position, baseOffset, lastOffset) => {
-    const { epochs, producers, config, deps } = this.#state
+    const { epochs, producers, config } = this.#state
     const segment = this.#segment
     const maxTimestampMs = maxTimestampAt(buffer, at)
     segment.indexes.note(position, end - at, lastOffset, maxTimestampMs, config.indexIntervalBytes)
@@ -272,9 +281,9 @@ class Tail {
     epochs.assign(leaderEpochAt(buffer, at), baseOffset)
     if (baseOffset < this.#replayFrom) return
     // Mutation test: forget-sequences
-    const aborted = replayBatch(producers, buffer, at, end, baseOffset, deps.clock.nowMs())
+    const aborted = replayBatch(producers, buffer, at, end, baseOffset, this.#modifiedMs)
     if (aborted !== undefined && baseOffset >= this.#savedOffset)
-      segment.indexes.aborted!.push(aborted)
+      segment.indexes.aborted.push(aborted)
   }
 
   /**
@@ -322,6 +331,15 @@ class Tail {
   }
 }
 
+/** A scan without a recovery point covers the whole log, whose indexes may not fit in memory. */
+function releaseEntries({ indexes }: Segment): void {
+  try {
+    if (indexes.offsets.unsavedCount > 0) indexes.saveEntries()
+  } catch (error) {
+    ignoreStorageError(error) // The entries stay in memory, and are saved after the scan.
+  }
+}
+
 /** Writes a producer snapshot to speed up later recoveries. It is skipped if the disk is full. */
 async function saveSnapshot(state: LogState, offset: number): Promise<void> {
   try {
@@ -364,8 +382,8 @@ function continueAtRecoveryPoint(state: LogState, recoveryPoint: number, end: nu
 async function syncAll(state: LogState, first: Segment): Promise<void> {
   for (const segment of state.segmentsFrom(first.baseOffset)) {
     if (segment.state === 'missing') continue
-    // The indexes may now be shorter than their files, so the files are rewritten.
-    await removeIndexes(state, segment)
+    // The indexes may now be shorter than their files.
+    await trimIndexes(state, segment)
     if (segment.state !== 'active') saveSealedOrLater(state, segment)
     if (!state.deps.disk.exists(segment.file.path)) continue
     if (segment.hasGaps) await makeGapsDurable(state, segment)

@@ -9,13 +9,14 @@
 import { assert } from '../../../base/assert.ts'
 import { parentOf } from '../../../base/directories.ts'
 import { StorageError } from '../../../base/errors.ts'
+import { Slices } from '../../../base/slices.ts'
 import { LEADER_EPOCHS, readChecked } from '../files/checkpoints.ts'
 import { TRUNCATION_MARKER } from '../files/names.ts'
 import { LogShared } from '../files/shared-resources.ts'
 import { readOrGarbage } from '../files/unreadable.ts'
 import { holdTail } from '../files/unreplayed-tail.ts'
 import type { CorruptRange } from '../segment/corrupt-ranges.ts'
-import type { Segment } from '../segment/segment.ts'
+import type { IndexFile } from '../segment/index-file.ts'
 import { hasFailedSync, markFailedSync } from '../state/failed-sync.ts'
 import { type LogOptions, LogState, type NewLogOptions } from '../state/log-state.ts'
 import { rebuildEpochs, rebuildSegment } from '../state/rebuild-indexes.ts'
@@ -67,16 +68,17 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
   const { compactedTo = 0 } = options
   if (compactedTo > 0 || names.includes(TOMBSTONES_FROM)) state.tombstones.load(compactedTo)
   state.wasCompacted = compactedTo > 0
-  const listing = sortNames(names)
+  const slices = new Slices(clock)
+  const listing = await sortNames(names, slices)
   for (const name of listing.orphans) await removeIfThere(state, `${state.directory}/${name}`)
   if (state.isDirectoryDirty) await state.syncNames()
-  createSegments(state, listing, options)
+  await createSegments(state, listing, options, slices)
   await dropNeverSynced(state, options)
   loadEpochs(state)
   const savedEpoch = state.epochs.latest
   const lastSavedStart = state.epochs.entries.at(-1)?.startOffset ?? 0
   let savedTo = options.recoveryPoint >= 0 ? options.recoveryPoint : lastSavedStart
-  findMissingSegments(state, options)
+  await findMissingSegments(state, options, slices)
   if (options.isCleanShutdown && !hasFailedSync(state) && openClean(state, listing, options)) {
     state.syncedOffset = state.logEndOffset
   } else {
@@ -109,6 +111,8 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
   hideEpochsOfHoles(state, savedTo)
   await loadSalvage(state)
   if (lacksAnEnd(state)) state.integrity.report({ kind: 'short' })
+  state.recentOffset = state.logEndOffset
+  state.expireProducers()
   state.checkOrder()
   assert(state.syncedOffset === state.logEndOffset, 'an open log is durable')
 }
@@ -141,7 +145,7 @@ export function newState(options: NewLogOptions): LogState {
 async function listNames(state: LogState): Promise<string[]> {
   const { disk } = state.deps
   try {
-    return disk.list(state.directory).map(({ name }) => name)
+    return (await disk.listAsync(state.directory)).map(({ name }) => name)
   } catch (error) {
     if (!(error instanceof StorageError) || error.code !== 'ENOENT') throw error
     disk.makeDirectory(state.directory)
@@ -150,12 +154,13 @@ async function listNames(state: LogState): Promise<string[]> {
   }
 }
 
-function sortNames(names: readonly string[]): Listing {
+async function sortNames(names: readonly string[], slices: Slices): Promise<Listing> {
   const segmentBases: number[] = []
   const snapshots: number[] = []
   const summed = new Set<number>()
   const indexNames: [number, string][] = []
   for (const name of names) {
+    if (slices.isOver()) await slices.rest()
     const match = NAME.exec(name)
     if (match === null) continue
     const offset = Number(match[1])
@@ -172,9 +177,15 @@ function sortNames(names: readonly string[]): Listing {
   return { segmentBases, snapshots, summed, orphans }
 }
 
-function createSegments(state: LogState, listing: Listing, options: LogOptions): void {
+async function createSegments(
+  state: LogState,
+  listing: Listing,
+  options: LogOptions,
+  slices: Slices,
+): Promise<void> {
   const { disk, clock } = state.deps
   for (const baseOffset of listing.segmentBases) {
+    if (slices.isOver()) await slices.rest()
     const segment = state.newSegment(baseOffset)
     segment.createdMs = clock.nowMs()
     const tail = options.unreplayed?.baseOffset === baseOffset ? options.unreplayed : undefined
@@ -229,37 +240,31 @@ async function dropNeverSynced(state: LogState, options: LogOptions): Promise<vo
 /** Opens the log from the files of a clean shutdown. Returns false if they are not sufficient. */
 function openClean(state: LogState, listing: Listing, options: LogOptions): boolean {
   const { active } = state
-  const { clock } = state.deps
+  const { clock, disk } = state.deps
   let endOffset = active.baseOffset
   if (active.writtenBytes === 0) {
     active.startEmpty(clock.nowMs())
   } else {
-    // Indexes are loaded on the first read or append, so that thousands of idle logs open quickly.
     const { indexes } = active
     const sums = indexes.storedSums()
-    if (sums?.logBytes !== active.writtenBytes) return reset(active)
-    if (sums.abortedBytes > 0) indexes.load(sums)
-    else indexes.aborted = []
-    if (indexes.aborted === undefined) return reset(active)
-    indexes.adopt(sums)
+    if (sums?.logBytes !== active.writtenBytes) return false
+    indexes.load(sums)
+    // A clean shutdown does not fsync the indexes, so a power loss may have shortened them.
+    const isShort = ({ path, savedBytes }: IndexFile) =>
+      savedBytes > 0 && (!disk.exists(path) || disk.sizeOf(path) < savedBytes)
+    if (indexes.files.some(isShort) || !indexes.aborted.verify()) return false
     endOffset = sums.nextOffset
   }
 
-  if (endOffset < Math.max(options.recoveryPoint, active.baseOffset)) return reset(active)
+  if (endOffset < Math.max(options.recoveryPoint, active.baseOffset)) return false
   active.nextOffset = endOffset
   const newest = listing.snapshots.at(-1)
   const isKnown = newest === endOffset && loadSnapshot(state, newest)
-  if (!isKnown && endOffset > 0) return reset(active)
+  if (!isKnown && endOffset > 0) return false
   state.logEndOffset = endOffset
   state.isDirectoryDirty = true // A file may be newer than the last fsync of the directory.
   state.snapshotOffset = isKnown ? endOffset : -1
   return true
-}
-
-function reset(active: Segment): false {
-  active.indexes.clear()
-  active.indexes.aborted = undefined
-  return false
 }
 
 function loadEpochs(state: LogState): void {
@@ -301,10 +306,9 @@ function epochBefore(state: LogState, recoveryPoint: number): number {
   if (offset < state.logStartOffset) return -1
   const segment = state.segmentAt(offset)
   if (segment.state === 'missing' || segment.isEmpty) return -1
-  // Loading the indexes of thousands of idle logs would slow down the start.
-  const { indexes, file } = segment
+  const { file } = segment
   const wasOpen = file.open !== undefined
-  let position = indexes.isLoaded ? segment.find(offset).position : indexes.lastSavedPosition()
+  let position = Math.max(0, segment.boundaryBefore(segment.writtenBytes - 1, offset + 1))
   let batch = segment.batchAt(position)
   while (batch !== undefined && batch.lastOffset < offset) {
     position += batch.sizeBytes
@@ -341,7 +345,7 @@ async function restartAtLogStart(state: LogState): Promise<void> {
 async function rebuildMissing(state: LogState, listing: Listing): Promise<void> {
   for (const segment of state.segmentsFrom()) {
     if (segment.state === 'active' || listing.summed.has(segment.baseOffset)) continue
-    if (segment.indexes.isLoaded && segment.indexes.aborted !== undefined) continue
+    if (!segment.indexes.aborted.isLost) continue
     try {
       await rebuildSegment(state, segment)
     } catch (error) {

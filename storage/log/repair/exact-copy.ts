@@ -81,8 +81,8 @@ function indexedBatches(
   batches: Buffer[],
   span: Span,
 ): Buffer[] | undefined {
-  segment.load()
-  const index = segment.indexes.offsets!
+  segment.verifyIndexes()
+  const index = segment.indexes.offsets
   const first = index.floorOfPosition(hole.fromPosition)
   const isFromFile = segment.indexes.coverFile
   if (!isFromFile || first < 0 || index.positionAt(first) !== hole.fromPosition) return undefined

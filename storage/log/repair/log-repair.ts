@@ -302,15 +302,12 @@ export class LogRepair {
     target.segment.nextOffset = segment.nextOffset
     const replayed = await replayTransactions(this.#state, target.segment, [])
     if (lost.length > 0) {
-      target.segment.indexes.mayLackAborts = segment.indexes.mayLackAborts
-      target.segment.indexes.aborted = withLostMarkers(
-        replayed.aborted,
-        segment.indexes.aborted ?? [],
-        lost,
-      )
+      const known = segment.indexes.aborted.all()
+      target.segment.indexes.mayLackAborts = segment.indexes.mayLackAborts || known === undefined
+      target.segment.indexes.aborted.replace(withLostMarkers(replayed.aborted, known ?? [], lost))
       return false
     }
-    target.segment.indexes.aborted = replayed.aborted
+    target.segment.indexes.aborted.replace(replayed.aborted)
     return isLaterStateStale(this.#state, segment, replayed)
   }
 

@@ -87,7 +87,7 @@ function abortOf(segments: readonly Segment[], producer: Producer): AbortedEntry
   const { producerId, transactionStart } = producer
   for (const segment of segments) {
     segment.load()
-    const entry = segment.indexes.aborted?.find((one) => {
+    const entry = segment.indexes.aborted.all()?.find((one) => {
       const covers = one.firstOffset <= transactionStart && transactionStart < one.lastOffset
       return one.producerId === producerId && covers
     })
@@ -131,8 +131,8 @@ function abortsWithin(
 ): boolean {
   return segments.some((segment) => {
     if (segment.baseOffset >= toOffset) return false
-    if (segment.indexes.aborted === undefined) segment.load()
-    return segment.indexes.aborted?.some((entry) => {
+    segment.load()
+    return segment.indexes.aborted.all()?.some((entry) => {
       const isWithin = entry.lastOffset >= fromOffset && entry.lastOffset < toOffset
       return isWithin && entry.producerId === producerId
     })

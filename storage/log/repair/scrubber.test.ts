@@ -40,6 +40,7 @@ class Bench {
   readonly disk: CountingDisk
   bytesPerSecond = 1_000_000
   intervalMs = 10_000
+  isRateFixed = true
   store!: LogStore
   log!: PartitionLog
 
@@ -55,10 +56,13 @@ class Bench {
     this.store = await scheduler.complete(LogStore.open({ directories: ['/data'], deps }))
     const config = { ...DEFAULT_LOG_CONFIG, segmentBytes }
     const place = { topic: 't', partition: 0, topicId: 'AAAAAAAAAAAAAAAAAAAAAQ' }
-    this.log = await scheduler.complete(this.store.create({ ...place, config }))
+    await scheduler.complete(this.store.openLogs(() => config))
+    this.log =
+      this.store.get('t', 0) ?? (await scheduler.complete(this.store.create({ ...place, config })))
     for (let i = 0; i < batches; i++) this.append(`${value} ${i}`)
     const scrubbing = {
       bytesPerSecond: () => this.bytesPerSecond,
+      isRateFixed: () => this.isRateFixed,
       intervalMs: () => this.intervalMs,
     }
     this.store.startMaintenance((log) => log.syncedOffset, { scrubbing })
@@ -101,6 +105,40 @@ class Bench {
 const FIRST = '/data/t-0/00000000000000000000.log'
 
 describe('scrubber', () => {
+  it('continues a long round after a restart, and then begins the next', async () => {
+    const bench = new Bench()
+    bench.bytesPerSecond = 100
+    await bench.open({ batches: 200 })
+    const before = await bench.readIn(90_000)
+    await bench.scheduler.complete(bench.store.close())
+    await bench.open({ batches: 0 })
+    const [first] = await bench.readIn(20_000)
+    assert.ok(before.indexOf(first!) >= 5, first)
+    assert.ok((await bench.readIn(150_000)).includes(FIRST))
+  })
+
+  it('reads fast enough for a round to take a week, unless the rate was set', async () => {
+    for (const isRateFixed of [true, false]) {
+      const bench = Object.assign(new Bench(), { bytesPerSecond: 1, isRateFixed })
+      await bench.open()
+      bench.log.sizeBytes = () => 1000 * 7 * 86_400
+      const { length } = await bench.readIn(20_000)
+      assert.equal(length, isRateFixed ? 1 : bench.log.segmentCount())
+    }
+  })
+
+  it('has a corrupt index rebuilt that no client reads', async () => {
+    for (const suffix of ['.index', '.timeindex']) {
+      const bench = new Bench()
+      await bench.open({ segmentBytes: 20_000, value: 'v'.repeat(1000) })
+      const path = FIRST.replace('.log', suffix)
+      const intact = bench.disk.readFile(path)
+      bench.disk.flip(path, 3)
+      await bench.scheduler.runFor(310_000)
+      assert.deepEqual(bench.disk.readFile(path), intact)
+    }
+  })
+
   it('finds a flipped bit in each part of a batch that no client reads', async () => {
     for (const at of [LENGTH_AT + 3, 0, 7, 15, 17, 22, HEADER_BYTES + 2]) {
       const bench = new Bench()

@@ -3,18 +3,23 @@
  * client reads is found while another replica still has them. Each segment is read after startup,
  * after it is closed, and then once per interval. The active segment is included.
  *
- * One segment is read at a time, throttled to `log.scrub.bytes.per.second`.
+ * One segment is read at a time, throttled to `log.scrub.bytes.per.second`. A long round saves its
+ * position, and the first round after a restart continues there.
  */
 
 import type { Clock, Timer } from '../../../base/clock.ts'
+import type { Disk } from '../../../base/disk.ts'
 import { isShortage, StorageError } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/logger.ts'
+import { readOrGarbage } from '../files/unreadable.ts'
+import type { Segment } from '../segment/segment.ts'
+import { ignoreStorageError } from '../shortage.ts'
 import type { LogState } from '../state/log-state.ts'
 import { examine, verifySegment } from '../state/verification.ts'
 
 export interface ScrubPace {
-  /** Whether a segment last verified at this monotonic time should be read again. */
-  isDue(scrubbedMs: number): boolean
+  /** Whether the segment should be read now. */
+  isDue(segment: Segment): boolean
   /** Throttles the scan after `bytes` were read. Returns false to stop it. */
   rest(bytes: number): Promise<boolean>
 }
@@ -30,7 +35,7 @@ export async function scrubSegments(state: LogState, pace: ScrubPace): Promise<v
     // A corrupt segment is read in every round, in case the fault was transient.
     const known = segment.holes
     const isIntact = known.length === 0
-    if (isIntact && !pace.isDue(segment.scrubbedMs)) continue
+    if (isIntact && !pace.isDue(segment)) continue
     const verifying = verifySegment(state, segment, pace.rest.bind(pace), isIntact)
     const verification = await verifying.catch((error: unknown) => {
       if (error instanceof StorageError && !isShortage(error)) state.integrity.suspect(segment)
@@ -41,6 +46,7 @@ export async function scrubSegments(state: LogState, pace: ScrubPace): Promise<v
       // If the segment was closed during the scan, its end has not been read.
       const isRead = verification.isSealed === (segment.state !== 'active')
       if (isRead) segment.scrubbedMs = state.deps.clock.monotonicMs()
+      await segment.checkIndexes()
       continue
     }
     if (isIntact && state.swappedOut.includes(segment)) continue
@@ -53,6 +59,8 @@ export async function scrubSegments(state: LogState, pace: ScrubPace): Promise<v
 export interface ScrubbingOptions {
   /** The read rate, or 0 to disable scrubbing. Checked after each chunk. */
   bytesPerSecond(): number
+  /** If this returns false, the rate is raised as far as is needed to read all logs in a week. */
+  isRateFixed?(): boolean
   /** How long to wait before a verified segment is read again. */
   intervalMs(): number
 }
@@ -63,17 +71,27 @@ export interface ScrubbedLog {
   readonly partition: number
   readonly isFailed: boolean
   readonly isClosed: boolean
+  sizeBytes(): number
   readonly repair: { scrub(pace: ScrubPace): Promise<void> }
 }
 
 export interface ScrubbingDeps {
   readonly clock: Clock
   readonly logger: Logger
+  readonly disk: Disk
+  /** The log directory in which the position is saved. */
+  readonly directory: string
   logs(): Iterable<ScrubbedLog>
 }
 
 /** Pause between rounds. Each round picks up newly closed or corrupt segments. */
 const ROUND_MS = 10_000
+const WEEK_SECONDS = 7 * 86_400
+/** Holds the name of a log and an offset. A wrong position only delays some segments by a round. */
+const POSITION_FILE = 'scrub-position'
+const SAVE_POSITION_MS = 60_000
+
+const nameOf = ({ topic, partition }: ScrubbedLog): string => `${topic}-${partition}`
 
 export class Scrubber {
   readonly #deps: ScrubbingDeps
@@ -83,6 +101,11 @@ export class Scrubber {
   #round: Promise<void> | undefined
   #endedMs: number
   #isStopped = false
+  #isFirstRound = true
+  /** The size of all logs when the round began. */
+  #totalBytes = 0
+  #position = ''
+  #savedMs = 0
 
   constructor(deps: ScrubbingDeps, options: ScrubbingOptions) {
     this.#deps = deps
@@ -112,11 +135,21 @@ export class Scrubber {
   /** Runs one round over all logs. Storage errors are logged instead of thrown. */
   async run(): Promise<void> {
     if (this.#options.bytesPerSecond() === 0) return
-    for (const log of [...this.#deps.logs()]) {
+    const logs = [...this.#deps.logs()].map((log) => ({ log, name: nameOf(log) }))
+    logs.sort((a, b) => (a.name < b.name ? -1 : 1))
+    this.#totalBytes = logs.reduce((sum, { log }) => sum + log.sizeBytes(), 0)
+    this.#savedMs = this.#deps.clock.monotonicMs()
+    const [firstName = '', firstOffset] = this.#isFirstRound ? this.#savedPosition() : []
+    this.#isFirstRound = false
+    for (const { log, name } of logs) {
       if (this.#isStopped) return
-      if (log.isFailed || log.isClosed) continue
+      if (log.isFailed || log.isClosed || name < firstName) continue
+      const fromOffset = name === firstName ? Number(firstOffset) : 0
       try {
-        await log.repair.scrub(this)
+        await log.repair.scrub({
+          isDue: (segment) => segment.nextOffset > fromOffset && this.#begins(name, segment),
+          rest: (bytes) => this.#rest(bytes),
+        })
       } catch (error) {
         if (!(error instanceof StorageError)) throw error
         if (log.isClosed) continue
@@ -131,18 +164,47 @@ export class Scrubber {
     }
   }
 
-  /** See `ScrubPace.isDue`. */
-  isDue(scrubbedMs: number): boolean {
-    return this.#deps.clock.monotonicMs() - scrubbedMs >= this.#options.intervalMs()
+  get #positionPath(): string {
+    return `${this.#deps.directory}/${POSITION_FILE}`
+  }
+
+  #savedPosition(): string[] {
+    try {
+      return readOrGarbage(this.#deps.disk, this.#positionPath)?.toString().split(' ') ?? []
+    } catch (error) {
+      ignoreStorageError(error)
+      return []
+    }
+  }
+
+  /** Moves the position to a segment and returns true, if the segment is due. */
+  #begins(name: string, { baseOffset, scrubbedMs }: Segment): boolean {
+    if (this.#deps.clock.monotonicMs() - scrubbedMs < this.#options.intervalMs()) return false
+    if (this.#bytesPerSecond === 0) return false
+    this.#position = `${name} ${baseOffset}\n`
+    return true
+  }
+
+  get #bytesPerSecond(): number {
+    if (this.#isStopped) return 0
+    const least = this.#options.isRateFixed?.() === false ? this.#totalBytes / WEEK_SECONDS : 0
+    return Math.max(this.#options.bytesPerSecond(), least)
   }
 
   /** See `ScrubPace.rest`. */
-  async rest(bytes: number): Promise<boolean> {
-    const bytesPerSecond = this.#options.bytesPerSecond()
-    if (bytesPerSecond === 0 || this.#isStopped) return false
+  async #rest(bytes: number): Promise<boolean> {
+    const { clock, disk } = this.#deps
+    if (clock.monotonicMs() - this.#savedMs >= SAVE_POSITION_MS) {
+      this.#savedMs = clock.monotonicMs()
+      await disk
+        .replaceFile(this.#positionPath, Buffer.from(this.#position))
+        .catch(ignoreStorageError)
+    }
+    const bytesPerSecond = this.#bytesPerSecond
+    if (bytesPerSecond === 0) return false
     await new Promise<void>((resolve) => {
       this.#wake = resolve
-      this.#timer = this.#deps.clock.after((bytes * 1000) / bytesPerSecond, resolve)
+      this.#timer = clock.after((bytes * 1000) / bytesPerSecond, resolve)
     })
     return !this.#isStopped
   }

@@ -17,6 +17,8 @@ import {
 import { resync } from './resync.ts'
 import { RELATIVE_OFFSET_MAX, type Segment } from './segment.ts'
 
+/** `scanIntact` starts with a small read, because a lookup usually ends after a few batches. */
+const FIRST_CHUNK_BYTES = 65_536
 const CHUNK_BYTES = 1_048_576
 
 export interface ScanStart {
@@ -28,6 +30,8 @@ export interface ScanStart {
   readonly allowsGaps: boolean
   /** If set, the scan ends after one read of this size, or after one batch if that is larger. */
   readonly pieceBytes?: number
+  /** The size of the first read, from which later ones grow. */
+  readonly firstBytes?: number
   /** Reads what the device holds, instead of the page cache. */
   readonly isFromDevice?: boolean
 }
@@ -61,7 +65,7 @@ export async function scanSegment(
   const total = segment.writtenBytes
   const lastMax = Math.min(segment.nextOffset - 1, segment.baseOffset + RELATIVE_OFFSET_MAX)
   let { position, offset, epoch } = start
-  const chunkBytes = start.pieceBytes ?? CHUNK_BYTES
+  const chunkBytes = start.pieceBytes ?? start.firstBytes ?? CHUNK_BYTES
   let chunk = Buffer.allocUnsafe(Math.min(chunkBytes, Math.max(RECORDS_AT, total - position)))
   const end = (isCorrupt: boolean): ScanEnd => ({ position, offset, epoch, isCorrupt })
   while (position < total) {
@@ -90,6 +94,8 @@ export async function scanSegment(
       const size = batchSizeAt(chunk, 0)
       if (size <= chunk.length) return end(true)
       chunk = Buffer.allocUnsafe(size) // `size` was checked against the rest of the file.
+    } else if (chunk.length < Math.min(CHUNK_BYTES, total - position)) {
+      chunk = Buffer.allocUnsafe(Math.min(4 * chunk.length, CHUNK_BYTES))
     }
   }
   return end(false)
@@ -125,8 +131,9 @@ export async function scanIntact(
   const allowsGaps = offset === undefined
   let damagedBytes = 0
   for (let from = { position, offset: offset ?? segment.baseOffset }; ; ) {
-    const end = await scanSegment(segment, { ...from, epoch: -1, allowsGaps }, visit)
-    if (!end.isCorrupt) return damagedBytes
+    const start = { ...from, epoch: -1, allowsGaps, firstBytes: FIRST_CHUNK_BYTES }
+    const end = await scanSegment(segment, start, visit)
+    if (!end.isCorrupt || segment.state === 'gone') return damagedBytes
     // The batch may only look wrong because the leader epoch of the one before it is corrupt.
     if (end.position > from.position) {
       from = end

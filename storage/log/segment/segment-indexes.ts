@@ -1,10 +1,11 @@
 /**
  * A segment's index files (`.index`, `.timeindex`, `.txnindex`). They are appended incrementally
- * and loaded on first use. Kafka's index files have no checksum, yet a corrupt time or transaction
+ * and searched in place. Kafka's index files have no checksum, yet a corrupt time or transaction
  * index causes wrong results. An additional `.sums` file therefore stores the length and CRC-32C of
  * each index, and has a CRC of its own.
  *
- * Invariant: an index that fails its checksum is rebuilt from the records.
+ * Invariant: an index that fails its checksum is rebuilt from the records. The checksums are
+ * verified by the scrubber, before a truncation or a repair, and when an entry contradicts a batch.
  */
 
 import { assert } from '../../../base/assert.ts'
@@ -18,22 +19,21 @@ import {
   writeInt32,
   writeInt64,
 } from '../../../base/wire/batch/batch-layout.ts'
-import { readAround, readOrGarbage, writeAround } from '../files/unreadable.ts'
-import {
-  ABORTED_ENTRY_BYTES,
-  type AbortedEntry,
-  decodeAborted,
-  encodeAborted,
-} from '../producers/transaction-index.ts'
-import { OFFSET_ENTRY_BYTES, OffsetIndex } from './offset-index.ts'
-import { TIME_ENTRY_BYTES, TimeIndex } from './time-index.ts'
+import type { IndexPage, LogShared } from '../files/shared-resources.ts'
+import { readOrGarbage, writeAround } from '../files/unreadable.ts'
+import { ABORTED_INDEX, AbortedIndex } from './aborted-index.ts'
+import type { IndexFile, IndexOwner } from './index-file.ts'
+import { OFFSET_INDEX, OffsetIndex } from './offset-index.ts'
+import { TIME_ENTRY_OFFSET, TIME_INDEX, TimeIndex } from './time-index.ts'
 
 export const RELATIVE_OFFSET_MAX = 2_147_483_647
-const INDEX_SUFFIX = '.index'
-const TIME_INDEX_SUFFIX = '.timeindex'
-const ABORTED_SUFFIX = '.txnindex'
 export const SUMS_SUFFIX = '.sums'
-export const INDEX_SUFFIXES = [INDEX_SUFFIX, TIME_INDEX_SUFFIX, ABORTED_SUFFIX, SUMS_SUFFIX]
+export const INDEX_SUFFIXES = [
+  OFFSET_INDEX.suffix,
+  TIME_INDEX.suffix,
+  ABORTED_INDEX.suffix,
+  SUMS_SUFFIX,
+]
 /** A `.sums` file that covers no bytes and records only that the segment may have gaps. */
 const SUMS_OF_NOTHING: Sums = {
   logBytes: 0,
@@ -57,20 +57,19 @@ interface Indexed {
   hasGaps: boolean
 }
 
-/** The part of an index that has been written to its file. */
-interface Saved {
-  readonly count: number
-  readonly crc: number
+interface IndexDeps {
+  readonly disk: Disk
+  readonly shared: LogShared
 }
 
-const UNSAVED: Saved = { count: 0, crc: 0 }
-
-export class SegmentIndexes {
-  /** The offset and time indexes are loaded and unloaded together. */
-  offsets: OffsetIndex | undefined = undefined
-  times: TimeIndex | undefined = undefined
-  /** The aborted transaction index. Undefined if it is not loaded, or corrupt and not rebuilt. */
-  aborted: AbortedEntry[] | undefined = undefined
+export class SegmentIndexes implements IndexOwner {
+  readonly offsets: OffsetIndex = new OffsetIndex(this, OFFSET_INDEX)
+  readonly times: TimeIndex = new TimeIndex(this, TIME_INDEX)
+  readonly aborted: AbortedIndex = new AbortedIndex(this, ABORTED_INDEX)
+  /** The lengths of the indexes and the largest timestamp are known. */
+  isLoaded = false
+  /** Follows each file name. It is `.cleaned` for a replacement that is still being written. */
+  suffix = ''
   /** Max timestamp of the first batch, or undefined if it has not been read. */
   firstTimestampMs: number | undefined = undefined
   maxTimestampMs = -1
@@ -88,49 +87,49 @@ export class SegmentIndexes {
   needsRebuild = false
   /** The transaction index may be incomplete, because it was rebuilt across a corrupt range. */
   mayLackAborts = false
-  #savedOffsets = UNSAVED
-  #savedTimes = UNSAVED
-  #savedAborted = UNSAVED
   /** Segment bytes that the `.sums` file covers, or -1 if that is not known. */
   #savedBytes = -1
   readonly #segment: Indexed
-  readonly #disk: Disk
+  readonly #deps: IndexDeps
 
-  constructor(segment: Indexed, disk: Disk) {
+  constructor(segment: Indexed, deps: IndexDeps) {
     this.#segment = segment
-    this.#disk = disk
+    this.#deps = deps
   }
 
-  get isLoaded(): boolean {
-    return this.offsets !== undefined
+  get disk(): Disk {
+    return this.#deps.disk
   }
 
-  /** Whether the indexes in memory were saved or loaded at the segment's present size. */
+  get page(): IndexPage {
+    return this.#deps.shared.indexPage
+  }
+
+  pathOf(suffix: string): string {
+    return this.#segment.stem + suffix + this.suffix
+  }
+
+  get files(): readonly IndexFile[] {
+    return [this.offsets, this.times, this.aborted]
+  }
+
+  /** Whether the indexes were saved or loaded at the segment's present size. */
   get coverFile(): boolean {
     return this.#savedBytes === this.#segment.writtenBytes
   }
 
-  get unsavedEntries(): number {
-    return this.offsets!.count - this.#savedOffsets.count
-  }
-
-  get memoryBytes(): number {
-    return (this.offsets?.memoryBytes ?? 0) + (this.times?.memoryBytes ?? 0)
-  }
-
   /** Empties the offset and time indexes. */
   clear(): void {
-    this.offsets = new OffsetIndex()
-    this.times = new TimeIndex()
+    this.offsets.reset()
+    this.times.reset()
+    this.isLoaded = true
     this.maxTimestampMs = this.maxTimestampOffset = -1
     this.bytesSinceEntry = 0
-    this.#savedOffsets = this.#savedTimes = UNSAVED
     this.#savedBytes = -1
   }
 
-  /** Marks all indexes as unsaved, because their files are gone or invalid. */
-  forgetSaved(): void {
-    this.#savedOffsets = this.#savedTimes = this.#savedAborted = UNSAVED
+  /** Records that the `.sums` file is gone or invalid. */
+  forgetSums(): void {
     this.#savedBytes = -1
     this.isDurable = false
     this.gapsRecord = 'absent'
@@ -152,7 +151,7 @@ export class SegmentIndexes {
       this.maxTimestampOffset = lastOffset
     }
     if (this.bytesSinceEntry > intervalBytes) {
-      this.offsets!.append(relativeOffset, position)
+      this.offsets.append(relativeOffset, position)
       this.noteTime()
       this.bytesSinceEntry = 0
     }
@@ -162,58 +161,51 @@ export class SegmentIndexes {
   /** Adds the largest timestamp to the time index, which a closed segment's must end with. */
   noteTime(): void {
     const relativeOffset = this.maxTimestampOffset - this.#segment.baseOffset
-    this.times!.appendIfLater(this.maxTimestampMs, relativeOffset)
+    this.times.appendIfLater(this.maxTimestampMs, relativeOffset)
   }
 
   /**
-   * Keeps `count` entries of the offset index, and the time index up to `lastOffset`. The largest
-   * timestamp becomes that of the time index.
+   * Keeps the entries of the batches before `position`, and the aborted transactions below
+   * `abortedTo`. The time index is kept up to `lastOffset`, and gives the largest timestamp. The
+   * caller has verified the offset and time indexes. After a StorageError, it can be repeated.
    */
-  rewind(count: number, lastOffset: number): void {
+  rewind(position: number, lastOffset: number, abortedTo: number): void {
     const { baseOffset } = this.#segment
-    const times = this.times!
-    this.offsets!.truncate(count)
-    times.truncateAbove(lastOffset - baseOffset)
+    const { offsets, times, aborted } = this
+    this.forgetSums()
+    offsets.truncate(offsets.floorOfPosition(position - 1) + 1)
+    times.truncate(times.floor(lastOffset - baseOffset, TIME_ENTRY_OFFSET) + 1)
+    if (abortedTo <= baseOffset) aborted.reset()
+    else if (aborted.verify()) aborted.truncate(aborted.firstFrom(abortedTo))
     const last = times.count - 1
     this.maxTimestampMs = last < 0 ? -1 : times.timestampAt(last)
     this.maxTimestampOffset = last < 0 ? -1 : baseOffset + times.offsetAt(last)
-    this.countSinceLastEntry()
-    this.forgetSaved()
+    this.bytesSinceEntry = position - (offsets.count && offsets.positionAt(offsets.count - 1))
   }
 
-  countSinceLastEntry(): void {
-    const offsets = this.offsets!
-    const last = offsets.count === 0 ? 0 : offsets.positionAt(offsets.count - 1)
-    this.bytesSinceEntry = this.#segment.writtenBytes - last
+  /** Drops the entries of the batches from `offset` on, which were never written. */
+  dropUnwritten(offset: number): void {
+    const relativeOffset = offset - 1 - this.#segment.baseOffset
+    this.offsets.dropUnsavedAbove(relativeOffset)
+    this.times.dropUnsavedAbove(relativeOffset, TIME_ENTRY_OFFSET)
+    this.aborted.dropUnsavedAbove(offset - 1)
   }
 
-  /**
-   * Appends the unsaved entries and writes `.sums`, without an fsync. `suffix` is `.cleaned` for a
-   * replacement that is still being written. Throws StorageError.
-   */
-  save(suffix = ''): void {
-    const { offsets, times, aborted = [] } = this
-    assert(offsets !== undefined && times !== undefined, 'only loaded indexes are saved')
-    const isSaved =
-      this.coverFile &&
-      this.#savedOffsets.count === offsets.count &&
-      this.#savedTimes.count === times.count &&
-      this.#savedAborted.count === aborted.length
-    if (isSaved && suffix === '') return
-    const append = (kind: string, entryBytes: number, { count, crc }: Saved, tail: Buffer) => {
-      this.#write(kind + suffix, tail, count * entryBytes)
-      return { count: count + tail.length / entryBytes, crc: crc32c(tail, 0, tail.length, crc) }
-    }
+  /** Moves the unsaved entries to their files, and leaves `.sums` as it is. Throws StorageError. */
+  saveEntries(): void {
+    this.#savedBytes = -1
     // Kafka's tools need both files next to a segment, even if they are empty.
-    const offsetsTail = offsets.encode(this.#savedOffsets.count)
-    this.#savedOffsets = append(INDEX_SUFFIX, OFFSET_ENTRY_BYTES, this.#savedOffsets, offsetsTail)
-    const timesTail = times.encode(this.#savedTimes.count)
-    this.#savedTimes = append(TIME_INDEX_SUFFIX, TIME_ENTRY_BYTES, this.#savedTimes, timesTail)
-    if (aborted.length > this.#savedAborted.count) {
-      const tail = encodeAborted(aborted.slice(this.#savedAborted.count))
-      this.#savedAborted = append(ABORTED_SUFFIX, ABORTED_ENTRY_BYTES, this.#savedAborted, tail)
-    }
-    this.#writeSums(this.#currentSums(), suffix)
+    this.offsets.save()
+    this.times.save()
+    if (this.aborted.unsavedCount > 0) this.aborted.save()
+  }
+
+  /** Appends the unsaved entries and writes `.sums`, without an fsync. Throws StorageError. */
+  save(): void {
+    assert(this.isLoaded, 'only loaded indexes are saved')
+    if (this.coverFile && this.files.every(({ unsavedCount }) => unsavedCount === 0)) return
+    this.saveEntries()
+    this.#writeSums(this.currentSums())
     this.#savedBytes = this.#segment.writtenBytes
   }
 
@@ -230,67 +222,50 @@ export class SegmentIndexes {
    * behind, already does both, and writing to it would need space.
    */
   invalidateSums(): void {
-    if (this.#read(SUMS_SUFFIX)?.length !== 0) this.#writeSums(SUMS_OF_NOTHING)
+    if (this.#readSums()?.length !== 0) this.#writeSums(SUMS_OF_NOTHING)
     else if (this.gapsRecord === 'absent') this.gapsRecord = 'written'
   }
 
-  #writeSums(sums: Sums, suffix = ''): void {
-    this.#write(SUMS_SUFFIX + suffix, encodeSums(sums), 0)
+  #writeSums(sums: Sums): void {
+    writeAround(this.disk, this.pathOf(SUMS_SUFFIX), encodeSums(sums), 0)
     if (sums.gaps === 0) this.gapsRecord = 'absent'
     else if (this.gapsRecord === 'absent') this.gapsRecord = 'written'
   }
 
-  #write(suffix: string, bytes: Buffer, position: number): void {
-    writeAround(this.#disk, this.#segment.stem + suffix, bytes, position)
-  }
-
-  #currentSums(): Sums {
+  /** The contents of the `.sums` file for the saved entries. */
+  currentSums(): Sums {
     const { writtenBytes, nextOffset, hasGaps } = this.#segment
+    const { offsets, times, aborted } = this
     return {
       logBytes: writtenBytes,
       nextOffset,
       maxTimestampMs: this.maxTimestampMs,
       maxTimestampOffset: this.maxTimestampOffset,
       gaps: hasGaps ? 1 : 0,
-      indexBytes: this.#savedOffsets.count * OFFSET_ENTRY_BYTES,
-      indexCrc: this.#savedOffsets.crc,
-      timeIndexBytes: this.#savedTimes.count * TIME_ENTRY_BYTES,
-      timeIndexCrc: this.#savedTimes.crc,
+      indexBytes: offsets.savedBytes,
+      indexCrc: offsets.savedCrc,
+      timeIndexBytes: times.savedBytes,
+      timeIndexCrc: times.savedCrc,
       // If the transaction index may be incomplete, store a wrong length on purpose, so that it
       // fails verification at the next startup.
-      abortedBytes: this.#savedAborted.count * ABORTED_ENTRY_BYTES + (this.mayLackAborts ? 1 : 0),
-      abortedCrc: this.#savedAborted.crc,
+      abortedBytes: aborted.savedBytes + (this.mayLackAborts || aborted.isLost ? 1 : 0),
+      abortedCrc: aborted.savedCrc,
     }
   }
 
-  #read(suffix: string): Buffer | undefined {
-    return readOrGarbage(this.#disk, this.#segment.stem + suffix)
-  }
-
-  /** The position of the last batch in the offset index's file, unverified, or 0. */
-  lastSavedPosition(): number {
-    const path = this.#segment.stem + INDEX_SUFFIX
-    if (!this.#disk.exists(path)) return 0
-    const file = this.#disk.open(path, 'read')
-    try {
-      const entry = Buffer.alloc(OFFSET_ENTRY_BYTES)
-      readAround(file, entry, Math.max(0, file.size() - OFFSET_ENTRY_BYTES))
-      const position = entry.readUInt32BE(4)
-      return position < this.#segment.writtenBytes ? position : 0
-    } finally {
-      file.close()
-    }
+  #readSums(): Buffer | undefined {
+    return readOrGarbage(this.disk, this.pathOf(SUMS_SUFFIX))
   }
 
   /** Whether the `.sums` file allows offset gaps, so that recovery must not truncate at one. */
   allowsGaps(): boolean {
-    const bytes = this.#read(SUMS_SUFFIX)
+    const bytes = this.#readSums()
     return bytes !== undefined && decodeSums(bytes)?.gaps !== 0
   }
 
   /** The contents of the `.sums` file, even if the segment has since become shorter. */
   storedSums(): Sums | undefined {
-    const bytes = this.#read(SUMS_SUFFIX)
+    const bytes = this.#readSums()
     return bytes && decodeSums(bytes)
   }
 
@@ -300,42 +275,21 @@ export class SegmentIndexes {
     return sums !== undefined && sums.logBytes <= this.#segment.writtenBytes ? sums : undefined
   }
 
-  /** Takes the largest timestamp and the gaps flag from `sums`, without loading an index. */
-  adopt(sums: Sums): void {
+  /**
+   * Adopts the parts of the index files that `sums` covers, which may be only the start of the
+   * segment. Reads none of them.
+   */
+  load(sums: Sums): void {
+    this.offsets.reset(sums.indexBytes, sums.indexCrc)
+    this.times.reset(sums.timeIndexBytes, sums.timeIndexCrc, sums.maxTimestampMs)
+    this.aborted.reset(sums.abortedBytes, sums.abortedCrc, sums.nextOffset - 1)
+    this.isLoaded = true
+    this.#savedBytes = sums.logBytes
     this.maxTimestampMs = safeTimestamp(sums.maxTimestampMs)
     this.maxTimestampOffset = sums.maxTimestampOffset
     this.#segment.hasGaps = sums.gaps === 1
-  }
-
-  /**
-   * Loads the parts of the indexes that `sums` covers, which may be only the start of the segment.
-   * Returns false if the offset or time index fails its checksum.
-   */
-  load(sums: Sums): boolean {
-    if (this.aborted === undefined) {
-      const bytes = this.#prefix(ABORTED_SUFFIX, sums.abortedBytes, sums.abortedCrc)
-      this.aborted = bytes && decodeAborted(bytes)
-      if (this.aborted === undefined) this.needsRebuild = true
-      else this.#savedAborted = { count: this.aborted.length, crc: sums.abortedCrc }
-    }
-    const offsets = this.#prefix(INDEX_SUFFIX, sums.indexBytes, sums.indexCrc)
-    const times = this.#prefix(TIME_INDEX_SUFFIX, sums.timeIndexBytes, sums.timeIndexCrc)
-    if (offsets === undefined || times === undefined) return false
-    this.offsets = OffsetIndex.decode(offsets, this.#segment.writtenBytes)
-    this.times = TimeIndex.decode(times)
-    this.#savedOffsets = { count: this.offsets.count, crc: sums.indexCrc }
-    this.#savedTimes = { count: this.times.count, crc: sums.timeIndexCrc }
-    this.#savedBytes = sums.logBytes
-    this.adopt(sums)
-    this.countSinceLastEntry()
-    return true
-  }
-
-  /** Reads the first `bytes` bytes of an index. Returns undefined if they do not match `crc`. */
-  #prefix(suffix: string, bytes: number, crc: number): Buffer | undefined {
-    const content = bytes === 0 ? Buffer.alloc(0) : this.#read(suffix)
-    if (content === undefined || content.length < bytes) return undefined
-    return bytes === 0 || crc32c(content, 0, bytes) === crc ? content.subarray(0, bytes) : undefined
+    // This is an upper bound, so the next entry may come early.
+    this.bytesSinceEntry = sums.logBytes
   }
 }
 

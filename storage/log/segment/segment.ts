@@ -37,8 +37,11 @@ export function segmentName(baseOffset: number): string {
   return String(baseOffset).padStart(20, '0')
 }
 
-/** A file tail up to this size is read synchronously, which is cheaper than the thread pool. */
+/** A log tail up to this size is read synchronously, which is cheaper than the thread pool. */
 const SMALL_BYTES = 16_384
+
+/** Receives the bytes that are read only to bring them into the page cache. */
+const PREFETCHED = Buffer.allocUnsafeSlow(32_768)
 
 /** The result of an offset lookup. The object is reused. */
 export class Found {
@@ -82,6 +85,7 @@ export interface SegmentDeps {
   readonly probe: LogProbe
   readonly shared: LogShared
   readonly log: {
+    readonly directory: string
     readonly mayHaveGaps: boolean
     readonly dropsUnreadableFrom: number
     readonly swappedOut: readonly Segment[]
@@ -94,13 +98,13 @@ export interface SegmentDeps {
 
 export class Segment {
   readonly baseOffset: number
-  /** The path of the segment's files, without a suffix. */
-  readonly stem: string
   readonly file: LogFile
-  readonly indexes: SegmentIndexes
+  indexes: SegmentIndexes
   /** The neighbours in the log, which `LogState` maintains. */
   previous: Segment | undefined = undefined
   next: Segment | undefined = undefined
+  /** Where the segment would start if the log were one file. `LogState` maintains it. */
+  logPosition = 0
   /** The bytes of all batches, including those that are buffered but not yet written. */
   sizeBytes = 0
   /** The bytes that can be read: written to the page cache, or held (see `RecentBatches`). */
@@ -124,19 +128,16 @@ export class Segment {
   /** Producer state was derived while some of the batches could not be replayed. */
   wasReplayedInPart = false
   #state: SegmentState = 'active'
-  /** The timestamp for retention, cached once the segment is closed. */
-  #retentionMs: number | undefined = undefined
   #modifiedMs: number | undefined = undefined
   readonly #deps: SegmentDeps
 
-  constructor(directory: string, baseOffset: number, deps: SegmentDeps, file?: LogFile) {
+  constructor(baseOffset: number, deps: SegmentDeps, file?: LogFile) {
     assert(Number.isSafeInteger(baseOffset) && baseOffset >= 0, 'an offset is a safe integer')
     this.baseOffset = baseOffset
     this.nextOffset = baseOffset
-    this.stem = `${directory}/${segmentName(baseOffset)}`
     this.#deps = deps
     this.file = file ?? deps.shared.files.file(this.stem + LOG_SUFFIX, 'write')
-    this.indexes = new SegmentIndexes(this, deps.disk)
+    this.indexes = new SegmentIndexes(this, deps)
     // Only a replica can be repaired. Any other log, which has no checkpoints, gets the error.
     if (file !== undefined || deps.shared.checkpoints === undefined) return
     this.file.onUnreadable = (from, to) => {
@@ -144,6 +145,11 @@ export class Segment {
       const isKnown = this.holes.some((hole) => hole.fromPosition < to && hole.toPosition > from)
       if (!isKnown) deps.log.integrity.suspect(this, true)
     }
+  }
+
+  /** The path of the segment's files, without a suffix. */
+  get stem(): string {
+    return `${this.#deps.log.directory}/${segmentName(this.baseOffset)}`
   }
 
   /**
@@ -194,7 +200,6 @@ export class Segment {
     if (this.#state === 'gone' || this.#state === state) return
     assert(NEXT_STATES[this.#state].includes(state), 'the segment may enter this state')
     this.#state = state
-    this.#retentionMs = undefined
     this.#modifiedMs = undefined
     this.scrubbedMs = Number.NEGATIVE_INFINITY
     if (state === 'gone') this.file.release()
@@ -212,7 +217,7 @@ export class Segment {
   /** Initializes a new segment with empty indexes. No files are created yet. */
   startEmpty(nowMs: number): void {
     this.indexes.clear()
-    this.indexes.aborted = []
+    this.indexes.aborted.reset()
     this.createdMs = nowMs
   }
 
@@ -243,21 +248,13 @@ export class Segment {
   }
 
   get maxTimestampMs(): number {
+    this.load()
     return this.indexes.maxTimestampMs
   }
 
-  /**
-   * The timestamp for retention: the largest record timestamp, or else the file's mtime. Also sets
-   * `maxTimestampMs`, from the `.sums` file if possible.
-   */
+  /** The timestamp for retention: the largest record timestamp, or else the file's mtime. */
   largestTimestampMs(): number {
-    if (this.#retentionMs !== undefined) return Math.max(this.maxTimestampMs, this.#retentionMs)
-    const sums = this.indexes.isLoaded ? undefined : this.indexes.storedSums()
-    if (sums?.logBytes === this.writtenBytes) this.indexes.adopt(sums)
-    else this.load()
-    const largestMs = this.maxTimestampMs < 0 ? this.modifiedMs() : this.maxTimestampMs
-    if (this.#state !== 'active') this.#retentionMs = largestMs
-    return largestMs
+    return this.maxTimestampMs < 0 ? this.modifiedMs() : this.maxTimestampMs
   }
 
   /** The time of the last write to the file. Throws StorageError. */
@@ -271,14 +268,14 @@ export class Segment {
   }
 
   /** Saves the indexes of a closing segment, ending the time index with the largest timestamp. */
-  saveSealed(suffix = ''): void {
+  saveSealed(): void {
     assert(this.sizeBytes === this.writtenBytes, 'indexes are saved for what is written')
     this.load()
     this.indexes.noteTime()
-    this.indexes.save(suffix)
+    this.indexes.save()
   }
 
-  /** Updates the segment after its file was truncated. The next save rewrites the indexes. */
+  /** Updates the segment after its indexes were rewound and its file was truncated. */
   shorten(position: number, endOffset: number): void {
     const { indexes } = this
     this.writtenBytes = this.sizeBytes = position
@@ -286,8 +283,6 @@ export class Segment {
     this.unreadableTo = Math.min(this.unreadableTo, position)
     this.nextOffset = endOffset
     this.cuts++
-    indexes.rewind(indexes.offsets!.floorOfPosition(position - 1) + 1, endOffset - 1)
-    indexes.aborted = indexes.aborted?.filter(({ lastOffset }) => lastOffset < endOffset) ?? []
     if (position === 0) indexes.firstTimestampMs = undefined
     this.check()
   }
@@ -308,30 +303,51 @@ export class Segment {
     }
   }
 
-  unloadIndexes(): void {
-    if (this.#state === 'active' || this.#state === 'missing' || this.indexes.needsRebuild) return
-    this.indexes.offsets = this.indexes.times = undefined
-  }
-
-  /** Loads the indexes. Any that fail their checksum are rebuilt from the batch headers (slow). */
+  /** Reads the `.sums` file. Without a valid one, indexes the batch headers, which is slow. */
   load(): void {
-    const { indexes } = this
-    if (indexes.offsets !== undefined) return
-    const sums = indexes.storedSums()
-    if (sums?.logBytes !== this.writtenBytes || !indexes.load(sums)) {
-      this.#deps.probe.rebuiltIndexes++
-      indexes.needsRebuild ||= this.#state !== 'active'
+    if (this.indexes.isLoaded) return
+    const sums = this.indexes.storedSums()
+    if (sums?.logBytes === this.writtenBytes) this.indexes.load(sums)
+    else {
       this.hasGaps = sums === undefined ? this.#deps.log.mayHaveGaps : sums.gaps === 1
       this.#indexHeaders()
     }
-    if (this.#state !== 'active') this.#deps.shared.indexes.admit(this)
+  }
+
+  /**
+   * Verifies the offset and time indexes, and rebuilds them from the batch headers if either is
+   * corrupt. Returns true if they were intact. Throws StorageError.
+   */
+  verifyIndexes(): boolean {
+    this.load()
+    const { indexes } = this
+    if (this.#state === 'gone' || (indexes.offsets.verify() && indexes.times.verify())) return true
+    // The largest timestamp may belong to a batch that is not written yet.
+    const { maxTimestampMs, maxTimestampOffset } = indexes
+    this.#indexHeaders()
+    indexes.maxTimestampMs = maxTimestampMs
+    indexes.maxTimestampOffset = maxTimestampOffset
+    return false
+  }
+
+  /** Verifies all indexes, on the thread pool as long as they are intact. */
+  async checkIndexes(): Promise<void> {
+    this.load()
+    for (const index of this.indexes.files) {
+      if ((await index.verifyAsync()) || this.#state === 'gone') continue
+      this.verifyIndexes()
+      this.indexes.aborted.verify()
+    }
+    this.indexes.needsRebuild ||= this.indexes.aborted.isLost
   }
 
   /** Rebuilds the offset and time indexes from the batch headers, skipping corrupt ranges. */
   #indexHeaders(): void {
     const { window } = this.#deps.shared
-    // Open the file first, so that a lack of descriptors leaves the indexes unloaded.
+    // Open the file first, so that a lack of descriptors leaves the indexes as they are.
     if (this.writtenBytes > 0) this.file.opened()
+    this.#deps.probe.rebuiltIndexes++
+    this.indexes.needsRebuild ||= this.#state !== 'active'
     this.indexes.clear()
     window.reset(this.file)
     const found = new Found()
@@ -378,21 +394,36 @@ export class Segment {
     return found
   }
 
+  /** Reads on the thread pool what `find(offset)` will read. Rejects with StorageError. */
+  async prefetch(offset: number): Promise<void> {
+    const { offsets } = this.indexes
+    const key = offset - 1 - this.baseOffset
+    if (key >= 0) await offsets.prefetch(key)
+    if (this.#state === 'gone') return
+    const entry = key < 0 ? -1 : offsets.floor(key)
+    const position = entry < 0 ? 0 : Math.max(0, offsets.positionAt(entry))
+    await this.file.readAsync(PREFETCHED, 0, PREFETCHED.length, position)
+  }
+
   /** Returns the last index entry below `offset` that matches the batch it points to. */
   #startOf(offset: number): { position: number; offset: number } {
-    const index = this.indexes.offsets!
+    const index = this.indexes.offsets
     const { window } = this.#deps.shared
-    let entry = index.floor(Math.min(offset - 1 - this.baseOffset, RELATIVE_OFFSET_MAX))
+    let isVerified = false
+    let entry = offset <= this.baseOffset ? -1 : index.floor(offset - 1 - this.baseOffset)
     for (let step = 1; entry >= 0; entry -= step, step *= 2) {
       const position = index.positionAt(entry)
-      if (position >= this.writtenBytes) continue // gathered, not written yet
-      const at = window.headerAt(position, this.writtenBytes)
+      if (position >= this.writtenBytes && position < this.sizeBytes) continue // not written yet
+      // Entries point to different batches, which also exposes a page of zeros.
+      const at = position < entry * RECORDS_AT ? -1 : window.headerAt(position, this.writtenBytes)
       if (at >= 0 && this.isPlausible(window.buffer, at, position)) {
         const base = baseOffsetAt(window.buffer, at)
         const last = base + lastOffsetDeltaAt(window.buffer, at)
         if (last - this.baseOffset === index.offsetAt(entry)) return { position, offset: base }
       }
       this.#deps.probe.distrustedIndexEntries++
+      if (!isVerified && !this.verifyIndexes()) return this.#startOf(offset)
+      isVerified = true
       this.indexes.needsRebuild = true
     }
     return { position: 0, offset: this.baseOffset }
@@ -478,12 +509,11 @@ export class Segment {
   boundaryBefore(position: number, upTo: number): number {
     if (position >= this.writtenBytes && this.nextOffset <= upTo) return this.writtenBytes
     this.load()
-    const index = this.indexes.offsets!
-    const entry = Math.min(
-      index.floorOfPosition(position),
-      index.floor(Math.min(upTo - 1 - this.baseOffset, RELATIVE_OFFSET_MAX)),
-    )
-    return entry < 0 ? 0 : index.positionAt(entry)
+    const index = this.indexes.offsets
+    const lastOffset = upTo - 1 - this.baseOffset
+    let entry = index.floorOfPosition(position)
+    if (entry >= 0 && index.offsetAt(entry) > lastOffset) entry = index.floor(lastOffset)
+    return entry < 0 ? 0 : Math.min(position, index.positionAt(entry))
   }
 
   /** False if the index has an entry for `position` and the batch does not end at its offset. */
@@ -496,10 +526,11 @@ export class Segment {
    * segments with compaction gaps, where the previous batch does not determine the offset.
    */
   contradictsIndex(position: number, lastOffset: number): boolean {
-    if (!this.hasGaps || this.indexes.offsets === undefined) return false
-    const entry = this.indexes.offsets.floorOfPosition(position)
-    if (entry < 0 || this.indexes.offsets.positionAt(entry) !== position) return false
-    return this.indexes.offsets.offsetAt(entry) !== lastOffset - this.baseOffset
+    if (!this.hasGaps) return false
+    const { offsets } = this.indexes
+    const entry = offsets.floorOfPosition(position)
+    if (entry < 0 || offsets.positionAt(entry) !== position) return false
+    return offsets.offsetAt(entry) !== lastOffset - this.baseOffset && this.verifyIndexes()
   }
 
   /** See `CleanableSegment.isInPlace`. */
@@ -522,7 +553,8 @@ export class Segment {
     const room = Math.max(0, Math.min(length, this.writtenBytes - position))
     if (room === 0 || this.#state === 'gone') return 0
     const isSmallTail = room <= SMALL_BYTES && room === this.writtenBytes - position
-    if (isSmallTail) return this.file.read(target, targetStart, room, position)
+    if (isSmallTail && this.#state === 'active')
+      return this.file.read(target, targetStart, room, position)
     return await this.file.readAsync(target, targetStart, room, position)
   }
 

@@ -8,7 +8,9 @@
  *
  * Invariant: epochs and start offsets are strictly increasing.
  */
+
 import { assert } from '../../../base/assert.ts'
+import { countUpTo } from '../../../base/sorted.ts'
 import { parseTable, renderTable } from '../files/checkpoints.ts'
 import type { CorruptRange } from '../segment/corrupt-ranges.ts'
 
@@ -25,6 +27,7 @@ export interface EpochStart {
 const UNKNOWN: EpochEnd = { epoch: -1, endOffset: -1 }
 const NONE: readonly never[] = []
 const END = Number.MAX_SAFE_INTEGER
+const startOf = ({ startOffset }: EpochStart): number => startOffset
 
 export class LeaderEpochs {
   #entries: EpochStart[] = []
@@ -124,19 +127,12 @@ export class LeaderEpochs {
 
   /** The epoch of the record at `offset`, or -1 if it is unknown. */
   at(offset: number): number {
-    for (let i = this.#entries.length - 1; i >= 0; i--) {
-      if (this.#entries[i]!.startOffset <= offset) return this.#entries[i]!.epoch
-    }
-    return -1
+    return this.#entries[countUpTo(this.#entries, offset, startOf) - 1]?.epoch ?? -1
   }
 
   /** The first offset after `offset` for which `at` may return another epoch. */
   nextStart(offset: number): number {
-    let start = END
-    for (let i = this.#entries.length - 1; i >= 0 && this.#entries[i]!.startOffset > offset; i--) {
-      start = this.#entries[i]!.startOffset
-    }
-    return start
+    return this.#entries[countUpTo(this.#entries, offset, startOf)]?.startOffset ?? END
   }
 
   /** Checks a stored batch's epoch, which its CRC does not cover, as far as it is known. */
@@ -151,8 +147,8 @@ export class LeaderEpochs {
     if (requestedEpoch === this.latest) return { epoch: requestedEpoch, endOffset: logEndOffset }
     // This log has not seen the requested epoch, so it cannot tell where it ends.
     if (requestedEpoch > this.latest) return UNKNOWN
-    const higher = this.#entries.findIndex((entry) => entry.epoch > requestedEpoch)
-    assert(higher >= 0, 'a higher epoch exists')
+    const higher = countUpTo(this.#entries, requestedEpoch, ({ epoch }) => epoch)
+    assert(higher < this.#entries.length, 'a higher epoch exists')
     // A requested epoch that is older than all known epochs has no records left. It ends at the
     // start offset of the first known epoch.
     const epoch = higher === 0 ? requestedEpoch : this.#entries[higher - 1]!.epoch

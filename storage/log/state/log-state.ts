@@ -10,6 +10,7 @@ import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { Disk } from '../../../base/disk.ts'
 import type { Logger } from '../../../base/logger.ts'
+import { countUpTo } from '../../../base/sorted.ts'
 import { allOf } from '../concurrency.ts'
 import type { LogConfig } from '../config.ts'
 import type { JournalPort } from '../files/journal-port.ts'
@@ -19,7 +20,7 @@ import type { UnreplayedTail } from '../files/unreplayed-tail.ts'
 import { Integrity } from '../integrity/integrity.ts'
 import type { LogProbe } from '../probe.ts'
 import { Producers } from '../producers/producer-state.ts'
-import { Segment } from '../segment/segment.ts'
+import { Segment, type SegmentDeps } from '../segment/segment.ts'
 import { type FullDiskGate, ignoreStorageError, ShortageRetries } from '../shortage.ts'
 import { LeaderEpochs } from './leader-epochs.ts'
 import { Tombstones } from './tombstones.ts'
@@ -85,6 +86,8 @@ export interface NewLogOptions
   makeDurable(): Promise<void>
 }
 
+const baseOffsetOf = ({ baseOffset }: Segment): number => baseOffset
+
 export class LogState {
   /** `LogOptions.dropsUnreadableFrom`, until the log is open. */
   dropsUnreadableFrom = Number.POSITIVE_INFINITY
@@ -103,6 +106,8 @@ export class LogState {
   logEndOffset = 0
   writtenOffset = 0
   syncedOffset = 0
+  /** This process wrote the records from this offset on within the last few minutes. */
+  recentOffset = 0
   /** The durably checkpointed recovery point. Recovery after a crash scans from here. */
   savedRecoveryPoint = 0
   /** The durably checkpointed log start offset. Records below it do not reappear after a crash. */
@@ -130,6 +135,8 @@ export class LogState {
   tieredOffset: () => number = () => 0
   /** Offset of the newest snapshot file. */
   snapshotOffset = -1
+  /** The producers that have expired since the last checkpoint's snapshot. */
+  unsavedExpirations = 0
   /** Offsets of snapshots written by checkpoints, ascending. They are deleted once superseded. */
   looseSnapshots: number[] = []
   /** Makes the log directory itself durable. Undefined once that is done. */
@@ -137,7 +144,10 @@ export class LogState {
   /** While this is set, the end of the log must not change. */
   unreplayed: UnreplayedTail | undefined = undefined
   readonly #segments: Segment[] = []
+  readonly #segmentDeps: SegmentDeps
   #active: Segment | undefined = undefined
+  /** The closed segments that may have aborted transactions. Computed on demand. */
+  #withAborts: Segment[] | undefined = undefined
   /** The most recent directory fsync in flight. */
   #nameSync: Promise<void> | undefined = undefined
 
@@ -148,6 +158,7 @@ export class LogState {
     this.config = options.config
     this.deps = options.deps
     this.shared = shared
+    this.#segmentDeps = { disk: options.deps.disk, probe: options.deps.probe, shared, log: this }
     this.retries = new ShortageRetries(options.deps)
     this.tombstones = new Tombstones(options.deps.disk, options.directory)
   }
@@ -168,22 +179,33 @@ export class LogState {
 
   /** The last segment whose base is at or below `offset`, or the first one if there is none. */
   segmentAt(offset: number): Segment {
-    const segments = this.#segments
-    let low = 0
-    let high = segments.length
     // Most reads are near the end of the log.
-    if (segments[high - 1]!.baseOffset <= offset) return segments[high - 1]!
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (segments[middle]!.baseOffset <= offset) low = middle + 1
-      else high = middle
-    }
-    return segments[Math.max(0, low - 1)]!
+    if (this.active.baseOffset <= offset) return this.active
+    return this.#segments[this.#indexAt(offset)]!
+  }
+
+  #indexAt(offset: number): number {
+    return Math.max(0, countUpTo(this.#segments, offset, baseOffsetOf) - 1)
   }
 
   /** A copy of the list of segments, from `segmentAt(offset)` on. */
   segmentsFrom(offset = 0): Segment[] {
-    return this.#segments.slice(this.#segments.indexOf(this.segmentAt(offset)))
+    return this.#segments.slice(this.#indexAt(offset))
+  }
+
+  /** The next segment whose transaction index may have entries. */
+  nextWithAborts(segment: Segment): Segment | undefined {
+    if (segment.next === undefined) return undefined
+    this.#withAborts ??= this.#segments.filter(({ indexes: { aborted } }) => {
+      return aborted.count > 0 || aborted.isLost
+    })
+    const passed = countUpTo(this.#withAborts, segment.baseOffset, baseOffsetOf)
+    return this.#withAborts[passed] ?? this.active
+  }
+
+  /** Must be called when a closed segment's transaction index gains entries. */
+  onAbortsChanged(): void {
+    this.#withAborts = undefined
   }
 
   /**
@@ -207,6 +229,11 @@ export class LogState {
       if (after !== undefined) after.previous = before
       assert(!before || !after || before.baseOffset < after.baseOffset, 'segments are in order')
     }
+    // Retention removes the first segments, which leaves the positions of the others valid.
+    for (let one = fresh[0]; one !== undefined; one = one.next) {
+      one.logPosition = (one.previous?.logPosition ?? 0) + (one.previous?.sizeBytes ?? 0)
+    }
+    this.onAbortsChanged()
   }
 
   /** Returns an active segment without records. It has no files and is not in the log yet. */
@@ -225,9 +252,7 @@ export class LogState {
   }
 
   newSegment(baseOffset: number, file?: LogFile): Segment {
-    const { disk, probe } = this.deps
-    const deps = { disk, probe, shared: this.shared, log: this }
-    return new Segment(this.directory, baseOffset, deps, file)
+    return new Segment(baseOffset, this.#segmentDeps, file)
   }
 
   /**
@@ -249,6 +274,13 @@ export class LogState {
     this.epochs.truncateFromStart(offset)
   }
 
+  /** Removes the state of expired producers. */
+  expireProducers(): void {
+    const count = this.producers.expire(this.shared.producersExpiredToMs())
+    this.deps.probe.expiredProducers += count
+    this.unsavedExpirations += count
+  }
+
   /** Whether compaction can explain a missing offset. */
   get mayHaveGaps(): boolean {
     return this.config.isCompacted || this.wasCompacted || this.tombstones.from > 0
@@ -260,9 +292,7 @@ export class LogState {
   }
 
   sizeBytes(): number {
-    let bytes = 0
-    for (const segment of this.#segments) bytes += segment.sizeBytes
-    return bytes
+    return this.active.logPosition + this.active.sizeBytes - this.first.logPosition
   }
 
   /**

@@ -3,12 +3,12 @@
 import { assert } from '../../../base/assert.ts'
 import { leaderEpochAt, maxTimestampAt } from '../../../base/wire/batch/batch-layout.ts'
 import { replayBatch } from '../producers/producer-state.ts'
-import type { AbortedEntry } from '../producers/transaction-index.ts'
 import { scanIntact, type VisitBatch } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
+import { SegmentIndexes } from '../segment/segment-indexes.ts'
 import type { LogState } from './log-state.ts'
 import { producersAt } from './rebuild-producers.ts'
-import { markTruncation, removeIndexes } from './segment-files.ts'
+import { markTruncation, trimIndexes } from './segment-files.ts'
 import { examine } from './verification.ts'
 
 /**
@@ -85,24 +85,25 @@ async function rebuildIndexes(state: LogState, segment: Segment): Promise<void> 
     baseOffset: segment.baseOffset,
   })
   const producers = await producersAt(state, segment.baseOffset)
-  const { nextOffset } = segment
-  await removeIndexes(state, segment)
-  segment.indexes.clear()
-  segment.hasGaps = false
-  const aborted: AbortedEntry[] = []
+  // Readers use the old indexes until the new ones are complete.
+  const indexes = new SegmentIndexes(segment, { disk: deps.disk, shared: state.shared })
+  indexes.clear()
+  indexes.aborted.reset()
+  let hasGaps = false
   let expected = segment.baseOffset
   await scanIntact(segment, 0, (buffer, at, end, position, base, last) => {
     const interval = state.config.indexIntervalBytes
-    segment.indexes.note(position, end - at, last, maxTimestampAt(buffer, at), interval)
-    if (base > expected) segment.hasGaps = true
+    indexes.note(position, end - at, last, maxTimestampAt(buffer, at), interval)
+    hasGaps ||= base > expected
     expected = last + 1
     const entry = replayBatch(producers, buffer, at, end, base, deps.clock.nowMs())
-    if (entry !== undefined) aborted.push(entry)
+    if (entry !== undefined) indexes.aborted.push(entry)
   })
-  if (expected < nextOffset) segment.hasGaps = true
-  segment.indexes.aborted = aborted
-  segment.indexes.mayLackAborts = false
-  segment.indexes.needsRebuild = true
+  indexes.needsRebuild = true
+  segment.indexes = indexes
+  state.onAbortsChanged()
+  await trimIndexes(state, segment)
+  segment.hasGaps = hasGaps || expected < segment.nextOffset
   segment.saveSealed()
-  segment.indexes.needsRebuild = false
+  indexes.needsRebuild = false
 }

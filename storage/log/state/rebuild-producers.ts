@@ -12,9 +12,9 @@ export async function producersAt(
   state: LogState,
   offset: number,
   producers = new Producers(),
-  snapshots: readonly number[] = snapshotOffsets(state),
+  snapshots?: readonly number[],
 ): Promise<Producers> {
-  const nowMs = state.deps.clock.nowMs()
+  snapshots ??= await snapshotOffsets(state)
   let from = state.first.baseOffset
   for (const snapshot of snapshots.toReversed()) {
     if (snapshot > offset || snapshot < from) continue
@@ -37,10 +37,12 @@ export async function producersAt(
       if (found.outcome !== 'batch') continue
       position = found.position
     }
+    const seenMs = segment.modifiedMs()
     const skippedBytes = await scanIntact(segment, position, (buffer, at, end, _position, base) => {
-      if (base >= from && base < offset) replayBatch(producers, buffer, at, end, base, nowMs)
+      if (base >= from && base < offset) replayBatch(producers, buffer, at, end, base, seenMs)
     })
     if (skippedBytes > 0) segment.wasReplayedInPart = true
+    producers.expire(state.shared.producersExpiredToMs())
   }
   const isBeforeLog = state.first.baseOffset > offset
   assert(from <= offset || isBeforeLog, 'the snapshot is not newer than the requested offset')

@@ -1,7 +1,7 @@
 /** Helpers that create, fsync and remove a log's segment, snapshot and leader epoch files. */
 
 import { assert } from '../../../base/assert.ts'
-import { StorageError } from '../../../base/errors.ts'
+import { isShortage, StorageError } from '../../../base/errors.ts'
 import { LEADER_EPOCHS, writeRebuildable } from '../files/checkpoints.ts'
 import { TRUNCATION_MARKER } from '../files/names.ts'
 import { readOrGarbage } from '../files/unreadable.ts'
@@ -9,7 +9,7 @@ import { decodeSnapshot, encodeSnapshot } from '../producers/producer-snapshot.t
 import type { Producers } from '../producers/producer-state.ts'
 import { LOG_SUFFIX, type Segment, segmentName } from '../segment/segment.ts'
 import { INDEX_SUFFIXES, SUMS_SUFFIX } from '../segment/segment-indexes.ts'
-import { withRecoverySpace } from '../shortage.ts'
+import { ignoreStorageError, withRecoverySpace } from '../shortage.ts'
 import type { LogState } from './log-state.ts'
 
 const SNAPSHOT_SUFFIX = '.snapshot'
@@ -33,10 +33,12 @@ export function loadSnapshot(
   offset: number,
   producers: Producers = state.producers,
 ): boolean {
-  const bytes = readOrGarbage(state.deps.disk, snapshotPath(state, offset))
+  const { disk } = state.deps
+  const path = snapshotPath(state, offset)
+  const bytes = readOrGarbage(disk, path)
   producers.clear()
   if (bytes === undefined) return false
-  const isIntact = decodeSnapshot(bytes, producers, state.deps.clock.nowMs())
+  const isIntact = decodeSnapshot(bytes, producers, disk.modifiedMs(path))
   // The checksum does not cover the offset, so an intact snapshot may belong somewhere else.
   const isEarlier = [...producers.values()].every((one) => one.transactionStart < offset)
   if (isIntact && isEarlier) return true
@@ -59,17 +61,24 @@ export async function removeSegment(state: LogState, segment: Segment): Promise<
 }
 
 /**
- * Deletes the indexes of a segment that stays in the log. If the segment has offset gaps, its
- * `.sums` file is kept to record that.
+ * Invalidates the `.sums` file of a segment whose indexes have lost entries, and removes those
+ * entries from the files. If the segment has offset gaps, its `.sums` file is kept to record that.
  */
-export async function removeIndexes(state: LogState, segment: Segment): Promise<void> {
+export async function trimIndexes(state: LogState, segment: Segment): Promise<void> {
   const { disk } = state.deps
   const keepsSums = segment.hasGaps && disk.exists(segment.stem + SUMS_SUFFIX)
   if (keepsSums) segment.indexes.invalidateSums()
-  for (const suffix of INDEX_SUFFIXES) {
-    if (suffix !== SUMS_SUFFIX || !keepsSums) await removeIfThere(state, segment.stem + suffix)
+  else await removeIfThere(state, segment.stem + SUMS_SUFFIX)
+  for (const { path, savedBytes } of segment.indexes.files) {
+    if (savedBytes === 0) await removeIfThere(state, path)
+    else if (disk.exists(path) && disk.sizeOf(path) > savedBytes) {
+      const file = disk.open(path, 'write')
+      // A longer file is valid too, so a failure only leaves stale entries for Kafka's tools.
+      await file.truncate(savedBytes).catch(ignoreStorageError)
+      file.close()
+    }
   }
-  segment.indexes.forgetSaved()
+  segment.indexes.forgetSums()
   if (keepsSums) segment.indexes.gapsRecord = 'written'
 }
 
@@ -119,9 +128,9 @@ export async function makeGapsDurable(state: LogState, segment: Segment): Promis
 }
 
 /** Offsets of the snapshot files, in ascending order. */
-export function snapshotOffsets(state: LogState): number[] {
+export async function snapshotOffsets(state: LogState): Promise<number[]> {
   const offsets: number[] = []
-  for (const { name } of state.deps.disk.list(state.directory)) {
+  for (const { name } of await state.deps.disk.listAsync(state.directory)) {
     const match = /^(\d{20})\.snapshot$/.exec(name)
     if (match !== null && Number.isSafeInteger(Number(match[1]))) offsets.push(Number(match[1]))
   }
@@ -155,6 +164,15 @@ export function saveSealedOrLater(state: LogState, segment: Segment): void {
     assert(segment.indexes.isLoaded, 'the indexes are in memory')
     segment.indexes.needsRebuild = true
     segment.indexes.isDurable = false
+  }
+}
+
+/** Saves the active segment's indexes if possible, so that a crash needs no scan of all of it. */
+export function saveActiveIndexes({ active, unreplayed }: LogState): void {
+  try {
+    if (active.indexes.offsets.count > 0 && unreplayed === undefined) active.indexes.save()
+  } catch (error) {
+    if (!isShortage(error)) throw error
   }
 }
 

@@ -6,7 +6,7 @@
 import { producerIdAt } from '../../../base/wire/batch/batch-layout.ts'
 import { decodeSnapshot, encodeSnapshot } from '../producers/producer-snapshot.ts'
 import { Producers, replayBatch } from '../producers/producer-state.ts'
-import { type AbortedEntry, encodeAborted } from '../producers/transaction-index.ts'
+import type { AbortedEntry } from '../producers/transaction-index.ts'
 import type { CorruptRange } from '../segment/corrupt-ranges.ts'
 import { scanIntact } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
@@ -16,10 +16,10 @@ import { producersAt } from './rebuild-producers.ts'
 import {
   loadSnapshot,
   removeIfThere,
-  removeIndexes,
   snapshotOffsets,
   snapshotPath,
   syncFile,
+  trimIndexes,
 } from './segment-files.ts'
 
 export interface Replayed {
@@ -44,7 +44,7 @@ export async function replayTransactions(
   before?: Producers,
 ): Promise<Replayed> {
   const producers = before ?? (await producersAt(state, segment.baseOffset))
-  const nowMs = state.deps.clock.nowMs()
+  const seenMs = segment.modifiedMs()
   const producerIds = new Set<number>()
   const aborted: AbortedEntry[] = []
   const undecided: CorruptRange[] = []
@@ -60,7 +60,7 @@ export async function replayTransactions(
     passHoles(baseOffset)
     const producerId = producerIdAt(buffer, at)
     if (producerId >= 0) producerIds.add(producerId)
-    const entry = replayBatch(producers, buffer, at, end, baseOffset, nowMs)
+    const entry = replayBatch(producers, buffer, at, end, baseOffset, seenMs)
     if (entry !== undefined) aborted.push(entry)
   })
   passHoles(Number.MAX_SAFE_INTEGER)
@@ -114,12 +114,14 @@ export async function rederiveAfter(state: LogState, repaired: Segment): Promise
   if (repaired.state === 'gone') return
   const { disk, clock } = state.deps
   const producers = await producersAt(state, repaired.baseOffset)
+  const snapshots = await snapshotOffsets(state)
   for (const segment of state.segmentsFrom(repaired.baseOffset)) {
     if (state.integrity.damagedSegments.includes(segment)) return
     const { aborted, hasBadBytes } = await replayTransactions(state, segment, [], producers)
     if (hasBadBytes) return state.integrity.suspect(segment)
+    producers.expire(state.shared.producersExpiredToMs())
     await replaceAborted(state, segment, aborted)
-    for (const offset of snapshotOffsets(state)) {
+    for (const offset of snapshots) {
       const isInside = offset > segment.baseOffset && offset < segment.nextOffset
       if (isInside) await removeIfThere(state, snapshotPath(state, offset))
     }
@@ -138,12 +140,12 @@ async function replaceAborted(
   aborted: AbortedEntry[],
 ): Promise<void> {
   segment.load()
-  const known = segment.indexes.aborted
-  if (known !== undefined && encodeAborted(known).equals(encodeAborted(aborted))) return
-  segment.indexes.aborted = aborted
-  // Keeps the indexes in memory while their files are gone.
+  if (JSON.stringify(segment.indexes.aborted.all()) === JSON.stringify(aborted)) return
+  segment.indexes.aborted.replace(aborted)
+  state.onAbortsChanged()
+  // If the save fails, maintenance repeats it.
   segment.indexes.needsRebuild = true
-  await removeIndexes(state, segment)
+  await trimIndexes(state, segment)
   segment.indexes.save()
   for (const suffix of INDEX_SUFFIXES) await syncFile(state, segment.stem + suffix)
   await state.syncNames()

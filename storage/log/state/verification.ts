@@ -104,8 +104,9 @@ export async function examine(
     if (segment.state === 'gone' || segment.cuts !== cuts) return undefined
     verification = { ...verification, undecided }
     const { indexes } = segment
-    indexes.mayLackAborts ||= segment.state === 'missing' || indexes.aborted === undefined
-    indexes.aborted ??= aborted
+    const isLost = !indexes.aborted.verify()
+    indexes.mayLackAborts ||= segment.state === 'missing' || isLost
+    if (isLost) indexes.aborted.replace(aborted)
   }
   const known = segment.holes
   for (const { fromOffset, toOffset } of holes) {

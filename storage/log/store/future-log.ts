@@ -6,8 +6,10 @@
  * compared.
  */
 
+import type { Clock } from '../../../base/clock.ts'
 import type { Disk, DiskFile } from '../../../base/disk.ts'
 import { isUnreadable, StorageError } from '../../../base/errors.ts'
+import { Slices } from '../../../base/slices.ts'
 import { isForeignEntry, isLeftover } from '../files/names.ts'
 import { readAround } from '../files/unreadable.ts'
 import type { PartitionLog } from '../partition-log.ts'
@@ -32,13 +34,15 @@ interface SourceFile {
 export class FutureLog {
   readonly directory: string
   readonly #disk: Disk
+  readonly #clock: Clock
   readonly #log: PartitionLog
   readonly #copied = new Map<string, { sizeBytes: number; readonly version: string }>()
   readonly #segmentIds = new WeakMap<object, number>()
   #nextSegmentId = 0
 
-  constructor(disk: Disk, log: PartitionLog, directory: string) {
+  constructor({ disk, clock }: { disk: Disk; clock: Clock }, log: PartitionLog, directory: string) {
     this.#disk = disk
+    this.#clock = clock
     this.#log = log
     this.directory = directory
   }
@@ -60,7 +64,7 @@ export class FutureLog {
     try {
       const segments = this.#segments()
       const active = stemOf(segments.at(-1)?.name ?? '')
-      const indexes = this.#files((name) => SEGMENT_FILE.test(name) && name < active)
+      const indexes = await this.#files((name) => SEGMENT_FILE.test(name) && name < active)
       const files = [...segments, ...indexes]
       await this.#removeAllBut(files)
       for (const file of files) if (!(await this.#copy(file, pace))) return
@@ -80,7 +84,7 @@ export class FutureLog {
    * left out, because their deletion may still be in flight. Rejects with StorageError.
    */
   async complete(): Promise<void> {
-    const files = this.#files((name) => !isLeftover(name))
+    const files = await this.#files((name) => !isLeftover(name))
     await this.#removeAllBut(files)
     for (const file of files) {
       if (await this.#copy(file, async () => true)) continue
@@ -99,17 +103,20 @@ export class FutureLog {
   }
 
   /** Lists the log's files whose names pass `isWanted`, with their sizes on disk. */
-  #files(isWanted: (name: string) => boolean): SourceFile[] {
+  async #files(isWanted: (name: string) => boolean): Promise<SourceFile[]> {
     const versions = new Map(this.#segments().map(({ name, version }) => [stemOf(name), version]))
-    return this.#disk
-      .list(this.#log.directory)
-      .filter((entry) => !isForeignEntry(entry) && isWanted(entry.name))
-      .map(({ name }) => {
-        const path = `${this.#log.directory}/${name}`
-        const sizeBytes = this.#disk.sizeOf(path)
-        const change = name.endsWith('.log') ? '' : `/${sizeBytes}/${this.#disk.modifiedMs(path)}`
-        return { name, sizeBytes, version: `${versions.get(stemOf(name))}${change}` }
-      })
+    const files: SourceFile[] = []
+    const slices = new Slices(this.#clock)
+    for (const entry of await this.#disk.listAsync(this.#log.directory)) {
+      const { name } = entry
+      if (isForeignEntry(entry) || !isWanted(name)) continue
+      if (slices.isOver()) await slices.rest()
+      const path = `${this.#log.directory}/${name}`
+      const sizeBytes = this.#disk.sizeOf(path)
+      const change = name.endsWith('.log') ? '' : `/${sizeBytes}/${this.#disk.modifiedMs(path)}`
+      files.push({ name, sizeBytes, version: `${versions.get(stemOf(name))}${change}` })
+    }
+    return files
   }
 
   #validBytes({ name, sizeBytes, version }: SourceFile): number {
@@ -119,7 +126,7 @@ export class FutureLog {
 
   async #removeAllBut(files: readonly SourceFile[]): Promise<void> {
     const wanted = new Set(files.map(({ name }) => name))
-    for (const { name } of this.#disk.list(this.directory)) {
+    for (const { name } of await this.#disk.listAsync(this.directory)) {
       if (wanted.has(name)) continue
       this.#copied.delete(name)
       await this.#disk.remove(`${this.directory}/${name}`)

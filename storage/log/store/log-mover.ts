@@ -9,6 +9,7 @@
  * Invariant: no record is appended while both directories may have the log's name. After a crash,
  * startup therefore finds one complete log, or two equal ones (see `newestCopies`).
  */
+import type { Clock } from '../../../base/clock.ts'
 import { parentOf } from '../../../base/directories.ts'
 import type { Disk } from '../../../base/disk.ts'
 import { StorageError } from '../../../base/errors.ts'
@@ -23,6 +24,7 @@ import type { Removals } from './removals.ts'
 
 export interface LogMoverDeps {
   readonly disk: Disk
+  readonly clock: Clock
   readonly random: Random
   readonly directories: readonly LogDirectory[]
   readonly removals: Removals
@@ -59,7 +61,7 @@ export class LogMover {
 
   /** Starts a move to the log directory `path`. Every move must be ended with `end`. */
   begin(log: PartitionLog, path: string): FutureLog {
-    const future = new FutureLog(this.#deps.disk, log, this.#unusedPath(path, log, 'future'))
+    const future = new FutureLog(this.#deps, log, this.#unusedPath(path, log, 'future'))
     this.#futures.set(log, future)
     return future
   }

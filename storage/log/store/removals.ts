@@ -181,7 +181,7 @@ export class Removals {
   async #removeDirectory(path: string): Promise<void> {
     const { disk, logger } = this.#deps
     if (!disk.exists(path)) return
-    const entries = disk.list(path)
+    const entries = await disk.listAsync(path)
     try {
       for (const entry of entries) {
         if (!isForeignEntry(entry)) await disk.remove(`${path}/${entry.name}`, { isGradual: true })

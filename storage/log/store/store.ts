@@ -68,6 +68,8 @@ export interface StoreOptions {
   readonly journal?: JournalOptions
   /** The memory for the recent batches of all logs. Only tests set it. */
   readonly recentBytes?: number
+  /** See `World.sizeDivisor`. */
+  readonly sizeDivisor?: number | undefined
 }
 
 export type { CopyRank } from './found-logs.ts'
@@ -175,7 +177,8 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     this.#shared = new LogShared(options.deps.disk, this.probe, {
       checkpoints: this,
       flushes: this.#flushes,
-      recentBytes: options.recentBytes ?? RECENT_BYTES,
+      recentBytes: options.recentBytes ?? RECENT_BYTES / (options.sizeDivisor ?? 1),
+      sizeDivisor: options.sizeDivisor,
       ...(options.openFilesMax === undefined ? {} : { openFilesMax: options.openFilesMax }),
     })
     const logDeps = { ...options.deps, probe: this.probe, shared: this.#shared }
@@ -618,14 +621,21 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     this.#schedule()
     this.#cleaning?.start()
     if (upkeep.scrubbing === undefined) return
-    const { clock, logger } = this.#deps
-    this.#scrubber = new Scrubber({ clock, logger, logs: () => this.logs() }, upkeep.scrubbing)
+    const deps = { ...this.#deps, directory: this.#directories[0]!.path, logs: () => this.logs() }
+    this.#scrubber = new Scrubber(deps, upkeep.scrubbing)
   }
 
-  /** Removes the state of producers that have been idle for `expirationMs` from every log. */
-  expireProducers(expirationMs: number): Promise<void> {
-    const nowMs = this.#expiryTimeMs() ?? LONG_AGO_MS
-    return this.#eachLog(async (log) => log.upkeep.expireProducers(nowMs, expirationMs))
+  /** Sets the time after which the state of an idle producer is removed, or is not restored. */
+  expireProducersAfter(expirationMs: () => number): void {
+    this.#shared.producersExpiredToMs = () => {
+      const nowMs = this.#upkeep.expiryTimeMs?.()
+      return (nowMs ?? this.expiryTimeMs ?? LONG_AGO_MS) - expirationMs()
+    }
+  }
+
+  /** Removes the state of expired producers from every log. */
+  expireProducers(): Promise<void> {
+    return this.#eachLog(async (log) => log.upkeep.expireProducers())
   }
 
   get #checkpointMs(): number {

@@ -58,6 +58,7 @@ export class ModelBench {
     this.isFollower = random.chance(0.25)
     this.config = randomConfig(random, isCompacted)
     this.shared = new LogShared(this.disk, this.probe, {
+      sizeDivisor: 64,
       openFilesMax: random.pick([2, 10, 1000]),
       snapshotBytes,
       checkpoints: {

@@ -22,6 +22,7 @@ import {
   MAGIC,
   MAGIC_AT,
   maxTimestampAt,
+  producerIdAt,
   RECORDS_AT,
   writeInt32,
   writeInt64,
@@ -34,9 +35,9 @@ import { FirstBatches } from '../producers/first-batches.ts'
 import { abortedBy, type ProducerBatch, replayBatch } from '../producers/producer-state.ts'
 import { type Marker, readMarker } from '../producers/transaction-index.ts'
 import { rollAfterMs } from '../retention.ts'
-import { OFFSET_ENTRY_BYTES } from '../segment/offset-index.ts'
+import { OFFSET_INDEX } from '../segment/offset-index.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/segment.ts'
-import { TIME_ENTRY_BYTES } from '../segment/time-index.ts'
+import { TIME_INDEX } from '../segment/time-index.ts'
 import type { LogState } from '../state/log-state.ts'
 import { rebuildProducers } from '../state/rebuild-producers.ts'
 import { isFull, makeFile, writeSnapshot } from '../state/segment-files.ts'
@@ -52,12 +53,9 @@ const LAST_BYTE = Buffer.alloc(1)
 
 /** State of the active segment before the gathered batches. A failed write rolls back to it. */
 interface Mark {
-  indexCount: number
-  timeCount: number
   maxTimestampMs: number
   maxTimestampOffset: number
   bytesSinceEntry: number
-  abortedCount: number
   hasProducers: boolean
 }
 
@@ -77,12 +75,9 @@ export class Appender {
   /** The producer state includes batches that a failed write removed from the log. */
   areProducersWrong = false
   readonly #mark: Mark = {
-    indexCount: 0,
-    timeCount: 0,
     maxTimestampMs: -1,
     maxTimestampOffset: -1,
     bytesSinceEntry: 0,
-    abortedCount: 0,
     hasProducers: false,
   }
   readonly #rules = {
@@ -236,7 +231,7 @@ export class Appender {
     if (marker !== undefined) {
       const ended = producers.replayMarker(marker, firstOffset, nowMs)
       const aborted = abortedBy(ended, producers)
-      if (aborted !== undefined) active.indexes.aborted!.push(aborted)
+      if (aborted !== undefined) active.indexes.aborted.push(aborted)
       return
     }
     if (!shared.verdict.isControl) producers.replay(this.#batch, firstOffset, lastOffset, nowMs)
@@ -246,9 +241,10 @@ export class Appender {
    * Appends fetched batches, keeping their offsets and epochs. Throws CorruptionError or
    * StorageError.
    */
-  appendAsFollower(source: Buffer, start: number, end: number): void {
+  appendAsFollower(source: Buffer, start: number, end: number, liveFrom: number): void {
     const state = this.#state
     const nowMs = state.deps.clock.nowMs()
+    const expiredToMs = state.logEndOffset < liveFrom ? state.shared.producersExpiredToMs() : 0
     this.#isAwaited = false
     for (let at = start; at < end; ) {
       const size = end - at < RECORDS_AT ? 0 : batchSizeAt(source, at)
@@ -256,6 +252,11 @@ export class Appender {
       if (fault !== undefined) throw new CorruptionError(state.directory, fault)
       this.#bridgeGap(source, at, nowMs)
       this.#putFetched(source, at, size, nowMs)
+      const baseOffset = baseOffsetAt(source, at)
+      const seenMs = baseOffset < liveFrom ? 0 : nowMs
+      const aborted = replayBatch(state.producers, source, at, at + size, baseOffset, seenMs)
+      if (aborted !== undefined) state.active.indexes.aborted.push(aborted)
+      if (baseOffset < liveFrom) state.producers.expireOne(producerIdAt(source, at), expiredToMs)
       at += size
       state.deps.probe.appendedBatches++
       state.deps.probe.appendedBytes += size
@@ -276,8 +277,6 @@ export class Appender {
     const epoch = leaderEpochAt(source, at)
     this.#put(source, at, size, firstOffset, lastOffset, maxTimestampMs, epoch)
     if (this.#gathered > 0) this.#mark.hasProducers = true
-    const aborted = replayBatch(state.producers, source, at, at + size, firstOffset, nowMs)
-    if (aborted !== undefined) state.active.indexes.aborted!.push(aborted)
   }
 
   /**
@@ -369,14 +368,10 @@ export class Appender {
 
   #setMark(): void {
     const { active } = this.#state
-    active.load()
     const mark = this.#mark
-    mark.indexCount = active.indexes.offsets!.count
-    mark.timeCount = active.indexes.times!.count
     mark.maxTimestampMs = active.indexes.maxTimestampMs
     mark.maxTimestampOffset = active.indexes.maxTimestampOffset
     mark.bytesSinceEntry = active.indexes.bytesSinceEntry
-    mark.abortedCount = active.indexes.aborted!.length
     mark.hasProducers = false
   }
 
@@ -469,12 +464,10 @@ export class Appender {
     this.#recent.dropGathered(active.writtenBytes)
     active.sizeBytes = active.writtenBytes
     active.nextOffset = state.writtenOffset
-    active.indexes.offsets!.truncate(mark.indexCount)
-    active.indexes.times!.truncate(mark.timeCount)
+    active.indexes.dropUnwritten(state.writtenOffset)
     active.indexes.maxTimestampMs = mark.maxTimestampMs
     active.indexes.maxTimestampOffset = mark.maxTimestampOffset
     active.indexes.bytesSinceEntry = mark.bytesSinceEntry
-    active.indexes.aborted!.length = mark.abortedCount
     state.epochs.truncateFromEnd(state.writtenOffset)
     state.logEndOffset = state.writtenOffset
     if (mark.hasProducers) this.areProducersWrong = true
@@ -513,12 +506,11 @@ export class Appender {
     if (this.#isEndUnreadable(nowMs)) return true
     if (active.isEmpty) return false
     if (this.#state.deps.maybe('log.roll')) return true
-    active.load()
     if (active.sizeBytes + size > config.segmentBytes) return true
     if (logEndOffset + reach - active.baseOffset > RELATIVE_OFFSET_MAX) return true
-    const indexRoom = Math.floor(config.segmentIndexBytes / OFFSET_ENTRY_BYTES)
-    const timeRoom = Math.floor(config.segmentIndexBytes / TIME_ENTRY_BYTES) - 1
-    if (active.indexes.offsets!.count >= indexRoom || active.indexes.times!.count >= timeRoom)
+    const indexRoom = Math.floor(config.segmentIndexBytes / OFFSET_INDEX.entryBytes)
+    const timeRoom = Math.floor(config.segmentIndexBytes / TIME_INDEX.entryBytes) - 1
+    if (active.indexes.offsets.count >= indexRoom || active.indexes.times.count >= timeRoom)
       return true
     const firstMs = active.firstTimestampMs
     const isTimed = firstMs >= 0 && maxTimestampMs >= 0

@@ -16,11 +16,7 @@ export function cleanableSegments(state: LogState, work: LogWork): CleanableSegm
       // Stay below the recovery point, because recovery expects no gaps in the range it scans.
       return Math.min(stable, state.active.baseOffset, state.savedRecoveryPoint)
     },
-    closedSegments() {
-      const closed = work.isClosed ? [] : state.segmentsFrom().slice(0, -1)
-      for (const segment of closed) segment.largestTimestampMs()
-      return closed
-    },
+    closedSegments: () => (work.isClosed ? [] : state.segmentsFrom().slice(0, -1)),
     lastOfProducers() {
       const result = new Map<number, LastOfProducer>()
       for (const { producerId, epoch, last } of state.producers.values()) {

@@ -19,7 +19,6 @@ import {
   type RetentionHold,
   releasedCount,
   rollAfterMs,
-  type SegmentFacts,
 } from '../retention.ts'
 import type { Segment } from '../segment/segment.ts'
 import { INDEX_SUFFIXES } from '../segment/segment-indexes.ts'
@@ -41,12 +40,22 @@ import { markSegmentDeleted } from './replacement.ts'
 
 /** Segments that are fsynced together, between checks for operations waiting for the lock. */
 const GROUP_SEGMENTS = 16
+/** Records count as recent for between one and two of these periods. */
+const PERIOD_MS = 300_000
+/** Once per period, this share of the usual bytes is enough for a snapshot. */
+const PERIODIC_SHARE = 1 / 16
+/** After this many producers have expired, a snapshot keeps a restart from restoring them. */
+const EXPIRATIONS_MAX = 100
 
 export class Housekeeping {
   readonly #state: LogState
   readonly #appender: () => Appender
   readonly #isAwaited: () => boolean
   #bytesAtSnapshot = 0
+  /** The monotonic time and the log end offset at which the current period began. */
+  #periodMs: number
+  #periodOffset: number
+  #isNewPeriod = false
   #isStopped = false
   /** True during the final save at close, which completes even if an operation is waiting. */
   #isLast = false
@@ -56,6 +65,8 @@ export class Housekeeping {
   /** `isAwaited` returns true if an operation is waiting and the current pass should end early. */
   constructor(state: LogState, appender: () => Appender, isAwaited: () => boolean) {
     this.#state = state
+    this.#periodMs = state.deps.clock.monotonicMs()
+    this.#periodOffset = state.logEndOffset
     this.#appender = appender
     this.#isAwaited = isAwaited
   }
@@ -110,7 +121,7 @@ export class Housekeeping {
       }
     }
     const least = state.first.baseOffset
-    for (const offset of snapshotOffsets(state)) {
+    for (const offset of await snapshotOffsets(state)) {
       if (offset < least) await removeIfThere(state, snapshotPath(state, offset))
     }
   }
@@ -138,13 +149,14 @@ export class Housekeeping {
     // Mutation test: copy-without-hold
     const held = deps.gate?.isFull === true ? [] : [...copyHolds].map(({ offset }) => offset)
     const limit = Math.min(highWatermark, savedRecoveryPoint, ...held)
-    const limits = { nowMs, highWatermark: limit, logStartOffset }
+    const timeOf = this.#timeOf(config.tier === undefined ? 'total' : 'local')
+    const limits = { nowMs, highWatermark: limit, logStartOffset, timeOf }
     const keptOffset = config.tier === undefined ? undefined : tieredOffset()
-    const facts = this.#facts(nowMs, config.tier === undefined ? 'total' : 'local')
-    const reasons = expiredSegments(facts, { ...config, ...config.tier }, limits, keptOffset)
+    const segments = this.#state.segmentsFrom()
+    const reasons = expiredSegments(segments, { ...config, ...config.tier }, limits, keptOffset)
     // The tier has what a tiered log deletes, and applies the hold itself.
     if (hold === undefined || config.tier !== undefined) return reasons
-    return reasons.slice(0, releasedCount(facts.slice(0, reasons.length), hold, logStartOffset))
+    return reasons.slice(0, releasedCount(segments.slice(0, reasons.length), hold, logStartOffset))
   }
 
   /**
@@ -153,25 +165,25 @@ export class Housekeeping {
    */
   expiredOffset(nowMs: number, limits: 'local' | 'total'): number {
     const { config, logStartOffset, writtenOffset: highWatermark } = this.#state
-    const facts = this.#facts(nowMs, limits)
+    const segments = this.#state.segmentsFrom()
+    const timeOf = this.#timeOf(limits)
     const applied = limits === 'local' ? { ...config, ...config.tier } : config
-    const { length } = expiredSegments(facts, applied, { nowMs, highWatermark, logStartOffset })
-    return facts[length - 1]?.nextOffset ?? logStartOffset
+    const { length } = expiredSegments(segments, applied, {
+      nowMs,
+      highWatermark,
+      logStartOffset,
+      timeOf,
+    })
+    return segments[length - 1]?.nextOffset ?? logStartOffset
   }
 
-  #facts(nowMs: number, limits: 'local' | 'total'): SegmentFacts[] {
-    const isNew = (segment: Segment) => segment.isEmpty && segment.state === 'active'
+  /** Returns the function that gives the time by which a segment expires. */
+  #timeOf(limits: 'local' | 'total'): (segment: Segment) => number {
     // A timestamp in the future must not keep records on the disk that the tier already has.
-    const timeOf = (segment: Segment) =>
+    return (segment) =>
       limits === 'local'
         ? Math.min(segment.largestTimestampMs(), segment.modifiedMs())
         : Math.max(segment.largestTimestampMs(), this.#state.retainedSinceMs)
-    return this.#state.segmentsFrom().map((segment) => ({
-      baseOffset: segment.baseOffset,
-      nextOffset: segment.nextOffset,
-      sizeBytes: segment.sizeBytes,
-      largestTimestampMs: isNew(segment) ? nowMs : timeOf(segment),
-    }))
   }
 
   /** Deletes the oldest segment durably before the next one, so that a crash leaves no hole. */
@@ -201,6 +213,17 @@ export class Housekeeping {
       .some((one) => one.indexes.needsRebuild && one.state !== 'active')
   }
 
+  /** Starts a new period if one is due. Called before each checkpoint. */
+  age(): void {
+    const state = this.#state
+    const nowMs = state.deps.clock.monotonicMs()
+    this.#isNewPeriod = nowMs - this.#periodMs >= PERIOD_MS / state.shared.sizeDivisor
+    if (!this.#isNewPeriod) return
+    state.recentOffset = this.#periodOffset
+    this.#periodMs = nowMs
+    this.#periodOffset = state.logEndOffset
+  }
+
   /** Whether `checkpoint` may have something to save. Most logs have nothing. */
   isCheckpointDue(): boolean {
     const { epochs, segmentCount, active } = this.#state
@@ -208,10 +231,15 @@ export class Housekeeping {
     return segmentCount > 1 || active.sizeBytes >= this.#snapshotBytes()
   }
 
-  /** Bytes written between saves of the producer snapshot and the active segment's indexes. */
+  /**
+   * Bytes written between saves of the producer snapshot and the active segment's indexes. They
+   * bound the scan after a crash, and the index entries in memory.
+   */
   #snapshotBytes(): number {
-    const { deps, shared } = this.#state
-    return deps.maybe('log.early-snapshot') ? 1 : shared.snapshotBytes
+    const { deps, shared, unsavedExpirations } = this.#state
+    if (unsavedExpirations >= EXPIRATIONS_MAX) return 0
+    if (deps.maybe('log.early-snapshot')) return 1
+    return shared.snapshotBytes * (this.#isNewPeriod ? PERIODIC_SHARE : 1)
   }
 
   /** Saves the leader epochs, indexes and producer snapshot. Rejects with StorageError. */
@@ -231,11 +259,12 @@ export class Housekeeping {
       for (const segment of group) segment.indexes.isDurable = true
     }
     const { active } = state
+    if (state.unsavedExpirations >= EXPIRATIONS_MAX) state.snapshotOffset = -1
     const isSaved = active.isEmpty || active.writtenBytes !== active.sizeBytes
-    if (isSaved || !active.indexes.isLoaded) return
+    if (isSaved || (active.indexes.coverFile && state.snapshotOffset === state.logEndOffset)) return
     // After a failed write, the producer state includes batches that are not in the log.
     if (this.#appender().needsRepair) return
-    const size = state.sizeBytes()
+    const size = active.logPosition + active.sizeBytes
     if (Math.abs(size - this.#bytesAtSnapshot) < snapshotBytes) return
     this.#bytesAtSnapshot = size
     active.indexes.save()
@@ -257,7 +286,8 @@ export class Housekeeping {
     assert(state.writtenOffset === offset, 'a snapshot covers only written records')
     await state.deps.disk.replaceFile(snapshotPath(state, offset), bytes)
     state.snapshotOffset = offset
-    state.looseSnapshots.push(offset)
+    state.unsavedExpirations = 0
+    if (!state.looseSnapshots.includes(offset)) state.looseSnapshots.push(offset)
     await this.#dropSnapshots()
   }
 
@@ -281,7 +311,7 @@ export class Housekeeping {
     const state = this.#state
     this.#isLast = true
     const { active } = state
-    if (!active.isEmpty && active.indexes.isLoaded) active.saveSealed()
+    if (!active.isEmpty) active.saveSealed()
     await this.rebuildIndexes() // Startup after a clean shutdown does not check them.
     await this.checkpoint(Number.POSITIVE_INFINITY)
     const offset = state.logEndOffset

@@ -222,11 +222,9 @@ export class LogWork {
     return hold
   }
 
-  /** Removes the state of producers that have been idle for `expirationMs`. */
-  expireProducers(nowMs: number, expirationMs: number): void {
-    if (!this.#isUsable) return
-    const { producers, deps } = this.#state
-    deps.probe.expiredProducers += producers.expire(nowMs, expirationMs)
+  /** Removes the state of expired producers. */
+  expireProducers(): void {
+    if (this.#isUsable) this.#state.expireProducers()
   }
 
   /**
@@ -569,25 +567,31 @@ export class LogWork {
    * Returns the aborted transactions that overlap [fromOffset, toOffset). Throws CorruptionError if
    * they are not known, and starts to rebuild a corrupt index so that the reader can retry soon.
    */
-  abortedRanges(fromOffset: number, toOffset: number): AbortedEntry[] {
+  abortedRanges(fromOffset: number, toOffset: number, countMax: number): AbortedEntry[] {
     const { integrity, directory } = this.#state
     if (integrity.hasUndecided(fromOffset, toOffset)) {
       throw new CorruptionError(directory, 'a transaction marker may be in a corrupt range')
     }
     const ranges: AbortedEntry[] = []
     let segment: Segment | undefined = this.#state.segmentAt(fromOffset)
-    for (; segment !== undefined; segment = segment.next) {
-      const { indexes } = segment
-      if (indexes.aborted === undefined) segment.load()
-      if (indexes.aborted === undefined) {
-        indexes.needsRebuild = true
-        this.#rebuildIndexes().catch(ignoreStorageError)
-        throw new CorruptionError(segment.stem, 'the transaction index is corrupt')
+    try {
+      for (; segment !== undefined; segment = this.#state.nextWithAborts(segment)) {
+        segment.load()
+        const { aborted } = segment.indexes
+        for (let i = aborted.firstFrom(fromOffset); i < aborted.count; i++) {
+          const entry = aborted.at(i)
+          if (entry.firstOffset < toOffset) ranges.push(entry)
+          if (entry.lastStableOffset >= toOffset || ranges.length >= countMax) return ranges
+        }
       }
-      for (const entry of indexes.aborted) {
-        if (entry.lastOffset >= fromOffset && entry.firstOffset < toOffset) ranges.push(entry)
-        if (entry.lastStableOffset >= toOffset) return ranges
-      }
+    } catch (error) {
+      if (!(error instanceof CorruptionError)) throw error
+      segment!.indexes.needsRebuild = true
+      // Only a closed segment is rebuilt.
+      this.roll(segment!)
+        .then(() => this.#rebuildIndexes())
+        .catch(ignoreStorageError)
+      throw error
     }
     return ranges
   }
@@ -605,6 +609,7 @@ export class LogWork {
   async checkpoint(): Promise<void> {
     this.checkFiles()
     if (this.#state.unreplayed !== undefined) this.#startRepair()
+    this.#housekeeping.age()
     if (!this.#housekeeping.isCheckpointDue() || this.#state.deps.maybe('log.checkpoint')) return
     await this.#runHousekeeping(() => this.#housekeeping.checkpoint())
   }

@@ -59,6 +59,7 @@ export class Replacement implements CleanedSegment {
     const file = state.shared.files.file(stem + LOG_SUFFIX + CLEANED_SUFFIX, 'write')
     this.segment = state.newSegment(baseOffset, file)
     this.segment.startEmpty(clock.nowMs())
+    this.segment.indexes.suffix = CLEANED_SUFFIX
     this.segment.hasGaps = indexIntervalBytes === EVERY_BATCH
     file.use()
     state.openReplacements++
@@ -110,9 +111,7 @@ export class Replacement implements CleanedSegment {
       segment.sizeBytes = segment.writtenBytes
       at += size
     }
-    if (segment.indexes.unsavedEntries >= ENTRIES_PER_SAVE) {
-      segment.indexes.save(CLEANED_SUFFIX)
-    }
+    if (segment.indexes.offsets.unsavedCount >= ENTRIES_PER_SAVE) segment.indexes.saveEntries()
   }
 
   sync(): Promise<void> {
@@ -120,7 +119,7 @@ export class Replacement implements CleanedSegment {
   }
 
   appendAborted(range: AbortedEntry): void {
-    this.segment.indexes.aborted!.push(range)
+    this.segment.indexes.aborted.push(range)
   }
 }
 
@@ -140,7 +139,7 @@ export async function prepareReplacement(
   if (!isThere || replaced.length >= segments.length) return false
   const { segment } = cleaned
   segment.nextOffset = replaced.at(-1)!.nextOffset
-  segment.saveSealed(CLEANED_SUFFIX)
+  segment.saveSealed()
   await syncFiles(state, segment.stem, CLEANED_SUFFIX)
   // Compaction may remove a producer's last five batches, so a snapshot must preserve them.
   await ensureSnapshots(state, [segment.nextOffset])
@@ -179,10 +178,12 @@ export async function swapIn(
   const slices = new Slices(state.deps.clock)
   state.swappedOut = old
   try {
-    for (const { stem } of old) {
+    for (const gone of old) {
       if (slices.isOver()) await slices.rest()
       await retries.run(() => {
-        for (const suffix of FILE_SUFFIXES) renameToDeleted(state, stem + suffix, remove)
+        gone.load()
+        for (const index of gone.indexes.files) index.pin()
+        for (const suffix of FILE_SUFFIXES) renameToDeleted(state, gone.stem + suffix, remove)
       })
     }
     await retries.run(() => state.syncNames())
@@ -194,6 +195,7 @@ export async function swapIn(
     state.swappedOut = []
     for (const gone of old) {
       gone.file.unpin()
+      for (const index of gone.indexes.files) index.unpin()
       gone.become('gone')
     }
   }
@@ -208,7 +210,7 @@ function placed(state: LogState, cleaned: Segment): Segment {
   segment.setDurableSize(cleaned.writtenBytes)
   segment.nextOffset = cleaned.nextOffset
   segment.createdMs = cleaned.createdMs
-  segment.hasGaps = cleaned.hasGaps
+  segment.indexes.load(cleaned.indexes.currentSums())
   segment.become('sealed')
   segment.indexes.isDurable = true
   return segment
@@ -282,14 +284,16 @@ export async function finishSwaps(state: LogState, names: readonly string[]): Pr
   const { disk } = state.deps
   const swaps: string[] = []
   let isChanged = false
-  const own = names.filter((name) => !isForeignEntry({ name, isDirectory: false }))
+  const own = names
+    .filter((name) => name.endsWith(SWAP_SUFFIX) || isLeftover(name))
+    .filter((name) => !isForeignEntry({ name, isDirectory: false }))
   for (const name of own) {
     if (name.endsWith(LOG_SUFFIX + SWAP_SUFFIX)) swaps.push(name)
     if (!isLeftover(name)) continue
     await removeIfThere(state, `${state.directory}/${name}`)
     isChanged = true
   }
-  for (const name of swaps) {
+  for (const name of swaps.sort()) {
     await finishSwap(state, Number(name.slice(0, 20)), names)
     isChanged = true
   }
@@ -305,7 +309,7 @@ export async function finishSwaps(state: LogState, names: readonly string[]): Pr
     else await removeIfThere(state, path)
     isChanged = true
   }
-  if (swaps.length > 0) vouchForGaps(state)
+  if (swaps.length > 0) await vouchForGaps(state)
   if (isChanged) await state.syncNames()
   return isChanged
 }
@@ -314,14 +318,16 @@ export async function finishSwaps(state: LogState, names: readonly string[]): Pr
  * Writes a `.sums` file that allows offset gaps for each closed segment that has none. The
  * interrupted swap explains the missing file, so gaps in that segment are not data loss.
  */
-function vouchForGaps(state: LogState): void {
-  const { disk } = state.deps
-  const names = disk.list(state.directory).map(({ name }) => name)
-  const logs = names.filter((name) => /^\d{20}\.log$/.test(name)).sort()
-  for (const name of logs.slice(0, -1)) {
-    const segment = state.newSegment(Number(name.slice(0, 20)))
+async function vouchForGaps(state: LogState): Promise<void> {
+  const names = (await state.deps.disk.listAsync(state.directory)).map(({ name }) => name)
+  const sums = new Set(names.filter((name) => name.endsWith(SUMS_SUFFIX)))
+  for (const name of names
+    .filter((one) => /^\d{20}\.log$/.test(one))
+    .sort()
+    .slice(0, -1)) {
+    const stem = name.slice(0, 20)
     try {
-      if (!disk.exists(segment.stem + SUMS_SUFFIX)) segment.indexes.invalidateSums()
+      if (!sums.has(stem + SUMS_SUFFIX)) state.newSegment(Number(stem)).indexes.invalidateSums()
     } catch (error) {
       // If the file cannot be written, the gaps are checked against other replicas instead.
       if (!isShortage(error)) throw error

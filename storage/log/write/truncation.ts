@@ -15,11 +15,12 @@ import {
   makeFile,
   makeGapsDurable,
   removeIfThere,
-  removeIndexes,
   removeSegment,
+  saveActiveIndexes,
   saveEpochs,
   snapshotOffsets,
   snapshotPath,
+  trimIndexes,
 } from '../state/segment-files.ts'
 
 /** Assumed maximum size of a misdirected write: one block, or the few a device writes together. */
@@ -33,8 +34,9 @@ export function trustedEnd(state: LogState, offset: number): number {
   const { logStartOffset } = state
   if (offset <= logStartOffset) return logStartOffset
   const segment = state.segmentAt(offset - 1)
+  segment.verifyIndexes()
   const { position } = segment.find(offset)
-  const index = segment.indexes.offsets!
+  const index = segment.indexes.offsets
   const entry = position < MISPLACED_BYTES ? -1 : index.floorOfPosition(position - MISPLACED_BYTES)
   const relativeOffset = entry < 0 ? 0 : index.offsetAt(entry) + 1
   return Math.max(logStartOffset, segment.baseOffset + relativeOffset)
@@ -75,7 +77,7 @@ async function truncateSegment(
   const { retries, deps } = state
   await retries.run(() => {
     segment.load()
-    segment.become('active') // Keeps its indexes in memory.
+    segment.become('active')
   })
   deps.logger.debug('Truncating a log', {
     event: 'log.truncated',
@@ -88,7 +90,8 @@ async function truncateSegment(
   await retries.run(async () => {
     for (const one of later.toReversed()) await removeSegment(state, one)
     await removeSnapshots(state, endOffset)
-    await removeIndexes(state, segment)
+    await rewindIndexes(state, segment, position, endOffset)
+    await trimIndexes(state, segment)
     if (segment.isEmpty) makeFile(state, segment)
     await state.syncNames()
     if (position < segment.writtenBytes) await segment.file.sync(position)
@@ -101,6 +104,20 @@ async function truncateSegment(
     await state.syncNames()
   })
   await settle(state, endOffset)
+  saveActiveIndexes(state)
+}
+
+/** Reads the indexes on the thread pool first, since many logs may be truncated together. */
+function rewindIndexes(
+  state: LogState,
+  segment: Segment,
+  position: number,
+  endOffset: number,
+): Promise<void> {
+  return state.shared.coldLookups.run(async () => {
+    await segment.checkIndexes()
+    segment.indexes.rewind(position, endOffset - 1, endOffset)
+  })
 }
 
 /** Like `prepareTruncation`, but empties the log, which then continues at `offset`. */
@@ -173,7 +190,7 @@ async function replaceEpochs(state: LogState): Promise<void> {
 }
 
 async function removeSnapshots(state: LogState, above: number): Promise<void> {
-  for (const offset of snapshotOffsets(state)) {
+  for (const offset of await snapshotOffsets(state)) {
     if (offset > above) await removeIfThere(state, snapshotPath(state, offset))
   }
   if (state.snapshotOffset > above) state.snapshotOffset = -1
