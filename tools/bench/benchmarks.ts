@@ -18,6 +18,7 @@ import { scrapeBenchmark } from './broker/scrape.ts'
 import type { LoadJob } from './clients/load-job.ts'
 import { nodeClientsBenchmark } from './clients/node-clients.ts'
 import { sqlBenchmark } from './clients/sql.ts'
+import { AGED_BENCHMARKS } from './cluster/aged.ts'
 import { backlogBenchmark } from './cluster/backlog.ts'
 import {
   type Fault,
@@ -456,6 +457,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   scaleBenchmark(1, LOAD),
   scaleBenchmark(2, LOAD),
   ...KEYED_BENCHMARKS,
+  ...AGED_BENCHMARKS,
   SHARE_GROUP_BENCHMARK,
   { name: 'start-3', startsOwnServers: true, runs: 3, inShort: false, run: groupStartBenchmark },
   {

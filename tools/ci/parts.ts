@@ -94,6 +94,16 @@ export const PARTS: readonly Part[] = [
     commands: ['node dist/chaos-tests/operations/large-restart.js --gigabytes 1 --restarts 1'],
   },
   {
+    name: 'soak',
+    description: 'Memory, descriptors and timers level off while clients and topics come and go',
+    suites: /^chaos-tests\/aged\/soak/,
+  },
+  {
+    name: 'aged',
+    description: 'Every ordinary operation on a cluster with a year of data',
+    suites: /^chaos-tests\/aged\//,
+  },
+  {
     name: 'streams-kafka',
     description: 'Stream processing on Apache Kafka, and compared with Kafka Streams',
     suites: /^chaos-tests\/streams\/(kafka|compared|examples)/,

@@ -1,0 +1,240 @@
+/** The counted work of one old log. `cluster.suite.ts` has the full sizes on real nodes. */
+import assert from 'node:assert/strict'
+import { CorruptionError } from '../../base/errors.ts'
+import { SILENT } from '../../base/logger.ts'
+import { SIM_EPOCH_MS, SimClock } from '../../base/sim/clock.ts'
+import { SimDisk } from '../../base/sim/disk.ts'
+import { SimRandom } from '../../base/sim/random.ts'
+import { Scheduler } from '../../base/sim/scheduler.ts'
+import { retainedMemory } from '../../base/testing/heap.ts'
+import { baseOffsetAt } from '../../base/wire/batch/batch-layout.ts'
+import { Cleaner } from '../../storage/log/compaction/cleaner.ts'
+import { LogShared } from '../../storage/log/files/shared-resources.ts'
+import { DEFAULT_LOG_CONFIG, PartitionLog, ReadPlan } from '../../storage/log/partition-log.ts'
+import { LogProbe } from '../../storage/log/probe.ts'
+import { batchesOf, DAY_MS, type History, timestampAt } from './history.ts'
+
+const DIRECTORY = '/data/t-0'
+const FIRST = `${DIRECTORY}/00000000000000000000`
+const SMALL = { valueBytes: 1, segmentBytes: 2 ** 30 }
+
+class CountingDisk extends SimDisk {
+  readBytes = 0
+  readonly paths = new Set<string>()
+
+  override open(...call: Parameters<SimDisk['open']>) {
+    const file = super.open(...call)
+    const [read, readAsync] = [file.read.bind(file), file.readAsync.bind(file)]
+    file.read = (...range) => this.#count(file.path, read(...range))
+    file.readAsync = async (...range) => this.#count(file.path, await readAsync(...range))
+    return file
+  }
+
+  override readFile(path: string) {
+    const bytes = super.readFile(path)
+    this.#count(path, bytes.length)
+    return bytes
+  }
+
+  #count(path: string, bytes: number) {
+    this.paths.add(path)
+    this.readBytes += bytes
+    return bytes
+  }
+}
+
+/** A log whose indexes have an entry for every batch. */
+class Bench {
+  readonly scheduler = new Scheduler()
+  readonly clock = new SimClock(this.scheduler)
+  readonly disk = new CountingDisk({ random: new SimRandom(1), scheduler: this.scheduler })
+  history!: History
+  log!: PartitionLog
+
+  static async of(history: History) {
+    const bench = Object.assign(new Bench(), { history })
+    await bench.open(0)
+    for (const batch of batchesOf(history, SIM_EPOCH_MS))
+      bench.log.appendAsFollower(batch, 0, batch.length)
+    bench.log.write()
+    await bench.run(bench.log.sync())
+    return bench
+  }
+
+  run<T>(work: Promise<T>) {
+    return this.scheduler.complete(work)
+  }
+
+  async open(recoveryPoint: number, isCleanShutdown = true) {
+    const { disk, clock } = this
+    const probe = new LogProbe()
+    const shared = new LogShared(disk, probe, { snapshotBytes: 100_000, recentBytes: 65_536 })
+    shared.producersExpiredToMs = () => clock.nowMs() - DAY_MS
+    const { segmentBytes } = this.history
+    const config = {
+      ...DEFAULT_LOG_CONFIG,
+      segmentBytes,
+      segmentMs: 2 ** 40,
+      indexIntervalBytes: 0,
+      retentionMs: -1,
+    }
+    const deps = { disk, clock, probe, shared, logger: SILENT, maybe: () => false }
+    const place = { directory: DIRECTORY, topic: 't', partition: 0, logStartOffset: 0 }
+    this.log = await this.run(
+      PartitionLog.open({ ...place, config, recoveryPoint, isCleanShutdown, deps }),
+    )
+  }
+
+  async restart() {
+    await this.run(this.log.close())
+    await this.open(this.log.logEndOffset)
+  }
+
+  async offsetAtTimeOf(offset: number) {
+    const timestampMs = timestampAt(this.history, offset, SIM_EPOCH_MS)
+    return (await this.run(this.log.offsetForTimestamp(timestampMs, this.history.batches)))?.offset
+  }
+
+  read(offset: number) {
+    const [plan, target] = [new ReadPlan(), Buffer.alloc(1000)]
+    this.log.reader.locate(offset, this.history.batches, plan)
+    assert.ok(this.log.reader.copy(plan, this.history.batches, target, 0, target.length) > 0)
+    return baseOffsetAt(target, 0)
+  }
+
+  /** Checks the result of a request, and that it reads little. */
+  async isCheap(request: () => unknown, expected: unknown) {
+    this.disk.readBytes = 0
+    this.disk.paths.clear()
+    assert.equal(await request(), expected)
+    assert.ok(this.disk.readBytes < 250_000, `${request}: ${this.disk.readBytes} bytes`)
+    assert.ok(this.disk.paths.size <= 20, `${request}: ${this.disk.paths.size} files`)
+  }
+}
+
+describe('an aged log', function () {
+  this.timeout(120_000)
+
+  for (const [shape, history] of Object.entries({
+    'one large active segment': { ...SMALL, batches: 40_000 },
+    'many segments': { ...SMALL, batches: 3000, segmentBytes: 1000, epochs: 1000 },
+  })) {
+    it(`reads little for any lookup in ${shape}`, async () => {
+      const bench = await Bench.of(history)
+      await bench.restart()
+      const random = new SimRandom(shape)
+      await bench.isCheap(() => bench.log.abortedRanges(0, 10).length, 0)
+      for (let i = 0; i < 20; i++) {
+        const offset = random.between(0, history.batches - 1)
+        await bench.isCheap(() => bench.offsetAtTimeOf(offset), offset)
+        await bench.isCheap(() => bench.read(offset), offset)
+        await bench.isCheap(
+          async () => (await bench.run(bench.log.maxTimestamp(offset + 1)))?.offset,
+          offset,
+        )
+      }
+    })
+  }
+
+  for (const [state, segmentBytes] of [
+    ['closed', 100_000],
+    ['active', 2 ** 30],
+  ] as const) {
+    it(`keeps no index of ${state} segments in memory`, async () => {
+      const bench = await Bench.of({ ...SMALL, batches: 60_000, producers: 1, segmentBytes })
+      bench.log.producers.forgetDecided(60_000)
+      await bench.run(bench.log.upkeep.checkpoint())
+      const before = retainedMemory()
+      await bench.restart()
+      const after = retainedMemory()
+      const freedBytes = before.arrayBuffers - after.arrayBuffers
+      assert.ok(freedBytes < 600_000, `${freedBytes} bytes`)
+      await bench.isCheap(() => bench.log.abortedRanges(50_000, 50_010).length, 5)
+      await bench.isCheap(() => bench.log.abortedRanges(0, 60_000, 1).length, 1)
+    })
+  }
+
+  it('gives the right results if an index file is damaged while the log is open', async () => {
+    for (let seed = 0; seed < 36; seed++) {
+      const random = new SimRandom(seed)
+      const segmentBytes = random.pick([80_000, 2 ** 30])
+      const bench = await Bench.of({ ...SMALL, batches: 1200, producers: 3, segmentBytes })
+      await bench.restart()
+      const aborted = bench.log.abortedRanges(0, 1200)
+      const [suffix, entryBytes] = (
+        [
+          ['.index', 8],
+          ['.timeindex', 12],
+          ['.txnindex', 17],
+        ] as const
+      )[seed % 3]!
+      const entry = random.between(5, 1000)
+      if (seed % 4 === 0) await bench.run(bench.disk.remove(FIRST + suffix))
+      else if (seed % 4 === 1)
+        bench.disk
+          .open(FIRST + suffix, 'write')
+          .write(Buffer.alloc(512), 0, 512, entry * entryBytes)
+      else
+        bench.disk.flip(
+          FIRST + suffix,
+          entry * entryBytes + random.between(0, entryBytes - 1),
+          random.between(0, 7),
+        )
+      for (let offset = entry - 5; offset < entry + 5; offset++) {
+        assert.equal(await bench.offsetAtTimeOf(offset), offset, `seed ${seed}`)
+        assert.equal(bench.read(offset), offset, `seed ${seed}`)
+      }
+      if (suffix === '.txnindex') {
+        assert.throws(() => bench.log.abortedRanges(0, 1200), CorruptionError, `seed ${seed}`)
+        await bench.scheduler.runFor(5000)
+      }
+      assert.deepEqual(bench.log.abortedRanges(0, 1200), aborted, `seed ${seed}`)
+      assert.deepEqual(bench.log.integrity.doubts, [])
+    }
+  })
+
+  it('serves lookups at every step of a compaction, which removes all aborted records', async () => {
+    const bench = await Bench.of({ ...SMALL, batches: 12_000, producers: 1, segmentBytes: 200_000 })
+    await bench.restart()
+    const { log, clock } = bench
+    log.upkeep.noteHighWatermark(12_000)
+    const checkpoint = { firstDirtyOffset: () => 0, setFirstDirtyOffset() {} }
+    let droppedRecords = -1
+    void new Cleaner({ clock, checkpoint }).clean(log, clock.nowMs()).then((result) => {
+      droppedRecords = result.droppedRecords
+    })
+    for (let offset = 1; droppedRecords < 0; offset = (offset + 1234) % 12_000) {
+      assert.equal(bench.read(offset), offset)
+      const isKept = bench.read(offset - 1) === offset - 1
+      if (isKept) assert.equal(log.abortedRanges(offset - 1, offset).length, 1)
+      await bench.scheduler.runFor(0.05)
+    }
+    assert.equal(droppedRecords, Math.ceil(log.upkeep.activeBaseOffset / 2))
+  })
+
+  for (const [idleMs, kept] of [
+    [1000, 200],
+    [3 * DAY_MS, 0],
+  ] as const) {
+    it(`recovers ${kept} producers that wrote old timestamps ${idleMs} ms ago`, async () => {
+      const bench = await Bench.of({ ...SMALL, batches: 400, producers: 200 })
+      await bench.scheduler.runFor(idleMs)
+      bench.log.abandon()
+      await bench.open(0, false)
+      assert.equal(bench.log.producers.size, kept)
+    })
+  }
+
+  it('does not recover expired producers from a segment that is still being written', async () => {
+    const bench = await Bench.of({ ...SMALL, batches: 400, producers: 200 })
+    await bench.scheduler.runFor(3 * DAY_MS)
+    bench.log.upkeep.expireProducers()
+    await bench.run(bench.log.upkeep.checkpoint())
+    const batch = [...batchesOf({ ...SMALL, batches: 401 }, SIM_EPOCH_MS)].at(-1)!
+    bench.log.appendAsFollower(batch, 0, batch.length)
+    bench.log.write()
+    bench.log.abandon()
+    await bench.open(400, false)
+    assert.deepEqual([bench.log.logEndOffset, bench.log.producers.size], [401, 0])
+  })
+})
