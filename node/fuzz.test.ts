@@ -4,6 +4,7 @@
  * node must still accept records at the end. Set FUZZ_MINUTES=10 for a long run.
  */
 import assert from 'node:assert/strict'
+import { SEED } from '../base/testing/test-run.ts'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -138,7 +139,6 @@ describe('a node whose clients ask what they like', () => {
   afterEach(() => rmSync(directory, { recursive: true, force: true }))
 
   it('responds to random requests and stays healthy', async () => {
-    const { SEED: seed = String(Math.floor(Math.random() * 2 ** 32)) } = process.env
     const rpc = new GrpcRpc({ clock: realClock })
     const world = realWorld({ logger: SILENT, metrics: UNSCRAPED, rpc })
     let fault: unknown
@@ -155,7 +155,7 @@ describe('a node whose clients ask what they like', () => {
     const untilMs = realClock.monotonicMs() + MINUTES * 60_000
     const counts = { answered: 0, refused: 0 }
     const lane = async (number: number) => {
-      const fuzzer = new Fuzzer(new SimRandom(`${seed} ${number}`), APIS, words)
+      const fuzzer = new Fuzzer(new SimRandom(`${SEED} ${number}`), APIS, words)
       let connection: BrokerConnection | undefined
       for (let i = 0; i < REQUESTS / LANES || realClock.monotonicMs() < untilMs; i++) {
         const { api, version, body } = fuzzer.message()
@@ -175,7 +175,7 @@ describe('a node whose clients ask what they like', () => {
           learn(words, await connection.request(api, body as never, RESPONSE_TIMEOUT_MS, version))
           counts.answered++
         } catch (error) {
-          const what = `SEED=${seed} ${api.name} v${version} ${JSON.stringify(body)}`
+          const what = `SEED=${SEED} ${api.name} v${version} ${JSON.stringify(body)}`
           assert.equal(fault, undefined, what)
           assert.ok(error instanceof ClientError && error.code !== 'timeout', `${what}: ${error}`)
           counts.refused++
@@ -187,8 +187,8 @@ describe('a node whose clients ask what they like', () => {
       await new Producer(cluster).send('orders', [{ value: Buffer.from('first'), partition: 0 }])
       await Promise.all(Array.from({ length: LANES }, (_, number) => lane(number)))
       await new Producer(cluster).send('last', [{ value: Buffer.from('last'), partition: 0 }])
-      assert.equal(fault, undefined, `SEED=${seed}`)
-      assert.ok(counts.answered > 10 * counts.refused, `SEED=${seed} ${JSON.stringify(counts)}`)
+      assert.equal(fault, undefined, `SEED=${SEED}`)
+      assert.ok(counts.answered > 10 * counts.refused, `SEED=${SEED} ${JSON.stringify(counts)}`)
     } finally {
       await cluster.close()
       await node.stop()

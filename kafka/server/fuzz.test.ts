@@ -6,6 +6,7 @@
  * checks that memory use does not grow.
  */
 import assert from 'node:assert/strict'
+import { SEED } from '../../base/testing/test-run.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { SimRandom } from '../../base/sim/random.ts'
 import { produce as produceApi } from '../api/00-produce.ts'
@@ -27,8 +28,7 @@ const PROOF = frame(produceApi as unknown as Api, 9, 1, {
   topicData: [{ name: 'proof', partitionData: [{ index: 0, records: batchOf(1) }] }],
 })
 
-async function run(apis: readonly Api[], count: number): Promise<void> {
-  const { SEED: seed = String(Math.floor(Math.random() * 2 ** 32)) } = process.env
+async function run(apis: readonly Api[], count: number, seed: number): Promise<void> {
   const random = new SimRandom(seed)
   const fuzzer = new Fuzzer(random, apis)
   const fixture = new Fixture({ unansweredMax: 8 }, apis)
@@ -82,7 +82,7 @@ async function repeat(apis: readonly Api[], count: number): Promise<void> {
   const endMs = realClock.monotonicMs() + SHARE_MS
   let warmBytes = Number.POSITIVE_INFINITY
   for (let round = 1; ; round++) {
-    await run(apis, count)
+    await run(apis, count, SEED + round - 1)
     const { rss } = process.memoryUsage()
     if (round === WARM_ROUNDS) warmBytes = rss
     assert.ok(rss - warmBytes < GROWTH_BYTES_MAX, `${warmBytes} became ${rss} in ${round} rounds`)

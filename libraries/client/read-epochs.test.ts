@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { SEED } from '../../base/testing/test-run.ts'
 import { SimRandom } from '../../base/sim/random.ts'
 import { ReadEpochs } from './read-epochs.ts'
 
@@ -33,8 +34,7 @@ describe('libraries/client/read-epochs', () => {
   })
 
   it('finds the first difference between what was read and the log of a leader', () => {
-    const { SEED: seed = String(Math.floor(Math.random() * 2 ** 32)) } = process.env
-    const random = new SimRandom(seed)
+    const random = new SimRandom(SEED)
     for (let round = 0; round < 2000; round++) {
       // The logs share a prefix. An epoch has only one leader, so they share no epoch after it.
       const shared: FakeLog = []
@@ -60,11 +60,11 @@ describe('libraries/client/read-epochs', () => {
         const end = endOf(leader, epochs.last)
         if (end.epoch === -1 || !epochs.hasParted(end, offset)) break
         offset = epochs.rewind(end, offset)
-        assert.ok(turns < read.length + leader.length + 1, `SEED=${seed}: no end`)
+        assert.ok(turns < read.length + leader.length + 1, `SEED=${SEED}: no end`)
       }
       const isAllForeign = leader.every((each) => each > (read.at(-1) ?? -1))
       if (shared.length === 0 || isAllForeign) continue
-      assert.equal(offset, shared.length, `SEED=${seed} ${read} | ${leader}`)
+      assert.equal(offset, shared.length, `SEED=${SEED} ${read} | ${leader}`)
     }
   })
 })

@@ -1,17 +1,18 @@
 import assert from 'node:assert/strict'
+import { SEED } from '../../base/testing/test-run.ts'
 import { statusRequest, statusResponse } from '../../proto/codecs.ts'
 import { CLUSTER_STATUS } from '../../proto/methods.ts'
 import { helloOf } from './hello.ts'
 import { ControlCluster, ControlNode } from './testing/control-cluster.ts'
 import { ControlStorm } from './testing/control-storm.ts'
 
-const SEED = 55_021
+const STAGE_SEED = 55_021
 
 describe('node/peers/mesh', () => {
   let cluster: ControlCluster
   let readyMs: number
   beforeEach(async () => {
-    cluster = new ControlCluster(SEED)
+    cluster = new ControlCluster(STAGE_SEED)
     const { world } = cluster
     await cluster.start(1, 2, 3)
     readyMs = world.scheduler.nowMs
@@ -201,7 +202,7 @@ describe('node/peers/mesh', () => {
 
 describe('node/peers/mesh with a controller that cannot connect to other nodes', () => {
   it('keeps the other brokers unfenced if they can reach it', async () => {
-    const { world, nodes } = new ControlCluster(SEED)
+    const { world, nodes } = new ControlCluster(STAGE_SEED)
     for (const id of [1, 2, 3]) {
       const port = id === 1 ? undefined : 9999
       void ControlNode.register(world, id, port).then((node) => nodes.set(id, node))
@@ -244,8 +245,7 @@ describe('node/peers/mesh with an unreachable voter', () => {
 })
 
 describe('node/peers/mesh in a storm', () => {
-  const fresh = Number(process.env['SEED'] ?? Math.floor(Math.random() * 1e9))
-  for (const seed of [95, 2008, fresh]) {
+  for (const seed of [95, 2008, SEED]) {
     it(`converges again, seed ${seed}`, async () => {
       await new ControlStorm(seed).run()
     })

@@ -22,6 +22,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['base/sim/world.test.ts', 'process.cpuUsage', 'compares virtual time with real time'],
   ['base/testing/flags.ts', 'node:util process.stderr process.exit', 'parses a command line'],
   ['base/testing/driver.ts', 'setTimeout performance', 'waits in real time'],
+  ['base/testing/test-run.ts', 'process.env', 'reads the options of the test runner'],
   ['base/testing/closed-address.ts', 'node:events node:net', 'reserves a real port'],
   ['base/testing/until.ts', 'setTimeout performance', 'polls real processes'],
   ['base/testing/clock-suite.ts', 'Date', 'the reference for the clock under test'],
@@ -143,8 +144,6 @@ const AMBIENT_IN_TESTS: Readonly<Record<string, string>> = {
   'node:url': 'test data',
   setImmediate: 'promises settle',
   'process.memoryUsage': 'checks memory limits',
-  'process.hrtime': 'a fresh seed, which is printed',
-  'Math.random': 'a fresh seed, which is printed',
   'process.env': 'the seed of a run to repeat',
 }
 
@@ -187,7 +186,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   '@duckdb/node-api': ['cli/sql/'],
   commander: ['cli/', 'tools/docs/commands-page.ts'],
   picocolors: ['cli/'],
-  'fast-check': ['.test.ts', 'testing/', 'chaos-tests/streams/compared/'],
+  'fast-check': ['.test.ts', 'tools/test/', 'testing/', 'chaos-tests/streams/compared/'],
   valibot: ['.test.ts', '.suite.ts'],
   preact: ['http/console/'],
   '@preact/signals': ['http/console/'],

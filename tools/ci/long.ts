@@ -3,38 +3,49 @@
  * that one run shows every failure.
  */
 import { spawnSync } from 'node:child_process'
+import { randomInt } from 'node:crypto'
 import { checkedArgs, exitWithUsage } from '../../base/testing/flags.ts'
 import { ROOT } from '../test/files.ts'
+import { type Outcome, Outcomes } from './outcomes.ts'
 import { commandsOf, PARTS, type Part } from './parts.ts'
 
 const PART_MINUTES_MAX = 30
 
-const USAGE = `Usage: .ci/long [--dry-run] [PART]...
+const USAGE = `Usage: .ci/long [OPTION] [PART]...
 
-Run the named parts, or all of them. --dry-run only prints their commands.
+Run the named parts, or all of them.
 
+  --resume       Skip the parts that have passed on the present commit
+  --status       Only show which parts have passed on the present commit
+  --dry-run      Only print the commands
+
+Parts:
 ${PARTS.map(({ name, description }) => `  ${name.padEnd(15)}${description}`).join('\n')}`
-
-interface Outcome {
-  readonly part: Part
-  readonly minutes: number
-  readonly failedCommands: readonly string[]
-}
 
 function run(part: Part): Outcome {
   const startMs = performance.now()
-  const failedCommands = commandsOf(part).filter((command) => {
+  const seed = String(randomInt(2 ** 31))
+  const commands = commandsOf(part).map((command) => command.replaceAll('$SEED', seed))
+  const failedCommands = commands.filter((command) => {
     process.stdout.write(`\n[${part.name}] ${command}\n`)
     return spawnSync('bash', ['-c', command], { cwd: ROOT, stdio: 'inherit' }).status !== 0
   })
-  return { part, minutes: (performance.now() - startMs) / 60_000, failedCommands }
+  return { minutes: (performance.now() - startMs) / 60_000, failedCommands }
 }
 
-function describeOutcome({ part, minutes, failedCommands }: Outcome): string {
-  const verdict = failedCommands.length === 0 ? 'passed' : 'FAILED'
+function hasPassed(outcome: Outcome | undefined): boolean {
+  return outcome?.failedCommands.length === 0
+}
+
+function describeOutcome(part: Part, outcome: Outcome | undefined): string {
+  if (outcome === undefined) return `${part.name}: not run`
+  const { minutes, failedCommands } = outcome
+  const verdict = hasPassed(outcome) ? 'passed' : 'FAILED'
   const excess = minutes > PART_MINUTES_MAX ? `, over the budget of ${PART_MINUTES_MAX}` : ''
   const heading = `${part.name}: ${verdict} in ${minutes.toFixed(1)} minutes${excess}`
-  return [heading, ...failedCommands].join('\n  ')
+  return hasPassed(outcome)
+    ? heading
+    : [`${heading}. To repeat the failure, run:`, ...failedCommands].join('\n  ')
 }
 
 function partNamed(name: string): Part {
@@ -46,7 +57,12 @@ const { values, positionals } = checkedArgs(
   {},
   {
     allowPositionals: true,
-    options: { 'dry-run': { type: 'boolean' }, help: { type: 'boolean', short: 'h' } },
+    options: {
+      resume: { type: 'boolean' },
+      status: { type: 'boolean' },
+      'dry-run': { type: 'boolean' },
+      help: { type: 'boolean', short: 'h' },
+    },
   },
 )
 const parts = positionals.length === 0 ? PARTS : positionals.map(partNamed)
@@ -57,7 +73,20 @@ if (values.help === true) {
     for (const command of commandsOf(part)) process.stdout.write(`[${part.name}] ${command}\n`)
   }
 } else {
-  const outcomes = parts.map(run)
-  process.stdout.write(`\n${outcomes.map(describeOutcome).join('\n')}\n`)
-  process.exitCode = outcomes.some(({ failedCommands }) => failedCommands.length > 0) ? 1 : 0
+  const stored = new Outcomes(ROOT)
+  const heading =
+    stored.commit === undefined
+      ? 'Results are not stored, because the working tree is not that of a commit.'
+      : `Commit ${stored.commit}`
+  process.stdout.write(`${heading}\n`)
+  const outcomes = parts.map((part) => {
+    const earlier = stored.get(part.name)
+    if (values.status === true || (values.resume === true && hasPassed(earlier))) return earlier
+    const outcome = run(part)
+    stored.set(part.name, outcome)
+    return outcome
+  })
+  const lines = parts.map((part, index) => describeOutcome(part, outcomes[index]))
+  process.stdout.write(`\n${lines.join('\n')}\n`)
+  process.exitCode = outcomes.every(hasPassed) ? 0 : 1
 }

@@ -12,7 +12,7 @@ export interface Part {
   readonly suites?: RegExp
   /** The part skips checks unless the tools of `.ci/tools` are installed. */
   readonly needsTools?: boolean
-  /** Shell commands, which run in the repository's root after the suites. */
+  /** Shell commands, which run in the repository's root after the suites. `$SEED` is a fresh seed. */
   readonly commands?: readonly string[]
 }
 
@@ -25,8 +25,13 @@ const INSTALL_TOOLS = 'if [ "$CI" = true ]; then .ci/tools; fi'
 export const PARTS: readonly Part[] = [
   {
     name: 'unit',
-    description: 'Lint, and all quick tests on this Node and on the newest release',
-    commands: ['npm run lint', 'npm test', '.ci/newest-node dist/tools/test/run.js'],
+    description: 'Lint, and the long form of all tests with a fresh seed',
+    commands: ['npm run lint', 'npm test -- --long --seed $SEED'],
+  },
+  {
+    name: 'latest-node',
+    description: 'All quick tests on the latest release of Node',
+    commands: ['.ci/with-node latest dist/tools/test/run.js --seed $SEED'],
   },
   {
     name: 'models',
@@ -34,7 +39,7 @@ export const PARTS: readonly Part[] = [
     commands: [
       'node dist/storage/log/testing/model-run.js --seeds 1000',
       'node dist/storage/log/testing/model-run.js --seeds 300 --store',
-      'node dist/kafka/api/testing/fuzz-run.js --minutes 5',
+      'node dist/kafka/api/testing/fuzz-run.js --minutes 5 --seed $SEED',
     ],
   },
   {
@@ -81,10 +86,10 @@ export const PARTS: readonly Part[] = [
     suites: /^chaos-tests\/durability\//,
     needsTools: true,
     commands: [
-      'node dist/chaos-tests/durability/kill.js --kills 10',
-      'node dist/chaos-tests/durability/copies.js --kills 2 --records 20000',
-      'node dist/chaos-tests/durability/flips.js --flips 200',
-      'node dist/chaos-tests/durability/cluster-flips.js --flips 400 --minutes 5',
+      'node dist/chaos-tests/durability/kill.js --kills 10 --seed $SEED',
+      'node dist/chaos-tests/durability/copies.js --kills 2 --records 20000 --seed $SEED',
+      'node dist/chaos-tests/durability/flips.js --flips 200 --seed $SEED',
+      'node dist/chaos-tests/durability/cluster-flips.js --flips 400 --minutes 5 --seed $SEED',
     ],
   },
   {
@@ -107,7 +112,7 @@ export const PARTS: readonly Part[] = [
     name: 'streams-kafka',
     description: 'Stream processing on Apache Kafka, and compared with Kafka Streams',
     suites: /^chaos-tests\/streams\/(kafka|compared|examples)/,
-    commands: ['node dist/chaos-tests/streams/compared/run.js --cases 10000'],
+    commands: ['node dist/chaos-tests/streams/compared/run.js --cases 10000 --seed $SEED'],
   },
   {
     name: 'streams-state',

@@ -3,6 +3,7 @@
  * final machine-readable line: `N passed, N failed, N skipped`.
  */
 import { skipReasonOf } from '../../base/testing/skip.ts'
+import { withSourcePositions } from './source-positions.ts'
 
 const SLOW_TESTS_SHOWN = 3
 const SLOW_TEST_MS = 1000
@@ -28,6 +29,8 @@ interface Options {
   readonly reporterOptions?: {
     /** If set, receives the summary, which is then not printed. */
     readonly onSummary?: (summary: Summary) => void
+    /** If set, receives the line of each suite, which is then not printed. */
+    readonly onLine?: (line: string) => void
   }
 }
 
@@ -36,11 +39,13 @@ class MochaReporter {
   readonly #skipped: Mocha.Test[] = []
   readonly #slow: Summary['slow'][number][] = []
   readonly #onSummary: (summary: Summary) => void
+  readonly #onLine: (line: string) => void
   #tally: SuiteTally = { passed: 0, failed: 0, skipped: 0, startedMs: 0 }
   #passed = 0
 
   constructor(runner: Mocha.Runner, options?: Options) {
     this.#onSummary = options?.reporterOptions?.onSummary ?? printSummary
+    this.#onLine = options?.reporterOptions?.onLine ?? print
     runner.on('suite', (suite) => {
       if (!isTopLevel(suite)) return
       this.#tally = { passed: 0, failed: 0, skipped: 0, startedMs: performance.now() }
@@ -71,7 +76,7 @@ class MochaReporter {
     let line = `${failed > 0 ? 'FAIL' : '  ok'}  ${suite.title}  ${passed}`
     if (failed > 0) line += `, ${failed} failed`
     if (skipped > 0) line += `, ${skipped} skipped`
-    print(`${line}  ${tookMs} ms`)
+    this.#onLine(`${line}  ${tookMs} ms`)
   }
 
   #ended(): void {
@@ -109,7 +114,7 @@ function path(test: Mocha.Runnable): string {
 /** The stack of the error and of each of its causes. */
 export function errorText(error: unknown): string {
   if (!(error instanceof Error)) return String(error)
-  const stack = error.stack ?? ''
+  const stack = withSourcePositions(error.stack ?? '')
   const text = stack.includes(error.message) ? stack : `${error.name}: ${error.message}\n${stack}`
   if (error.cause === undefined) return text
   return `${text}\ncause: ${errorText(error.cause)}`

@@ -2,29 +2,51 @@
 
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs'
+import {
+  closeSync,
+  existsSync,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+} from 'node:fs'
 import { availableParallelism, loadavg, tmpdir } from 'node:os'
 import { join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { checkedArgs, whole } from '../../base/testing/flags.ts'
+import { cpuTimeMs } from './cpu-time.ts'
 import { filesBelow, ROOT } from './files.ts'
 import { EMPTY_SUMMARY, printSummary, type Summary } from './reporter.ts'
-import type { Job } from './worker.ts'
+import type { FileResult, Job, Report } from './worker.ts'
 
 /** The default timeouts only catch hangs, so they allow for a busy machine. */
 const TEST_TIMEOUT_S = 120
 const SUITE_TIMEOUT_S = 300
 
-const HELP = `npm test -- [FILE | FOLDER]... [--grep PATTERN] [--jobs N] [--timeout SECONDS]
+const HELP = `npm test -- [FILE | FOLDER]... [OPTION]...
   FILE         a test source file, such as storage/log/compaction/cleaner.test.ts
   FOLDER       all *.test.ts files below a folder (default: the whole repository)
   -g, --grep   run only the tests whose titles match this regular expression
   -j, --jobs   number of files to run concurrently (default: the number of cores plus one)
   --timeout    timeout of tests that do not set their own
-               (default: ${TEST_TIMEOUT_S}, or ${SUITE_TIMEOUT_S} in *.suite.ts files)`
+               (default: ${TEST_TIMEOUT_S}, or ${SUITE_TIMEOUT_S} in *.suite.ts files)
+  --long       run the long form of each test, which has more seeds and cases
+  --seed N     generate cases from this seed instead of the fixed one
+  --times      print the elapsed time and the CPU time of each file
+
+The output of a test is shown only if it fails, or if all arguments are files.`
 
 const WORKER = fileURLToPath(new URL('./worker.js', import.meta.url))
-const TICKS_PER_SECOND = 100
+
+interface Run {
+  readonly grep: string | undefined
+  readonly timeoutS: number | undefined
+  readonly printsTimes: boolean
+  readonly fileCount: number
+  finishedCount: number
+}
 
 /** Slow suites (`*.suite.ts`) run only when they are named. */
 function testsOf(name: string): string[] {
@@ -37,23 +59,48 @@ function testsOf(name: string): string[] {
   process.exit(2)
 }
 
-/** Runs files sequentially in one worker. If the worker dies, its current file fails. */
+function startWorker(outputFile: string | undefined): ChildProcess {
+  if (outputFile === undefined) return fork(WORKER)
+  const output = openSync(outputFile, 'a')
+  const worker = fork(WORKER, { stdio: ['ignore', output, output, 'ipc'] })
+  closeSync(output)
+  return worker
+}
+
+/**
+ * Runs files sequentially in one worker. If the worker dies, its current file fails. With an
+ * `outputFile`, the output of the tests is collected there, and printed only after a failure.
+ */
 async function runWorker(
+  run: Run,
   next: () => string | undefined,
-  grep: string | undefined,
-  timeoutS: number | undefined,
+  outputFile: string | undefined,
 ): Promise<Summary[]> {
   const summaries: Summary[] = []
   let worker: ChildProcess | undefined
   for (let source = next(); source !== undefined; source = next()) {
-    if (worker?.connected !== true) worker = fork(WORKER, { execArgv: ['--enable-source-maps'] })
+    if (worker?.connected !== true) worker = startWorker(outputFile)
     const name = relative(ROOT, source)
     const file = join(ROOT, 'dist', name.replace(/\.ts$/, '.js'))
     const defaultS = source.endsWith('.suite.ts') ? SUITE_TIMEOUT_S : TEST_TIMEOUT_S
-    const timeoutMs = (timeoutS ?? defaultS) * 1000
-    const { failures, ...others } = await runInWorker(worker, { file, grep, timeoutMs })
-    const named = failures.map(({ path, error }) => ({ path: `${name}: ${path}`, error }))
-    summaries.push({ ...others, failures: named })
+    const timeoutMs = (run.timeoutS ?? defaultS) * 1000
+    const startMs = performance.now()
+    const { summary, cpuMs } = await runInWorker(run, worker, { file, grep: run.grep, timeoutMs })
+    run.finishedCount++
+    if (run.printsTimes) {
+      const elapsedMs = Math.round(performance.now() - startMs)
+      printProgress(run, `time  ${name}  ${elapsedMs} ms, ${Math.round(cpuMs)} ms of CPU time`)
+    }
+    const failures = summary.failures.map(({ path, error }) => ({
+      path: `${name}: ${path}`,
+      error,
+    }))
+    if (outputFile !== undefined) {
+      const output = failures.length > 0 ? readFileSync(outputFile, 'utf8') : ''
+      if (output !== '') process.stdout.write(`Output of ${name}:\n${output}\n`)
+      truncateSync(outputFile)
+    }
+    summaries.push({ ...summary, failures })
   }
   if (worker?.connected === true) {
     worker.disconnect()
@@ -62,19 +109,27 @@ async function runWorker(
   return summaries
 }
 
-function runInWorker(worker: ChildProcess, job: Job): Promise<Summary> {
+function runInWorker(run: Run, worker: ChildProcess, job: Job): Promise<FileResult> {
   return new Promise((resolve) => {
-    const died = (code: number | null, signal: string | null) => {
+    const onExit = (code: number | null, signal: string | null): void => {
       const error = `The test worker exited with ${code ?? signal}`
-      resolve({ ...EMPTY_SUMMARY, failures: [{ path: 'running the file', error }] })
+      const failures = [{ path: 'running the file', error }]
+      resolve({ summary: { ...EMPTY_SUMMARY, failures }, cpuMs: 0 })
     }
-    worker.once('exit', died)
-    worker.once('message', (summary: Summary) => {
-      worker.off('exit', died)
-      resolve(summary)
-    })
-    worker.send(job)
+    const onReport = (report: Report): void => {
+      if (typeof report === 'string') printProgress(run, report)
+      else {
+        worker.off('exit', onExit).off('message', onReport)
+        resolve(report)
+      }
+    }
+    worker.once('exit', onExit).on('message', onReport).send(job)
   })
+}
+
+function printProgress({ finishedCount, fileCount }: Run, line: string): void {
+  const progress = `${finishedCount}/${fileCount}`.padStart(2 * `${fileCount}`.length + 1)
+  process.stdout.write(`${progress} ${line}\n`)
 }
 
 function sumOf(summaries: readonly Summary[]): Summary {
@@ -86,33 +141,24 @@ function sumOf(summaries: readonly Summary[]): Summary {
   }
 }
 
-/**
- * Reports the elapsed time and the CPU time. On a busy machine, the CPU time indicates how long the
- * run would take on an idle one.
- */
 function durationOf(files: number): string {
   const seconds = Math.round(performance.now() / 1000)
   const where = `on ${availableParallelism()} cores with a load of ${loadavg()[0]!.toFixed(1)}`
-  return `${files} files in ${seconds} s ${where}${workOfChildren()}`
-}
-
-/** Reports the CPU time of all child processes that have exited. Linux only. */
-function workOfChildren(): string {
-  if (process.platform !== 'linux') return ''
-  const text = readFileSync('/proc/self/stat', 'utf8')
-  const [user, system] = text.slice(text.lastIndexOf(')')).split(' ').slice(14, 16)
-  return `; ${Math.round((Number(user) + Number(system)) / TICKS_PER_SECOND)} s of CPU time`
+  return `${files} files in ${seconds} s ${where}; ${Math.round(cpuTimeMs() / 1000)} s of CPU time`
 }
 
 async function main(): Promise<void> {
   const { values, positionals } = checkedArgs(
-    { jobs: whole(1) },
+    { jobs: whole(1), seed: whole(0) },
     {
       allowPositionals: true,
       options: {
         grep: { type: 'string', short: 'g' },
         jobs: { type: 'string', short: 'j', default: `${availableParallelism() + 1}` },
         timeout: { type: 'string' },
+        long: { type: 'boolean', default: false },
+        seed: { type: 'string' },
+        times: { type: 'boolean', default: false },
         help: { type: 'boolean', short: 'h' },
       },
     },
@@ -129,13 +175,28 @@ async function main(): Promise<void> {
   const named = positionals.length === 0 ? [ROOT] : positionals
   const queue = [...new Set(named.flatMap(testsOf))]
   const { length } = queue
+  const run: Run = {
+    grep: values.grep,
+    timeoutS,
+    printsTimes: values.times,
+    fileCount: length,
+    finishedCount: 0,
+  }
+  const showsOutput = named.every((name) => statSync(name).isFile())
+  process.stdout.write(`Running ${length} test ${length === 1 ? 'file' : 'files'}\n`)
+  if (values.long) process.env['LONG_TESTS'] = 'true'
+  if (values.seed !== undefined) process.env['SEED'] = values.seed
   // Keep stream applications from storing test state in the user's home directory.
   const cache = mkdtempSync(join(tmpdir(), 'odradek-cache-'))
   process.env['XDG_CACHE_HOME'] = cache
   // Tests of real processes, which mostly wait, sort first (chaos-tests, cli), and CPU-bound tests
   // sort last. Workers take files from both ends, so that the two kinds run side by side.
   const workers = Array.from({ length: Math.min(Number(values.jobs), length) }, (_, worker) =>
-    runWorker(() => (worker === 0 ? queue.shift() : queue.pop()), values.grep, timeoutS),
+    runWorker(
+      run,
+      () => (worker === 0 ? queue.shift() : queue.pop()),
+      showsOutput ? undefined : join(cache, `output-${worker}`),
+    ),
   )
   const summary = sumOf((await Promise.all(workers)).flat())
   rmSync(cache, { recursive: true, force: true })

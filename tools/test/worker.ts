@@ -3,7 +3,9 @@
  * returns a summary for each.
  */
 import Mocha from 'mocha'
+import { cpuTimeMs } from './cpu-time.ts'
 import { mochaHooks } from './leak-check.ts'
+import './property-seed.ts'
 import MochaReporter, { EMPTY_SUMMARY, errorText, type Summary } from './reporter.ts'
 
 export interface Job {
@@ -13,6 +15,18 @@ export interface Job {
   readonly grep?: string | undefined
   /** The timeout of each test and hook that does not set its own. */
   readonly timeoutMs: number
+}
+
+export interface FileResult {
+  readonly summary: Summary
+  readonly cpuMs: number
+}
+
+/** A worker sends a line of progress for each suite, and then the result of the file. */
+export type Report = string | FileResult
+
+function report(message: Report): void {
+  process.send!(message)
 }
 
 async function run({ file, grep, timeoutMs }: Job): Promise<Summary> {
@@ -25,7 +39,7 @@ async function run({ file, grep, timeoutMs }: Job): Promise<Summary> {
     rootHooks: mochaHooks,
     // The types require a subclass of mocha's base reporter, but mocha only calls the constructor.
     reporter: MochaReporter as unknown as Mocha.ReporterConstructor,
-    reporterOptions: { onSummary },
+    reporterOptions: { onSummary, onLine: report },
     ...(grep === undefined ? {} : { grep }),
   })
   mocha.cleanReferencesAfterRun(false).addFile(file)
@@ -40,6 +54,8 @@ async function run({ file, grep, timeoutMs }: Job): Promise<Summary> {
 }
 
 process.on('message', async (job: Job) => {
-  process.send!(await run(job))
+  const beforeMs = cpuTimeMs()
+  const summary = await run(job)
+  report({ summary, cpuMs: cpuTimeMs() - beforeMs })
 })
 process.on('disconnect', () => process.exit())

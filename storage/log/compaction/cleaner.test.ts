@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { SEED } from '../../../base/testing/test-run.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { CorruptionError } from '../../../base/errors.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
@@ -407,8 +408,7 @@ describe('storage/log/compaction/cleaner', () => {
   })
 
   it('preserves the final state that a read_committed consumer sees', async () => {
-    const seed = String(process.hrtime.bigint())
-    for (let run = 0; run < 25; run++) await compareWithModel(`${seed}/${run}`)
+    for (let run = 0; run < 25; run++) await compareWithModel(`${SEED}/${run}`)
   })
 
   it('handles at most one batch, or writes 32 KiB, between two yields', async () => {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
+import { SEED } from '../../../base/testing/test-run.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { KeyMap } from './key-map.ts'
 
 describe('storage/log/compaction/key-map', () => {
   it('keeps the largest offset of each key, until it is 90% full', () => {
-    const seed = String(process.hrtime.bigint())
-    const random = new SimRandom(seed)
+    const random = new SimRandom(SEED)
     const map = new KeyMap(1024)
     const model = new Map<number, number>()
     let refused = 0
@@ -13,14 +13,14 @@ describe('storage/log/compaction/key-map', () => {
       const key = random.below(1200)
       const offset = random.below(1_000_000)
       const isTaken = map.set(Buffer.from(`key ${key}`), offset)
-      assert.equal(isTaken, model.has(key) || model.size < 921, `seed ${seed}`)
+      assert.equal(isTaken, model.has(key) || model.size < 921, `seed ${SEED}`)
       if (isTaken) model.set(key, Math.max(offset, model.get(key) ?? 0))
       else refused++
     }
     assert.ok(refused > 0)
     assert.equal(map.size, 921)
     for (let key = 0; key < 1200; key++) {
-      assert.equal(map.get(Buffer.from(`key ${key}`)), model.get(key) ?? -1, `seed ${seed}`)
+      assert.equal(map.get(Buffer.from(`key ${key}`)), model.get(key) ?? -1, `seed ${SEED}`)
     }
   })
 

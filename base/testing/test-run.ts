@@ -1,0 +1,9 @@
+/** The options of `npm test` that tests read. The runner passes them in the environment. */
+
+/** The seed of generated cases. It changes only with `--seed`, so a commit has one verdict. */
+export const SEED: number = Number(process.env['SEED'] ?? 1)
+
+/** Selects the size of a test: `short` for `npm test`, and `long` for `npm test -- --long`. */
+export function shortOrLong<T>(short: T, long: T): T {
+  return process.env['LONG_TESTS'] === 'true' ? long : short
+}
