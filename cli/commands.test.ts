@@ -6,12 +6,13 @@ import { consumerGroupHeartbeat } from '../base/wire/messages/68-consumer-group-
 import { CoordinatorLink } from '../libraries/client/coordinator.ts'
 import { GroupMember } from '../libraries/client/group-member.ts'
 import { TransactionalProducer } from '../libraries/client/transactional-producer.ts'
+import { PROGRAM } from '../node/version.ts'
 import { startCluster, type TestCluster } from '../testing/cluster.ts'
 import { withCluster } from './client/session.ts'
 import { parseResetTarget } from './commands/groups/group-reset.ts'
 import { bytesPerSecond } from './commands/placement/rebalance.ts'
 
-const PROGRAM = fileURLToPath(new URL('./main.js', import.meta.url))
+const MAIN = fileURLToPath(PROGRAM)
 
 interface Ended {
   readonly code: number | null
@@ -21,7 +22,7 @@ interface Ended {
 
 function typed(bootstrap: string, args: readonly string[], input = ''): Promise<Ended> {
   const env = { ...process.env, ODRADEK_BOOTSTRAP: bootstrap }
-  const child = spawn(process.execPath, [PROGRAM, ...args], { env })
+  const child = spawn(process.execPath, [MAIN, ...args], { env })
   let out = ''
   let err = ''
   child.stdout.on('data', (data) => {

@@ -5,11 +5,12 @@ import type { Command } from 'commander'
 import { UserError } from '../base/errors.ts'
 import { closedAddress } from '../base/testing/closed-address.ts'
 import { ClientError } from '../libraries/client/errors.ts'
+import { PROGRAM } from '../node/version.ts'
 import { addressesOf, DEFAULT_BOOTSTRAP, EXIT, withCluster } from './client/session.ts'
 import { planNodes } from './dev/dev-node.ts'
 import { makeProgram } from './program.ts'
 
-const MAIN = fileURLToPath(new URL('main.js', import.meta.url))
+const MAIN = fileURLToPath(PROGRAM)
 
 function odradek(...words: string[]) {
   const { status, stdout, stderr } = spawnSync(process.execPath, [MAIN, ...words], {

@@ -4,7 +4,6 @@
  * node must still accept records at the end. Set FUZZ_MINUTES=10 for a long run.
  */
 import assert from 'node:assert/strict'
-import { SEED } from '../base/testing/test-run.ts'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -13,6 +12,7 @@ import { UNSCRAPED } from '../base/metrics.ts'
 import { realClock } from '../base/real/clock.ts'
 import { realWorld } from '../base/real/world.ts'
 import { SimRandom } from '../base/sim/random.ts'
+import { SEED } from '../base/testing/test-run.ts'
 import { encodeBatch } from '../base/wire/batch/records.ts'
 import { registry } from '../kafka/api/registry.ts'
 import { Fuzzer } from '../kafka/api/testing/fuzz.ts'

@@ -5,6 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
+import { shortOrLong } from '../base/testing/test-run.ts'
 import { Group, memberOf } from './testing/group.ts'
 
 type Act =
@@ -189,7 +190,7 @@ class Run {
 
 describe('raft: properties', () => {
   const seed = Number(process.env['RAFT_SEED'] ?? 20_261_125)
-  const numRuns = Number(process.env['RAFT_RUNS'] ?? 100)
+  const numRuns = Number(process.env['RAFT_RUNS'] ?? shortOrLong(40, 100))
 
   for (const isBootstrap of [false, true]) {
     it(`hold in any schedule, ${isBootstrap ? 'from nothing' : 'with known voters'}`, () => {

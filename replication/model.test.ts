@@ -1,6 +1,7 @@
+import { shortOrLong } from '../base/testing/test-run.ts'
 import { ReplicationModel } from './testing/model.ts'
 
-const SEEDS = 30
+const SEEDS = shortOrLong(5, 30)
 
 describe('replication, at random', () => {
   for (const flush of ['group'] as const) {

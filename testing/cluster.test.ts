@@ -11,12 +11,12 @@ import { connect, string, topic } from '../libraries/client/client.ts'
 import { BrokerConnection } from '../libraries/client/connection.ts'
 import { startCluster, type TestCluster, type TestNode } from './cluster.ts'
 
-function kafkaOf(nodes: readonly TestNode[]): Kafka {
+function kafkaOf(nodes: readonly TestNode[], requestTimeout = 1000): Kafka {
   return new Kafka({
     brokers: nodes.map((node) => node.bootstrap),
     logLevel: logLevel.NOTHING,
     retry: { initialRetryTime: 50, retries: 20, maxRetryTime: 500 },
-    requestTimeout: 1000,
+    requestTimeout,
     connectionTimeout: 1000,
   })
 }
@@ -111,7 +111,8 @@ describe('testing in a directory', () => {
   it('keeps its records over a kill, and over a new cluster', async () => {
     const directory = mkdtempSync(fileURLToPath(new URL('data-', import.meta.url)))
     const sendTo = async (cluster: TestCluster, value: string) => {
-      const producer = kafkaOf(cluster.nodes).producer({
+      // A request that timed out on a slow disk would be repeated, and its record duplicated.
+      const producer = kafkaOf(cluster.nodes, 60_000).producer({
         createPartitioner: Partitioners.DefaultPartitioner,
       })
       await producer.connect()

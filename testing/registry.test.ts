@@ -14,8 +14,7 @@ const record = (name: string, ...fields: object[]) => ({
 const CLOSE = { connection: 'close' }
 const DAY = { name: 'day', type: { type: 'int', logicalType: 'date' } }
 
-describe('http/registry: the REST API', function () {
-  this.timeout(30_000)
+describe('http/registry: the REST API', () => {
   let cluster: TestCluster
   let clients: RestClient[]
   before(async () => {
@@ -160,8 +159,7 @@ describe('http/registry: the REST API', function () {
   })
 })
 
-describe('http/registry: a real node', function () {
-  this.timeout(30_000)
+describe('http/registry: a real node', () => {
   let cluster: ApiCluster
   before(async () => {
     cluster = await startApiCluster(1)
@@ -256,9 +254,7 @@ describe('http/registry: a real node', function () {
   })
 })
 
-describe('http/registry: a node with users and ACLs', function () {
-  this.timeout(30_000)
-
+describe('http/registry: a node with users and ACLs', () => {
   it("applies the ACLs of a subject's topic, and audits changes", async () => {
     const cluster = await startApiCluster(1, {
       'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',

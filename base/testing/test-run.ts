@@ -7,3 +7,8 @@ export const SEED: number = Number(process.env['SEED'] ?? 1)
 export function shortOrLong<T>(short: T, long: T): T {
   return process.env['LONG_TESTS'] === 'true' ? long : short
 }
+
+/** Returns all variants of a costly test for `--long`, and otherwise only the last one. */
+export function variants<const T>(all: readonly T[]): readonly T[] {
+  return shortOrLong(all.slice(-1), all)
+}

@@ -16,8 +16,7 @@ import { migrationTests } from './testing/migrating.ts'
 import { adminTests, sendTests, transactionTests } from './testing/producing.ts'
 import { CLIENT_TEST_SETTINGS } from './testing/settings.ts'
 
-describe('odradek/client', function () {
-  this.timeout('90s')
+describe('odradek/client', () => {
   let cluster: TestCluster
   const brokers = () => cluster.bootstrap
   before(async () => {

@@ -71,8 +71,7 @@ async function fenced(f: Fixture) {
   return old
 }
 
-describe('recovery of odradek/client', function () {
-  this.timeout('90s')
+describe('recovery of odradek/client', () => {
   let cluster: TestCluster
   before(async () => {
     const settings = {

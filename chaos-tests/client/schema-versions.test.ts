@@ -39,8 +39,7 @@ async function read<T>(codec: Codec<T>, data: Uint8Array): Promise<T> {
   ))!.value
 }
 
-describe('odradek/schemas: versions, types and permissions', function () {
-  this.timeout(60_000)
+describe('odradek/schemas: versions, types and permissions', () => {
   let cluster: ApiCluster
   let client: Client
   let admin: RestClient

@@ -65,5 +65,5 @@ describe('odradek/schemas', () => {
       await client.close()
       await Promise.all([cluster.stop(), other.stop()])
     }
-  }).timeout(40_000)
+  })
 })

@@ -56,9 +56,7 @@ async function writeFor({ source, cluster }: SimPair, durationMs: number): Promi
   }
 }
 
-describe('chaos-tests/mirror: the copy of records', function () {
-  this.timeout(120_000)
-
+describe('chaos-tests/mirror: the copy of records', () => {
   for (let seed = 1; seed <= SEEDS; seed++) {
     it(`equals its source after kills and power losses on both sides (seed ${seed})`, () =>
       SimPair.play(seed, 3, async (pair) => {

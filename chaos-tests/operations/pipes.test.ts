@@ -4,11 +4,12 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { closedAddress } from '../../base/testing/closed-address.ts'
 import { until } from '../../base/testing/until.ts'
+import { PROGRAM } from '../../node/version.ts'
 import { metric } from '../../tools/rig/nodes.ts'
 import { type ServerProcess, startServer } from '../../tools/rig/processes.ts'
 import { makeTopic } from '../../tools/rig/wire.ts'
 
-const MAIN = fileURLToPath(new URL('../../cli/main.js', import.meta.url))
+const MAIN = fileURLToPath(PROGRAM)
 const TOPIC = 'pipes'
 
 describe('operations/pipes', () => {

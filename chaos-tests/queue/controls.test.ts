@@ -45,9 +45,7 @@ const STORED: Record<string, [WorkOptions<string>, string][]> = {
   'share.retry.backoff.max.ms': [[{ maxBackoff: '1h' }, '3600000']],
 }
 
-describe('odradek/queue: controls', function () {
-  this.timeout('2m')
-
+describe('odradek/queue: controls', () => {
   it('changes a stored option only for a worker that has it', () =>
     playQueues('options', async (all) => {
       const random = new SimRandom(1)

@@ -111,12 +111,15 @@ function isCaught(copy: string, bug: Bug, test: string): boolean {
       '--no-config',
       '--require',
       'dist/tools/test/leak-check.js',
+      '--require',
+      'dist/tools/test/property-seed.js',
       '--timeout',
       '60000',
     ]
     const mocha = join(copy, 'node_modules/mocha/bin/mocha.js')
     const { status } = spawnSync(process.execPath, [mocha, ...options, `dist/${test}`], {
       cwd: copy,
+      env: { ...process.env, LONG_TESTS: 'true' },
     })
     return status === 0
   }

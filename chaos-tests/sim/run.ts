@@ -8,7 +8,9 @@
 
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
+import { reduceCompilerWork } from '../../base/testing/compiler-flags.ts'
 import { checkedArgs, NOT_NEGATIVE, POSITIVE, whole } from '../../base/testing/flags.ts'
 import { serialize } from '../checkers/history.ts'
 import { ACT_NAMES, type ActName } from './faults/operator-actions.ts'
@@ -52,7 +54,7 @@ Checks and output:
   --ignore CODE,...     Ignore violations with these checker codes
   --failures N          Stop after N failed seeds (default: 20)
   --shrink N            Spend at most N runs on shrinking a failing plan (default: 200)
-  --parallel N          Run N seeds concurrently (default: 1)
+  --parallel N          Run N seeds concurrently (default: the number of cores)
   --out DIR             Write plans, logs and reports to DIR (default: dist/chaos)
   --verbose             Print each seed, and the faults and code paths that were not exercised
   --help                Print this help
@@ -105,7 +107,7 @@ function parseFlags() {
           acts: { type: 'string' },
           plan: { type: 'string' },
           beside: { type: 'string' },
-          parallel: { type: 'string', default: '1' },
+          parallel: { type: 'string' },
           out: { type: 'string', default: 'dist/chaos' },
           coverage: { type: 'boolean', default: false },
           failures: { type: 'string', default: '20' },
@@ -270,8 +272,9 @@ class Tally {
 }
 
 /** Runs `--parallel` copies of `work` concurrently, each with its own simulation thread. */
-async function inParallel(work: (play: Play) => Promise<void>): Promise<void> {
-  const lanes = Number(values.parallel)
+async function inParallel(seedCount: number, work: (play: Play) => Promise<void>): Promise<void> {
+  const defaultLanes = otherBuild === undefined ? availableParallelism() : 1
+  const lanes = Math.min(seedCount, Number(values.parallel ?? defaultLanes))
   if (!(lanes > 1)) return work(playHere)
   const threads = Array.from({ length: lanes }, () => new SimThread())
   try {
@@ -312,7 +315,7 @@ async function runSeeds(): Promise<number> {
     begun >= count ||
     tally.virtualMs >= hours * HOUR_MS ||
     tally.failures >= Number(values.failures)
-  await inParallel(async (play) => {
+  await inParallel(count, async (play) => {
     while (!isOver()) {
       const result = await runPlan(planOf(from + begun++), play)
       const { plan, traceHash, violations } = result
@@ -338,7 +341,13 @@ async function runSeeds(): Promise<number> {
     print(`Faults and code paths that no seed exercised: ${missed.join(', ')}`)
   }
   const missedCount = values.coverage ? missed.length : 0
-  print(verdictOf(tally.seeds, [...tally.failedSeeds], missedCount))
+  print(
+    verdictOf(
+      tally.seeds,
+      [...tally.failedSeeds].sort((a, b) => a - b),
+      missedCount,
+    ),
+  )
   return tally.failures + missedCount
 }
 
@@ -398,4 +407,5 @@ async function main(): Promise<number> {
   return runSeeds()
 }
 
+reduceCompilerWork()
 process.exitCode = (await main()) === 0 ? 0 : 1

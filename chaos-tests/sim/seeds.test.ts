@@ -1,6 +1,7 @@
 /** Quick smoke tests. `npm run chaos:test` and `npm run chaos` run many more seeds. */
 import assert from 'node:assert/strict'
 import { fileURLToPath } from 'node:url'
+import { variants } from '../../base/testing/test-run.ts'
 import { missedIn, reachedIn } from './observers/coverage-goals.ts'
 import { loadBuild } from './runner/builds.ts'
 import { describeFailure, describePlan, planOfSeed } from './runner/run-seed.ts'
@@ -50,11 +51,11 @@ describe('chaos-tests/sim', () => {
     assert.deepEqual(started, [2])
   })
 
-  for (const [seed, nodes] of [
+  for (const [seed, nodes] of variants([
     [11, 1],
     [18, 3],
     [23, 3],
-  ] as const) {
+  ])) {
     const plan = planOfSeed(seed, { ...SHORT, nodes })
     it(`violates no guarantee: seed ${seed}, ${describePlan(plan)}`, async () => {
       assert.equal(describeFailure(await runPlan(plan)), undefined)

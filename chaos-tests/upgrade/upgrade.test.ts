@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
+import { variants } from '../../base/testing/test-run.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { contentsOf, expectFirstUser, runJobs } from './contents.ts'
 import { keyOf, meaningOf, requestOf, sendAgain } from './exchange.ts'
@@ -45,15 +46,13 @@ async function assertSameResponses(port: number, frames: readonly Frames[]): Pro
   }
 }
 
-describe('chaos-tests/upgrade', function () {
-  this.timeout('2m')
-
+describe('chaos-tests/upgrade', () => {
   it('has a fixture of every release', () => {
     for (const { name } of RELEASES) assert.ok(readdirSync(FIXTURES).includes(`${name}.json.gz`))
   })
 
   for (const file of readdirSync(FIXTURES)) {
-    for (const how of ['clean', 'killed'] as const) {
+    for (const how of variants(['clean', 'killed'])) {
       it(`takes over from ${file.replace('.json.gz', '')}, ${how}`, async () => {
         const fixture = readFixture(join(FIXTURES, file))
         const frames = replayableFrames(fixture)

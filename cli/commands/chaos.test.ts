@@ -1,4 +1,5 @@
 /** odradek chaos: only the processes that hold a node's directory are touched. */
+
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -8,8 +9,10 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
+import { PROGRAM } from '../../node/version.ts'
+import { freeDevPort } from '../dev/testing/free-port.ts'
 
-const MAIN = fileURLToPath(new URL('../main.js', import.meta.url))
+const MAIN = fileURLToPath(PROGRAM)
 const AS_WINDOWS = new URL('../testing/as-windows.js', import.meta.url).href
 const LOCK = new URL('../../base/real/lock.js', import.meta.url).href
 
@@ -105,7 +108,7 @@ describe('cli/commands/chaos', () => {
 describe('cli/commands/chaos of a running odradek dev', () => {
   it('replaces an isolated controller, which rejoins after healing', async () => {
     const data = mkdtempSync(join(tmpdir(), 'odradek-'))
-    const firstPort = 20_000 + (process.pid % 300) * 30
+    const firstPort = await freeDevPort(3)
     const dev = spawn(process.execPath, [MAIN, 'dev', '--data', data, '--port', String(firstPort)])
     const ended = once(dev, 'exit')
     try {

@@ -14,20 +14,23 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { gunzipSync } from 'node:zlib'
 import { type Admin, Kafka, logLevel } from 'kafkajs'
+import { PROGRAM } from '../../node/version.ts'
+import { freeDevPort } from './testing/free-port.ts'
 
-const MAIN = fileURLToPath(new URL('../main.js', import.meta.url))
+const MAIN = fileURLToPath(PROGRAM)
 const READY_MS = 50_000
 /** The config resource type of a broker. */
 const BROKER = 4
 
 describe('cli/dev --secure', () => {
-  const port = 17_500 + (process.pid % 90) * 5
+  let port: number
   let data: string
   let dev: ChildProcess | undefined
   /** The log output of all nodes. */
   let log = ''
 
-  beforeEach(() => {
+  beforeEach(async () => {
+    port = await freeDevPort(2)
     data = mkdtempSync(join(tmpdir(), 'odradek-secure-'))
   })
   afterEach(async () => {

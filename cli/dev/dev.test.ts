@@ -6,8 +6,10 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { PROGRAM } from '../../node/version.ts'
+import { freeDevPort } from './testing/free-port.ts'
 
-const MAIN = fileURLToPath(new URL('../main.js', import.meta.url))
+const MAIN = fileURLToPath(PROGRAM)
 const AS_WINDOWS = new URL('../testing/as-windows.js', import.meta.url).href
 const READY_MS = 50_000
 const GONE_MS = 50_000
@@ -47,13 +49,15 @@ async function nodesOf(dev: ChildProcess): Promise<number[]> {
 }
 
 describe('cli/dev/dev', () => {
-  const port = 17_000 + (process.pid % 100) * 5
-  const command = `"${process.execPath}" "${MAIN}" dev --ephemeral --nodes 2 --port ${port}`
+  let port: number
+  let command: string
   let shell: ChildProcess
   let nodes: number[] = []
   /** Holds the data directories, which a killed `odradek dev` does not remove. */
   let temporary: string
-  beforeEach(() => {
+  beforeEach(async () => {
+    port = await freeDevPort(2)
+    command = `"${process.execPath}" "${MAIN}" dev --ephemeral --nodes 2 --port ${port}`
     temporary = mkdtempSync(join(tmpdir(), 'odradek-dev-'))
   })
   afterEach(async () => {

@@ -82,8 +82,7 @@ describe('cli/server/launch', () => {
     assert.deepEqual(await once(child, 'exit'), [0, null])
   })
 
-  it('gives start, doctor and recover the same flags', function () {
-    this.timeout(30_000)
+  it('gives start, doctor and recover the same flags', () => {
     const file = write('valid.properties', 'node.id=1\n')
     for (const command of [['start'], ['doctor'], ['cluster', 'recover']]) {
       const { stdout, stderr } = odradek(...command, file, '--set', 'num.partitions=many')
@@ -91,8 +90,7 @@ describe('cli/server/launch', () => {
     }
   })
 
-  it('exits with the code that prevents a restart if the configuration is invalid', function () {
-    this.timeout(30_000)
+  it('exits with the code that prevents a restart if the configuration is invalid', () => {
     for (const line of ['log.retention.hour=1', 'http.address=:0']) {
       const file = write('invalid.properties', `node.id=1\n${line}\n`)
       assert.equal(odradek('start', file).status, EXIT.usage, line)

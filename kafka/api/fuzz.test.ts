@@ -1,7 +1,7 @@
 /** A short run of the fuzzer; fuzz-run.ts is the long one. */
 import assert from 'node:assert/strict'
-import { SEED } from '../../base/testing/test-run.ts'
 import { SimRandom } from '../../base/sim/random.ts'
+import { SEED } from '../../base/testing/test-run.ts'
 import { definitions } from './definitions.ts'
 import { checkRequest, Fuzzer } from './testing/fuzz.ts'
 

@@ -6,9 +6,9 @@
  * checks that memory use does not grow.
  */
 import assert from 'node:assert/strict'
-import { SEED } from '../../base/testing/test-run.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { SimRandom } from '../../base/sim/random.ts'
+import { SEED, shortOrLong } from '../../base/testing/test-run.ts'
 import { produce as produceApi } from '../api/00-produce.ts'
 import type { Api } from '../api/define.ts'
 import { registry } from '../api/registry.ts'
@@ -91,6 +91,8 @@ async function repeat(apis: readonly Api[], count: number): Promise<void> {
 }
 
 describe('kafka/server under fuzzed requests', () => {
-  it('produce and fetch', () => repeat(HOT, 8000)).timeout(120_000 + 2 * SHARE_MS)
-  it('all APIs', () => repeat(ALL, 3000)).timeout(120_000 + 2 * SHARE_MS)
+  it('produce and fetch', () => repeat(HOT, shortOrLong(2000, 8000))).timeout(
+    120_000 + 2 * SHARE_MS,
+  )
+  it('all APIs', () => repeat(ALL, shortOrLong(1500, 3000))).timeout(120_000 + 2 * SHARE_MS)
 })

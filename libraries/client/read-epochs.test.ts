@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { SEED } from '../../base/testing/test-run.ts'
 import { SimRandom } from '../../base/sim/random.ts'
+import { SEED } from '../../base/testing/test-run.ts'
 import { ReadEpochs } from './read-epochs.ts'
 
 /** The leader epoch of each offset. */

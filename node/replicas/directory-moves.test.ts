@@ -85,7 +85,7 @@ describe('node/replicas/directory-moves', () => {
     await bench.start(...IDS)
     await bench.healthy('t')
     assert.equal(await bench.read('t'), 130)
-  }).timeout(60_000)
+  })
 
   it('shows a throttled move, cancels it, and follows a new rate', async () => {
     await filled(2, [1])
@@ -216,7 +216,7 @@ describe('node/replicas/directory-moves', () => {
       assert.deepEqual(results(), { completed: 3, cancelled: 0, failed: 0 })
       assert.ok(!hasCopy(A))
       assert.equal(await bench.read('t'), 41)
-    }).timeout(60_000)
+    })
 
     it('loses its copy if it is cancelled while it waits, and can start again', async () => {
       await overtake()
@@ -227,7 +227,7 @@ describe('node/replicas/directory-moves', () => {
       await throttle('100000000')
       await bench.world.runFor(2000)
       assert.deepEqual(results(), { completed: 3, cancelled: 1, failed: 0 })
-    }).timeout(60_000)
+    })
   })
 
   it("returns Kafka's errors, and creates a later replica where it was requested", async () => {

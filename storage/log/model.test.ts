@@ -1,7 +1,8 @@
+import { shortOrLong } from '../../base/testing/test-run.ts'
 import { ModelDriver } from './testing/model-driver.ts'
 
 const STEPS = 80
-const SEEDS = 100
+const SEEDS = shortOrLong(15, 100)
 /** Each of these seeds once found a bug in the log or in the model. */
 const ONCE_FAILED = [
   559, 580, 616, 1155, 1234, 1486, 1573, 1701, 1730, 2243, 2274, 2386, 2560, 2732, 4277, 9288,

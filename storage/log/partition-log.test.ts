@@ -4,13 +4,14 @@ import { SimClock } from '../../base/sim/clock.ts'
 import { SimDisk } from '../../base/sim/disk.ts'
 import { SimRandom } from '../../base/sim/random.ts'
 import { Scheduler } from '../../base/sim/scheduler.ts'
+import { shortOrLong } from '../../base/testing/test-run.ts'
 import { decodeBatches, encodeBatch } from '../../base/wire/batch/records.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from './config.ts'
 import { LogShared } from './files/shared-resources.ts'
 import { AppendOutcome, PartitionLog, ReadPlan } from './partition-log.ts'
 import { LogProbe } from './probe.ts'
 
-const SEEDS = 60
+const SEEDS = shortOrLong(20, 60)
 const STEPS = 80
 const DIRECTORY = 'data/t-0'
 const EVERYTHING = Number.MAX_SAFE_INTEGER

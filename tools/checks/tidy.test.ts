@@ -22,6 +22,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['base/sim/world.test.ts', 'process.cpuUsage', 'compares virtual time with real time'],
   ['base/testing/flags.ts', 'node:util process.stderr process.exit', 'parses a command line'],
   ['base/testing/driver.ts', 'setTimeout performance', 'waits in real time'],
+  ['base/testing/compiler-flags.ts', 'node:v8', 'tunes the processes that run tests'],
   ['base/testing/test-run.ts', 'process.env', 'reads the options of the test runner'],
   ['base/testing/closed-address.ts', 'node:events node:net', 'reserves a real port'],
   ['base/testing/until.ts', 'setTimeout performance', 'polls real processes'],

@@ -12,13 +12,13 @@ export interface Part {
   readonly suites?: RegExp
   /** The part skips checks unless the tools of `.ci/tools` are installed. */
   readonly needsTools?: boolean
-  /** Shell commands, which run in the repository's root after the suites. `$SEED` is a fresh seed. */
+  /** Shell commands, run in the repository's root after the suites. `$SEED` is a fresh seed. */
   readonly commands?: readonly string[]
 }
 
 const BUG_SHARDS = 4
 const CROWDED_HOURS = 5
-const SIMULATE = 'npm run chaos -- --twice --parallel 2'
+const SIMULATE = 'npm run chaos -- --twice'
 /** Installs the optional tools of a check, but only on a CI machine, which is disposable. */
 const INSTALL_TOOLS = 'if [ "$CI" = true ]; then .ci/tools; fi'
 
@@ -49,9 +49,9 @@ export const PARTS: readonly Part[] = [
     commands: ['SEEDS=100 node dist/tools/test/run.js chaos-tests/sim/scenarios/tier.test.ts'],
   },
   {
-    name: 'sim-default',
-    description: 'The simulation with its default seeds, which users are told to try',
-    commands: ['npm run chaos'],
+    name: 'sim-fresh',
+    description: 'The simulation with fresh seeds',
+    commands: ['npm run chaos -- --from $SEED'],
   },
   ...Array.from({ length: CROWDED_HOURS }, (_, index) => ({
     name: `sim-crowded-${index + 1}`,

@@ -2,13 +2,15 @@
  * Runs three nodes as local processes, restarts them one by one under load, and monitors them with
  * a real Prometheus. This needs no containers.
  */
+
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { DevNode, planNodes } from '../../cli/dev/dev-node.ts'
+import { freeDevPort } from '../../cli/dev/testing/free-port.ts'
 import type { Report } from './report.ts'
 import { rollingRestart } from './rolling.ts'
-import { find, freeDevPort } from './tools.ts'
+import { find } from './tools.ts'
 import { checkWatched } from './watch.ts'
 
 const READY_MS = 60_000

@@ -3,6 +3,7 @@
  * scripts, and run on each supported Node version. The Node binaries come from npm; versions that
  * are unavailable are skipped.
  */
+
 import { execFile, spawn } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -10,9 +11,10 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { publint } from 'publint'
 import { formatMessage } from 'publint/utils'
+import { freeDevPort } from '../../cli/dev/testing/free-port.ts'
 import { type Report, Skip } from './report.ts'
 import { checkTestRunners } from './test-runners.ts'
-import { freeDevPort, ROOT } from './tools.ts'
+import { ROOT } from './tools.ts'
 
 const run = promisify(execFile)
 const MAJORS = [20, 22, 24, 26] as const

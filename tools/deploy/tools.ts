@@ -1,6 +1,5 @@
 /** Finds and runs the external programs that the checks need. */
 import { spawn } from 'node:child_process'
-import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { get } from 'node:http'
@@ -8,7 +7,6 @@ import { connect, createServer } from 'node:net'
 import { delimiter, join } from 'node:path'
 import { pipeline } from 'node:stream'
 import { fileURLToPath } from 'node:url'
-import { planNodes } from '../../cli/dev/dev-node.ts'
 import { Skip } from './report.ts'
 
 /** The repository root. The compiled file is in dist/tools/deploy. */
@@ -20,8 +18,6 @@ const MORE_FOLDERS = ['/usr/sbin', '/sbin', '/usr/local/bin', join(LAB, 'tools/b
 const LIMIT_MS = 600_000
 const ASK_MS = 2000
 const SAID_LINES = 12
-const DEV_PORTS = { from: 20_000, to: 31_000 }
-const DEV_PORT_ATTEMPTS = 100
 
 export interface RunOptions {
   readonly cwd?: string
@@ -122,30 +118,6 @@ export async function freePorts(count: number): Promise<number[]> {
   const ports = servers.map((server) => (server.address() as { port: number }).port)
   await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))))
   return ports
-}
-
-/**
- * Returns a base port for `count` nodes of `odradek dev`, all of whose ports are free. The range
- * avoids the default ports and the ephemeral ones, which the system could assign in the meantime.
- */
-export async function freeDevPort(count: number): Promise<number> {
-  for (let attempt = 0; attempt < DEV_PORT_ATTEMPTS; attempt++) {
-    const first = randomInt(DEV_PORTS.from, DEV_PORTS.to)
-    const plans = planNodes('', count, first)
-    const addresses = plans.flatMap(({ kafka, cluster }) => [kafka, cluster])
-    const ports = addresses.map((address) => Number(address.split(':')[1]))
-    const areFree = await Promise.all([...ports, ...plans.map((one) => one.httpPort)].map(isFree))
-    if (!areFree.includes(false)) return first
-  }
-  throw new Error('no free ports for nodes were found')
-}
-
-function isFree(port: number): Promise<boolean> {
-  const server = createServer()
-  return new Promise((resolve) => {
-    server.once('error', () => resolve(false))
-    server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)))
-  })
 }
 
 /** Checks that a URL returns 200. This avoids `fetch`, which does not keep the process alive. */

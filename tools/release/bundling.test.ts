@@ -13,8 +13,7 @@ import { temporaryDirectory } from '../rig/processes.ts'
 const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
 const AS_PROCESS_1 = ['--map-root-user', '--pid', '--fork', '--kill-child', process.execPath]
 
-describe('tools/release: the libraries in a bundle', function () {
-  this.timeout('2m')
+describe('tools/release: the libraries in a bundle', () => {
   let cluster: TestCluster
   let directory: string
   before(async () => {

@@ -79,7 +79,7 @@ describe('tools/release/program', () => {
   it('can record the start of the real program', async () => {
     const path = join(ROOT, 'dist/node/program.cjs')
     assert.ok(await recordStartCache(readFileSync(path, 'latin1'), path))
-  }).timeout(30_000)
+  })
 
   it('uses the code cache when the source has non-ASCII characters', async () => {
     await writeCompiled(

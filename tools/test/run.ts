@@ -29,7 +29,7 @@ const HELP = `npm test -- [FILE | FOLDER]... [OPTION]...
   FILE         a test source file, such as storage/log/compaction/cleaner.test.ts
   FOLDER       all *.test.ts files below a folder (default: the whole repository)
   -g, --grep   run only the tests whose titles match this regular expression
-  -j, --jobs   number of files to run concurrently (default: the number of cores plus one)
+  -j, --jobs   number of files to run concurrently (default: the number of cores plus two)
   --timeout    timeout of tests that do not set their own
                (default: ${TEST_TIMEOUT_S}, or ${SUITE_TIMEOUT_S} in *.suite.ts files)
   --long       run the long form of each test, which has more seeds and cases
@@ -154,7 +154,7 @@ async function main(): Promise<void> {
       allowPositionals: true,
       options: {
         grep: { type: 'string', short: 'g' },
-        jobs: { type: 'string', short: 'j', default: `${availableParallelism() + 1}` },
+        jobs: { type: 'string', short: 'j', default: `${availableParallelism() + 2}` },
         timeout: { type: 'string' },
         long: { type: 'boolean', default: false },
         seed: { type: 'string' },
@@ -186,6 +186,8 @@ async function main(): Promise<void> {
   process.stdout.write(`Running ${length} test ${length === 1 ? 'file' : 'files'}\n`)
   if (values.long) process.env['LONG_TESTS'] = 'true'
   if (values.seed !== undefined) process.env['SEED'] = values.seed
+  // Only suites download anything, and these certificates double the cost of starting Node.
+  if (queue.every((path) => path.endsWith('.test.ts'))) delete process.env['NODE_EXTRA_CA_CERTS']
   // Keep stream applications from storing test state in the user's home directory.
   const cache = mkdtempSync(join(tmpdir(), 'odradek-cache-'))
   process.env['XDG_CACHE_HOME'] = cache
@@ -194,7 +196,7 @@ async function main(): Promise<void> {
   const workers = Array.from({ length: Math.min(Number(values.jobs), length) }, (_, worker) =>
     runWorker(
       run,
-      () => (worker === 0 ? queue.shift() : queue.pop()),
+      () => (worker % 2 === 0 ? queue.shift() : queue.pop()),
       showsOutput ? undefined : join(cache, `output-${worker}`),
     ),
   )

@@ -3,6 +3,7 @@
  * returns a summary for each.
  */
 import Mocha from 'mocha'
+import { reduceCompilerWork } from '../../base/testing/compiler-flags.ts'
 import { cpuTimeMs } from './cpu-time.ts'
 import { mochaHooks } from './leak-check.ts'
 import './property-seed.ts'
@@ -53,6 +54,7 @@ async function run({ file, grep, timeoutMs }: Job): Promise<Summary> {
   return summary
 }
 
+reduceCompilerWork()
 process.on('message', async (job: Job) => {
   const beforeMs = cpuTimeMs()
   const summary = await run(job)

@@ -1,5 +1,6 @@
 /** Checks that retention and offset expiry are unaffected by a node with a wrong wall clock. */
 import assert from 'node:assert/strict'
+import { variants } from '../../../base/testing/test-run.ts'
 import { Operated } from './operated-cluster.ts'
 
 const IDS = [1, 2, 3]
@@ -29,7 +30,7 @@ function scenario(
 }
 
 describe('chaos-tests/sim: clocks', () => {
-  for (const ahead of IDS) {
+  for (const ahead of variants(IDS)) {
     scenario(`node ${ahead} is a month ahead: nothing expires early`, 3, async (all) => {
       await all.make('orders', IDS)
       const values = await all.write('orders', 5)

@@ -1,6 +1,7 @@
 /** Every record that is intact on one replica is served, and the other copies are repaired. */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { shortOrLong, variants } from '../../../base/testing/test-run.ts'
 import { partitionOf } from '../../../base/wire/coordinator-partition.ts'
 import { skipCorrupt } from '../../../cli/commands/cluster/skip-corrupt.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
@@ -17,7 +18,8 @@ const COMPACTED = {
 /** Seeds that have found a bug. */
 const KEPT_SEEDS = [107, 201]
 /** `CORRUPTION_SEEDS=100-130` runs other seeds. */
-const [FIRST = 0, LAST = 8] = process.env['CORRUPTION_SEEDS']?.split('-').map(Number) ?? []
+const [FIRST = 0, LAST = shortOrLong(0, 8)] =
+  process.env['CORRUPTION_SEEDS']?.split('-').map(Number) ?? []
 const SEEDS = new Set([
   ...KEPT_SEEDS,
   ...Array.from({ length: LAST - FIRST + 1 }, (_, i) => FIRST + i),
@@ -54,7 +56,7 @@ function story(name: string, play: Story, nodes = 3, cleanerIds = [1, 2, 3, 4]):
 const latestByKey = (values: string[]) => new Map(values.map((one) => [one.split(':')[0], one]))
 
 describe('chaos-tests/sim: corruption', () => {
-  for (const [where, offset] of Object.entries({ first: 0, middle: 50, last: 99 })) {
+  for (const [where, offset] of variants(Object.entries({ first: 0, middle: 50, last: 99 }))) {
     story(
       `a deleted ${where} segment is repaired before a reassignment copies the log`,
       async (topic, all) => {
@@ -70,7 +72,7 @@ describe('chaos-tests/sim: corruption', () => {
     )
   }
 
-  for (const how of ['clean', 'kill', 'kill-late'] as const) {
+  for (const how of variants(['clean', 'kill', 'kill-late'])) {
     story(`each replica has a different corrupt record (${how})`, async (topic, all) => {
       await topic.write(100)
       await topic.stop(ALL, how)
@@ -270,11 +272,11 @@ describe('chaos-tests/sim: corruption', () => {
     await topic.repaired()
   })
 
-  for (const [how, bit] of [
+  for (const [how, bit] of variants([
     ['clean', 0],
     ['clean', 3],
     ['kill', 3],
-  ] as const) {
+  ])) {
     story(`bit ${bit} of the last batch's epoch is corrupt (${how})`, async (topic, all) => {
       await topic.write(30)
       await topic.stop(ALL, how)
@@ -301,11 +303,11 @@ describe('chaos-tests/sim: corruption', () => {
     await topic.repaired()
   })
 
-  for (const [how, offset] of [
+  for (const [how, offset] of variants([
     ['clean', 29],
     ['kill', 29],
     ['kill', 25],
-  ] as const) {
+  ])) {
     story(`a single replica reports the epoch of batch ${offset} (${how})`, async (topic, all) => {
       await topic.keepOnly(1)
       await topic.write(30)
@@ -428,10 +430,10 @@ describe('chaos-tests/sim: corruption', () => {
     },
   )
 
-  for (const offsets of [
+  for (const offsets of variants([
     [10, 20, 30],
     [30, 20, 10],
-  ]) {
+  ])) {
     story(`sectors zeroed just before a crash, at offsets ${offsets}`, async (topic, all) => {
       await topic.write(50, 100)
       await topic.stop(ALL, 'kill')
@@ -444,11 +446,11 @@ describe('chaos-tests/sim: corruption', () => {
     })
   }
 
-  for (const offsets of [
+  for (const offsets of variants([
     [0, 25, 50],
     [50, 0, 25],
     [25, 50, 0],
-  ]) {
+  ])) {
     story(`segments lost just before a crash, at offsets ${offsets}`, async (topic, all) => {
       await topic.write(60)
       await topic.stop(ALL, 'kill')
@@ -625,10 +627,10 @@ describe('chaos-tests/sim: corruption', () => {
       skipCorrupt(client, { topic: 't', index: 0 }, { offsets, yes: true }),
     )
 
-  for (const [what, kept] of [
+  for (const [what, kept] of variants([
     ['last batch', 29],
     ['active segment of a compacted log', 20],
-  ] as const) {
+  ])) {
     story(
       `skip-corrupt: readers reach the log end after the ${what} is dropped`,
       async (topic, all) => {
@@ -691,7 +693,7 @@ describe('chaos-tests/sim: corruption', () => {
     assert.deepEqual(await topic.read(), topic.values.toSpliced(30, 1))
   })
 
-  for (const kind of ['idempotent', 'transactional'] as const) {
+  for (const kind of variants(['idempotent', 'transactional'])) {
     story(
       `skip-corrupt keeps the sequence of a running ${kind} producer`,
       async (topic, all) => {

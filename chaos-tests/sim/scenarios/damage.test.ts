@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { shortOrLong, variants } from '../../../base/testing/test-run.ts'
 import { replicaSymptoms } from '../../../node/health/replicas.ts'
 import { DATA_DIRECTORY } from '../runner/cluster.ts'
 import { CorruptedTopic, DAMAGE_KINDS } from './corrupted-topic.ts'
@@ -9,7 +10,8 @@ import { Operated } from './operated-cluster.ts'
 
 const ALL = [1, 2, 3]
 /** `DAMAGE_SEEDS=100-130` runs other seeds. */
-const [FIRST = 0, LAST = 3] = process.env['DAMAGE_SEEDS']?.split('-').map(Number) ?? []
+const [FIRST = 0, LAST = shortOrLong(0, 3)] =
+  process.env['DAMAGE_SEEDS']?.split('-').map(Number) ?? []
 
 function story(
   name: string,
@@ -45,7 +47,7 @@ const doubts = (topic: CorruptedTopic, id: number) => {
 }
 
 describe('chaos-tests/sim: unreadable and lost files', () => {
-  for (const how of ['running', 'clean', 'kill', 'kill-late'] as const) {
+  for (const how of variants(['running', 'clean', 'kill', 'kill-late'])) {
     story(`each replica has a different unreadable block (${how})`, ALL, async (topic, all) => {
       await topic.write(60)
       await topic.stop(how === 'running' ? [] : ALL, how === 'running' ? 'kill' : how)
@@ -61,7 +63,7 @@ describe('chaos-tests/sim: unreadable and lost files', () => {
     })
   }
 
-  for (const code of ['EACCES', 'EMFILE'] as const) {
+  for (const code of variants(['EACCES', 'EMFILE'])) {
     story(`a leader whose reads fail with ${code} gives way`, ALL, async (topic, all) => {
       await topic.write(30)
       await topic.stop(ALL, 'clean')
@@ -103,7 +105,7 @@ describe('chaos-tests/sim: unreadable and lost files', () => {
     assert.deepEqual(await topic.read(), topic.values)
   })
 
-  for (const how of ['kill', 'kill-late'] as const) {
+  for (const how of variants(['kill', 'kill-late'])) {
     story(
       `recovery does not truncate an end that it cannot read (${how})`,
       [1],
@@ -173,7 +175,7 @@ describe('chaos-tests/sim: unreadable and lost files', () => {
     }
   }
 
-  for (const suffix of ['.log', '.index', '.timeindex', '.sums']) {
+  for (const suffix of variants(['.log', '.index', '.timeindex', '.sums'])) {
     story(`appends continue if the active ${suffix} is unreadable`, ALL, async (topic, all) => {
       await topic.configure({ 'segment.ms': '1000000' })
       await topic.write(10)

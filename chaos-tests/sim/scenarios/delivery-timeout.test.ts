@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { delay } from '../../../base/clock.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { shortOrLong } from '../../../base/testing/test-run.ts'
 import { SendError, string, topic } from '../../../libraries/client/client.ts'
 import { clientOn } from '../../../libraries/client/connected-client.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
@@ -64,9 +65,8 @@ async function sendThroughCut(all: Operated, random: SimRandom): Promise<void> {
   assert.equal(new Set(found).size, found.length)
 }
 
-describe('chaos-tests/sim: deliveryTimeout', function () {
-  this.timeout('2m')
-  for (let seed = 1; seed <= Number(process.env['SEEDS'] ?? 6); seed++) {
+describe('chaos-tests/sim: deliveryTimeout', () => {
+  for (let seed = 1; seed <= Number(process.env['SEEDS'] ?? shortOrLong(2, 6)); seed++) {
     it(`ends each call whose request hangs, with seed ${seed}`, () =>
       playQueues(`${seed}`, (all) => sendThroughCut(all, new SimRandom(seed))))
   }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { shortOrLong } from '../../../base/testing/test-run.ts'
 import { baseOffsetAt, batchSizeAt, RECORDS_AT } from '../../../base/wire/batch/batch-layout.ts'
 import { newUuid } from '../../../kafka/metadata/identity/meta-properties.ts'
 import { quarantineLog, VOTER_ID } from '../../../kafka/metadata/identity/voter-identity.ts'
@@ -12,7 +13,7 @@ const LOG = `${DATA_DIRECTORY}/${METADATA_LOG}`
 const STATE = `${DATA_DIRECTORY}/${QUORUM_STATE}`
 const TOPICS = ['alpha', 'bravo', 'charlie', 'delta']
 const VOTERS = [1, 2, 3]
-const SEEDS = Number(process.env['METADATA_CORRUPTION_SEEDS'] ?? 4)
+const SEEDS = Number(process.env['METADATA_CORRUPTION_SEEDS'] ?? shortOrLong(1, 4))
 const WITH_SNAPSHOTS = {
   settingsOf: () => ({ 'metadata.log.max.record.bytes.between.snapshots': '1024' }),
 }

@@ -5,12 +5,13 @@
 import assert from 'node:assert/strict'
 import { delay } from '../../../base/clock.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { shortOrLong } from '../../../base/testing/test-run.ts'
 import { type ConsumeOptions, json, string, topic } from '../../../libraries/client/client.ts'
 import { clientOn } from '../../../libraries/client/connected-client.ts'
 import { playQueues, SimQueue } from '../share/sim-queue.ts'
 import { Operated } from './operated-cluster.ts'
 
-const SEEDS = Number(process.env['SEEDS'] ?? 2)
+const SEEDS = Number(process.env['SEEDS'] ?? shortOrLong(1, 2))
 const SESSION_MS = 6000
 const SETTINGS = {
   'offsets.topic.num.partitions': '1',
@@ -153,8 +154,7 @@ async function drain(all: Operated, random: SimRandom) {
   assert.deepEqual([group.finished.length, group.problems], [keys.length, []])
 }
 
-describe('chaos-tests/sim: ownership', function () {
-  this.timeout('2m')
+describe('chaos-tests/sim: ownership', () => {
   for (const [protocol, options] of Object.entries(PROTOCOLS)) {
     for (let seed = 1; seed <= SEEDS; seed++) {
       it(`stops a ${protocol} member that is cut off, with seed ${seed}`, () =>

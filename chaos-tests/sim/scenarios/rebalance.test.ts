@@ -1,6 +1,7 @@
 /** Tests the commands that rebalance and resize a cluster, on simulated nodes. */
 
 import assert from 'node:assert/strict'
+import { variants } from '../../../base/testing/test-run.ts'
 import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import { healthOf, summaryOf } from '../../../cli/commands/cluster/cluster.ts'
 import { rebalance } from '../../../cli/commands/placement/rebalance.ts'
@@ -188,7 +189,7 @@ describe('rebalancing and resizing', () => {
     await Operated.play('leaders', play, { nodes: 3 })
   })
 
-  for (const state of ['running', 'dead', 'the controller']) {
+  for (const state of variants(['running', 'dead', 'the controller'])) {
     it(`removes a voter that is ${state}, and gives its vote to another node`, async () => {
       const play = async (all: Operated) => {
         await create(all, 'orders', 8, 3)
@@ -216,7 +217,7 @@ describe('rebalancing and resizing', () => {
     })
   }
 
-  for (const goal of ['empty', 'replicate', 'down']) {
+  for (const goal of variants(['empty', 'replicate', 'down'])) {
     it(`keeps the goal of the plan in progress when it is run again (${goal})`, async () => {
       const play = async (all: Operated) => {
         await create(all, 'orders', 24, goal === 'empty' ? 2 : 1)
@@ -254,7 +255,7 @@ describe('rebalancing and resizing', () => {
     await Operated.play('redirect', play, { nodes: 4 })
   })
 
-  for (const downMs of [1500, 25_000]) {
+  for (const downMs of variants([1500, 25_000])) {
     it(`keeps the voters in separate racks if a candidate is down for ${downMs} ms`, async () => {
       const play = async (all: Operated) => {
         await create(all, 'orders', 2, 3)

@@ -5,6 +5,7 @@ import { type AddressInfo, createServer, type Server } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { PROGRAM } from '../../../node/version.ts'
 import { settingsOf } from './doctor.ts'
 import {
   advertisedFindings,
@@ -17,7 +18,7 @@ import {
   versionFinding,
 } from './doctor-checks.ts'
 
-const MAIN = fileURLToPath(new URL('../../main.js', import.meta.url))
+const MAIN = fileURLToPath(PROGRAM)
 const NOW_MS = Date.parse('2026-11-25T12:00:00Z')
 
 function listening(): Promise<Server> {

@@ -14,8 +14,7 @@ const fixed = (name: string) => ({ schema: JSON.stringify({ type: 'fixed', name,
 const importRegistry = async (source: RestClient, target: RestClient) =>
   (await planImport(source, target)).apply(false)
 
-describe('cli/commands/topics/schema-import', function () {
-  this.timeout(60_000)
+describe('cli/commands/topics/schema-import', () => {
   let clusters: TestCluster[]
   let from: Transport
   let to: Transport

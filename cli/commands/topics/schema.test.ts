@@ -73,5 +73,5 @@ describe('cli/commands/topics/schema', () => {
       await Promise.all([old.stop(), cluster.stop()])
       rmSync(directory, { recursive: true })
     }
-  }).timeout(120_000)
+  })
 })

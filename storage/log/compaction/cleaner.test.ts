@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
-import { SEED } from '../../../base/testing/test-run.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { CorruptionError } from '../../../base/errors.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { SEED } from '../../../base/testing/test-run.ts'
 import {
   ATTRIBUTES_AT,
   BASE_OFFSET_AT,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { SEED } from '../../../base/testing/test-run.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { SEED } from '../../../base/testing/test-run.ts'
 import { KeyMap } from './key-map.ts'
 
 describe('storage/log/compaction/key-map', () => {

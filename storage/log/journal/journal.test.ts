@@ -5,6 +5,7 @@ import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimLogger } from '../../../base/sim/logger.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
+import { shortOrLong } from '../../../base/testing/test-run.ts'
 import { decodeBatches, encodeBatch } from '../../../base/wire/batch/records.ts'
 import { DEFAULT_LOG_CONFIG } from '../config.ts'
 import { AppendOutcome } from '../partition-log.ts'
@@ -298,7 +299,7 @@ describe('storage/log/journal', () => {
     assert.deepEqual(fixture.store.failedLogs(), [])
   })
 
-  for (let seed = 1; seed <= 12; seed++) {
+  for (let seed = 1; seed <= shortOrLong(3, 12); seed++) {
     const end = (['a kill', 'a power loss', 'a failed fsync'] as const)[seed % 3]!
     const isCopyOnWrite = seed % 2 === 0
     const where = isCopyOnWrite ? 'a full copy-on-write disk' : 'a full disk'
@@ -513,7 +514,7 @@ describe('storage/log/journal', () => {
 
   it('loses no record silently, whichever bit of a frame is flipped', async () => {
     let losses = 0
-    for (let position = 0; position < 2048; position += 13) {
+    for (let position = 0; position < 2048; position += shortOrLong(101, 13)) {
       const fixture = await Fixture.start(3, position)
       await fixture.write([0], 'a')
       await fixture.write([0, 1], 'b')

@@ -5,6 +5,7 @@ import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimLogger } from '../../../base/sim/logger.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
+import { shortOrLong } from '../../../base/testing/test-run.ts'
 import { CONTROL_ABORT } from '../../../base/wire/batch/batch-layout.ts'
 import { type BatchOptions, decodeBatches, encodeBatch } from '../../../base/wire/batch/records.ts'
 import { Cleaner } from '../compaction/cleaner.ts'
@@ -12,7 +13,7 @@ import { DEFAULT_LOG_CONFIG, type LogConfig } from '../config.ts'
 import { AppendOutcome, type PartitionLog, ReadPlan } from '../partition-log.ts'
 import { LogStore } from '../store/store.ts'
 
-const FLIPS = 1000
+const FLIPS = shortOrLong(200, 1000)
 const ROOT = '/data'
 const TOPIC_ID = 'AAAAAAAAAAAAAAAAAAAAAQ'
 const FIRST_MS = 1_767_225_600_000

@@ -1,6 +1,7 @@
+import { shortOrLong } from '../../../base/testing/test-run.ts'
 import { StoreModel } from '../testing/store-model.ts'
 
-const SEEDS = 10
+const SEEDS = shortOrLong(2, 10)
 const LIVES = 12
 /** Each of these seeds once found a bug in the store or in the model. */
 const ONCE_FAILED = [5154, 13, 112, 117, 204]

@@ -4,6 +4,7 @@ import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimLogger } from '../../../base/sim/logger.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
+import { shortOrLong } from '../../../base/testing/test-run.ts'
 import { decodeBatches, encodeBatch } from '../../../base/wire/batch/records.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from '../config.ts'
 import { AppendOutcome, type PartitionLog, ReadPlan } from '../partition-log.ts'
@@ -229,7 +230,7 @@ describe('storage/log/store/store', () => {
 
   it('has every newest record after a power loss at any moment of a compaction', async () => {
     let cut = 0
-    for (let seed = 0; seed < 60; seed++) {
+    for (let seed = 0; seed < shortOrLong(15, 60); seed++) {
       const bench = await filled(seed)
       const isBegun = () => bench.disk.list(`${ROOT}/t-0`).some(({ name }) => /cleaned$/.test(name))
       await bench.scheduler.runUntil(isBegun, 60_000)
@@ -244,7 +245,7 @@ describe('storage/log/store/store', () => {
       assert.ok(bench.records().length < 20, `seed ${seed}: compaction goes on`)
       await bench.complete(bench.store.close())
     }
-    assert.ok(cut > 20, `${cut} compactions were cut`)
+    assert.ok(cut > shortOrLong(5, 20), `${cut} compactions were cut`)
   })
 
   it('stops compacting on a full disk, and resumes when there is space', async () => {

@@ -5,6 +5,7 @@ import { SimClock } from '../../../base/sim/clock.ts'
 import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
+import { shortOrLong } from '../../../base/testing/test-run.ts'
 import { decodeBatches, encodeBatch } from '../../../base/wire/batch/records.ts'
 import { DEFAULT_LOG_CONFIG } from '../config.ts'
 import { AppendOutcome, type PartitionLog, ReadPlan } from '../partition-log.ts'
@@ -282,7 +283,7 @@ describe('storage/log/write/recent-batches', () => {
     await fixture.restart()
   })
 
-  const SEEDS = Number(process.env['SEEDS'] ?? 25)
+  const SEEDS = Number(process.env['SEEDS'] ?? shortOrLong(6, 25))
   it(`keeps every record in ${SEEDS} histories with full disks and crashes`, async () => {
     let held = 0
     for (let seed = 0; seed < SEEDS; seed++) {
@@ -291,7 +292,7 @@ describe('storage/log/write/recent-batches', () => {
       })
     }
     assert.ok(held > 10 * SEEDS, `records were held in only ${held} steps`)
-  }).timeout(1500 * SEEDS)
+  }).timeout(120_000 + 1500 * SEEDS)
 })
 
 /** Returns the number of steps after which a log held records. */

@@ -92,9 +92,7 @@ function expectedTicks(calendar: [number, number][], pattern: ReturnType<typeof 
   return [...ticks].sort((a, b) => a - b)
 }
 
-describe('kafka/coordinator/share/queue/cron', function () {
-  this.timeout('2m')
-
+describe('kafka/coordinator/share/queue/cron', () => {
   it('does not skip the first of March', () => {
     const tickMs = nextCronMs('0 6 */10 * *', 'UTC', Date.parse('2027-02-21T06:00Z'))
     assert.equal(new Date(tickMs).toISOString(), '2027-03-01T06:00:00.000Z')
