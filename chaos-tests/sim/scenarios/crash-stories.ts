@@ -1,7 +1,6 @@
 /** The steps of scenarios in which all nodes crash, and their logs are damaged. */
 
 import assert from 'node:assert/strict'
-import { shortOrLong } from '../../../base/testing/test-run.ts'
 import { maxTimestampAt } from '../../../base/wire/batch/batch-layout.ts'
 import { AppendOutcome } from '../../../storage/log/write/append-outcome.ts'
 import { recordBatch } from '../../../tools/rig/frames.ts'
@@ -10,8 +9,7 @@ import { Operated } from './operated-cluster.ts'
 
 export const ALL = [1, 2, 3]
 /** `UNREADABLE_SEEDS=100-130` runs other seeds. */
-export const [FIRST = 0, LAST = shortOrLong(1, 11)] =
-  process.env['UNREADABLE_SEEDS']?.split('-').map(Number) ?? []
+export const [FIRST = 0, LAST = 11] = process.env['UNREADABLE_SEEDS']?.split('-').map(Number) ?? []
 
 export function story(
   name: string,

@@ -1,7 +1,6 @@
 /** An operator gives up the unreadable end of a log while the other replicas are out of sync. */
 
 import assert from 'node:assert/strict'
-import { variants } from '../../../base/testing/test-run.ts'
 import { ELIGIBLE_LEADERS_NOT_AVAILABLE, NONE } from '../../../base/wire/errors.ts'
 import { electLeaders, UNCLEAN_ELECTION } from '../../../base/wire/messages/43-elect-leaders.ts'
 import { skipCorrupt } from '../../../cli/commands/cluster/skip-corrupt.ts'
@@ -102,7 +101,7 @@ describe('chaos-tests/sim: an unclean election at an unreadable end', () => {
     assert.deepEqual(await topic.read(), topic.values)
   })
 
-  for (const code of variants(['EMFILE', 'ENOSPC'])) {
+  for (const code of ['EMFILE', 'ENOSPC'] as const) {
     story(`keeps the readable records if opening the log last failed with ${code}`, async (all) => {
       const topic = await withStaleReplica(all)
       const { disk } = all.node(1).host
@@ -119,7 +118,7 @@ describe('chaos-tests/sim: an unclean election at an unreadable end', () => {
     })
   }
 
-  for (const offset of variants([2, 10])) {
+  for (const offset of [2, 10]) {
     story(
       `the advised skip-corrupt completes if offset ${offset} is unreadable too`,
       async (all) => {

@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { variants } from '../../../base/testing/test-run.ts'
 import { electLeaders } from '../../../base/wire/messages/43-elect-leaders.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { replicaSymptoms } from '../../../node/health/replicas.ts'
@@ -40,7 +39,7 @@ async function waits(topic: CorruptedTopic, all: Operated, ids: readonly number[
 }
 
 describe('chaos-tests/sim: unreadable log ends', () => {
-  for (const id of variants(ALL)) {
+  for (const id of ALL) {
     story(`node ${id} cannot read its end, and the others have holes`, async (topic, all) => {
       await topic.write(40)
       await topic.stop(ALL, 'kill')
@@ -88,7 +87,7 @@ describe('chaos-tests/sim: unreadable log ends', () => {
     { replicas: [1, 2] },
   )
 
-  for (const other of variants(['has holes there', 'was truncated before it'])) {
+  for (const other of ['has holes there', 'was truncated before it']) {
     story(`an end is kept while the only open log ${other}`, async (topic, all) => {
       await topic.write(20)
       await topic.stop(ALL, 'kill')
@@ -125,7 +124,7 @@ describe('chaos-tests/sim: unreadable log ends', () => {
     })
   }
 
-  for (const place of variants([5, 19])) {
+  for (const place of [5, 19]) {
     story(`only uncommitted records are unreadable everywhere (${place})`, async (topic, all) => {
       await topic.write(20)
       all.kill(2, 3)
@@ -281,7 +280,7 @@ describe('chaos-tests/sim: unreadable log ends', () => {
     { voterIds: [4] },
   )
 
-  for (const offset of variants([11, 15])) {
+  for (const offset of [11, 15]) {
     story(`a follower quarantines unreadable offset ${offset}`, async (topic, all) => {
       await topic.configure({ 'min.insync.replicas': '1' })
       await topic.write(11)

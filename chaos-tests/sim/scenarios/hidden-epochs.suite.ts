@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { variants } from '../../../base/testing/test-run.ts'
 import { electLeaders, UNCLEAN_ELECTION } from '../../../base/wire/messages/43-elect-leaders.ts'
 import { replicaSymptoms } from '../../../node/health/replicas.ts'
 import type { CorruptedTopic } from './corrupted-topic.ts'
@@ -283,7 +282,7 @@ describe('chaos-tests/sim: hidden leader epochs', () => {
     await recovers(topic, 2)
   })
 
-  for (const id of variants(ALL)) {
+  for (const id of ALL) {
     story(`a hole at the end of node ${id} hides the latest epoch`, async (topic, all) => {
       await topic.configure({ 'segment.ms': '600000' })
       await topic.write(6)
