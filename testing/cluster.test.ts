@@ -11,13 +11,14 @@ import { connect, string, topic } from '../libraries/client/client.ts'
 import { BrokerConnection } from '../libraries/client/connection.ts'
 import { startCluster, type TestCluster, type TestNode } from './cluster.ts'
 
-function kafkaOf(nodes: readonly TestNode[], requestTimeout = 1000): Kafka {
+function kafkaOf(nodes: readonly TestNode[]): Kafka {
   return new Kafka({
     brokers: nodes.map((node) => node.bootstrap),
     logLevel: logLevel.NOTHING,
     retry: { initialRetryTime: 50, retries: 20, maxRetryTime: 500 },
-    requestTimeout,
-    connectionTimeout: 1000,
+    // A request that timed out on a busy machine would be repeated, and its record duplicated.
+    requestTimeout: 60_000,
+    connectionTimeout: 60_000,
   })
 }
 
@@ -87,7 +88,7 @@ describe('testing', () => {
     await makeTopic(admin)
     const { topics } = await admin.fetchTopicMetadata({ topics: ['t'] })
     const first = cluster.nodes[topics[0]!.partitions[0]!.leader - 1]!
-    // Ask a running node, because kafkajs may pick the paused one and wait a second.
+    // Ask a running node, because kafkajs may pick the paused one and wait for it.
     const other = cluster.nodes.find((node) => node !== first)!
     const [host, port] = other.bootstrap.split(':') as [string, string]
     const options = { host, port: Number(port), clientId: 'test', timeoutMs: 30_000 }
@@ -111,8 +112,7 @@ describe('testing in a directory', () => {
   it('keeps its records over a kill, and over a new cluster', async () => {
     const directory = mkdtempSync(fileURLToPath(new URL('data-', import.meta.url)))
     const sendTo = async (cluster: TestCluster, value: string) => {
-      // A request that timed out on a slow disk would be repeated, and its record duplicated.
-      const producer = kafkaOf(cluster.nodes, 60_000).producer({
+      const producer = kafkaOf(cluster.nodes).producer({
         createPartitioner: Partitioners.DefaultPartitioner,
       })
       await producer.connect()

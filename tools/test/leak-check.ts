@@ -14,12 +14,15 @@ process.on('unhandledRejection', (reason) => {
   throw reason
 })
 
+/** The hooks limit their own waiting, so a short `--timeout` does not apply to them. */
 export const mochaHooks = {
-  async beforeAll(): Promise<void> {
+  async beforeAll(this: Mocha.Context): Promise<void> {
+    this.timeout(0)
     await turn()
     before = resources()
   },
-  async afterAll(): Promise<void> {
+  async afterAll(this: Mocha.Context): Promise<void> {
+    this.timeout(0)
     await turn()
     let leaks = leaked()
     for (

@@ -58,6 +58,7 @@ class MochaReporter {
     })
     runner.on('fail', (test, error: unknown) => {
       this.#tally.failed++
+      this.#onLine(`FAIL  ${path(test)}`)
       this.#failures.push({ path: path(test), error: errorText(error) })
     })
     runner.on('pending', (test) => {

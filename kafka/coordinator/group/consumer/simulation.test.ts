@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict'
-import { shortOrLong } from '../../../../base/testing/test-run.ts'
 import { ConsumerSimulation } from '../testing/consumer-simulation.ts'
 
-const SEEDS = Number(process.env['CONSUMER_SEEDS'] ?? shortOrLong(6, 20))
+const SEEDS = Number(process.env['CONSUMER_SEEDS'] ?? 20)
 const STEPS = 40
 
 describe('a consumer group under random failures', () => {
