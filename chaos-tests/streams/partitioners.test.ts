@@ -1,5 +1,6 @@
 /** Tests topics with another partitioner, however the partitions are assigned. */
 import assert from 'node:assert/strict'
+import { variants } from '../../base/testing/test-run.ts'
 import { crc32, partitionForKey } from '../../libraries/client/partitioner.ts'
 import { app, json, string, topic } from '../../libraries/streams/app.ts'
 import type { Definition } from '../../libraries/streams/graph/definition.ts'
@@ -42,7 +43,7 @@ const isReported = ({ running }: Site) =>
   [...running.values()].every((run) => run.health().status === 'degraded')
 
 describe('a table with another partitioner', () => {
-  for (const processCount of [1, PARTITIONS]) {
+  for (const processCount of variants([1, PARTITIONS])) {
     it(`is reported by each of ${processCount} processes, also after a restart`, () =>
       Site.play('stopped', async (site) => {
         await prepare(site, processCount)
@@ -116,7 +117,7 @@ describe('misplaced keys whose state another process has', () => {
     return isReported(site)
   }
 
-  for (const processes of [COUNT / 2, COUNT]) {
+  for (const processes of variants([COUNT, COUNT / 2])) {
     // CRC-32 is linear, so all the rows that a partition looks for are in a single other one.
     it(`are reported by ${processes} processes if the table has spaces and CRC-32`, () =>
       Site.play('spaces', async (site) => {
@@ -134,7 +135,7 @@ describe('misplaced keys whose state another process has', () => {
       }))
   }
 
-  for (const processes of [1, COUNT / 2]) {
+  for (const processes of variants([1, COUNT / 2])) {
     it(`are reported by ${processes} processes if one stream of a join has spaces and CRC-32`, () =>
       Site.play('joined', async (site) => {
         for (const name of ['rows', 'orders', 'out']) await site.create(name, COUNT)

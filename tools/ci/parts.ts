@@ -191,6 +191,7 @@ export function commandsOf(part: Part): readonly string[] {
   const suites = filesBelow(ROOT, '.suite.ts')
     .map((path) => relative(ROOT, path).replaceAll('\\', '/'))
     .filter((path) => PARTS.find(({ suites }) => suites?.test(path)) === part)
-  const first = suites.length === 0 ? [] : [`node dist/tools/test/run.js ${suites.join(' ')}`]
+  const first =
+    suites.length === 0 ? [] : [`node dist/tools/test/run.js --long ${suites.join(' ')}`]
   return [...(part.needsTools ? [INSTALL_TOOLS] : []), ...first, ...(part.commands ?? [])]
 }

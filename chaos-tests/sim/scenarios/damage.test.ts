@@ -143,7 +143,7 @@ describe('chaos-tests/sim: unreadable and lost files', () => {
   )
 
   for (const name of ['segment', 'journal', 'manifests']) {
-    for (const end of ['clean', 'power loss'] as const) {
+    for (const end of variants(['clean', 'power loss'])) {
       if (name === 'segment' && end === 'power loss') continue // The node has no time to react.
       const play = async (topic: CorruptedTopic, all: Operated) => {
         const { disk } = all.node(1).host
@@ -194,7 +194,7 @@ describe('chaos-tests/sim: unreadable and lost files', () => {
     })
   }
 
-  for (const how of ['clean', 'kill-late'] as const) {
+  for (const how of variants(['clean', 'kill-late'])) {
     for (const later of [1, 10]) {
       story(`an old epoch checkpoint lacks ${later} batches (${how})`, ALL, async (topic, all) => {
         const { disk } = all.node(1).host
