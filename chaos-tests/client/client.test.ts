@@ -62,12 +62,15 @@ describe('odradek/client', () => {
     await f.client.admin.createTopics([output, deadLetter], { partitions: 1 })
     const require = (count: number) =>
       f.client.admin.alterConfigs({ topic: output.name }, { 'min.insync.replicas': count })
-    await require(3)
     await cluster.nodes[2]!.kill()
     await using g = await fixture(brokers(), 1)
+    // On a busy machine, connecting or a successful send could itself use up the timeout.
+    await g.client.send(output, { value: 0 })
+    await require(3)
     await g.fill(0, 1)
     const options = { group: g.group, timeout: 400, deadLetter: deadLetter.name, commitEvery: 50 }
-    await g.client.consume(g.numbers, options, async (_, { signal }) => {
+    await g.client.consume(g.numbers, options, async (_, { attempt, signal }) => {
+      if (attempt > 1) return
       signal.addEventListener('abort', () => void require(2))
       await g.client.send(output, { value: 0 })
     })
