@@ -245,6 +245,12 @@ describe('libraries/schemas/spellings: the precision of encoded values', () => {
       ['["float","long"]', 20000001, 20000001],
       ['["long","double"]', 2 ** 60, 2 ** 60],
     ]
+    const decimal = { type: 'bytes', logicalType: 'decimal', precision: 30 }
+    const { readBack } = codecOf('AVRO', ['float', decimal])
+    assert.deepEqual(
+      [20000001, 2 ** 60].map((one) => Object.keys(readBack(one) as object)),
+      [['bytes'], ['float']],
+    )
     for (const [type, value, expected] of cases)
       assert.equal(codecOf('AVRO', type).readBack(value), expected)
   })

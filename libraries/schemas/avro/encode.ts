@@ -9,7 +9,15 @@ import {
   expectText,
   shortestFloat,
 } from '../bytes.ts'
-import { isMap, isRecord, type JsonObject, numberOf, parseJson, printJson } from '../json-text.ts'
+import {
+  integerOf,
+  isMap,
+  isRecord,
+  type JsonObject,
+  numberOf,
+  parseJson,
+  printJson,
+} from '../json-text.ts'
 import { fieldValue, notAField, own } from '../properties.ts'
 import { InvalidValueError, mismatch, NESTING_MAX, type Style } from '../schema.ts'
 import { isDate } from '../times.ts'
@@ -44,13 +52,21 @@ function mayHold(type: AvroType, value: unknown, style: Style): boolean {
   return typeof value !== 'string' || style === 'json' || logicalTypeOf(type) !== undefined
 }
 
+/** Whether a type would round an exact integer, or store a number above 2^53 as an exact one. */
+function mayRound({ kind }: AvroType, value: unknown): boolean {
+  const isFloating = kind === 'float' || kind === 'double'
+  if (Number.isInteger(value) && !Number.isSafeInteger(value)) return !isFloating
+  const integer = isFloating ? integerOf(value) : undefined
+  if (integer === undefined) return false
+  const kept = kind === 'float' ? Math.fround(Number(integer)) : Number(integer)
+  return kept < integer || kept > integer
+}
+
 /** Ranks the branches that could hold a value, so that the one that keeps it exactly is first. */
 function costOf(type: AvroType, value: unknown): number {
   if (typeof value === 'string') return type.kind === 'string' || type.kind === 'enum' ? 0 : 1
-  if (type.kind !== 'float' && type.kind !== 'double') {
-    // A number above 2^53 may have been rounded, and would be read back as a bigint.
-    return Number.isInteger(value) && !Number.isSafeInteger(value) ? 2 : 0
-  }
+  if (mayRound(type, value)) return type.kind === 'float' ? 4 : 3
+  if (type.kind !== 'float' && type.kind !== 'double') return 0
   if (typeof value !== 'number') return type.kind === 'float' ? 2 : 1
   if (type.kind === 'double') return 0
   // Other libraries read the exact value of a float, and this one reads its shortest decimal.
@@ -230,7 +246,8 @@ class Encoder {
     let failure: unknown
     let chosen: AvroType | undefined
     for (const [branch, one] of choices) {
-      if (chosen !== undefined && !areConfusable(chosen, branch)) continue
+      if (chosen !== undefined && (!areConfusable(chosen, branch) || mayRound(branch, one)))
+        continue
       const end = output.length
       try {
         if (declared.kind === 'union') output.zigzag(branches.indexOf(branch))
