@@ -11,7 +11,7 @@ export const STREAMS_BUGS = [
     name: 'an outlier moves the clock of its partition',
     file: 'libraries/streams/time/partition-clock.js',
     mutation: always,
-    test: STREAMS,
+    test: OUTLIERS,
   },
   {
     id: 'streams-past-witness',

@@ -3,7 +3,7 @@
 import { shortOrLong } from '../../base/testing/test-run.ts'
 import { playModel } from './model/play.ts'
 
-const SEEDS = [3, 47, 136, 195, 243, 420, 555, 666, 777, 888, 999, 1132, 1382]
+const SEEDS = [3, 47, 94, 136, 195, 243, 420, 555, 666, 777, 888, 999, 1132, 1382, 1538]
 
 describe('a random stream program', () => {
   for (const seed of shortOrLong(SEEDS.slice(0, 4), SEEDS)) {

@@ -86,7 +86,7 @@ export function expectedOf(
   seed: number,
   partitions: number,
   mayBeQuiet = false,
-  distort = (input: InputRecord[], _: Program) => input,
+  distort = (input: InputRecord[], _: Program, __: Interpreter) => input,
 ): Expected {
   const program = new Program(random.split('program'), seed)
   const build = (t: Builder) => program.build(t, { options: {}, later: (run) => run() })
@@ -94,7 +94,11 @@ export function expectedOf(
   const plans = plansOf(app('model', build).parts, { loops: [], hasKafkaTime: false, quietMs: 0 })
   reference.wallClockMs = START_MS
   reference.isJudged = (topic) => plans.some(({ inputs }) => inputs.get(topic)?.isJudged)
-  const input = distort(inputOf(program, random.split('input'), partitions, mayBeQuiet), program)
+  const input = distort(
+    inputOf(program, random.split('input'), partitions, mayBeQuiet),
+    program,
+    reference,
+  )
   reference.run(input)
   const own = reference.results.filter(({ topic }) => topic === results.name)
   const lines = linesOf(program, own)
@@ -123,8 +127,10 @@ export async function playModel(seed: number): Promise<Program> {
   const [partitions, instances] = [random.between(1, 3), random.between(1, 3)]
   const picked = random.pick(MODES)
   const times = random.split('times')
-  const expected = expectedOf(random, seed, partitions, true, (sane, program) => {
-    return times.chance(0.5) ? withWrongTimes(sane, program, times, picked === 'backlog') : sane
+  const expected = expectedOf(random, seed, partitions, true, (sane, program, { isJudged }) => {
+    return times.chance(0.5)
+      ? withWrongTimes(sane, program, times, picked === 'backlog', isJudged)
+      : sane
   })
   const { program, input } = expected
   // The rows of a table with `time` take effect before they are written, unless they are a backlog.

@@ -19,6 +19,7 @@ export function withWrongTimes(
   program: Program,
   random: SimRandom,
   isBacklog: boolean,
+  isJudged: (topic: string) => boolean,
 ): InputRecord[] {
   const gapAtMs = random.chance(0.4) ? random.between(100, 160) : Infinity
   const partitions = new Map<string, InputRecord[]>()
@@ -43,7 +44,9 @@ export function withWrongTimes(
     const aheadAt = lastAhead > 0 && random.chance(0.7) ? random.below(lastAhead) : -1
     const behindAt = firstAfterGap !== -1 && mayBeLate ? firstAfterGap + random.between(3, 6) : -1
     return records.flatMap((one, at) => {
-      const aheadMs = AHEAD_MS + (isBacklog && random.chance(0.5) ? 0 : START_MS)
+      // In the interpreter, a time that any topic accepts would close the windows of all topics.
+      const isPast = isBacklog && random.chance(0.5) && isJudged(one.topic)
+      const aheadMs = AHEAD_MS + (isPast ? 0 : START_MS)
       const length = at === aheadAt && (isBacklog || at > 0) ? random.pick([1, 1, 2, 3]) : 0
       const ahead = Array.from({ length }, (_, index) => copy(aheadMs + index))
       const mayStraggle = at === firstAfterGap && at < lastAhead && isBacklog && mayBeLate

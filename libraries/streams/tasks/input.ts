@@ -19,6 +19,7 @@ import {
   JUMP_MS,
   judge,
   PartitionClock,
+  WITNESS_BYTES_MAX,
   WITNESSES_MAX,
   type Witness,
 } from '../time/partition-clock.ts'
@@ -257,7 +258,7 @@ export class Input {
     if (!isStalled || this.buffer !== undefined || this.#aheadOffset === this.readTo) return
     this.#aheadOffset = this.readTo
     const tail = Array.from(this.#queue.tail(WITNESSES_MAX), ({ reader, arrivedMs }) => {
-      return { arrivedMs, ...this.#witnessOf(reader) }
+      return { arrivedMs, ...this.#witnessOf(reader, arrivedMs) }
     })
     let last: (typeof tail)[number] | undefined
     for (const [at, one] of tail.entries()) {
@@ -436,8 +437,8 @@ export class Input {
     if (this.plan.mayLoop) this.#checkLoop(reader)
     this.#feed ??= new Feed(-1)
     const clockMs = Math.max(0, this.#clock.reachedMs)
-    const timeMs = this.#isFutureOutlier(this.#validMs)
-      ? this.#placeOfFuture()
+    const timeMs = this.#isFutureOutlier(this.#validMs, this.arrivedMs)
+      ? this.#placeOfFuture(isEndKnown)
       : this.#judge(clockMs, this.#validMs, isEndKnown, this.#witnessAt)
     if (timeMs === undefined) {
       this.#state = 'undecided'
@@ -455,24 +456,30 @@ export class Input {
     return isValid && this.aheadMs(timestampMs, this.plan.maxAheadMs) === 0 ? timestampMs : -1
   }
 
-  #isFutureOutlier(timeMs: EventMs): boolean {
-    if (!this.plan.hasOutliers || !this.isFuture(timeMs)) return false
+  #isFutureOutlier(timeMs: EventMs, arrivedMs: WallMs): boolean {
+    if (timeMs <= this.#clock.punctualMsAt(arrivedMs) + JUMP_MS) return false
+    if (!this.plan.hasOutliers || this.#deps.isClockStopped?.() === true) return false
     // A test can step through time with its timestamps alone, without advancing its virtual clock.
     const isTest = this.#deps.isClockStopped !== undefined
     return !isTest || timeMs > Math.max(0, this.#clock.reachedMs) + this.plan.jumpMs
   }
 
-  /** Returns the place of a record from the future, which owes nothing to its own time. */
-  #placeOfFuture(): ProgressMs {
+  /** Returns the place of a future record, or undefined until the records after it are fetched. */
+  #placeOfFuture(isEndKnown: boolean): ProgressMs | undefined {
     const { isTimed, isFollowed, isTable, isStrict } = this.plan
     const { reachedMs } = this.#clock
-    const isHistory = reachedMs > 0 && reachedMs < this.#nowMs - MAX_AHEAD_MS
+    const nowMs = this.#clock.punctualMsAt(this.arrivedMs)
+    const isHistory = reachedMs > 0 && reachedMs < nowMs - MAX_AHEAD_MS
     if (isTimed || isFollowed || isTable || isStrict || isHistory)
       return this.#pacedMsAt(this.arrivedMs)
     // The record looks up the present rows, unless a record after it needs earlier ones.
-    const nowMs = Math.floor(this.#nowMs)
-    for (let at = 0; reachedMs < nowMs && at < WITNESSES_MAX && this.#witnessAt(at); at++) {
-      if (this.#witnesses[at]!.timeMs >= 0) return -1
+    for (let at = 0, sizeBytes = 0; reachedMs < nowMs && at < WITNESSES_MAX; at++) {
+      const witness = this.#witnessAt(at)
+      if (witness === undefined)
+        return isEndKnown && this.fetches.isAtEnd(this.readTo) ? nowMs : undefined
+      if (witness.timeMs >= 0) return -1
+      sizeBytes += witness.sizeBytes
+      if (sizeBytes >= WITNESS_BYTES_MAX) break
     }
     return nowMs
   }
@@ -500,16 +507,17 @@ export class Input {
   readonly #witnessAt = (index: number): Witness | undefined => {
     const witnesses = this.#witnesses
     while ((witnesses[0]?.offset ?? Infinity) <= this.record.offset) witnesses.shift()
-    const reader = index < witnesses.length ? undefined : this.#queue.peek()
-    if (reader !== undefined) witnesses.push(this.#witnessOf(reader))
+    const next = index < witnesses.length ? undefined : this.#queue.peek()
+    if (next !== undefined) witnesses.push(this.#witnessOf(next.reader, next.arrivedMs))
     return witnesses[index]
   }
 
-  #witnessOf(reader: BatchReader): Witness {
+  #witnessOf(reader: BatchReader, arrivedMs: WallMs): Witness {
     this.#later.read(reader)
     const { offset, sizeBytes } = reader
     const timeMs = this.#validMsOf(this.#later)
-    return { offset, timeMs: this.#isFutureOutlier(timeMs) ? -1 : timeMs, sizeBytes }
+    const isFuture = this.#isFutureOutlier(timeMs, arrivedMs)
+    return { offset, timeMs: isFuture ? -1 : timeMs, sizeBytes }
   }
 
   #tieAt(offset: number): string {

@@ -83,10 +83,12 @@ export class RecordQueue {
    * Returns a reader at the next record that follows the first one and has not been returned yet.
    * Throws CorruptionError.
    */
-  peek(): BatchReader | undefined {
+  peek(): { reader: BatchReader; arrivedMs: WallMs } | undefined {
     for (;;) {
       const { fetched, reader } = this.#peeked ?? {}
-      while (reader?.next() === true) if (reader.offset > this.offset) return reader
+      while (reader?.next() === true) {
+        if (reader.offset > this.offset) return { reader, arrivedMs: fetched!.arrivedMs }
+      }
       const at = fetched === this.#fetched ? -1 : this.#waiting.indexOf(fetched!)
       const next = fetched === undefined ? this.#fetched : this.#waiting[at + 1]
       if (next === undefined) return undefined

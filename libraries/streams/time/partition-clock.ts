@@ -2,7 +2,7 @@
  * Decides which timestamps move the clock of an input partition (decision 34). One that does not
  * is an outlier, whose record is processed like any other.
  *
- * 1. A time more than `JUMP_MS` ahead of the wall clock is an outlier.
+ * 1. A time more than `JUMP_MS` ahead of the wall clock when it is fetched is an outlier.
  * 2. If windows or timers depend on the topic, a past time is an outlier if it jumps ahead of the
  *    clock, and the records that already follow it, its witnesses, return from the jump.
  * 3. Every other time moves the clock.
@@ -16,7 +16,7 @@ export const JUMP_MS = 10_000
 const CONFIRMATIONS = 32
 /** The limits on the records after a jump that are examined. */
 export const WITNESSES_MAX = 256
-const WITNESS_BYTES_MAX = 4 * 1024 * 1024
+export const WITNESS_BYTES_MAX = 4 * 1024 * 1024
 /** No traffic pauses for 20 years, so the earlier side of such a jump comes from a wrong clock. */
 export const GAP_MS_MAX = 20 * 365 * 86_400_000
 /** One record that returns from a jump is merely late, so it takes this many to disprove it. */
@@ -91,6 +91,11 @@ export class PartitionClock {
   /** The place of the last record that has been processed, or -1. */
   get reachedMs(): ProgressMs {
     return this.#reachedMs
+  }
+
+  /** Returns the time of a punctual record that arrives at `arrivedMs`. */
+  punctualMsAt(arrivedMs: WallMs): number {
+    return Math.round(arrivedMs - this.#punctualLagMs)
   }
 
   /**
