@@ -31,6 +31,16 @@ export class BoundedQueue<T> {
     return true
   }
 
+  /** Like `push`, but the item becomes the next to be removed. */
+  unshift(item: T): boolean {
+    if (this.#length === this.limit) return false
+    if (this.#length === this.#ring.length) this.#grow()
+    this.#head = (this.#head + this.#ring.length - 1) % this.#ring.length
+    this.#ring[this.#head] = item
+    this.#length++
+    return true
+  }
+
   /** The oldest item. */
   peek(): T | undefined {
     return this.#length === 0 ? undefined : this.#ring[this.#head]

@@ -21,7 +21,9 @@ describe('a follower that catches up', function () {
   it('costs the leader no lookup for the partitions that wait for a disk read', async () => {
     const { cluster, leaders } = await withoutFollower(40)
     let lookups = 0
-    for (const leader of leaders) {
+    const warm = leaders.at(-1)!
+    send(warm, ['recent'])
+    for (const leader of leaders.slice(0, -1)) {
       send(leader, ['x'.repeat(40_000)])
       const { reader, recent } = leader.log
       const locate = reader.locate.bind(reader)
@@ -32,9 +34,12 @@ describe('a follower that catches up', function () {
         plan.isCold = true
       }
     }
+    cluster.node(0).host.disk.latencyUs = () => 50_000
     await cluster.boot(1)
+    await cluster.settled(warm.index)
+    assert.ok(leaders.filter((one) => one.isInSync(1)).length < 20, 'recent records do not wait')
     for (const { index } of leaders) await cluster.settled(index)
-    assert.ok(lookups >= 40 && lookups <= 120, `${lookups} lookups`)
+    assert.ok(lookups >= 39 && lookups <= 120, `${lookups} lookups`)
   })
 
   it('under a throttle adds no work to the writes of other partitions', async () => {

@@ -53,6 +53,8 @@ const QUIET_MS = 50
 const MESSAGE_BYTES = 1024 * 1024
 /** Maximum bytes for one partition before the next one gets its turn. */
 const SHARE_BYTES = 256 * 1024
+/** The same for reads from the disk. Longer turns save seeks here and fsyncs on the follower. */
+const COLD_SHARE_BYTES = 8 * 1024 * 1024
 /**
  * A catch-up read is this many times as large as the data sent to in-sync followers since the
  * previous read, so that the lagging follower gains on the producers.
@@ -122,6 +124,8 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   readonly #parked = new Map<number, Parked>()
   readonly #live: SendQueue = new BoundedQueue(QUEUED_MAX)
   readonly #behind: SendQueue = new BoundedQueue(QUEUED_MAX)
+  /** The partitions that are so far behind that they take turns to be read from the disk. */
+  readonly #cold: SendQueue = new BoundedQueue(QUEUED_MAX)
   readonly #watermarks: SendQueue = new BoundedQueue(QUEUED_MAX)
   /** The subscriptions that wait for `#throttleTimer`, or for a write to their partition. */
   readonly #throttled = new Set<Subscription>()
@@ -141,6 +145,8 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   #unsentBehindBytes = 0
   /** The value of `service.live.bytes` when the last disk read began. */
   #liveBytesAtRead = 0
+  /** The bytes read from the disk since the turn last passed to the next partition. */
+  #turnBytes = 0
   /** Catch-up data has already been sent in this turn. */
   #hasSentBehind = false
   #isBlocked = false
@@ -334,7 +340,8 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     if (subscription.isLive) {
       if (this.#live.length === 0 || !this.queued) this.#liveMs = this.#deps.clock.monotonicMs()
       this.#live.push(subscription)
-    } else this.#behind.push(subscription)
+    } else if (subscription.plan.isCold) this.#cold.push(subscription)
+    else this.#behind.push(subscription)
     this.#wake()
   }
 
@@ -384,7 +391,12 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     this.#hasSentBehind = false
     while (!this.#isBlocked && this.#buildMessage()) {}
     // Yield to the event loop before the next catch-up message.
-    if (this.#hasSentBehind && this.#behind.length > 0) this.#deps.clock.soon(() => this.#wake())
+    if (this.#hasSentBehind && this.#waitingCount > 0) this.#deps.clock.soon(() => this.#wake())
+  }
+
+  /** The number of queued partitions that are catching up. */
+  get #waitingCount(): number {
+    return this.#behind.length + this.#cold.length
   }
 
   /** Whether no producer is waiting for this follower. */
@@ -415,11 +427,12 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
 
   /** Like `#choose`, for the partitions that are catching up. Runs once per turn. */
   #chooseBehind(before: number): number {
-    if (this.#behind.length === 0) return before
+    if (this.#waitingCount === 0) return before
     const windowBytes = this.#isQuiet ? CATCH_UP_WINDOW_BYTES : BEHIND_WINDOW_BYTES
     const room = Math.min(MESSAGE_BYTES, before + this.#room(windowBytes, this.#behindBytes))
     if (room <= before) return before
-    const recordBytes = this.#choose(this.#behind, room, before)
+    let recordBytes = this.#choose(this.#cold, room, before)
+    if (recordBytes < room) recordBytes = this.#choose(this.#behind, room, recordBytes)
     this.#hasSentBehind = recordBytes > before
     return recordBytes
   }
@@ -429,17 +442,17 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     assert(room > before, 'the message has space left')
     let recordBytes = before
     for (let left = row.length; left > 0 && recordBytes < room; left--) {
-      if (row === this.#behind && this.#isReading) break
+      if (row === this.#cold && this.#isReading) break
       const subscription = row.shift()!
       subscription.isQueued = false
       if (subscription.isOver) continue
-      if (row === this.#behind && this.#isHeldBack(subscription)) continue
+      if (row !== this.#live && this.#isHeldBack(subscription)) continue
       const shareBytes = Math.min(SHARE_BYTES, room - recordBytes)
       let wantedBytes = this.#tailBytes(subscription, shareBytes)
       const isInTail = wantedBytes > 0
       const { plan } = subscription
       if (!isInTail) {
-        if (row === this.#behind && this.#prefetch(subscription)) continue
+        if (row !== this.#live && this.#prefetch(subscription)) continue
         if (!this.#locate(subscription)) continue
         wantedBytes = Math.max(Math.min(plan.availableBytes, shareBytes), plan.firstBatchBytes)
       }
@@ -448,10 +461,11 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
         break
       }
       if (!isInTail && plan.isCold) {
-        this.#readCold(subscription, row)
+        this.#readCold(subscription, row === this.#live ? row : this.#cold)
         continue
       }
       subscription.isInTail = isInTail
+      plan.isCold = false
       this.#chosen.push(subscription)
       this.#wanted.push(wantedBytes)
       recordBytes += wantedBytes
@@ -465,7 +479,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     const closed = throttles.find((throttle) => !throttle.isOpen())
     if (closed === undefined) return false
     this.#throttled.add(subscription)
-    const leastMs = Math.min(THROTTLED_MS_MAX, this.#behind.length * THROTTLED_MS)
+    const leastMs = Math.min(THROTTLED_MS_MAX, this.#waitingCount * THROTTLED_MS)
     this.#throttleTimer ??= this.#deps.clock.after(Math.max(leastMs, closed.waitMs()), () => {
       this.#throttleTimer = undefined
       for (const one of this.#throttled) if (!one.isOver) one.onWritten()
@@ -695,6 +709,14 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
       this.#writeHeader(subscription, message, HEADER_BYTES, copied)
       this.#sendBuffer(message, HEADER_BYTES + DATA_HEADER_BYTES + copied)
     }
+    this.#turnBytes += copied
+    const hasMore = copied > 0 && copied < subscription.plan.availableBytes
+    if (hasMore && this.#turnBytes < COLD_SHARE_BYTES && !subscription.isLive) {
+      subscription.isQueued = true
+      this.#cold.unshift(subscription)
+      return
+    }
+    this.#turnBytes = 0
     subscription.onWritten()
   }
 
