@@ -40,8 +40,14 @@ export interface HeldBytes {
   store(): void
 }
 
-export class LogFile {
+/** A segment computes these on demand, so that an idle one needs little memory. */
+export interface FileOwner {
   readonly path: string
+  /** If set, a block that cannot be read yields garbage and is reported here. */
+  readonly onUnreadable?: OnUnreadable | undefined
+}
+
+export class LogFile {
   /** 'write' creates the file if it is missing. */
   readonly mode: 'read' | 'write'
   /** The file has bytes that have not been fsynced. */
@@ -50,15 +56,18 @@ export class LogFile {
   pins = 0
   isClosing = false
   open: DiskFile | undefined = undefined
-  /** If set, a block that cannot be read yields garbage and is reported here. */
-  onUnreadable: OnUnreadable | undefined = undefined
   held: HeldBytes | undefined = undefined
   readonly #cache: FileCache
+  readonly #owner: FileOwner
 
-  constructor(cache: FileCache, path: string, mode: 'read' | 'write') {
+  constructor(cache: FileCache, owner: FileOwner, mode: 'read' | 'write') {
     this.#cache = cache
-    this.path = path
+    this.#owner = owner
     this.mode = mode
+  }
+
+  get path(): string {
+    return this.#owner.path
   }
 
   /** Returns the open file, after writing any held bytes to it. Throws StorageError. */
@@ -111,8 +120,9 @@ export class LogFile {
     try {
       return file.read(target, start, length, position)
     } catch (error) {
-      if (this.onUnreadable === undefined || !isUnreadable(error)) throw error
-      return readAround(file, target.subarray(start, start + length), position, this.onUnreadable)
+      const { onUnreadable } = this.#owner
+      if (onUnreadable === undefined || !isUnreadable(error)) throw error
+      return readAround(file, target.subarray(start, start + length), position, onUnreadable)
     }
   }
 
@@ -140,13 +150,9 @@ export class LogFile {
     try {
       return await file.readAsync(target, start, length, position)
     } catch (error) {
-      if (this.onUnreadable === undefined || !isUnreadable(error)) throw error
-      return await readBlocks(
-        file,
-        target.subarray(start, start + length),
-        position,
-        this.onUnreadable,
-      )
+      const { onUnreadable } = this.#owner
+      if (onUnreadable === undefined || !isUnreadable(error)) throw error
+      return await readBlocks(file, target.subarray(start, start + length), position, onUnreadable)
     } finally {
       this.unpin()
     }
@@ -194,7 +200,7 @@ export class FileCache {
   }
 
   file(path: string, mode: 'read' | 'write'): LogFile {
-    return new LogFile(this, path, mode)
+    return new LogFile(this, { path }, mode)
   }
 
   openFile(file: LogFile): DiskFile {

@@ -41,6 +41,7 @@ export async function findMissingSegments(
     if (sums.logBytes > segment.writtenBytes) state.integrity.suspect(segment)
     const isComplete = sums.logBytes === segment.writtenBytes
     if (isComplete) segment.indexes.load(sums)
+    segment.indexes.shrink()
     if (!isComplete || sums.nextOffset <= segment.baseOffset) continue
     // Mutation test: missing-segment-is-gap
     if (sums.nextOffset >= nextOffset) continue

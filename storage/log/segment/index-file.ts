@@ -63,6 +63,11 @@ export class IndexFile {
     return this.savedCount * this.format.entryBytes
   }
 
+  /** The file at `path` has all entries. */
+  get isIdle(): boolean {
+    return this.#unsavedCount === 0 && this.#pinned === undefined
+  }
+
   get path(): string {
     return this.#owner.pathOf(this.format.suffix)
   }

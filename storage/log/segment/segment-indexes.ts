@@ -63,9 +63,6 @@ interface IndexDeps {
 }
 
 export class SegmentIndexes implements IndexOwner {
-  readonly offsets: OffsetIndex = new OffsetIndex(this, OFFSET_INDEX)
-  readonly times: TimeIndex = new TimeIndex(this, TIME_INDEX)
-  readonly aborted: AbortedIndex = new AbortedIndex(this, ABORTED_INDEX)
   /** The lengths of the indexes and the largest timestamp are known. */
   isLoaded = false
   /** Follows each file name. It is `.cleaned` for a replacement that is still being written. */
@@ -89,6 +86,15 @@ export class SegmentIndexes implements IndexOwner {
   mayLackAborts = false
   /** Segment bytes that the `.sums` file covers, or -1 if that is not known. */
   #savedBytes = -1
+  /** Each index is created on first use, from the fields after it. See `shrink`. */
+  #offsets: OffsetIndex | undefined = undefined
+  #indexBytes = 0
+  #indexCrc = 0
+  #times: TimeIndex | undefined = undefined
+  #timeIndexBytes = 0
+  #timeIndexCrc = 0
+  #aborted: AbortedIndex | undefined = undefined
+  #hasNoAborts = false
   readonly #segment: Indexed
   readonly #deps: IndexDeps
 
@@ -107,6 +113,51 @@ export class SegmentIndexes implements IndexOwner {
 
   pathOf(suffix: string): string {
     return this.#segment.stem + suffix + this.suffix
+  }
+
+  get offsets(): OffsetIndex {
+    if (this.#offsets !== undefined) return this.#offsets
+    this.#offsets = new OffsetIndex(this, OFFSET_INDEX)
+    this.#offsets.reset(this.#indexBytes, this.#indexCrc >>> 0)
+    return this.#offsets
+  }
+
+  get times(): TimeIndex {
+    if (this.#times !== undefined) return this.#times
+    this.#times = new TimeIndex(this, TIME_INDEX)
+    this.#times.reset(this.#timeIndexBytes, this.#timeIndexCrc >>> 0, this.maxTimestampMs)
+    return this.#times
+  }
+
+  get aborted(): AbortedIndex {
+    if (this.#aborted !== undefined) return this.#aborted
+    this.#aborted = new AbortedIndex(this, ABORTED_INDEX)
+    if (this.#hasNoAborts) this.#aborted.reset()
+    return this.#aborted
+  }
+
+  get mayHaveAborts(): boolean {
+    const aborted = this.#aborted
+    return aborted === undefined ? !this.#hasNoAborts : aborted.count > 0 || aborted.isLost
+  }
+
+  /**
+   * Reduces the saved indexes of a closed segment to their lengths and checksums, because a node
+   * may have 100,000 segments. V8 stores signed 32-bit integers without an allocation.
+   */
+  shrink(): void {
+    if (this.#offsets?.isIdle) {
+      this.#indexBytes = this.#offsets.savedBytes | 0
+      this.#indexCrc = this.#offsets.savedCrc | 0
+      this.#offsets = undefined
+    }
+    if (this.#times?.isIdle && this.#times.keyMax === this.maxTimestampMs) {
+      this.#timeIndexBytes = this.#times.savedBytes | 0
+      this.#timeIndexCrc = this.#times.savedCrc | 0
+      this.#times = undefined
+    }
+    this.#hasNoAborts = !this.mayHaveAborts
+    if (this.#hasNoAborts) this.#aborted = undefined
   }
 
   get files(): readonly IndexFile[] {
@@ -333,6 +384,7 @@ function decodeSums(bytes: Buffer): Sums | undefined {
   if (bytes.length !== SUMS_BYTES || readInt32(bytes, 0) !== MARK) return undefined
   if (readInt32(bytes, 4) !== VERSION) return undefined
   if (readUint32(bytes, 8) !== crc32c(bytes.subarray(FIELDS_AT))) return undefined
-  const entries = FIELD_NAMES.map((name, i) => [name, readInt64(bytes, FIELDS_AT + i * 8)] as const)
-  return Object.fromEntries(entries) as Sums
+  const sums = { ...SUMS_OF_NOTHING }
+  for (const [i, name] of FIELD_NAMES.entries()) sums[name] = readInt64(bytes, FIELDS_AT + i * 8)
+  return sums
 }

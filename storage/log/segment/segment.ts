@@ -21,8 +21,8 @@ import {
   maxTimestampAt,
   RECORDS_AT,
 } from '../../../base/wire/batch/batch-layout.ts'
-import type { LogFile, LogShared } from '../files/shared-resources.ts'
-import { NO_RECORDS, UnreadableLogError } from '../files/unreadable.ts'
+import { type FileOwner, LogFile, type LogShared } from '../files/shared-resources.ts'
+import { NO_RECORDS, type OnUnreadable, UnreadableLogError } from '../files/unreadable.ts'
 import type { LogProbe } from '../probe.ts'
 import type { Stretch, Verification } from './corrupt-ranges.ts'
 import { resync } from './resync.ts'
@@ -96,7 +96,7 @@ export interface SegmentDeps {
   }
 }
 
-export class Segment {
+export class Segment implements FileOwner {
   readonly baseOffset: number
   readonly file: LogFile
   indexes: SegmentIndexes
@@ -136,11 +136,20 @@ export class Segment {
     this.baseOffset = baseOffset
     this.nextOffset = baseOffset
     this.#deps = deps
-    this.file = file ?? deps.shared.files.file(this.stem + LOG_SUFFIX, 'write')
+    this.file = file ?? new LogFile(deps.shared.files, this, 'write')
     this.indexes = new SegmentIndexes(this, deps)
+  }
+
+  /** The final path of the `.log` file. */
+  get path(): string {
+    return this.stem + LOG_SUFFIX
+  }
+
+  get onUnreadable(): OnUnreadable | undefined {
+    const deps = this.#deps
     // Only a replica can be repaired. Any other log, which has no checkpoints, gets the error.
-    if (file !== undefined || deps.shared.checkpoints === undefined) return
-    this.file.onUnreadable = (from, to) => {
+    if (deps.shared.checkpoints === undefined) return undefined
+    return (from, to) => {
       this.unreadableTo = Math.max(this.unreadableTo, to)
       const isKnown = this.holes.some((hole) => hole.fromPosition < to && hole.toPosition > from)
       if (!isKnown) deps.log.integrity.suspect(this, true)

@@ -196,9 +196,7 @@ export class LogState {
   /** The next segment whose transaction index may have entries. */
   nextWithAborts(segment: Segment): Segment | undefined {
     if (segment.next === undefined) return undefined
-    this.#withAborts ??= this.#segments.filter(({ indexes: { aborted } }) => {
-      return aborted.count > 0 || aborted.isLost
-    })
+    this.#withAborts ??= this.#segments.filter(({ indexes }) => indexes.mayHaveAborts)
     const passed = countUpTo(this.#withAborts, segment.baseOffset, baseOffsetOf)
     return this.#withAborts[passed] ?? this.active
   }

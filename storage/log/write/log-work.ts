@@ -610,6 +610,7 @@ export class LogWork {
     this.checkFiles()
     if (this.#state.unreplayed !== undefined) this.#startRepair()
     this.#housekeeping.age()
+    for (let one = this.#state.first; one.next !== undefined; one = one.next) one.indexes.shrink()
     if (!this.#housekeeping.isCheckpointDue() || this.#state.deps.maybe('log.checkpoint')) return
     await this.#runHousekeeping(() => this.#housekeeping.checkpoint())
   }
