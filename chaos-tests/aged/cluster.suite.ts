@@ -51,11 +51,12 @@ for (const [size, scale] of [
 
     for (const operation of OPERATIONS) {
       it(`does bounded work for: ${operation.name}`, async () => {
+        await settle(cluster) // A forced collection can outlast a session.
         const figures = await measure(cluster, operation)
         const { heapBytes } = await usageOf(cluster.group.nodes[0]!, 'collect')
         const { lookups, 'sent MB': sentMb, 'read MB': readMb = 0 } = figures
         const shown = JSON.stringify({ ...figures, heapBytes })
-        assert.ok(heapBytes < 60e6 + 160e6 * scale, shown)
+        assert.ok(heapBytes < 60e6 + 110e6 * scale, shown)
         assert.ok(figures['descriptors']! < 2500, shown)
         assert.equal(figures['lost leaderships'], 0, shown)
         assert.equal(figures['producer states'] ?? 0, 0, shown)

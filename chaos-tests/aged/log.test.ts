@@ -6,12 +6,12 @@ import { SIM_EPOCH_MS, SimClock } from '../../base/sim/clock.ts'
 import { SimDisk } from '../../base/sim/disk.ts'
 import { SimRandom } from '../../base/sim/random.ts'
 import { Scheduler } from '../../base/sim/scheduler.ts'
-import { retainedMemory } from '../../base/testing/heap.ts'
 import { baseOffsetAt } from '../../base/wire/batch/batch-layout.ts'
 import { Cleaner } from '../../storage/log/compaction/cleaner.ts'
 import { LogShared } from '../../storage/log/files/shared-resources.ts'
 import { DEFAULT_LOG_CONFIG, PartitionLog, ReadPlan } from '../../storage/log/partition-log.ts'
 import { LogProbe } from '../../storage/log/probe.ts'
+import { retainedMemory } from '../../tools/rig/heap.ts'
 import { batchesOf, DAY_MS, type History, timestampAt } from './history.ts'
 
 const DIRECTORY = '/data/t-0'
@@ -193,7 +193,7 @@ describe('an aged log', function () {
     }
   })
 
-  it('serves lookups at every step of a compaction, which removes all aborted records', async () => {
+  it('serves lookups at every step of a compaction of aborted records', async () => {
     const bench = await Bench.of({ ...SMALL, batches: 12_000, producers: 1, segmentBytes: 200_000 })
     await bench.restart()
     const { log, clock } = bench

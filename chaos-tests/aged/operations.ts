@@ -74,11 +74,13 @@ const eventually = (what: string, isTrue: () => Promise<boolean>): Promise<unkno
 const configure = ({ client }: AgedCluster, topic: TopicName, changes: Record<string, string>) =>
   alterConfigs(remoteRequests(client), { topic }, changes)
 
-/** Waits until all replicas are in sync, and makes node 1 lead all aged partitions. */
-export async function settle({ client }: AgedCluster): Promise<void> {
+/** Waits until all running replicas are in sync, and makes node 1 lead all aged partitions. */
+export async function settle({ client, group }: AgedCluster): Promise<void> {
+  const isRunning = (id: number): boolean => group.nodes[id - 1]!.isRunning
   const isSettled = async (): Promise<boolean> => {
     const partitions = (await client.metadata(TOPICS)).topics.flatMap((topic) => topic.partitions)
-    if (partitions.some((one) => one.isrNodes.length < one.replicaNodes.length)) return false
+    if (partitions.some((one) => one.isrNodes.length < one.replicaNodes.filter(isRunning).length))
+      return false
     if (partitions.every(({ leaderId }) => leaderId === 1)) return true
     await client.request(undefined, electLeaders, {
       electionType: 0,

@@ -30,7 +30,7 @@ const SETTINGS = {
   'producer.id.expiration.check.interval.ms': '10000',
 }
 
-/** A client, topic, group and transactional ID with new names, of which it deletes only the topic. */
+/** A client, topic, group and transactional ID with new names. Only the topic is deleted. */
 async function visit(brokers: string[], name: string): Promise<void> {
   const retry = { retries: 20, initialRetryTime: 30, maxRetryTime: 1000 }
   const kafka = new kafkajs.Kafka({
@@ -105,7 +105,7 @@ describe('a cluster with fast rolls, whose clients, groups and topics come and g
         const values = samples.map((all) => all[node]![name as keyof Usage])
         const lowestIn = (third: number) =>
           Math.min(...values.slice((third * SAMPLES) / 3).slice(0, SAMPLES / 3))
-        const shown = `${name} of node ${node + 1} after ${visits} visits: ${[0, 1, 2].map(lowestIn)}`
+        const shown = `${name} of node ${node + 1}, ${visits} visits: ${[0, 1, 2].map(lowestIn)}`
         process.stdout.write(`${shown}\n`)
         assert.ok(lowestIn(2) - lowestIn(1) <= limit, shown)
       }

@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict'
 import { delay } from '../../base/clock.ts'
 import { realClock } from '../../base/real/clock.ts'
-import { retainedMemory } from '../../base/testing/heap.ts'
 import { partitionForKey } from '../../libraries/client/partitioner.ts'
 import { app, json, string, topic } from '../../libraries/streams/app.ts'
 import { startCluster } from '../../testing/cluster.ts'
+import { retainedMemory } from '../../tools/rig/heap.ts'
 import { Client } from './client.ts'
 
 const rows = topic('rows', { key: string, value: json<number>() })
