@@ -164,4 +164,80 @@ describe('chaos-tests/mirror: the commands', function () {
       assert.deepEqual(await listTopics(source.requests), ['a-orders'])
     }),
   )
+
+  it(
+    'let no record expire in the source that the policy here would keep',
+    play(async (pair) => {
+      const policies = ['delete', 'compact', 'compact,delete']
+      const topics = policies.map(
+        (policy, at) => [`t${at}`, { 'cleanup.policy': policy, 'retention.ms': 60_000 }] as const,
+      )
+      await moveIn(pair, Object.fromEntries(topics))
+      for (const [topic] of topics)
+        await alterConfigs(pair.here.requests, { topic }, { 'cleanup.policy': 'compact' })
+      await runInterrupted(pair, { command: 'back' })
+      await pair.pause(130_000)
+      for (const [topic] of topics) assert.notDeepEqual(await pair.source.records(topic), [], topic)
+    }),
+  )
+
+  it(
+    'notice a deny ACL that was added during the move, in both directions',
+    play(async (pair) => {
+      const { here, source } = pair
+      const deny = (user: string) => ({
+        ...aclOf(user, 'read', 'topic'),
+        permissionType: PERMISSIONS.deny,
+      })
+      await source.create('orders')
+      await addAcls(source.requests, [aclOf('*', 'read', 'topic')])
+      await runCommand(pair, { command: 'create' })
+      await addAcls(source.requests, [deny('eve')])
+      await assert.rejects(runCommand(pair, { command: 'promote' }), /orders.*deny User:eve/)
+      await moveIn(pair, {})
+      await addAcls(here.requests, [deny('bob')])
+      assert.match(await runCommand(pair, { command: 'back' }), /warning: .*orders.*deny User:bob/)
+    }),
+  )
+
+  it(
+    'keep wildcard ACLs if topics are only excluded, and otherwise warn of their loss',
+    play(async (pair) => {
+      const { here, source } = pair
+      for (const name of ['orders', 'scratch']) await source.create(name)
+      const resources = ['topic', 'group', 'transactionalId', 'cluster'] as const
+      await addAcls(
+        source.requests,
+        resources.map((one) => aclOf('app', 'all', one)),
+      )
+      const plan = await runCommand(pair, { command: 'create', topics: ['orders'], dryRun: true })
+      await runCommand(pair, { command: 'create', exclude: ['scratch'] })
+      assert.deepEqual(await here.acls(), await source.acls())
+      assert.match(plan, /warning: .*User:app all on literal transactionalId/)
+    }),
+  )
+
+  it(
+    'warn of an outdated topic that is copied again, and of records that stay here',
+    play(async (pair) => {
+      await moveIn(pair, { orders: {}, other: {} })
+      await deleteTopic(pair.here.requests, 'orders')
+      const plan = await runCommand(pair, { command: 'create', topics: ['orders'], dryRun: true })
+      assert.match(plan, /warning: .*outdated.*orders/)
+      await pair.here.create('orders')
+      assert.match(await runCommand(pair, { command: 'back' }), /warning: .*only here.*orders/)
+    }),
+  )
+
+  it(
+    'copy a service topic that is named, although a pattern excludes it',
+    play(async (pair) => {
+      const topics = ['_confluent-metrics']
+      await pair.source.create(topics[0]!)
+      for (let run = 0; run < 2; run++) {
+        await runCommand(pair, { command: 'create', topics, exclude: ['_*'] })
+        assert.deepEqual(await listTopics(pair.here.requests), topics)
+      }
+    }),
+  )
 })

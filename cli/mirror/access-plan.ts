@@ -54,21 +54,23 @@ interface Survey {
 /** Plans for the topics of `plan`, and adds a line for each entry. Nothing here is replaced. */
 export async function planAccess(sides: Sides, survey: Survey, plan: Plan): Promise<AccessPlan> {
   const { here, source, definition } = sides
+  const { ours, theirs } = survey.acls
   const names = new Set(namesOf(plan.topics))
   const otherTopics = survey.topics.filter(
-    ({ name, ours }) => !names.has(name) && (ours || !isServiceTopic(name)),
+    (one) => !names.has(one.name) && (one.ours || !isServiceTopic(one.name)),
   )
   const isSelected = selectorOf(definition)
+  const isShared = otherTopics.some((one) => one.ours !== undefined)
   // No topic name has a `*`, so only a pattern that covers the whole prefix matches one.
-  const isWhole = otherTopics.length === 0 && isSelected('*')
+  const isWhole = !isShared && isSelected('*')
   const topics: Scope = {
     moving: [...names].map(topicPattern),
-    others: namesOf(otherTopics).map(topicPattern),
+    others: isWhole ? [] : namesOf(otherTopics).map(topicPattern),
     includes: (acl) =>
       acl.resourceType === RESOURCES.topic &&
       isSelected(prefixOf(acl)?.concat('*') ?? acl.resourceName),
   }
-  const users = new Set(survey.acls.theirs.within(topics).map(({ principal }) => principal))
+  const users = new Set(theirs.within(topics).map(({ principal }) => principal))
   const readers = new Set(groupsIn(survey.groups, [...names]).map(({ groupId }) => groupId))
   const local = namesOf(await allGroups(here.requests))
   const unmoved = isWhole
@@ -83,9 +85,11 @@ export async function planAccess(sides: Sides, survey: Survey, plan: Plan): Prom
     ],
     others: [...topics.others, ...[...otherGroups].map(groupPattern)],
     includes: (acl) =>
-      isWhole || topics.includes(acl) || (users.has(acl.principal) && isOfApplication(acl)),
+      isWhole ||
+      topics.includes(acl) ||
+      (users.has(acl.principal) && isOfApplication(acl) && prefixOf(acl) !== ''),
   }
-  const idempotent = survey.acls.theirs.valid.filter(
+  const idempotent = theirs.valid.filter(
     (acl) =>
       !isWhole &&
       acl.resourceType === RESOURCES.cluster &&
@@ -93,14 +97,16 @@ export async function planAccess(sides: Sides, survey: Survey, plan: Plan): Prom
       users.has(acl.principal),
   )
   // Mutation test: mirror-copy-all-acls
-  const wanted = [...survey.acls.theirs.within(scope), ...idempotent]
+  const wanted = [...theirs.within(scope), ...idempotent]
   const acls = planAcls(survey.acls, wanted, plan)
   warnOfLockouts(survey.acls, scope.moving, plan)
-  plan.warnings = plan.warnings.concat(
-    exposureOf(survey.acls.theirs, survey.acls.ours, here, [...names]),
-  )
+  for (const acl of ours.absence ? [] : theirs.valid) {
+    const isNeeded = users.has(acl.principal) && acl.permissionType === PERMISSIONS.allow
+    if (isNeeded && isOfApplication(acl) && !scope.includes(acl) && !ours.implies(acl))
+      plan.warnings.push(`applications may need this ACL, which is left out: ${describeAcl(acl)}`)
+  }
+  plan.warnings = plan.warnings.concat(exposureOf(theirs, ours, here, [...names]))
 
-  const isShared = otherTopics.some(({ ours }) => ours !== undefined)
   const quotas = await planQuotas(sides, (user) => !isShared || users.has(`User:${user}`), plan)
   const known = new Set(namesOf(await readList(here, 'SCRAM users', listUsers, plan)))
   const missing = namesOf(await readList(source, 'SCRAM users', listUsers, plan)).filter(
@@ -114,10 +120,8 @@ export async function planAccess(sides: Sides, survey: Survey, plan: Plan): Prom
   return { acls, quotas, groupSettings, groupCount: readers.size }
 }
 
-/** Whether an ACL names particular groups or transactional IDs. */
-const isOfApplication = (acl: Acl) =>
-  (acl.resourceType === RESOURCES.group || acl.resourceType === RESOURCES.transactionalId) &&
-  prefixOf(acl) !== ''
+const isOfApplication = ({ resourceType }: Acl) =>
+  resourceType === RESOURCES.group || resourceType === RESOURCES.transactionalId
 
 function planAcls({ ours, theirs }: Survey['acls'], wanted: readonly Acl[], plan: Plan): Acl[] {
   const { changes, leftOut } = plan

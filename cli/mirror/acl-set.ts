@@ -6,6 +6,7 @@ import {
   aclKey,
   aclWords,
   PATTERNS,
+  PERMISSIONS,
   RESOURCES,
   WILDCARD,
 } from '../../base/security/acls.ts'
@@ -107,6 +108,17 @@ export class AclSet {
     const fields = ['principal', 'host', 'operation', 'permissionType'] as const
     const isSame = (one: Acl) => fields.every((field) => one[field] === acl[field])
     return keysOf(acl).some((key) => this.#byPattern.get(key)?.some(isSame))
+  }
+
+  /** Returns the other cluster's ACLs on a topic that this one lacks, and whether that opens it. */
+  lacks(other: AclSet, topic: string): { missing: string[]; isOpened: boolean } {
+    const pattern = topicPattern(topic)
+    const missing = this.absence ? [] : other.on(pattern).filter((acl) => !this.implies(acl))
+    const isOpened =
+      this.on(pattern).length > 0
+        ? missing.some(({ permissionType }) => permissionType === PERMISSIONS.deny)
+        : this.mayBeOpen === true && missing.length > 0
+    return { missing: missing.map(describeAcl), isOpened }
   }
 
   /** Whether the resource is known to be closed to users without an ACL. */

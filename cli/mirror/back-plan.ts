@@ -2,12 +2,11 @@
 import { createHash } from 'node:crypto'
 import { UserError } from '../../base/errors.ts'
 import { groupBy } from '../../base/group-by.ts'
-import { PERMISSIONS } from '../../base/security/acls.ts'
 import { counted } from '../../base/units.ts'
 import type { MirrorGroup, MirrorStatus, ReturnNotes } from '../../base/wire/messages/mirror.ts'
 import { lookUpTopics, settledEnds } from '../../libraries/client/admin/mirror.ts'
 import { exposureOf } from './access-plan.ts'
-import { AclSet, describeAcl, topicPattern } from './acl-set.ts'
+import { AclSet } from './acl-set.ts'
 import { groupsIn, readPositions } from './groups.ts'
 import { expectPermissions, hiddenTopics } from './permissions.ts'
 import { linesOf, type Note, type Plan, planTopics, reconfigured } from './plan.ts'
@@ -49,24 +48,31 @@ export function chooseReturning(
   const [isSelected, isExcluded] = [selectorOf(definition), matcherOf(options.exclude ?? [])]
   const chosen: MovedTopic[] = []
   const skipped: Note[] = []
+  const stranded: Note[] = []
   for (const topic of topics) {
     const { name, state, theirs } = topic
     const skip = (text: string) => skipped.push({ name, text })
+    const strand = (reason: string) =>
+      stranded.push({ name, text: `these new topics stay only here, ${reason}` })
     if (state === 'uncopied' || state === 'copying' || state === 'discarded') continue
     if (state === 'deleted') skip('the deletion of topics')
     else if (isExcluded(name)) skip('topics that are excluded')
     else if (state === 'own') skip('topics that this cluster had before the mirror')
     else if (state !== 'new') chosen.push(topic)
-    else if (!isSelected(name)) skip('new topics that `odradek mirror create` has not selected')
-    else if (theirs !== undefined) skip('new topics whose names the source also has')
+    else if (theirs !== undefined) strand('because the source has other topics with their names')
+    else if (!isSelected(name)) strand('until `odradek mirror create --topics` selects them')
     else chosen.push(topic)
   }
-  return { chosen, skipped }
+  return { chosen, skipped, stranded }
 }
 
 export async function planBack(sides: Sides, status: MirrorStatus, options: BackOptions) {
   const { here, source } = sides
-  const { chosen, skipped } = chooseReturning(sides, await surveyTopics(sides, status), options)
+  const { chosen, skipped, stranded } = chooseReturning(
+    sides,
+    await surveyTopics(sides, status),
+    options,
+  )
   const names = namesOf(chosen)
   const reading = { read: names, describeConfigs: names }
   await expectPermissions(here, { cluster: ['alter'], topics: reading })
@@ -120,8 +126,11 @@ export async function planBack(sides: Sides, status: MirrorStatus, options: Back
   if (options.renumber && needsMarkers)
     plan.warnings.push('an earlier run has begun without --renumber')
   plan.leftOut.push(...linesOf(skipped), ...(await deletedPositions(sides, moving, allGroups)))
+  plan.warnings.push(...linesOf(stranded))
+  if (options.sourceRegistry === 'none')
+    plan.warnings.push('no schema is moved back, so the two registries can issue the same IDs')
   await compareAccess(sides, moving, plan)
-  const schemas = moving.length > 0 ? await planSchemaReturn(sides, plan) : undefined
+  const schemas = chosen.length > 0 ? await planSchemaReturn(sides, plan) : undefined
   return { plan, schemas, moving, groups, seen: { ends, groups: allGroups } }
 }
 
@@ -244,20 +253,13 @@ async function deletedPositions(
 /** The way back changes no ACL, so it must not create a topic that the source would not protect. */
 async function compareAccess({ here, source }: Sides, topics: readonly MovedTopic[], plan: Plan) {
   const [ours, theirs] = await Promise.all([AclSet.read(here), AclSet.read(source)])
-  for (const { name, theirs: original } of theirs.absence ? [] : topics) {
-    const pattern = topicPattern(name)
-    const missing = ours.on(pattern).filter((acl) => !theirs.implies(acl))
-    for (const acl of missing)
-      plan.leftOut.push(`an ACL that the source lacks: ${describeAcl(acl)}`)
-    const isOpened =
-      theirs.on(pattern).length > 0
-        ? missing.some(({ permissionType }) => permissionType === PERMISSIONS.deny)
-        : theirs.mayBeOpen === true && missing.length > 0
-    if (original !== undefined || !isOpened) continue
-    const acls = listed(missing.map(describeAcl))
-    throw cannotReturn(
-      `the new topic ${name} could be open in the source until you add its ACLs there: ${acls}`,
-    )
+  for (const { name, theirs: original } of topics) {
+    const { missing, isOpened } = theirs.lacks(ours, name)
+    for (const acl of missing) plan.leftOut.push(`an ACL that the source lacks: ${acl}`)
+    if (!isOpened) continue
+    const risk = `topic ${name} could be open in the source until you add its ACLs there`
+    if (original === undefined) throw cannotReturn(`the new ${risk}: ${listed(missing)}`)
+    plan.warnings.push(`${risk}: ${listed(missing)}`)
   }
   plan.warnings = plan.warnings.concat(exposureOf(ours, theirs, source, namesOf(topics)))
   if ((await hiddenTopics(here, ['*'])).length > 0) {

@@ -89,10 +89,9 @@ function choose({ definition }: Sides, topics: readonly MovedTopic[], options: C
     const { name, state, theirs, copy } = topic
     const skip = (text: string) => skipped.push({ name, text })
     if (state === 'copying') {
-      if (!hasOriginal(topic))
-        skip('copies whose original is gone, which only `odradek topic delete` removes')
-      else if (isExcluded(name)) discarded.push(name)
+      if (!hasOriginal(topic)) skip('copies whose original is gone')
       else if (isSelected(name)) copied.push(topic)
+      else if (isExcluded(name)) discarded.push(name)
       else skip('changes to topics that are no longer selected, but are still being copied')
     } else if (theirs === undefined) continue
     else if (state === 'promoted') {
@@ -117,6 +116,8 @@ async function planCreate(sides: Sides, old: MirrorStatus | null, options: Creat
   const { leftOut, warnings } = plan
   leftOut.push(...linesOf(skipped))
   for (const name of discarded) plan.changes.push(`delete the copy of the excluded topic ${name}`)
+  for (const { name } of copied.filter(({ state }) => state === 'deleted'))
+    warnings.push(`--topics copies the source's outdated topic ${name}, which was deleted here`)
   const acls = { theirs: await AclSet.read(source), ours: await AclSet.read(here) }
   const names = namesOf(topics.filter(({ theirs }) => theirs))
   const groups = await readPositions(source.requests, new Set(names), false)

@@ -56,7 +56,18 @@ export function addMirrorCommands(program: Command): void {
   const withSource = (name: string, description: string) =>
     command(name, description)
       .option('--source-config <file>', "Properties file with the source's TLS and SASL settings")
-      .option('--source-registry <urls>', "URLs of the source's schema registry, or none")
+      .option(
+        '--source-registry <urls>',
+        `URLs of the source's schema registry${name === 'back' ? ', or none' : ''}`,
+        (urls) => {
+          // The other commands would leave this cluster's registry in import mode.
+          if (urls !== 'none' || name === 'back') return urls
+          throw new UserError(
+            'only `odradek mirror back` accepts --source-registry none',
+            EXIT.usage,
+          )
+        },
+      )
       .addOption(registry())
   const withWait = (name: string, description: string) =>
     withSource(name, description)
@@ -121,6 +132,10 @@ async function remove(cluster: Cluster, format: Format, options: SourceOptions):
   const topics = mirror.topics.flatMap((topic) => (awaitsPromotion(topic) ? topic.name : []))
   await expectPermissions({ name: 'this cluster', requests }, { cluster: ['alter'] })
   for (const name of topics) printStatus(`plan: delete the copy of topic ${name}`)
+  for (const { name, partitions } of mirror.topics) {
+    if (partitions.some(({ state }) => state === 'stopped'))
+      printStatus(`warning: the source may have lost records that the stopped copy of ${name} has`)
+  }
   if (mirror.source.sourceRegistry !== '') {
     printStatus("plan: let this cluster's registry issue schema IDs, independently of the source's")
   }

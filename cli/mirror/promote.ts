@@ -10,7 +10,7 @@ import { EXIT } from '../client/session.ts'
 import { modeOf } from '../commands/topics/schema-import.ts'
 import { type Format, printResult, printStatus } from '../output.ts'
 import { exposureOf } from './access-plan.ts'
-import { AclSet, describeAcl, topicPattern } from './acl-set.ts'
+import { AclSet } from './acl-set.ts'
 import { applyCopies, planCopies, warnOfHiddenTopics } from './copies.ts'
 import { readPositions, unverifiedGroups } from './groups.ts'
 import { Approval, linesOf, type Plan } from './plan.ts'
@@ -147,19 +147,16 @@ async function planPromotion(
   return { mirrorId: status.id, plan, schemas: await planSchemas(sides, after, 'changes', plan) }
 }
 
-/** A promotion changes no ACL, so it adds a topic only if this cluster already has its ACLs. */
+/** A promotion changes no ACL, so a new topic needs all its ACLs, and a copy its restrictions. */
 async function compareAccess(sides: Sides, plan: Plan): Promise<void> {
   const [ours, theirs] = await Promise.all([AclSet.read(sides.here), AclSet.read(sides.source)])
-  for (const { name, existingPartitions } of ours.absence ? [] : plan.topics) {
-    const missing = theirs.on(topicPattern(name)).filter((acl) => !ours.implies(acl))
-    if (missing.length > 0 && existingPartitions === 0) {
-      throw cannotPromote(
-        name,
-        'The topic is new; repeat `odradek mirror create` to copy it with its ACLs',
-      )
+  for (const { name, existingPartitions } of plan.topics) {
+    const { missing, isOpened } = ours.lacks(theirs, name)
+    if (isOpened || (missing.length > 0 && existingPartitions === 0)) {
+      const advice = 'repeat `odradek mirror create` for this topic'
+      throw cannotPromote(name, `This cluster lacks its ACLs (${listed(missing)}); ${advice}`)
     }
-    for (const acl of missing)
-      plan.leftOut.push(`an ACL that this cluster lacks: ${describeAcl(acl)}`)
+    for (const acl of missing) plan.leftOut.push(`an ACL that this cluster lacks: ${acl}`)
   }
   plan.leftOut.push('changes to ACLs, quotas and group settings since `odradek mirror create`')
   plan.warnings = plan.warnings.concat(exposureOf(theirs, ours, sides.here, namesOf(plan.topics)))

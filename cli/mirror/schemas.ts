@@ -11,7 +11,7 @@ import {
 } from '../commands/topics/schema-import.ts'
 import { hiddenTopics } from './permissions.ts'
 import type { Plan } from './plan.ts'
-import { listed, type Sides, withRegistries } from './sides.ts'
+import { listed, matcherOf, type Sides, withRegistries } from './sides.ts'
 import { awaitsPromotion, isServiceTopic, type MovedTopic, namesOf } from './states.ts'
 
 const STOP_ISSUING =
@@ -29,16 +29,23 @@ async function sourceUse(
   { source, definition }: Sides,
   registry: RestClient,
   topics: readonly MovedTopic[],
+  plan: Plan,
 ) {
   const isFrozen = (await modeOf(registry))?.startsWith('READONLY') === true
   const used = topics.filter(({ name, state, theirs }) => {
     if (isFrozen || theirs === undefined || isServiceTopic(name)) return state === 'copying'
     return state !== 'promoted' && state !== 'deleted'
   })
-  if (used.length > 0) return `the source still serves ${listed(namesOf(used))}`
-  if (isFrozen || definition.include.length === 0) return undefined
-  const isFiltered = (await hiddenTopics(source, ['*'])).length > 0
-  return isFiltered ? 'the source may have topics that this user cannot see' : undefined
+  // With --exclude, the user has declared that a topic does not move.
+  const isExcluded = matcherOf(definition.exclude)
+  const due = used.filter(({ name, copy }) => copy !== undefined || !isExcluded(name))
+  if (due.length > 0) return `the source still serves ${listed(namesOf(due))}`
+  if (!isFrozen && definition.include.length > 0 && (await hiddenTopics(source, ['*'])).length > 0)
+    return 'the source may have topics that this user cannot see'
+  const text =
+    "the registries issue the same IDs if the source's gets new schemas for the excluded topics"
+  if (used.length > 0) plan.warnings.push(`${text}: ${listed(namesOf(used))}`)
+  return undefined
 }
 
 /** Adds the schemas to the plan of `create` or `promote`. `topics` have their states after it. */
@@ -53,7 +60,7 @@ export function planSchemas(
     // Once our registry has taken over, the source's deletions and settings are outdated.
     const hasTakenOver = !wasImporting && topics.some(({ copy }) => copy && !awaitsPromotion(copy))
     const isSettled = hasTakenOver && topics.every(({ state }) => state !== 'copying')
-    const use = isSettled ? undefined : await sourceUse(sides, from, topics)
+    const use = isSettled ? undefined : await sourceUse(sides, from, topics, plan)
     if (hasTakenOver && !isSettled) {
       plan.warnings.push("the source's registry may reuse the IDs that this cluster's has issued")
     }

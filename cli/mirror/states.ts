@@ -107,5 +107,7 @@ export function topicsOf({ requests }: Side): Promise<Map<string, ListedTopic>> 
 export function selectorOf({ include, exclude }: MirrorSource): (name: string) => boolean {
   const [isIncluded, isExcluded] = [matcherOf(include.length ? include : ['*']), matcherOf(exclude)]
   return (name) =>
-    !isExcluded(name) && (isServiceTopic(name) ? include.includes(name) : isIncluded(name))
+    isServiceTopic(name)
+      ? include.includes(name) && !exclude.includes(name)
+      : isIncluded(name) && !isExcluded(name)
 }

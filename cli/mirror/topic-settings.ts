@@ -54,18 +54,20 @@ function withholdDeletions(changes: Changes, current: Values): string[] {
     withheld.push(`the setting ${name}=${value}, which could delete records in the source`)
     delete changes[name]
   }
-  // Compaction would delete the returned records, and retention the old ones, so neither may apply.
-  const keepsAll = changes['cleanup.policy'] === 'delete' && !policy.includes('delete')
+  // If the policies are opposite, each deletes records that the other keeps, so neither may apply.
+  const keepsAll = changes['cleanup.policy']
+    ?.split(',')
+    .every((one) => !policy.includes(one.trim()))
   for (const name of keepsAll ? ['retention.ms', 'retention.bytes'] : []) {
     const value = changes[name] ?? current.get(name)?.value ?? '-1'
     if (limitOf(value) < Infinity) withhold(name, value)
-    changes[name] = '-1'
+    if (current.get(name)?.value !== '-1') changes[name] = '-1'
   }
   for (const [name, value] of Object.entries(changes)) {
     const isShorter = LIFETIMES.test(name) && limitOf(value) < limitOf(current.get(name)?.value)
     const addsCleanup =
       name === 'cleanup.policy' &&
-      !keepsAll &&
+      !(keepsAll && value === 'delete') &&
       value.split(',').some((one) => !policy.includes(one.trim()))
     if (isShorter || addsCleanup || name.startsWith('remote.')) withhold(name, value)
   }
