@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { formatOf, yamlOf } from './output.ts'
+import { formatOf, printRows, yamlOf } from './output.ts'
 
 describe('cli/output', () => {
   it('writes nested rows as YAML', () => {
@@ -12,6 +12,18 @@ describe('cli/output', () => {
       '  none: []',
       '  nil: null',
     ])
+  })
+
+  it('prints a table with more rows than a call can have arguments', () => {
+    const { write } = process.stdout
+    let lines = 0
+    process.stdout.write = () => ++lines > 0
+    try {
+      printRows(Array(200_000).fill({}), [{ title: 'ID', value: () => 1 }], 'text')
+    } finally {
+      process.stdout.write = write
+    }
+    assert.equal(lines, 200_001)
   })
 
   it('rejects an unknown format with the list of known ones', () => {

@@ -121,7 +121,7 @@ export function printResult(result: object, format: Format, text: string): void 
 function printTable<T>(rows: readonly T[], columns: readonly Column<T>[]): void {
   const cells = rows.map((row) => columns.map((column) => escaped(String(column.value(row)))))
   const widths = columns.map((column, at) =>
-    Math.max(column.title.length, ...cells.map((row) => row[at]!.length)),
+    cells.reduce((width, row) => Math.max(width, row[at]!.length), column.title.length),
   )
   const line = (row: readonly string[]) =>
     row
