@@ -31,7 +31,7 @@ class Replica implements TableLog {
   compactions = 0
   epoch = 1
   keyOf = keyOfThing
-  abortedRanges = () => []
+  abortedRanges: TableLog['abortedRanges'] = () => []
   batches: Buffer[] = []
   onRead: () => void = () => {}
 
@@ -120,6 +120,27 @@ function setUp() {
 const POLL_MS = 1500
 
 describe('kafka/coordinator/snapshots/log-table', () => {
+  it('asks only for the aborted transactions of the slice that it has read', async () => {
+    const { scheduler, replica, open, load } = setUp()
+    const producer = { producerId: 1, producerEpoch: 0, baseSequence: 0, isTransactional: true }
+    for (let offset = 0; offset < 50; offset++) {
+      const record = { timestampMs: 1, key: Buffer.from('a'), value: Buffer.from(`${offset}`) }
+      const batch = encodeBatch([record], producer)
+      writeInt64(batch, BASE_OFFSET_AT, offset)
+      replica.batches.push(batch)
+    }
+    let askedOffsets = 0
+    replica.abortedRanges = (fromOffset, toOffset) => {
+      askedOffsets += toOffset - fromOffset
+      const aborted = { producerId: 1, firstOffset: 40, lastOffset: 50, lastStableOffset: 51 }
+      return aborted.firstOffset < toOffset ? [aborted] : []
+    }
+    const tables = open()
+    await scheduler.runFor(POLL_MS)
+    assert.equal(askedOffsets, 50)
+    assert.deepEqual((await load(tables)).state, { a: '39' })
+  })
+
   it('has the newest record of each key, and the log the rest', async () => {
     const { scheduler, replica, open, load } = setUp()
     const tables = open()

@@ -229,7 +229,10 @@ export class TableUpdate {
   }
 
   #gather(bytes: Buffer): void {
-    for (const { offset, key, value } of this.#committed(bytes)) {
+    let at = 0
+    while (at + batchSizeAt(bytes, at) < bytes.length) at += batchSizeAt(bytes, at)
+    const next = lastOffsetAt(bytes, at) + 1
+    for (const { offset, key, value } of this.#committed(bytes, next)) {
       if (key === null || offset < this.#offset) continue
       const own = this.#log.keyOf(key)
       const text = own.toString('latin1')
@@ -243,9 +246,6 @@ export class TableUpdate {
       row.stored = value === null ? null : encodeRow(offset, value)
       this.#gatheredBytes += row.stored?.length ?? 0
     }
-    let at = 0
-    while (at + batchSizeAt(bytes, at) < bytes.length) at += batchSizeAt(bytes, at)
-    const next = lastOffsetAt(bytes, at) + 1
     assert(next > this.#offset, 'each slice must advance the table')
     this.#offset = next
     this.#epoch = leaderEpochAt(bytes, at)
@@ -253,13 +253,13 @@ export class TableUpdate {
   }
 
   /** Decodes the records, skipping those of aborted transactions. */
-  #committed(bytes: Buffer): LogRecord[] {
+  #committed(bytes: Buffer, endOffset: number): LogRecord[] {
     let aborted: readonly AbortedEntry[] | undefined
     const records: LogRecord[] = []
     for (let at = 0; at < bytes.length; at += batchSizeAt(bytes, at)) {
       const end = at + batchSizeAt(bytes, at)
       if (isTransactionalAt(bytes, at)) {
-        aborted ??= this.#log.abortedRanges(this.#offset, this.#log.stableOffset)
+        aborted ??= this.#log.abortedRanges(this.#offset, endOffset)
         const offset = baseOffsetAt(bytes, at)
         const producerId = producerIdAt(bytes, at)
         const isAborted = aborted.some((range) => {
