@@ -183,10 +183,9 @@ export class Source {
   readonly clock: Clock
   readonly lags: GroupLags
   readonly #disk: Disk
-  readonly #labels = new Map<ScrapedPartition, FixedLabels>()
+  readonly #labels = new WeakMap<ScrapedPartition, FixedLabels>()
   readonly #spaces = new Map<string, DiskSpace>()
   #spacesAtMs = Number.NEGATIVE_INFINITY
-  #labelsLimit = 2 * PARTITION_SERIES_MAX
   #load = performance.eventLoopUtilization()
   #loadAtMs = Number.NEGATIVE_INFINITY
   #busy = 0
@@ -212,19 +211,10 @@ export class Source {
   labelsOf(partition: ScrapedPartition): FixedLabels {
     let labels = this.#labels.get(partition)
     if (labels === undefined) {
-      if (this.#labels.size >= this.#labelsLimit) this.#dropRemovedLabels()
       labels = new FixedLabels({ topic: partition.topic, partition: String(partition.index) })
       this.#labels.set(partition, labels)
     }
     return labels
-  }
-
-  #dropRemovedLabels(): void {
-    const present = new Set(this.node.partitions.all())
-    for (const partition of this.#labels.keys()) {
-      if (!present.has(partition)) this.#labels.delete(partition)
-    }
-    this.#labelsLimit = 2 * Math.max(PARTITION_SERIES_MAX, this.#labels.size)
   }
 
   /** Yields the metadata of the partitions that this node leads. */
