@@ -22,7 +22,7 @@ import type { SavedOffset, SavedShare } from './catalog.ts'
 
 export const BACKUP_SERVICE = 'backup'
 const NO_USER = { principal: ANONYMOUS, host: '' }
-const CALL_TIMEOUT_MS = 10_000
+export const CALL_TIMEOUT_MS = 10_000
 
 export interface BackupDeps {
   readonly clock: Clock

@@ -3,12 +3,14 @@ import { isObjectError } from '../../base/object-store.ts'
 import { POLICY_VIOLATION, RESOURCE_NOT_FOUND } from '../../base/wire/errors.ts'
 import { hasStamp } from '../../kafka/metadata/tier/store-claim.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
-import { type BackupDeps, failed } from './calls.ts'
+import { type BackupDeps, CALL_TIMEOUT_MS, failed } from './calls.ts'
 import { type Catalog, listBackups, nameOf, readCatalog, type Summary } from './catalog.ts'
 
 const CONCURRENT_READS = 8
 /** The search ends when it has found this many backups to choose from. */
 const CHOICES_MAX = 5
+/** After a timeout, a client would only start the same search again. */
+const SEARCH_MS_MAX = CALL_TIMEOUT_MS - 1000
 
 export interface Selection {
   /** Empty for the newest backup. */
@@ -46,6 +48,7 @@ export async function chooseBackup(
   begunId?: string,
 ): Promise<Chosen> {
   const { bucket } = deps.tier
+  const deadlineMs = deps.clock.monotonicMs() + SEARCH_MS_MAX
   const all = await listBackups(bucket)
   const backup = all.find(({ id }) => id === (backupId || begunId))
   if (backup !== undefined) {
@@ -58,7 +61,8 @@ export async function chooseBackup(
   if (all.length === 0) throw notFound(`There is no backup in ${bucket.name}`)
   // Only a cluster that has never had a topic has nothing but empty backups.
   const filled = all.filter(({ topicCount, error }) => topicCount > 0 || error)
-  const histories = await historiesOf(deps, filled.length > 0 ? filled : all.slice(0, 1), topics)
+  const searched = filled.length > 0 ? filled : all.slice(0, 1)
+  const histories = await historiesOf(deps, searched, topics, deadlineMs)
   if (histories.length === 1) return histories[0]!
   const own = histories.find(({ backup }) => deps.tier.isOwn(backup))
   if (own !== undefined && topics.length > 0 && histories.length < CHOICES_MAX) {
@@ -94,12 +98,21 @@ async function historiesOf(
   deps: BackupDeps,
   backups: readonly Summary[],
   topics: readonly string[],
+  deadlineMs: number,
 ): Promise<History[]> {
   const histories: History[] = []
   const needsCatalog = (backup: Summary) =>
     topics.length > 0 || !histories.some((history) => isInHistory(deps, history, backup) === true)
   for (let at = 0; at < backups.length && histories.length < CHOICES_MAX; at += CONCURRENT_READS) {
     const some = backups.slice(at, at + CONCURRENT_READS).filter(needsCatalog)
+    if (some.length > 0 && deps.clock.monotonicMs() > deadlineMs) {
+      const newest = histories[0] && describeChoice(deps, histories[0], topics)
+      throw new Unavailable(
+        POLICY_VIOLATION,
+        `Searching ${backups.length} backups takes too long. Pass the ID of the one to restore` +
+          (newest ? `; the newest that matches is ${newest}` : ''),
+      )
+    }
     const reads = await Promise.allSettled(some.map((backup) => catalogOf(deps, backup)))
     for (const [index, read] of reads.entries()) {
       const backup = some[index]!

@@ -1,5 +1,13 @@
 /** Restores of single topics and whole transactions, the expiry of backups, and missing objects. */
 import assert from 'node:assert/strict'
+import {
+  type Catalog,
+  catalogKey,
+  nameOf,
+  type Summary,
+  summaryKey,
+} from '../../../node/backup/catalog.ts'
+import { decodeDocument, encodeDocument } from '../../../storage/tier/format.ts'
 import { BackedUp, topicOf } from './backed-up-cluster.ts'
 
 describe('chaos-tests/sim/scenarios/backup', () => {
@@ -25,6 +33,26 @@ describe('chaos-tests/sim/scenarios/backup', () => {
         [0, 'a', 'old'],
         [1, 'a', 'new'],
       ])
+    }))
+
+  it('names the newest backup of a topic if the search through all of them would time out', () =>
+    BackedUp.play('many backups', async (one) => {
+      const { objects } = one.bucket
+      const get = <T>(key: string) => decodeDocument<T>(key, objects.get(key)!)!
+      const put = (key: string, value: unknown) => objects.set(key, encodeDocument(key, value))
+      await one.create('plain')
+      const { id, directory } = await one.wait(one.admin.createBackup())
+      const newest = get<Summary>(summaryKey({ clusterId: directory, id }))
+      for (let at = 0; at < 365; at++) {
+        const older = { ...newest, id: `19690101-000000-${100_000 + at}` }
+        put(catalogKey(nameOf(older)), get<Catalog>(catalogKey(nameOf(newest))))
+        put(summaryKey(older), older)
+      }
+      one.bucket.latencyMsMax = 160
+      await one.wait(one.admin.listBackups())
+      const options = { topics: ['plain'], as: 'copy', dryRun: true }
+      await assert.rejects(one.wait(one.admin.restoreBackup(options)), new RegExp(id))
+      await one.wait(one.admin.restoreBackup({ ...options, id }))
     }))
 
   it('restores whole transactions although one node chooses its ends late', () =>
