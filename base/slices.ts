@@ -29,6 +29,14 @@ export class Slices {
     return this.#clock.monotonicMs() - this.#since >= this.#sliceMs
   }
 
+  /** Calls `visit` for each item, and yields to the event loop whenever a slice is over. */
+  async each<T>(items: Iterable<T>, visit: (item: T) => void): Promise<void> {
+    for (const item of items) {
+      visit(item)
+      if (this.isOver()) await this.rest()
+    }
+  }
+
   /** Yields to the event loop, and starts the next slice. */
   rest(): Promise<void> {
     this.#rest ??= new Promise((resolve) => {

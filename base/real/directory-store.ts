@@ -146,6 +146,8 @@ export class DirectoryStore implements ObjectStore {
     after: string,
   ): AsyncGenerator<{ directory: string; names: string[] }> {
     if (directory < after && !after.startsWith(directory)) return
+    // `opendir` would deliver a large directory in parts, but it calls `lstatSync` if the file
+    // system reports no types, so a hung mount could stall the event loop.
     const entries = await readdir(join(this.#root, directory), { withFileTypes: true }).catch(
       (error: unknown) => {
         if (codeOf(error) === 'ENOENT') return []

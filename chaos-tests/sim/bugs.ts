@@ -140,7 +140,7 @@ export const BUGS: readonly Bug[] = [
     id: 'sweep-referenced-object',
     name: 'the sweep deletes objects that a manifest lists',
     file: 'node/tier/sweeper.js',
-    mutation: never,
+    mutation: value('[]'),
     test: TIER,
   },
   {

@@ -18,6 +18,7 @@ import { claimOf } from '../../kafka/metadata/tier/store-claim.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import { allOf, Slots } from '../../storage/log/concurrency.ts'
 import { verifyCopy } from '../../storage/tier/backup/verify.ts'
+import { nameIdOf } from '../../storage/tier/format.ts'
 import { Superseded } from '../../storage/tier/upload.ts'
 import { hasOlderBrokers, knowsTopic } from '../tier/claim-objects.ts'
 import { type BackupReferences, Sweeper } from '../tier/sweeper.ts'
@@ -349,9 +350,10 @@ export class BackupService {
   async #references(): Promise<BackupReferences> {
     const { tier, clock, member } = this.#deps
     const completeUntilMs = this.#runningSinceMs ?? clock.nowMs()
-    const manifests = new Map<string, Set<string>>()
+    const manifests = new Map<string, number[]>()
     const add = ({ directory, manifest }: { directory: string; manifest: string }) => {
-      manifests.set(directory, (manifests.get(directory) ?? new Set<string>()).add(manifest))
+      if (!manifests.has(directory)) manifests.set(directory, [])
+      manifests.get(directory)!.push(nameIdOf(manifest))
     }
     const backups = await this.#retained()
     for (const backup of backups) {

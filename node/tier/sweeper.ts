@@ -5,6 +5,7 @@
  * refer to it. It runs only while the cluster is the only writer in its directory.
  */
 import { isObjectError, ObjectStoreError } from '../../base/object-store.ts'
+import { Slices } from '../../base/slices.ts'
 import {
   isTiered,
   type MetadataImage,
@@ -14,6 +15,7 @@ import {
 import {
   historyOf,
   isUnclaimed,
+  nameIdOf,
   parseName,
   type TierPointer,
   type Writer,
@@ -26,10 +28,13 @@ import { hasOlderBrokers, knowsTopic } from './claim-objects.ts'
 const INTERVAL_MS_MAX = 86_400_000
 /** A cluster whose nodes restart every day still sweeps. */
 const FIRST_MS_MAX = 600_000
-/** Says since when each object in its directory has been garbage. */
+/** The documents that say since when each object in their directory has been garbage. */
 const MARKS = 'garbage'
+/** A document is encoded and parsed in one turn of the event loop. */
+const MARKS_PER_DOCUMENT = 10_000
 const TIER_DIRECTORY = /^[^/]+\/([\w-]{22})\/(\d+)\/$/
 
+type Mark = [name: string, sinceMs: number]
 type Named = NonNullable<ReturnType<typeof parseName>>
 
 export interface BackupReferences {
@@ -38,8 +43,8 @@ export interface BackupReferences {
    * that was already garbage then.
    */
   readonly completeUntilMs: number
-  /** The names of manifests, by directory. */
-  readonly manifests: ReadonlyMap<string, ReadonlySet<string>>
+  /** The `nameIdOf` of each manifest, by directory. There is one per backup and partition. */
+  readonly manifests: ReadonlyMap<string, readonly number[]>
   readonly catalogs: { readonly directory: string; readonly names: ReadonlySet<string> }
 }
 
@@ -135,7 +140,7 @@ export class Sweeper {
     for await (const key of bucket.list(`${namespace()}/`)) {
       const name = key.slice(key.lastIndexOf('/') + 1)
       emptied.delete(key.split('/', 3).slice(1).join('/'))
-      if (name.endsWith('.manifest') && isUnclaimed(name)) {
+      if (isManifest(name) && isUnclaimed(name)) {
         unclaimed.add(key)
         const isNew = last === this.#unclaimed && last.keys?.has(key) === false
         if (isNew) await this.#deps.onForeignUpload(key)
@@ -162,13 +167,26 @@ export class Sweeper {
     if (tier?.recoveryId !== (image.recoveryId ?? '')) return
     const isUpgraded = !hasOlderBrokers(image)
     let newest = { name: '', version: -1 }
-    for (const name of names) {
-      const one = parseName(name)
-      if (one?.history !== historyOf(tier.recoveryId) || one.version <= newest.version) continue
-      const isUnknown = isUpgraded && isUnclaimed(name) && isAheadOf(tier, one, name)
+    const history = historyOf(tier.recoveryId)
+    await this.#eachParsed(names, (one, name) => {
+      if (one.history !== history || one.version <= newest.version) return
+      const isUnknown = isUpgraded && isAheadOf(tier, one, name) && isUnclaimed(name)
       if (one.version > tier.version || isUnknown) newest = { name, version: one.version }
-    }
+    })
     if (newest.name) await this.#deps.onForeignUpload(directory + newest.name, newest.version)
+  }
+
+  #eachParsed(names: readonly string[], visit: (one: Named, name: string) => void): Promise<void> {
+    return new Slices(this.#deps.clock).each(names, (name) => {
+      const one = parseName(name)
+      if (one !== undefined) visit(one, name)
+    })
+  }
+
+  async #select(names: readonly string[], isWanted: (one: Named, name: string) => boolean) {
+    const selected = new Set<string>()
+    await this.#eachParsed(names, (one, name) => isWanted(one, name) && selected.add(name))
+    return selected
   }
 
   async #sweepDirectory(
@@ -176,23 +194,31 @@ export class Sweeper {
     names: readonly string[],
     backups: BackupReferences,
   ): Promise<void> {
-    const { bucket, expiryTimeMs, delayMs } = this.#deps
+    const { bucket, clock, expiryTimeMs, delayMs } = this.#deps
     const garbage = await this.#garbage(directory, names, backups).catch(ifDamaged(undefined))
     const nowMs = expiryTimeMs()
     if (garbage === undefined || nowMs === undefined || !this.#deps.mayDelete()) return
-    const hasMarks = names.includes(MARKS)
-    const known = hasMarks
-      ? await bucket.getDocument<[string, number][]>(directory + MARKS).catch(ifDamaged([]))
-      : []
-    const sinceMs = new Map(known)
-    const marks: [string, number][] = []
+    const documents = new Set(names.filter(isMarks))
+    const sinceMs = new Map<string, number>()
+    for (const document of documents) {
+      const known = await bucket.getDocument<Mark[]>(directory + document).catch(ifDamaged([]))
+      // An interrupted sweep can leave a name in two documents.
+      for (const [name, atMs] of known) sinceMs.set(name, Math.max(atMs, sinceMs.get(name) ?? 0))
+    }
+    const marks: Mark[] = []
+    const slices = new Slices(clock)
     for (const name of garbage) {
       const markedMs = sinceMs.get(name) ?? nowMs
       const isDue = nowMs - markedMs >= delayMs() && markedMs < backups.completeUntilMs
       if (!isDue || !(await this.#delete(directory + name))) marks.push([name, markedMs])
+      if (slices.isOver()) await slices.rest()
     }
-    if (marks.length > 0) await bucket.putDocument(directory + MARKS, marks)
-    else if (hasMarks) await this.#delete(directory + MARKS)
+    for (let count = 0; marks.length > 0; count++) {
+      const document = count === 0 ? MARKS : `${MARKS}-${count}`
+      await bucket.putDocument(directory + document, marks.splice(0, MARKS_PER_DOCUMENT))
+      documents.delete(document)
+    }
+    for (const document of documents) await this.#delete(directory + document)
   }
 
   /** Returns false if deletion has stopped, or the store protects this object. */
@@ -213,65 +239,79 @@ export class Sweeper {
   async #garbage(directory: string, names: readonly string[], backups: BackupReferences) {
     const { catalogs } = backups
     if (directory === catalogs.directory) {
-      return names.filter((name) => name !== MARKS && !catalogs.names.has(name))
+      return names.filter((name) => !isMarks(name) && !catalogs.names.has(name))
     }
     const [, copiedId] = /^[^/]+\/copies\/([\w-]+)\//.exec(directory) ?? []
     if (copiedId !== undefined && !knowsTopic(this.#deps.image(), copiedId)) return undefined
-    const unused = copiedId ? names.filter(parseName) : await this.#untiered(directory, names)
-    if (unused === undefined) return undefined
-    const garbage = new Set(unused)
+    const seenPages = new Set<string>()
+    const garbage = await (copiedId
+      ? this.#select(names, () => true)
+      : this.#untiered(directory, names, seenPages))
+    if (garbage === undefined) return undefined
     // Mutation test: sweep-backup-object
-    const manifests = [...(backups.manifests.get(directory) ?? [])]
-    for (const manifest of manifests) garbage.delete(`${manifest}.manifest`)
-    for (const manifest of manifests) {
-      if (garbage.size === 0) break
-      const stored = new StoredLog(this.#deps.bucket, directory, manifest)
-      for (const name of await stored.names()) garbage.delete(name)
+    const saved = backups.manifests.get(directory)
+    const ids = new Set(saved)
+    const listed = names.filter(isManifest)
+    const manifests = listed.filter((name) => ids.has(nameIdOf(name)))
+    if (new Set(manifests.map(nameIdOf)).size < ids.size) return undefined
+    for (const manifest of manifests) garbage.delete(manifest)
+    // No manifest refers to another, so the search is over when only manifests are left.
+    const manifestCount = listed.filter((name) => garbage.has(name)).length
+    for (const manifest of manifests.sort().reverse()) {
+      if (garbage.size === manifestCount) break
+      await this.#storedLog(directory, manifest).eachName((name) => garbage.delete(name), seenPages)
     }
-    return [...garbage]
+    return garbage
+  }
+
+  /** The sweep bypasses the cache, from which it would evict the documents of consumers. */
+  #storedLog(directory: string, manifest: string): StoredLog {
+    return new StoredLog(this.#deps.bucket, directory, manifest.split('.')[0]!, 'uncached')
   }
 
   /** Returns the objects in a partition's directory that its tier can no longer use. */
-  async #untiered(directory: string, names: readonly string[]): Promise<string[] | undefined> {
+  async #untiered(
+    directory: string,
+    names: readonly string[],
+    seenPages: Set<string>,
+  ): Promise<Set<string> | undefined> {
     const [, topicId, index] = TIER_DIRECTORY.exec(directory) ?? []
     if (topicId === undefined) return undefined
     const image = this.#deps.image()
-    const written = (isOver: (writer: Named, name: string) => boolean) =>
-      names.filter((name) => {
-        const writer = parseName(name)
-        return writer !== undefined && isOver(writer, name)
-      })
     const topic = topicById(image, topicId)
     const tier = topic?.partitions[Number(index)]?.tier
     const { recoveryId = '' } = image
-    const isComparable = ({ history }: Writer) => history === historyOf(recoveryId)
+    const history = historyOf(recoveryId)
+    const isComparable = (one: Writer) => one.history === history
     if (topic === undefined) {
-      return image.deletedTopicIds.includes(topicId) ? written(() => true) : undefined
+      return image.deletedTopicIds.includes(topicId) ? this.#select(names, () => true) : undefined
     }
     if (tier === undefined) {
       if (Number(index) >= topic.partitions.length || isTiered(image, topic.name)) return undefined
       // Tiering was turned off, unless a forced recovery has only forgotten that it is on.
-      return written((one) => isComparable(one) && one.version <= image.offset)
+      return this.#select(names, (one) => isComparable(one) && one.version <= image.offset)
     }
     if (tier.recoveryId !== recoveryId) return undefined
     const { endOffset } = tier.range
-    const referenced = new Set<string>()
-    const ahead = written((one, name) => isAheadOf(tier, one, name))
-    for (const name of [tier.range.manifest, ...ahead]) {
-      const stored = new StoredLog(this.#deps.bucket, directory, name.split('.')[0]!)
-      for (const other of await stored.names()) referenced.add(other)
-    }
-    return written((one, name) => {
-      // Mutation test: sweep-referenced-object
-      if (referenced.has(name)) return false
+    const unused = await this.#select(names, (one, name) => {
       const isPassed = one.offset < endOffset || name.includes('.manifest')
       return isPassed && (one.version < tier.version || !isComparable(one))
     })
+    const ahead = await this.#select(names, (one, name) => isAheadOf(tier, one, name))
+    // Mutation test: sweep-referenced-object
+    const manifests = [tier.range.manifest, ...ahead]
+    for (const manifest of manifests) {
+      await this.#storedLog(directory, manifest).eachName((name) => unused.delete(name), seenPages)
+    }
+    return unused
   }
 }
 
+const isMarks = (name: string): boolean => /^garbage(-\d+)?$/.test(name)
+const isManifest = (name: string): boolean => name.endsWith('.manifest')
+
 const isAheadOf = ({ range }: TierPointer, { offset }: Named, name: string): boolean =>
-  name.endsWith('.manifest') && offset > range.endOffset
+  isManifest(name) && offset > range.endOffset
 
 function ifDamaged<T>(fallback: T): (error: unknown) => T {
   return (error) => {

@@ -15,6 +15,7 @@ import {
   ObjectStoreError,
 } from '../../base/object-store.ts'
 import type { Random } from '../../base/random.ts'
+import { Slices } from '../../base/slices.ts'
 import { decodeDocument, encodeDocument } from './format.ts'
 import { type StoreOperation, TierProbe } from './probe.ts'
 import { ProducerPriority } from './producer-priority.ts'
@@ -125,7 +126,11 @@ export class Bucket {
   /** Yields the keys below `directory`. */
   async *list(directory: string): AsyncGenerator<string> {
     for await (const { keys } of this.#pages(directory, false)) {
-      for (const key of keys) yield key.slice(this.#deps.prefix.length)
+      const slices = new Slices(this.#deps.clock)
+      for (const key of keys) {
+        yield key.slice(this.#deps.prefix.length)
+        if (slices.isOver()) await slices.rest()
+      }
     }
   }
 
@@ -134,7 +139,8 @@ export class Bucket {
     const found = new Map<string, number | undefined>()
     const { length } = this.fullKey(directory)
     for await (const { keys, sizes } of this.#pages(directory, true)) {
-      for (const key of keys) found.set(key.slice(length), sizes?.get(key))
+      const slices = new Slices(this.#deps.clock)
+      await slices.each(keys, (key) => found.set(key.slice(length), sizes?.get(key)))
     }
     return found
   }

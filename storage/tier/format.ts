@@ -144,6 +144,10 @@ export function parseName(name: string): (Writer & { readonly offset: number }) 
   return { offset, leaderEpoch, version, history: match[4]! }
 }
 
+/** The random part of a name, which identifies it within its directory in only eight bytes. */
+export const nameIdOf = (name: string): number =>
+  Number.parseInt(name.split('.')[0]!.slice(-12), 16)
+
 /** The checksum includes the key, so that one document cannot pass for another. */
 const checksumOf = (key: string, json: Buffer): string =>
   hex(crc32c(json, 0, json.length, crc32c(Buffer.from(key))))

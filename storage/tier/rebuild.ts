@@ -3,7 +3,7 @@
  * pointer has the tier's end, and each object's index has its offsets.
  */
 import { isObjectError } from '../../base/object-store.ts'
-import { allOf, Slots } from '../log/concurrency.ts'
+import { allOf } from '../log/concurrency.ts'
 import type { Bucket } from './bucket.ts'
 import {
   extentOf,
@@ -36,17 +36,16 @@ export async function findObjects(
   const byEnd = new Map<number, Candidate[]>()
   const unreadable: (Writer & { readonly offset: number })[] = []
   let failure: unknown
-  const slots = new Slots(CONCURRENT_READS)
-  const reads: (() => Promise<void>)[] = []
   const names = new Set<string>()
   for await (const key of bucket.list(directory)) {
     names.add(/^(.*)\.(log|meta)$/.exec(key.slice(directory.length))?.[1] ?? '')
   }
-  for (const name of names) {
-    const writer = parseName(name)
-    if (writer === undefined || writer.offset >= range.endOffset) continue
-    reads.push(async () => {
+  const unread = names.values()
+  const readRemaining = async () => {
+    for (const name of unread) {
       if (failure !== undefined) return
+      const writer = parseName(name)
+      if (writer === undefined || writer.offset >= range.endOffset) continue
       try {
         const { blocks } = await bucket.getDocument<ObjectIndex>(`${directory}${name}.meta`)
         const span = { name, ...extentOf(blocks) }
@@ -57,9 +56,9 @@ export async function findObjects(
         if (isObjectError(error)) unreadable.push(writer)
         else failure = error
       }
-    })
+    }
   }
-  await allOf(reads.map((read) => slots.run(read)))
+  await allOf(Array.from({ length: CONCURRENT_READS }, readRemaining))
   if (failure !== undefined) throw failure
   const spans: Span[] = []
   for (let offset = range.endOffset; offset > earliestOffset; ) {

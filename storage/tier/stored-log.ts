@@ -140,15 +140,25 @@ export class StoredLog {
     return { ...object, name, startOffset, sizeBytes: bytes.length }
   }
 
-  /** The names, within the directory, of the manifest and of everything that it refers to. */
-  async names(): Promise<string[]> {
-    if (this.#manifest === '') return []
-    const { pages } = await this.manifest()
-    const names = [`${this.#manifest}.manifest`, ...pages.map(({ name }) => `${name}.page`)]
-    for await (const { name } of this.objects()) {
-      if (name !== '') names.push(`${name}.log`, `${name}.meta`)
+  /**
+   * Calls `visit` with the name, within the directory, of the manifest and of everything that it
+   * refers to. Calls that share `seenPages` read a page that several manifests list only once.
+   */
+  async eachName(visit: (name: string) => void, seenPages = new Set<string>()): Promise<void> {
+    if (this.#manifest === '') return
+    const visitObject = ({ name }: Span) => {
+      if (name === '') return
+      visit(`${name}.log`)
+      visit(`${name}.meta`)
     }
-    return names
+    const { pages, objects } = await this.manifest()
+    visit(`${this.#manifest}.manifest`)
+    for (const page of pages.filter(({ name }) => !seenPages.has(name))) {
+      visit(`${page.name}.page`)
+      for (const object of await this.page(page)) visitObject(object)
+      seenPages.add(page.name)
+    }
+    objects.forEach(visitObject)
   }
 
   /** Summarizes a manifest that is not empty. */

@@ -275,10 +275,13 @@ export class Tiering {
     const failed = this.#failedRebuild
     const isRepeated = failed?.earliestOffset === earliestOffset
     if (isRepeated && clock.monotonicMs() - failed.atMs < REBUILD_RETRY_MS) return false
-    const damage = await new StoredLog(bucket, directory, range.manifest, 'uncached').names().then(
-      () => undefined,
-      (error: Error) => (isObjectError(error) ? error.message : Promise.reject(error)),
-    )
+    const stored = new StoredLog(bucket, directory, range.manifest, 'uncached')
+    const damage = await stored
+      .eachName(() => {})
+      .then(
+        () => undefined,
+        (error: Error) => (isObjectError(error) ? error.message : Promise.reject(error)),
+      )
     if (damage === undefined) return false
     await checkStore()
     const spans = await findObjects(bucket, directory, pointer)
@@ -329,9 +332,13 @@ export class Tiering {
       .sort((a, b) => b.offset - a.offset || b.leaderEpoch - a.leaderEpoch || b.version - a.version)
     let range = pointer?.range ?? emptyRange(this.term.log.logStartOffset)
     for (const { name } of candidates.filter(({ offset }) => offset >= range.endOffset)) {
-      const stored = new StoredLog(bucket, this.#directory, name)
+      const stored = new StoredLog(bucket, this.#directory, name, 'uncached')
       try {
-        if (!(await stored.names()).every((one) => present.has(one))) continue
+        let isComplete = true
+        await stored.eachName((one) => {
+          isComplete &&= present.has(one)
+        })
+        if (!isComplete) continue
         const found = await stored.range()
         // A partition without a pointer has been open, and must keep what it has acknowledged.
         if (pointer === undefined && !continues(this.term.log, found)) continue
