@@ -240,7 +240,8 @@ for (const { partitions, total, days } of SIZES) {
     )
 
     const oldest = partitions * Math.ceil(objects / days)
-    bounded('verifies the oldest backup', days + 3 * oldest, async () => {
+    // Each partition may still be loading a block for the previous test's last fetch.
+    bounded('verifies the oldest backup', days + 3 * oldest + 3 * partitions, async () => {
       const { problemCount, verifiedBytes } = await backups.verifyBackup(requests, { id: oldestId })
       assert.ok(problemCount === 0 && verifiedBytes > 60 * oldest)
     })
