@@ -32,6 +32,7 @@ describe('a follower that catches up', function () {
         lookups++
         locate(from, upTo, plan)
         plan.isCold = true
+        plan.availableBytes = 1e9
       }
     }
     cluster.node(0).host.disk.latencyUs = () => 50_000
@@ -40,6 +41,32 @@ describe('a follower that catches up', function () {
     assert.ok(leaders.filter((one) => one.isInSync(1)).length < 20, 'recent records do not wait')
     for (const { index } of leaders) await cluster.settled(index)
     assert.ok(lookups >= 39 && lookups <= 120, `${lookups} lookups`)
+  })
+
+  it('is sent small backlogs first, and then their new records without delay', async () => {
+    const { cluster, leaders } = await withoutFollower(24)
+    const isSmall = ({ index }: Partition) => index % 8 === 7
+    for (const leader of leaders) {
+      for (let i = 0; i < (isSmall(leader) ? 1 : 3); i++) send(leader, ['x'.repeat(300_000)])
+      const { reader, recent, logEndOffset } = leader.log
+      const locate = reader.locate.bind(reader)
+      recent.bytesFrom = () => 0
+      reader.locate = (from, upTo, plan) => {
+        locate(from, upTo, plan)
+        plan.isCold = from < logEndOffset
+        if (!isSmall(leader)) plan.availableBytes = 1e9
+      }
+    }
+    cluster.node(0).host.disk.latencyUs = () => 50_000
+    await cluster.boot(1)
+    const small = leaders.filter(isSmall)
+    let sent = small.map((leader) => send(leader, ['live']))
+    while (!small.every((leader) => leader.isInSync(1))) {
+      await cluster.run(1)
+      sent = small.map((leader) => send(leader, ['live']))
+    }
+    await cluster.world.runUntil(() => sent.every(({ ack }) => ack === 0), 5000)
+    assert.ok(leaders.filter((leader) => leader.isInSync(1)).length < 12)
   })
 
   it('under a throttle adds no work to the writes of other partitions', async () => {
@@ -86,16 +113,21 @@ describe('a follower that catches up', function () {
     assert.ok(bytes >= 3_500_000, `${bytes} bytes in a simulated second`)
   })
 
-  it('keeps the producers that the leader has, although all timestamps are old', async () => {
+  it('keeps the producers that the leader has, whatever their timestamps are', async () => {
     const { cluster, leaders } = await withoutFollower(1)
     const leader = leaders[0]!
     const write = (producerId: number, baseSequence: number) => {
-      const record = { timestampMs: 1000, key: null, value: null }
+      const nowMs = Math.floor(cluster.node(0).world.clock.nowMs())
+      const record = {
+        timestampMs: baseSequence === 7 ? nowMs + 5000 : 1000,
+        key: null,
+        value: null,
+      }
       const batch = encodeBatch([record], { producerId, producerEpoch: 0, baseSequence })
       const options = {
         acks: 1,
         allowsZstd: true,
-        nowMs: cluster.node(0).world.clock.nowMs(),
+        nowMs,
       } as const
       leader.writes.append(batch, 0, batch.length, options, new AppendOutcome())
     }

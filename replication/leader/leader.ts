@@ -328,6 +328,8 @@ export class Leader {
       const wanted = this.#wanted(nowMs)
       if (wanted === undefined) return
       this.isr.propose(wanted)
+      // Producers now wait for the new members, so their records go first.
+      for (const remote of this.#remotes) remote.feed?.onWritten()
     }
     this.#ask(this.isr.proposed!)
   }

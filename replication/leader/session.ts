@@ -4,8 +4,9 @@
  * fit in the flow-control window wait in a queue.
  *
  * Invariants: each window is exceeded by at most one message (backpressure). Partitions take
- * turns round-robin, and those for which the follower is in the ISR go first. The work depends on
- * the number of partitions with new data, not on the number of subscriptions.
+ * turns round-robin, and those for which the follower is in the ISR go first, followed by those
+ * with a small backlog. The work depends on the number of partitions with new data, not on the
+ * number of subscriptions.
  */
 
 import { assert } from '../../base/assert.ts'
@@ -35,10 +36,9 @@ import {
   writeDataHeader,
 } from '../stream/messages.ts'
 import { isBeforeAll } from './admission.ts'
-import { type FeedStream, Subscription } from './subscription.ts'
+import { type FeedStream, type SendQueue, Subscription } from './subscription.ts'
 import type { Pacer, RebalanceRates } from './throttle.ts'
 
-type SendQueue = BoundedQueue<Subscription>
 /** A subscription is queued only once, so the queues need no limit of their own. */
 const QUEUED_MAX = Number.MAX_SAFE_INTEGER
 
@@ -53,8 +53,8 @@ const QUIET_MS = 50
 const MESSAGE_BYTES = 1024 * 1024
 /** Maximum bytes for one partition before the next one gets its turn. */
 const SHARE_BYTES = 256 * 1024
-/** The same for reads from the disk. Longer turns save seeks here and fsyncs on the follower. */
-const COLD_SHARE_BYTES = 8 * 1024 * 1024
+/** The same for a large backlog. Longer turns save seeks here and fsyncs on the follower. */
+const FAR_SHARE_BYTES = 8 * 1024 * 1024
 /**
  * A catch-up read is this many times as large as the data sent to in-sync followers since the
  * previous read, so that the lagging follower gains on the producers.
@@ -124,8 +124,10 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   readonly #parked = new Map<number, Parked>()
   readonly #live: SendQueue = new BoundedQueue(QUEUED_MAX)
   readonly #behind: SendQueue = new BoundedQueue(QUEUED_MAX)
-  /** The partitions that are so far behind that they take turns to be read from the disk. */
+  /** The partitions with a small backlog that wait for the disk read in flight. */
   readonly #cold: SendQueue = new BoundedQueue(QUEUED_MAX)
+  /** The partitions that need more than one turn to catch up. They come after all others. */
+  readonly #far: SendQueue = new BoundedQueue(QUEUED_MAX)
   readonly #watermarks: SendQueue = new BoundedQueue(QUEUED_MAX)
   /** The subscriptions that wait for `#throttleTimer`, or for a write to their partition. */
   readonly #throttled = new Set<Subscription>()
@@ -335,14 +337,19 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   }
 
   queue(subscription: Subscription): void {
-    assert(!subscription.isQueued, 'a subscription is in at most one queue')
-    subscription.isQueued = true
-    if (subscription.isLive) {
-      if (this.#live.length === 0 || !this.queued) this.#liveMs = this.#deps.clock.monotonicMs()
-      this.#live.push(subscription)
-    } else if (subscription.plan.isCold) this.#cold.push(subscription)
-    else this.#behind.push(subscription)
+    if (subscription.queue === this.#live) return
+    const row = this.#queueFor(subscription)
+    if (subscription.queue !== undefined && row !== this.#live) return
+    if (row === this.#live && (row.length === 0 || !this.queued)) {
+      this.#liveMs = this.#deps.clock.monotonicMs()
+    }
+    this.#putBack(subscription, row)
     this.#wake()
+  }
+
+  #queueFor({ isLive, backlogBytes }: Subscription): SendQueue {
+    if (isLive) return this.#live
+    return backlogBytes > FAR_SHARE_BYTES / (this.#deps.sizeDivisor ?? 1) ? this.#far : this.#behind
   }
 
   queueWatermark(subscription: Subscription): void {
@@ -396,7 +403,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
 
   /** The number of queued partitions that are catching up. */
   get #waitingCount(): number {
-    return this.#behind.length + this.#cold.length
+    return this.#behind.length + this.#cold.length + this.#far.length
   }
 
   /** Whether no producer is waiting for this follower. */
@@ -431,8 +438,10 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     const windowBytes = this.#isQuiet ? CATCH_UP_WINDOW_BYTES : BEHIND_WINDOW_BYTES
     const room = Math.min(MESSAGE_BYTES, before + this.#room(windowBytes, this.#behindBytes))
     if (room <= before) return before
-    let recordBytes = this.#choose(this.#cold, room, before)
-    if (recordBytes < room) recordBytes = this.#choose(this.#behind, room, recordBytes)
+    let recordBytes = before
+    for (const row of [this.#behind, this.#cold, this.#far]) {
+      if (recordBytes < room) recordBytes = this.#choose(row, room, recordBytes)
+    }
     this.#hasSentBehind = recordBytes > before
     return recordBytes
   }
@@ -442,18 +451,25 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     assert(room > before, 'the message has space left')
     let recordBytes = before
     for (let left = row.length; left > 0 && recordBytes < room; left--) {
-      if (row === this.#cold && this.#isReading) break
+      if (this.#isReading && (row === this.#cold || row === this.#far)) break
       const subscription = row.shift()!
-      subscription.isQueued = false
+      if (subscription.queue !== row) continue
+      subscription.queue = undefined
       if (subscription.isOver) continue
       if (row !== this.#live && this.#isHeldBack(subscription)) continue
       const shareBytes = Math.min(SHARE_BYTES, room - recordBytes)
       let wantedBytes = this.#tailBytes(subscription, shareBytes)
       const isInTail = wantedBytes > 0
       const { plan } = subscription
-      if (!isInTail) {
+      if (isInTail) subscription.backlogBytes = 0
+      else {
         if (row !== this.#live && this.#prefetch(subscription)) continue
         if (!this.#locate(subscription)) continue
+        subscription.backlogBytes = plan.availableBytes
+        if (row === this.#behind && this.#queueFor(subscription) === this.#far) {
+          this.#putBack(subscription, this.#far)
+          continue
+        }
         wantedBytes = Math.max(Math.min(plan.availableBytes, shareBytes), plan.firstBatchBytes)
       }
       if (recordBytes > 0 && recordBytes + wantedBytes > room) {
@@ -461,11 +477,10 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
         break
       }
       if (!isInTail && plan.isCold) {
-        this.#readCold(subscription, row === this.#live ? row : this.#cold)
+        this.#readCold(subscription, row === this.#behind ? this.#cold : row)
         continue
       }
       subscription.isInTail = isInTail
-      plan.isCold = false
       this.#chosen.push(subscription)
       this.#wanted.push(wantedBytes)
       recordBytes += wantedBytes
@@ -504,8 +519,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   }
 
   #putBack(subscription: Subscription, row: SendQueue): void {
-    assert(!subscription.isQueued && !subscription.isOver, 'the subscription is live and dequeued')
-    subscription.isQueued = true
+    subscription.queue = row
     row.push(subscription)
   }
 
@@ -710,10 +724,11 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
       this.#sendBuffer(message, HEADER_BYTES + DATA_HEADER_BYTES + copied)
     }
     this.#turnBytes += copied
-    const hasMore = copied > 0 && copied < subscription.plan.availableBytes
-    if (hasMore && this.#turnBytes < COLD_SHARE_BYTES && !subscription.isLive) {
-      subscription.isQueued = true
-      this.#cold.unshift(subscription)
+    subscription.backlogBytes -= copied
+    const isFar = copied > 0 && this.#queueFor(subscription) === this.#far
+    if (isFar && this.#turnBytes < FAR_SHARE_BYTES) {
+      subscription.queue = this.#far
+      this.#far.unshift(subscription)
       return
     }
     this.#turnBytes = 0

@@ -2,10 +2,14 @@
  * The leader's state for one partition on one follower's stream: the next offset, and the last high
  * watermark and log start offset sent.
  */
+
 import { assert } from '../../base/assert.ts'
+import type { BoundedQueue } from '../../base/queue.ts'
 import { ReadPlan } from '../../storage/log/partition-log.ts'
 import type { Partition } from '../partition.ts'
 import type { Feed, RemoteReplica } from './remote-replica.ts'
+
+export type SendQueue = BoundedQueue<Subscription>
 
 /** The stream that a subscription is on. */
 export interface FeedStream {
@@ -29,8 +33,10 @@ export class Subscription implements Feed {
   /** The last offset that was looked up on the thread pool. */
   prefetchedOffset = -1
   readonly plan = new ReadPlan()
-  /** The subscription is in one of the stream's send queues. */
-  isQueued = false
+  /** The queue in which the subscription waits. An entry in any other queue is stale. */
+  queue: SendQueue | undefined = undefined
+  /** The bytes that remained to be sent after the last lookup or disk read. */
+  backlogBytes = 0
   isWatermarkQueued = false
   /** True if this partition's records for the message being built come from the tail cache. */
   isInTail = false
@@ -75,7 +81,7 @@ export class Subscription implements Feed {
   }
 
   onWritten(): void {
-    if (this.isQueued || this.isReading) return
+    if (this.isReading) return
     if (this.nextOffset < this.partition.log.writtenOffset) this.#stream.queue(this)
   }
 

@@ -141,7 +141,7 @@ export class TailRestore {
     const batchesOf = async (read: Donor['read']) => {
       const batches: Buffer[] = []
       for (const { fromOffset, toOffset } of windows) {
-        batches.push(...(await readAll(read, fromOffset, toOffset)))
+        for (const batch of await readAll(read, fromOffset, toOffset)) batches.push(batch)
       }
       return batches
     }
@@ -233,7 +233,7 @@ async function readAll(
   const batches: Buffer[] = []
   for (let offset = fromOffset; offset < toOffset; ) {
     const { records, nextOffset } = await read(offset, toOffset)
-    batches.push(...intactBatches(records))
+    for (const batch of intactBatches(records)) batches.push(batch)
     if (nextOffset <= offset) break
     offset = nextOffset
   }

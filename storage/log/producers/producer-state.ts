@@ -301,12 +301,9 @@ export class Producers {
    */
   liveFrom(logEndOffset: number): number {
     let offset = logEndOffset
-    for (const {
-      batches: [first],
-      seenMs,
-      lastTimestampMs,
-    } of this.#byId.values()) {
-      if (first === undefined || seenMs < lastTimestampMs) continue
+    for (const { batches, seenMs } of this.#byId.values()) {
+      const [first] = batches
+      if (first === undefined || batches.every(({ timestampMs }) => timestampMs > seenMs)) continue
       offset = Math.min(offset, first.lastOffset - first.offsetDelta)
     }
     return offset
