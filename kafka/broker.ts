@@ -114,7 +114,7 @@ export interface PartitionReads {
   /** Returns the high watermark or the last stable offset, depending on the isolation level. */
   readLimit(isolation: Isolation): number
   /** See LogReader.prefetch. */
-  prefetch?(offset: number): Promise<void> | undefined
+  prefetch?(offset: number, isolation: Isolation): Promise<void> | undefined
   /** See LogReader.locate. `upTo` comes from `readLimit`. */
   locate(fromOffset: number, upTo: number, plan: ReadPlan): void
   copy(plan: ReadPlan, upTo: number, target: Buffer, at: number, limitBytes: number): number

@@ -96,8 +96,8 @@ export class ReplicaReads {
     return isolation === 'committed' ? log.lastStableOffset(highWatermark) : highWatermark
   }
 
-  prefetch(offset: number): Promise<void> | undefined {
-    return this.#replica.log.reader.prefetch(offset)
+  prefetch(offset: number, isolation: Isolation): Promise<void> | undefined {
+    return this.#replica.log.reader.prefetch(offset, isolation === 'committed')
   }
 
   locate(fromOffset: number, upTo: number, plan: ReadPlan): void {

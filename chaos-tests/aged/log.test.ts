@@ -1,4 +1,5 @@
 /** The counted work of one old log. `cluster.suite.ts` has the full sizes on real nodes. */
+
 import assert from 'node:assert/strict'
 import { CorruptionError } from '../../base/errors.ts'
 import { SILENT } from '../../base/logger.ts'
@@ -7,6 +8,7 @@ import { SimDisk } from '../../base/sim/disk.ts'
 import { SimRandom } from '../../base/sim/random.ts'
 import { Scheduler } from '../../base/sim/scheduler.ts'
 import { baseOffsetAt } from '../../base/wire/batch/batch-layout.ts'
+import { encodeBatch } from '../../base/wire/batch/records.ts'
 import { Cleaner } from '../../storage/log/compaction/cleaner.ts'
 import { LogShared } from '../../storage/log/files/shared-resources.ts'
 import { DEFAULT_LOG_CONFIG, PartitionLog, ReadPlan } from '../../storage/log/partition-log.ts'
@@ -17,16 +19,27 @@ import { batchesOf, DAY_MS, type History, timestampAt } from './history.ts'
 const DIRECTORY = '/data/t-0'
 const FIRST = `${DIRECTORY}/00000000000000000000`
 const SMALL = { valueBytes: 1, segmentBytes: 2 ** 30 }
+const checkpoint = { firstDirtyOffset: () => 0, setFirstDirtyOffset() {} }
 
 class CountingDisk extends SimDisk {
   readBytes = 0
+  /** The bytes read on the event loop since the last read on the thread pool. */
+  blockingBytes = 0
+  beforeRead: ((path: string) => Promise<void>) | undefined
   readonly paths = new Set<string>()
 
   override open(...call: Parameters<SimDisk['open']>) {
     const file = super.open(...call)
     const [read, readAsync] = [file.read.bind(file), file.readAsync.bind(file)]
-    file.read = (...range) => this.#count(file.path, read(...range))
-    file.readAsync = async (...range) => this.#count(file.path, await readAsync(...range))
+    file.read = (...range) => {
+      this.blockingBytes += range[2]
+      return this.#count(file.path, read(...range))
+    }
+    file.readAsync = async (...range) => {
+      await this.beforeRead?.(file.path)
+      this.blockingBytes = 0
+      return this.#count(file.path, await readAsync(...range))
+    }
     return file
   }
 
@@ -193,12 +206,75 @@ describe('an aged log', function () {
     }
   })
 
+  it('rebuilds a lost index in steps, for the lookup of an old record', async () => {
+    const bench = await Bench.of({ ...SMALL, batches: 2000, valueBytes: 4000 })
+    await bench.restart()
+    await bench.run(bench.disk.remove(`${FIRST}.index`))
+    await bench.run(bench.log.reader.prefetch(100)!)
+    bench.log.reader.locate(100, 2000, new ReadPlan())
+    assert.ok(bench.disk.blockingBytes < 2e6, `${bench.disk.blockingBytes} bytes`)
+    await bench.isCheap(() => bench.offsetAtTimeOf(1000), 1000)
+  })
+
+  it('does not scan a long run of equal or older timestamps', async () => {
+    const bench = await Bench.of({ ...SMALL, batches: 0 })
+    const random = new SimRandom(1)
+    const times = Array.from(
+      { length: 6000 },
+      (_, i) => 1000 * Math.ceil((i + 1) / 1000) - (i % 1000 && random.pick([0, 500])),
+    )
+    for (const [baseOffset, timestampMs] of times.entries()) {
+      const batch = encodeBatch([{ timestampMs, key: null, value: Buffer.alloc(1000) }], {
+        baseOffset,
+        leaderEpoch: 0,
+      })
+      bench.log.appendAsFollower(batch, 0, batch.length)
+    }
+    await bench.restart()
+    for (let ms = 500; ms <= 6000; ms += 500) {
+      const lookUp = async () => (await bench.run(bench.log.offsetForTimestamp(ms, 6000)))?.offset
+      await bench.isCheap(
+        lookUp,
+        times.findIndex((one) => one >= ms),
+      )
+    }
+  })
+
+  it('returns no record whose transaction index retention removed during the read', async () => {
+    for (let reads = 1; reads <= 4; reads++) {
+      const bench = await Bench.of({ ...SMALL, batches: 20, producers: 1, segmentBytes: 160 })
+      await bench.restart()
+      const { log, disk } = bench
+      let count = 0
+      disk.beforeRead = async () => {
+        if (++count !== reads) return
+        log.advanceLogStart(2)
+        await log.upkeep.maintain(0, 20)
+      }
+      const plan = new ReadPlan()
+      log.reader.locate(0, 20, plan)
+      assert.equal(await bench.run(log.reader.copyAsync(plan, 20, Buffer.alloc(2000), 0, 2000)), 0)
+      assert.equal(plan.nextOffset, 0)
+    }
+  })
+
+  it('compacts again once a corrupt transaction index has been rebuilt', async () => {
+    const bench = await Bench.of({ ...SMALL, batches: 100, producers: 1, segmentBytes: 5000 })
+    await bench.restart()
+    const { log, clock, disk } = bench
+    disk.flip(`${FIRST}.txnindex`, 20)
+    log.upkeep.noteHighWatermark(100)
+    const cleaner = new Cleaner({ clock, checkpoint })
+    assert.equal((await bench.run(cleaner.clean(log, clock.nowMs()))).isComplete, false)
+    await bench.scheduler.runFor(5000)
+    assert.ok((await bench.run(cleaner.clean(log, clock.nowMs()))).droppedRecords > 0)
+  })
+
   it('serves lookups at every step of a compaction of aborted records', async () => {
     const bench = await Bench.of({ ...SMALL, batches: 12_000, producers: 1, segmentBytes: 200_000 })
     await bench.restart()
     const { log, clock } = bench
     log.upkeep.noteHighWatermark(12_000)
-    const checkpoint = { firstDirtyOffset: () => 0, setFirstDirtyOffset() {} }
     let droppedRecords = -1
     void new Cleaner({ clock, checkpoint }).clean(log, clock.nowMs()).then((result) => {
       droppedRecords = result.droppedRecords

@@ -104,6 +104,11 @@ export const PARTS: readonly Part[] = [
     suites: /^chaos-tests\/aged\/soak/,
   },
   {
+    name: 'aged-store',
+    description: 'The tier and backups with a year of objects',
+    suites: /^chaos-tests\/aged\/store/,
+  },
+  {
     name: 'aged',
     description: 'Every ordinary operation on a cluster with a year of data',
     suites: /^chaos-tests\/aged\//,

@@ -95,7 +95,7 @@ export class FetchPlanner {
       const entry = this.#entry(included.count)
       entries.load(row, entry)
       const hasRoom = !this.#isFull
-      if (this.#evaluate(entry, limits) && hasRoom) this.#want(entry, limits.maxBytes, mayPrefetch)
+      if (this.#evaluate(entry, limits) && hasRoom) this.#want(entry, limits, mayPrefetch)
       if (isUrgent(entry.error) || isRedirected(entry)) this.isUrgent = true
       if (limits.isIncremental && !hasChanges(entry)) continue
       included.add(row, entry.topicKey, hasRoom ? entry.wantedBytes : NOT_LOCATED)
@@ -226,8 +226,10 @@ export class FetchPlanner {
   }
 
   /** Allocates the entry's part of the response size limit. */
-  #want(entry: FetchEntry, maxBytes: number, mayPrefetch: boolean): void {
-    const lookup = mayPrefetch ? hosted(entry).reads.prefetch?.(entry.fetchOffset) : undefined
+  #want(entry: FetchEntry, { maxBytes, isolation }: PlanLimits, mayPrefetch: boolean): void {
+    const lookup = mayPrefetch
+      ? hosted(entry).reads.prefetch?.(entry.fetchOffset, isolation)
+      : undefined
     if (lookup !== undefined) {
       this.lookups.push(lookup)
       this.#reservedBytes += entry.maxBytes

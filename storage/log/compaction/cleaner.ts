@@ -291,7 +291,7 @@ interface PassDeps {
 }
 
 /** One pass over one log. */
-class Pass {
+class Pass implements AbortedSource {
   readonly #log: CleanableLog
   readonly #need: CleaningNeed
   readonly #slices: Slices
@@ -324,6 +324,15 @@ class Pass {
     if (this.#log.cuts !== this.#cuts) throw new LogChanged()
   }
 
+  abortedRanges(fromOffset: number, toOffset: number): readonly AbortedEntry[] {
+    try {
+      return this.#log.abortedRanges(fromOffset, toOffset)
+    } catch (error) {
+      // The log rebuilds a corrupt transaction index, so a later pass can succeed.
+      throw error instanceof CorruptionError ? new LogChanged() : error
+    }
+  }
+
   /** Returns the offset below which the log is clean. */
   async run(nowMs: number): Promise<number> {
     const { firstDirtyOffset, endOffset } = this.#need
@@ -351,7 +360,7 @@ class Pass {
     return new BatchCleaner({
       map,
       slices: this.#slices,
-      transactions: new CleanedTransactions(this.#log, start),
+      transactions: new CleanedTransactions(this, start),
       startOffset: start,
       endOffset: end,
       nowMs,

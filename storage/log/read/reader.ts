@@ -145,9 +145,10 @@ export class LogReader {
 
   /**
    * If `locate(offset)` may have to wait for the disk, performs its reads on the thread pool and
-   * returns a promise, which never rejects. Otherwise returns undefined.
+   * returns a promise, which never rejects. Otherwise returns undefined. With `withAborts`, it also
+   * reads the transaction index.
    */
-  prefetch(offset: number): Promise<void> | undefined {
+  prefetch(offset: number, withAborts = false): Promise<void> | undefined {
     const state = this.#state
     if (offset < state.logStartOffset || offset >= state.writtenOffset) return undefined
     if (offset === this.#prefetchedOffset) return undefined
@@ -157,7 +158,9 @@ export class LogReader {
     const position = (sizeBytes * (offset - baseOffset)) / (nextOffset - baseOffset)
     if (!this.#isCold(segment, position, offset) && !state.deps.maybe('log.cold')) return undefined
     return state.shared.coldLookups.run(async () => {
-      await segment.prefetch(offset).catch(ignoreStorageError) // The lookup reports any error.
+      // The lookup reports any error.
+      await segment.prefetch(offset).catch(ignoreStorageError)
+      if (withAborts) await segment.indexes.aborted.prefetchAll().catch(ignoreStorageError)
       this.#prefetchedOffset = offset
     })
   }
@@ -353,10 +356,13 @@ export class LogReader {
     limitBytes: number,
   ): Promise<number> {
     assert(at + limitBytes <= target.length, 'the range is within the target')
+    const { nextOffset } = plan
+    const visited: [Segment, number][] = []
     for (let copied = 0; ; ) {
       const segment = this.#segmentOf(plan)
       const wanted = wantedBytes(segment, plan, limitBytes - copied)
       if (segment === undefined || wanted < RECORDS_AT) return copied
+      visited.push([segment, segment.cuts])
       const start = at + copied
       let length: number
       try {
@@ -367,7 +373,12 @@ export class LogReader {
         this.#onFailure(this.#segmentOf(plan), error)
         throw error
       }
-      if (this.#segmentOf(plan) !== segment) return copied
+      // The caller looks up aborted transactions next, and those leave the log with their segment.
+      if (visited.some(([one, cuts]) => one.state === 'gone' || one.cuts !== cuts)) {
+        plan.segment = undefined
+        plan.nextOffset = nextOffset
+        return 0
+      }
       if (length < wanted && copied === 0) this.#onShortFile(segment, plan)
       const taken = this.#take(segment, plan, upTo, target, start, length, copied === 0)
       copied += taken

@@ -24,6 +24,9 @@ import type { LogState } from '../state/log-state.ts'
 /** A batch that decompresses to more than this is treated as a single record. */
 const DECOMPRESSED_BYTES_MAX = 268_435_456
 
+/** A search scans this far rather than verify the time index. */
+const SCAN_BYTES = 131_072
+
 export interface FoundOffset {
   readonly offset: number
   readonly timestampMs: number
@@ -62,19 +65,32 @@ async function scan(segment: Segment, position: number, visit: VisitBatch): Prom
 
 /** A position before which no record from `least` on has reached `timestampMs`. */
 async function startOf(segment: Segment, timestampMs: number, least: number): Promise<number> {
-  const { times } = segment.indexes
+  const { baseOffset, nextOffset, sizeBytes, indexes } = segment
+  const { times, rebuilds } = indexes
   await times.prefetch(timestampMs)
+  const floor = times.floor(timestampMs)
   // The index is not verified, so use two entries, either of which would be a valid start.
-  const entry = times.floor(timestampMs) - 1
-  const offset = entry < 0 ? -1 : segment.baseOffset + times.offsetAt(entry)
-  if (offset <= least) return (await find(segment, least))?.position ?? 0
-  const entryMs = times.timestampAt(entry)
-  const isInOrder = entryMs < timestampMs && times.offsetAt(entry) < times.offsetAt(entry + 1)
-  const found = await find(segment, offset)
-  if (isInOrder && found?.lastOffset === offset && found.maxTimestampMs === entryMs) {
-    return found.position
+  const entry = floor - 1
+  const offset = Math.max(least, baseOffset + (entry < 0 ? 0 : times.offsetAt(entry)))
+  const entryMs = entry < 0 ? -1 : times.timestampAt(entry)
+  const isInOrder =
+    entry >= 0 && entryMs < timestampMs && offset < baseOffset + times.offsetAt(floor)
+  // Equal or older timestamps add no entries, so the entry that reaches the time can be far ahead.
+  const reaching = times.floor(timestampMs - 1) + 1
+  const reachedAt =
+    reaching < times.count ? baseOffset + times.offsetAt(reaching) : indexes.maxTimestampOffset
+  const distanceBytes = (sizeBytes * (reachedAt - offset)) / (nextOffset - baseOffset)
+  if (distanceBytes > Math.max(SCAN_BYTES, times.savedBytes) && (await times.verifyAsync())) {
+    // Each entry of the offset index is written with one for any larger timestamp before it.
+    const isFound = (await find(segment, reachedAt)) !== undefined
+    const start = isFound ? segment.startOf(reachedAt) : undefined
+    const isRebuilt = segment.indexes !== indexes || indexes.rebuilds > rebuilds
+    if (start !== undefined && !isRebuilt) return start.position
   }
-  return segment.verifyIndexes() ? 0 : startOf(segment, timestampMs, least)
+  const found = await find(segment, offset)
+  const isConfirmed = isInOrder && found?.lastOffset === offset && found.maxTimestampMs === entryMs
+  if (isConfirmed || entry < 0 || offset === least) return found?.position ?? 0
+  return (await segment.checkIndexes()) ? 0 : startOf(segment, timestampMs, least)
 }
 
 async function find(segment: Segment, offset: number): Promise<Found | undefined> {

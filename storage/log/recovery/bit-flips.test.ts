@@ -271,6 +271,9 @@ async function flipOne(seed: number, files: Files, before: Map<string, Results>)
   for (const topic of TOPICS) {
     if (check(topic, path, await bench.results(topic), before.get(topic)!)) isMissed = true
   }
+  // A lookup notices a corrupt index only in the entries that it uses.
+  const pace = { isDue: () => path.endsWith('index'), rest: async () => true }
+  for (const topic of TOPICS) await bench.log(topic).repair.scrub(pace)
   for (const topic of TOPICS) await bench.log(topic).upkeep.maintain(FIRST_MS, EVERYTHING)
   if (!path.endsWith('.log')) {
     const repeated = { producerId: 7, producerEpoch: 0, baseSequence: 36 }

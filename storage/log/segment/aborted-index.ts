@@ -34,6 +34,11 @@ export class AbortedIndex extends IndexFile {
     return this.#state === 'unverified' ? this.verify() : this.#state === 'verified'
   }
 
+  /** Reads the file on the thread pool, if its first use would have to read all of it. */
+  async prefetchAll(): Promise<void> {
+    if (this.#state === 'unverified') await this.verifyAsync()
+  }
+
   override reset(bytes = 0, crc = 0, keyMax = -1): void {
     super.reset(bytes, crc, keyMax)
     this.#pageCrcs = undefined

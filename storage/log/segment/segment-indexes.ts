@@ -84,6 +84,8 @@ export class SegmentIndexes implements IndexOwner {
   needsRebuild = false
   /** The transaction index may be incomplete, because it was rebuilt across a corrupt range. */
   mayLackAborts = false
+  /** The number of calls of `adopt`. */
+  rebuilds = 0
   /** Segment bytes that the `.sums` file covers, or -1 if that is not known. */
   #savedBytes = -1
   /** Each index is created on first use, from the fields after it. See `shrink`. */
@@ -179,6 +181,22 @@ export class SegmentIndexes implements IndexOwner {
     this.#savedBytes = -1
   }
 
+  /** Takes the offset and time indexes that have been rebuilt for the same segment. */
+  adopt(rebuilt: SegmentIndexes): void {
+    this.rebuilds++
+    this.offsets.unpin()
+    this.times.unpin()
+    this.#offsets = rebuilt.offsets
+    this.#times = rebuilt.times
+    this.bytesSinceEntry = rebuilt.bytesSinceEntry
+    this.#savedBytes = -1
+    // A known largest timestamp may belong to a batch that is not written yet.
+    if (this.isLoaded) return
+    this.isLoaded = true
+    this.maxTimestampMs = rebuilt.maxTimestampMs
+    this.maxTimestampOffset = rebuilt.maxTimestampOffset
+  }
+
   /** Records that the `.sums` file is gone or invalid. */
   forgetSums(): void {
     this.#savedBytes = -1
@@ -203,14 +221,14 @@ export class SegmentIndexes implements IndexOwner {
     }
     if (this.bytesSinceEntry > intervalBytes) {
       this.offsets.append(relativeOffset, position)
-      this.noteTime()
+      this.#noteTime()
       this.bytesSinceEntry = 0
     }
     this.bytesSinceEntry += batchBytes
   }
 
-  /** Adds the largest timestamp to the time index, which a closed segment's must end with. */
-  noteTime(): void {
+  /** Adds the largest timestamp to the time index, which a saved one must end with. */
+  #noteTime(): void {
     const relativeOffset = this.maxTimestampOffset - this.#segment.baseOffset
     this.times.appendIfLater(this.maxTimestampMs, relativeOffset)
   }
@@ -254,6 +272,7 @@ export class SegmentIndexes implements IndexOwner {
   /** Appends the unsaved entries and writes `.sums`, without an fsync. Throws StorageError. */
   save(): void {
     assert(this.isLoaded, 'only loaded indexes are saved')
+    this.#noteTime()
     if (this.coverFile && this.files.every(({ unsavedCount }) => unsavedCount === 0)) return
     this.saveEntries()
     this.#writeSums(this.currentSums())

@@ -32,6 +32,7 @@ export { RELATIVE_OFFSET_MAX }
 export const LOG_SUFFIX = '.log'
 /** Index interval for rebuilt indexes, whose original interval is unknown. */
 const REBUILD_INTERVAL_BYTES = 4096
+const REBUILD_STEP_BYTES = 1_048_576
 
 export function segmentName(baseOffset: number): string {
   return String(baseOffset).padStart(20, '0')
@@ -60,6 +61,7 @@ export class Found {
   endBefore = -1
 }
 
+type BatchStart = Record<'position' | 'offset', number>
 type BatchHeader = Record<'baseOffset' | 'lastOffset' | 'leaderEpoch' | 'sizeBytes', number>
 
 const NONE: readonly never[] = []
@@ -280,7 +282,6 @@ export class Segment implements FileOwner {
   saveSealed(): void {
     assert(this.sizeBytes === this.writtenBytes, 'indexes are saved for what is written')
     this.load()
-    this.indexes.noteTime()
     this.indexes.save()
   }
 
@@ -319,7 +320,7 @@ export class Segment implements FileOwner {
     if (sums?.logBytes === this.writtenBytes) this.indexes.load(sums)
     else {
       this.hasGaps = sums === undefined ? this.#deps.log.mayHaveGaps : sums.gaps === 1
-      this.#indexHeaders()
+      Array.from(this.#indexHeaders())
     }
   }
 
@@ -329,57 +330,62 @@ export class Segment implements FileOwner {
    */
   verifyIndexes(): boolean {
     this.load()
-    const { indexes } = this
-    if (this.#state === 'gone' || (indexes.offsets.verify() && indexes.times.verify())) return true
-    // The largest timestamp may belong to a batch that is not written yet.
-    const { maxTimestampMs, maxTimestampOffset } = indexes
-    this.#indexHeaders()
-    indexes.maxTimestampMs = maxTimestampMs
-    indexes.maxTimestampOffset = maxTimestampOffset
+    if (this.#areIndexesIntact()) return true
+    Array.from(this.#indexHeaders())
     return false
   }
 
-  /** Verifies all indexes, on the thread pool as long as they are intact. */
-  async checkIndexes(): Promise<void> {
-    this.load()
-    for (const index of this.indexes.files) {
-      if ((await index.verifyAsync()) || this.#state === 'gone') continue
-      this.verifyIndexes()
-      this.indexes.aborted.verify()
-    }
-    this.indexes.needsRebuild ||= this.indexes.aborted.isLost
+  #areIndexesIntact(): boolean {
+    return this.#state === 'gone' || (this.indexes.offsets.verify() && this.indexes.times.verify())
   }
 
-  /** Rebuilds the offset and time indexes from the batch headers, skipping corrupt ranges. */
-  #indexHeaders(): void {
-    const { window } = this.#deps.shared
-    // Open the file first, so that a lack of descriptors leaves the indexes as they are.
-    if (this.writtenBytes > 0) this.file.opened()
-    this.#deps.probe.rebuiltIndexes++
-    this.indexes.needsRebuild ||= this.#state !== 'active'
-    this.indexes.clear()
-    window.reset(this.file)
+  /** Like `verifyIndexes`, but reads on the thread pool, and includes the transaction index. */
+  async checkIndexes(): Promise<boolean> {
+    this.load()
+    const { offsets, times, aborted } = this.indexes
+    if (!(await aborted.verifyAsync()) && this.#state !== 'gone') aborted.verify()
+    this.indexes.needsRebuild ||= this.indexes.aborted.isLost
+    const isVerified = (await offsets.verifyAsync()) && (await times.verifyAsync())
+    if (isVerified || this.#areIndexesIntact()) return true
+    const step = Buffer.allocUnsafe(REBUILD_STEP_BYTES)
+    for (const position of this.#indexHeaders())
+      await this.readAsync(step, 0, step.length, position)
+    return false
+  }
+
+  /**
+   * Rebuilds the offset and time indexes from the batch headers, skipping corrupt ranges. Yields
+   * the position of each step before it reads there, and stops if another rebuild finishes first.
+   */
+  *#indexHeaders(): Generator<number> {
+    const { indexes } = this
+    const { rebuilds } = indexes
+    const rebuilt = new SegmentIndexes(this, this.#deps)
     const found = new Found()
-    for (let position = 0, offset = this.baseOffset; position < this.writtenBytes; ) {
+    for (let position = 0, stepEnd = 0, offset = this.baseOffset; position < this.writtenBytes; ) {
+      if (position >= stepEnd) {
+        yield position
+        if (this.#state === 'gone' || this.indexes !== indexes || indexes.rebuilds > rebuilds)
+          return
+        this.#deps.shared.window.reset(this.file)
+        stepEnd = position + REBUILD_STEP_BYTES
+      }
       this.walk(position, offset, offset, found)
       if (found.outcome === 'batch') {
         const { sizeBytes, lastOffset, maxTimestampMs } = found
-        this.indexes.note(
-          found.position,
-          sizeBytes,
-          lastOffset,
-          maxTimestampMs,
-          REBUILD_INTERVAL_BYTES,
-        )
+        rebuilt.note(found.position, sizeBytes, lastOffset, maxTimestampMs, REBUILD_INTERVAL_BYTES)
         position = found.position + sizeBytes
         offset = lastOffset + 1
         continue
       }
       const next = resync(this, position + 1, offset)
-      if (next === undefined) return
+      if (next === undefined) break
       position = next.position
       offset = next.baseOffset
     }
+    this.#deps.probe.rebuiltIndexes++
+    indexes.needsRebuild ||= this.#state !== 'active'
+    indexes.adopt(rebuilt)
   }
 
   /**
@@ -392,8 +398,7 @@ export class Segment implements FileOwner {
       this.walk(this.writtenBytes, this.baseOffset, offset, found)
       return found
     }
-    this.#deps.shared.window.reset(this.file)
-    const start = this.#startOf(offset)
+    const start = this.startOf(offset)
     // Start after any corrupt range that precedes the offset, because the batch lengths in that
     // range cannot be trusted.
     const hole = this.holes.findLast(({ toOffset }) => toOffset <= offset)
@@ -412,30 +417,37 @@ export class Segment implements FileOwner {
     const entry = key < 0 ? -1 : offsets.floor(key)
     const position = entry < 0 ? 0 : Math.max(0, offsets.positionAt(entry))
     await this.file.readAsync(PREFETCHED, 0, PREFETCHED.length, position)
+    const isIndexed = entry >= 0 && entry < this.indexes.offsets.savedCount && this.state !== 'gone'
+    if (isIndexed && this.#confirm(entry) === undefined) await this.checkIndexes()
   }
 
   /** Returns the last index entry below `offset` that matches the batch it points to. */
-  #startOf(offset: number): { position: number; offset: number } {
+  startOf(offset: number): BatchStart {
     const index = this.indexes.offsets
-    const { window } = this.#deps.shared
     let isVerified = false
     let entry = offset <= this.baseOffset ? -1 : index.floor(offset - 1 - this.baseOffset)
     for (let step = 1; entry >= 0; entry -= step, step *= 2) {
       const position = index.positionAt(entry)
       if (position >= this.writtenBytes && position < this.sizeBytes) continue // not written yet
-      // Entries point to different batches, which also exposes a page of zeros.
-      const at = position < entry * RECORDS_AT ? -1 : window.headerAt(position, this.writtenBytes)
-      if (at >= 0 && this.isPlausible(window.buffer, at, position)) {
-        const base = baseOffsetAt(window.buffer, at)
-        const last = base + lastOffsetDeltaAt(window.buffer, at)
-        if (last - this.baseOffset === index.offsetAt(entry)) return { position, offset: base }
-      }
+      const start = this.#confirm(entry)
+      if (start !== undefined) return start
       this.#deps.probe.distrustedIndexEntries++
-      if (!isVerified && !this.verifyIndexes()) return this.#startOf(offset)
+      if (!isVerified && !this.verifyIndexes()) return this.startOf(offset)
       isVerified = true
       this.indexes.needsRebuild = true
     }
+    this.#deps.shared.window.reset(this.file)
     return { position: 0, offset: this.baseOffset }
+  }
+
+  /** Returns the batch of an index entry, or undefined if the two do not match. */
+  #confirm(entry: number): BatchStart | undefined {
+    const { offsets } = this.indexes
+    const position = offsets.positionAt(entry)
+    // Entries point to different batches, which also exposes a page of zeros.
+    const batch = position < entry * RECORDS_AT ? undefined : this.batchAt(position)
+    if (batch?.lastOffset !== this.baseOffset + offsets.offsetAt(entry)) return undefined
+    return { position, offset: batch.baseOffset }
   }
 
   /** Returns the offsets of the batch at `position`, or undefined if its header is implausible. */
