@@ -7,6 +7,7 @@ import {
   mkdirSync,
   mkdtempSync,
   readFileSync,
+  renameSync,
   rmSync,
   writeFileSync,
 } from 'node:fs'
@@ -51,6 +52,27 @@ describe('tools/release/build', () => {
     assert.match(readFileSync(join(root, 'dist/node/one.js'), 'utf8'), /one = 2/)
     copyOptions()
     assert.match(build().stderr, /of 3 files\n$/)
+  })
+
+  it('leaves no stale output after a deletion, a rename or an interrupted build', () => {
+    const compiled = (): string => readFileSync(join(root, 'dist/node/one.js'), 'utf8')
+    const marker = join(root, 'dist/.tsbuildinfo/unchecked')
+    write('node/older.ts', 'export const one = 0')
+    write('node/deleted.ts', '')
+    build()
+    rmSync(marker)
+    rmSync(join(root, 'node/deleted.ts'))
+    build()
+    const isDeleted = !existsSync(join(root, 'dist/node/deleted.js')) && existsSync(marker)
+    renameSync(join(root, 'node/older.ts'), join(root, 'node/one.ts'))
+    build()
+    const isRenamed = compiled().includes('one = 0')
+    write('dist/node/one.js', '')
+    build()
+    assert.deepEqual(
+      { isDeleted, isRenamed, isCompleted: compiled() !== '' },
+      { isDeleted: true, isRenamed: true, isCompleted: true },
+    )
   })
 
   it('fails for as long as a source has a syntax error', () => {

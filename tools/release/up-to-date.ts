@@ -50,7 +50,7 @@ export function areTypesUpToDate(root: string): boolean {
     .every(({ name }) =>
       readdirSync(join(root, name), { recursive: true, encoding: 'utf8' })
         .filter((path) => SOURCE.test(path))
-        .every((path) => writtenAtMs(join(root, name, path)) < writtenMs),
+        .every((path) => changedAtMs(join(root, name, path)) < writtenMs),
     )
 }
 
@@ -60,6 +60,11 @@ function filesIn(folder: string): string[] {
 
 function writtenAtMs(path: string): number {
   return statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0
+}
+
+/** A renamed or restored file keeps its mtime, but gets a new ctime. */
+function changedAtMs(path: string): number {
+  return statSync(path, { throwIfNoEntry: false })?.ctimeMs ?? 0
 }
 
 function endOf(path: string, length: number): string {
