@@ -29,6 +29,7 @@ describe('base/real/aws-roles', () => {
   let issued: number
   let lifetimeMs: number
   let failure: [status: number, body: string] | 'hang' | undefined
+  let failsOnce: boolean
   let skippedMs = 0
   let paths: string[]
   const stores: S3Store[] = []
@@ -101,11 +102,13 @@ describe('base/real/aws-roles', () => {
     paths = []
     lifetimeMs = 3_600_000
     failure = undefined
+    failsOnce = false
     server = createServer(async (request, response) => {
       const body = await text(request)
       paths.push(request.url!)
       request.url = request.url!.replace(/^\/proxy/, '')
       const failed = request.url!.startsWith('/logs/') ? undefined : failure
+      if (failsOnce) failure = undefined
       if (failed === 'hang') return
       const result = failed?.[1] ?? respond(request, body)
       response.writeHead(failed?.[0] ?? (result ? 200 : 401), { connection: 'close' }).end(result)
@@ -167,8 +170,8 @@ describe('base/real/aws-roles', () => {
     it(`lets the store's next attempt succeed after one 503 for ${name}`, async () => {
       const used = open(variables(), name.startsWith('an instance'))
       failure = [503, '']
+      failsOnce = true
       await assert.rejects(used(), { code: 'unavailable' })
-      failure = undefined
       assert.equal(await used(), 'KEY1 token')
     })
   }

@@ -133,7 +133,12 @@ async function ofInstance(): Promise<RoleCredentials> {
   const endpoint = process.env['AWS_EC2_METADATA_SERVICE_ENDPOINT']?.replace(/\/$/, '')
   if (endpoint && !/^http:\/\/[^/]+$/.test(endpoint)) return throughProxy(endpoint)
   const provider: typeof instance = ownRequire()('@smithy/credential-provider-imds')
-  return provider.fromInstanceMetadataSource({ timeout: TIMEOUT_MS })()
+  const fetch = provider.fromInstanceMetadataSource({ timeout: TIMEOUT_MS })
+  return fetch().catch((error: ProviderError) => {
+    // The provider hides a failed request for a session token, and continues without one.
+    if (error.statusCode !== 401) throw error
+    throw new ObjectStoreError('unavailable', 'the request for an IMDSv2 session token failed')
+  })
 }
 
 /** Asks a metadata endpoint that has HTTPS or a path, neither of which the provider supports. */
