@@ -62,7 +62,8 @@ process.once('exit', () => project.remove())
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
 if (flags.release === undefined) project.installPackage()
 else project.installRelease(resolve(flags.release))
-const typeErrors = project.compile(names)
+// Checking the types of all cases is cheap, and reveals a removed export in the quick part too.
+const typeErrors = project.compile(release === undefined ? caseNames() : names)
 if (typeErrors !== '') exit(1, `FAIL  type check\n${typeErrors}`)
 print('  ok  type check')
 
