@@ -70,8 +70,14 @@ export class S3Server {
   /** Resolves when the server accepts writes. SeaweedFS creates the bucket at the first one. */
   async launch(): Promise<void> {
     const flags = [
-      ...['server', `-dir=${this.#directory}`, '-ip=127.0.0.1', '-master.telemetry=false', '-s3'],
-      ...['-s3.port.iceberg=0', '-master.volumeSizeLimitMB=512', '-volume.max=40'],
+      'server',
+      `-dir=${this.#directory}`,
+      '-ip=127.0.0.1',
+      '-master.telemetry=false',
+      '-s3',
+      '-s3.port.iceberg=0',
+      '-master.volumeSizeLimitMB=512',
+      '-volume.max=40',
       ...PORT_FLAGS.map((flag, at) => `${flag}=${this.#ports[at]}`),
     ]
     const env = { ...process.env, ...CREDENTIAL_VARIABLES }

@@ -112,10 +112,18 @@ async function isOutOfSync(observer: Cluster): Promise<boolean> {
 /** Returns the seconds that ConsumerPerformance takes to fetch, excluding the group join. */
 async function readByJava(bootstrap: string, records: number): Promise<number> {
   const { stdout, stderr } = await run('java', [
-    ...['-Xmx1G', '-cp', join(await prepareKafkaLibs(), '*')],
+    '-Xmx1G',
+    '-cp',
+    join(await prepareKafkaLibs(), '*'),
     'org.apache.kafka.tools.ConsumerPerformance',
-    ...['--bootstrap-server', bootstrap, '--topic', TOPIC],
-    ...['--num-records', String(records), '--timeout', '60000'],
+    '--bootstrap-server',
+    bootstrap,
+    '--topic',
+    TOPIC,
+    '--num-records',
+    String(records),
+    '--timeout',
+    '60000',
   ])
   const [names = [], values = []] = stdout
     .split('\n')
