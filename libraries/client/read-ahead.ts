@@ -21,15 +21,18 @@ export function nextEstimateMs(estimateMs: number | undefined, tookMs: number): 
 /**
  * Returns how many records of a key may wait, if a drain may take `drainMs`. They are a burst if
  * they are consecutive in their partition, so that other keys are found only after the last one.
+ * `callMs` is the estimate for this key, and `handlerMs` that for all keys.
  */
 export function waitingMaxOf(
   callMs: number | undefined,
+  handlerMs: number | undefined,
   isBurst: boolean,
   concurrency: number,
   drainMs: number,
 ): number {
   const unmeasured = drainMs / UNMEASURED_MS
   // If each burst had to be measured first, those shorter than this would leave handlers idle.
-  if (callMs === undefined) return isBurst ? Math.max(unmeasured, concurrency) : unmeasured
+  const burst = isBurst && handlerMs !== undefined ? Math.min(concurrency, drainMs / handlerMs) : 0
+  if (callMs === undefined) return Math.max(unmeasured, burst)
   return Math.min(drainMs / callMs, isBurst ? Infinity : Math.max(unmeasured, HOT_KEY_MS / callMs))
 }

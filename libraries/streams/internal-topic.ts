@@ -39,15 +39,17 @@ const INVALID = [INVALID_CONFIG, POLICY_VIOLATION]
 
 /**
  * Creates the topic if it does not exist, and otherwise checks its settings. An existing topic
- * needs no Create ACL. Throws UserError, KafkaError or ClientError.
+ * needs no Create ACL. A new one also gets the `optional` settings, if the broker accepts them.
+ * Throws UserError, KafkaError or ClientError.
  */
 export async function prepareInternalTopic(
   cluster: Cluster,
   { name, partitions, configs: own }: OwnTopic,
   log: Log,
+  optional?: Configs,
 ): Promise<void> {
   const configs = { ...REQUIRED, ...own }
-  if (await create(cluster, name, partitions, configs)) return
+  if (await create(cluster, name, partitions, configs, optional)) return
   await correct(cluster, name, configs, log)
 }
 
@@ -56,10 +58,12 @@ async function create(
   name: string,
   partitions: number,
   configs: Configs,
+  optional?: Configs,
 ): Promise<boolean> {
   try {
-    return await createTopic(cluster, name, partitions, { ...PREFERRED, ...configs })
+    return await createTopic(cluster, name, partitions, { ...PREFERRED, ...optional, ...configs })
   } catch (error) {
+    if (hasCode(error, INVALID) && optional) return create(cluster, name, partitions, configs)
     if (hasCode(error, INVALID)) return createTopic(cluster, name, partitions, configs)
     if (!hasCode(error, DENIED)) throw error
     // Without the Describe ACL, this throws, because the topic may exist.

@@ -1,9 +1,19 @@
 /** Reads one setting of a topic, which the application may not be authorized to do. */
 
 import { TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION } from '../../base/wire/errors.ts'
+import * as configs from '../client/admin/configs.ts'
+import { remoteRequests } from '../client/admin/requests.ts'
 import { readConfigs } from '../client/admin/setup.ts'
 import type { Cluster } from '../client/cluster.ts'
-import { KafkaError } from '../client/errors.ts'
+import { hasCode, KafkaError } from '../client/errors.ts'
+
+/** Whether the DescribeConfigs ACL is missing. Does not wait for a topic that does not exist. */
+export function hasHiddenSettings(cluster: Cluster, topic: string): Promise<boolean> {
+  return configs.readConfigs(remoteRequests(cluster), { topic }).then(
+    () => false,
+    (error: unknown) => hasCode(error, [TOPIC_AUTHORIZATION_FAILED]),
+  )
+}
 
 /** Returns undefined if the topic does not exist, and null if it may not be described. */
 export async function topicSetting(

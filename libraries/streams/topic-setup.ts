@@ -5,9 +5,13 @@ import type { Cluster, TopicOptions } from '../client/cluster.ts'
 import type { Log } from '../client/observe/log.ts'
 import { isUnknownTopic, missingTopic } from './error-messages.ts'
 import type { Definition } from './graph/definition.ts'
-import { ownTopics } from './graph/topics.ts'
+import { ownTopics, rowTopicsOf } from './graph/topics.ts'
 import { prepareInternalTopic } from './internal-topic.ts'
 import type { Store } from './stores/store.ts'
+import { hasHiddenSettings } from './topic-setting.ts'
+
+/** Kafka's default limit on a request, so that it is not below the broker's limit on a record. */
+const ANY_SIZE = { 'max.message.bytes': String(100 * 1024 * 1024) }
 
 /** Checks and creates the application's topics. Throws UserError, KafkaError or ClientError. */
 export async function prepareTopics(
@@ -29,9 +33,12 @@ export async function prepareTopics(
     const dead = calls?.deadLetter ?? (source?.handler === undefined ? source?.dead : undefined)
     if (dead !== undefined) await prepareDead(cluster, dead, calls?.name ?? app.name)
   }
+  const rowTopics = rowTopicsOf(app)
   for (const own of ownTopics(app, (one) => counts.get(one), backupOf)) {
     const { name, partitions } = own
-    await prepareInternalTopic(cluster, own, log)
+    // Without the ACLs for its settings, a topic's size limit cannot be raised after its creation.
+    const isFixed = rowTopics.includes(name) && (await hasHiddenSettings(cluster, name))
+    await prepareInternalTopic(cluster, own, log, isFixed ? ANY_SIZE : undefined)
     const count = await partitionsOfMade(cluster, name)
     if (count === partitions) continue
     throw new UserError(

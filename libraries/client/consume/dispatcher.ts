@@ -266,8 +266,8 @@ export class Dispatcher {
     const drainMs = closeTimeoutMs * DRAIN_PART
     const jobMs = this.#jobMs ?? 0
     const depth = lastLane?.waiting?.length ?? 0
-    const isBurst = burstLength >= depth && this.#jobMs !== undefined
-    const depthMax = waitingMaxOf(lastLane?.jobMs, isBurst, concurrency, drainMs)
+    const isBurst = burstLength >= depth
+    const depthMax = waitingMaxOf(lastLane?.jobMs, this.#jobMs, isBurst, concurrency, drainMs)
     if (depth > depthMax || depth * (lastLane?.jobMs ?? jobMs) > drainMs) return false
     const { claims } = this.#subscription
     const waitingMax = (concurrency * drainMs) / jobMs

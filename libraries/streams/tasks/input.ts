@@ -16,7 +16,6 @@ import { Feed, type Highest } from '../time/feed.ts'
 import { FetchProgress, NEVER } from '../time/fetch-progress.ts'
 import {
   GAP_MS_MAX,
-  JUMP_MS,
   judge,
   PartitionClock,
   WITNESS_BYTES_MAX,
@@ -457,11 +456,18 @@ export class Input {
   }
 
   #isFutureOutlier(timeMs: EventMs, arrivedMs: WallMs): boolean {
-    if (timeMs <= this.#clock.punctualMsAt(arrivedMs) + JUMP_MS) return false
+    if (timeMs <= this.#clock.punctualMsAt(arrivedMs) + this.plan.clockSkewMs) return false
     if (!this.plan.hasOutliers || this.#deps.isClockStopped?.() === true) return false
     // A test can step through time with its timestamps alone, without advancing its virtual clock.
     const isTest = this.#deps.isClockStopped !== undefined
     return !isTest || timeMs > Math.max(0, this.#clock.reachedMs) + this.plan.jumpMs
+  }
+
+  /** The stamp of the current record by its own time, if it is part of a run of future records. */
+  get futureStamp(): Stamp | undefined {
+    if (this.#state !== 'ready' || this.#validMs <= this.moment!.ms) return undefined
+    const isRun = (this.#witnessAt(0)?.timeMs ?? -1) < 0
+    return isRun ? { ms: Number(this.#validMs), tie: this.moment!.tie } : undefined
   }
 
   /** Returns the place of a future record, or undefined until the records after it are fetched. */
@@ -486,7 +492,7 @@ export class Input {
 
   /** Whether a time is clearly ahead of the wall clock. */
   isFuture(timeMs: number): boolean {
-    return this.#deps.isClockStopped?.() !== true && this.aheadMs(timeMs, JUMP_MS) > 0
+    return this.#deps.isClockStopped?.() !== true && this.aheadMs(timeMs, this.plan.clockSkewMs) > 0
   }
 
   /** Returns where a past time moves the clock, or undefined until its witnesses are fetched. */

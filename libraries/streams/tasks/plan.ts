@@ -53,6 +53,8 @@ export interface InputPlan {
   readonly isJudged: boolean
   /** A step in time up to this size is no jump, because the first timed operators all accept it. */
   readonly jumpMs: number
+  /** A time that is further ahead of the wall clock is a future time. */
+  readonly clockSkewMs: number
   readonly eventMsAt: TimeMapping
   /** The lowest `maxAhead` among the nodes, and that of a handler which does not set one. */
   readonly maxAheadMs: number
@@ -246,6 +248,7 @@ function inputPlanner(
       hasOutliers: hasOrder && (isFollowed || mayLoop || nodes.some(flow.needsOrder)),
       isJudged: hasOrder && (isTimed || isFollowed) && !isUnordered(first),
       jumpMs: Math.max(JUMP_MS, graceMsOf(flow, nodes)),
+      clockSkewMs: sources.find((one) => one.clockSkewMs !== undefined)?.clockSkewMs ?? JUMP_MS,
       isTimed,
       isFollowed,
       eventMsAt: timeOf(first),

@@ -39,9 +39,13 @@ export class Warnings {
         ? `${distance} ${side} the rest of its partition`
         : 'ahead of the wall clock or of later records'
     const line = `the time of ${topic}-${partition} offset ${offset} is ${where}${outcome}`
-    this.warn(line, { event, topic, partition, offset, timestampMs, clockMs })
+    const advice = kind === 'outlier' && timestampMs > this.#clock.nowMs() ? SKEW_ADVICE : ''
+    this.warn(line + advice, { event, topic, partition, offset, timestampMs, clockMs })
   }
 }
+
+const SKEW_ADVICE =
+  ". If its time is right, correct this machine's clock, or set an option such as clockSkew: '5m'"
 
 const FINDINGS = {
   outlier: {

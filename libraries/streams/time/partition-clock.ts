@@ -2,7 +2,7 @@
  * Decides which timestamps move the clock of an input partition (decision 34). One that does not
  * is an outlier, whose record is processed like any other.
  *
- * 1. A time more than `JUMP_MS` ahead of the wall clock when it is fetched is an outlier.
+ * 1. A time more than `clockSkew` ahead of the wall clock when it is fetched is an outlier.
  * 2. If windows or timers depend on the topic, a past time is an outlier if it jumps ahead of the
  *    clock, and the records that already follow it, its witnesses, return from the jump.
  * 3. Every other time moves the clock.

@@ -18,6 +18,8 @@ export class Lanes<T> {
   /** How long the jobs of those keys have recently taken, once one has ended. */
   readonly #jobMs = new Map<string, number>()
   readonly #ready: { readonly key: string; readonly job: T }[] = []
+  /** How long the jobs of all keys have recently taken. */
+  #handlerMs: number | undefined
   #running = 0
   #queuedCount = 0
   #isPaused = false
@@ -44,7 +46,8 @@ export class Lanes<T> {
     const depth = this.#waiting.get(key)?.length ?? 0
     if (depth < WAITING_MIN) return false
     const isBurst = burstLength >= depth
-    return depth >= waitingMaxOf(this.#jobMs.get(key), isBurst, concurrency, PLANNED_DRAIN_MS)
+    const jobMs = this.#jobMs.get(key)
+    return depth >= waitingMaxOf(jobMs, this.#handlerMs, isBurst, concurrency, PLANNED_DRAIN_MS)
   }
 
   add(key: string, job: T): void {
@@ -103,6 +106,7 @@ export class Lanes<T> {
     if (this.#waiting.get(key) !== undefined) {
       const tookMs = this.#clock.monotonicMs() - startMs
       this.#jobMs.set(key, nextEstimateMs(this.#jobMs.get(key), tookMs))
+      this.#handlerMs = nextEstimateMs(this.#handlerMs, tookMs)
     }
     this.#end(key)
     this.#start()
