@@ -8,23 +8,33 @@
 
 /** The assumed duration of a key's calls until one of them has ended. */
 const UNMEASURED_MS = 1500
-/** A hot key limits the throughput however far the reading goes, so its drain is this short. */
+/** A key that is busy for longer is hot, and limits the throughput however far the reading goes. */
 const HOT_KEY_MS = 1000
 /** The weight of an earlier duration in an estimate falls by this factor with each call. */
 export const ESTIMATE_DECAY = 0.9
 
-/** Updates the estimate of a key's calls, which rises immediately and falls slowly. */
+/** The calls of a key that have ended since it was last idle. */
+export interface KeyPace {
+  readonly callMs: number
+  readonly count: number
+}
+
+export function nextPace(pace: KeyPace | undefined, tookMs: number): KeyPace {
+  return { callMs: nextEstimateMs(pace?.callMs, tookMs), count: (pace?.count ?? 0) + 1 }
+}
+
+/** Updates the estimate of a call's duration, which rises immediately and falls slowly. */
 export function nextEstimateMs(estimateMs: number | undefined, tookMs: number): number {
   return Math.max(tookMs, (estimateMs ?? 0) * ESTIMATE_DECAY)
 }
 
 /**
  * Returns how many records of a key may wait, if a drain may take `drainMs`. They are a burst if
- * they are consecutive in their partition, so that other keys are found only after the last one.
- * `callMs` is the estimate for this key, and `handlerMs` that for all keys.
+ * all its records since it was last idle are consecutive in their partition, so that other keys are
+ * found only after the last one. `handlerMs` is the estimate for the calls of all keys.
  */
 export function waitingMaxOf(
-  callMs: number | undefined,
+  pace: KeyPace | undefined,
   handlerMs: number | undefined,
   isBurst: boolean,
   concurrency: number,
@@ -33,6 +43,7 @@ export function waitingMaxOf(
   const unmeasured = drainMs / UNMEASURED_MS
   // If each burst had to be measured first, those shorter than this would leave handlers idle.
   const burst = isBurst && handlerMs !== undefined ? Math.min(concurrency, drainMs / handlerMs) : 0
-  if (callMs === undefined) return Math.max(unmeasured, burst)
-  return Math.min(drainMs / callMs, isBurst ? Infinity : Math.max(unmeasured, HOT_KEY_MS / callMs))
+  if (pace === undefined) return Math.max(unmeasured, burst)
+  const untilHot = Math.max(unmeasured, HOT_KEY_MS / pace.callMs - pace.count)
+  return Math.min(drainMs / pace.callMs, isBurst ? Infinity : untilHot)
 }

@@ -11,7 +11,7 @@ import { ProcessingError } from '../errors.ts'
 import type { ConsumedRecord } from '../fetched-batches.ts'
 import type { Log } from '../observe/log.ts'
 import { isObserved, isPromise, type Observer, observed } from '../observe/observed.ts'
-import { ESTIMATE_DECAY, nextEstimateMs, waitingMaxOf } from '../read-ahead.ts'
+import { ESTIMATE_DECAY, type KeyPace, nextPace, waitingMaxOf } from '../read-ahead.ts'
 import { attemptDelayMs, faultOf } from '../retry.ts'
 import { NotReadyError, whenReady } from '../topics/codec.ts'
 import type { Topic } from '../topics/topic.ts'
@@ -76,7 +76,7 @@ interface Lane {
   /** The jobs behind that one. */
   waiting: Job[] | undefined
   /** How long the key's jobs have recently taken. */
-  jobMs: number | undefined
+  pace: KeyPace | undefined
 }
 
 /** The jobs of one claim that have been read and not started. */
@@ -266,9 +266,10 @@ export class Dispatcher {
     const drainMs = closeTimeoutMs * DRAIN_PART
     const jobMs = this.#jobMs ?? 0
     const depth = lastLane?.waiting?.length ?? 0
-    const isBurst = burstLength >= depth
-    const depthMax = waitingMaxOf(lastLane?.jobMs, this.#jobMs, isBurst, concurrency, drainMs)
-    if (depth > depthMax || depth * (lastLane?.jobMs ?? jobMs) > drainMs) return false
+    const pace = lastLane?.pace
+    const isBurst = burstLength >= depth + (pace?.count ?? 0)
+    const depthMax = waitingMaxOf(pace, this.#jobMs, isBurst, concurrency, drainMs)
+    if (depth > depthMax || depth * (pace?.callMs ?? jobMs) > drainMs) return false
     const { claims } = this.#subscription
     const waitingMax = (concurrency * drainMs) / jobMs
     if (waiting * claims.length <= waitingMax) return true
@@ -566,7 +567,7 @@ export class Dispatcher {
     if (lane !== undefined && isFinished) {
       const tookMs = this.#clock.monotonicMs() - job.startMs
       this.#jobMs = (this.#jobMs ?? tookMs) * ESTIMATE_DECAY + tookMs * (1 - ESTIMATE_DECAY)
-      lane.jobMs = nextEstimateMs(lane.jobMs, tookMs)
+      lane.pace = nextPace(lane.pace, tookMs)
       const next = lane.waiting?.shift()
       if (next === undefined) queue.lanes.delete(lane.key)
       else queue.ready.push(next)
@@ -581,7 +582,7 @@ function isTimeout(error: unknown): boolean {
 }
 
 function newLane(key: string): Lane {
-  return { key, waiting: undefined, jobMs: undefined }
+  return { key, waiting: undefined, pace: undefined }
 }
 
 function newJob(claim: Claim, queue: Queue, item: Item, lane: Lane | undefined): Job {

@@ -1,6 +1,6 @@
 /** A work queue that runs the jobs of each key in order, for up to `concurrency` keys at a time. */
 import type { Clock } from '../../../../base/clock.ts'
-import { nextEstimateMs, waitingMaxOf } from '../../../client/read-ahead.ts'
+import { type KeyPace, nextEstimateMs, nextPace, waitingMaxOf } from '../../../client/read-ahead.ts'
 
 /** How long a drain waits for calls that follow each other, and how much of that is planned. */
 export const DRAIN_MS_MAX = 27_000
@@ -16,7 +16,7 @@ export class Lanes<T> {
   /** For each key with a running or ready job, the jobs queued after it. */
   readonly #waiting = new Map<string, T[] | undefined>()
   /** How long the jobs of those keys have recently taken, once one has ended. */
-  readonly #jobMs = new Map<string, number>()
+  readonly #paces = new Map<string, KeyPace>()
   readonly #ready: { readonly key: string; readonly job: T }[] = []
   /** How long the jobs of all keys have recently taken. */
   #handlerMs: number | undefined
@@ -45,9 +45,9 @@ export class Lanes<T> {
     if (isBusy && this.#queuedCount >= concurrency * WAITING_MIN) return true
     const depth = this.#waiting.get(key)?.length ?? 0
     if (depth < WAITING_MIN) return false
-    const isBurst = burstLength >= depth
-    const jobMs = this.#jobMs.get(key)
-    return depth >= waitingMaxOf(jobMs, this.#handlerMs, isBurst, concurrency, PLANNED_DRAIN_MS)
+    const pace = this.#paces.get(key)
+    const isBurst = burstLength >= depth + (pace?.count ?? 0)
+    return depth >= waitingMaxOf(pace, this.#handlerMs, isBurst, concurrency, PLANNED_DRAIN_MS)
   }
 
   add(key: string, job: T): void {
@@ -105,7 +105,7 @@ export class Lanes<T> {
     await done
     if (this.#waiting.get(key) !== undefined) {
       const tookMs = this.#clock.monotonicMs() - startMs
-      this.#jobMs.set(key, nextEstimateMs(this.#jobMs.get(key), tookMs))
+      this.#paces.set(key, nextPace(this.#paces.get(key), tookMs))
       this.#handlerMs = nextEstimateMs(this.#handlerMs, tookMs)
     }
     this.#end(key)
@@ -117,7 +117,7 @@ export class Lanes<T> {
     const job = this.#waiting.get(key)?.shift()
     if (job === undefined) {
       this.#waiting.delete(key)
-      this.#jobMs.delete(key)
+      this.#paces.delete(key)
     } else this.#ready.push({ key, job })
   }
 }
