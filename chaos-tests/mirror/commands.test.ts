@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { type Operation, PERMISSIONS, type Resource } from '../../base/security/acls.ts'
 import { EXIT } from '../../cli/client/session.ts'
 import { describeAcl } from '../../cli/mirror/acl-set.ts'
-import { addAcls } from '../../libraries/client/admin/acls.ts'
+import { addAcls, removeAcls } from '../../libraries/client/admin/acls.ts'
 import { alterConfigs } from '../../libraries/client/admin/configs.ts'
 import { deleteTopic, listTopics } from '../../libraries/client/admin/topics.ts'
 import type { Configs } from '../../libraries/client/admin/types.ts'
@@ -121,18 +121,16 @@ describe('chaos-tests/mirror: the commands', function () {
   )
 
   it(
-    'promote a late topic only with its ACLs, and neither a deleted one nor a canary',
+    'promote a late topic with its ACLs, and neither a deleted one nor a canary',
     play(async (pair) => {
       const { here, source } = pair
       await moveIn(pair, { retired: {}, __amazon_msk_canary: {} })
       await deleteTopic(here.requests, 'retired')
       await source.create('late')
       await addAcls(source.requests, [aclOf('ann', 'read', 'topic', 'late')])
-      await assert.rejects(runCommand(pair, { command: 'promote' }), /cannot promote late/)
-      await runCommand(pair, { command: 'create' })
-      await source.create('later')
-      await runCommand(pair, { command: 'promote' })
-      assert.deepEqual(await listTopics(here.requests), ['late', 'later'])
+      assert.match(await runCommand(pair, { command: 'promote' }), /plan: add the ACL .*ann/)
+      assert.deepEqual(await listTopics(here.requests), ['late'])
+      assert.deepEqual(await here.acls(), await source.acls())
     }),
   )
 
@@ -144,6 +142,7 @@ describe('chaos-tests/mirror: the commands', function () {
         ...aclOf('eve', 'read', 'topic', name),
         permissionType: PERMISSIONS.deny,
       })
+      await here.create('salaries')
       await source.create('a-orders')
       await source.commit('billing', 'a-orders', [0])
       await addAcls(source.requests, [
@@ -193,15 +192,15 @@ describe('chaos-tests/mirror: the commands', function () {
       await addAcls(source.requests, [aclOf('*', 'read', 'topic')])
       await runCommand(pair, { command: 'create' })
       await addAcls(source.requests, [deny('eve')])
-      await assert.rejects(runCommand(pair, { command: 'promote' }), /orders.*deny User:eve/)
-      await moveIn(pair, {})
+      await runCommand(pair, { command: 'promote' })
+      assert.deepEqual(await here.acls(), await source.acls())
       await addAcls(here.requests, [deny('bob')])
       assert.match(await runCommand(pair, { command: 'back' }), /warning: .*orders.*deny User:bob/)
     }),
   )
 
   it(
-    'keep wildcard ACLs if topics are only excluded, and otherwise warn of their loss',
+    'keep wildcard ACLs if topics are only excluded',
     play(async (pair) => {
       const { here, source } = pair
       for (const name of ['orders', 'scratch']) await source.create(name)
@@ -210,10 +209,69 @@ describe('chaos-tests/mirror: the commands', function () {
         source.requests,
         resources.map((one) => aclOf('app', 'all', one)),
       )
-      const plan = await runCommand(pair, { command: 'create', topics: ['orders'], dryRun: true })
       await runCommand(pair, { command: 'create', exclude: ['scratch'] })
       assert.deepEqual(await here.acls(), await source.acls())
-      assert.match(plan, /warning: .*User:app all on literal transactionalId/)
+    }),
+  )
+
+  it(
+    "keep what a team's users may do, unless this cluster has applications of its own",
+    play(async (pair) => {
+      const { here, source } = pair
+      for (const name of ['a-orders', 'b-orders']) await source.create(name)
+      const needed = [
+        aclOf('app', 'write', 'transactionalId'),
+        aclOf('app', 'read', 'group'),
+        aclOf('app', 'create', 'cluster'),
+        { ...aclOf('*', 'all', 'group', 'secret'), permissionType: PERMISSIONS.deny },
+      ]
+      const others = [aclOf('app', 'alter', 'cluster'), aclOf('bob', 'read', 'group')]
+      await addAcls(source.requests, [...needed, ...others, aclOf('app', 'all', 'topic')])
+      await here.create('salaries')
+      const plan = await runCommand(pair, { command: 'create', topics: ['a-*'], dryRun: true })
+      assert.match(plan, /warning: .*User:app write on literal transactionalId/)
+      await deleteTopic(here.requests, 'salaries')
+      await runCommand(pair, { command: 'create', topics: ['a-*'] })
+      assert.deepEqual(
+        (await here.acls()).map(describeAcl).sort(),
+        [...needed, aclOf('app', 'all', 'topic', 'a-*')].map(describeAcl).sort(),
+      )
+    }),
+  )
+
+  it(
+    "promote a team with its latest ACLs, and restore none of another team's",
+    play(async (pair) => {
+      const { here, source } = pair
+      for (const name of ['a-orders', 'b-orders']) await source.create(name)
+      const revoked = [
+        aclOf('ann', 'read', 'topic', 'a-*'),
+        aclOf('ann', 'read', 'topic', 'a-future'),
+        aclOf('ann', 'read', 'group'),
+      ]
+      await addAcls(source.requests, revoked)
+      await runCommand(pair, { command: 'create' })
+      await runCommand(pair, { command: 'promote', topics: ['a-*'] })
+      await removeAcls(here.requests, revoked)
+      const late = [aclOf('ann', 'read', 'topic', 'b-orders')]
+      await addAcls(source.requests, late)
+      await runCommand(pair, { command: 'promote' })
+      assert.deepEqual((await here.acls()).map(describeAcl), late.map(describeAcl))
+    }),
+  )
+
+  it(
+    'move back again only the groups that have changed here',
+    play(async (pair) => {
+      const { here, source } = pair
+      await moveIn(pair, { orders: {} })
+      for (const group of ['audit', 'billing']) await here.commit(group, 'orders', [3])
+      await runCommand(pair, { command: 'back' })
+      await source.commit('audit', 'orders', [1])
+      await here.commit('billing', 'orders', [5])
+      await runInterrupted(pair, { command: 'back' })
+      await here.commit('audit', 'orders', [1])
+      assert.deepEqual(await source.positions('orders'), await here.positions('orders'))
     }),
   )
 

@@ -125,7 +125,7 @@ class MoveModel {
   }
 
   async #promote(team: string): Promise<void> {
-    await this.#run({ command: 'promote', topics: [`${team}-*`] })
+    await this.#run({ command: 'promote', topics: [`${team}-*`] }, this.#of(team, 'copying'))
     for (const topic of this.#of(team, 'copying')) topic.state = 'promoted'
   }
 
@@ -154,7 +154,7 @@ class MoveModel {
         const text = describeAcl(acl)
         if (known.has(text)) continue
         known.add(text)
-        assert.equal(invocation.command, 'create', text)
+        assert.notEqual(invocation.command, 'back', text)
         assert.ok(output.includes(`plan: add the ACL ${text}`), text)
         assert.equal(acl.resourceType, RESOURCES.topic, text)
       }

@@ -34,12 +34,21 @@ describe('chaos-tests/mirror: the ways out of a move with schemas', function () 
     await Promise.all([ours, theirs].map((one) => one?.group.remove()))
   })
 
-  it('ends the import mode if only excluded topics stay in the source', async () => {
-    await source.create('scratch')
-    await here.must(...create, '--exclude', 'scratch')
+  it('accepts schemas while applications run here and nothing is being copied', async () => {
+    for (const name of ['other', 'scratch', 'staying', 'test']) await source.create(name)
+    await here.create('test')
+    await here.must(...create, '--topics', 'orders,s*,test', '--exclude', 'scratch')
+    await here.must('mirror', 'promote', ...HURRY, '--topics', 'orders')
+    assert.equal(await modeOf(registryOf(ours)), 'IMPORT')
     const output = await here.must('mirror', 'promote', ...HURRY)
     assert.equal(await modeOf(registryOf(ours)), 'READWRITE')
-    assert.match(output, /warning: .*same IDs.*scratch/)
+    assert.match(output, /warning: .*same IDs.*other, scratch, test/)
+    await here.must('topic', 'delete', 'test', '--yes')
+    const partial = await here.must('mirror', 'back', ...HURRY, '--exclude', 'staying')
+    assert.equal(await modeOf(registryOf(ours)), 'READWRITE')
+    assert.match(partial, /warning: .*same IDs.*staying/)
+    await here.must('mirror', 'back', ...HURRY)
+    assert.equal(await modeOf(registryOf(ours)), 'IMPORT')
   })
 
   it('does not forget a registry that is in import mode', async () => {

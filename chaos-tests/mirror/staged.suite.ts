@@ -149,12 +149,11 @@ describe('chaos-tests/mirror: a staged move from Apache Kafka', function () {
     const { mayBeOpen } = await AclSet.read({ ...kafka, name: 'Kafka', isSource: true })
     assert.equal(mayBeOpen, true)
     const acls = await here.acls()
-    assert.equal(acls.length, 7, plan)
+    assert.equal(acls.length, 4, plan)
     for (const acl of acls)
       assert.ok(acl.resourceName.startsWith('a-') && plan.includes(describeAcl(acl)))
-    await here.must('mirror', 'promote', ...HURRY)
+    assert.match(await here.must('mirror', 'promote', ...HURRY), /same IDs.*b-orders/)
     await assertSame(kafka, here, ['a-orders', 'a-retired'])
-    await assert.rejects(register(ours, 'early'), /import mode/)
     assert.equal(await register(theirs, 'second'), 2)
   })
 
@@ -182,11 +181,10 @@ describe('chaos-tests/mirror: a staged move from Apache Kafka', function () {
       aclOf('mirror', 'read', 'group'),
       aclOf('mirror', 'clusterAction', 'cluster'),
     )
-    await here.must(...back)
+    assert.match(await here.must(...back), /same IDs.*b-orders/)
     await assertSame(kafka, here, ['a-orders', 'a-newer'], true)
     assert.equal(await kafka.setting('a-orders', 'retention.ms'), '604800000')
     assert.equal(await register(theirs, 'fourth'), 4)
-    await assert.rejects(register(ours, 'late'), /import mode/)
   })
 
   it('moves the first team in again', async () => {

@@ -1,10 +1,11 @@
-/** Plans the ACLs, quotas and group settings that `mirror create` copies with its topics. */
+/** Plans the ACLs, quotas and group settings that are copied with the topics. */
 import { forEachConcurrently } from '../../base/concurrency.ts'
 import {
   type Acl,
   aclKey,
   aclWords,
   OPERATIONS,
+  PATTERNS,
   PERMISSIONS,
   RESOURCES,
 } from '../../base/security/acls.ts'
@@ -35,6 +36,13 @@ import { isRejection, listed, type Side, type Sides } from './sides.ts'
 import { isServiceTopic, type MovedTopic, namesOf, selectorOf } from './states.ts'
 
 const ACLS_PER_REQUEST = 1000
+const EVERYONE = 'User:*'
+/** The operations on the cluster that applications use, as opposed to administrators. */
+const CLIENT_OPERATIONS: readonly number[] = [
+  OPERATIONS.create,
+  OPERATIONS.describe,
+  OPERATIONS.describeConfigs,
+]
 
 export interface AccessPlan {
   readonly acls: readonly Acl[]
@@ -49,6 +57,7 @@ interface Survey {
   /** The source's positions in all topics. */
   readonly groups: readonly MirrorGroup[]
   readonly acls: { readonly ours: AclSet; readonly theirs: AclSet }
+  readonly isPromotion?: boolean
 }
 
 /** Plans for the topics of `plan`, and adds a line for each entry. Nothing here is replaced. */
@@ -63,10 +72,16 @@ export async function planAccess(sides: Sides, survey: Survey, plan: Plan): Prom
   const isShared = otherTopics.some((one) => one.ours !== undefined)
   // No topic name has a `*`, so only a pattern that covers the whole prefix matches one.
   const isWhole = !isShared && isSelected('*')
+  // Another team may have revoked an ACL here that matches none of the promoted topics.
+  const isNarrow = isShared && survey.isPromotion === true
+  const prefixes = definition.include
+    .filter((pattern) => !isNarrow && /^[^*]+\*$/.test(pattern) && isSelected(pattern))
+    .map((pattern) => ({ ...topicPattern(pattern.slice(0, -1)), patternType: PATTERNS.prefixed }))
   const topics: Scope = {
-    moving: [...names].map(topicPattern),
+    moving: [...[...names].map(topicPattern), ...prefixes],
     others: isWhole ? [] : namesOf(otherTopics).map(topicPattern),
     includes: (acl) =>
+      !isNarrow &&
       acl.resourceType === RESOURCES.topic &&
       isSelected(prefixOf(acl)?.concat('*') ?? acl.resourceName),
   }
@@ -96,13 +111,16 @@ export async function planAccess(sides: Sides, survey: Survey, plan: Plan): Prom
       acl.operation === OPERATIONS.idempotentWrite &&
       users.has(acl.principal),
   )
+  // The source's ACLs were not written with this cluster's own applications in mind.
+  const isWithheld = isNarrow || otherTopics.some(({ state }) => state === 'own')
+  const wide = wideAclsOf(users, theirs)
   // Mutation test: mirror-copy-all-acls
-  const wanted = [...theirs.within(scope), ...idempotent]
-  const acls = planAcls(survey.acls, wanted, plan)
+  const wanted = [...theirs.within(scope), ...idempotent, ...(isWithheld ? [] : wide)]
+  const unique = new Map(wanted.map((acl) => [aclKey(acl), acl]))
+  const acls = planAcls(survey.acls, [...unique.values()], plan)
   warnOfLockouts(survey.acls, scope.moving, plan)
-  for (const acl of ours.absence ? [] : theirs.valid) {
-    const isNeeded = users.has(acl.principal) && acl.permissionType === PERMISSIONS.allow
-    if (isNeeded && isOfApplication(acl) && !scope.includes(acl) && !ours.implies(acl))
+  for (const acl of ours.absence ? [] : wide.filter(isAllow)) {
+    if (!unique.has(aclKey(acl)) && !ours.implies(acl))
       plan.warnings.push(`applications may need this ACL, which is left out: ${describeAcl(acl)}`)
   }
   plan.warnings = plan.warnings.concat(exposureOf(theirs, ours, here, [...names]))
@@ -122,6 +140,27 @@ export async function planAccess(sides: Sides, survey: Survey, plan: Plan): Prom
 
 const isOfApplication = ({ resourceType }: Acl) =>
   resourceType === RESOURCES.group || resourceType === RESOURCES.transactionalId
+
+const isAllow = ({ permissionType }: Acl) => permissionType === PERMISSIONS.allow
+
+/**
+ * Returns the users' ACLs that cannot be narrowed, because the future groups and transactional IDs
+ * of an application are unknown, together with the deny ACLs that limit them.
+ */
+function wideAclsOf(users: ReadonlySet<string>, { valid }: AclSet): Acl[] {
+  const isWide = (acl: Acl) =>
+    acl.resourceType === RESOURCES.cluster
+      ? CLIENT_OPERATIONS.includes(acl.operation)
+      : isOfApplication(acl) && prefixOf(acl) !== undefined
+  const isOfUser = ({ principal }: Acl) => users.has(principal) || principal === EVERYONE
+  const allowed = valid.filter((acl) => isAllow(acl) && isOfUser(acl) && isWide(acl))
+  const types = new Set(allowed.map(({ resourceType }) => resourceType))
+  const allowsEveryone = allowed.some(({ principal }) => principal === EVERYONE)
+  const denied = valid.filter(
+    (acl) => !isAllow(acl) && types.has(acl.resourceType) && (allowsEveryone || isOfUser(acl)),
+  )
+  return [...allowed, ...denied]
+}
 
 function planAcls({ ours, theirs }: Survey['acls'], wanted: readonly Acl[], plan: Plan): Acl[] {
   const { changes, leftOut } = plan
@@ -143,7 +182,8 @@ function planAcls({ ours, theirs }: Survey['acls'], wanted: readonly Acl[], plan
 
 function warnOfLockouts({ ours, theirs }: Survey['acls'], moving: readonly Pattern[], plan: Plan) {
   const locked = moving.filter(
-    (one) => !theirs.guards(one) && (ours.guards(one) || !ours.mayBeOpen),
+    (one) =>
+      prefixOf(one) === undefined && !theirs.guards(one) && (ours.guards(one) || !ours.mayBeOpen),
   )
   const reason = theirs.absence || `the source may have ${ALLOW_EVERYONE}=true`
   const notes = locked.map(({ resourceType, resourceName: name }) => {
@@ -168,7 +208,7 @@ export function exposureOf(
       return { name, text: `${side.name} may let everyone use these topics` }
     return to
       .on(pattern)
-      .filter((acl) => acl.permissionType === PERMISSIONS.allow && !from.implies(acl))
+      .filter((acl) => isAllow(acl) && !from.implies(acl))
       .map(aclWords)
       .map(({ principal, operation }) => ({
         name,

@@ -32,7 +32,7 @@ const ALL_ACLS = {
 export type Pattern = Pick<Acl, 'resourceType' | 'resourceName' | 'patternType'>
 
 export interface Scope {
-  /** The resources that move. */
+  /** The resources that move. A prefix applies only if it matches none of the others. */
   readonly moving: readonly Pattern[]
   /** The resources whose permissions must not change. */
   readonly others: readonly Pattern[]
@@ -132,8 +132,10 @@ export class AclSet {
    */
   within({ moving, others, includes }: Scope): Acl[] {
     const tooWide = new Set(others.flatMap(keysOf))
-    const included = this.valid.filter((acl) => includes(acl) && !tooWide.has(keyOf(acl)))
-    const roots = new Map([...included, ...moving].map((pattern) => [keyOf(pattern), pattern]))
+    const included = [...this.valid.filter(includes), ...moving].filter(
+      (one) => !tooWide.has(keyOf(one)),
+    )
+    const roots = new Map(included.map((pattern) => [keyOf(pattern), pattern]))
     const rootOf = (pattern: Pattern) => keysOf(pattern).find((key) => roots.has(key))
     const acls = [
       ...this.valid.filter((acl) => rootOf(acl) !== undefined),

@@ -7,14 +7,24 @@ import type { MirrorGroup, MirrorStatus, ReturnNotes } from '../../base/wire/mes
 import { lookUpTopics, settledEnds } from '../../libraries/client/admin/mirror.ts'
 import { exposureOf } from './access-plan.ts'
 import { AclSet } from './acl-set.ts'
-import { groupsIn, readPositions } from './groups.ts'
+import { readPositions } from './groups.ts'
 import { expectPermissions, hiddenTopics } from './permissions.ts'
 import { linesOf, type Note, type Plan, planTopics, reconfigured } from './plan.ts'
 import type { Ends, QuietOptions } from './quiet.ts'
 import { acceptsMarkers, foreignRecord, type Range } from './return-records.ts'
 import { planSchemaReturn } from './schemas.ts'
 import { listed, matcherOf, type Sides, type SourceOptions } from './sides.ts'
-import { hasOriginal, type MovedTopic, namesOf, selectorOf, surveyTopics } from './states.ts'
+import {
+  hasOriginal,
+  isServiceTopic,
+  type MovedTopic,
+  namesOf,
+  selectorOf,
+  surveyTopics,
+} from './states.ts'
+
+/** A note holds at most 32 KiB. Any further groups of a topic count as changed. */
+const NOTED_GROUPS_MAX = 2500
 
 export interface BackOptions extends SourceOptions, QuietOptions {
   readonly exclude?: readonly string[]
@@ -28,8 +38,10 @@ export interface ReturningTopic extends MovedTopic {
   readonly isRenumbered: boolean
   /** What earlier runs have recorded. */
   readonly notes: ReturnNotes
-  /** A hash of the groups' positions in the topic. */
+  /** A hash of each group's positions in the topic. */
   readonly positions: string
+  /** The groups whose present positions no earlier run has moved. */
+  readonly changedGroups: ReadonlySet<string>
 }
 
 export type BackPlan = Awaited<ReturnType<typeof planBack>>
@@ -68,11 +80,8 @@ export function chooseReturning(
 
 export async function planBack(sides: Sides, status: MirrorStatus, options: BackOptions) {
   const { here, source } = sides
-  const { chosen, skipped, stranded } = chooseReturning(
-    sides,
-    await surveyTopics(sides, status),
-    options,
-  )
+  const topics = await surveyTopics(sides, status)
+  const { chosen, skipped, stranded } = chooseReturning(sides, topics, options)
   const names = namesOf(chosen)
   const reading = { read: names, describeConfigs: names }
   await expectPermissions(here, { cluster: ['alter'], topics: reading })
@@ -83,10 +92,9 @@ export async function planBack(sides: Sides, status: MirrorStatus, options: Back
   const renumbers = options.renumber === true || !hasMarkers
   const measured = await measure(sides, status, chosen, { ends, groups: allGroups, renumbers })
   // A returned topic belongs to the source again, so only what has changed here since is moved.
-  const isRepositioned = (one: ReturningTopic) =>
-    one.state !== 'returned' || one.positions !== one.notes.positions
   const moving = measured.filter(
-    (one) => isRepositioned(one) || hasRecords(one) || one.notes.lifted,
+    (one) =>
+      one.state !== 'returned' || one.changedGroups.size > 0 || hasRecords(one) || one.notes.lifted,
   )
   for (const topic of moving) expectContinuation(topic)
   const wanted = moving.map(({ ours, theirs }) => ({
@@ -105,7 +113,11 @@ export async function planBack(sides: Sides, status: MirrorStatus, options: Back
   const rejected = namesOf(moving).filter((name) => !planned.has(name))
   if (rejected.length > 0)
     throw cannotReturn(`the source rejects the retention of ${listed(rejected)}`)
-  const groups = groupsIn(allGroups, namesOf(moving.filter(isRepositioned)))
+  const changed = new Map(measured.map(({ name, changedGroups }) => [name, changedGroups]))
+  const groups: MirrorGroup[] = allGroups.flatMap((group) => {
+    const topics = group.topics.filter(({ name }) => changed.get(name)!.has(group.groupId))
+    return topics.length > 0 ? { ...group, topics } : []
+  })
 
   const grown = plan.topics.filter((one) => one.partitionCount > one.existingPartitions)
   const written = moving.filter(hasRecords)
@@ -130,7 +142,12 @@ export async function planBack(sides: Sides, status: MirrorStatus, options: Back
   if (options.sourceRegistry === 'none')
     plan.warnings.push('no schema is moved back, so the two registries can issue the same IDs')
   await compareAccess(sides, moving, plan)
-  const schemas = chosen.length > 0 ? await planSchemaReturn(sides, plan) : undefined
+  const staying = topics.filter(
+    ({ name, state }) =>
+      ['promoted', 'own', 'new'].includes(state) && !planned.has(name) && !isServiceTopic(name),
+  )
+  const schemas =
+    chosen.length > 0 ? await planSchemaReturn(sides, namesOf(staying), plan) : undefined
   return { plan, schemas, moving, groups, seen: { ends, groups: allGroups } }
 }
 
@@ -182,11 +199,19 @@ async function measure(
     const wasRenumbered = (notes.renumbered ?? String(status.back?.isRenumbered)) === 'true'
     const isShifted = ranges.some((one) => one.fromOffset !== one.sourceFromOffset)
     const isRenumbered = isShifted || (isBegun ? wasRenumbered : renumbers)
-    const lines = (positions.get(name) ?? []).flatMap(({ groupId, partitions }) =>
-      partitions.map(({ partition, offset }) => `${partition}@${offset} ${groupId}`),
-    )
-    const hash = createHash('sha256').update(lines.sort().join('\n')).digest('base64')
-    return { ...topic, ranges, notes, isRenumbered, positions: hash }
+    const moved = new Set(notes.positions?.split(','))
+    const changedGroups = new Set<string>()
+    const hashes: string[] = []
+    for (const { groupId, partitions } of positions.get(name) ?? []) {
+      const offsets = partitions.map(({ partition, offset }) => `${partition}@${offset}`).sort()
+      const hash = createHash('sha256')
+        .update(`${offsets} ${groupId}`)
+        .digest('base64')
+        .slice(0, 12)
+      if (!moved.has(hash)) changedGroups.add(groupId)
+      if (hashes.length < NOTED_GROUPS_MAX) hashes.push(hash)
+    }
+    return { ...topic, ranges, notes, isRenumbered, changedGroups, positions: hashes.join(',') }
   })
 }
 

@@ -9,11 +9,11 @@ import { withRegistry } from '../client/registry.ts'
 import { EXIT } from '../client/session.ts'
 import { modeOf } from '../commands/topics/schema-import.ts'
 import { type Format, printResult, printStatus } from '../output.ts'
-import { exposureOf } from './access-plan.ts'
+import { applyAccess, planAccess } from './access-plan.ts'
 import { AclSet } from './acl-set.ts'
 import { applyCopies, planCopies, warnOfHiddenTopics } from './copies.ts'
-import { readPositions, unverifiedGroups } from './groups.ts'
-import { Approval, linesOf, type Plan } from './plan.ts'
+import { groupsIn, readPositions, unverifiedGroups } from './groups.ts'
+import { Approval, linesOf } from './plan.ts'
 import {
   type Ends,
   limitsOf,
@@ -135,32 +135,25 @@ async function planPromotion(
       : 'The source has deleted the topic'
     throw cannotPromote(topic.name, reason)
   }
-  await compareAccess(sides, plan)
+  const acls = { theirs: await AclSet.read(source), ours: await AclSet.read(here) }
+  const originals = new Set(namesOf(topics.filter(({ theirs }) => theirs)))
+  const positions = await readPositions(source.requests, originals, false)
+  const access = await planAccess(
+    sides,
+    { topics, groups: positions, acls, isPromotion: true },
+    plan,
+  )
+  await warnOfHiddenTopics(sides, acls.theirs, plan)
   plan.leftOut.push(...linesOf(skipped))
   plan.warnings.push(...(await unverifiedGroups(source.requests)))
   for (const name of names) plan.changes.push(`promote topic ${name}`)
-  const groups = known ?? (await readPositions(source.requests, names, false))
+  const groups = known ?? groupsIn(positions, [...names])
   for (const { groupId } of groups) plan.changes.push(`copy the positions of group ${groupId}`)
   const after = topics.map(
     (one): MovedTopic => (names.has(one.name) ? { ...one, state: 'promoted' } : one),
   )
-  return { mirrorId: status.id, plan, schemas: await planSchemas(sides, after, 'changes', plan) }
-}
-
-/** A promotion changes no ACL, so a new topic needs all its ACLs, and a copy its restrictions. */
-async function compareAccess(sides: Sides, plan: Plan): Promise<void> {
-  const [ours, theirs] = await Promise.all([AclSet.read(sides.here), AclSet.read(sides.source)])
-  for (const { name, existingPartitions } of plan.topics) {
-    const { missing, isOpened } = ours.lacks(theirs, name)
-    if (isOpened || (missing.length > 0 && existingPartitions === 0)) {
-      const advice = 'repeat `odradek mirror create` for this topic'
-      throw cannotPromote(name, `This cluster lacks its ACLs (${listed(missing)}); ${advice}`)
-    }
-    for (const acl of missing) plan.leftOut.push(`an ACL that this cluster lacks: ${acl}`)
-  }
-  plan.leftOut.push('changes to ACLs, quotas and group settings since `odradek mirror create`')
-  plan.warnings = plan.warnings.concat(exposureOf(theirs, ours, sides.here, namesOf(plan.topics)))
-  await warnOfHiddenTopics(sides, theirs, plan)
+  const schemas = await planSchemas(sides, after, 'changes', plan)
+  return { mirrorId: status.id, plan, access, schemas }
 }
 
 /** Returns the number of groups. */
@@ -172,9 +165,10 @@ export async function promoteTopics(
   const { here, source } = sides
   const approval = new Approval(format, options)
   const prepare = async (groups?: readonly MirrorGroup[]) => {
-    const { mirrorId, plan, schemas } = await planPromotion(sides, options, groups)
+    const { mirrorId, plan, access, schemas } = await planPromotion(sides, options, groups)
     const question = `stop copying ${counted(plan.topics.length, 'topic')} and accept writes here?`
     const isNew = plan.changes.length > 0 && (await approval.obtain(plan, question))
+    await applyAccess(here.requests, access)
     await applyCopies(sides, mirrorId, plan)
     await schemas?.copy()
     return {

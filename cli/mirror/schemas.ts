@@ -1,6 +1,6 @@
 /**
- * Plans the copy of schemas. Only one registry issues IDs at a time: this cluster's stays in import
- * mode for as long as applications may use the source's.
+ * Plans the copy of schemas. This cluster's registry is in import mode until the selected topics
+ * have moved. If applications then run on both sides, the plan warns of conflicting IDs.
  */
 import type { RestClient } from '../../libraries/schemas/rest-client.ts'
 import {
@@ -11,11 +11,14 @@ import {
 } from '../commands/topics/schema-import.ts'
 import { hiddenTopics } from './permissions.ts'
 import type { Plan } from './plan.ts'
-import { listed, matcherOf, type Sides, withRegistries } from './sides.ts'
-import { awaitsPromotion, isServiceTopic, type MovedTopic, namesOf } from './states.ts'
+import { listed, type Sides, withRegistries } from './sides.ts'
+import { awaitsPromotion, isServiceTopic, type MovedTopic, namesOf, selectorOf } from './states.ts'
 
 const STOP_ISSUING =
   "put this cluster's registry in import mode, so that only the source's issues IDs"
+const SAME_IDS =
+  'if both registries get new schemas, they issue the same IDs, which blocks later moves. ' +
+  'Register schemas in only one of them'
 
 export interface SchemaSteps {
   /** Copies the schemas. */
@@ -36,15 +39,16 @@ async function sourceUse(
     if (isFrozen || theirs === undefined || isServiceTopic(name)) return state === 'copying'
     return state !== 'promoted' && state !== 'deleted'
   })
-  // With --exclude, the user has declared that a topic does not move.
-  const isExcluded = matcherOf(definition.exclude)
-  const due = used.filter(({ name, copy }) => copy !== undefined || !isExcluded(name))
+  // A topic that is not selected may never move.
+  const isSelected = selectorOf(definition)
+  const due = used.filter(
+    ({ name, ours, copy }) => copy !== undefined || (!ours && isSelected(name)),
+  )
   if (due.length > 0) return `the source still serves ${listed(namesOf(due))}`
-  if (!isFrozen && definition.include.length > 0 && (await hiddenTopics(source, ['*'])).length > 0)
-    return 'the source may have topics that this user cannot see'
-  const text =
-    "the registries issue the same IDs if the source's gets new schemas for the excluded topics"
-  if (used.length > 0) plan.warnings.push(`${text}: ${listed(namesOf(used))}`)
+  if (used.length > 0)
+    plan.warnings.push(`${SAME_IDS} while the source serves ${listed(namesOf(used))}`)
+  else if (!isFrozen && (await hiddenTopics(source, ['*'])).length > 0)
+    plan.warnings.push(`${SAME_IDS} if the source has topics that this user cannot see`)
   return undefined
 }
 
@@ -89,6 +93,7 @@ export function planSchemas(
 /** Adds the schemas to the plan of `back`, which only adds versions to the source's registry. */
 export function planSchemaReturn(
   sides: Sides,
+  staying: readonly string[],
   plan: Plan,
 ): Promise<Pick<SchemaSteps, 'copy'> | undefined> {
   return withRegistries(sides, async (theirs, ours) => {
@@ -104,13 +109,16 @@ export function planSchemaReturn(
     const mode = await modeOf(theirs)
     if (mode?.startsWith('READONLY')) plan.warnings.push("the source's registry stays read-only")
     if (mode === 'IMPORT') plan.changes.push("end the import mode of the source's registry")
-    if ((await modeOf(ours)) === 'READWRITE') {
+    const isIssuing = (await modeOf(ours)) === 'READWRITE'
+    if (isIssuing && staying.length > 0) {
+      plan.warnings.push(`${SAME_IDS} while this cluster serves ${listed(staying)}`)
+    } else if (isIssuing) {
       await expectModeChanges(ours, "this cluster's registry")
       plan.changes.push(STOP_ISSUING)
     }
     const copy = async () => {
       await schemas.apply(false)
-      await setImportMode(ours, true)
+      if (staying.length === 0) await setImportMode(ours, true)
     }
     return { copy: () => withRegistries(sides, copy) }
   })

@@ -113,7 +113,7 @@ export interface TopicStatus {
 }
 
 /**
- * What the way back records for a topic: whether it is renumbered, a hash of the positions that it
+ * What the way back records for a topic: whether it is renumbered, hashes of the positions that it
  * has moved, and the changes that restore the limits that it has lifted in the source.
  */
 export const RETURN_NOTES = ['renumbered', 'positions', 'lifted'] as const

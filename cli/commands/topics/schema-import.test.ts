@@ -87,7 +87,7 @@ describe('cli/commands/topics/schema-import', () => {
     assert.equal((await target.register('new', fixed('New'))).id, 5)
   })
 
-  it('makes no request for an unchanged subject', async () => {
+  it('reads no version of an unchanged subject', async () => {
     const paths: string[] = []
     const counted = (transport: Transport) =>
       new RestClient((request) => {
@@ -95,7 +95,7 @@ describe('cli/commands/topics/schema-import', () => {
         return transport(request)
       })
     const { changes } = await planImport(counted(from), counted(to), { scope: 'changes' })
-    assert.deepEqual([changes, paths.filter((path) => /part|whole|soft/.test(path))], [[], []])
+    assert.deepEqual([changes, paths.filter((path) => /versions/.test(path))], [[], []])
   })
 
   it('only adds to an older registry, as a user who may not use other subjects', async () => {
@@ -115,6 +115,17 @@ describe('cli/commands/topics/schema-import', () => {
     assert.deepEqual(await theirs.call('GET', '/mode'), { mode: 'READWRITE' })
     assert.equal(await theirs.level(undefined), 'BACKWARD')
     await planImport(older, ours)
+  })
+
+  it('copies the changed settings of a subject without new versions', async () => {
+    const [source, target] = [new RestClient(from), new RestClient(to)]
+    await source.register('settled', { schema: '"boolean"' })
+    await (await planImport(source, target, { scope: 'changes' })).apply(false)
+    await source.call('PUT', '/config/settled', { compatibility: 'FORWARD' })
+    await source.call('PUT', '/mode/settled', { mode: 'READONLY' })
+    await (await planImport(source, target, { scope: 'changes' })).apply(false)
+    for (const path of ['/config/settled', '/mode/settled'])
+      assert.deepEqual(await target.find(path), await source.find(path))
   })
 
   it('finds out beforehand that a registry has no import mode', async () => {

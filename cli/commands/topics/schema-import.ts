@@ -3,6 +3,7 @@
  * anything, and skips what an earlier run has copied.
  */
 import { isDeepStrictEqual } from 'node:util'
+import { forEachConcurrently } from '../../../base/concurrency.ts'
 import { messageOf, UserError } from '../../../base/errors.ts'
 import { analyze } from '../../../kafka/registry/analysis.ts'
 import { hashOf } from '../../../kafka/registry/identity.ts'
@@ -24,6 +25,7 @@ import { printStatus } from '../../output.ts'
 
 const PROBLEMS_SHOWN_MAX = 50
 const VERSIONS_PER_PAGE = 500
+const CONCURRENT_REQUESTS = 16
 const UNSUPPORTED = [404, 405]
 const DENIED = [401, 403]
 const INVALID = [400, 422]
@@ -46,7 +48,7 @@ interface Step {
 
 export interface ImportOptions {
   /**
-   * `changes` skips the subjects that have the same versions in both registries. `additions` also
+   * `changes` skips a subject's versions if they are the same in both registries. `additions` also
    * leaves alone the versions, settings and modes that the target has.
    */
   readonly scope?: 'all' | 'changes' | 'additions'
@@ -131,7 +133,8 @@ class Planner {
     const existing = new Set(await this.#target.subjects(true))
     const [theirs, ours] =
       scope === 'all' ? [] : await Promise.all([this.#source, this.#target].map(fingerprintsOf))
-    const subjects = (await this.#source.subjects(true)).filter((subject) => {
+    const allSubjects = await this.#source.subjects(true)
+    const subjects = allSubjects.filter((subject) => {
       const versions = theirs?.subjects.get(subject)
       return versions === undefined || !isDeepStrictEqual(versions, ours?.subjects.get(subject))
     })
@@ -148,14 +151,18 @@ class Planner {
       await this.#checking(nameOf(version), () => this.#planVersion(version, deletions))
     }
     this.steps.push(...deletions.toReversed())
-    const configured = subjects.filter((subject) => scope !== 'additions' || !existing.has(subject))
+    const configured = allSubjects.filter(
+      (subject) => scope !== 'additions' || !existing.has(subject),
+    )
     if (scope === 'additions')
       this.leftOut.push('deletions and changed settings of existing subjects')
-    if (scope === 'changes') this.leftOut.push('changed settings of subjects without new versions')
-    for (const subject of scope === 'additions' ? configured : [undefined, ...configured]) {
+    const planConfig = (subject?: string) => {
       const what = `the settings of ${subject ? `subject ${subject}` : 'the registry'}`
-      await this.#checking(what, () => this.#planConfig(what, subject))
+      return this.#checking(what, () => this.#planConfig(what, subject))
     }
+    if (scope !== 'additions') await planConfig()
+    // No request lists the settings or modes of all subjects.
+    await forEachConcurrently(configured, CONCURRENT_REQUESTS, planConfig)
     await this.#planModes(configured)
   }
 
@@ -292,7 +299,7 @@ class Planner {
     // The target reports a subject's settings together with the global ones, which may change.
     const isFrozen = subject !== undefined && (await modeOf(this.#target, subject)) === 'READONLY'
     if (isFrozen && !isSet) throw new UserError('the subject has the mode READONLY here')
-    if (!isFrozen && !(isSet && this.#options.scope === 'changes' && subject === undefined))
+    if (!isFrozen)
       this.steps.push({
         what,
         method: 'PUT',
@@ -312,13 +319,13 @@ class Planner {
     } catch (error) {
       if (!hasStatus(error, DENIED)) throw error
     }
-    for (const subject of subjects) {
+    await forEachConcurrently(subjects, CONCURRENT_REQUESTS, async (subject) => {
       const mode = await modeOf(this.#source, subject)
-      if (!mode?.startsWith('READONLY') || mode === inherited) continue
+      if (!mode?.startsWith('READONLY') || mode === inherited) return
       const [what, path] = [`the mode of subject ${subject}`, subjectPath(subject, 'mode')]
       const isRedundant = (await modeOf(this.#target, subject)) === 'READONLY'
       this.steps.push({ what, method: 'PUT', path, body: { mode: 'READONLY' }, isRedundant })
-    }
+    })
   }
 }
 
@@ -377,7 +384,8 @@ export async function planImport(
     leftOut: planner.leftOut,
     additions: steps.flatMap(({ method, what }) => (method === 'POST' ? what : [])),
     async apply(staysInImportMode) {
-      await perform(target, steps, staysInImportMode)
+      const isUnchanged = options.scope === 'changes' && steps.every((step) => step.isRedundant)
+      await perform(target, isUnchanged ? [] : steps, staysInImportMode)
       return `imported ${versions.size} versions of ${live.size} subjects`
     },
   }
