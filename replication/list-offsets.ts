@@ -1,5 +1,6 @@
 /** ListOffsets for one partition: special timestamps and the search by time (KIP-79, 405, 734). */
 
+import { StorageError } from '../base/errors.ts'
 import { ObjectStoreError } from '../base/object-store.ts'
 import {
   KAFKA_STORAGE_ERROR,
@@ -82,7 +83,10 @@ export async function offsetForListing(
       return { ...NOTHING, offset, leaderEpoch: log.epochForOffset(offset) }
     }
     default:
-      return search(replica, timestampMs, limit)
+      return search(replica, timestampMs, limit).catch((error: unknown) => {
+        if (!(error instanceof StorageError)) throw error
+        return { ...NOTHING, error: log.isClosed ? NOT_LEADER_OR_FOLLOWER : KAFKA_STORAGE_ERROR }
+      })
   }
 }
 

@@ -1,7 +1,7 @@
 /** The counted work of one old log. `cluster.suite.ts` has the full sizes on real nodes. */
 
 import assert from 'node:assert/strict'
-import { CorruptionError } from '../../base/errors.ts'
+import { CorruptionError, StorageError } from '../../base/errors.ts'
 import { SILENT } from '../../base/logger.ts'
 import { SIM_EPOCH_MS, SimClock } from '../../base/sim/clock.ts'
 import { SimDisk } from '../../base/sim/disk.ts'
@@ -268,6 +268,30 @@ describe('an aged log', function () {
     assert.equal((await bench.run(cleaner.clean(log, clock.nowMs()))).isComplete, false)
     await bench.scheduler.runFor(5000)
     assert.ok((await bench.run(cleaner.clean(log, clock.nowMs()))).droppedRecords > 0)
+  })
+
+  it('closes a segment to read an index if the process is out of descriptors', async () => {
+    const bench = await Bench.of({ ...SMALL, batches: 100 })
+    await bench.restart()
+    bench.read(0)
+    let failures = 0
+    bench.disk.fault = (operation) =>
+      operation === 'open' && failures++ === 0 ? 'EMFILE' : undefined
+    assert.equal(await bench.offsetAtTimeOf(50), 50)
+  })
+
+  it('gives the right offset or an error if the log closes at any step of a search', async () => {
+    for (let step = 0; step < 20; step++) {
+      const bench = await Bench.of({ ...SMALL, batches: 100, segmentBytes: 2000 })
+      let reads = 0
+      bench.disk.beforeRead = async () => void (reads++ === step >> 1 && bench.log.abandon())
+      const search =
+        step % 2
+          ? bench.offsetAtTimeOf(50)
+          : bench.run(bench.log.maxTimestamp(51)).then((one) => one?.offset)
+      const result = await search.catch((error) => error)
+      assert.ok(result === 50 || result instanceof StorageError, `step ${step}: ${result}`)
+    }
   })
 
   it('serves lookups at every step of a compaction of aborted records', async () => {

@@ -100,6 +100,7 @@ describe('a cluster with fast rolls, whose clients, groups and topics come and g
       errors.length < visits / 10,
       `${errors.length} of ${visits} visits failed: ${errors[0]}`,
     )
+    const growing: string[] = []
     for (const [name, limit] of Object.entries(GROWTH_MAX)) {
       for (const node of group.nodes.keys()) {
         const values = samples.map((all) => all[node]![name as keyof Usage])
@@ -107,8 +108,9 @@ describe('a cluster with fast rolls, whose clients, groups and topics come and g
           Math.min(...values.slice((third * SAMPLES) / 3).slice(0, SAMPLES / 3))
         const shown = `${name} of node ${node + 1}, ${visits} visits: ${[0, 1, 2].map(lowestIn)}`
         process.stdout.write(`${shown}\n`)
-        assert.ok(lowestIn(2) - lowestIn(1) <= limit, shown)
+        if (lowestIn(2) - lowestIn(1) > limit) growing.push(shown)
       }
     }
+    assert.deepEqual(growing, [])
   })
 })

@@ -61,7 +61,7 @@ export class FetchPlanner {
   recordBytes = 0
   /** An upper bound on the response size, excluding aborted transactions. */
   responseBytes = 0
-  /** True if the response must not be delayed: an error, a diverging epoch or a redirect. */
+  /** True if the response must not be delayed: it is full, or has an error or a redirect. */
   isUrgent = false
   isCold = false
   /** Lookups on the thread pool. The plan lacks their partitions, and must be made again. */
@@ -248,7 +248,7 @@ export class FetchPlanner {
     this.recordBytes += wantedBytes
     if (wantedBytes > 0 && isCold) this.isCold = true
     // Only the cached part of a tier is counted, so waiting for `minBytes` would gain nothing.
-    if (wantedBytes > 0 && isInTier) this.isUrgent = true
+    if (this.#isFull || (wantedBytes > 0 && isInTier)) this.isUrgent = true
   }
 }
 

@@ -167,6 +167,14 @@ describe('kafka/server/fetch/fetch', () => {
     assert.equal(second.records.length, 0)
   })
 
+  it('does not wait for the minimum size once the next batch does not fit', () => {
+    fill(0, batchOf(1, 500))
+    fill(1, batchOf(1, 5000))
+    const limits = { maxBytes: 4000, minBytes: 1000, maxWaitMs: 3000 }
+    const [first] = partsOf(fetched(11, [{}, { index: 1 }], limits))
+    assert.deepEqual(first.records, partition().batches[0])
+  })
+
   it('fills a response up to its limit, partition by partition', () => {
     const batches = Array.from({ length: 10 }, () => batchOf(1, 900))
     const { length } = batches[0]!

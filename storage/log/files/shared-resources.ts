@@ -209,20 +209,24 @@ export class FileCache {
         ? 0
         : this.#open.length + Math.floor(this.#limit * EVICT_AGAIN_AFTER)
     }
-    let opened: DiskFile
-    try {
-      opened = this.#disk.open(file.path, file.mode)
-    } catch (error) {
-      if (!(error instanceof StorageError) || error.code !== 'EMFILE') throw error
-      // The users of an unlimited cache rely on open files staying open, so evict nothing.
-      if (this.#limit === Number.POSITIVE_INFINITY) throw error
-      for (let i = this.#open.length >> 1; i > 0 && this.#evict(); i--);
-      opened = this.#disk.open(file.path, file.mode)
-    }
+    const opened = this.openUncached(file.path, file.mode)
     file.open = opened
     this.#open.push(file)
     this.#probe.openFiles++
     return opened
+  }
+
+  /** Opens a file that the caller closes. Evicts others if the process is out of descriptors. */
+  openUncached(path: string, mode: 'read' | 'write'): DiskFile {
+    try {
+      return this.#disk.open(path, mode)
+    } catch (error) {
+      if (!(error instanceof StorageError) || error.code !== 'EMFILE') throw error
+      // The users of an unlimited cache rely on open files staying open, so evict nothing.
+      if (this.#limit === Number.POSITIVE_INFINITY) throw error
+      for (let i = (this.#open.length + 1) >> 1; i > 0 && this.#evict(); i--);
+      return this.#disk.open(path, mode)
+    }
   }
 
   /** Drops all handles without closing them, after a simulated process crash. */
@@ -300,7 +304,7 @@ class HeaderWindow {
 }
 
 /** The page of an index file that was read last. The kernel's page cache keeps all others. */
-export interface IndexPage {
+interface IndexPage {
   readonly buffer: Buffer
   index: object | undefined
   number: number

@@ -357,6 +357,7 @@ export class LogReader {
   ): Promise<number> {
     assert(at + limitBytes <= target.length, 'the range is within the target')
     const { nextOffset } = plan
+    const { compactions } = this.#state
     const visited: [Segment, number][] = []
     for (let copied = 0; ; ) {
       const segment = this.#segmentOf(plan)
@@ -383,6 +384,8 @@ export class LogReader {
       const taken = this.#take(segment, plan, upTo, target, start, length, copied === 0)
       copied += taken
       if (!this.#moveOn(segment, plan, upTo) || plan.isFromDevice) return copied
+      // A follower must learn of removed tombstones before it gets the compacted records.
+      if (this.#state.compactions !== compactions) return copied
     }
   }
 

@@ -3,6 +3,7 @@
  * the result, and the records are scanned from there.
  */
 
+import { StorageError } from '../../../base/errors.ts'
 import {
   attributesAt,
   baseOffsetAt,
@@ -108,7 +109,7 @@ export async function searchMaxTimestamp(
   const least = state.logStartOffset
   const segments = state
     .segmentsFrom(least)
-    .filter((one) => one.baseOffset < limit && !one.isEmpty && one.state !== 'gone')
+    .filter((one) => one.baseOffset < limit && !one.isEmpty)
     .sort((a, b) => b.maxTimestampMs - a.maxTimestampMs)
   let best: FoundOffset | undefined
   const isBetter = (timestampMs: number, offset: number) =>
@@ -127,9 +128,14 @@ export async function searchMaxTimestamp(
   return best
 }
 
-/** Whether the segment has left an open log during a search, which then has to start again. */
+/**
+ * Whether the segment has left the log during a search, which then has to start again. Throws
+ * StorageError if the log has been closed, because the search has then skipped records.
+ */
 function wasReplaced(state: LogState, segment: Segment): boolean {
-  return segment.state === 'gone' && state.segmentAt(segment.baseOffset) !== segment
+  if (segment.state !== 'gone') return false
+  if (state.segmentAt(segment.baseOffset) !== segment) return true
+  throw new StorageError('ENOENT', state.directory, 'search', { reason: 'the log was closed' })
 }
 
 /** Returns undefined if the record with the batch's largest timestamp is below `least`. */

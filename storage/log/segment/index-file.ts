@@ -9,7 +9,7 @@ import { assert } from '../../../base/assert.ts'
 import { crc32c } from '../../../base/crc32c.ts'
 import type { Disk, DiskFile } from '../../../base/disk.ts'
 import { StorageError } from '../../../base/errors.ts'
-import type { IndexPage } from '../files/shared-resources.ts'
+import type { LogShared } from '../files/shared-resources.ts'
 import { GARBAGE, readAround, readBlocks, writeAround } from '../files/unreadable.ts'
 
 /** Reads a field of the entry at bytes[at]. */
@@ -24,7 +24,7 @@ export interface IndexFormat {
 
 export interface IndexOwner {
   readonly disk: Disk
-  readonly page: IndexPage
+  readonly shared: LogShared
   pathOf(suffix: string): string
 }
 
@@ -78,7 +78,7 @@ export class IndexFile {
   }
 
   protected get pageEntries(): number {
-    return Math.floor(this.#owner.page.buffer.length / this.format.entryBytes)
+    return Math.floor(this.#owner.shared.indexPage.buffer.length / this.format.entryBytes)
   }
 
   /** Makes the index consist of the first `bytes` of its file, without reading them. */
@@ -92,7 +92,7 @@ export class IndexFile {
   #dropUnsaved(): void {
     this.#unsaved = NO_BYTES
     this.#unsavedCount = 0
-    this.#owner.page.index = undefined
+    this.#owner.shared.indexPage.index = undefined
   }
 
   protected get unsaved(): Buffer {
@@ -176,7 +176,7 @@ export class IndexFile {
   }
 
   #page(number: number): Buffer {
-    const { page } = this.#owner
+    const page = this.#owner.shared.indexPage
     if (page.index === this && page.number === number) return page.buffer
     page.index = undefined
     const bytes = page.buffer.subarray(0, this.#entriesIn(number) * this.format.entryBytes)
@@ -215,7 +215,7 @@ export class IndexFile {
 
   #open(): DiskFile | undefined {
     try {
-      return this.#owner.disk.open(this.path, 'read')
+      return this.#owner.shared.files.openUncached(this.path, 'read')
     } catch (error) {
       if (error instanceof StorageError && error.code === 'ENOENT') return undefined
       throw error

@@ -19,7 +19,7 @@ import {
   writeInt32,
   writeInt64,
 } from '../../../base/wire/batch/batch-layout.ts'
-import type { IndexPage, LogShared } from '../files/shared-resources.ts'
+import type { LogShared } from '../files/shared-resources.ts'
 import { readOrGarbage, writeAround } from '../files/unreadable.ts'
 import { ABORTED_INDEX, AbortedIndex } from './aborted-index.ts'
 import type { IndexFile, IndexOwner } from './index-file.ts'
@@ -109,8 +109,8 @@ export class SegmentIndexes implements IndexOwner {
     return this.#deps.disk
   }
 
-  get page(): IndexPage {
-    return this.#deps.shared.indexPage
+  get shared(): LogShared {
+    return this.#deps.shared
   }
 
   pathOf(suffix: string): string {
