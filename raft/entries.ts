@@ -10,6 +10,9 @@ import { assert } from '../base/assert.ts'
 import { type Entry, endOf, type Membership } from './messages.ts'
 import type { MembershipAt, RaftStorage, Snapshot, StoredState, TermStart } from './storage.ts'
 
+/** A small entry takes several times its size in memory, so the cache limits their number too. */
+const CACHED_ENTRIES_MAX = 1024
+
 export interface EntryLogOptions {
   readonly storage: Pick<RaftStorage, 'read'>
   readonly state: StoredState
@@ -286,7 +289,9 @@ export class EntryLog {
     const upTo = Math.min(this.applied, this.durableEnd)
     while (this.#head < this.#tail.length) {
       const entry = this.#tail[this.#head]!
-      const isOver = this.#tailBytes > this.#options.cacheBytes
+      const isOver =
+        this.#tailBytes > this.#options.cacheBytes ||
+        this.#tail.length - this.#head > CACHED_ENTRIES_MAX
       if (endOf(entry) > upTo || (!isOver && entry.baseOffset >= this.startOffset)) break
       this.#tailBytes -= entry.data.length
       this.#head++

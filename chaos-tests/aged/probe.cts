@@ -3,6 +3,7 @@
  * the process's `Usage`. It needs Linux.
  */
 const fs: typeof import('node:fs') = require('node:fs')
+const v8: typeof import('node:v8') = require('node:v8')
 const net: typeof import('node:net') = require('node:net')
 
 const TICK_MS = 10
@@ -29,11 +30,16 @@ function serve(path: string): void {
   fs.rmSync(path, { force: true })
   const server = net.createServer((socket) => {
     socket.once('data', (request) => {
-      if (request.toString() === 'collect') globalThis.gc!()
+      let codeBytes = 0
+      if (request.toString() === 'collect') {
+        globalThis.gc!()
+        const code = v8.getHeapCodeStatistics()
+        codeBytes = code.code_and_metadata_size + code.bytecode_and_metadata_size
+      }
       const { heapUsed, arrayBuffers } = process.memoryUsage()
       const usage = {
         blockMs,
-        heapBytes: heapUsed,
+        heapBytes: heapUsed - codeBytes,
         bufferBytes: arrayBuffers,
         peakResidentBytes: counter('status', 'VmHWM') * 1024,
         readBytes: counter('io', 'rchar'),

@@ -9,6 +9,7 @@ import type { GroupOptions } from '../../tools/rig/server-group.ts'
 export interface Usage {
   /** The longest block of the event loop since the previous reading, plus up to 10 ms. */
   readonly blockMs: number
+  /** After a collection, this leaves out compiled code, which grows for hours. */
   readonly heapBytes: number
   readonly bufferBytes: number
   readonly peakResidentBytes: number
