@@ -38,6 +38,8 @@ const HELP = `npm test -- [FILE | FOLDER]... [OPTION]...
 
 The output of a test is shown only if it fails, or if all arguments are files.`
 
+/** It measures optimized code, so it gets a new worker that compiles as a node does. */
+const ALLOCATION_TEST = join(ROOT, 'kafka/server/heap.test.ts')
 const WORKER = fileURLToPath(new URL('./worker.js', import.meta.url))
 
 interface Run {
@@ -79,13 +81,16 @@ async function runWorker(
   const summaries: Summary[] = []
   let worker: ChildProcess | undefined
   for (let source = next(); source !== undefined; source = next()) {
+    const needsDefaultCompiler = source === ALLOCATION_TEST
+    if (needsDefaultCompiler && worker?.connected === true) worker.disconnect()
     if (worker?.connected !== true) worker = startWorker(outputFile)
     const name = relative(ROOT, source)
     const file = join(ROOT, 'dist', name.replace(/\.ts$/, '.js'))
     const defaultS = source.endsWith('.suite.ts') ? SUITE_TIMEOUT_S : TEST_TIMEOUT_S
     const timeoutMs = (run.timeoutS ?? defaultS) * 1000
     const startMs = performance.now()
-    const { summary, cpuMs } = await runInWorker(run, worker, { file, grep: run.grep, timeoutMs })
+    const job = { file, grep: run.grep, timeoutMs, needsDefaultCompiler }
+    const { summary, cpuMs } = await runInWorker(run, worker, job)
     run.finishedCount++
     if (run.printsTimes) {
       const elapsedMs = Math.round(performance.now() - startMs)

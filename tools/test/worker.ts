@@ -16,6 +16,7 @@ export interface Job {
   readonly grep?: string | undefined
   /** The timeout of each test and hook that does not set its own. */
   readonly timeoutMs: number
+  readonly needsDefaultCompiler: boolean
 }
 
 export interface FileResult {
@@ -54,8 +55,8 @@ async function run({ file, grep, timeoutMs }: Job): Promise<Summary> {
   return summary
 }
 
-reduceCompilerWork()
 process.on('message', async (job: Job) => {
+  if (!job.needsDefaultCompiler) reduceCompilerWork()
   const beforeMs = cpuTimeMs()
   const summary = await run(job)
   report({ summary, cpuMs: cpuTimeMs() - beforeMs })
