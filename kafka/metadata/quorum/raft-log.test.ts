@@ -22,14 +22,14 @@ class Bench {
     this.disk.makeDirectory(DIRECTORY)
   }
 
-  async open(): Promise<RaftLog> {
+  async open(rareChance = 0.3): Promise<RaftLog> {
     await this.disk.syncDirectory('')
     return RaftLog.open({
       disk: this.disk,
       clock: this.#clock,
       logger: SILENT,
       probe: new LogProbe(),
-      maybe: () => this.#random.chance(0.3),
+      maybe: () => this.#random.chance(rareChance),
       directory: DIRECTORY,
     })
   }
@@ -46,6 +46,20 @@ class Bench {
 }
 
 describe('kafka/metadata/quorum/raft-log', () => {
+  it('reads any entry while the process is out of descriptors', async () => {
+    const bench = new Bench(1)
+    let log = await bench.open(0)
+    for (let i = 0; i < 30; i++) bench.append(log)
+    const endOffset = await log.sync()
+    const entries = log.read(0, endOffset, 1e6)
+    bench.disk.powerLoss()
+    log = await bench.open(0)
+    bench.disk.fault = (operation) => (operation === 'open' ? 'EMFILE' : undefined)
+    for (const entry of entries.reverse()) {
+      assert.deepEqual(log.read(entry.baseOffset, endOffset, 1), [entry])
+    }
+  })
+
   it('keeps all fsynced entries after a power loss, and none after a gap', async () => {
     for (let seed = 0; seed < ROUNDS; seed++) {
       const bench = new Bench(seed)

@@ -9,7 +9,7 @@
 
 import { assert } from '../../../base/assert.ts'
 import type { Disk } from '../../../base/disk.ts'
-import { isUnreadable, StorageError } from '../../../base/errors.ts'
+import { isShortage, isUnreadable, StorageError } from '../../../base/errors.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
@@ -32,6 +32,8 @@ export { RELATIVE_OFFSET_MAX }
 export const LOG_SUFFIX = '.log'
 /** Index interval for rebuilt indexes, whose original interval is unknown. */
 const REBUILD_INTERVAL_BYTES = 4096
+/** A segment up to this size, such as any of the metadata log, needs no index to be read. */
+const WALK_BYTES_MAX = 134_217_728
 const REBUILD_STEP_BYTES = 1_048_576
 
 export function segmentName(baseOffset: number): string {
@@ -423,6 +425,18 @@ export class Segment implements FileOwner {
 
   /** Returns the last index entry below `offset` that matches the batch it points to. */
   startOf(offset: number): BatchStart {
+    try {
+      const start = this.#searchIndex(offset)
+      if (start !== undefined) return start
+    } catch (error) {
+      // The index only saves time, so an open segment stays readable without a descriptor for it.
+      if (!isShortage(error) || this.writtenBytes > WALK_BYTES_MAX) throw error
+    }
+    this.#deps.shared.window.reset(this.file)
+    return { position: 0, offset: this.baseOffset }
+  }
+
+  #searchIndex(offset: number): BatchStart | undefined {
     const index = this.indexes.offsets
     let isVerified = false
     let entry = offset <= this.baseOffset ? -1 : index.floor(offset - 1 - this.baseOffset)
@@ -436,8 +450,7 @@ export class Segment implements FileOwner {
       isVerified = true
       this.indexes.needsRebuild = true
     }
-    this.#deps.shared.window.reset(this.file)
-    return { position: 0, offset: this.baseOffset }
+    return undefined
   }
 
   /** Returns the batch of an index entry, or undefined if the two do not match. */
