@@ -1,4 +1,4 @@
-/** Runs the randomized scenarios of streams.test.ts with more seeds. */
+/** Runs the randomized scenarios of streams-membership.suite.ts with more seeds. */
 import { playAtRandom, playWithBadDisks } from '../workloads/streams-app.ts'
 
 const SEEDS = 20
