@@ -5,7 +5,8 @@ import { httpTransport, isHttpUrl } from '../../libraries/schemas/http-transport
 import { RestClient } from '../../libraries/schemas/rest-client.ts'
 import { RegistryError, UNAVAILABLE } from '../../libraries/schemas/rest-types.ts'
 import { InvalidSchemaError, MAP_ENTRIES } from '../../libraries/schemas/schema.ts'
-import { EXIT } from './session.ts'
+import { HttpClient } from './http-client.ts'
+import { EXIT, type SharedOptions, withCluster } from './session.ts'
 
 /** The three nodes of `odradek dev`. */
 export const DEFAULT_URLS = 'http://127.0.0.1:8081,http://127.0.0.1:8181,http://127.0.0.1:8281'
@@ -14,6 +15,8 @@ const TIMEOUT_MS = 30_000
 export interface RegistryOptions {
   readonly registry: string
 }
+
+type Target = RegistryOptions & Partial<SharedOptions>
 
 export function registryOption(): Option {
   const help = 'URLs of the schema registry, which may contain USER:PASSWORD@'
@@ -26,17 +29,36 @@ export function mapEntriesOption(note = ' (implies --schema)'): Option {
   return new Option('--map-entries <rule>', help).choices(MAP_ENTRIES).implies({ schema: true })
 }
 
-/** Its errors are UserErrors. */
-export async function withRegistry<T>(list: string, work: (client: RestClient) => Promise<T>) {
-  const urls = list.split(',')
+/**
+ * Its errors are UserErrors. Given only URLs, as for another cluster's registry, it uses nothing
+ * from --command-config.
+ */
+export async function withRegistry<T>(
+  target: Target | string,
+  work: (client: RestClient) => Promise<T>,
+) {
+  const options: Target = typeof target === 'string' ? { registry: target } : target
+  const urls = options.registry.split(',')
   if (!urls.every(isHttpUrl)) {
     throw new UserError('a schema registry needs a URL such as http://localhost:8081', EXIT.usage)
   }
+  const http = new HttpClient(options.commandConfig, (id) => isOwnCluster(id, options))
+  const request = http.request.bind(http)
   try {
-    return await work(new RestClient(httpTransport({ urls, timeoutMs: TIMEOUT_MS })))
+    return await work(new RestClient(httpTransport({ urls, request, timeoutMs: TIMEOUT_MS })))
   } catch (cause) {
     throw userErrorOf(cause)
   }
+}
+
+/** For a command without brokers, the cluster is the one whose built-in registry it was given. */
+async function isOwnCluster(id: string | undefined, options: Target): Promise<boolean> {
+  const { bootstrap, timeout = `${TIMEOUT_MS}` } = options
+  if (id === undefined || bootstrap === undefined) return id !== undefined
+  return withCluster(
+    { ...options, bootstrap, timeout, output: 'text' },
+    async (cluster) => (await cluster.metadata([])).clusterId === id,
+  )
 }
 
 /** Returns any error that does not come from a registry or a schema as it is. */

@@ -64,19 +64,19 @@ export function withSharedOptions(
     .option('--timeout <ms>', 'Request timeout, in milliseconds or such as 30s', '15000')
 }
 
-type Work = (cluster: Cluster, format: Format) => Promise<void>
+type Work<T> = (cluster: Cluster, format: Format) => Promise<T>
 
 /** Runs `work` with a cluster client, then closes it. Adds hints to connection errors. */
-export async function withCluster(options: SharedOptions, work: Work): Promise<void> {
+export async function withCluster<T>(options: SharedOptions, work: Work<T>): Promise<T> {
   try {
-    await withAnyCluster(options, work)
+    return await withAnyCluster(options, work)
   } catch (error) {
     throw withHint(error, options.bootstrap)
   }
 }
 
 /** Like `withCluster`, but without hints, for callers that expect the cluster may be down. */
-export async function withAnyCluster(options: SharedOptions, work: Work): Promise<void> {
+export async function withAnyCluster<T>(options: SharedOptions, work: Work<T>): Promise<T> {
   const format = formatOf(options.output)
   const { network, login } = accessOf(options.commandConfig)
   const cluster = new Cluster(
@@ -94,7 +94,7 @@ export async function withAnyCluster(options: SharedOptions, work: Work): Promis
     },
   )
   try {
-    await work(cluster, format)
+    return await work(cluster, format)
   } finally {
     await cluster.close()
   }

@@ -12,7 +12,7 @@ import { ClientError, KafkaError } from '../../libraries/client/errors.ts'
 import { isTransient, persist } from '../../libraries/client/retry.ts'
 import type { RestClient } from '../../libraries/schemas/rest-client.ts'
 import { accessOf, securityOf } from '../client/client-properties.ts'
-import { DEFAULT_URLS, withRegistry } from '../client/registry.ts'
+import { DEFAULT_URLS, type RegistryOptions, withRegistry } from '../client/registry.ts'
 import { EXIT, exitCodeOf, type SharedOptions } from '../client/session.ts'
 
 /** Replaces the credentials in a URL that is stored. */
@@ -40,7 +40,7 @@ export interface Sides {
   readonly source: Side
   /** The definition to store, which has no credentials. */
   readonly definition: MirrorSource
-  readonly registries: { readonly here: string; readonly source: string } | undefined
+  readonly registries: { readonly here: RegistryOptions; readonly source: string } | undefined
 }
 
 /** A long command outlasts a restart on either side. `onFailure` sees each final error. */
@@ -115,7 +115,10 @@ export async function withSides(
       throw new UserError(`${bootstrap} is this cluster; name the new cluster with --bootstrap`)
     }
     const hide = (urls = '') => urls.replace(/\/\/[^/]*@/g, `//${HIDDEN}`)
-    const urls = { sourceRegistry: hide(registries?.source), registry: hide(registries?.here) }
+    const urls = {
+      sourceRegistry: hide(registries?.source),
+      registry: hide(registries?.here.registry),
+    }
     await work({
       here: { name: 'this cluster', isSource: false, cluster, requests: patientRequests(cluster) },
       source: {
@@ -156,11 +159,15 @@ async function clusterIdOf(client: Cluster, isNew: boolean): Promise<string> {
   }
 }
 
-/** Returns the URL of this cluster's registry, if the mirror copies schemas. */
-export function ownRegistryOf(stored: MirrorSource, options: SourceOptions): string | undefined {
+/** Returns this cluster's registry, if the mirror copies schemas. */
+export function ownRegistryOf(
+  stored: MirrorSource,
+  options: SourceOptions,
+): RegistryOptions | undefined {
   if (options.sourceRegistry === 'none') return undefined
   if (!options.sourceRegistry && stored.sourceRegistry === '') return undefined
-  return revealed(options.registry ?? (stored.registry || DEFAULT_URLS), '--registry')
+  const urls = options.registry ?? (stored.registry || DEFAULT_URLS)
+  return { ...options, registry: revealed(urls, '--registry') }
 }
 
 function registriesOf(stored: MirrorSource, options: SourceOptions): Sides['registries'] {

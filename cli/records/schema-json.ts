@@ -16,8 +16,8 @@ import { EXIT } from '../client/session.ts'
 
 const UTF8 = new TextDecoder('utf-8', { fatal: true })
 
-function partsOf(urls: string, topic: string, options: TopicOptions) {
-  return withRegistry(urls, async (client) => {
+function partsOf(topic: string, options: RegistryOptions & TopicOptions) {
+  return withRegistry(options, async (client) => {
     const catalog = new Catalog(client)
     const [key, value] = (['key', 'value'] as const).map(
       (part) => new TopicJson(catalog, topic, part, options),
@@ -39,8 +39,8 @@ export async function jsonEncoder(
   topic: string,
   options: RegistryOptions & { type?: string; mapEntries?: MapEntries },
 ) {
-  const parts = await partsOf(options.registry, topic, options)
-  const keyVersions = await withRegistry(options.registry, (client) =>
+  const parts = await partsOf(topic, options)
+  const keyVersions = await withRegistry(options, (client) =>
     client.versions(subjectOf(topic, 'key')),
   )
   const encode = async (part: Part, json: Uint8Array): Promise<Buffer> => {
@@ -96,7 +96,7 @@ export function jsonDecoder(
   }
   const names: string[] = Object.values(HEADER_NAMES)
   return async (records: readonly ConsumedRecord[]): Promise<ConsumedRecord[]> => {
-    parts ??= await partsOf(options.registry, topic, { ...options, hasRecordKeys })
+    parts ??= await partsOf(topic, { ...options, hasRecordKeys })
     const decoded: ConsumedRecord[] = []
     try {
       for (const record of records) {

@@ -119,7 +119,7 @@ async function decoderOf(topic: string, options: SqlOptions, isRequired: boolean
   if (!isRequired && !addressesOf(options.bootstrap).every((one) => LOOPBACK.test(one))) {
     return new RecordDecoder(undefined)
   }
-  return withRegistry(options.registry, async (client) => {
+  return withRegistry(options, async (client) => {
     const catalog = new Catalog(client)
     const key = new TopicJson(catalog, topic, 'key', { ...options, omitsIds: true })
     const value = new TopicJson(catalog, topic, 'value', { ...options, omitsIds: true })

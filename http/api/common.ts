@@ -3,6 +3,8 @@ import { between, bool, type Infer, int, list, named, oneOf, optional, text } fr
 
 /** Every request other than GET must have this header, with any value. */
 export const REQUEST_HEADER = 'x-odradek-request'
+/** Names the cluster in a 401 response, so that a client sends it no other cluster's password. */
+export const CLUSTER_HEADER = 'x-odradek-cluster'
 
 /** The body of every error response, and the data of the `failure` event that ends a stream. */
 export const ApiError = named('ApiError', {

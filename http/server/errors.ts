@@ -13,6 +13,7 @@ export class HttpError extends Error {
   readonly status: number
   readonly code: string
   readonly details: Details
+  readonly headers: Record<string, string> = {}
 
   constructor(status: number, code: string, message: string, details: Details = {}) {
     super(message)

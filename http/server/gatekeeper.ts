@@ -8,7 +8,7 @@ import type { World } from '../../base/world.ts'
 import { ALLOW_ALL, ANONYMOUS, type ClientPermissions } from '../../kafka/client-permissions.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
 import { VERSION } from '../../node/version.ts'
-import { REQUEST_HEADER } from '../api/common.ts'
+import { CLUSTER_HEADER, REQUEST_HEADER } from '../api/common.ts'
 import { DRAIN_HEADER, DRAIN_MAX_MS, DRAIN_TOKEN_HEADER } from '../api/node.ts'
 import type { RequestOf, Route } from '../api/routes.ts'
 import type { Capability, Session } from '../api/session.ts'
@@ -133,7 +133,7 @@ export class Gatekeeper {
   async admit(request: IncomingMessage, route: Route): Promise<Caller> {
     const isDrain = route.needs?.includes('drain')
     const identity = await (isDrain ? this.#identifyDrainer(request) : this.#identify(request))
-    if (identity === undefined) throw loginRequired()
+    if (identity === undefined) throw this.#challenge()
     const capabilities = this.#capabilities(request)
     for (const need of route.needs ?? []) {
       if (need !== 'public' && need !== 'drain') expectEnabled(capabilities[need])
@@ -155,9 +155,15 @@ export class Gatekeeper {
     expectNoBrowser(request)
     const requiresLogin = this.#deps.settings.boolean('http.login')
     const identity = requiresLogin ? await this.#checkHeader(request) : NOBODY
-    if (identity === undefined) throw loginRequired()
+    if (identity === undefined) throw this.#challenge()
     const user = { principal: identity.principal, host: addressOf(request) }
     return { user, account: `registry ${requiresLogin ? user.principal : user.host}` }
+  }
+
+  #challenge(): HttpError {
+    const error = loginRequired()
+    error.headers[CLUSTER_HEADER] = this.#deps.clusterId
+    return error
   }
 
   /** Scrapers also connect directly under `http.tls=proxy`, and `http.insecure` admits them all. */

@@ -71,6 +71,7 @@ export function sendError(
     ...(error.status === 401 && { 'www-authenticate': challenge }),
     ...(retryAfterSeconds !== undefined && { 'retry-after': String(retryAfterSeconds) }),
     ...(!request.complete && { connection: 'close' }),
+    ...error.headers,
     ...headers,
   })
 }

@@ -17,6 +17,7 @@ export interface HttpOptions {
   authorization?(): string | undefined | Promise<string | undefined>
   readonly tls?: RequestOptions | undefined
   readonly timeoutMs: number
+  readonly request?: typeof httpRequest
 }
 
 const RESPONSE_BYTES_MAX = 64 * 1024 * 1024
@@ -64,6 +65,7 @@ async function exchange(url: URL, request: RestRequest, options: HttpOptions): P
     status = response.statusCode!
     text = Buffer.concat(chunks).toString()
   } catch (cause) {
+    if (options.request !== undefined && cause instanceof UserError) throw cause
     const { name, code } = cause as NodeJS.ErrnoException
     const reason = name === 'AbortError' ? 'timeout' : messageOf(cause) || code
     const message = `the schema registry at ${url.origin} did not respond (${reason})`
@@ -89,8 +91,6 @@ function jsonIn(text: string): unknown {
 }
 
 async function send(url: URL, { method, path, body }: RestRequest, options: HttpOptions) {
-  const { request } =
-    url.protocol === 'https:' ? await import('node:https') : await import('node:http')
   const [user, password] = [url.username, url.password].map(decodeURIComponent)
   const authorization = user ? basicAuthorization(user, password!) : await options.authorization?.()
   const headers = {
@@ -105,9 +105,18 @@ async function send(url: URL, { method, path, body }: RestRequest, options: Http
     signal: AbortSignal.timeout(options.timeoutMs),
     path: url.pathname.replace(/\/$/, '') + path,
   }
-  return new Promise<IncomingMessage>((resolve, reject) => {
-    request(url.origin, settings, resolve)
-      .on('error', reject)
-      .end(body === undefined ? undefined : JSON.stringify(body))
+  const { request = httpRequest } = options
+  return request(new URL(url.origin), settings, body === undefined ? body : JSON.stringify(body))
+}
+
+export async function httpRequest(
+  url: URL,
+  options: RequestOptions,
+  body?: string,
+): Promise<IncomingMessage> {
+  const { request } =
+    url.protocol === 'https:' ? await import('node:https') : await import('node:http')
+  return new Promise((resolve, reject) => {
+    request(url, options, resolve).on('error', reject).end(body)
   })
 }

@@ -1,7 +1,4 @@
 /** odradek node drain: moves leadership away from the node on this machine. */
-import { once } from 'node:events'
-import { request as httpRequest, type IncomingMessage } from 'node:http'
-import { request as httpsRequest } from 'node:https'
 import { text } from 'node:stream/consumers'
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
@@ -14,7 +11,7 @@ import {
 import { ROUTES, urlPathOf } from '../../../http/api/routes.ts'
 import { readDrainToken } from '../../../http/server/drain-token.ts'
 import { httpUrlOf } from '../../client/http-address.ts'
-import { httpHeaders } from '../../client/http-auth.ts'
+import { HttpClient } from '../../client/http-client.ts'
 import { commandConfigOption, EXIT, timeoutOf } from '../../client/session.ts'
 import { printStatus } from '../../output.ts'
 import { isLoopback } from '../support/doctor-checks.ts'
@@ -46,14 +43,10 @@ export function addDrainCommand(group: Command): void {
 async function drain(options: DrainOptions): Promise<void> {
   const timeoutMs = timeoutOf(options.timeout, DRAIN_MAX_MS)
   const url = new URL(urlPathOf(ROUTES.drain), httpUrlOf(options.http))
-  let response = await post(url, timeoutMs, {})
+  const http = new HttpClient(options.commandConfig)
+  let response = await post(http.anonymous.bind(http), url, timeoutMs)
   if (response.status === 401) {
-    const token = tokenFor(response.body, url)
-    const credentials =
-      token === undefined
-        ? await httpHeaders(url.host, options.commandConfig)
-        : { [DRAIN_TOKEN_HEADER]: token }
-    response = await post(url, timeoutMs, credentials)
+    response = await post(http.request.bind(http), url, timeoutMs, tokenFor(response.body, url))
   }
   if (response.status === 401) {
     throw new UserError(
@@ -91,18 +84,17 @@ function resultOf(body: string): Partial<DrainResult> {
   }
 }
 
-/** This avoids `fetch`, which waits at most five minutes for a response. */
-async function post(url: URL, timeoutMs: number, credentials: Record<string, string>) {
+async function post(send: HttpClient['request'], url: URL, timeoutMs: number, token?: string) {
   try {
-    const request = (url.protocol === 'https:' ? httpsRequest : httpRequest)(url, {
+    const response = await send(url, {
       method: 'POST',
       agent: false,
-      headers: { [DRAIN_HEADER]: String(timeoutMs), ...credentials },
+      headers: { [DRAIN_HEADER]: String(timeoutMs), ...(token && { [DRAIN_TOKEN_HEADER]: token }) },
       signal: AbortSignal.timeout(timeoutMs + RESPONSE_MS),
     })
-    const [response] = (await once(request.end(), 'response')) as [IncomingMessage]
     return { status: response.statusCode, body: await text(response) }
   } catch (error) {
+    if (error instanceof UserError) throw error
     throw new UserError(`cannot reach a node at ${url}`, EXIT.unreachable, { cause: error })
   }
 }

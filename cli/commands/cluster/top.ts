@@ -6,7 +6,7 @@ import { isBookkeepingTopic } from '../../../base/wire/topic-names.ts'
 import type { ThroughputOfCluster } from '../../../node/monitoring/cluster-throughput.ts'
 import type { PartitionRate } from '../../../node/monitoring/throughput.ts'
 import { httpUrlOf } from '../../client/http-address.ts'
-import { httpHeaders } from '../../client/http-auth.ts'
+import { HttpClient } from '../../client/http-client.ts'
 import { commandConfigOption, EXIT, wholeNumber } from '../../client/session.ts'
 import { type Format, formatOf, print, printRows, printStatus } from '../../output.ts'
 
@@ -48,7 +48,8 @@ async function top(options: TopOptions): Promise<void> {
   const format = formatOf(options.output)
   const lines = wholeNumber(options.lines, '--lines')
   const nodes = options.http.split(',').map(httpUrlOf)
-  const first = await askAny(nodes, options.commandConfig)
+  const http = new HttpClient(options.commandConfig)
+  const first = await askAny(nodes, http)
   if (options.once === true || format !== 'text' || process.stdout.isTTY !== true) {
     return show(first, lines, format)
   }
@@ -59,7 +60,7 @@ async function top(options: TopOptions): Promise<void> {
     else show(latest, lines, format)
     if (canQuit) print('\npress q to quit')
     await new Promise((resolve) => setTimeout(resolve, PAUSE_MS))
-    latest = await askAny(nodes, options.commandConfig).catch((error: unknown) => {
+    latest = await askAny(nodes, http).catch((error: unknown) => {
       if (error instanceof UserError && error.exitCode === EXIT.unreachable) return error
       throw error
     })
@@ -76,15 +77,13 @@ function quitOnKey(): boolean {
 }
 
 /** Asks the first node that responds. Nodes that do not respond are moved to the end of `nodes`. */
-async function askAny(nodes: URL[], commandConfig?: string): Promise<ThroughputOfCluster> {
+async function askAny(nodes: URL[], http: HttpClient): Promise<ThroughputOfCluster> {
   let cause: unknown
   for (const node of [...nodes]) {
-    const headers = await httpHeaders(node.host, commandConfig)
-    const signal = AbortSignal.timeout(RESPOND_WITHIN_MS)
     try {
-      const response = await fetch(new URL(PATH, node), { headers, signal })
-      if (response.status === 200) return (await response.json()) as ThroughputOfCluster
-      throw new UserError(`the node rejected the request: ${await response.text()}`)
+      const { status, body } = await http.get(new URL(PATH, node), RESPOND_WITHIN_MS)
+      if (status === 200) return JSON.parse(body) as ThroughputOfCluster
+      throw new UserError(`the node rejected the request: ${body}`)
     } catch (error) {
       if (error instanceof UserError) throw error
       cause = error

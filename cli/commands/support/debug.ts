@@ -9,11 +9,11 @@ import { arch, cpus, freemem, loadavg, release, totalmem, uptime } from 'node:os
 import { basename } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import type { Command } from 'commander'
-import { UserError } from '../../../base/errors.ts'
+import { messageOf, UserError } from '../../../base/errors.ts'
 import { textOfFile } from '../../../kafka/config/properties.ts'
 import { VERSION } from '../../../node/version.ts'
 import { httpUrlOf } from '../../client/http-address.ts'
-import { httpHeaders } from '../../client/http-auth.ts'
+import { HttpClient, isCertificateError } from '../../client/http-client.ts'
 import { commandConfigOption, EXIT } from '../../client/session.ts'
 import { print, printStatus } from '../../output.ts'
 import { systemText } from './doctor-checks.ts'
@@ -39,6 +39,8 @@ const PAGES: readonly (readonly [path: string, name: string])[] = [
   ['/api/v1/throughput', 'throughput.json'],
   ['/api/v1/config', 'config.json'],
 ]
+/** The statuses with which a node rejects the client, its user or the name in its URL. */
+const REJECTIONS = [401, 403, 421, 429]
 const PAGE_TIMEOUT_MS = 5000
 const LOG_BYTES_MAX = 2 * 1024 * 1024
 
@@ -69,16 +71,13 @@ export function addDebugCommands(program: Command): void {
 async function bundle(options: BundleOptions): Promise<void> {
   const nowMs = Date.now()
   const addresses = options.http.split(',').map(httpUrlOf)
-  const nodes = await Promise.all(
-    addresses.map(async (address) =>
-      pagesOf(address, await httpHeaders(address.host, options.commandConfig)),
-    ),
-  )
+  const http = new HttpClient(options.commandConfig)
+  const nodes = await Promise.all(addresses.map((address) => pagesOf(address, http)))
   const entries = [
     textEntry('machine.json', JSON.stringify(machine(nowMs), null, 2)),
     ...(options.settings ?? []).map((path, at) => settingsEntry(path, at)),
     ...(options.log ?? []).map((path, at) => logEntry(path, at)),
-    ...nodes.flat(),
+    ...nodes.flatMap((node) => node.entries),
   ]
   const stamp = new Date(nowMs)
     .toISOString()
@@ -93,8 +92,13 @@ async function bundle(options: BundleOptions): Promise<void> {
     throw new UserError(`${file} ${why}; choose another --file`, EXIT.failure, { cause: error })
   }
   print(file)
-  const silent = addresses.filter((_, at) => nodes[at]!.length === 1).map(({ host }) => host)
+  const silent = addresses.filter((_, at) => nodes[at]!.isSilent).map(({ host }) => host)
   if (silent.length > 0) printStatus(`odradek: these nodes did not respond: ${silent.join(', ')}`)
+  for (const { rejection } of nodes) if (rejection) printStatus(`warning: ${rejection}`)
+  if (nodes.some(({ rejection, hasState }) => rejection !== undefined && !hasState)) {
+    const advice = 'pass --command-config with its CA and a user who may describe the cluster'
+    throw new UserError(`the bundle lacks the state of a node; ${advice}`, EXIT.denied)
+  }
   printStatus(`collected ${entries.length} files; review them before sharing the bundle`)
 }
 
@@ -112,22 +116,36 @@ function machine(nowMs: number) {
   }
 }
 
-/** Fetches a node's endpoints. If it does not respond, returns one entry with the reason. */
-async function pagesOf(address: URL, headers: Record<string, string>): Promise<TarEntry[]> {
+interface NodePages {
+  readonly entries: TarEntry[]
+  hasState?: boolean
+  isSilent?: boolean
+  rejection?: string
+}
+
+/** Fetches a node's endpoints. If it does not respond, the last entry has the reason. */
+async function pagesOf(address: URL, http: HttpClient): Promise<NodePages> {
   const folder = `node-${address.host.replace(/[^\w.-]/g, '_').slice(0, 60)}`
-  const entries: TarEntry[] = []
+  const node: NodePages = { entries: [] }
   for (const [path, name] of PAGES) {
+    const url = new URL(path, address)
     try {
-      const signal = AbortSignal.timeout(PAGE_TIMEOUT_MS)
-      const response = await fetch(new URL(path, address), { headers, signal })
-      entries.push(textEntry(`${folder}/${name}`, withoutSecrets(await response.text())))
+      const { status, body } = await http.get(url, PAGE_TIMEOUT_MS)
+      if (REJECTIONS.includes(status)) node.rejection = `${url} rejected the request: ${body}`
+      else node.entries.push(textEntry(`${folder}/${name}`, withoutSecrets(body)))
+      node.hasState ||= status === 200 && path.startsWith('/api/')
+      // Repeating a wrong password would lock the user out.
+      if (status === 401) break
     } catch (error) {
+      if (error instanceof UserError) throw error
+      if (isCertificateError(error)) node.rejection = `${url} is not trusted: ${messageOf(error)}`
+      else node.isSilent = node.entries.length === 0
       const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error
-      entries.push(textEntry(`${folder}/no-answer.txt`, `${path}: ${String(cause)}\n`))
+      node.entries.push(textEntry(`${folder}/no-answer.txt`, `${path}: ${String(cause)}\n`))
       break
     }
   }
-  return entries
+  return node
 }
 
 function settingsEntry(path: string, at: number): TarEntry {

@@ -1,7 +1,9 @@
 /** The part of `odradek doctor` that prints the findings of the web console. */
+
+import { messageOf, UserError } from '../../../base/errors.ts'
 import type { Finding as Diagnosed, Findings } from '../../../http/api/diagnosis.ts'
 import type { Session } from '../../../http/api/session.ts'
-import { httpHeaders } from '../../client/http-auth.ts'
+import { HttpClient, isCertificateError } from '../../client/http-client.ts'
 import { type Finding, finding } from './doctor-checks.ts'
 
 const CHECK = 'diagnosis'
@@ -31,32 +33,31 @@ export async function diagnosisFindings(options: DiagnosisOptions): Promise<Find
 
 /** Returns the findings, or why this address cannot provide them. */
 async function ask(node: URL, options: DiagnosisOptions): Promise<Findings | string> {
-  const get = async <T>(path: string, headers: Record<string, string>): Promise<T | string> => {
+  const isOwn = (id?: string | null) => id == null || id === (options.clusterId ?? id)
+  let requiresLogin = false
+  const http = new HttpClient(options.commandConfig, (id) => requiresLogin && isOwn(id))
+  const get = async <T>(path: string): Promise<T | string> => {
     // A node waits up to three seconds for each round of questions to the others.
-    const signal = AbortSignal.timeout(options.timeoutMs * (path === 'session' ? 1 : 2))
+    const timeoutMs = options.timeoutMs * (path === 'session' ? 1 : 2)
     try {
-      const response = await fetch(new URL(`/api/v1/${path}`, node), { headers, signal })
+      const response = await http.get(new URL(`/api/v1/${path}`, node), timeoutMs)
       if (response.status === 401) return 'needs a login (see --command-config)'
       if (response.status !== 200) return `responded with status ${response.status}`
-      const body: unknown = await response.json()
+      const body: unknown = JSON.parse(response.body)
       return typeof body === 'object' && body !== null ? (body as T) : 'is not a node'
-    } catch {
-      return 'did not respond'
+    } catch (error) {
+      if (error instanceof UserError) throw error
+      return isCertificateError(error) ? `is not trusted (${messageOf(error)})` : 'did not respond'
     }
   }
-  // The address may be a guess, so credentials are sent only to a node that asks for them.
-  let session = await get<Session>('session', {})
+  // The address may be a guess, so only a server that responds like a node gets credentials.
+  let session = await get<Session>('session')
   if (typeof session === 'string') return session
-  const headers = session.requiresLogin ? await httpHeaders(node.host, options.commandConfig) : {}
-  if (session.requiresLogin) session = await get<Session>('session', headers)
+  requiresLogin = session.requiresLogin
+  const found = await get<Findings>('cluster/findings')
+  if (requiresLogin) session = await get<Session>('session')
   if (typeof session === 'string') return session
-  if (
-    session.clusterId !== null &&
-    session.clusterId !== (options.clusterId ?? session.clusterId)
-  ) {
-    return 'belongs to another cluster'
-  }
-  const found = await get<Findings>('cluster/findings', headers)
+  if (!isOwn(session.clusterId)) return 'belongs to another cluster'
   return typeof found === 'string' || Array.isArray(found.findings) ? found : 'is not a node'
 }
 

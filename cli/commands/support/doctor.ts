@@ -20,6 +20,7 @@ import { ClientError } from '../../../libraries/client/errors.ts'
 import { Bucket } from '../../../storage/tier/bucket.ts'
 import { brokersOf } from '../../client/brokers.ts'
 import { httpUrlOf } from '../../client/http-address.ts'
+import { HttpClient } from '../../client/http-client.ts'
 import {
   commandConfigOption,
   DEFAULT_BOOTSTRAP,
@@ -103,9 +104,10 @@ async function doctor(file: string | undefined, given: DoctorOptions): Promise<v
   ]
   const { settings, complaint } = file === undefined ? {} : settingsOf(file, options)
   if (complaint !== undefined) findings.push(complaint)
-  if (settings !== undefined) findings.push(...(await nodeFindings(settings, unit)))
+  const http = new HttpClient(options.commandConfig, () => false)
+  if (settings !== undefined) findings.push(...(await nodeFindings(settings, unit, http)))
   const nodes = httpNodesOf(settings, options)
-  findings.push(await clockFindingOf(nodes))
+  findings.push(await clockFindingOf(nodes, http))
   if (complaint === undefined) findings.push(...(await clusterFindings(settings, nodes, options)))
   printRows(
     findings,
@@ -136,7 +138,11 @@ export function settingsOf(
 }
 
 /** Checks that this machine can run a node with these settings. */
-async function nodeFindings(settings: Settings, unit: Unit | undefined): Promise<Finding[]> {
+async function nodeFindings(
+  settings: Settings,
+  unit: Unit | undefined,
+  http: HttpClient,
+): Promise<Finding[]> {
   const findings = [finding('settings', 'ok', `valid for node ${settings.nodeId}`)]
   const directories = new Set([...settings.logDirectories, settings.metadataDirectory])
   for (const directory of directories) {
@@ -147,8 +153,7 @@ async function nodeFindings(settings: Settings, unit: Unit | undefined): Promise
   }
   findings.push(...ownerFindings([...directories]))
   findings.push(...certificateFindings(settings), ...(await storeFindings(settings)))
-  const http = httpOf(settings)
-  const isRunning = async () => (await clockOf(http)) !== undefined
+  const isRunning = async () => (await clockOf(httpOf(settings), http)) !== undefined
   const internal = settings.controllerListener
   const listeners = [...settings.clientListeners, ...(internal === undefined ? [] : [internal])]
   for (const listener of listeners) {
@@ -217,7 +222,13 @@ function certificateFindings(settings: Settings): Finding[] {
 /** Without `--http` or a file, a local broker is assumed to have the ports of `odradek dev`. */
 function httpNodesOf(settings: Settings | undefined, options: DoctorOptions): URL[] {
   if (options.http !== undefined) return options.http.split(',').map(httpUrlOf)
-  if (settings !== undefined) return [httpOf(settings) ?? []].flat()
+  if (settings !== undefined) {
+    const url = httpOf(settings)
+    // Probes may use plaintext, but credentials do so only on the loopback interface.
+    const isRemote = url !== undefined && !isLoopback(url.hostname.replace(/^\[|\]$/g, ''))
+    if (isRemote && settings.text('http.tls') === 'node') url.protocol = 'https:'
+    return [url ?? []].flat()
+  }
   return (options.bootstrap ?? DEFAULT_BOOTSTRAP).split(',').flatMap((address) => {
     const [, host = '', port] = /^(.+):(\d+)$/.exec(address.trim()) ?? []
     const url = `http://${host}:${Number(port) + HTTP_PORT_OFFSET}`
@@ -225,9 +236,9 @@ function httpNodesOf(settings: Settings | undefined, options: DoctorOptions): UR
   })
 }
 
-async function clockFindingOf(nodes: readonly URL[]): Promise<Finding> {
+async function clockFindingOf(nodes: readonly URL[], http: HttpClient): Promise<Finding> {
   for (const node of nodes) {
-    const nodeMs = await clockOf(node)
+    const nodeMs = await clockOf(node, http)
     if (nodeMs !== undefined) return clockFinding(Date.now(), nodeMs)
   }
   return clockFinding(Date.now(), undefined)
@@ -242,12 +253,11 @@ function httpOf(settings: Settings): URL | undefined {
 }
 
 /** Returns the time of the node at an HTTP address, or undefined if it does not respond. */
-async function clockOf(http: URL | undefined): Promise<number | undefined> {
-  if (http === undefined) return undefined
+async function clockOf(node: URL | undefined, http: HttpClient): Promise<number | undefined> {
+  if (node === undefined) return undefined
   try {
-    const signal = AbortSignal.timeout(HTTP_TIMEOUT_MS)
-    const response = await fetch(new URL('/livez', http), { signal })
-    const date = Date.parse(response.headers.get('date') ?? '')
+    const response = await http.get(new URL('/livez', node), HTTP_TIMEOUT_MS)
+    const date = Date.parse(response.headers.date ?? '')
     return response.status === 200 && Number.isFinite(date) ? date : undefined
   } catch {
     return undefined

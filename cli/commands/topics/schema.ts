@@ -10,7 +10,7 @@ import { subjectPath } from '../../../libraries/schemas/rest-client.ts'
 import type { SchemaBody, VersionBody } from '../../../libraries/schemas/rest-types.ts'
 import type { Format, Reference } from '../../../libraries/schemas/schema.ts'
 import { type RegistryOptions, registryOption, withRegistry } from '../../client/registry.ts'
-import { EXIT, int32 } from '../../client/session.ts'
+import { bootstrapOption, commandConfigOption, EXIT, int32 } from '../../client/session.ts'
 import { ask } from '../../confirm.ts'
 import { formatOf, print, printRows, printStatus } from '../../output.ts'
 
@@ -30,7 +30,12 @@ export function addSchemaCommands(program: Command): void {
     .command('schema')
     .description('List, register, check, delete or import schemas')
   const add = (usage: string, help: string) =>
-    group.command(usage).description(help).addOption(registryOption())
+    group
+      .command(usage)
+      .description(help)
+      .addOption(registryOption())
+      .addOption(commandConfigOption())
+      .addOption(bootstrapOption().default(undefined))
   const addForFile = (name: string, help: string) =>
     add(`${name} <subject> <file>`, `${help} in a .avsc, .proto or .json file`)
       .option('--reference <name=subject:version...>', 'Schemas that this one refers to')
@@ -55,18 +60,18 @@ export function addSchemaCommands(program: Command): void {
     )
     .action(compatibility)
   add('import <url>', "Copy another registry's schemas, with their IDs and versions").action(
-    async (url: string, { registry }: RegistryOptions) => {
+    async (url: string, options: RegistryOptions) => {
       const { planImport } = await import('./schema-import.ts')
       const copy = (from: RestClient) =>
-        withRegistry(registry, async (to) => (await planImport(from, to)).apply(false))
+        withRegistry(options, async (to) => (await planImport(from, to)).apply(false))
       print(await withRegistry(url, copy))
     },
   )
 }
 
-function list({ registry, output }: RegistryOptions & { output: string }): Promise<void> {
-  const format = formatOf(output)
-  return withRegistry(registry, async (client) => {
+function list(options: RegistryOptions & { output: string }): Promise<void> {
+  const format = formatOf(options.output)
+  return withRegistry(options, async (client) => {
     const rows = []
     for (const subject of await client.subjects()) {
       const latest = await client.version(subject, 'latest')
@@ -88,9 +93,9 @@ function list({ registry, output }: RegistryOptions & { output: string }): Promi
   })
 }
 
-function get(subject: string, text: string | undefined, { registry }: RegistryOptions) {
+function get(subject: string, text: string | undefined, options: RegistryOptions) {
   const version = text === undefined || text === 'latest' ? 'latest' : int32(text, 'the version')
-  return withRegistry(registry, async (client) => {
+  return withRegistry(options, async (client) => {
     const path = `${subjectPath(subject)}/versions/${version}`
     print((await client.call<VersionBody>('GET', path)).schema.trimEnd())
   })
@@ -117,7 +122,7 @@ function schemaIn(file: string, { reference = [] }: FileOptions): SchemaBody {
 
 function register(subject: string, file: string, options: FileOptions): Promise<void> {
   const schema = schemaIn(file, options)
-  return withRegistry(options.registry, async (client) => {
+  return withRegistry(options, async (client) => {
     const { id } = await client.register(subject, schema, options.normalize)
     print(`${file} is registered in subject ${subject} with ID ${id}`)
   })
@@ -125,7 +130,7 @@ function register(subject: string, file: string, options: FileOptions): Promise<
 
 function check(subject: string, file: string, options: FileOptions): Promise<void> {
   const schema = schemaIn(file, options)
-  return withRegistry(options.registry, async (client) => {
+  return withRegistry(options, async (client) => {
     const verdict = await client.check(subject, schema, options.normalize)
     for (const message of verdict.messages ?? []) print(message)
     if (!verdict.is_compatible) throw new UserError(`${file} is not compatible with ${subject}`)
@@ -138,10 +143,10 @@ function check(subject: string, file: string, options: FileOptions): Promise<voi
 async function remove(
   subject: string,
   text: string | undefined,
-  { registry, permanent, yes }: RegistryOptions & { permanent?: boolean; yes?: boolean },
+  { permanent, yes, ...options }: RegistryOptions & { permanent?: boolean; yes?: boolean },
 ): Promise<void> {
   const given = text === undefined || text === 'latest' ? text : int32(text, 'the version')
-  await withRegistry(registry, async (client) => {
+  await withRegistry(options, async (client) => {
     const live = await client.versions(subject)
     const version = given === 'latest' ? (live.at(-1) ?? given) : given
     const path = subjectPath(subject) + (version === undefined ? '' : `/versions/${version}`)
@@ -158,13 +163,13 @@ async function remove(
 
 function compatibility(
   subject: string | undefined,
-  { registry, set, reset }: RegistryOptions & { set?: string; reset?: boolean },
+  { set, reset, ...options }: RegistryOptions & { set?: string; reset?: boolean },
 ): Promise<void> {
   if (LEVELS.some((one) => one === subject) && set === undefined) {
     throw new UserError(`${subject} is a level, not a subject; use --set ${subject}`, EXIT.usage)
   }
   const path = subject === undefined ? '/config' : subjectPath(subject, 'config')
-  return withRegistry(registry, async (client) => {
+  return withRegistry(options, async (client) => {
     if (set !== undefined) await client.call('PUT', path, { compatibility: set })
     if (reset && (await client.find(path)) !== undefined) await client.call('DELETE', path)
     print(await client.level(subject))
