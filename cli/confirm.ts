@@ -1,6 +1,7 @@
 /** The confirmation prompt for destructive commands. */
 import { createInterface } from 'node:readline/promises'
 import { UserError } from '../base/errors.ts'
+import { escaped } from './output.ts'
 
 /** Throws UserError unless the user confirms. Without a terminal, `--yes` is required. */
 export async function ask(question: string, isConfirmed: boolean): Promise<void> {
@@ -9,7 +10,7 @@ export async function ask(question: string, isConfirmed: boolean): Promise<void>
     throw new UserError(`this would ${question.replace(/\?$/, '')}; add --yes to confirm`, 2)
   }
   const prompt = createInterface({ input: process.stdin, output: process.stderr })
-  const response = await prompt.question(`${question} [y/N] `)
+  const response = await prompt.question(`${escaped(question, '\n')} [y/N] `)
   prompt.close()
   if (!/^y(es)?$/i.test(response.trim())) throw new UserError('cancelled; nothing was changed')
 }

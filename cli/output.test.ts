@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { formatOf, printRows, yamlOf } from './output.ts'
+import { formatOf, printRows, writeData, yamlOf } from './output.ts'
 
 describe('cli/output', () => {
   it('writes nested rows as YAML', () => {
@@ -24,6 +24,22 @@ describe('cli/output', () => {
       process.stdout.write = write
     }
     assert.equal(lines, 200_001)
+  })
+
+  it('escapes control codes for a terminal, and gives a pipe the exact bytes', () => {
+    const { write, isTTY } = process.stdout
+    const data = Buffer.concat([Buffer.from('\x1b[2J\u009b\r\té\n'), Buffer.of(0x9b)])
+    const written: unknown[] = []
+    process.stdout.write = (chunk: unknown) => written.push(chunk) > 0
+    try {
+      for (const isTerminal of [true, false]) {
+        process.stdout.isTTY = isTerminal
+        void writeData(data)
+      }
+    } finally {
+      Object.assign(process.stdout, { write, isTTY })
+    }
+    assert.deepEqual(written, ['\\u001b[2J\\u009b\\u000d\té\n\ufffd', data])
   })
 
   it('rejects an unknown format with the list of known ones', () => {

@@ -74,12 +74,14 @@ export function guardOutput(): void {
 
 /**
  * Resolves to true once the operating system has accepted all of `data`, or to false if the reader
- * has closed the pipe. Rejects with UserError on any other failure.
+ * has closed the pipe. Rejects with UserError on any other failure. A terminal gets control codes
+ * escaped, and a file or a pipe gets the exact bytes.
  */
 export function writeData(data: Buffer): Promise<boolean> {
   isWriteAwaited = true
+  const shown = process.stdout.isTTY ? escaped(data.toString(), '\n\t') : data
   return new Promise((resolve, reject) => {
-    process.stdout.write(data, (error?: NodeJS.ErrnoException | null) => {
+    process.stdout.write(shown, (error?: NodeJS.ErrnoException | null) => {
       if (error == null || error.code === 'EPIPE') resolve(error == null)
       else reject(outputError(error))
     })

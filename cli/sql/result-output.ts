@@ -25,6 +25,7 @@ export async function printResult(
 ): Promise<boolean> {
   const types = result.columnTypes()
   const printer = printerOf(result.deduplicatedColumnNames(), format)
+  if (prefix !== '') process.stdout.write(prefix)
   let count = 0
   for (let chunk = firstChunk; ; chunk = await result.fetchChunk()) {
     const rows = (chunk?.getRows() ?? []).map((row) =>
@@ -34,7 +35,7 @@ export async function printResult(
     count += rows.length
     let text = rows.length > 0 || isFirst ? printer(rows, isFirst) : ''
     if (rows.length === 0 && format === 'json') text += isFirst ? ']\n' : '\n]\n'
-    if (!(await writeData(Buffer.from(isFirst ? prefix + text : text)))) return false
+    if (!(await writeData(Buffer.from(text)))) return false
     if (rows.length === 0) return true
   }
 }
@@ -85,9 +86,7 @@ const textOf = (value: unknown): string => (typeof value === 'string' ? value : 
 function printerOf(names: readonly string[], format: ResultFormat): Printer {
   if (format === 'text' || format === 'wide') return tablePrinter(names)
   if (format === 'csv') {
-    // A file or a program needs the exact text, and only a terminal would interpret it.
-    const shown = process.stdout.isTTY ? escaped : String
-    const line = (row: readonly unknown[]) => `${shown(row.map(csvCell).join(','))}\n`
+    const line = (row: readonly unknown[]) => `${row.map(csvCell).join(',')}\n`
     return (rows, isFirst) => (isFirst ? [names, ...rows] : rows).map(line).join('')
   }
   const pairsOf = (row: readonly unknown[], separator: string) =>
