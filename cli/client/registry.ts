@@ -1,10 +1,12 @@
 /** Connects a command to a schema registry. */
 import { Option } from 'commander'
 import { UserError } from '../../base/errors.ts'
+import type { Cluster } from '../../libraries/client/cluster.ts'
 import { httpTransport, isHttpUrl } from '../../libraries/schemas/http-transport.ts'
 import { RestClient } from '../../libraries/schemas/rest-client.ts'
 import { RegistryError, UNAVAILABLE } from '../../libraries/schemas/rest-types.ts'
 import { InvalidSchemaError, MAP_ENTRIES } from '../../libraries/schemas/schema.ts'
+import { printStatus } from '../output.ts'
 import { HttpClient } from './http-client.ts'
 import { EXIT, type SharedOptions, withCluster } from './session.ts'
 
@@ -59,6 +61,23 @@ async function isOwnCluster(id: string | undefined, options: Target): Promise<bo
     { ...options, bootstrap, timeout, output: 'text' },
     async (cluster) => (await cluster.metadata([])).clusterId === id,
   )
+}
+
+/**
+ * Warns and resolves to true if the user has named no registry, and the default one reports that it
+ * belongs to another cluster. The same schema ID means something else there.
+ */
+export async function isForeignRegistry(cluster: Cluster, options: RegistryOptions) {
+  if (options.registry !== DEFAULT_URLS) return false
+  type Identity = { scope?: { clusters?: Record<string, string> } }
+  // Some registries lack this route. Any other failure recurs when a schema is requested.
+  const identity = await withRegistry(options, (client) =>
+    client.call<Identity>('GET', '/v1/metadata/id'),
+  ).catch(() => undefined)
+  const owner = identity?.scope?.clusters?.['kafka-cluster']
+  if (!owner || owner === (await cluster.metadata([])).clusterId) return false
+  printStatus('warning: the default schema registry belongs to another cluster; pass --registry')
+  return true
 }
 
 /** Returns any error that does not come from a registry or a schema as it is. */

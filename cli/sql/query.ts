@@ -8,6 +8,7 @@ import { readMetadata } from '../../libraries/client/admin/topics.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
+import { stableEnds } from '../client/open-transactions.ts'
 import { EXIT } from '../client/session.ts'
 import { ALL_TIME, type TimeRange } from '../client/time-range.ts'
 import { type Database, memoryLimitMb } from './duckdb.ts'
@@ -15,7 +16,7 @@ import { withPipesCopied } from './pipes.ts'
 import type { RecordDecoder } from './record-decoder.ts'
 import { printResult, type ResultFormat, type StartedResult } from './result-output.ts'
 import { statementsOf, type Token, tableNames, tokensOf } from './tokens.ts'
-import { endsOf, type Offsets, readTopic, sampleStarts } from './topic-reader.ts'
+import { type Offsets, readTopic, sampleStarts } from './topic-reader.ts'
 import { TopicTable } from './topic-table.ts'
 
 const MISSING_TABLE = /Table with name "?(.+?)"? does not exist/
@@ -36,6 +37,7 @@ export class Query {
   readonly #tables = new Map<string, TopicTable>()
   readonly #topicIds = new Map<string, string>()
   #tokens: readonly Token[] = []
+  #warnings: string[] = []
   #range = ALL_TIME
 
   constructor(cluster: Cluster, database: Database, options: QueryOptions) {
@@ -63,8 +65,10 @@ export class Query {
     if (statements.length === 0) throw new UserError('the query is empty', EXIT.usage)
     const topics = await this.#findTopics()
     // The ends are looked up before any topic is read, so that they belong to one moment.
-    const ends = await Promise.all(topics.map((topic) => endsOf(this.#cluster, topic)))
-    for (const [at, topic] of topics.entries()) await this.#update(connection, topic, ends[at]!)
+    const stable = await Promise.all(topics.map((topic) => stableEnds(this.#cluster, topic)))
+    this.#warnings = stable.flatMap(({ warnings }) => warnings)
+    for (const [at, topic] of topics.entries())
+      await this.#update(connection, topic, stable[at]!.ends)
     const bytes = [...this.#tables.values()].reduce((sum, one) => sum + one.rowGroupBytes, 0)
     await connection.run(`SET memory_limit = '${memoryLimitMb(bytes)}MB'`)
     const start = async (statement: readonly Token[], isLast: boolean) => {
@@ -88,9 +92,10 @@ export class Query {
   }
 
   warnings(): string[] {
-    return [...this.#tables.values()].flatMap(({ topic, decoder }) =>
+    const ofTables = [...this.#tables.values()].flatMap(({ topic, decoder }) =>
       decoder.warnings().map((line) => `warning: ${topic}: ${line}`),
     )
+    return [...ofTables, ...this.#warnings]
   }
 
   async #findTopics(): Promise<string[]> {

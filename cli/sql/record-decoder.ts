@@ -39,6 +39,8 @@ export interface SchemaSources {
   readonly value: TopicJson
   /** If false, the records are read without a registry that cannot be reached. */
   readonly isRequired: boolean
+  /** Whether the registry belongs to another cluster, and so must not be used. */
+  isForeign(): Promise<boolean>
 }
 
 /** Text stays as it is, and binary data gets the notation of a BLOB. */
@@ -50,6 +52,7 @@ export function textOf(bytes: Buffer): string {
 
 export class RecordDecoder {
   #sources: SchemaSources | undefined
+  #isForeign: boolean | undefined
   #shape = new JsonShape()
   readonly #declared = new Map<ParsedSchema, Map<string | undefined, ValueType>>()
   #hasTypeField = false
@@ -67,12 +70,8 @@ export class RecordDecoder {
     const key = record.key && this.#sources?.key.find(record.key, record.headers)
     const value = record.value && this.#sources?.value.find(record.value, record.headers)
     if (!(key instanceof Promise || value instanceof Promise)) return this.#row(record, key, value)
-    return Promise.all([key, value]).then(
-      (found) => this.#row(record, ...found),
-      (error: unknown) => {
-        this.#dropRegistry(error)
-        return this.decode(record)
-      },
+    return this.#fromRegistry(Promise.all([key, value])).then((found = [undefined, undefined]) =>
+      this.#row(record, ...found),
     )
   }
 
@@ -110,7 +109,7 @@ export class RecordDecoder {
 
   /** Adds the columns of the subject's latest schema, if there is one. */
   async addLatestSchema(): Promise<void> {
-    const schema = await this.#sources?.value.latest().catch((error) => this.#dropRegistry(error))
+    const schema = this.#sources && (await this.#fromRegistry(this.#sources.value.latest()))
     if (schema) this.#declaredType(schema, schema.types[0])
   }
 
@@ -149,11 +148,19 @@ export class RecordDecoder {
     return lines
   }
 
-  /** Throws unless the records can be read without the registry. */
-  #dropRegistry(error: unknown): undefined {
-    const isUnreachable = error instanceof RegistryError && error.code === UNAVAILABLE
-    if (!isUnreachable || this.#sources?.isRequired) throw userErrorOf(error)
+  /** Resolves to undefined if the records have to be read without the registry from now on. */
+  async #fromRegistry<T>(request: Promise<T>): Promise<T | undefined> {
+    const { isForeign, isRequired } = this.#sources!
+    try {
+      const result = await request
+      this.#isForeign ??= await isForeign()
+      if (!this.#isForeign) return result
+    } catch (error) {
+      const isUnreachable = error instanceof RegistryError && error.code === UNAVAILABLE
+      if (!isUnreachable || isRequired) throw userErrorOf(error)
+    }
     this.#sources = undefined
+    return undefined
   }
 
   #row(record: ConsumedRecord, foundKey?: Found | null, found?: Found | null): Row {

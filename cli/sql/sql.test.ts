@@ -307,6 +307,24 @@ describe('cli/sql', () => {
     assert.deepEqual(await client.admin.listGroups(), [])
   })
 
+  it('warns if an open transaction hides records, as consume does', async () => {
+    await fill('held', [{ value: '1' }])
+    const consume = [
+      'consume',
+      'held',
+      '--from-beginning',
+      '-e',
+      '--isolation-level=read_committed',
+    ]
+    await client.transactional('holder').transaction(async (tx) => {
+      await tx.send(raw('held'), { value: Buffer.from('2'), partition: 0 })
+      await fill('held', [{ value: '3' }])
+      assert.match((await run('select count(*) from held')).err, /open transaction/)
+      assert.match((await start(...consume).done).err, /open transaction/)
+      assert.equal((await start(...consume, '-p', '1').done).err, '')
+    })
+  })
+
   it('reads all rows of a pipe, however often DuckDB binds the statement', async () => {
     await fill('piped', [{ value: '{"a":1}' }])
     const csv = "read_csv('/dev/stdin')"

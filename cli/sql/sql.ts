@@ -6,6 +6,7 @@ import { Catalog } from '../../libraries/schemas/catalog.ts'
 import type { MapEntries } from '../../libraries/schemas/schema.ts'
 import { TopicJson } from '../../libraries/schemas/topic-json.ts'
 import {
+  isForeignRegistry,
   mapEntriesOption,
   type RegistryOptions,
   registryOption,
@@ -78,7 +79,7 @@ async function runSql(cluster: Cluster, sql: string, options: SqlOptions, hasReg
     format,
     latest: options.latest ?? [],
     isRepeated: everyMs !== undefined,
-    decoderOf: (topic) => decoderOf(topic, options, hasRegistry),
+    decoderOf: (topic) => decoderOf(cluster, topic, options, hasRegistry),
   })
   const isRedrawn = everyMs !== undefined && process.stdout.isTTY
   let shown: readonly string[] = []
@@ -115,7 +116,12 @@ function intervalOf(text: string): number {
 }
 
 /** The default registry is local, so its IDs mean nothing for the records of a remote cluster. */
-async function decoderOf(topic: string, options: SqlOptions, isRequired: boolean) {
+async function decoderOf(
+  cluster: Cluster,
+  topic: string,
+  options: SqlOptions,
+  isRequired: boolean,
+) {
   if (!isRequired && !addressesOf(options.bootstrap).every((one) => LOOPBACK.test(one))) {
     return new RecordDecoder(undefined)
   }
@@ -123,6 +129,7 @@ async function decoderOf(topic: string, options: SqlOptions, isRequired: boolean
     const catalog = new Catalog(client)
     const key = new TopicJson(catalog, topic, 'key', { ...options, omitsIds: true })
     const value = new TopicJson(catalog, topic, 'value', { ...options, omitsIds: true })
-    return new RecordDecoder({ key, value, isRequired })
+    const isForeign = async () => !isRequired && isForeignRegistry(cluster, options)
+    return new RecordDecoder({ key, value, isRequired, isForeign })
   })
 }

@@ -26,12 +26,6 @@ const PROGRESS_EVERY_MS = { terminal: 200, other: 10_000 }
 /** An offset for each partition. */
 export type Offsets = ReadonlyMap<number, number>
 
-export async function endsOf(cluster: Cluster, topic: string): Promise<Offsets> {
-  const requests = remoteRequests(cluster)
-  const partitions = [...(await requests.retried(() => requests.leaders(topic))).keys()]
-  return lookUpOffsets(requests, { topic, partitions, at: 'latest', isReadCommitted: true })
-}
-
 /** Returns the offsets from which to read a sample of the newest records. */
 export async function sampleStarts(
   cluster: Cluster,

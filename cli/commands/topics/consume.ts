@@ -11,7 +11,13 @@ import type { ConsumedRecord } from '../../../libraries/client/fetcher.ts'
 import { ClassicMembership } from '../../../libraries/client/group/classic-membership.ts'
 import { jsonOf } from '../../../libraries/client/record-json.ts'
 import type { MapEntries } from '../../../libraries/schemas/schema.ts'
-import { mapEntriesOption, type RegistryOptions, registryOption } from '../../client/registry.ts'
+import { stableEnds } from '../../client/open-transactions.ts'
+import {
+  isForeignRegistry,
+  mapEntriesOption,
+  type RegistryOptions,
+  registryOption,
+} from '../../client/registry.ts'
 import {
   EXIT,
   int32,
@@ -115,6 +121,7 @@ async function consume(
   const decode = options.schema
     ? (await import('../../records/schema-json.ts')).jsonDecoder(cluster, topic, options)
     : undefined
+  if (options.schema) await isForeignRegistry(cluster, options)
   const range = checkedRange(options, cluster.clock.nowMs())
   const subscription = await subscriptionOf(cluster, topic, options, range)
   const interrupt = () => void subscription.close()
@@ -143,6 +150,9 @@ async function subscriptionOf(
     throw new UserError('--offset requires --partition', EXIT.usage)
   }
   const partitions = partition === undefined ? undefined : [int32(partition, '--partition')]
+  if (options.exit === true && options.isolationLevel === 'read_committed') {
+    for (const line of (await stableEnds(cluster, topic, partitions)).warnings) printStatus(line)
+  }
   const isFromStart = options.fromBeginning ?? (options.since ?? options.until) !== undefined
   // A time in the future has no offset yet.
   const timeMs = Math.min(sinceMs, cluster.clock.nowMs())

@@ -6,7 +6,12 @@ import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { KafkaError } from '../../../libraries/client/errors.ts'
 import { Producer, type ProducerRecord } from '../../../libraries/client/producer.ts'
 import type { MapEntries } from '../../../libraries/schemas/schema.ts'
-import { mapEntriesOption, type RegistryOptions, registryOption } from '../../client/registry.ts'
+import {
+  isForeignRegistry,
+  mapEntriesOption,
+  type RegistryOptions,
+  registryOption,
+} from '../../client/registry.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
 import { printStatus, statOfStream } from '../../output.ts'
 import { checkCharset, linesOf, RECORD_BYTES_MAX } from '../../records/input-lines.ts'
@@ -94,6 +99,7 @@ async function produce(topic: string, named: string | undefined, given: ProduceO
     : undefined
   const single = plain && encode ? await encode(plain) : plain
   await withCluster(options, async (cluster) => {
+    if (options.schema) await isForeignRegistry(cluster, options)
     const deliveryTimeoutMs = cluster.options.timeoutMs
     const producer = new Producer(cluster, { compression: options.compression, deliveryTimeoutMs })
     const sender = new LineSender(producer, topic)
