@@ -3,13 +3,12 @@
  *
  * Reading past a busy key finds work for idle handlers. But offsets are committed as a prefix, so
  * a rebalance or `close()` must first drain the records that were passed, or else the next owner
- * repeats the later ones. The limit is therefore the time that the handler needs for them.
+ * repeats the later ones. The limit is therefore the time that the handler needs for them, with a
+ * margin, because it can slow down at any time.
  */
 
-/** The assumed duration of a key's calls until one of them has ended. */
-const UNMEASURED_MS = 1500
-/** A key that is busy for longer is hot, and limits the throughput however far the reading goes. */
-const HOT_KEY_MS = 1000
+/** A short burst needs at most this part of a drain's timeout, so it fits if calls slow 20-fold. */
+const BURST_PART = 1 / 22
 /** The weight of an earlier duration in an estimate falls by this factor with each call. */
 export const ESTIMATE_DECAY = 0.9
 
@@ -29,21 +28,20 @@ export function nextEstimateMs(estimateMs: number | undefined, tookMs: number): 
 }
 
 /**
- * Returns how many records of a key may wait, if a drain may take `drainMs`. They are a burst if
- * all its records since it was last idle are consecutive in their partition, so that other keys are
- * found only after the last one. `handlerMs` is the estimate for the calls of all keys.
+ * Returns how many records of a key may wait as a short burst, or 0. `burstLength` is the number of
+ * consecutive records that the key has received, of which `depth` are waiting. If it has had others
+ * since it was last idle, it is a hot key, which limits the throughput however far the reading goes.
+ * `handlerMs` is the estimate for the calls of all keys.
  */
-export function waitingMaxOf(
-  pace: KeyPace | undefined,
+export function burstMaxOf(
+  { depth, burstLength, pace }: { depth: number; burstLength: number; pace: KeyPace | undefined },
   handlerMs: number | undefined,
-  isBurst: boolean,
   concurrency: number,
-  drainMs: number,
+  drainTimeoutMs: number,
 ): number {
-  const unmeasured = drainMs / UNMEASURED_MS
+  if (burstLength < depth + (pace?.count ?? 0)) return 0
+  const burstMs = drainTimeoutMs * BURST_PART
+  if (pace !== undefined) return burstMs / pace.callMs - pace.count
   // If each burst had to be measured first, those shorter than this would leave handlers idle.
-  const burst = isBurst && handlerMs !== undefined ? Math.min(concurrency, drainMs / handlerMs) : 0
-  if (pace === undefined) return Math.max(unmeasured, burst)
-  const untilHot = Math.max(unmeasured, HOT_KEY_MS / pace.callMs - pace.count)
-  return Math.min(drainMs / pace.callMs, isBurst ? Infinity : untilHot)
+  return Math.min(concurrency, burstMs / (handlerMs ?? Infinity))
 }

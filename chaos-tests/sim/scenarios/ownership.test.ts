@@ -140,9 +140,8 @@ async function drain(all: Operated, random: SimRandom) {
   const keys = keysOf(2000, (at) => (random.unit() < hotPart ? 'hot' : at))
   await group.fill(random.pick([1, 6]), keys)
   const options = { concurrency: random.pick([10, 64]) }
-  // The handler may have been quick until shortly before. In its first second, a hot key cannot be
-  // told from a burst, which the reading passes.
-  const slowFromMs = all.cluster.nowMs + random.pick([0, 3000])
+  // The handler may have been quick until shortly before.
+  const slowFromMs = all.cluster.nowMs + random.pick([0, 1500])
   const costMs = (key: string) =>
     all.cluster.nowMs < slowFromMs ? 20 : key === 'hot' ? hotMs : otherMs
   const { consumer } = await group.join('a', options, costMs)

@@ -11,7 +11,7 @@ import { ProcessingError } from '../errors.ts'
 import type { ConsumedRecord } from '../fetched-batches.ts'
 import type { Log } from '../observe/log.ts'
 import { isObserved, isPromise, type Observer, observed } from '../observe/observed.ts'
-import { ESTIMATE_DECAY, type KeyPace, nextPace, waitingMaxOf } from '../read-ahead.ts'
+import { burstMaxOf, ESTIMATE_DECAY, type KeyPace, nextPace } from '../read-ahead.ts'
 import { attemptDelayMs, faultOf } from '../retry.ts'
 import { NotReadyError, whenReady } from '../topics/codec.ts'
 import type { Topic } from '../topics/topic.ts'
@@ -92,6 +92,8 @@ interface Queue {
 
 /** How many records of a partition may wait for their keys, for each unit of concurrency. */
 const AHEAD_PER_HANDLER = 16
+/** Outside a short burst, a drain allows at least this long for each job. */
+const JOB_MS_MIN = 1500
 /** The part of `closeTimeout` that the waiting records may need. */
 const DRAIN_PART = 0.5
 /** After starting handlers for this long, yield to the event loop for heartbeats and fetches. */
@@ -267,9 +269,11 @@ export class Dispatcher {
     const jobMs = this.#jobMs ?? 0
     const depth = lastLane?.waiting?.length ?? 0
     const pace = lastLane?.pace
-    const isBurst = burstLength >= depth + (pace?.count ?? 0)
-    const depthMax = waitingMaxOf(pace, this.#jobMs, isBurst, concurrency, drainMs)
-    if (depth > depthMax || depth * (pace?.callMs ?? jobMs) > drainMs) return false
+    const depthMax = Math.max(
+      drainMs / Math.max(JOB_MS_MIN, jobMs, pace?.callMs ?? 0),
+      burstMaxOf({ depth, burstLength, pace }, this.#jobMs, concurrency, closeTimeoutMs),
+    )
+    if (depth > depthMax) return false
     const { claims } = this.#subscription
     const waitingMax = (concurrency * drainMs) / jobMs
     if (waiting * claims.length <= waitingMax) return true

@@ -1,10 +1,9 @@
 /** A work queue that runs the jobs of each key in order, for up to `concurrency` keys at a time. */
 import type { Clock } from '../../../../base/clock.ts'
-import { type KeyPace, nextEstimateMs, nextPace, waitingMaxOf } from '../../../client/read-ahead.ts'
+import { burstMaxOf, type KeyPace, nextEstimateMs, nextPace } from '../../../client/read-ahead.ts'
 
-/** How long a drain waits for calls that follow each other, and how much of that is planned. */
+/** How long a drain waits for calls that follow each other. */
 export const DRAIN_MS_MAX = 27_000
-const PLANNED_DRAIN_MS = 12_000
 /** This many jobs may wait for each handler however slow it is, so that keys run concurrently. */
 const WAITING_MIN = 8
 
@@ -45,9 +44,8 @@ export class Lanes<T> {
     if (isBusy && this.#queuedCount >= concurrency * WAITING_MIN) return true
     const depth = this.#waiting.get(key)?.length ?? 0
     if (depth < WAITING_MIN) return false
-    const pace = this.#paces.get(key)
-    const isBurst = burstLength >= depth + (pace?.count ?? 0)
-    return depth >= waitingMaxOf(pace, this.#handlerMs, isBurst, concurrency, PLANNED_DRAIN_MS)
+    const burst = { depth, burstLength, pace: this.#paces.get(key) }
+    return depth >= burstMaxOf(burst, this.#handlerMs, concurrency, DRAIN_MS_MAX)
   }
 
   add(key: string, job: T): void {
