@@ -1,54 +1,101 @@
-/** Tests programs whose producers all have clocks that are two minutes ahead of their own. */
+/** Tests programs whose producers have fast clocks, either always or for one batch. */
 import assert from 'node:assert/strict'
 import { app, json, string, topic, tumbling } from '../../libraries/streams/app.ts'
 import { Site } from './backlog/site.ts'
 
-const COUNT = 50
 const topicOf = (name: string) => topic(name, { key: string, value: json<number>() })
 
-/** Writes a row and then an order with the same value, once for each second. */
-async function fill(site: Site): Promise<void> {
-  for (const name of ['rows', 'orders', 'out']) await site.create(name, 1)
-  const startMs = site.client.clock.nowMs() + 120_000
-  const records = Array.from({ length: COUNT }, (_, value) => {
-    return { key: 'a', value, timestampMs: startMs + value * 1000 }
+function recordsOf(site: Site, length: number, aheadMs: number, stepMs: number, key = 'a') {
+  const startMs = Math.floor(site.client.clock.nowMs()) + aheadMs
+  return Array.from({ length }, (_, value) => ({
+    key,
+    value,
+    timestampMs: startMs + value * stepMs,
+  }))
+}
+
+/** Starts a program, and returns a function that counts the records of 'a' in closed windows. */
+async function startCounting(site: Site, isPunctual: boolean): Promise<() => number> {
+  await site.create('orders', 1)
+  if (isPunctual) await site.write('orders', recordsOf(site, 5, 0, 0, 'punctual'))
+  let sum = 0
+  const shop = app('shop', (t) => {
+    t.stream(topicOf('orders'))
+      .filter((_, key) => key === 'a')
+      .window(tumbling(100, { grace: 0 }))
+      .count('counts')
+      .final()
+      .each('note', {}, (count) => {
+        sum += count
+      })
   })
-  for (const name of ['rows', 'orders']) await site.write(name, records)
+  await site.start('a', () => shop)
+  await site.runFor(500)
+  return () => sum
 }
 
 describe('records from fast clocks', () => {
-  for (const isDeclared of [false, true]) {
-    it(`look up the rows of their time ${isDeclared ? 'after keyBy' : 'in their task'}`, () =>
-      Site.play('lookup', async (site) => {
-        await fill(site)
-        const options = isDeclared ? ({ clockSkew: '5m' } as const) : {}
-        const shop = app('shop', (t) => {
-          const orders = t.stream(topicOf('orders'), options)
-          const keyed = isDeclared ? orders.keyBy('by-key', (_, key) => key, string) : orders
-          keyed
-            .lookup(t.table('rows', topicOf('rows'), options), (order, row) => row - order)
-            .to(topicOf('out'))
-        })
-        await site.start('a', () => shop)
-        assert.deepEqual(await site.read('out', COUNT), Array(COUNT).fill(['a', 0]))
+  for (const count of [5, 50]) {
+    for (const hasKeyBy of [false, true]) {
+      it(`look up ${count} rows of their time ${hasKeyBy ? 'after keyBy' : 'in their task'}`, () =>
+        Site.play('lookup', async (site) => {
+          for (const name of ['rows', 'orders', 'out']) await site.create(name, 1)
+          const records = recordsOf(site, count, 120_000, 1000)
+          for (const name of ['rows', 'orders']) await site.write(name, records)
+          const shop = app('shop', (t) => {
+            const orders = t.stream(topicOf('orders'))
+            const keyed = hasKeyBy ? orders.keyBy('by-key', (_, key) => key, string) : orders
+            keyed
+              .lookup(t.table('rows', topicOf('rows')), (order, row) => row - order)
+              .to(topicOf('out'))
+          })
+          await site.start('a', () => shop)
+          assert.deepEqual(await site.read('out', count), Array(count).fill(['a', 0]))
+        }))
+    }
+  }
+
+  for (const isPunctual of [false, true]) {
+    const where = isPunctual ? 'after punctual ones' : 'in a new partition'
+
+    it(`close the windows of a simulation ${where}`, () =>
+      Site.play('simulation', async (site) => {
+        const counted = await startCounting(site, isPunctual)
+        await site.write('orders', recordsOf(site, 300, 60_000, 1000))
+        await site.runFor(1000)
+        assert.equal(counted(), 299)
+      }))
+
+    it(`close windows while they keep arriving ${where}`, () =>
+      Site.play('steady', async (site) => {
+        const counted = await startCounting(site, isPunctual)
+        for (let at = 0; at < 10; at++) {
+          await site.write('orders', recordsOf(site, 10, 1_800_000, 0))
+          await site.runFor(400)
+        }
+        assert.equal(counted(), 90)
+        assert.equal(
+          site.events.filter(({ event }) => event === 'streams.time_unconfirmed').length,
+          1,
+        )
       }))
   }
 
-  it('close windows only within clockSkew', () =>
-    Site.play('windows', async (site) => {
-      await fill(site)
-      const timestampMs = site.client.clock.nowMs() + 1_800_000
-      await site.write('orders', Array(40).fill({ key: 'a', value: 0, timestampMs }))
-      const closed: unknown[] = []
-      const shop = app('shop', (t) => {
-        t.stream(topicOf('orders'), { clockSkew: '5m' })
-          .window(tumbling('1s', { grace: 0 }))
-          .count('seconds')
-          .final()
-          .each('note', {}, (count) => void closed.push(count))
-      })
-      await site.start('a', () => shop)
-      await site.runFor(5000)
-      assert.equal(closed.length, COUNT - 1)
-    }))
+  for (const [count, stepMs, pauseMs] of [
+    [1, 0, 7000],
+    [40, 0, 0],
+    [40, 1000, 7000],
+    [500, 1, 1000],
+  ] as const) {
+    it(`make no record late ${pauseMs} ms after one batch of ${count}`, () =>
+      Site.play('batch', async (site) => {
+        const counted = await startCounting(site, true)
+        await site.write('orders', recordsOf(site, count, 1_800_000, stepMs))
+        await site.runFor(pauseMs)
+        await site.write('orders', recordsOf(site, 100, 0, 1))
+        await site.write('orders', recordsOf(site, 1, 1000, 0, 'end'))
+        await site.runFor(1000)
+        assert.equal(counted(), 100)
+      }))
+  }
 })

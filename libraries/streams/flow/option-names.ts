@@ -13,7 +13,6 @@ const RETRY: OptionNames<RetryOptions> = {
 export const TIME_OPTIONS: OptionNames<TimeOptions> = {
   time: true,
   maxAhead: true,
-  clockSkew: true,
   idle: true,
   quiet: true,
   strict: true,

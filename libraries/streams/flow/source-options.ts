@@ -12,8 +12,6 @@ export interface TimeOptions<K = unknown, V = unknown> {
   readonly time?: (value: V, key: K, record: RecordInfo) => number
   /** A record whose time is further ahead of this machine's clock fails. Default: 1 hour. */
   readonly maxAhead?: Duration
-  /** A time that is further ahead of this machine's clock is an outlier. Default: 10 s. */
-  readonly clockSkew?: Duration
   /**
    * After this long without a record, a partition's time follows the wall clock, lagging by this
    * duration, so that the last windows close. By default, they stay open until more records arrive.
@@ -91,7 +89,6 @@ export function sourceOf(
     maxAheadMs: msOf(maxAhead) ?? (isOwn ? Infinity : MAX_AHEAD_MS),
     idleMs: msOf(idle),
     quietMs: msOf(quiet),
-    clockSkewMs: msOf(options.clockSkew),
     isStrict: strict,
     startAt: startOf(topic.name, options.startAt),
     partitioner,
@@ -113,7 +110,6 @@ export function checkSameOptions(first: Source, options: StreamOptions): void {
     'dead',
     'time',
     'maxAheadMs',
-    'clockSkewMs',
     'idleMs',
     'quietMs',
     'isStrict',
@@ -132,7 +128,6 @@ export function checkSameTime(nodes: readonly Node[]): void {
   const sources = nodes.flatMap(({ source }) => source ?? [])
   for (const [option, field] of [
     ['time', 'time'],
-    ['clockSkew', 'clockSkewMs'],
     ['idle', 'idleMs'],
     ['quiet', 'quietMs'],
     ['strict', 'isStrict'],

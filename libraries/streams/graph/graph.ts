@@ -134,7 +134,6 @@ export interface Source {
    * undefined, there is a limit only if the records reach windows or timers.
    */
   readonly maxAheadMs: number | undefined
-  readonly clockSkewMs: number | undefined
   /** Returns a record's event time. If undefined, that is the record's timestamp. */
   readonly time: ((value: unknown, key: unknown, record: RecordInfo) => number) | undefined
   /** After this long without a record, time follows the wall clock. Undefined means never. */

@@ -15,12 +15,15 @@ import type { Position, TopicPartition } from '../partition.ts'
 import { Feed, type Highest } from '../time/feed.ts'
 import { FetchProgress, NEVER } from '../time/fetch-progress.ts'
 import {
+  CONFIRMATIONS,
   GAP_MS_MAX,
+  JUMP_MS,
   judge,
+  LEAP_WAIT_MS,
   PartitionClock,
-  WITNESS_BYTES_MAX,
   WITNESSES_MAX,
   type Witness,
+  type WitnessAt,
 } from '../time/partition-clock.ts'
 import type { Reports } from '../time/reports.ts'
 import type { Spill } from '../time/spill.ts'
@@ -137,7 +140,7 @@ export class Input {
     const { timeMs = -1, reachedMs = -1 } = position
     this.arrivedMs = deps.wallClock.nowMs()
     const clockMs = reachedMs !== -1 || plan.isSorted ? reachedMs : timeMs
-    this.#clock = new PartitionClock(clockMs, deps.clock.nowMs(), this.arrivedMs)
+    this.#clock = new PartitionClock(clockMs, deps.clock.nowMs(), this.arrivedMs, plan.jumpMs)
     this.#findings = new TimeFindings(plan.jumpMs)
     if (!plan.isSorted || (!this.isOwn && reachedMs !== -1)) this.#feed = new Feed(timeMs)
   }
@@ -257,13 +260,13 @@ export class Input {
     if (!isStalled || this.buffer !== undefined || this.#aheadOffset === this.readTo) return
     this.#aheadOffset = this.readTo
     const tail = Array.from(this.#queue.tail(WITNESSES_MAX), ({ reader, arrivedMs }) => {
-      return { arrivedMs, ...this.#witnessOf(reader, arrivedMs) }
+      return this.#witnessOf(reader, arrivedMs)
     })
-    let last: (typeof tail)[number] | undefined
+    let last: Witness | undefined
     for (const [at, one] of tail.entries()) {
       const clockMs = Number(last?.timeMs ?? this.moment!.ms)
       if (one.timeMs < clockMs) continue
-      const timeMs = this.#judge(clockMs, one.timeMs, true, (index) => tail[at + 1 + index])
+      const timeMs = this.#judge(clockMs, one, true, (index) => tail[at + 1 + index])
       if (timeMs === undefined) this.#aheadOffset = -1
       if (timeMs === one.timeMs) last = one
     }
@@ -405,7 +408,9 @@ export class Input {
   }
 
   #report(timeMs: EventMs, placeMs: ProgressMs): void {
-    const finding = this.#findings.add(this.record.offset, timeMs, this.#clock.reachedMs, placeMs)
+    const { reachedMs } = this.#clock
+    const isLeap = this.#clock.isLeap(reachedMs, timeMs, this.arrivedMs) && this.#hasWallClock
+    const finding = this.#findings.add(this.record.offset, timeMs, reachedMs, placeMs, isLeap)
     // Without windows and timers, no record is late.
     if (finding === undefined || (finding.kind === 'followed' && !this.plan.isJudged)) return
     this.#deps.onTimeFinding({ topic: this.topic, partition: this.index }, finding)
@@ -436,9 +441,10 @@ export class Input {
     if (this.plan.mayLoop) this.#checkLoop(reader)
     this.#feed ??= new Feed(-1)
     const clockMs = Math.max(0, this.#clock.reachedMs)
-    const timeMs = this.#isFutureOutlier(this.#validMs, this.arrivedMs)
-      ? this.#placeOfFuture(isEndKnown)
-      : this.#judge(clockMs, this.#validMs, isEndKnown, this.#witnessAt)
+    const isJump = this.plan.hasOutliers && this.#validMs > clockMs + this.plan.jumpMs
+    const timeMs = isJump
+      ? this.#judge(clockMs, this.#current, isEndKnown, this.#witnessAt)
+      : this.#validMs
     if (timeMs === undefined) {
       this.#state = 'undecided'
       return
@@ -455,58 +461,58 @@ export class Input {
     return isValid && this.aheadMs(timestampMs, this.plan.maxAheadMs) === 0 ? timestampMs : -1
   }
 
-  #isFutureOutlier(timeMs: EventMs, arrivedMs: WallMs): boolean {
-    if (timeMs <= this.#clock.punctualMsAt(arrivedMs) + this.plan.clockSkewMs) return false
-    if (!this.plan.hasOutliers || this.#deps.isClockStopped?.() === true) return false
-    // A test can step through time with its timestamps alone, without advancing its virtual clock.
-    const isTest = this.#deps.isClockStopped !== undefined
-    return !isTest || timeMs > Math.max(0, this.#clock.reachedMs) + this.plan.jumpMs
-  }
-
-  /** The stamp of the current record by its own time, if it is part of a run of future records. */
-  get futureStamp(): Stamp | undefined {
-    if (this.#state !== 'ready' || this.#validMs <= this.moment!.ms) return undefined
-    const isRun = (this.#witnessAt(0)?.timeMs ?? -1) < 0
-    return isRun ? { ms: Number(this.#validMs), tie: this.moment!.tie } : undefined
-  }
-
-  /** Returns the place of a future record, or undefined until the records after it are fetched. */
-  #placeOfFuture(isEndKnown: boolean): ProgressMs | undefined {
-    const { isTimed, isFollowed, isTable, isStrict } = this.plan
-    const { reachedMs } = this.#clock
-    const nowMs = this.#clock.punctualMsAt(this.arrivedMs)
-    const isHistory = reachedMs > 0 && reachedMs < nowMs - MAX_AHEAD_MS
-    if (isTimed || isFollowed || isTable || isStrict || isHistory)
-      return this.#pacedMsAt(this.arrivedMs)
-    // The record looks up the present rows, unless a record after it needs earlier ones.
-    for (let at = 0, sizeBytes = 0; reachedMs < nowMs && at < WITNESSES_MAX; at++) {
-      const witness = this.#witnessAt(at)
-      if (witness === undefined)
-        return isEndKnown && this.fetches.isAtEnd(this.readTo) ? nowMs : undefined
-      if (witness.timeMs >= 0) return -1
-      sizeBytes += witness.sizeBytes
-      if (sizeBytes >= WITNESS_BYTES_MAX) break
-    }
-    return nowMs
+  get #hasWallClock(): boolean {
+    return this.#deps.isClockStopped?.() !== true
   }
 
   /** Whether a time is clearly ahead of the wall clock. */
   isFuture(timeMs: number): boolean {
-    return this.#deps.isClockStopped?.() !== true && this.aheadMs(timeMs, this.plan.clockSkewMs) > 0
+    return this.#hasWallClock && this.aheadMs(timeMs, JUMP_MS) > 0
   }
 
-  /** Returns where a past time moves the clock, or undefined until its witnesses are fetched. */
-  #judge(
-    clockMs: ProgressMs,
-    timeMs: EventMs,
-    isEndKnown: boolean,
-    witnessAt: (index: number) => Witness | undefined,
-  ): number | undefined {
-    const { isJudged, jumpMs } = this.plan
-    if (!isJudged || timeMs <= clockMs + jumpMs) return timeMs
-    const judgement = judge(clockMs, timeMs, jumpMs, witnessAt)
-    const isFinal = judgement.isFinal || (isEndKnown && this.fetches.isAtEnd(this.readTo))
-    return isFinal ? judgement.timeMs : undefined
+  /** Returns the time to which a record moves the clock, or undefined while it needs witnesses. */
+  #judge(clockMs: ProgressMs, jump: Witness, isEndKnown: boolean, witnessAt: WitnessAt) {
+    const { hasOutliers, isJudged, isTimed, isFollowed, isStrict, isTable, jumpMs } = this.plan
+    const { arrivedMs } = jump
+    const clock = this.#clock
+    const isFuture = hasOutliers && this.#hasWallClock && clock.isFuture(jump.timeMs, arrivedMs)
+    if (!isJudged && !isFuture) return jump.timeMs
+    const { timeMs, isFinal } = judge(clockMs, jump.timeMs, jumpMs, witnessAt)
+    const isAtEnd = isEndKnown && this.fetches.isAtEnd(this.readTo)
+    if (!isFinal && !isAtEnd) return undefined
+    if (!isFuture || !clock.isLeap(clockMs, timeMs, arrivedMs)) return timeMs
+
+    const isConfirmed = isFinal || clock.outlierCount >= CONFIRMATIONS
+    const isPunctual = clockMs > 0 && !clock.isFuture(clockMs, arrivedMs)
+    if (isTimed || isFollowed) {
+      const lasts = isConfirmed ? clock.lasts(jump, witnessAt) : undefined
+      if (lasts !== undefined) return lasts ? timeMs : this.#pacedMsAt(arrivedMs)
+      if (!isAtEnd) return undefined
+      if (isConfirmed && !isPunctual) return timeMs
+      return this.#awaitsWitnesses(arrivedMs) ? undefined : this.#pacedMsAt(arrivedMs)
+    }
+    // Without windows and timers, no record is late, and the clock only orders the lookups.
+    if (isConfirmed) return timeMs
+    if (isStrict && this.#awaitsWitnesses(arrivedMs)) return undefined
+    // A table that followed one wrong row would apply its later rows after their lookups.
+    const isLoneRow = isTable && clock.outlierCount === 0 && witnessAt(0) === undefined
+    if (!isPunctual && !isLoneRow) return timeMs
+    // An outlier of a current stream looks up the present rows.
+    const nowMs = clock.punctualMsAt(arrivedMs)
+    return isTable || isStrict || clockMs < nowMs - MAX_AHEAD_MS ? -1 : nowMs
+  }
+
+  /** The wait ends with a fetch, so that an outage does not count as silence. */
+  #awaitsWitnesses(arrivedMs: WallMs): boolean {
+    const isTest = this.#deps.isClockStopped !== undefined
+    if (isTest) return false
+    const waitMs = Math.min(this.#quietMsMax, this.plan.isStrict ? Infinity : LEAP_WAIT_MS)
+    return Math.max(0, this.fetches.atEndMs - arrivedMs) < waitMs
+  }
+
+  get #current(): Witness {
+    const { offset, sizeBytes } = this.record
+    return { offset, timeMs: this.#validMs, arrivedMs: this.arrivedMs, sizeBytes }
   }
 
   /** Returns a fetched record after the current one. Callers must not skip an index. */
@@ -521,9 +527,7 @@ export class Input {
   #witnessOf(reader: BatchReader, arrivedMs: WallMs): Witness {
     this.#later.read(reader)
     const { offset, sizeBytes } = reader
-    const timeMs = this.#validMsOf(this.#later)
-    const isFuture = this.#isFutureOutlier(timeMs, arrivedMs)
-    return { offset, timeMs: isFuture ? -1 : timeMs, sizeBytes }
+    return { offset, timeMs: this.#validMsOf(this.#later), arrivedMs, sizeBytes }
   }
 
   #tieAt(offset: number): string {

@@ -204,8 +204,6 @@ export class Lane {
       first = stamp
     }
     if (next === undefined) return this.#blocked()
-    const future = this.#firstFuture()
-    if (future !== undefined) [next, first] = [future, future.moment!]
     const { seenMs } = next.moment!
     let isReady = this.#before === undefined || !isBefore(this.#before.#passedOn(seenMs), first)
     for (const input of inputs) {
@@ -215,22 +213,6 @@ export class Lane {
     if (isReady) return next
     this.#worker.onWanted(seenMs)
     return undefined
-  }
-
-  /**
-   * Future records do not move the clock, so their stamps do not order them. If the lane has only
-   * such records and no window or timer, this returns the input with the earliest own time.
-   */
-  #firstFuture(): Input | undefined {
-    if (this.#timed.length > 0 || this.waiting.length > 0) return undefined
-    let next: Input | undefined
-    let first = END
-    for (const input of this.inputs) {
-      const stamp = input.moment === undefined ? END : input.futureStamp
-      if (stamp === undefined) return undefined
-      if (isBefore(stamp, first)) [next, first] = [input, stamp]
-    }
-    return next
   }
 
   #blocked(): undefined {

@@ -342,7 +342,7 @@ describe('records that are ahead of the wall clock', () => {
       await d.send(events, key, 1, { timestampMs: ms })
       await d.advance('10s')
     }
-    assert.equal(sumOf(d), 48)
+    assert.equal(sumOf(d), 54)
   })
 
   it('look up the rows that exist', async () => {

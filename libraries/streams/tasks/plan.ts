@@ -47,14 +47,12 @@ export interface InputPlan {
   readonly isTimed: boolean
   /** Whether the quiet partitions of some operator with windows or timers follow its time. */
   readonly isFollowed: boolean
-  /** Whether some operator depends on its clock, so that a future time must not move it. */
+  /** Whether some operator depends on its clock, so that a jump into the future is judged. */
   readonly hasOutliers: boolean
   /** Whether its clock closes windows or fires timers, so that a jump to a past time is judged. */
   readonly isJudged: boolean
   /** A step in time up to this size is no jump, because the first timed operators all accept it. */
   readonly jumpMs: number
-  /** A time that is further ahead of the wall clock is a future time. */
-  readonly clockSkewMs: number
   readonly eventMsAt: TimeMapping
   /** The lowest `maxAhead` among the nodes, and that of a handler which does not set one. */
   readonly maxAheadMs: number
@@ -248,7 +246,6 @@ function inputPlanner(
       hasOutliers: hasOrder && (isFollowed || mayLoop || nodes.some(flow.needsOrder)),
       isJudged: hasOrder && (isTimed || isFollowed) && !isUnordered(first),
       jumpMs: Math.max(JUMP_MS, graceMsOf(flow, nodes)),
-      clockSkewMs: sources.find((one) => one.clockSkewMs !== undefined)?.clockSkewMs ?? JUMP_MS,
       isTimed,
       isFollowed,
       eventMsAt: timeOf(first),

@@ -9,8 +9,11 @@ const FIRST_GAP_MS_MAX = 365 * 86_400_000
 
 /** A record whose time does not fit its partition. */
 export interface TimeFinding {
-  /** 'followed' is a jump that has moved the clock, and from which later records have returned. */
-  readonly kind: 'outlier' | 'followed'
+  /**
+   * 'unconfirmed' is a leap that has moved the clock. 'followed' is any jump that has moved it, and
+   * from which later records have returned.
+   */
+  readonly kind: 'outlier' | 'unconfirmed' | 'followed'
   readonly offset: number
   readonly timestampMs: EventMs
   readonly clockMs: ProgressMs
@@ -35,6 +38,7 @@ export class TimeFindings {
     timeMs: EventMs,
     clockMs: ProgressMs,
     placeMs: ProgressMs,
+    isLeap: boolean,
   ): TimeFinding | undefined {
     const movedAt = this.#movedAt
     const gapMsMax = this.#isAlone ? FIRST_GAP_MS_MAX : GAP_MS_MAX
@@ -47,6 +51,7 @@ export class TimeFindings {
     if (timeMs > placeMs) return finding
     if (timeMs < placeMs) return this.#onBehind(finding)
     this.#jump = { ...finding, kind: 'followed' }
+    if (isLeap) return { ...finding, kind: 'unconfirmed' }
     if (movedAt === -1 || timeMs - clockMs <= gapMsMax) return undefined
     return { kind: 'outlier', offset: movedAt, timestampMs: Number(clockMs), clockMs: placeMs }
   }

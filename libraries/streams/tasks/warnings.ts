@@ -39,13 +39,9 @@ export class Warnings {
         ? `${distance} ${side} the rest of its partition`
         : 'ahead of the wall clock or of later records'
     const line = `the time of ${topic}-${partition} offset ${offset} is ${where}${outcome}`
-    const advice = kind === 'outlier' && timestampMs > this.#clock.nowMs() ? SKEW_ADVICE : ''
-    this.warn(line + advice, { event, topic, partition, offset, timestampMs, clockMs })
+    this.warn(line, { event, topic, partition, offset, timestampMs, clockMs })
   }
 }
-
-const SKEW_ADVICE =
-  ". If its time is right, correct this machine's clock, or set an option such as clockSkew: '5m'"
 
 const FINDINGS = {
   outlier: {
@@ -59,6 +55,12 @@ const FINDINGS = {
     outcome:
       ', and the clock has followed it, but a later record has returned to the earlier time ' +
       'and can be late; check the clocks of the producers',
+  },
+  unconfirmed: {
+    event: 'streams.time_unconfirmed',
+    outcome:
+      ', and the clock follows it into the future, so punctual records can be late; check the ' +
+      'clocks of the producers and of this machine',
   },
 } as const
 

@@ -2,10 +2,13 @@
  * Decides which timestamps move the clock of an input partition (decision 34). One that does not
  * is an outlier, whose record is processed like any other.
  *
- * 1. A time more than `clockSkew` ahead of the wall clock when it is fetched is an outlier.
- * 2. If windows or timers depend on the topic, a past time is an outlier if it jumps ahead of the
- *    clock, and the records that already follow it, its witnesses, return from the jump.
- * 3. Every other time moves the clock.
+ * A jump is a time that is more than `jumpMs` ahead of the clock. Every other time moves the clock.
+ *
+ * 1. A jump is an outlier if the records that already follow it, its witnesses, return from it.
+ *    A jump to a past time is judged only if windows or timers depend on the topic.
+ * 2. A leap is a jump into the future that the partition's earlier lead over the wall clock does
+ *    not explain. It is an outlier unless its witnesses confirm it.
+ * 3. If a leap could make punctual records late, its lead must also last. One batch does not.
  */
 import { assert } from '../../../base/assert.ts'
 import type { EventMs, ProgressMs, WallMs } from './stamp.ts'
@@ -13,10 +16,15 @@ import type { EventMs, ProgressMs, WallMs } from './stamp.ts'
 /** Clocks that differ by up to this much agree. */
 export const JUMP_MS = 10_000
 /** This many witnesses make a jump real, so a longer run of outliers is taken for a gap. */
-const CONFIRMATIONS = 32
+export const CONFIRMATIONS = 32
 /** The limits on the records after a jump that are examined. */
 export const WITNESSES_MAX = 256
-export const WITNESS_BYTES_MAX = 4 * 1024 * 1024
+const WITNESS_BYTES_MAX = 4 * 1024 * 1024
+/** Future records that keep arriving for this long, or are this many, are not one batch. */
+const LASTING_MS = 3000
+const LASTING_RECORDS = 2000
+/** How long a leap at the end of its partition waits for witnesses. */
+export const LEAP_WAIT_MS = 5000
 /** No traffic pauses for 20 years, so the earlier side of such a jump comes from a wrong clock. */
 export const GAP_MS_MAX = 20 * 365 * 86_400_000
 /** One record that returns from a jump is merely late, so it takes this many to disprove it. */
@@ -27,13 +35,17 @@ export function isAheadOfClock(timestampMs: EventMs, clockMs: ProgressMs): boole
   return clockMs > 0 && timestampMs > clockMs + JUMP_MS
 }
 
-/** A record that follows a jump. */
+/** A record that jumps, or that follows a jump. */
 export interface Witness {
   readonly offset: number
   /** The event time, or -1 if the record cannot move the clock. */
   readonly timeMs: EventMs
+  readonly arrivedMs: WallMs
   readonly sizeBytes: number
 }
+
+/** Returns one of the records after a jump, or undefined past the last one that is fetched. */
+export type WitnessAt = (index: number) => Witness | undefined
 
 /** The time to which a record moves the clock. It is provisional if the witnesses have run out. */
 export interface Judgement {
@@ -41,12 +53,12 @@ export interface Judgement {
   readonly isFinal: boolean
 }
 
-/** Judges a timestamp by the records after it. `witnessAt` returns undefined past the last one. */
+/** Judges a timestamp by the records after it. */
 export function judge(
   clockMs: ProgressMs,
   timeMs: EventMs,
   jumpMs: number,
-  witnessAt: (index: number) => Witness | undefined,
+  witnessAt: WitnessAt,
 ): Judgement {
   if (timeMs <= clockMs + jumpMs) return { timeMs, isFinal: true }
   // Without a clock, a witness that returns may itself be the outlier.
@@ -73,6 +85,7 @@ export function judge(
 
 /** Invariant: `reachedMs` never decreases. */
 export class PartitionClock {
+  readonly #jumpMs: number
   #reachedMs: ProgressMs
   /** How long after its time the record that last moved the clock has arrived. */
   #lagMs: number
@@ -80,9 +93,12 @@ export class PartitionClock {
   readonly #punctualLagMs: number
   /** Set while the latest records are all outliers: when the first arrived, and their times. */
   #outliers: { readonly sinceMs: WallMs; readonly firstMs: EventMs; lastMs: EventMs } | undefined
+  /** The number of those outliers. */
+  #outlierCount = 0
 
   /** `startMs` is the time that the partition is taken to have at `nowMs`, if it has no clock. */
-  constructor(reachedMs: ProgressMs, startMs: number, nowMs: WallMs) {
+  constructor(reachedMs: ProgressMs, startMs: number, nowMs: WallMs, jumpMs: number) {
+    this.#jumpMs = jumpMs
     this.#reachedMs = reachedMs
     this.#punctualLagMs = nowMs - startMs
     this.#lagMs = nowMs - (reachedMs > 0 ? reachedMs : startMs)
@@ -93,9 +109,44 @@ export class PartitionClock {
     return this.#reachedMs
   }
 
+  get outlierCount(): number {
+    return this.#outlierCount
+  }
+
   /** Returns the time of a punctual record that arrives at `arrivedMs`. */
   punctualMsAt(arrivedMs: WallMs): number {
     return Math.round(arrivedMs - this.#punctualLagMs)
+  }
+
+  isFuture(timeMs: number, arrivedMs: WallMs): boolean {
+    return timeMs > this.punctualMsAt(arrivedMs) + JUMP_MS
+  }
+
+  isLeap(clockMs: ProgressMs, timeMs: number, arrivedMs: WallMs): boolean {
+    const expectedMs = Math.max(clockMs, arrivedMs - this.#lagMs)
+    return timeMs > expectedMs + this.#jumpMs && this.isFuture(timeMs, arrivedMs)
+  }
+
+  /**
+   * Whether the lead of a leap lasts: future records keep arriving, or their times advance by as
+   * much as the lead, as in a simulation. It does not if punctual records return before that.
+   * Returns undefined if the witnesses run out first.
+   */
+  lasts(leap: Witness, witnessAt: WitnessAt): boolean | undefined {
+    const { sinceMs = leap.arrivedMs, firstMs = leap.timeMs } = this.#outliers ?? {}
+    const leadMs = leap.timeMs - this.punctualMsAt(leap.arrivedMs)
+    let [returning, sizeBytes] = [0, 0]
+    for (let at = 0; at < LASTING_RECORDS && sizeBytes < WITNESS_BYTES_MAX; at++) {
+      const witness = at === 0 ? leap : witnessAt(at - 1)
+      if (witness === undefined) return undefined
+      const { timeMs, arrivedMs } = witness
+      sizeBytes += witness.sizeBytes
+      if (this.isFuture(timeMs, arrivedMs)) {
+        if (arrivedMs - sinceMs >= LASTING_MS || timeMs - firstMs >= leadMs) return true
+      } else if (timeMs >= 0 && timeMs < leap.timeMs - this.#jumpMs) returning++
+      if (returning === RETURNS) return false
+    }
+    return true
   }
 
   /**
@@ -116,9 +167,13 @@ export class PartitionClock {
     if (timeMs > placeMs) {
       this.#outliers ??= { sinceMs: arrivedMs, firstMs: timeMs, lastMs: timeMs }
       this.#outliers.lastMs = timeMs
+      this.#outlierCount++
       // The first of these future times has come, so the partition is no longer in the past.
       const dueMs = this.#outliers.firstMs + this.#punctualLagMs
       if (this.#outliers.sinceMs < dueMs && dueMs <= arrivedMs) this.#lagMs = this.#punctualLagMs
-    } else if (timeMs >= 0) this.#outliers = undefined
+    } else if (timeMs >= 0) {
+      this.#outliers = undefined
+      this.#outlierCount = 0
+    }
   }
 }
