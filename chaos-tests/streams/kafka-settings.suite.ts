@@ -3,6 +3,7 @@
  * short sessions, ACLs, IPv6, LogAppendTime and no automatic topic creation.
  */
 import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { skip } from '../../base/testing/skip.ts'
@@ -11,10 +12,12 @@ import { produce } from '../../base/wire/messages/00-produce.ts'
 import { metadata } from '../../base/wire/messages/03-metadata.ts'
 import { addPartitionsToTxn } from '../../base/wire/messages/24-add-partitions-to-txn.ts'
 import { createTopic, readConfigs } from '../../libraries/client/admin/setup.ts'
+import { connect } from '../../libraries/client/client.ts'
 import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { accessOf, clusterOf } from '../../libraries/client/options/access.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { TransactionalProducer } from '../../libraries/client/transactional-producer.ts'
+import { queue } from '../../libraries/queue/queue.ts'
 import {
   app,
   json,
@@ -59,6 +62,7 @@ function propertiesOf({ plain, controller, sasl, ipv6, proxied, proxy }: Ports) 
     'log.message.timestamp.before.max.ms': '60000',
     'log.retention.bytes': '100000000',
     'group.initial.rebalance.delay.ms': '0',
+    'share.coordinator.state.topic.num.partitions': '1',
     'offsets.topic.num.partitions': '1',
     'transaction.state.log.num.partitions': '1',
   }
@@ -352,6 +356,43 @@ function requestTests(): void {
     assert.deepEqual(failures, [])
     await using running = await summer('quota').start(optionsFor(ports.plain))
     assert.equal((await Promise.race([sums('quota', 20), running.finished]))?.at(-1), 20)
+  })
+
+  // Kafka allows a burst of ten seconds, which these 320 kB exceed by six seconds.
+  const RATES = 'producer_byte_rate=20000 consumer_byte_rate=20000'
+  const ids = Array.from({ length: 20 }, (_, id) => id)
+  const large = (id: number) => ({ id, text: randomBytes(12_000).toString('base64') })
+  const codec = json<ReturnType<typeof large>>()
+
+  it('writes and consumes each record once and in order under a quota', async () => {
+    await client.make('paced', 1)
+    await odradek(`quota set ${RATES} --client-id paced`)
+    const paced = topic('paced', { key: string, value: codec })
+    await using own = await connect({ brokers: server.bootstrap, clientId: 'paced', log: () => {} })
+    const startMs = Date.now()
+    for (const id of ids) await own.send(paced, { key: 'a', value: large(id) })
+    assert.ok(Date.now() - startMs > 3000, 'the producer was throttled')
+    const seen: number[] = []
+    await own.consume(paced, { group: 'paced' }, ({ value }) => void seen.push(value!.id))
+    await until('all records are handled', () => seen.length >= ids.length, WAIT)
+    assert.deepEqual(seen, ids)
+  })
+
+  it('adds and runs each job once under a quota', async () => {
+    await odradek(`quota set ${RATES} --client-id jobs`)
+    await using own = await connect({ brokers: server.bootstrap, clientId: 'jobs', log: () => {} })
+    await using jobs = queue('jobs', codec, own)
+    const startMs = Date.now()
+    for (const id of ids) await jobs.add(large(id))
+    assert.ok(Date.now() - startMs > 3000, 'the producer was throttled')
+    // Kafka drops the jobs of a throttled fetch, and delivers them when their locks have expired.
+    const runs: number[] = []
+    await jobs.work({ concurrency: 4, lockDuration: '15s' }, ({ id }) => void runs.push(id))
+    await until('all jobs have run', () => runs.length >= ids.length, WAIT)
+    assert.deepEqual(
+      runs.sort((a, b) => a - b),
+      ids,
+    )
   })
 
   it('serves a partition while another has a backlog', async () => {
