@@ -1,5 +1,6 @@
 /** Tests tables whose topic is deleted and created again with half of its rows. */
 import assert from 'node:assert/strict'
+import { shortOrLong } from '../../base/testing/test-run.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { deleteTopic } from '../../libraries/client/admin/topics.ts'
 import { app, json, string, topic } from '../../libraries/streams/app.ts'
@@ -27,8 +28,16 @@ const shop = (kind: string) => () =>
 
 describe('a recreated topic', () => {
   for (const kind of ['table', 'table with time', 'global table']) {
-    for (const isRunning of [false, true]) {
-      it(`replaces the rows of a ${kind} in a ${isRunning ? 'running' : 'stopped'} program`, () =>
+    for (const gapMs of shortOrLong(kind === 'table' ? [undefined, 0, 800] : [undefined, 0], [
+      undefined,
+      0,
+      300,
+      600,
+      800,
+    ])) {
+      const isRunning = gapMs !== undefined
+      const when = isRunning ? `after ${gapMs} ms without it` : 'in a stopped program'
+      it(`replaces the rows of a ${kind} ${when}`, () =>
         Site.play('recreated', async (site) => {
           const start = async () => {
             for (const name of ['a', 'b']) await site.start(name, shop(kind))
@@ -39,6 +48,7 @@ describe('a recreated topic', () => {
           await site.runFor(5000)
           if (!isRunning) for (const name of ['a', 'b']) await site.stop(name)
           await site.all.ask(deleteTopic(remoteRequests(site.client), 'rows'))
+          await site.runFor(gapMs ?? 0)
           await site.create('rows', 2)
           await site.write('rows', recordsOf(10))
           if (!isRunning) await start()

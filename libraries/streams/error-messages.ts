@@ -79,13 +79,9 @@ export async function withExplanation(
   const explained = explainConnection(error, cluster)
   if (explained !== undefined) return explained
   if (isUnknownTopic(error)) {
-    for (const { reader, topic } of readersOf(app)) {
-      try {
-        await cluster.refresh(topic)
-      } catch (missing) {
-        if (isUnknownTopic(missing)) return missingTopic(topic, cluster, `which ${reader} reads`)
-      }
-    }
+    const text = `a topic of ${app.name} was deleted or recreated (${error.message}); restart it`
+    const missing = await missingInput(cluster, app)
+    return missing ?? new UserError(text, 1, { code: 'missing', cause: error })
   }
   if (!isTransient(error)) return error
   const reason = messageOf(error)
@@ -94,6 +90,18 @@ export async function withExplanation(
     code: 'unreachable',
     cause: error,
   })
+}
+
+/** Returns the error for an input topic that does not exist, if there is one. */
+export async function missingInput(
+  cluster: Cluster,
+  app: Definition,
+): Promise<UserError | undefined> {
+  for (const { reader, topic } of readersOf(app)) {
+    const isMissing = await cluster.refresh(topic).then(() => false, isUnknownTopic)
+    if (isMissing) return missingTopic(topic, cluster, `which ${reader} reads`)
+  }
+  return undefined
 }
 
 /** Lists the external input topics and the handler or application that reads each. */

@@ -72,8 +72,7 @@ export class Fetcher {
     this.#ends.clear()
     const fetched = await this.#consumer.pollBatches()
     await this.#options.prepare(fetched)
-    const loading = this.#tasks.prepare(fetched)
-    if (loading !== undefined) await loading
+    await this.#tasks.prepare(fetched)
     for (const batches of fetched) {
       const input = this.#inputOf(batches)
       if (input === undefined) continue

@@ -21,9 +21,12 @@ import { blockMessage } from '../client/keep-alive/monitor.ts'
 import type { Log } from '../client/observe/log.ts'
 import type { Tracer } from '../client/observe/tracing.ts'
 import { isTransient } from '../client/retry.ts'
+import { within } from '../client/within.ts'
 import { AtLeastOnce, type Committer, ExactlyOnce } from './committer.ts'
 import {
+  isUnknownTopic,
   logRecreated,
+  missingInput,
   outageMessage,
   slowCommitMessage,
   withExplanation,
@@ -350,7 +353,7 @@ export class Run implements Holder {
   async start(): Promise<void> {
     await this.prepare()
     await this.#readGlobals()
-    await this.#learnKeys()
+    await this.#withRetries(() => this.#learnKeys())
     if (this.#options.isDraining === true) await this.#stopClock()
     await this.#committer.open()
     await this.#membership.start()
@@ -360,23 +363,13 @@ export class Run implements Holder {
     if (this.#isClosed) return
     // Processing begins last, so that a `watch()` right after the start misses no change.
     this.#tasks.startTicking()
-    this.#reader = this.#read()
-    void this.#watchTopics()
-    void this.#repeat(
-      () => this.#options.isDraining === true,
-      () => this.#closeIfDrained(),
-    )
-    void this.#repeat(
-      () => true,
-      () => this.#watchPositions(),
-    )
-    void this.#repeat(
-      () => this.#topics.facts.isUndecided,
-      async () => {
-        await this.#cluster.pause(PARTITIONER_EVERY_MS)
-        if (!this.#isClosed) await this.#topics.facts.readPartitioners()
-      },
-    )
+    this.#reader = this.#repeat(() => this.#read())
+    void this.#repeat(() => this.#checkTopics(), TOPICS_EVERY_MS)
+    if (this.#options.isDraining === true) void this.#repeat(() => this.#closeIfDrained())
+    void this.#repeat(() => this.#watchPositions())
+    void this.#repeat(async () => {
+      if (this.#topics.facts.isUndecided) await this.#topics.facts.readPartitioners()
+    }, PARTITIONER_EVERY_MS)
   }
 
   /** Lets every partition reach the time of the most advanced one, which releases all records. */
@@ -417,18 +410,18 @@ export class Run implements Holder {
     )
     await this.#withRetries(() => reader.catchUp())
     this.#tasks.globals.onCaughtUp()
-    void this.#repeat(
-      () => true,
-      async () => {
-        if (await reader.poll()) this.#tasks.wake()
-      },
-    )
+    void this.#repeat(async () => {
+      if (await reader.poll()) this.#tasks.wake()
+    })
   }
 
   /** Repeats an operation until the application closes. An error stops the application. */
-  async #repeat(isNeeded: () => boolean, operation: () => Promise<void>): Promise<void> {
+  async #repeat(operation: () => Promise<void>, pauseMs = 0): Promise<void> {
     try {
-      while (!this.#isClosed && isNeeded()) await this.#withRetries(operation)
+      while (!this.#isClosed) {
+        if (pauseMs > 0) await this.#cluster.pause(pauseMs)
+        if (!this.#isClosed) await this.#withRetries(operation)
+      }
     } catch (error) {
       if (!this.#isClosed) this.fail(error)
     }
@@ -469,7 +462,7 @@ export class Run implements Holder {
     const open = this.#openPartitions
     await this.#whileCalling(open, Promise.all([this.#reader, this.#drain(open)]))
     // Do not wait long for unreachable brokers: uncommitted records are processed again.
-    await this.#atMost(LAST_COMMIT_MS, this.#commitAll())
+    await within(this.#cluster.clock, LAST_COMMIT_MS, this.#commitAll())
     await this.end()
   }
 
@@ -497,7 +490,7 @@ export class Run implements Holder {
       isDone = true
     })
     for (let leftMs = DRAIN_MS; leftMs > 0 && !isDone; ) {
-      await this.#atMost(leftMs, done)
+      await within(this.#cluster.clock, leftMs, done)
       leftMs = Math.min(endMs, this.#tasks.lastStartMs(places) + DRAIN_MS) - clock.monotonicMs()
     }
     if (isDone || this.#tasks.lastStartMs(places) === -Infinity) return
@@ -532,39 +525,20 @@ export class Run implements Holder {
     void withExplanation(error, this.#cluster, this.#app).then((explained) => this.#fail(explained))
   }
 
-  async #watchTopics(): Promise<void> {
-    try {
-      for (;;) {
-        await this.#cluster.pause(TOPICS_EVERY_MS)
-        if (this.#isClosed) return
-        const isOther = await this.#withRetries(() => this.#topics.check())
-        if (isOther) this.#membership.member.onPartitions()
-        await this.#learnKeys()
-      }
-    } catch (error) {
-      if (!this.#isClosed) this.fail(error)
-    }
+  async #checkTopics(): Promise<void> {
+    if (await this.#topics.check()) this.#membership.member.onPartitions()
+    await this.#learnKeys()
   }
 
   async #learnKeys(): Promise<void> {
     if (this.#tasks.keyChecks.size === 0) return
-    const positions = await this.#withRetries(() => committedPositions(this.#cluster, this.#app))
-    this.#tasks.learnKeys(positions)
+    this.#tasks.learnKeys(await committedPositions(this.#cluster, this.#app))
   }
 
   async #read(): Promise<void> {
-    while (!this.#isClosed) {
-      try {
-        await this.#withRetries(async () => {
-          if (this.#tasks.partitions.length === 0) await this.#untilOpened()
-          else if (await this.#fetcher.fetch()) this.#scheduleCommit()
-          else await this.#cluster.pause(FULL_PAUSE_MS)
-        })
-      } catch (error) {
-        if (!this.#isClosed) this.fail(error)
-        return
-      }
-    }
+    if (this.#tasks.partitions.length === 0) await this.#untilOpened()
+    else if (await this.#fetcher.fetch()) this.#scheduleCommit()
+    else await this.#cluster.pause(FULL_PAUSE_MS)
   }
 
   #untilOpened(): Promise<void> {
@@ -583,15 +557,22 @@ export class Run implements Holder {
         const nowMs = this.#cluster.clock.monotonicMs()
         failingSinceMs ??= nowMs
         const isOver = this.#isClosed || nowMs - failingSinceMs > OUTAGE_MS_MAX
-        if (isOver || !isTransient(error)) throw error
-        this.#outageLine.write(this.#cluster.clock, () => {
-          this.#options.log(outageMessage(this.#cluster, error), {
-            event: 'streams.brokers_unavailable',
-          })
-        })
+        if (isOver) throw error
+        if (isTransient(error)) this.#logOutage(error)
+        else if (isUnknownTopic(error) && nowMs - failingSinceMs < QUIET_MS) {
+          // The topic may have been recreated since the request.
+          const missing = await missingInput(this.#cluster, this.#app)
+          if (missing !== undefined) throw missing
+        } else throw error
         await this.#cluster.pause(FULL_PAUSE_MS)
       }
     }
+  }
+
+  #logOutage(error: unknown): void {
+    const fields = { event: 'streams.brokers_unavailable' }
+    const write = () => this.#options.log(outageMessage(this.#cluster, error), fields)
+    this.#outageLine.write(this.#cluster.clock, write)
   }
 
   /** Opens each partition once its state is restored, while the others continue to be processed. */
@@ -686,6 +667,7 @@ export class Run implements Holder {
     const access: StoreAccess = {
       open: (source, at, end) => this.#opener.open(source, at, end),
       backupOf: (store) => facts.backupOf(store),
+      rowBytesMax: facts.rowBytesMax,
       topology: this.#topology.topology,
       log: this.#options.log,
       waiter: this.#tasks.waiter,
@@ -695,15 +677,6 @@ export class Run implements Holder {
       isEmpty: async (source, at) => isEmpty(await this.#changelog(source, at)),
     }
     return { position, stores: await loadStores(access, this.#app, position) }
-  }
-
-  async #atMost(limitMs: number, done: Promise<unknown>): Promise<void> {
-    let timer: Timer | undefined
-    const limit = new Promise<void>((resolve) => {
-      timer = this.#cluster.clock.after(limitMs, resolve)
-    })
-    await Promise.race([done, limit])
-    timer?.cancel()
   }
 
   #scheduleCommit(isUrgent = false): void {
@@ -782,6 +755,10 @@ export class Run implements Holder {
     const slow = this.#cluster.clock.after(LOGGED_COMMIT_MS, () => this.#logSlowCommit(outputs))
     const outcome = await this.#committer
       .commit(outputs, positions, ends)
+      .catch((error: unknown) => {
+        if (this.#topics.facts.limitRows(error, outputs)) return 'undone' as const
+        throw error
+      })
       .finally(() => slow.cancel())
     const tookMs = this.#cluster.clock.monotonicMs() - startedMs
     if (tookMs >= SLOW_COMMIT_MS) this.#undisturbedLeft = UNDISTURBED_COMMITS

@@ -27,6 +27,7 @@ export interface StoreAccess {
   backupOf(store: Store): string | undefined
   isCompacted(topic: string): boolean
   isEmpty(source: StoreSource, partition: number): Promise<boolean>
+  readonly rowBytesMax?: number
   readonly topology: Topology
   readonly log: Log
   readonly waiter: SchemaWaiter
@@ -261,7 +262,7 @@ async function wholeRowsOf(
   const whole = new Map<string, StoredValue>()
   for await (const [key, { value, timestampMs }] of committed.entries()) {
     const row = inTopic.get(key)
-    if (!row || row.value === value) continue
+    if (!row || row.value === value || row.value.length > (access.rowBytesMax ?? Infinity)) continue
     const isSame = () => isSameRow(store, time, key, { value, timestampMs }, row)
     if (!(await access.waiter.run(isSame))) continue
     whole.set(key, { value: row.value, timestampMs })

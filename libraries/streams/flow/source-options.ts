@@ -106,16 +106,7 @@ function startOf(topic: string, startAt: TimeOptions['startAt']): Source['startA
 export function checkSameOptions(first: Source, options: StreamOptions): void {
   const defaults = sourceOf(first.topic, false, {})
   const second = sourceOf(first.topic, false, options)
-  for (const field of [
-    'dead',
-    'time',
-    'maxAheadMs',
-    'idleMs',
-    'quietMs',
-    'isStrict',
-    'startAt',
-    'partitioner',
-  ] as const) {
+  for (const field of Object.keys(second) as (keyof Source)[]) {
     if (second[field] === defaults[field] || second[field] === first[field]) continue
     throw new UserError(
       `${first.topic.name} is read twice with different options; read it once and reuse the stream`,

@@ -7,6 +7,22 @@ import { isRowCodec } from '../stores/foreign-records.ts'
 import type { Store } from '../stores/store.ts'
 import { changelogOf, type Definition } from './definition.ts'
 import type { Part } from './graph.ts'
+import type { PartitionerName } from './partitioners.ts'
+
+/** What the tasks need to know about the topics of a cluster. */
+export interface TopicFacts {
+  /** The size up to which the internal topics accept a row as it was written. */
+  readonly rowBytesMax?: number
+  partitionCount(topic: string): number
+  /** Returns the partitioner of an input topic or a changelog. */
+  partitionerOf(topic: string): PartitionerName
+  /** Returns the largest size of a record's key, value and headers that a topic accepts. */
+  maxBytes(topic: string): number
+  /** Whether the keys of a topic follow no known partitioner. */
+  hasUnknownPlacement?(topic: string): boolean
+  /** Returns the changelog of a table that cannot be restored from its own topic. */
+  backupOf(store: Store): string | undefined
+}
 
 /** An internal topic, which the application creates if it does not exist. */
 export interface OwnTopic {

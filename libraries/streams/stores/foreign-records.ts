@@ -7,6 +7,7 @@
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import type { RecordHeader } from '../../../base/wire/batch/records.ts'
 import type { ConsumedRecord } from '../../client/fetched-batches.ts'
+import type { Log } from '../../client/observe/log.ts'
 import { bytes, type Codec, NotReadyError, storedJson, string } from '../../client/topics/codec.ts'
 import type { StoreSource } from '../state/committed-store.ts'
 import { hasSchemas, type SchemaWaiter } from './schema-codecs.ts'
@@ -45,9 +46,13 @@ export function isRounded(codec: AnyCodec, written: Buffer, own: Buffer): boolea
   return integers?.some((digits) => !own.includes(digits)) === true
 }
 
-export const roundedKeyText = ({ topic, partition, offset }: RecordPlace): string =>
-  `the key at ${topic}-${partition} offset ${offset} has an integer that decoding rounds, so it ` +
-  'can share its row or state with other keys; read the topic with the key codec string'
+export function logRounded(log: Log, { topic, partition, offset }: RecordPlace): void {
+  log(
+    `the key at ${topic}-${partition} offset ${offset} has an integer that decoding rounds, so it ` +
+      'can share its row or state with other keys; read the topic with the key codec string',
+    { event: 'streams.key_rounded', topic, partition, offset },
+  )
+}
 
 /** Like `ownKeyOf`, for a handler, which receives the bytes and so can keep rounded keys apart. */
 export function handlerKeyOf(codec: AnyCodec, key: Buffer, headers: Headers): Buffer {

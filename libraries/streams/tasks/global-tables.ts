@@ -4,7 +4,7 @@ import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import type { ConsumedRecord } from '../../client/fetched-batches.ts'
 import type { TaskContext } from '../graph/graph.ts'
 import { MemoryStore } from '../state/memory-store.ts'
-import { isRounded, rewriterOf, roundedKeyText } from '../stores/foreign-records.ts'
+import { isRounded, logRounded, rewriterOf } from '../stores/foreign-records.ts'
 import type { SchemaWaiter } from '../stores/schema-codecs.ts'
 import type { Store } from '../stores/store.ts'
 import { type Change, decoded } from '../stores/store-cache.ts'
@@ -27,8 +27,6 @@ export class GlobalTables {
   readonly #drops: Drops
   readonly #waiter: SchemaWaiter
   readonly #warn: TaskContext['warn']
-  /** The tables of which a rounded key has been logged. */
-  readonly #rounded = new Set<Store>()
 
   constructor(
     stores: readonly Store[],
@@ -59,16 +57,7 @@ export class GlobalTables {
         if (record.topic !== store.changelog) continue
         const own = rewrite ? await rewrite(record) : record
         this.#write(store, own)
-        if (record.key === null || this.#rounded.has(store)) continue
-        if (!isRounded(store.key, record.key, own.key!)) continue
-        this.#rounded.add(store)
-        const { topic, partition, offset } = record
-        this.#warn(roundedKeyText(record), {
-          event: 'streams.key_rounded',
-          topic,
-          partition,
-          offset,
-        })
+        if (record.key && isRounded(store.key, record.key, own.key!)) logRounded(this.#warn, record)
       }
     }
   }

@@ -14,9 +14,10 @@ import {
   partitionBy,
   statefulSourcesOf,
 } from '../graph/partitioners.ts'
+import type { TopicFacts } from '../graph/topics.ts'
 import type { KeyNotes, PropertyOrder } from '../partition.ts'
 import { MisplacedKey } from '../record-error.ts'
-import { isExact, isRounded, roundedKeyText } from '../stores/foreign-records.ts'
+import { isExact, isRounded, logRounded } from '../stores/foreign-records.ts'
 import { notReadyIn } from '../stores/schema-codecs.ts'
 import type { Input } from './input.ts'
 
@@ -26,24 +27,19 @@ const CODEC_RECORDS = 100
 const ORDERS_MAX = 8
 const SECOND_ORDER = 'lists its JSON properties in another order than other keys'
 
-export interface PlacementFacts {
-  partitionCount(topic: string): number
-  /** Returns the partitioner of an input topic or a changelog. */
-  partitionerOf(topic: string): PartitionerName
-}
-
 /** Returns the checks of those input topics of a sub-topology whose keys reach state. */
-export function keyChecksOf(part: Part, facts: PlacementFacts, warn: TaskContext['warn']) {
+export function keyChecksOf(part: Part, deps: Omit<KeyCheckDeps, 'orders'>) {
   const orders = new Map<number, number>()
   const sources = groupBy(statefulSourcesOf(part), ({ source }) => source!.topic.name)
   return Array.from(sources.values(), (nodes) => {
     const own = nodes.map(({ source }) => source!.partitioner).find(Boolean)
-    return new KeyCheck(nodes, own ?? declaredIn(part), { facts, warn, orders })
+    return new KeyCheck(nodes, own ?? declaredIn(part), { ...deps, orders })
   })
 }
 
 interface KeyCheckDeps {
-  readonly facts: PlacementFacts
+  readonly facts: TopicFacts
+  readonly warnOnce: TaskContext['warn']
   readonly warn: TaskContext['warn']
   /** The first order of each set of properties in the sub-topology. See `PropertyOrder`. */
   readonly orders: Map<number, number>
@@ -62,7 +58,6 @@ export class KeyCheck {
   readonly #deps: KeyCheckDeps
   /** The shape of the last key that had the first order of its properties. */
   #shape = ''
-  #hasLoggedRounding = false
 
   constructor(nodes: readonly Node[], declared: Source['partitioner'], deps: KeyCheckDeps) {
     this.topic = nodes[0]!.source!.topic.name
@@ -147,11 +142,8 @@ export class KeyCheck {
     const own = codec.encode(key)
     if (written.equals(own) || !isRounded(codec, written, Buffer.from(own))) return own
     if (isHandled) return written
-    if (!this.#hasLoggedRounding) {
-      const place = { topic: this.topic, partition: input.index, offset: input.record.offset }
-      this.#deps.warn(roundedKeyText(place), { event: 'streams.key_rounded', ...place })
-    }
-    this.#hasLoggedRounding = true
+    const place = { topic: this.topic, partition: input.index, offset: input.record.offset }
+    logRounded(this.#deps.warnOnce, place)
     return own
   }
 

@@ -13,7 +13,8 @@ import {
 } from '../flow/stream.ts'
 import { windowedKey } from '../flow/windows/windowed-state.ts'
 import type { Windowed } from '../flow/windows/windows.ts'
-import { type PartitionerName, partitionBy } from '../graph/partitioners.ts'
+import { partitionBy } from '../graph/partitioners.ts'
+import type { TopicFacts } from '../graph/topics.ts'
 import type { CommittedStore, StoredValue } from '../state/committed-store.ts'
 import { CLOCK_KEY, PREFIX, timeText } from '../state/layout.ts'
 import type { SchemaWaiter } from '../stores/schema-codecs.ts'
@@ -78,9 +79,7 @@ export interface StoreLocator {
   readonly waiter: SchemaWaiter
   /** Returns the committed state of the partitions assigned to this instance. */
   committed(store: Store): readonly { readonly partition: number; readonly rows: CommittedStore }[]
-  partitionCount(store: Store): number
-  partitionerOf(store: Store): PartitionerName
-  hasUnknownPlacement(store: Store): boolean
+  readonly topics: TopicFacts
 }
 
 /** Returns the committed state of a partition that another instance owns. */
@@ -176,13 +175,14 @@ export class Queries {
    */
   async *#homesOf(store: Store, key: unknown, remote: Remote | undefined, isFound: () => boolean) {
     const here = this.#places.committed(store)
-    const count = store.isGlobal ? 1 : this.#places.partitionCount(store)
-    const partitioner = this.#places.partitionerOf(store)
+    const count = store.isGlobal ? 1 : this.#places.topics.partitionCount(store.changelog)
+    const partitioner = this.#places.topics.partitionerOf(store.changelog)
     const partition = partitionBy(partitioner, placingBytes(store.key, key), count)
     const home =
       here.find((one) => one.partition === partition)?.rows ?? (await remote?.(store, partition))
     if (home !== undefined) yield home
-    const isAnywhere = here.length === count || this.#places.hasUnknownPlacement(store)
+    const isAnywhere =
+      here.length === count || this.#places.topics.hasUnknownPlacement?.(store.changelog)
     if (isAnywhere) yield* (await this.#all(store, remote)).filter((rows) => rows !== home)
     const isComplete = isAnywhere ? here.length === count : home !== undefined
     if (isComplete || remote !== undefined || isFound()) return
@@ -195,7 +195,8 @@ export class Queries {
   async #all(store: Store, remote: Remote | undefined): Promise<CommittedStore[]> {
     const here = this.#places.committed(store)
     if (remote === undefined || store.isGlobal) return here.map(({ rows }) => rows)
-    const all = Array.from({ length: this.#places.partitionCount(store) }, (_, partition) => {
+    const length = this.#places.topics.partitionCount(store.changelog)
+    const all = Array.from({ length }, (_, partition) => {
       return here.find((one) => one.partition === partition)?.rows ?? remote(store, partition)
     })
     return Promise.all(all)

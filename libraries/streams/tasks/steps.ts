@@ -13,6 +13,7 @@ import { type ProducerRecord, sizeOf } from '../../client/producer-record.ts'
 import type { Calls, Owner } from '../flow/calls/calls.ts'
 import type { CallContext, Ticket } from '../graph/call.ts'
 import type { DropReason, Forward, Node } from '../graph/graph.ts'
+import type { TopicFacts } from '../graph/topics.ts'
 import type { Output } from '../partition.ts'
 import {
   type Failed,
@@ -36,8 +37,7 @@ export interface StepsDeps {
   readonly app: string
   readonly calls: Calls
   readonly log: Log
-  /** Returns the largest size of a record's key, value and headers that a topic accepts. */
-  readonly maxBytes: (topic: string) => number
+  readonly topics: TopicFacts
   readonly onDrop: (node: Node, reason: DropReason) => void
 }
 
@@ -134,7 +134,7 @@ export class Steps {
 
   checkSize({ topic, record }: Output): void {
     const sizeBytes = sizeOf(record)
-    if (sizeBytes <= ALWAYS_FITS_BYTES || sizeBytes <= this.#deps.maxBytes(topic)) return
+    if (sizeBytes <= ALWAYS_FITS_BYTES || sizeBytes <= this.#deps.topics.maxBytes(topic)) return
     throw new TooLarge(topic, sizeBytes)
   }
 
@@ -214,7 +214,7 @@ export class Steps {
   /** Dead-letters what failed. Returns the error that must stop the application otherwise. */
   giveUp(node: Node, failed: Failed, cause: unknown, attempts = 1): Error | undefined {
     if (cause instanceof ResultFailed) return this.giveUp(cause.node, cause.failed, cause.cause)
-    const { app, log, maxBytes, onDrop } = this.#deps
+    const { app, log, topics, onDrop } = this.#deps
     if (cause instanceof UnreadableState) return cause
     const notReady = notReadyIn(cause)
     if (notReady !== undefined) return notReady
@@ -229,7 +229,7 @@ export class Steps {
     logDeadLetter(log, topic, error)
     onDrop(node, 'skipped')
     const letters = deadLettersOf({ ...failed, group: app, deliveryCount: attempts, thrown: cause })
-    const letter = letters.find((one) => sizeOf(one) <= maxBytes(topic)) ?? letters.at(-1)!
+    const letter = letters.find((one) => sizeOf(one) <= topics.maxBytes(topic)) ?? letters.at(-1)!
     this.#outputs.push({ topic, record: { ...letter, timestampMs: failed.record.timestampMs } })
     this.#recoveries?.some((recover) => this.attempt(recover) === undefined)
     return undefined

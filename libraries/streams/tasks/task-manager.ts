@@ -14,6 +14,7 @@ import type { NotReadyError } from '../../client/topics/codec.ts'
 import { Calls, type SlowFunction } from '../flow/calls/calls.ts'
 import { allReadersOf, type Definition } from '../graph/definition.ts'
 import { type LoadedStore, topicsOf } from '../graph/graph.ts'
+import type { TopicFacts } from '../graph/topics.ts'
 import type { Notes, Output, Position, TopicPartition } from '../partition.ts'
 import { PartitionMap } from '../partition-map.ts'
 import type { CommittedStore, StoredValue } from '../state/committed-store.ts'
@@ -28,23 +29,13 @@ import { type WallClock, wallClockOf } from '../time/wall-clock.ts'
 import { Drops } from './drops.ts'
 import { GlobalTables } from './global-tables.ts'
 import { Input, type InputDeps, QUIET_MS } from './input.ts'
-import { type KeyCheck, keyChecksOf, type PlacementFacts } from './key-check.ts'
+import { type KeyCheck, keyChecksOf } from './key-check.ts'
 import { type Plan, plansOf } from './plan.ts'
 import { Queries } from './queries.ts'
 import { type TakenStore, Task, type TaskDeps } from './task.ts'
 import { type GroupReports, notedReports } from './task-time.ts'
 import { logUnordered } from './unordered.ts'
 import { Warnings } from './warnings.ts'
-
-/** What the tasks need to know about the topics of a cluster. */
-export interface TopicFacts extends PlacementFacts {
-  /** Returns the largest size of a record's key, value and headers that a topic accepts. */
-  maxBytes(topic: string): number
-  /** Whether the keys of a topic follow no known partitioner. */
-  hasUnknownPlacement?(topic: string): boolean
-  /** Returns the changelog of a table that cannot be restored from its own topic. */
-  backupOf(store: Store): string | undefined
-}
 
 export interface TasksDeps extends Pick<InputDeps, 'isClockStopped'> {
   readonly clock: Clock
@@ -126,10 +117,6 @@ export class Tasks {
   readonly #highest = new Map<string, Highest>()
   /** The last reports that were taken from the offsets of each partition. */
   readonly #noted = new PartitionMap<string>()
-  /** The topics for which a record that came out of order has been logged. */
-  readonly #behind = new Set<string>()
-  /** The stores for which a value that JSON does not preserve has been logged. */
-  readonly #lossy = new Set<Store>()
   /** The operators and topics that `logUnordered` has checked. */
   readonly #writers = new Set<string>()
   /** Some task waits for reports on the input that existed at this time. */
@@ -165,18 +152,17 @@ export class Tasks {
     this.#calls = new Calls(policies, { ...deps, activity: this.activity })
     this.queries = new Queries({
       waiter: this.waiter,
-      committed: (store) => this.committed(store),
-      partitionCount: (store) => topics.partitionCount(store.changelog),
-      partitionerOf: (store) => topics.partitionerOf(store.changelog),
-      hasUnknownPlacement: (store) => topics.hasUnknownPlacement?.(store.changelog) === true,
+      topics,
+      committed: (one) => this.committed(one),
     })
-    const { warn, onTimeFinding } = new Warnings(clock, log)
-    this.globals = new GlobalTables(app.globals, this.queries, this.drops, this.waiter, warn)
-    const checks = app.parts.flatMap((part) => keyChecksOf(part, topics, warn))
+    const { warn, warnOnce, onTimeFinding } = new Warnings(clock, log)
+    this.globals = new GlobalTables(app.globals, this.queries, this.drops, this.waiter, warnOnce)
+    const checks = app.parts.flatMap((part) => keyChecksOf(part, { facts: topics, warn, warnOnce }))
     this.keyChecks = new Map(checks.map((check) => [check.topic, check]))
     this.#taskDeps = {
       ...deps,
       warn,
+      warnOnce,
       keyChecks: this.keyChecks,
       onTimeFinding,
       app: app.name,
@@ -184,8 +170,6 @@ export class Tasks {
       wallClock: deps.wallClock ?? wallClockOf(clock),
       hasKafkaTime: deps.hasKafkaTime === true,
       highestOf: (topic) => this.#highest.get(topic) ?? NO_TIME,
-      onBehind: (topic, behindMs) => this.#logBehind(topic, behindMs),
-      onLossy: (store, part) => this.#logLossy(store, part),
       isBusy: () => deps.commitEveryMs > 0 && clock.monotonicMs() - this.#busyMs < TICK_MS,
       untilMs: () => this.untilMs,
       wantedMs: () => this.#wantedMs,
@@ -203,10 +187,6 @@ export class Tasks {
       },
       activity: this.activity,
       calls: this.#calls,
-      partitionCount: (topic) => topics.partitionCount(topic),
-      maxBytes: (topic) => topics.maxBytes(topic),
-      partitionerOf: (topic) => topics.partitionerOf(topic),
-      backupOf: (store) => topics.backupOf(store),
       global: (store) => this.globals.rowsOf(store)!,
       onDrop: (node, reason) => this.drops.add(node.name ?? node.kind, reason),
       onProgress: (task) => this.#onProgress(task),
@@ -242,26 +222,6 @@ export class Tasks {
   /** Takes note of what other processes and earlier runs have found out about the keys. */
   learnKeys(positions: readonly Position[]): void {
     for (const { topic, keys } of positions) if (keys) this.keyChecks.get(topic)?.learn(keys)
-  }
-
-  #logBehind(topic: string, behindMs: number): void {
-    if (this.#behind.has(topic)) return
-    this.#behind.add(topic)
-    this.#deps.log(
-      `a record of ${topic} arrived after others that are ${Math.round(behindMs / 1000)} s later ` +
-        'had been processed; if the order matters, read the input with { strict: true }',
-      { event: 'streams.out_of_order', topic, behindMs },
-    )
-  }
-
-  #logLossy(store: Store, part: string): void {
-    if (this.#lossy.has(store)) return
-    this.#lossy.add(store)
-    this.#deps.log(
-      `the state of ${store.name} contains ${part}, which JSON does not preserve, so its results ` +
-        'change when it is read back; use plain objects and arrays, or pass a codec',
-      { event: 'streams.lossy_state', store: store.name },
-    )
   }
 
   #logLoop(loop: string): void {

@@ -4,8 +4,9 @@ import { ROW_CHANGES, type RowChange } from '../flow/tables/table.ts'
 import { eagerPortOf } from '../flow/updates.ts'
 import { isDeclared } from '../graph/dataflow.ts'
 import type { Forward, Keeper, LoadedStore, Node, Row, TaskContext } from '../graph/graph.ts'
-import { type PartitionerName, partitionBy } from '../graph/partitioners.ts'
+import { partitionBy } from '../graph/partitioners.ts'
 import { historiesOf, isUnordered, pendingFor } from '../graph/stages.ts'
+import type { TopicFacts } from '../graph/topics.ts'
 import type { CommittedStore } from '../state/committed-store.ts'
 import { MemoryStore } from '../state/memory-store.ts'
 import { type Entry, entryCodec } from '../stores/pending.ts'
@@ -28,8 +29,7 @@ export interface OperatorsDeps {
   readonly warn: TaskContext['warn']
   readonly isEager: boolean
   readonly hasKafkaTime: boolean
-  readonly partitionCount: (topic: string) => number
-  readonly partitionerOf: (topic: string) => PartitionerName
+  readonly topics: TopicFacts
   readonly global: (store: Store) => CommittedStore
   /** Called when other tasks should report on the input that existed at a time. */
   readonly onWanted: (seenMs: WallMs) => void
@@ -346,9 +346,9 @@ export class Operators {
 
   /** Partitions a record of a repartition topic like the topics that it will be joined with. */
   #placed(topic: string, record: ProducerRecord): ProducerRecord {
-    const partitioner = this.#deps.partitionerOf(topic)
+    const partitioner = this.#deps.topics.partitionerOf(topic)
     if (partitioner === 'java' || record.key == null) return record
-    const partition = partitionBy(partitioner, record.key, this.#deps.partitionCount(topic))
+    const partition = partitionBy(partitioner, record.key, this.#deps.topics.partitionCount(topic))
     return { ...record, partition }
   }
 }

@@ -1,6 +1,7 @@
 /** Connects the lanes of a task with the other tasks: whom they wait for, and what they report. */
 import type { Clock } from '../../../base/clock.ts'
 import { isDeclared } from '../graph/dataflow.ts'
+import type { TopicFacts } from '../graph/topics.ts'
 import type { Notes, Position } from '../partition.ts'
 import { type Highest, higher, NO_TIME } from '../time/feed.ts'
 import {
@@ -24,7 +25,7 @@ export interface TimeDeps {
   readonly clock: Clock
   readonly wallClock: WallClock
   readonly hasKafkaTime: boolean
-  readonly partitionCount: (topic: string) => number
+  readonly topics: TopicFacts
   readonly groupReports: () => GroupReports
   /** Returns the highest time that any partition of a topic is known to have reached. */
   readonly highestOf: (topic: string) => Highest
@@ -101,11 +102,11 @@ export class TaskTime implements Listener {
 
   /** Follows added partitions, accounts for inputs without records, and makes a report due. */
   tick(): void {
-    const { partitionCount, groupReports, wallClock } = this.#deps
+    const { topics, groupReports, wallClock } = this.#deps
     const isPatient = groupReports() === 'some' && wallClock.nowMs() - this.#openedMs < SILENT_MS
     for (const input of this.#inputs) {
       if (input.buffer === undefined) continue
-      const names = writerNamesOf(this.#plan, input.topic, partitionCount)
+      const names = writerNamesOf(this.#plan, input.topic, (one) => topics.partitionCount(one))
       input.buffer.upstream.expect(names, groupReports() === 'all' || isPatient, this)
       input.refresh()
     }

@@ -52,12 +52,8 @@ export interface TaskDeps extends StepsDeps, TimeDeps, OperatorsDeps {
   /** Whether the process has had records recently, so that more watermarks are likely to follow. */
   readonly isBusy: () => boolean
   readonly mayCommitInPart?: boolean
-  readonly onBehind: (topic: string, behindMs: number) => void
-  /** Called when a store has a value with a part that its codec does not preserve. */
-  readonly onLossy: (store: Store, part: string) => void
+  readonly warnOnce: OperatorsDeps['warn']
   readonly untilMs: () => ProgressMs
-  /** Returns the changelog of a table that cannot be restored from its own topic. */
-  readonly backupOf: (store: Store) => string | undefined
   /** Called when asynchronous work has finished. */
   readonly onProgress: (task: Task) => void
   readonly onFailure: (error: Error) => void
@@ -110,6 +106,7 @@ export class Task implements StepsOwner, Worker {
   /** Whether the task has done more than follow watermarks since then, or a tick has passed. */
   #isCommitDue = false
   #inputBytes = 0
+  #behindTopic = ''
   /** Whether the task has stopped because its partitions are released, and not for an error. */
   #isFinishing = false
   /** Records up to this place start without waiting for the running calls. */
@@ -205,8 +202,15 @@ export class Task implements StepsOwner, Worker {
   }
 
   onBehind({ topic }: Input, behindMs: number): void {
-    if (behindMs >= LOGGED_BEHIND_MS && this.plan.part.stores.length > 0)
-      this.#deps.onBehind(topic, behindMs)
+    if (behindMs < LOGGED_BEHIND_MS || this.plan.part.stores.length === 0) return
+    // Many records can be behind, and building their messages would slow the task.
+    if (topic === this.#behindTopic) return
+    this.#behindTopic = topic
+    this.#deps.warnOnce(
+      `a record of ${topic} arrived after others that are ${Math.round(behindMs / 1000)} s later ` +
+        'had been processed; if the order matters, read the input with { strict: true }',
+      { event: 'streams.out_of_order', topic, behindMs },
+    )
   }
 
   onWanted(seenMs: WallMs): void {
@@ -339,9 +343,9 @@ export class Task implements StepsOwner, Worker {
 
   /** Passes on a record that was repartitioned before the right partitioner was known. */
   #isRerouted(input: Input): boolean {
-    const partitioner = this.#deps.partitionerOf(input.topic)
+    const partitioner = this.#deps.topics.partitionerOf(input.topic)
     if (partitioner === 'java') return false
-    const count = this.#deps.partitionCount(input.topic)
+    const count = this.#deps.topics.partitionCount(input.topic)
     const partition = partitionBy(partitioner, input.record.keyBytes!, count)
     if (partition === this.partition) return false
     this.#steps.send(input.topic, { ...input.record.consumed(true), partition })
@@ -459,7 +463,7 @@ export class Task implements StepsOwner, Worker {
     if (loops !== undefined) notes = { ...notes, loops }
     if (this.#withOwnKeys.length > 0) notes = { ...notes, withOwnKeys: this.#withOwnKeys }
     if (input.ahead !== undefined) notes = { ...notes, ahead: input.ahead }
-    if (table !== undefined && this.#deps.backupOf(table) !== undefined) {
+    if (table !== undefined && this.#deps.topics.backupOf(table) !== undefined) {
       notes = { ...notes, loggedAs: table.name }
       if (isRowCodec(table.value)) notes = { ...notes, hasWholeRows: true }
     }
@@ -501,7 +505,13 @@ export class Task implements StepsOwner, Worker {
       const topic = this.#log(store, changes)
       for (const sample of this.#samples.get(node)?.samples ?? []) sample.update(changes)
       const lostPart = lostPartOf(store, changes[0])
-      if (lostPart !== undefined) this.#deps.onLossy(store, lostPart)
+      if (lostPart !== undefined) {
+        this.#deps.warnOnce(
+          `the state of ${store.name} contains ${lostPart}, which JSON does not preserve, so its ` +
+            'results change when it is read back; use plain objects and arrays, or pass a codec',
+          { event: 'streams.lossy_state', store: store.name },
+        )
+      }
       const input = this.inputs.find((one) => one.topic === store.changelog)
       stores.push({ store, changes, written: topic ?? input!.nextOffset })
     } catch (cause) {
@@ -519,7 +529,7 @@ export class Task implements StepsOwner, Worker {
 
   /** Writes changes to a store's changelog. Returns its name, unless that is an input topic. */
   #log(store: Store, changes: readonly Omit<Change, 'key' | 'value'>[]): string | undefined {
-    const topic = store.isCopy ? this.#deps.backupOf(store) : store.changelog
+    const topic = store.isCopy ? this.#deps.topics.backupOf(store) : store.changelog
     if (topic === undefined || changes.length === 0) return topic
     let headers = formHeaders(store)
     const last = changes.at(-1)!
@@ -541,6 +551,19 @@ export class Task implements StepsOwner, Worker {
     return topic
   }
 
+  /** Whether the internal topics accept a row as it was written. Logs a row that they do not. */
+  #fitsWhole(table: Store, { length }: Buffer): boolean {
+    const { topics, warn } = this.#deps
+    if (length <= (topics.rowBytesMax ?? Infinity) || topics.backupOf(table) === undefined)
+      return true
+    warn(
+      `table ${table.name} keeps only the decoded fields of a row of ${length} bytes; to keep such ` +
+        'rows whole, raise max.message.bytes of the internal topics and restart',
+      { event: 'streams.row_trimmed', store: table.name },
+    )
+    return false
+  }
+
   #enter(input: Input, node: Node, forward: Forward): void {
     const { timestampMs } = input.record
     const { topic, maxAheadMs = input.plan.lenientAheadMs, handler, dead } = node.source!
@@ -556,7 +579,9 @@ export class Task implements StepsOwner, Worker {
       checkTimestamp(input, maxAheadMs, dead)
       const rows = node.store?.value
       if (rows !== undefined && value !== null && isRowCodec(rows)) {
-        rows.remember(value, input.record.valueBytes!, input.record.rawHeaders)
+        const bytes = input.record.valueBytes!
+        if (this.#fitsWhole(node.store!, bytes))
+          rows.remember(value, bytes, input.record.rawHeaders)
       }
       forward(key, value, timestampMs)
     }

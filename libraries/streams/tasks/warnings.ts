@@ -9,6 +9,8 @@ import type { TimeFinding } from './time-findings.ts'
 const UNLIMITED_COUNT = 100
 
 export class Warnings {
+  /** The events and subjects that `warnOnce` has logged. */
+  readonly #logged = new Set<string>()
   readonly #clock: Clock
   readonly #log: Log
   readonly #events = new Map<unknown, { count: number; readonly line: RepeatedLine }>()
@@ -27,6 +29,13 @@ export class Warnings {
         this.#log(`${line} (${leftOut} similar lines were left out)`, { ...fields, leftOut })
       })
     }
+  }
+
+  /** Logs only the first warning of an event about a topic or a store. */
+  readonly warnOnce: Log = (line, fields) => {
+    const id = `${fields.event} ${fields['topic'] ?? fields['store']}`
+    if (!this.#logged.has(id)) this.#log(line, fields)
+    this.#logged.add(id)
   }
 
   readonly onTimeFinding = ({ topic, partition }: TopicPartition, finding: TimeFinding): void => {
