@@ -30,7 +30,7 @@ export function nextEstimateMs(estimateMs: number | undefined, tookMs: number): 
 /**
  * Returns how many records of a key may wait as a short burst, or 0. `burstLength` is the number of
  * consecutive records that the key has received, of which `depth` are waiting. If it has had others
- * since it was last idle, it is a hot key, which limits the throughput however far the reading goes.
+ * since it was last idle, it is a hot key, and reading further would not raise the throughput.
  * `handlerMs` is the estimate for the calls of all keys.
  */
 export function burstMaxOf(

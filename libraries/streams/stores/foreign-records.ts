@@ -48,8 +48,8 @@ export function isRounded(codec: AnyCodec, written: Buffer, own: Buffer): boolea
 
 export function logRounded(log: Log, { topic, partition, offset }: RecordPlace): void {
   log(
-    `the key at ${topic}-${partition} offset ${offset} has an integer that decoding rounds, so it ` +
-      'can share its row or state with other keys; read the topic with the key codec string',
+    `the key at ${topic}-${partition} offset ${offset} has an integer that decoding rounds, so ` +
+      'it can share its row or state with other keys; read the topic with the key codec string',
     { event: 'streams.key_rounded', topic, partition, offset },
   )
 }

@@ -483,7 +483,9 @@ export class Input {
     if (!isFuture || !clock.isLeap(clockMs, timeMs, arrivedMs)) return timeMs
 
     const isConfirmed = isFinal || clock.outlierCount >= CONFIRMATIONS
-    const isPunctual = clockMs > 0 && !clock.isFuture(clockMs, arrivedMs)
+    // In `lookAhead`, the records before this one have not been passed to the clock.
+    const isNew = clock.isNew && clockMs === Math.max(0, clock.reachedMs)
+    const isPunctual = !isNew && !clock.isFuture(clockMs, arrivedMs)
     if (isTimed || isFollowed) {
       const lasts = isConfirmed ? clock.lasts(jump, witnessAt) : undefined
       if (lasts !== undefined) return lasts ? timeMs : this.#pacedMsAt(arrivedMs)
@@ -494,12 +496,11 @@ export class Input {
     // Without windows and timers, no record is late, and the clock only orders the lookups.
     if (isConfirmed) return timeMs
     if (isStrict && this.#awaitsWitnesses(arrivedMs)) return undefined
-    // A table that followed one wrong row would apply its later rows after their lookups.
-    const isLoneRow = isTable && clock.outlierCount === 0 && witnessAt(0) === undefined
-    if (!isPunctual && !isLoneRow) return timeMs
+    const isAlone = isNew && clock.outlierCount === 0 && witnessAt(0) === undefined
+    if (!isPunctual && !isAlone) return timeMs
     // An outlier of a current stream looks up the present rows.
     const nowMs = clock.punctualMsAt(arrivedMs)
-    return isTable || isStrict || clockMs < nowMs - MAX_AHEAD_MS ? -1 : nowMs
+    return isTable || isStrict || (isPunctual && clockMs < nowMs - MAX_AHEAD_MS) ? -1 : nowMs
   }
 
   /** The wait ends with a fetch, so that an outage does not count as silence. */

@@ -557,8 +557,8 @@ export class Task implements StepsOwner, Worker {
     if (length <= (topics.rowBytesMax ?? Infinity) || topics.backupOf(table) === undefined)
       return true
     warn(
-      `table ${table.name} keeps only the decoded fields of a row of ${length} bytes; to keep such ` +
-        'rows whole, raise max.message.bytes of the internal topics and restart',
+      `table ${table.name} keeps only the decoded fields of a row of ${length} bytes; to keep ` +
+        'such rows whole, raise max.message.bytes of the internal topics and restart',
       { event: 'streams.row_trimmed', store: table.name },
     )
     return false

@@ -95,10 +95,12 @@ export class PartitionClock {
   #outliers: { readonly sinceMs: WallMs; readonly firstMs: EventMs; lastMs: EventMs } | undefined
   /** The number of those outliers. */
   #outlierCount = 0
+  #isNew: boolean
 
   /** `startMs` is the time that the partition is taken to have at `nowMs`, if it has no clock. */
   constructor(reachedMs: ProgressMs, startMs: number, nowMs: WallMs, jumpMs: number) {
     this.#jumpMs = jumpMs
+    this.#isNew = reachedMs <= 0
     this.#reachedMs = reachedMs
     this.#punctualLagMs = nowMs - startMs
     this.#lagMs = nowMs - (reachedMs > 0 ? reachedMs : startMs)
@@ -107,6 +109,11 @@ export class PartitionClock {
   /** The place of the last record that has been processed, or -1. */
   get reachedMs(): ProgressMs {
     return this.#reachedMs
+  }
+
+  /** Whether the partition has had no records, or only outliers. */
+  get isNew(): boolean {
+    return this.#isNew
   }
 
   get outlierCount(): number {
@@ -174,6 +181,7 @@ export class PartitionClock {
     } else if (timeMs >= 0) {
       this.#outliers = undefined
       this.#outlierCount = 0
+      this.#isNew = false
     }
   }
 }
