@@ -3,10 +3,11 @@
  * DuckDB's other JSON functions round long numbers.
  */
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
+import type { ColumnTypes } from './column-types.ts'
+import type { FieldUsage } from './field-usage.ts'
 import { type Kind, kindOf } from './json-shape.ts'
-import { identifier, isColumnName, literal, sqlTypeOf, structNames } from './sql-types.ts'
+import { identifier, literal, sqlTypeOf, structNames } from './sql-types.ts'
 
-const OWN_COLUMNS = ['_key', '_time', '_partition', '_offset', '_headers', '_value']
 const JSON_TYPES: Readonly<Record<Kind, string>> = {
   object: "'OBJECT'",
   array: "'ARRAY'",
@@ -15,6 +16,8 @@ const JSON_TYPES: Readonly<Record<Kind, string>> = {
   string: "'VARCHAR'",
 }
 const JSON_TYPE: ValueType = { kind: 'json' }
+/** `from_json` keeps all digits of any number only if its structure has a DECIMAL somewhere. */
+const DECIMAL_TYPE: ValueType = { kind: 'decimal', precision: 1, scale: 0 }
 
 export interface FieldColumns {
   /** Expressions over the JSON `j`, which the columns refer to. */
@@ -24,28 +27,28 @@ export interface FieldColumns {
 
 /**
  * `mixed` names the fields with values that do not fit. Those are checked unless the row
- * `is_typed`. `query` is in lower case, and only affects the speed.
+ * `is_typed`.
  */
 export function fieldColumns(
-  fields: ReadonlyMap<string, ValueType>,
+  { names, types }: ColumnTypes,
   mixed: ReadonlySet<string | undefined>,
-  query: string,
+  usage: FieldUsage,
 ): FieldColumns {
-  const names = [...fields.keys()].filter(isColumnName)
   // One parse serves all fields of a STRUCT, and DuckDB skips a STRUCT that the query does not use.
-  const structOf = (name: string) => (query.includes(name.toLowerCase()) ? 'named' : 'other')
-  const shared = new Map(structNames(names).map((name) => [name, structOf(name)]))
+  const structOf = (name: string) => (usage.named.has(name) ? 'named' : 'other')
+  const shared = new Map(structNames([...types.keys()]).map((name) => [name, structOf(name)]))
+  let unused = '?'
+  while (types.has(unused)) unused += '?'
   const structs = ['named', 'other'].map((struct) => {
-    const members = new Map([...fields].filter(([name]) => shared.get(name) === struct))
-    return `${fromJson('j', { kind: 'record', fields: members })} AS ${struct}`
+    const members = new Map([...types].filter(([name]) => shared.get(name) === struct))
+    const type = { kind: 'record', fields: members.set(unused, DECIMAL_TYPE) } as const
+    const structure = literal(JSON.stringify(sqlTypeOf(type, 'VARCHAR')))
+    return `TRY_CAST(from_json(j, ${structure}) AS ${sqlTypeOf(type)}) AS ${struct}`
   })
-  const taken = new Set(OWN_COLUMNS)
-  const columns = names.map((name) => {
-    // Column names ignore case, so a name that is taken gets underscores appended.
-    let column = name
-    while (taken.has(column.toLowerCase())) column += '_'
-    taken.add(column.toLowerCase())
-    const type = fields.get(name)!
+  const columns = [...names].map(([name, column]) => {
+    const type = types.get(name)
+    // DuckDB suggests this column if the query misspells it.
+    if (type === undefined) return `error('the column was not read') AS ${identifier(column)}`
     const json = memberOf(parsed('j', `STRUCT(${identifier(name)} JSON)`), name)
     const value = shared.has(name) ? memberOf(shared.get(name)!, name) : fromJson(json, type)
     const checked = `CASE WHEN is_typed THEN ${value} ELSE ${strictly(json, type, 0)} END`
@@ -56,7 +59,6 @@ export function fieldColumns(
 
 const memberOf = (struct: string, name: string) => `struct_extract(${struct}, ${literal(name)})`
 
-/** `from_json` keeps all digits of any number only if its structure has a DECIMAL somewhere. */
 function parsed(json: string, sqlType: string): string {
   const structure = literal(JSON.stringify(`STRUCT(value ${sqlType}, unused DECIMAL)`))
   return memberOf(`from_json('{"value":' || ${json} || '}', ${structure})`, 'value')

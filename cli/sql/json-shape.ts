@@ -2,15 +2,20 @@
  * Infers the type of JSON values from all of them. Where values of several kinds meet, the most
  * frequent kind decides, so that one bad record does not change a column for all the others.
  */
-import { isObject } from '../../libraries/schemas/json-text.ts'
+import { isObject, type JsonObject } from '../../libraries/schemas/json-text.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
-import { DECIMAL_DIGITS_MAX, isColumnName, mergeTypes, NUMBERS } from './sql-types.ts'
+import type { JsonProjection } from './json-projection.ts'
+import {
+  DECIMAL_DIGITS_MAX,
+  DECIMAL_SCALE_MAX,
+  isColumnName,
+  mergeTypes,
+  NUMBERS,
+} from './sql-types.ts'
 
 /** An object with more names than this is probably a map, whose keys are data. */
 const FIELDS_MAX = 1000
 const DEPTH_MAX = 16
-/** If most numbers have a longer fraction, they are measurements and were written as doubles. */
-const DECIMAL_SCALE_MAX = 9
 const NUMBER = /^-?(?=\d)0*(\d*)(?:\.(\d*?)0*)?(?:e([+-]?\d+))?$/i
 /** A double holds any number of this many digits. */
 const DOUBLE_DIGITS = 15
@@ -23,11 +28,13 @@ export interface Misfit {
   readonly path: readonly string[]
   readonly count: number
   readonly problem: string
+  /** Whether the values must become NULL. */
+  readonly isRejected?: boolean
 }
 
 /** Returns the kind of JSON value that a type holds, or undefined if it holds any. */
 export function kindOf({ kind }: ValueType): Kind | undefined {
-  if (kind === 'json' || kind === 'unknown') return undefined
+  if (kind === 'json' || kind === 'unknown' || kind === 'null') return undefined
   if (kind === 'record' || kind === 'map') return 'object'
   if (kind === 'list') return 'array'
   if (NUMBERS.includes(kind)) return 'number'
@@ -35,10 +42,12 @@ export function kindOf({ kind }: ValueType): Kind | undefined {
 }
 
 export class JsonShape {
+  readonly #isNamed: (name: string) => boolean
   readonly #depth: number
   readonly #counts: Record<Kind, number> = { object: 0, array: 0, number: 0, boolean: 0, string: 0 }
   readonly #fields = new Map<string, JsonShape>()
   #items: JsonShape | undefined
+  #isNeeded: boolean | undefined
   #omittedCount = 0
   /** Strings that start like a date or a time. */
   #timeStrings = 0
@@ -50,7 +59,9 @@ export class JsonShape {
   #fitsLong = true
   #fitsDouble = true
 
-  constructor(depth = 0) {
+  /** The fields that the query names are exempt from the limit on their number. */
+  constructor(isNamed: (name: string) => boolean, depth = 0) {
+    this.#isNamed = isNamed
     this.#depth = depth
   }
 
@@ -64,7 +75,7 @@ export class JsonShape {
       if (!this.#holds(value)) this.#addDigits(String(value))
     } else if (typeof value === 'boolean') this.#counts.boolean++
     else if (Array.isArray(value)) this.#addItems(value)
-    else if (isObject(value)) this.#addFields(value)
+    else if (isObject(value)) this.addFields(value)
     else if (value !== null) {
       this.#counts.number++
       this.#addDigits(String(value))
@@ -78,7 +89,7 @@ export class JsonShape {
     if (kind === 'number') return mergeTypes(declared, this.#numberType())
     if (kind === 'string' || kind === 'boolean')
       return declared.kind === 'unknown' ? { kind } : declared
-    if (this.#isOpaque) return declared.kind === 'unknown' ? { kind: 'json' } : declared
+    if (this.#depth === DEPTH_MAX) return declared.kind === 'unknown' ? { kind: 'json' } : declared
     if (kind === 'array') {
       return {
         kind: 'list',
@@ -87,25 +98,30 @@ export class JsonShape {
     }
     const fields = new Map(declared.kind === 'record' ? declared.fields : [])
     for (const [name, shape] of this.#fields) fields.set(name, shape.type(fields.get(name)))
+    // The empty name stands for the omitted fields. No STRUCT can have it, so the object is JSON.
+    if (this.#isOpaque && declared.kind === 'unknown') fields.set('', { kind: 'json' })
     return { kind: 'record', fields }
   }
 
   /** Yields each place at which `type` does not hold all values as they are. */
   *misfits(type: ValueType, path: readonly string[] = []): Generator<Misfit> {
     const kind = kindOf(type)
-    // Text holds any value, as its JSON.
-    if (kind === undefined || type.kind === 'string') return
+    if (kind === undefined) return
     const all = Object.values(this.#counts).reduce((sum, count) => sum + count)
-    const isTime = kind === 'string' && type.kind !== 'bytes'
+    const isTime = /date|time/.test(type.kind)
     const count = all - (isTime ? this.#timeStrings : this.#counts[kind])
-    if (count > 0) yield { path, count, problem: `not of type ${isTime ? type.kind : kind}` }
+    // Text holds any value, as its JSON.
+    const isRejected = type.kind !== 'string'
+    const effect = isRejected ? '' : ', and read as text'
+    const problem = `not of type ${isTime ? type.kind : kind}${effect}`
+    if (count > 0) yield { path, count, problem, isRejected }
     if (type.kind === 'decimal' && type.precision > DECIMAL_DIGITS_MAX) {
       const problem = `kept as text, because they need more than ${DECIMAL_DIGITS_MAX} digits`
       yield { path, count: this.#counts.number, problem }
     }
     if (type.kind === 'list') yield* this.#items?.misfits(type.items, [...path, '*']) ?? []
     if (type.kind !== 'record') return
-    if (this.#omittedCount > 0) {
+    if (this.#omittedCount > 0 && this.#depth === 0) {
       yield { path, count: this.#omittedCount, problem: 'in fields that have no column' }
     }
     for (const [name, shape] of this.#fields) {
@@ -120,10 +136,9 @@ export class JsonShape {
     return kinds.length > 1 || this.#omittedCount > 0 || parts.some((part) => part?.isMixed)
   }
 
-  /** Whether objects and arrays are left as JSON. The top level always has columns. */
+  /** Whether only the named fields are known. The top level always has columns. */
   get #isOpaque(): boolean {
-    const isNested = this.#counts.object + this.#counts.array > 0
-    return (this.#depth === DEPTH_MAX && isNested) || (this.#depth > 0 && this.#omittedCount > 0)
+    return this.#depth > 0 && this.#omittedCount > 0
   }
 
   #kind(): Kind | undefined {
@@ -135,23 +150,38 @@ export class JsonShape {
   #addItems(items: readonly unknown[]): void {
     this.#counts.array++
     if (this.#depth === DEPTH_MAX) return
-    this.#items ??= new JsonShape(this.#depth + 1)
+    this.#items ??= new JsonShape(this.#isNamed, this.#depth + 1)
     for (const item of items) this.#items.add(item)
   }
 
-  #addFields(object: Readonly<Record<string, unknown>>): void {
+  /** Of a field that is not needed, only the name is kept. */
+  addFields(object: JsonObject, isNeeded?: (name: string) => boolean): void {
     this.#counts.object++
-    if (this.#isOpaque) return
-    for (const name in object) {
-      let shape = this.#fields.get(name)
-      if (shape === undefined && this.#fields.size < FIELDS_MAX && isColumnName(name)) {
-        shape = new JsonShape(this.#depth + 1)
-        this.#fields.set(name, shape)
-      }
-      if (shape === undefined) this.#omittedCount++
-      else shape.add(object[name])
+    if (this.#depth === DEPTH_MAX) return
+    for (const name in object) this.#addMember(name, object[name], isNeeded)
+  }
+
+  addProjected({ names, values, count }: JsonProjection): void {
+    this.#counts.object++
+    for (let at = 0; at < count; at++) this.#addMember(names[at]!, values[at])
+  }
+
+  #addMember(name: string, value: unknown, isNeeded?: (name: string) => boolean): void {
+    const shape = this.#fields.get(name) ?? this.#addField(name)
+    if (shape === undefined) return
+    shape.#isNeeded ??= isNeeded?.(name) ?? true
+    if (shape.#isNeeded) shape.add(value)
+  }
+
+  #addField(name: string): JsonShape | undefined {
+    const hasRoom = this.#fields.size < FIELDS_MAX && !this.#isOpaque
+    if (isColumnName(name) && (hasRoom || this.#isNamed(name))) {
+      return this.#fields.set(name, new JsonShape(this.#isNamed, this.#depth + 1)).get(name)
     }
-    if (this.#isOpaque) this.#fields.clear()
+    if (this.#omittedCount++ === 0 && this.#isOpaque) {
+      for (const one of this.#fields.keys()) if (!this.#isNamed(one)) this.#fields.delete(one)
+    }
+    return undefined
   }
 
   /** A quick test that may miss. The division is exact only for a number that has the scale. */

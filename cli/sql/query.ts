@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import type { DuckDBConnection } from '@duckdb/node-api'
 import { messageOf, UserError } from '../../base/errors.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
-import { readMetadata } from '../../libraries/client/admin/topics.ts'
+import { listTopics, readMetadata } from '../../libraries/client/admin/topics.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
@@ -12,14 +12,21 @@ import { stableEnds } from '../client/open-transactions.ts'
 import { EXIT } from '../client/session.ts'
 import { ALL_TIME, type TimeRange } from '../client/time-range.ts'
 import { type Database, memoryLimitMb } from './duckdb.ts'
+import { FieldUsage } from './field-usage.ts'
+import { copyWarnings } from './formulas.ts'
 import { withPipesCopied } from './pipes.ts'
 import type { RecordDecoder } from './record-decoder.ts'
 import { printResult, type ResultFormat, type StartedResult } from './result-output.ts'
+import { literal } from './sql-types.ts'
 import { statementsOf, type Token, tableNames, tokensOf } from './tokens.ts'
 import { type Offsets, readTopic, sampleStarts } from './topic-reader.ts'
 import { TopicTable } from './topic-table.ts'
 
 const MISSING_TABLE = /Table with name "?(.+?)"? does not exist/
+const DECIMAL_OVERFLOW = /^[\w ]+ Error: (Overflow|Needed scale|.*(?:cast|Casting) value.*DECIMAL)/
+const UNQUOTED_TOPIC =
+  /\b(?:from|join|describe|summarize|copy|pivot)\s+((?:\d+[a-z_]|\w+[.-])[\w.-]*)/i
+const SELECT_STATEMENT = 1
 
 export interface QueryOptions {
   readonly sql: string
@@ -27,7 +34,9 @@ export interface QueryOptions {
   readonly latest: readonly string[]
   readonly format: ResultFormat
   readonly isRepeated: boolean
-  decoderOf(topic: string): Promise<RecordDecoder>
+  /** Whether the user has asked for CSV with the exact text. */
+  readonly isExact: boolean
+  decoderOf(topic: string, usage: FieldUsage): Promise<RecordDecoder>
 }
 
 export class Query {
@@ -37,7 +46,8 @@ export class Query {
   readonly #tables = new Map<string, TopicTable>()
   readonly #topicIds = new Map<string, string>()
   #tokens: readonly Token[] = []
-  #warnings: string[] = []
+  #usage = new FieldUsage()
+  #warnings = new Set<string>()
   #range = ALL_TIME
 
   constructor(cluster: Cluster, database: Database, options: QueryOptions) {
@@ -56,29 +66,38 @@ export class Query {
   }
 
   async #run(connection: DuckDBConnection, prefix: string): Promise<boolean> {
-    const { sql, format } = this.#options
+    const { sql, format, isExact } = this.#options
     if (this.#tokens.length === 0) {
-      await connection.extractStatements(sql).catch(rethrow(EXIT.usage))
+      await connection.extractStatements(sql).catch((cause: unknown) => {
+        const name = UNQUOTED_TOPIC.exec(sql)?.[1]
+        const hint = name ? `\nIf ${name} is a topic, write its name in double quotes.` : ''
+        rethrow(EXIT.usage)(new Error(messageOf(cause) + hint, { cause }))
+      })
       this.#tokens = await tokensOf(connection, sql)
+      this.#usage = await FieldUsage.of(connection, sql, this.#tokens)
     }
     const statements = statementsOf(this.#tokens)
     if (statements.length === 0) throw new UserError('the query is empty', EXIT.usage)
     const topics = await this.#findTopics()
     // The ends are looked up before any topic is read, so that they belong to one moment.
     const stable = await Promise.all(topics.map((topic) => stableEnds(this.#cluster, topic)))
-    this.#warnings = stable.flatMap(({ warnings }) => warnings)
+    this.#warnings = new Set(stable.flatMap(({ warnings }) => warnings))
     for (const [at, topic] of topics.entries())
       await this.#update(connection, topic, stable[at]!.ends)
     const bytes = [...this.#tables.values()].reduce((sum, one) => sum + one.rowGroupBytes, 0)
     await connection.run(`SET memory_limit = '${memoryLimitMb(bytes)}MB'`)
     const start = async (statement: readonly Token[], isLast: boolean) => {
       const copied = withPipesCopied(connection, sql, statement, this.#database.directory)
-      const text = await copied.catch(rethrow(EXIT.failure))
-      return this.#database.execute(() => this.#start(connection, text, isLast))
+      const text = (await this.#listing(statement)) ?? (await copied.catch(rethrow(EXIT.failure)))
+      const started = await this.#database.execute(() =>
+        this.#startInRange(connection, text, isLast),
+      )
+      for (const line of isExact ? [] : await copyWarnings(statement)) this.#warnings.add(line)
+      return started
     }
     for (const one of statements.slice(0, -1)) (await start(one, false)).result.closeSync()
     const started = await start(statements.at(-1)!, true)
-    return printResult(started, format, prefix)
+    return printResult(started, format, prefix, (line) => this.#warnings.add(line))
       .catch(rethrow(EXIT.failure))
       .finally(() => started.result.closeSync())
   }
@@ -92,10 +111,14 @@ export class Query {
   }
 
   warnings(): string[] {
-    const ofTables = [...this.#tables.values()].flatMap(({ topic, decoder }) =>
-      decoder.warnings().map((line) => `warning: ${topic}: ${line}`),
-    )
-    return [...ofTables, ...this.#warnings]
+    return [...[...this.#tables.values()].flatMap((table) => table.warnings()), ...this.#warnings]
+  }
+
+  /** Returns the SQL for `show tables`, because a topic has a view only if the query reads it. */
+  async #listing(statement: readonly Token[]): Promise<string | undefined> {
+    if (statement.map(({ word }) => word).join(' ') !== 'show tables') return undefined
+    const topics = await listTopics(remoteRequests(this.#cluster))
+    return `FROM (SHOW TABLES) UNION SELECT unnest([${topics.map(literal)}]::VARCHAR[]) ORDER BY 1`
   }
 
   async #findTopics(): Promise<string[]> {
@@ -121,6 +144,26 @@ export class Query {
     const unused = this.#options.latest.find((topic) => !named.includes(topic))
     if (unused === undefined) return [...new Set(named)]
     throw new UserError(`--latest names ${unused}, which is not a topic of this query`, EXIT.usage)
+  }
+
+  /** Computes with exact decimals, and again with doubles if those overflow. */
+  async #startInRange(connection: DuckDBConnection, sql: string, isLast: boolean) {
+    const tables = [...this.#tables.values()].filter(({ columns }) => columns?.hasLongDecimals)
+    try {
+      const started = await this.#start(connection, sql, isLast)
+      const { result } = started
+      const mayOverflow =
+        tables.length > 0 && this.#usage.multiplies && result.statementType === SELECT_STATEMENT
+      if (!isLast || !mayOverflow || !(await result.fetchChunk())?.rowCount) return started
+      // Printed rows cannot be taken back, so a long result is first computed without printing it.
+      while ((await result.fetchChunk())?.rowCount);
+      result.closeSync()
+    } catch (error) {
+      const fail = () => rethrow(EXIT.failure)(error)
+      if (tables.length === 0 || !DECIMAL_OVERFLOW.test(messageOf(error))) fail()
+      for (const table of tables) await table.define(connection, this.#range, true).catch(fail)
+    }
+    return this.#start(connection, sql, isLast)
   }
 
   /** Runs a statement, which DuckDB may expand to several. The last stops at its first rows. */
@@ -157,7 +200,7 @@ export class Query {
       new TopicTable({
         topic,
         prefix: join(this.#database.directory, `topic-${this.#tables.size}-`),
-        decoder: await this.#options.decoderOf(topic),
+        decoder: await this.#options.decoderOf(topic, this.#usage),
         isLatest: this.#options.latest.includes(topic),
       })
     this.#tables.set(topic, table)
@@ -167,12 +210,12 @@ export class Query {
     if (table.lacksFields && !table.usualFields?.size) {
       table.usualFields = await this.#usualFields(table.topic, ends)
     }
-    await table.define(connection, range, this.#options.sql)
+    await table.define(connection, range)
   }
 
   /** A range without records has the columns of the newest records or of the latest schema. */
   async #usualFields(topic: string, ends: Offsets): Promise<ReadonlyMap<string, ValueType>> {
-    const decoder = await this.#options.decoderOf(topic)
+    const decoder = await this.#options.decoderOf(topic, this.#usage)
     const positions = new Map(await sampleStarts(this.#cluster, topic, ends))
     const append = async (records: Iterable<ConsumedRecord>) => {
       for (const record of records) await decoder.decode(record)

@@ -7,14 +7,23 @@ import { counted, nameText } from '../../base/units.ts'
 import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
 import type { ParsedSchema } from '../../libraries/schemas/formats.ts'
 import { type Part, unframe } from '../../libraries/schemas/framing.ts'
-import { isObject, parseJson, printJson } from '../../libraries/schemas/json-text.ts'
-import { RegistryError, UNAVAILABLE } from '../../libraries/schemas/rest-types.ts'
+import {
+  isObject,
+  type JsonObject,
+  parseJson,
+  printJson,
+} from '../../libraries/schemas/json-text.ts'
+import { isPermanent, RegistryError, UNAVAILABLE } from '../../libraries/schemas/rest-types.ts'
+import { InvalidSchemaError } from '../../libraries/schemas/schema.ts'
 import type { Decoded, Found, TopicJson } from '../../libraries/schemas/topic-json.ts'
 import { Typed, written } from '../../libraries/schemas/typed.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
 import { userErrorOf } from '../client/registry.ts'
+import type { FieldUsage } from './field-usage.ts'
+import { JsonProjection } from './json-projection.ts'
 import { JsonShape, type Misfit } from './json-shape.ts'
-import { blobText, mergeTypes, withFewLeaves } from './sql-types.ts'
+import { converted, fieldType, withImplied } from './schema-fields.ts'
+import { blobText, mergeTypes } from './sql-types.ts'
 
 /** Matches the numbers that `JSON.parse` could round. */
 const INEXACT = /\d[\d.]{15}|\d[eE][+-]?\d{3,}\s*[,}\]]/
@@ -27,9 +36,10 @@ type Place = Pick<ConsumedRecord, 'partition' | 'offset'>
 
 export interface Row {
   readonly key: string | null
+  /** Empty if the query does not need it. */
   readonly value: string | null
   /** The JSON object from which the fields are read, or null if the value has no fields. */
-  readonly fields: string | null
+  readonly fields: string | JsonProjection | null
   /** Whether the types of the fields come from a schema, and not from their values. */
   readonly isTyped: boolean
 }
@@ -53,7 +63,13 @@ export function textOf(bytes: Buffer): string {
 export class RecordDecoder {
   #sources: SchemaSources | undefined
   #isForeign: boolean | undefined
-  #shape = new JsonShape()
+  readonly usage: FieldUsage
+  readonly #needs = (name: string) => this.usage.needs(name)
+  readonly #isNamed = (name: string) => this.usage.named.has(name)
+  readonly #needsValue: boolean
+  readonly #projection = new JsonProjection(this.#needs)
+  #shape = new JsonShape(this.#isNamed)
+  #unresolved: string | undefined
   readonly #declared = new Map<ParsedSchema, Map<string | undefined, ValueType>>()
   #hasTypeField = false
   #fieldless = { count: 0, first: '' }
@@ -61,8 +77,10 @@ export class RecordDecoder {
   #unrepresentable = { count: 0, first: '' }
   #undecodable = { count: 0, first: '' }
 
-  constructor(sources: SchemaSources | undefined) {
+  constructor(sources: SchemaSources | undefined, usage: FieldUsage) {
     this.#sources = sources
+    this.usage = usage
+    this.#needsValue = usage.needs('_value')
   }
 
   /** Returns a promise only if the registry is needed. It rejects with UserError. */
@@ -77,12 +95,14 @@ export class RecordDecoder {
 
   /** Whether leaving out some plain JSON values could change the columns or the warnings. */
   get isMixed(): boolean {
-    return this.#shape.isMixed || this.#fieldless.count > 0 || this.misfits().length > 0
+    return (
+      this.#shape.isMixed || this.#fieldless.count > 0 || this.misfits(this.fields()).length > 0
+    )
   }
 
   /** Forgets the plain JSON values, so that `infer` can be given only some of them again. */
   resetInference(): void {
-    this.#shape = new JsonShape()
+    this.#shape = new JsonShape(this.#isNamed)
     this.#fieldless = { count: 0, first: '' }
   }
 
@@ -103,32 +123,36 @@ export class RecordDecoder {
       const whole = json.replace(ESCAPE, (one) => (one.length === 6 ? '\ufffd' : one))
       if (whole !== json) [json, value] = [whole, parseJson(whole)]
     }
-    this.#shape.add(value)
+    this.#shape.addFields(value as JsonObject, this.#needs)
     return json
   }
 
   /** Adds the columns of the subject's latest schema, if there is one. */
   async addLatestSchema(): Promise<void> {
     const schema = this.#sources && (await this.#fromRegistry(this.#sources.value.latest()))
-    if (schema) this.#declaredType(schema, schema.types[0])
+    if (schema) await this.#declare(schema, { type: schema.types[0] })
   }
 
-  /** The columns of all records so far. */
+  /** The fields of all records so far. */
   fields(): ReadonlyMap<string, ValueType> {
     const declared = [...this.#declared.values()].flatMap((types) => [...types.values()])
     const records = declared.filter(({ kind }) => kind === 'record')
     const fields = new Map(this.#hasTypeField ? [['@type', { kind: 'string' } as const]] : [])
-    const merged = this.#shape.type(records.reduce(mergeTypes, { kind: 'record', fields }))
-    return merged.kind === 'record' ? withFewLeaves(merged.fields) : fields
+    const own = records.reduce(mergeTypes, { kind: 'record', fields })
+    const all = this.#shape.type(
+      records.reduce((sum, one) => withImplied(sum, one, this.usage), own),
+    )
+    return all.kind === 'record' ? all.fields : fields
   }
 
-  misfits(): Misfit[] {
-    return [...this.#shape.misfits({ kind: 'record', fields: this.fields() })]
+  misfits(fields: ReadonlyMap<string, ValueType>): Misfit[] {
+    const all = [...this.#shape.misfits({ kind: 'record', fields })]
+    return all.filter(({ path }) => path.length > 0 || this.usage.needsAll)
   }
 
-  /** Describes what the columns do not show. */
-  warnings(): string[] {
-    const misfits = this.misfits().sort((a, b) => b.count - a.count)
+  /** Describes what these columns do not show. */
+  warnings(fields: ReadonlyMap<string, ValueType>): string[] {
+    const misfits = this.misfits(fields).sort((a, b) => b.count - a.count)
     const lines = misfits.slice(0, MISFITS_MAX).map(({ path, count, problem }) => {
       const name = path.length === 0 ? '' : ` of ${nameText(path.join('.'))}`
       return `${counted(count, 'value')}${name} ${problem}`
@@ -143,9 +167,9 @@ export class RecordDecoder {
     }
     if (this.fields().size > 0) note(this.#fieldless, 'whose value is not a JSON object')
     note(this.#undecodable, 'that the registered schema cannot decode')
-    note(this.#unrepresentable, 'with a date or time that is out of range')
+    note(this.#unrepresentable, 'with a time or number that is out of range')
     note(this.#framed, 'that may have a schema, for which --registry is needed')
-    return lines
+    return this.#unresolved === undefined ? lines : [...lines, this.#unresolved]
   }
 
   /** Resolves to undefined if the records have to be read without the registry from now on. */
@@ -163,28 +187,42 @@ export class RecordDecoder {
     return undefined
   }
 
-  #row(record: ConsumedRecord, foundKey?: Found | null, found?: Found | null): Row {
+  #row(record: ConsumedRecord, foundKey?: Found | null, found?: Found | null): Row | Promise<Row> {
     const decodedKey = foundKey?.schema && this.#decoded(record, 'key', foundKey)
     const key = decodedKey ? textOfData(decodedKey.data) : record.key && textOf(record.key)
     if (record.value === null) return { key, value: null, fields: null, isTyped: false }
+    const projection = this.#projection
+    if (!found && !this.#needsValue && projection.read(record.value)) {
+      const { isPlain, output, length } = projection
+      if (isPlain) this.#shape.addProjected(projection)
+      const fields = isPlain ? projection : this.infer(output.toString('utf8', 0, length), record)
+      return { key, value: '', fields, isTyped: false }
+    }
     const isFramed = !this.#sources && unframe(record.value, 'value', record.headers)
     if (isFramed && this.#framed.count++ === 0) this.#framed.first = placeOf(record)
     const decoded = found && this.#decoded(record, 'value', found)
-    const value = decoded ? textOfData(decoded.data) : textOf(record.value)
-    if (!found) return { key, value, fields: this.infer(value, record), isTyped: false }
-    if (!decoded) return { key, value, fields: null, isTyped: true }
-    const { data } = decoded
-    this.#hasTypeField ||= data instanceof Typed && isObject(data.json) && '@type' in data.json
-    const type = this.#declaredType(found.schema!, decoded.type)
-    if (type.kind !== 'record' || found.schema!.format === 'JSON') {
-      return { key, value, fields: this.infer(value, record), isTyped: false }
+    if (!decoded) {
+      const text = textOf(record.value)
+      const fields = found ? null : this.infer(text, record)
+      return { key, value: this.#needsValue ? text : '', fields, isTyped: Boolean(found) }
     }
-    const faults: unknown[] = []
-    const fields = printJson(converted(data, type, faults))
-    if (faults.length > 0 && this.#unrepresentable.count++ === 0) {
-      this.#unrepresentable.first = placeOf(record)
+    const schema = found.schema!
+    const rowOf = (type: ValueType): Row => {
+      const { data } = decoded
+      const value = this.#needsValue ? textOfData(data) : ''
+      this.#hasTypeField ||= data instanceof Typed && isObject(data.json) && '@type' in data.json
+      if (type.kind !== 'record' || schema.format === 'JSON') {
+        return { key, value, fields: this.infer(value || textOfData(data), record), isTyped: false }
+      }
+      const faults: unknown[] = []
+      const fields = printJson(converted(data, type, faults, this.#needs))
+      if (faults.length > 0 && this.#unrepresentable.count++ === 0) {
+        this.#unrepresentable.first = placeOf(record)
+      }
+      return { key, value, fields, isTyped: true }
     }
-    return { key, value, fields, isTyped: true }
+    const known = this.#declared.get(schema)?.get(decoded.type)
+    return known ? rowOf(known) : this.#declare(schema, decoded).then(rowOf)
   }
 
   #decoded(record: ConsumedRecord, part: Part, found: Found): Decoded | undefined {
@@ -197,10 +235,15 @@ export class RecordDecoder {
     }
   }
 
-  #declaredType(schema: ParsedSchema, type: string | undefined): ValueType {
-    const types = this.#declared.get(schema) ?? new Map<string | undefined, ValueType>()
-    if (!types.has(type)) this.#declared.set(schema, types.set(type, schema.valueType(type)))
-    return types.get(type)!
+  async #declare(schema: ParsedSchema, { type, place }: Omit<Decoded, 'data'>): Promise<ValueType> {
+    const resolved = await this.#sources!.value.resolved(schema, place).catch((error: unknown) => {
+      if (!(error instanceof InvalidSchemaError || isPermanent(error))) throw userErrorOf(error)
+      this.#unresolved = `the names and defaults of other versions are missing: ${messageOf(error)}`
+      return schema
+    })
+    const declared = fieldType(resolved.valueType(type), this.usage)
+    this.#declared.set(schema, (this.#declared.get(schema) ?? new Map()).set(type, declared))
+    return declared
   }
 }
 
@@ -210,27 +253,4 @@ const placeOf = ({ partition, offset }: Place) => `partition ${partition} offset
 function textOfData(data: unknown): string {
   const value = written(data, 'json')
   return typeof value === 'string' ? value : printJson(value)
-}
-
-/**
- * Resolves a decoded value to plain JSON, with bytes in the notation of a BLOB. Times beyond the
- * year 9999 become null, and are added to `faults`.
- */
-function converted(data: unknown, type: ValueType | undefined, faults: unknown[]): unknown {
-  // A proto2 field that is absent has its default only in the second notation.
-  const value = written(data, 'json') ?? written(data, 'stored')
-  if (typeof value === 'string' && type?.kind === 'bytes')
-    return blobText(Buffer.from(value, 'base64'))
-  const isTime = type !== undefined && /date|time/.test(type.kind)
-  if (isTime && value != null && !(typeof value === 'string' && /^\d/.test(value))) {
-    faults.push(value)
-    return null
-  }
-  const items = type !== undefined && 'items' in type ? type.items : undefined
-  if (Array.isArray(value)) return value.map((item) => converted(item, items, faults))
-  if (!isObject(value)) return value
-  const typeOf = (name: string) => (type?.kind === 'record' ? type.fields.get(name) : items)
-  return Object.fromEntries(
-    Object.entries(value).map(([name, one]) => [name, converted(one, typeOf(name), faults)]),
-  )
 }

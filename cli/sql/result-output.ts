@@ -2,8 +2,9 @@
 import type { DuckDBDataChunk, DuckDBResult, DuckDBType, DuckDBValue } from '@duckdb/node-api'
 import { exactNumber, isObject, parseJson, printJson } from '../../libraries/schemas/json-text.ts'
 import { escaped, type Format, writeData } from '../output.ts'
+import { isFormula } from './formulas.ts'
 
-export type ResultFormat = Format | 'csv'
+export type ResultFormat = Format | 'csv' | 'exact-csv'
 
 /** Most of a statement's work, and so most errors, come before its first chunk. */
 export interface StartedResult {
@@ -21,15 +22,25 @@ type Printer = (rows: readonly (readonly unknown[])[], isFirst: boolean) => stri
 export async function printResult(
   { result, firstChunk }: StartedResult,
   format: ResultFormat,
-  prefix = '',
+  prefix: string,
+  warn: (line: string) => void,
 ): Promise<boolean> {
   const types = result.columnTypes()
-  const printer = printerOf(result.deduplicatedColumnNames(), format)
+  const guarded = <T>(value: T) => {
+    if (format !== 'csv' || typeof value !== 'string' || !isFormula(value)) return value
+    warn("warning: text that a spreadsheet would run now starts with '; --exact leaves it as it is")
+    return `'${value}`
+  }
+  const isText = types.map((type) => !/^(FLOAT|DOUBLE|INTERVAL|DATE|TIME)/.test(String(type)))
+  const printer = printerOf(result.deduplicatedColumnNames().map(guarded), format)
   if (prefix !== '') process.stdout.write(prefix)
   let count = 0
   for (let chunk = firstChunk; ; chunk = await result.fetchChunk()) {
     const rows = (chunk?.getRows() ?? []).map((row) =>
-      row.map((value, at) => plain(value, types[at]!)),
+      row.map((value, at) => {
+        const cell = plain(value, types[at]!)
+        return isText[at] ? guarded(cell) : cell
+      }),
     )
     const isFirst = count === 0
     count += rows.length
@@ -85,7 +96,7 @@ const textOf = (value: unknown): string => (typeof value === 'string' ? value : 
 
 function printerOf(names: readonly string[], format: ResultFormat): Printer {
   if (format === 'text' || format === 'wide') return tablePrinter(names)
-  if (format === 'csv') {
+  if (format === 'csv' || format === 'exact-csv') {
     const line = (row: readonly unknown[]) => `${row.map(csvCell).join(',')}\n`
     return (rows, isFirst) => (isFirst ? [names, ...rows] : rows).map(line).join('')
   }

@@ -2,10 +2,11 @@
 import type { ScalarKind, ValueType } from '../../libraries/schemas/value-type.ts'
 
 export const DECIMAL_DIGITS_MAX = 38
-/** DuckDB needs buffers for each scalar in a row, however rarely it is present. */
-const LEAVES_MAX = 500
+/** A number with a longer fraction is probably a measurement that was written as a double. */
+export const DECIMAL_SCALE_MAX = 9
 
 const SCALARS: Readonly<Record<ScalarKind | 'json' | 'unknown', string>> = {
+  null: '"NULL"',
   boolean: 'BOOLEAN',
   int: 'INTEGER',
   long: 'BIGINT',
@@ -15,6 +16,7 @@ const SCALARS: Readonly<Record<ScalarKind | 'json' | 'unknown', string>> = {
   bytes: 'BLOB',
   date: 'DATE',
   time: 'TIME',
+  interval: 'INTERVAL',
   timestamp: 'TIMESTAMPTZ',
   'timestamp-nanos': 'TIMESTAMP_NS',
   'local-timestamp': 'TIMESTAMP',
@@ -56,29 +58,7 @@ export function mergeTypes(a: ValueType, b: ValueType): ValueType {
   }
   if (kind !== undefined) return { kind: kind === 'float' ? 'double' : (kind as ScalarKind) }
   const isScalar = (type: ValueType) => !['record', 'list', 'map', 'json'].includes(type.kind)
-  return { kind: isScalar(a) && isScalar(b) ? 'string' : 'json' }
-}
-
-/**
- * Makes the largest columns JSON until the table is narrow enough. Their keys are probably data.
- */
-export function withFewLeaves(
-  fields: ReadonlyMap<string, ValueType>,
-): ReadonlyMap<string, ValueType> {
-  const sizes = [...fields].map(([name, type]) => ({ name, leaves: leavesOf(type) }))
-  let excess = sizes.reduce((sum, { leaves }) => sum + leaves, -LEAVES_MAX)
-  const result = new Map(fields)
-  for (const { name, leaves } of sizes.sort((a, b) => b.leaves - a.leaves)) {
-    if (excess <= 0 || leaves <= 1) break
-    result.set(name, { kind: 'json' })
-    excess -= leaves - 1
-  }
-  return result
-}
-
-function leavesOf(type: ValueType): number {
-  if (type.kind !== 'record') return 'items' in type ? leavesOf(type.items) : 1
-  return [...type.fields.values()].reduce((sum, one) => sum + leavesOf(one), 0)
+  return { kind: isScalar(a) && isScalar(b) ? 'string' : 'json', meaning: 'mixed' }
 }
 
 function digitsOf(type: ValueType): { whole: number; scale: number } {

@@ -15,6 +15,7 @@ import { PROGRAM } from '../../node/version.ts'
 import { startCluster, type TestCluster } from '../../testing/start-cluster.ts'
 import { PACKAGE_ROOT } from '../deploy/package-copy.ts'
 import { DUCKDB_PACKAGE, DUCKDB_VERSION, withBoundedRowGroups } from './duckdb.ts'
+import { AVRO_TYPES, PROTOBUF_HEAD, PROTOBUF_TYPES } from './testing/ordered-values.ts'
 
 interface Sent {
   key?: string | Buffer
@@ -323,6 +324,110 @@ describe('cli/sql', () => {
       assert.match((await start(...consume).done).err, /open transaction/)
       assert.equal((await start(...consume, '-p', '1').done).err, '')
     })
+  })
+
+  it('protects text in CSV from spreadsheets, and warns of an exact COPY', async () => {
+    const query = `select '=1+1' "@a", -1 b, '-2.5' c, '-2+3' d, '-inf'::double e`
+    const exact = '@a,b,c,d,e\n=1+1,-1,-2.5,-2+3,-Infinity\n'
+    const { out, err } = await run('-o', 'csv', query)
+    assert.deepEqual([out, /--exact/.test(err)], [exact.replace(/@|=|-2\+/g, "'$&"), true])
+    assert.deepEqual(await run('-o', 'csv', '--exact', query), { code: 0, out: exact, err: '' })
+    const files = ['formula', 'number'].map((name) => join(folder, `${name}.csv`))
+    const copied = await run(
+      `copy (select '=1' a) to '${files[0]}'; copy (select -1 a) to '${files[1]}'`,
+    )
+    assert.match(copied.err, /^warning: \S+formula.csv .*\n$/)
+    assert.equal(readFileSync(files[0]!, 'utf8'), 'a\n=1\n')
+    for (const file of files) rmSync(file)
+  })
+
+  it('reads a query as editors save it, lists topics, and explains quotes', async () => {
+    await fill('my-topic', [{ value: '1' }])
+    const text = '\ufeff-- é\r\nshow tables;\r\n'
+    const file = join(folder, 'query.sql')
+    writeFileSync(file, text, 'utf16le')
+    assert.match((await run('-f', file)).out, /^my-topic$/m)
+    rmSync(file)
+    const { child, done } = start('sql')
+    child.stdin.end(text.replace('show tables', 'from my-topic'))
+    assert.match((await done).err, /my-topic .* double quotes/)
+  })
+
+  it('multiplies with doubles only if exact decimals overflow, even in a late row', async () => {
+    const values = [0.1 + 0.2, ...Array(5000).fill(0.5), 1000]
+    await fill(
+      'prices',
+      values.map((one) => ({ value: `{"price":${one},"rate":${one}}` })),
+    )
+    const sum = await run('-o', 'csv', 'select sum(price * 2) s from prices')
+    assert.deepEqual(sum, { code: 0, out: 's\n7000.60000000000000008\n', err: '' })
+    const { out, err } = await run('-o', 'csv', 'select price * rate from prices')
+    assert.deepEqual(
+      out.trim().split('\n').slice(1).map(Number),
+      values.map((one) => one * one),
+    )
+    assert.match(err, /price is read as DOUBLE/)
+  })
+
+  it('gives each record the names and defaults of all versions', async () => {
+    const registry = schemaRegistry({ url: cluster.schemaRegistryUrl })
+    const record = (...fields: object[]) => JSON.stringify({ type: 'record', name: 'O', fields })
+    const message = (fields: string) => `syntax = "proto3"; message O { ${fields} }`
+    const total = { name: 'total', type: 'long', aliases: ['amount'] }
+    for (const [name, codec, first, second] of [
+      [
+        'in_avro',
+        avro,
+        record({ name: 'amount', type: 'int' }),
+        record(total, { name: 'refunded', type: 'boolean', default: false }),
+      ],
+      [
+        'in_proto',
+        protobuf,
+        message('int32 amount = 1;'),
+        message('int64 total = 1; bool refunded = 2;'),
+      ],
+    ] as const) {
+      const version = async (schema: string) =>
+        topic(name, { value: await codec(registry, { topic: name, schema, register: true }) })
+      await client.send(await version(first), { value: { amount: 100 }, partition: 0 })
+      const later = await version(second)
+      const query = `select columns('^[^_]') from ${name}`
+      assert.deepEqual(await rows(query), [{ amount: 100 }])
+      await client.send(later, { value: { total: 2 ** 40, refunded: true }, partition: 0 })
+      assert.deepEqual(await rows(query), [
+        { amount: 100, total: 100, refunded: false },
+        { amount: 2 ** 40, total: 2 ** 40, refunded: true },
+      ])
+    }
+  })
+
+  it('sorts every logical and well-known type by its value', async () => {
+    const registry = schemaRegistry({ url: cluster.schemaRegistryUrl })
+    const names = (types: readonly unknown[]) => types.map((_, at) => `f${at}`)
+    const fields = AVRO_TYPES.map(([type], at) => ({ name: `f${at}`, type }))
+    const declared = PROTOBUF_TYPES.map(([type], at) => `${type} f${at} = ${at + 1};`).join(' ')
+    for (const [name, codec, types, schema] of [
+      ['logical', avro, AVRO_TYPES, JSON.stringify({ type: 'record', name: 'L', fields })],
+      ['well_known', protobuf, PROTOBUF_TYPES, `${PROTOBUF_HEAD} message W { ${declared} }`],
+    ] as const) {
+      const value = await codec(registry, { topic: name, schema, register: true })
+      const records = [3, 1, 2].map((rank) => ({
+        partition: 0,
+        value: Object.fromEntries(types.map((one, at) => [`f${at}`, one[rank]])),
+      }))
+      await client.send(topic(name, { value }), records)
+      const orders = names(types).map((one) => `list(_offset order by ${one}) ${one}`)
+      const { out, err } = await run('-o', 'json', `select ${orders} from ${name}`)
+      assert.equal(err, '')
+      assert.deepEqual(JSON.parse(out), [
+        Object.fromEntries(names(types).map((one) => [one, [1, 2, 0]])),
+      ])
+    }
+    assert.deepEqual(
+      await rows('select f0, f1.value from well_known where f2 > 2.555 and f0 in ($$10s$$)'),
+      [{ f0: '10s', value: '1e1' }],
+    )
   })
 
   it('reads all rows of a pipe, however often DuckDB binds the statement', async () => {

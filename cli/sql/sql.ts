@@ -1,8 +1,11 @@
 /** odradek sql QUERY: runs SQL over topics, with DuckDB in this process. */
+import { readFile } from 'node:fs/promises'
+import { buffer } from 'node:stream/consumers'
 import type { Command } from 'commander'
 import { messageOf, UserError } from '../../base/errors.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { Catalog } from '../../libraries/schemas/catalog.ts'
+import { schemaFileText } from '../../libraries/schemas/file-text.ts'
 import type { MapEntries } from '../../libraries/schemas/schema.ts'
 import { TopicJson } from '../../libraries/schemas/topic-json.ts'
 import {
@@ -34,6 +37,8 @@ import { RecordDecoder } from './record-decoder.ts'
 
 interface SqlOptions extends SharedOptions, RegistryOptions, TimeOptions {
   readonly latest?: readonly string[]
+  readonly file?: string
+  readonly exact?: boolean
   readonly watch?: string
   readonly mapEntries?: MapEntries
 }
@@ -43,11 +48,13 @@ const CLEAR_SCREEN = '\x1b[H\x1b[J'
 const LOOPBACK = /^(localhost|127\.[\d.]+|\[::1\]):/
 
 export function addSqlCommand(program: Command): void {
-  const command = program.command('sql <query>').description('Run an SQL query over topics')
+  const command = program.command('sql [query]').description('Run an SQL query over topics')
   // A query that starts with a comment would be taken for an option.
   const parseOptions = command.parseOptions.bind(command)
   command.parseOptions = (words) => parseOptions(words.map((one) => one.replace(/^--.*\n/, ' $&')))
   withSharedOptions(command, 'text, json, yaml, ndjson or csv')
+    .option('-f, --file <path>', 'Read the query from this file (default: standard input)')
+    .option('--exact', 'Write text to CSV unchanged, even if a spreadsheet would run it')
     .addOption(sinceOption())
     .addOption(untilOption())
     .option(
@@ -61,7 +68,8 @@ export function addSqlCommand(program: Command): void {
     )
     .addOption(mapEntriesOption(''))
     .addOption(registryOption())
-    .action(async (sql: string, options: SqlOptions) => {
+    .action(async (given: string | undefined, options: SqlOptions) => {
+      const sql = await queryText(given, options.file)
       const hasRegistry = command.getOptionValueSource('registry') !== 'default'
       await withCluster({ ...options, output: 'text' }, (cluster) =>
         runSql(cluster, sql, options, hasRegistry),
@@ -69,9 +77,29 @@ export function addSqlCommand(program: Command): void {
     })
 }
 
+async function queryText(given: string | undefined, file: string | undefined): Promise<string> {
+  const count = [given, file].filter((one) => one !== undefined).length
+  if (count === 2 || (count === 0 && process.stdin.isTTY)) {
+    throw new UserError(
+      'pass one query: as an argument, with --file or on standard input',
+      EXIT.usage,
+    )
+  }
+  if (given !== undefined && given !== '-') return given.replace(/^\ufeff/, '')
+  try {
+    const bytes = await (file === undefined || file === '-'
+      ? buffer(process.stdin)
+      : readFile(file))
+    return schemaFileText(bytes).replace(/\r\n?/g, '\n')
+  } catch (cause) {
+    throw new UserError(`cannot read the query: ${messageOf(cause)}`, EXIT.usage, { cause })
+  }
+}
+
 async function runSql(cluster: Cluster, sql: string, options: SqlOptions, hasRegistry: boolean) {
   const { clock } = cluster
-  const format = options.output === 'csv' ? 'csv' : formatOf(options.output)
+  const csv = options.exact ? 'exact-csv' : 'csv'
+  const format = options.output === 'csv' ? csv : formatOf(options.output)
   const everyMs = options.watch === undefined ? undefined : intervalOf(options.watch)
   checkedRange(options, clock.nowMs())
   const query = new Query(cluster, new Database(), {
@@ -79,7 +107,9 @@ async function runSql(cluster: Cluster, sql: string, options: SqlOptions, hasReg
     format,
     latest: options.latest ?? [],
     isRepeated: everyMs !== undefined,
-    decoderOf: (topic) => decoderOf(cluster, topic, options, hasRegistry),
+    isExact: options.exact === true,
+    decoderOf: async (topic, usage) =>
+      new RecordDecoder(await sourcesOf(cluster, topic, options, hasRegistry), usage),
   })
   const isRedrawn = everyMs !== undefined && process.stdout.isTTY
   let shown: readonly string[] = []
@@ -116,20 +146,20 @@ function intervalOf(text: string): number {
 }
 
 /** The default registry is local, so its IDs mean nothing for the records of a remote cluster. */
-async function decoderOf(
+async function sourcesOf(
   cluster: Cluster,
   topic: string,
   options: SqlOptions,
   isRequired: boolean,
 ) {
   if (!isRequired && !addressesOf(options.bootstrap).every((one) => LOOPBACK.test(one))) {
-    return new RecordDecoder(undefined)
+    return undefined
   }
   return withRegistry(options, async (client) => {
     const catalog = new Catalog(client)
     const key = new TopicJson(catalog, topic, 'key', { ...options, omitsIds: true })
     const value = new TopicJson(catalog, topic, 'value', { ...options, omitsIds: true })
     const isForeign = async () => !isRequired && isForeignRegistry(cluster, options)
-    return new RecordDecoder({ key, value, isRequired, isForeign })
+    return { key, value, isRequired, isForeign }
   })
 }

@@ -137,7 +137,7 @@ function bodyOfCte(tokens: readonly Token[], name: number): number | undefined {
 }
 
 /** Returns the index of the parenthesis or semicolon that ends the scope of the token at `from`. */
-function endOf(tokens: readonly Token[], from: number): number {
+export function endOf(tokens: readonly Token[], from: number): number {
   for (let at = from, depth = 0; at < tokens.length; at++) {
     const { word } = tokens[at]!
     if (word === '(') depth++

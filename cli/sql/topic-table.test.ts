@@ -1,13 +1,16 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type DuckDBConnection, DuckDBInstance } from '@duckdb/node-api'
 import { SimRandom } from '../../base/sim/random.ts'
+import { SEED, shortOrLong } from '../../base/testing/test-run.ts'
 import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
-import { isWithin, type TimeRange } from '../client/time-range.ts'
+import { ALL_TIME, isWithin, type TimeRange } from '../client/time-range.ts'
 import { memoryLimitMb } from './duckdb.ts'
+import { FieldUsage } from './field-usage.ts'
 import { RecordDecoder } from './record-decoder.ts'
+import { tokensOf } from './tokens.ts'
 import { TopicTable } from './topic-table.ts'
 
 describe('cli/sql/topic-table', () => {
@@ -26,9 +29,12 @@ describe('cli/sql/topic-table', () => {
     rmSync(folder, { recursive: true })
   })
 
-  function newTable(): TopicTable {
+  async function newTable(sql = 'select n, rare from t'): Promise<TopicTable> {
     const prefix = join(folder, `${tableCount++}-`)
-    const decoder = new RecordDecoder(undefined)
+    const decoder = new RecordDecoder(
+      undefined,
+      await FieldUsage.of(connection, sql, await tokensOf(connection, sql)),
+    )
     return new TopicTable({ topic: 't', prefix, decoder, isLatest: false })
   }
   function recordAt(offset: number, text: string | null): ConsumedRecord {
@@ -37,17 +43,103 @@ describe('cli/sql/topic-table', () => {
     return { ...place, key: null, value, headers: [] } as unknown as ConsumedRecord
   }
   async function resultOf(table: TopicTable, range: TimeRange, sql: string) {
-    await table.define(connection, range, sql)
+    await table.define(connection, range)
     const rows = (await connection.runAndReadAll(sql)).getRowsJson()
-    return { rows, warnings: table.decoder.warnings() }
+    return { rows, warnings: table.warnings() }
   }
+
+  async function query(sql: string, documents: readonly object[]) {
+    const table = await newTable(sql)
+    await table.append(documents.map((one, at) => recordAt(at, JSON.stringify(one))))
+    return resultOf(table, ALL_TIME, sql)
+  }
+  const filler = (count: number) =>
+    Object.fromEntries(Array.from({ length: count }, (_, at) => [`x${at}`, at]))
+
+  it("agrees with DuckDB's JSON reader on drifting documents of any width", async () => {
+    const random = new SimRandom(SEED)
+    const often = (value: unknown) => random.pick([value, value, value, value, null, undefined])
+    const shuffled = (object: object) =>
+      Object.fromEntries(random.pick([Object.entries(object), Object.entries(object).reverse()]))
+    const queries = [
+      'select s, count(*), sum(n)::double from t group by all order by all',
+      "select max(o.n)::double, count(*) filter (o.s like 'a/%'), min(o['p'].n)::double from t",
+      'select max(r.p.n)::double, max(r.s) from (select o r from t)',
+      'select max(o.n)::double, max(len(l)), sum(late)::double from (from t)',
+      'select max(i.n)::double, count(i.s) from t, unnest(l) u(i) where b',
+      'select max(n)::double from (select o.* from t)',
+      'select count(distinct t.s), count(x) from t, (select t as x from t limit 1)',
+    ]
+    for (let round = 0; round < shortOrLong(2, 30); round++) {
+      const documents = Array.from({ length: 60 }, (_, at) => {
+        const leaves = () => ({
+          n: often((random.below(3000) - 1000) / (at < 40 ? 1 : 8)),
+          s: often(random.pick(['a/b', 'a/é', 'b"\n', '', '9', '10', '\x01😀'])),
+        })
+        const wide = filler(at === 9 && round % 2 === 1 ? 300 + random.below(400) : 0)
+        const o = often(shuffled({ ...wide, ...leaves(), p: often({ ...wide, ...leaves() }) }))
+        const l = often(Array.from({ length: random.below(3) }, () => ({ ...wide, ...leaves() })))
+        return shuffled({
+          ...leaves(),
+          o,
+          l,
+          wide,
+          b: often(at % 3 > 0),
+          ...(at > 50 && { late: at }),
+        })
+      })
+      const file = join(folder, 'documents.json')
+      writeFileSync(file, documents.map((one) => JSON.stringify(one)).join('\n'))
+      await connection.run(`create or replace table peer as
+        from read_json('${file}', map_inference_threshold = -1, field_appearance_threshold = 0)`)
+      for (const sql of queries) {
+        const rows = (await connection.runAndReadAll(`with t as (from peer) ${sql}`)).getRowsJson()
+        assert.deepEqual(
+          await query(sql, documents),
+          { rows, warnings: [] },
+          `seed ${SEED}: ${sql}`,
+        )
+      }
+    }
+  })
+
+  it('gives the same answer whatever other fields there are', async () => {
+    for (const others of [filler(600), filler(1100), { a: 1, A: 2 }, { '': 1 }, { N: 99 }]) {
+      const documents = [9, 10].map((n) => ({ ...others, n, o: { ...others, n } }))
+      const { rows, warnings } = await query('select max(n), max(o.n) from t', documents)
+      assert.deepEqual([rows, warnings.length], [[['10', '10']], 'N' in others ? 2 : 0])
+    }
+  })
+
+  it('gives NULL and a warning for a member that no record has', async () => {
+    for (const table of ['t', '(from t)']) {
+      const { rows, warnings } = await query(`select o.x1, o.y from ${table}`, [{ o: filler(600) }])
+      assert.deepEqual([rows, warnings.length], [[['1', null]], 1])
+    }
+  })
+
+  it('warns if values are compared as text', async () => {
+    const documents = ['9.50', '20.00', 100].map((price) => ({ price, o: filler(1100) }))
+    assert.match(
+      `${(await query('select max(price) from t', documents)).warnings}`,
+      /1 value of price/,
+    )
+    assert.match(`${(await query('from t where o.x9 > o.x10', documents)).warnings}`, /o is JSON/)
+  })
+
+  it('compares a field that is always null with anything', async () => {
+    const sql = `select count(*), sum(e) from t where e = 'timeout' or e > 1 or o.e like 'a%'
+      or e.code = 'x' or (e->>'code') = 'x' or list_contains(l, 'x')`
+    const result = await query(sql, [{ e: null, o: { e: null }, l: [] }])
+    assert.deepEqual(result, { rows: [['0', null]], warnings: [] })
+  })
 
   it('has the types and warnings of the records in a moving range', async () => {
     const seed = 81
     const random = new SimRandom(seed)
     const kinds = ['7', '"x"', 'true', '[1]', '["x"]', '{"a":1}', '{"a":"x"}']
     for (const lead of [0, 2]) {
-      const watched = newTable()
+      const watched = await newTable()
       const records: ConsumedRecord[] = []
       for (let round = 1; round <= 8; round++) {
         const [usual, odd] = [random.pick(kinds), random.pick(kinds)]
@@ -59,7 +151,7 @@ describe('cli/sql/topic-table', () => {
         await watched.append(added)
         const untilMs = lead === 0 ? Number.POSITIVE_INFINITY : records.length - lead
         const range = { sinceMs: records.length - 4 - lead, untilMs }
-        const fresh = newTable()
+        const fresh = await newTable()
         await fresh.append(records.filter((one) => isWithin(range, one)))
         const sql = 'select n, typeof(n) from t'
         const expected = await resultOf(fresh, range, sql)
@@ -70,7 +162,7 @@ describe('cli/sql/topic-table', () => {
 
   it('needs more memory for wide records, but not for a few outliers', async () => {
     const limitOf = async (...runs: (readonly [count: number, bytes: number])[]) => {
-      const table = newTable()
+      const table = await newTable('from t')
       for (const [count, bytes] of runs) {
         await table.append(Array(count).fill(recordAt(0, 'x'.repeat(bytes))))
       }
@@ -81,7 +173,7 @@ describe('cli/sql/topic-table', () => {
   })
 
   it('keeps a column of the query after its last value has left the range', async () => {
-    const table = newTable()
+    const table = await newTable()
     await table.append(['{"rare":1}', 'no JSON', '{"n":1}'].map((text, at) => recordAt(at, text)))
     for (const sinceMs of [2, 3]) {
       const range = { sinceMs, untilMs: Number.POSITIVE_INFINITY }

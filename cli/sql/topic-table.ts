@@ -8,29 +8,22 @@ import type { DuckDBConnection } from '@duckdb/node-api'
 import { UserError } from '../../base/errors.ts'
 import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
-import type { TimeRange } from '../client/time-range.ts'
+import { ALL_TIME, type TimeRange } from '../client/time-range.ts'
+import { ColumnTypes } from './column-types.ts'
 import { fieldColumns, fromJson } from './field-columns.ts'
-import { type RecordDecoder, type Row, textOf } from './record-decoder.ts'
+import type { RecordDecoder } from './record-decoder.ts'
 import { identifier, literal } from './sql-types.ts'
+import { CELLS, FIELDS, SEPARATOR, StagedLines, textIn } from './staged-lines.ts'
 
 /**
  * DuckDB processes 2,048 rows at a time whatever their size, but only from one file, so this bounds
  * its memory. A watch deletes whole files, once all their records have left the range.
  */
 const FILE_BYTES = 4 * 1024 * 1024
-const WRITE_LENGTH = 64 * 1024
+const WRITE_BYTES = 256 * 1024
 const BUFFER_BYTES_MIN = 1024 * 1024
 /** A sort merges this many rows at a time, whatever their size. */
 const ROW_GROUP_ROWS = 122_880
-const SEPARATOR = '\x1f'
-const UNSAFE = new RegExp(`[\\0\\n\\r${SEPARATOR}]`)
-/** The first character of a text cell says how to read it. An empty cell is NULL. */
-const PLAIN = '='
-const BASE64 = '~'
-const SAME_AS_VALUE = '^'
-/** The partition, offset, time, key, headers, value and fields, and `Row.isTyped`. */
-const CELLS = `{p: 'INTEGER', o: 'BIGINT', t: 'BIGINT',
-  k: 'VARCHAR', h: 'VARCHAR', v: 'VARCHAR', f: 'VARCHAR', is_typed: 'BOOLEAN'}`
 const HEADERS: ValueType = { kind: 'map', items: { kind: 'string' } }
 
 interface StagedFile {
@@ -56,7 +49,10 @@ export class TopicTable {
   readonly positions = new Map<number, number>()
   /** The columns to use while no record in the range has fields. */
   usualFields: ReadonlyMap<string, ValueType> | undefined
+  /** The columns of the view. */
+  columns: ColumnTypes | undefined
   readonly #prefix: string
+  readonly #staged = new StagedLines()
   #files: StagedFile[] = []
   #fileCount = 0
   #lineLengthMax = 0
@@ -73,27 +69,26 @@ export class TopicTable {
     this.isLatest = isLatest
     this.decoder = decoder
     this.#prefix = prefix
-    this.#write('', Number.NEGATIVE_INFINITY)
+    this.#write(Number.NEGATIVE_INFINITY)
   }
 
   async append(records: Iterable<ConsumedRecord>): Promise<void> {
-    let text = ''
+    const staged = this.#staged
     let newestMs = Number.NEGATIVE_INFINITY
     for (const record of records) {
       const row = this.decoder.decode(record)
-      const line = lineOf(record, row instanceof Promise ? await row : row)
-      this.#lineLengthMax = Math.max(this.#lineLengthMax, line.length)
-      const similar = this.#lines[Math.clz32(line.length)]!
+      const start = staged.sizeBytes
+      staged.add(record, row instanceof Promise ? await row : row)
+      const length = staged.sizeBytes - start
+      this.#lineLengthMax = Math.max(this.#lineLengthMax, length)
+      const similar = this.#lines[Math.clz32(length)]!
       similar.count++
-      similar.length += line.length
+      similar.length += length
       newestMs = Math.max(newestMs, record.timestampMs)
       this.#oldestMs = Math.min(this.#oldestMs, record.timestampMs)
-      text += line
-      if (text.length < WRITE_LENGTH) continue
-      this.#write(text, newestMs)
-      text = ''
+      if (staged.sizeBytes >= WRITE_BYTES) this.#write(newestMs)
     }
-    this.#write(text, newestMs)
+    this.#write(newestMs)
   }
 
   dropBefore(timeMs: number): void {
@@ -118,16 +113,28 @@ export class TopicTable {
     return this.decoder.fields().size === 0
   }
 
-  /** Creates the view for a query. */
-  async define(connection: DuckDBConnection, range: TimeRange, query: string): Promise<void> {
+  warnings(): string[] {
+    const { types = new Map(), warnings = [] } = this.columns ?? {}
+    return [...this.decoder.warnings(types), ...warnings].map(
+      (line) => `warning: ${this.topic}: ${line}`,
+    )
+  }
+
+  /** Creates the view. `isApproximate` replaces long decimals by doubles. */
+  async define(
+    connection: DuckDBConnection,
+    queried: TimeRange,
+    isApproximate = false,
+  ): Promise<void> {
+    const range = this.isLatest ? ALL_TIME : queried
     const rows = this.#rows(range)
-    const words = query.toLowerCase()
+    const { usage } = this.decoder
     this.#hasReadAhead ||= this.#files.some(({ newestMs }) => newestMs >= range.untilMs)
     const isOutdated = this.#oldestMs < range.sinceMs && this.decoder.isMixed
     if (this.isLatest || this.#hasReadAhead || isOutdated) {
       for (const [name, type] of this.decoder.fields()) {
-        const isNamed = type.kind !== 'unknown' && words.includes(name.toLowerCase())
-        if (isNamed) this.#namedFields.set(name, type)
+        const isKnown = type.kind !== 'unknown' || !this.#namedFields.has(name)
+        if (isKnown && usage.named.has(name)) this.#namedFields.set(name, type)
       }
       await this.#inferFrom(connection, rows)
     }
@@ -135,8 +142,10 @@ export class TopicTable {
     for (const [name, type] of this.#namedFields) {
       if ((fields.get(name)?.kind ?? 'unknown') === 'unknown') fields.set(name, type)
     }
-    const mixed = new Set(this.decoder.misfits().map(({ path }) => path[0]))
-    const { structs, columns } = fieldColumns(fields, mixed, words)
+    this.columns = new ColumnTypes(fields, usage, isApproximate)
+    const misfits = this.decoder.misfits(this.columns.types).filter((one) => one.isRejected)
+    const mixed = new Set(misfits.map(({ path }) => path[0]))
+    const { structs, columns } = fieldColumns(this.columns, mixed, usage)
     const own = [
       `${textIn('k')} AS _key`,
       'make_timestamptz(CASE WHEN t BETWEEN 0 AND 9e15 THEN t * 1000 END) AS _time',
@@ -145,17 +154,16 @@ export class TopicTable {
       `${fromJson(`coalesce(${textIn('h')}, '{}')`, HEADERS)} AS _headers`,
       `${textIn('v')} AS _value`,
     ]
-    const json = `CASE WHEN f = '${SAME_AS_VALUE}' THEN ${textIn('v')} ELSE ${textIn('f')} END`
     await connection.run(`CREATE OR REPLACE VIEW ${identifier(this.topic)} AS
       SELECT ${[...columns, ...own].join(', ')}
-      FROM (SELECT *, ${structs.join(', ')} FROM (SELECT *, ${json} AS j FROM ${rows}))`)
+      FROM (SELECT *, ${structs.join(', ')} FROM (SELECT *, ${FIELDS} AS j FROM ${rows}))`)
   }
 
   /** Records that were replaced or are outside the range must not decide the types. */
   async #inferFrom(connection: DuckDBConnection, rows: string): Promise<void> {
     this.decoder.resetInference()
     const result = await connection.stream(
-      `SELECT ${textIn('v')}, p, o FROM ${rows} AND v IS NOT NULL AND NOT is_typed`,
+      `SELECT coalesce(${FIELDS}, ''), p, o FROM ${rows} AND v IS NOT NULL AND NOT is_typed`,
     )
     for await (const chunk of result.yieldRows()) {
       for (const [value, partition, offset] of chunk) {
@@ -167,8 +175,7 @@ export class TopicTable {
   /** Returns the FROM and WHERE clauses that select the table's lines. */
   #rows({ sinceMs, untilMs }: TimeRange): string {
     const paths = this.#files.map(({ path }) => literal(path)).join(', ')
-    // A character takes up to three bytes in UTF-8.
-    const lineBytes = Math.max(BUFFER_BYTES_MIN, 3 * this.#lineLengthMax + 1)
+    const lineBytes = Math.max(BUFFER_BYTES_MIN, this.#lineLengthMax + 1)
     const staged = `read_csv([${paths}], columns = ${CELLS}, delim = ${literal(SEPARATOR)},
       quote = '', escape = '', new_line = '\\n', header = false, auto_detect = false,
       hive_partitioning = false, max_line_size = ${lineBytes}, buffer_size = ${2 * lineBytes})`
@@ -177,48 +184,25 @@ export class TopicTable {
     return `${staged} WHERE ${condition}`
   }
 
-  #write(text: string, newestMs: number): void {
+  #write(newestMs: number): void {
+    const lines = this.#staged.take()
     let file = this.#files.at(-1)
     if (file === undefined || file.sizeBytes >= FILE_BYTES) {
       file = { path: `${this.#prefix}${this.#fileCount++}`, sizeBytes: 0, newestMs }
       this.#files.push(file)
     }
     try {
-      appendFileSync(file.path, text)
+      appendFileSync(file.path, lines)
     } catch (cause) {
       const { code } = cause as NodeJS.ErrnoException
       if (code !== 'ENOSPC' && code !== 'EDQUOT') throw cause
       const advice = 'read less with --since, or set TMPDIR to a larger disk'
       throw new UserError(`there is no space for ${file.path}; ${advice}`, 1, { cause })
     }
-    file.sizeBytes += text.length
+    file.sizeBytes += lines.length
     file.newestMs = Math.max(file.newestMs, newestMs)
   }
 }
-
-function lineOf(record: ConsumedRecord, { key, value, fields, isTyped }: Row): string {
-  const { partition, offset, timestampMs, headers } = record
-  const headerCell = headers.length === 0 ? '' : cellOf(jsonOfHeaders(record))
-  const fieldsCell = fields !== null && fields === value ? SAME_AS_VALUE : cellOf(fields)
-  // A binary key must differ from the text that spells it.
-  const keyCell = cellOf(key, key?.includes('\\x') && key !== record.key!.toString())
-  const rest = `${cellOf(value)}\x1f${fieldsCell}\x1f${Number(isTyped)}`
-  const place = `${partition}\x1f${offset}\x1f${timestampMs}`
-  return `${place}\x1f${keyCell}\x1f${headerCell}\x1f${rest}\n`
-}
-
-const jsonOfHeaders = ({ headers }: ConsumedRecord): string =>
-  JSON.stringify(Object.fromEntries(headers.map(({ key, value }) => [key, value && textOf(value)])))
-
-function cellOf(text: string | null, isBinary = false): string {
-  if (text === null) return ''
-  return isBinary || UNSAFE.test(text)
-    ? BASE64 + Buffer.from(text).toString('base64')
-    : PLAIN + text
-}
-
-const textIn = (cell: string): string =>
-  `CASE WHEN prefix(${cell}, '${PLAIN}') THEN ${cell}[2:] ELSE decode(from_base64(${cell}[2:])) END`
 
 /** Within a partition the offset decides, as in compaction. Between partitions the time does. */
 const isNewest = (staged: string): string => `v IS NOT NULL AND {p: p, o: o} IN (

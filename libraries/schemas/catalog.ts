@@ -12,6 +12,8 @@ const OVERHEAD_BYTES = 2048
 /** How many versions of a subject are requested concurrently. */
 const REQUESTS_MAX = 8
 
+type Version = WriterSchema & { readonly version: number }
+
 /** A cache of parsed schemas. Its methods reject with RegistryError or InvalidSchemaError. */
 export class Catalog {
   readonly client: RestClient
@@ -61,14 +63,19 @@ export class Catalog {
   /**
    * Returns the latest version of a subject and those that it follows, since the last incompatible
    * change, oldest first. A later soft deletion does not take a version out of that chain.
+   *
+   * With `before`, the chain ends before that version, and includes the preceding versions also in
+   * a registry that does not say which one a version follows.
    */
-  async history(subject: string): Promise<WriterSchema[]> {
+  async history(subject: string, before?: number): Promise<Version[]> {
     const live = await this.client.versions(subject)
     let wanted = live.reduce((a, b) => Math.max(a, b), 0)
     const all = wanted === live.length ? live : await this.client.versions(subject, true)
-    const numbers = all.filter((one) => one <= wanted).sort((a, b) => b - a)
+    const numbers = all
+      .filter((one) => one <= wanted && one < (before ?? Infinity))
+      .sort((a, b) => b - a)
     const fetched: FetchedVersions = new Map()
-    const history: WriterSchema[] = []
+    const history: Version[] = []
     while (wanted > 0 && numbers.length > 0) {
       const batch = numbers.splice(0, history.length === 0 ? 1 : REQUESTS_MAX)
       for (const body of await Promise.all(batch.map((one) => this.client.version(subject, one)))) {
@@ -80,8 +87,13 @@ export class Catalog {
         })
         if (!version || (later && !areCompatible(later.schema, version.schema))) return history
         const isUnstable = body.follows === undefined && live.length > 1
-        history.unshift({ ...version, isUnstable, isDeleted: !live.includes(body.version) })
-        wanted = body.follows ?? 0
+        history.unshift({
+          ...version,
+          version: body.version,
+          isUnstable,
+          isDeleted: !live.includes(body.version),
+        })
+        wanted = body.follows ?? (before === undefined ? 0 : body.version - 1)
       }
     }
     return history

@@ -74,7 +74,7 @@ export interface ParsedSchema {
   typeIn(payload: Buffer, mapEntries?: MapEntries): string | undefined
   /** Returns a value in the `json` style for a person to fill in. */
   template(type: string | undefined): unknown
-  /** Describes the values in the `json` style. */
+  /** Describes the values of this version in the `json` style, and what `inFormOf` adds to them. */
   valueType(type: string | undefined): ValueType
   /**
    * Returns a schema that writes the bytes of this one, and whose values have the names and forms
@@ -144,7 +144,7 @@ class Avro implements ParsedSchema {
   }
 
   valueType(): ValueType {
-    return avroValueType(this.#schema.type)
+    return avroValueType(this.#form)
   }
 
   inFormOf(earlier: Avro, differences = new Differences()): Avro {
@@ -303,7 +303,7 @@ class Protobuf implements ParsedSchema {
   }
 
   valueType(type: string | undefined): ValueType {
-    return protobufValueType(messageNamed(this.#schema.file, type))
+    return protobufValueType(this.#forms.get(messageNamed(this.#schema.file, type).fullName)!)
   }
 
   inFormOf(earlier: Protobuf, differences = new Differences()): Protobuf {

@@ -6,7 +6,14 @@
 import type { Catalog } from './catalog.ts'
 import type { ParsedSchema } from './formats.ts'
 import { type Framed, type Header, type Part, type SchemaKey, unframe } from './framing.ts'
-import { fullNameIn, merged, serialize, takesJsonOf, type WriterSchema } from './history.ts'
+import {
+  areCompatible,
+  fullNameIn,
+  merged,
+  serialize,
+  takesJsonOf,
+  type WriterSchema,
+} from './history.ts'
 import { isRecord } from './json-text.ts'
 import { isPermanent, RegistryError } from './rest-types.ts'
 import { InvalidSchemaError, InvalidValueError, type MapEntries, shown } from './schema.ts'
@@ -122,6 +129,8 @@ export class TopicJson {
   readonly #options: TopicOptions
   readonly #lookups = new Map<SchemaKey, Lookup>()
   readonly #histories = new Map<string, Promise<WriterSchema[]>>()
+  /** Each subject's runs of compatible versions, the newest first. */
+  readonly #chains = new Map<string, { first: number; reader: ParsedSchema | undefined }[]>()
   #hasSubject: boolean | undefined
   #latest: ParsedSchema | undefined
 
@@ -175,6 +184,27 @@ export class TopicJson {
   async latest(): Promise<ParsedSchema | undefined> {
     if (this.#hasSubject === undefined) await this.#findSubject()
     return this.#latest
+  }
+
+  /**
+   * Returns a schema with the names and defaults that the compatible versions of its subject give
+   * its records, as a codec resolves them.
+   */
+  async resolved(schema: ParsedSchema, place: Place | undefined): Promise<ParsedSchema> {
+    if (schema.format === 'JSON') return schema
+    const { subject = this.#subject, version = Infinity } = place ?? {}
+    const chains = this.#chains.get(subject) ?? []
+    this.#chains.set(subject, chains)
+    while (!chains.some(({ first }) => first <= version)) {
+      const versions = await this.#catalog.history(subject, chains.at(-1)?.first ?? Infinity)
+      chains.push({
+        first: versions[0]?.version ?? 0,
+        reader: versions[0] && merged(versions).reader,
+      })
+    }
+    const { reader } = chains.find(({ first }) => first <= version)!
+    const isRelated = reader?.format === schema.format && (place || areCompatible(reader, schema))
+    return isRelated ? schema.inFormOf(reader) : schema
   }
 
   async #findSubject(): Promise<void> {

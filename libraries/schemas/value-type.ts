@@ -1,11 +1,17 @@
 /** Describes the values of any schema, in the `json` style, with one set of types. */
+
+import { defaultValue } from './avro/decode.ts'
 import { logicalTypeOf } from './avro/logical-types.ts'
-import type { AvroType } from './avro/types.ts'
+import { isDefaultOf } from './avro/parse.ts'
+import { type AvroField, type AvroType, branchesOf } from './avro/types.ts'
 import type { JsonSchema } from './json/load.ts'
-import { isObject, numberOf } from './json-text.ts'
+import { isObject, type JsonObject, numberOf } from './json-text.ts'
+import { own } from './properties.ts'
+import { decodeProtobuf } from './protobuf/decode.ts'
 import type { Field, Message } from './protobuf/types.ts'
 
 export type ScalarKind =
+  | 'null'
   | 'boolean'
   | 'int'
   | 'long'
@@ -15,19 +21,53 @@ export type ScalarKind =
   | 'bytes'
   | 'date'
   | 'time'
+  | 'interval'
   | 'timestamp'
   | 'timestamp-nanos'
   | 'local-timestamp'
 
 /** Values of type `json` have several forms. Nothing is known about those of type `unknown`. */
-export type ValueType =
+export type ValueType = {
+  /** What the values stand for, if they do not sort by it in this form. */
+  readonly meaning?: 'duration' | 'number' | 'mixed'
+} & (
   | { readonly kind: ScalarKind | 'json' | 'unknown' }
   | { readonly kind: 'decimal'; readonly precision: number; readonly scale: number }
   | { readonly kind: 'list' | 'map'; readonly items: ValueType }
-  | { readonly kind: 'record'; readonly fields: ReadonlyMap<string, ValueType> }
+  | {
+      readonly kind: 'record'
+      readonly fields: ReadonlyMap<string, ValueType>
+      readonly implied?: readonly ImpliedField[] | undefined
+    }
+)
+
+/** A field that only other versions have. It is another name of `source`, or else has a default. */
+export interface ImpliedField {
+  readonly name: string
+  readonly type: ValueType
+  readonly source?: string
+  readonly default?: unknown
+}
+
+/** Describes a record. Its fields have a history if its schema is a result of `inFormOf`. */
+function recordType<F extends AvroField | Field>(
+  all: Iterable<F>,
+  typeOf: (field: F) => ValueType,
+  absent: (field: F) => Omit<ImpliedField, 'name'>,
+): ValueType {
+  const fields = new Map<string, ValueType>()
+  const implied = [...all].flatMap((field) => {
+    const source = (field.history ? field.history.declared : field)?.name
+    const origin = source === undefined ? absent(field) : { type: typeOf(field), source }
+    if (source !== undefined) fields.set(source, origin.type)
+    return [field.name, ...(field.history?.laterNames ?? [])].map((name) => ({ name, ...origin }))
+  })
+  return { kind: 'record', fields, implied: implied.filter(({ name }) => !fields.has(name)) }
+}
 
 /** A schema can use one definition many times per level, so the size of a type is limited. */
 const PARTS_MAX = 10_000
+const UNKNOWN: ValueType = { kind: 'unknown' }
 
 /** Describes a part of a schema. A part that contains itself, or exceeds the limit, is `json`. */
 function describe<T>(root: T, typeOf: (part: T, inner: (part: T) => ValueType) => ValueType) {
@@ -51,16 +91,31 @@ export function avroValueType(root: AvroType): ValueType {
       return { kind: 'decimal', precision, scale: logical.scale }
     }
     if (logical !== undefined) return { kind: timeKindOf(String(type.properties['logicalType'])) }
+    const name = type.properties['logicalType']
+    if (name === 'big-decimal' && type.kind === 'bytes') return { kind: 'bytes', meaning: 'number' }
+    if (name === 'duration' && type.kind === 'fixed' && type.size === 12)
+      return { kind: 'bytes', meaning: 'duration' }
     switch (type.kind) {
       case 'union': {
-        const [first, second] = type.branches.filter(({ kind }) => kind !== 'null')
-        if (first === undefined) return { kind: 'unknown' }
-        return second === undefined ? inner(first) : { kind: 'json' }
+        // The branches of other versions come last.
+        const declared = type.branches.slice(0, branchesOf(type.history?.declared ?? type).length)
+        const branches = declared.filter(({ kind }) => kind !== 'null')
+        if (branches.length <= 1) return branches[0] ? inner(branches[0]) : UNKNOWN
+        const isNumber = (one: AvroType) =>
+          /int|long|float|double/.test(one.kind) && !logicalTypeOf(one)
+        return branches.every(isNumber) ? { kind: 'json', meaning: 'number' } : { kind: 'json' }
       }
-      case 'record': {
-        const fields = [...type.fields].map(([name, field]) => [name, inner(field.type)] as const)
-        return { kind: 'record', fields: new Map(fields) }
-      }
+      case 'record':
+        return recordType(
+          type.fields.values(),
+          (field) => inner(field.type),
+          ({ history }) => {
+            const { type: of, default: json } = history!.defaulted ?? {}
+            if (of === undefined || json === null || !isDefaultOf(of, json))
+              return { type: UNKNOWN }
+            return { type: inner(of), default: defaultValue(of, json, 'json') }
+          },
+        )
       case 'array':
       case 'map':
         return { kind: type.kind === 'map' ? 'map' : 'list', items: inner(type.items) }
@@ -88,19 +143,35 @@ export function protobufValueType(root: Message): ValueType {
     const known = /^google\.protobuf\.(\w+)$/.exec(message.fullName)?.[1] ?? ''
     if (message !== root) {
       if (known === 'Timestamp') return { kind: 'timestamp' }
-      if (known === 'Duration' || known === 'FieldMask') return { kind: 'string' }
+      if (known === 'Duration') return { kind: 'string', meaning: 'duration' }
+      if (known === 'FieldMask') return { kind: 'string' }
       if (/^(Any|Struct|Value|ListValue)$/.test(known)) return { kind: 'json' }
-      if (/^(?!Enum)\w+Value$/.test(known)) return itemOf(message.fields[0]!)
+      if (/^(?!Enum)\w+Value$/.test(known)) return itemOf(asDeclared(message.fields[0]!))
     }
     const typeOf = (field: Field): ValueType => {
       if (field.form !== 'map') {
         return field.label === 'repeated' ? { kind: 'list', items: itemOf(field) } : itemOf(field)
       }
       const value = (field.target as Message).fields.find(({ number }) => number === 2)!
-      return { kind: 'map', items: itemOf(value) }
+      return { kind: 'map', items: itemOf(asDeclared(value)) }
     }
-    return { kind: 'record', fields: new Map(message.fields.map((one) => [one.name, typeOf(one)])) }
+    const absent = (field: Field) => {
+      const empty = decodeProtobuf(Buffer.alloc(0), { ...message, fields: [field] }, 'json')
+      const value = own(empty as JsonObject, field.name)
+      return { type: value === undefined ? UNKNOWN : typeOf(field), default: value }
+    }
+    const record = recordType(message.fields, (field) => typeOf(asDeclared(field)), absent)
+    const isDecimal = /^(google|confluent)\.type\.Decimal$/.test(message.fullName)
+    return isDecimal ? { ...record, meaning: 'number' } : record
   })
+}
+
+/** Returns a field as its own version declares it, but keeps the history of a nested message. */
+function asDeclared(field: Field): Field {
+  const declared = field.history?.declared ?? field
+  return declared.target?.kind === field.target?.kind
+    ? { ...declared, target: field.target }
+    : declared
 }
 
 function scalarTypeOf({ type, target }: Field): ValueType {

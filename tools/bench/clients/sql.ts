@@ -56,15 +56,16 @@ export async function sqlBenchmark({ target }: BenchmarkContext): Promise<Result
         `kcat -Ceq -b ${server.bootstrap} -t orders | duckdb -csv -c "${piped}"`,
       )
       assert.equal(ours.stdout, theirs.stdout.replaceAll('\r', ''))
-      rounds.push({ ours, theirs, ratio: ours.seconds / theirs.seconds })
+      rounds.push({ ours, theirs, ratio: ours.cpuSeconds / theirs.cpuSeconds })
     }
     const { ours, theirs, ratio } = rounds.sort((a, b) => a.ratio - b.ratio)[ROUNDS >> 1]!
     return {
       s: ours.seconds,
       'pipe s': theirs.seconds,
-      ratio,
+      ratio: ours.seconds / theirs.seconds,
       'CPU s': ours.cpuSeconds,
       'pipe CPU s': theirs.cpuSeconds,
+      'CPU ratio': ratio,
       'peak MB': ours.peakMb,
     }
   } finally {

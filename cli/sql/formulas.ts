@@ -1,0 +1,42 @@
+/** Finds the text in CSV that a spreadsheet would run as a formula. */
+import { createReadStream, statSync } from 'node:fs'
+import { endOf, type Token } from './tokens.ts'
+
+/** A sign alone, or one in front of a number, is harmless. */
+const formulaUpTo = (end: string) =>
+  String.raw`(?:[=@]|[+-](?!\d*(?:\.\d*)?(?:[eE][+-]?\d+)?(?:${end})))`
+const FORMULA = new RegExp(String.raw`^\s*${formulaUpTo('$')}`)
+const FORMULA_CELL = new RegExp(String.raw`[,;\t\n]"? *${formulaUpTo('[",;|\\t\\r\\n\\]}]|$')}`)
+const OVERLAP_LENGTH = 64
+
+export const isFormula = (text: string): boolean => FORMULA.test(text)
+
+/** Returns a warning if a statement that has run is a COPY to CSV with such text. */
+export async function copyWarnings(statement: readonly Token[]): Promise<string[]> {
+  if (statement[0]!.word !== 'copy') return []
+  const rest = statement.slice(statement[1]!.word === '(' ? endOf(statement, 2) : 1)
+  const after = (word: string) => rest.find((_, at) => rest[at - 1]?.word === word)?.value
+  const path = after('to')
+  if (
+    path === undefined ||
+    /parquet|json|blob/i.test(after('format') ?? /\.\w+(?=(\.gz|\.zst)?$)/.exec(path)?.[0] ?? '')
+  )
+    return []
+  const isCompressed = /\.(gz|zst)$/.test(path) || after('compression') !== undefined
+  const isReadable =
+    !isCompressed &&
+    !path.startsWith('/dev/') &&
+    statSync(path, { throwIfNoEntry: false })?.isFile()
+  if (isReadable && !(await hasFormula(path).catch(() => true))) return []
+  const subject = isReadable ? `${path} has` : 'the output of COPY may have'
+  return [`warning: ${subject} text that a spreadsheet would run; use -o csv, or pass --exact`]
+}
+
+async function hasFormula(path: string): Promise<boolean> {
+  let text = '\n'
+  for await (const chunk of createReadStream(path, 'latin1')) {
+    text = text.slice(-OVERLAP_LENGTH) + chunk
+    if (FORMULA_CELL.test(text)) return true
+  }
+  return false
+}

@@ -1,0 +1,57 @@
+import assert from 'node:assert/strict'
+import { isUtf8 } from 'node:buffer'
+import fc from 'fast-check'
+import { shortOrLong } from '../../base/testing/test-run.ts'
+import { parseJson } from '../../libraries/schemas/json-text.ts'
+import { JsonProjection } from './json-projection.ts'
+import { JsonShape } from './json-shape.ts'
+
+function parsed(bytes: Buffer): object | undefined {
+  try {
+    return isUtf8(bytes) && bytes[0] === 0x7b ? (parseJson(bytes.toString()) as object) : undefined
+  } catch {
+    return undefined
+  }
+}
+
+describe('cli/sql/json-projection', () => {
+  it('accepts the objects that a parser accepts, and finds the same members and types', () => {
+    const names = fc.constantFrom('a', 'aaaa', 'bb', 'aé\n', 'c\x01')
+    const values = fc.oneof(
+      fc.jsonValue({ maxDepth: 2 }),
+      fc.constantFrom('é😀', '\x01\ud800'),
+      fc.integer().map((n) => n / 100),
+    )
+    const edit = fc.tuple(fc.nat(), fc.nat(1), fc.constantFrom('', ...'{}[]",:\\ \n\0-+.0eEu\xff'))
+    const isNeeded = (name: string) => name.startsWith('a')
+    const property = fc.property(
+      fc.dictionary(names, values),
+      fc.nat(1),
+      fc.option(edit),
+      (object, indent, change) => {
+        const text = Buffer.from(JSON.stringify(object, null, indent)).toString('latin1')
+        const [place, removed, added] = change ?? [0, 0, '']
+        const at = place % text.length
+        const bytes = Buffer.from(text.slice(0, at) + added + text.slice(at + removed), 'latin1')
+        const projection = new JsonProjection(isNeeded)
+        const expected = parsed(bytes)
+        // Each attempt learns one name.
+        assert.equal(
+          Array.from({ length: 20 }).some(() => projection.read(bytes)),
+          expected !== undefined,
+        )
+        if (expected === undefined) return
+        const needed = Object.fromEntries(
+          Object.entries(expected).filter(([name]) => isNeeded(name)),
+        )
+        assert.deepEqual(parsed(projection.output.subarray(0, projection.length)), needed)
+        if (!projection.isPlain) return
+        const [ours, theirs] = [new JsonShape(isNeeded), new JsonShape(isNeeded)]
+        ours.addProjected(projection)
+        theirs.add(needed)
+        assert.deepEqual(ours.type(), theirs.type())
+      },
+    )
+    fc.assert(property, { numRuns: shortOrLong(500, 30_000) })
+  })
+})
