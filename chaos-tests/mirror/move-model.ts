@@ -44,6 +44,7 @@ class MoveModel {
     const readers = TEAMS.map((team) => aclOf(team, 'read', 'topic', `${team}-*`))
     await addAcls(source.requests, [
       ...readers,
+      ...[...TEAMS, 'root'].map((user) => aclOf(user, 'write', 'transactionalId', `${user}-*`)),
       aclOf('root', 'all', 'topic', '*'),
       aclOf('root', 'alter', 'cluster'),
     ])
@@ -137,7 +138,7 @@ class MoveModel {
     for (const topic of this.#of(team, 'promoted', 'new')) topic.state = 'returned'
   }
 
-  /** After every interruption, a new ACL must be in the plan, and match only `copied` topics. */
+  /** After every interruption, a new ACL must be in the plan, and be of a moving topic or user. */
   async #run(invocation: Invocation, copied: readonly Topic[] = []): Promise<void> {
     const { here, source } = this.#pair
     this.history.push(JSON.stringify(invocation))
@@ -149,6 +150,9 @@ class MoveModel {
     ]
     const aclsOfOthers = () => Promise.all(others.map((name) => here.acls(name)))
     const before = await aclsOfOthers()
+    const movedUsers = TEAMS.filter(
+      (team) => this.#of(team, 'promoted', 'returned', 'deleted').length > 0,
+    ).flatMap((team) => [`User:${team}`, 'User:root'])
     await runInterrupted(this.#pair, invocation, async (output) => {
       for (const acl of await here.acls()) {
         const text = describeAcl(acl)
@@ -156,7 +160,9 @@ class MoveModel {
         known.add(text)
         assert.notEqual(invocation.command, 'back', text)
         assert.ok(output.includes(`plan: add the ACL ${text}`), text)
-        assert.equal(acl.resourceType, RESOURCES.topic, text)
+        if (acl.resourceType === RESOURCES.topic) continue
+        assert.equal(acl.resourceType, RESOURCES.transactionalId, text)
+        assert.ok(!movedUsers.includes(acl.principal), text)
       }
       assert.deepEqual(await source.acls(), sourceAcls)
       assert.deepEqual(await aclsOfOthers(), before)

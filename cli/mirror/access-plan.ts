@@ -1,14 +1,6 @@
 /** Plans the ACLs, quotas and group settings that are copied with the topics. */
 import { forEachConcurrently } from '../../base/concurrency.ts'
-import {
-  type Acl,
-  aclKey,
-  aclWords,
-  OPERATIONS,
-  PATTERNS,
-  PERMISSIONS,
-  RESOURCES,
-} from '../../base/security/acls.ts'
+import { type Acl, aclKey, aclWords, RESOURCES } from '../../base/security/acls.ts'
 import { counted } from '../../base/units.ts'
 import { INVALID_REQUEST } from '../../base/wire/errors.ts'
 import type { MirrorGroup } from '../../base/wire/messages/mirror.ts'
@@ -19,30 +11,23 @@ import type { AdminRequests } from '../../libraries/client/admin/requests.ts'
 import type { Quota } from '../../libraries/client/admin/types.ts'
 import { listUsers } from '../../libraries/client/admin/users.ts'
 import { hasCode } from '../../libraries/client/errors.ts'
+import { chooseAcls } from './acl-choice.ts'
 import {
-  type AclSet,
+  AclSet,
   ALLOW_EVERYONE,
   describeAcl,
   groupPattern,
+  isAllow,
   type Pattern,
-  prefixOf,
-  type Scope,
   topicPattern,
 } from './acl-set.ts'
 import { allGroups, CONCURRENT_REQUESTS, groupsIn } from './groups.ts'
-import { expectPermissions } from './permissions.ts'
+import { expectPermissions, hiddenTopics } from './permissions.ts'
 import { linesOf, type Plan } from './plan.ts'
 import { isRejection, listed, type Side, type Sides } from './sides.ts'
-import { isServiceTopic, type MovedTopic, namesOf, selectorOf } from './states.ts'
+import { isServiceTopic, type MovedTopic, namesOf, selectorOf, type TopicState } from './states.ts'
 
 const ACLS_PER_REQUEST = 1000
-const EVERYONE = 'User:*'
-/** The operations on the cluster that applications use, as opposed to administrators. */
-const CLIENT_OPERATIONS: readonly number[] = [
-  OPERATIONS.create,
-  OPERATIONS.describe,
-  OPERATIONS.describeConfigs,
-]
 
 export interface AccessPlan {
   readonly acls: readonly Acl[]
@@ -56,76 +41,53 @@ interface Survey {
   readonly topics: readonly MovedTopic[]
   /** The source's positions in all topics. */
   readonly groups: readonly MirrorGroup[]
-  readonly acls: { readonly ours: AclSet; readonly theirs: AclSet }
-  readonly isPromotion?: boolean
+  /** Whether the mirror is new, so that `topics` lacks the own topics that this user cannot see. */
+  readonly isNew: boolean
 }
 
 /** Plans for the topics of `plan`, and adds a line for each entry. Nothing here is replaced. */
 export async function planAccess(sides: Sides, survey: Survey, plan: Plan): Promise<AccessPlan> {
   const { here, source, definition } = sides
-  const { ours, theirs } = survey.acls
-  const names = new Set(namesOf(plan.topics))
-  const otherTopics = survey.topics.filter(
-    (one) => !names.has(one.name) && (one.ours || !isServiceTopic(one.name)),
-  )
+  const [ours, theirs] = await Promise.all([AclSet.read(here), AclSet.read(source)])
   const isSelected = selectorOf(definition)
-  const isShared = otherTopics.some((one) => one.ours !== undefined)
-  // No topic name has a `*`, so only a pattern that covers the whole prefix matches one.
-  const isWhole = !isShared && isSelected('*')
-  // Another team may have revoked an ACL here that matches none of the promoted topics.
-  const isNarrow = isShared && survey.isPromotion === true
-  const prefixes = definition.include
-    .filter((pattern) => !isNarrow && /^[^*]+\*$/.test(pattern) && isSelected(pattern))
-    .map((pattern) => ({ ...topicPattern(pattern.slice(0, -1)), patternType: PATTERNS.prefixed }))
-  const topics: Scope = {
-    moving: [...[...names].map(topicPattern), ...prefixes],
-    others: isWhole ? [] : namesOf(otherTopics).map(topicPattern),
-    includes: (acl) =>
-      !isNarrow &&
-      acl.resourceType === RESOURCES.topic &&
-      isSelected(prefixOf(acl)?.concat('*') ?? acl.resourceName),
-  }
-  const users = new Set(theirs.within(topics).map(({ principal }) => principal))
-  const readers = new Set(groupsIn(survey.groups, [...names]).map(({ groupId }) => groupId))
-  const local = namesOf(await allGroups(here.requests))
-  const unmoved = isWhole
-    ? []
-    : survey.groups.flatMap(({ groupId }) => (readers.has(groupId) ? [] : groupId))
-  // A group that already runs here keeps its permissions, even if it reads the new topics too.
-  const otherGroups = new Set([...local, ...unmoved])
-  const scope: Scope = {
-    moving: [
-      ...topics.moving,
-      ...[...readers].filter((one) => !otherGroups.has(one)).map(groupPattern),
-    ],
-    others: [...topics.others, ...[...otherGroups].map(groupPattern)],
-    includes: (acl) =>
-      isWhole ||
-      topics.includes(acl) ||
-      (users.has(acl.principal) && isOfApplication(acl) && prefixOf(acl) !== ''),
-  }
-  const idempotent = theirs.valid.filter(
-    (acl) =>
-      !isWhole &&
-      acl.resourceType === RESOURCES.cluster &&
-      acl.operation === OPERATIONS.idempotentWrite &&
-      users.has(acl.principal),
+  const names = new Set(namesOf(plan.topics))
+  // A list of topics omits those that the user may not describe, but ACLs give their names away.
+  const named = [...new Set([...theirs.topicNames(), ...definition.include, '*'])]
+  const hidden = await hiddenTopics(here, [...named, ...ours.topicNames()])
+  const missed = listed(await hiddenTopics(source, named.filter(isSelected)), 20)
+  if (missed !== '')
+    plan.leftOut.push(`any topics that this user may not describe in the source, among: ${missed}`)
+  if (hidden.length > 0)
+    plan.leftOut.push('the ACLs that could match topics which this user may not describe here')
+
+  const others = survey.topics.filter(
+    ({ name, state }) => !names.has(name) && !(state === 'uncopied' && isServiceTopic(name)),
   )
-  // The source's ACLs were not written with this cluster's own applications in mind.
-  const isWithheld = isNarrow || otherTopics.some(({ state }) => state === 'own')
-  const wide = wideAclsOf(users, theirs)
-  // Mutation test: mirror-copy-all-acls
-  const wanted = [...theirs.within(scope), ...idempotent, ...(isWithheld ? [] : wide)]
-  const unique = new Map(wanted.map((acl) => [aclKey(acl), acl]))
-  const acls = planAcls(survey.acls, [...unique.values()], plan)
-  warnOfLockouts(survey.acls, scope.moving, plan)
-  for (const acl of ours.absence ? [] : wide.filter(isAllow)) {
-    if (!unique.has(aclKey(acl)) && !ours.implies(acl))
-      plan.warnings.push(`applications may need this ACL, which is left out: ${describeAcl(acl)}`)
+  const othersIn = (...states: TopicState[]) => others.filter(({ state }) => states.includes(state))
+  const isShared = hidden.length > 0 || othersIn('uncopied', 'discarded').length < others.length
+  const isWhole = !isShared && isSelected('*')
+  const readers = new Set(groupsIn(survey.groups, [...names]).map(({ groupId }) => groupId))
+  // A group that already runs here keeps its permissions, even if it reads the new topics too.
+  const local = new Set(namesOf(await allGroups(here.requests)))
+  const move = {
+    topics: [...names].map(topicPattern),
+    readers: [...readers].filter((name) => !local.has(name)).map(groupPattern),
+    // An ACL can express only a name or a prefix.
+    selected: named.filter((name) => isSelected(name) && !/\*./.test(name)).map(topicPattern),
+    promoted: namesOf(othersIn('promoted', 'returning', 'returned', 'deleted')).map(topicPattern),
+    others: [...namesOf(others), ...hidden].map(topicPattern).concat([...local].map(groupPattern)),
+    hasOwn: othersIn('own').length > 0 || (survey.isNew && hidden.length > 0),
   }
+  const { chosen, needed, isMoving } = chooseAcls(theirs, ours, move)
+  const acls = planAcls(ours, theirs, isWhole ? theirs.valid : chosen, new Set(needed), plan)
+  warnOfLockouts(ours, theirs, [...move.topics, ...move.readers], plan)
   plan.warnings = plan.warnings.concat(exposureOf(theirs, ours, here, [...names]))
 
-  const quotas = await planQuotas(sides, (user) => !isShared || users.has(`User:${user}`), plan)
+  const quotas = await planQuotas(
+    sides,
+    (user) => !isShared || (typeof user === 'string' && isMoving(`User:${user}`)),
+    plan,
+  )
   const known = new Set(namesOf(await readList(here, 'SCRAM users', listUsers, plan)))
   const missing = namesOf(await readList(source, 'SCRAM users', listUsers, plan)).filter(
     (name) => !known.has(name),
@@ -133,37 +95,21 @@ export async function planAccess(sides: Sides, survey: Survey, plan: Plan): Prom
   if (missing.length > 0) {
     plan.leftOut.push(`the SCRAM users ${listed(missing, 100)}, whose passwords cannot be read`)
   }
-  const groups = namesOf(await allGroups(source.requests)).filter((name) => !otherGroups.has(name))
+  const positioned = new Set(survey.groups.map(({ groupId }) => groupId))
+  const groups = namesOf(await allGroups(source.requests)).filter(
+    (name) => !local.has(name) && (isWhole || readers.has(name) || !positioned.has(name)),
+  )
   const groupSettings = await planGroupSettings(source, here, groups, plan)
   return { acls, quotas, groupSettings, groupCount: readers.size }
 }
 
-const isOfApplication = ({ resourceType }: Acl) =>
-  resourceType === RESOURCES.group || resourceType === RESOURCES.transactionalId
-
-const isAllow = ({ permissionType }: Acl) => permissionType === PERMISSIONS.allow
-
-/**
- * Returns the users' ACLs that cannot be narrowed, because the future groups and transactional IDs
- * of an application are unknown, together with the deny ACLs that limit them.
- */
-function wideAclsOf(users: ReadonlySet<string>, { valid }: AclSet): Acl[] {
-  const isWide = (acl: Acl) =>
-    acl.resourceType === RESOURCES.cluster
-      ? CLIENT_OPERATIONS.includes(acl.operation)
-      : isOfApplication(acl) && prefixOf(acl) !== undefined
-  const isOfUser = ({ principal }: Acl) => users.has(principal) || principal === EVERYONE
-  const allowed = valid.filter((acl) => isAllow(acl) && isOfUser(acl) && isWide(acl))
-  const types = new Set(allowed.map(({ resourceType }) => resourceType))
-  const allowsEveryone = allowed.some(({ principal }) => principal === EVERYONE)
-  const denied = valid.filter(
-    (acl) => !isAllow(acl) && types.has(acl.resourceType) && (allowsEveryone || isOfUser(acl)),
-  )
-  return [...allowed, ...denied]
-}
-
-function planAcls({ ours, theirs }: Survey['acls'], wanted: readonly Acl[], plan: Plan): Acl[] {
-  const { changes, leftOut } = plan
+function planAcls(
+  ours: AclSet,
+  theirs: AclSet,
+  wanted: readonly Acl[],
+  needed: ReadonlySet<Acl>,
+  { changes, leftOut, warnings }: Plan,
+): Acl[] {
   if (theirs.absence && !theirs.mayBeOpen) leftOut.push(`the ACLs, because ${theirs.absence}`)
   if (ours.absence) {
     if (wanted.length > 0) leftOut.push(`${counted(wanted.length, 'ACL')}, because ${ours.absence}`)
@@ -175,15 +121,16 @@ function planAcls({ ours, theirs }: Survey['acls'], wanted: readonly Acl[], plan
   for (const acl of theirs.invalid) leftOut.push(`an invalid ACL: ${describeAcl(acl)}`)
   for (const acl of theirs.valid) {
     if (copied.has(aclKey(acl)) || ours.implies(acl)) continue
-    leftOut.push(`an ACL that reaches beyond the copied topics: ${describeAcl(acl)}`)
+    const text = describeAcl(acl)
+    if (needed.has(acl)) warnings.push(`applications may need this ACL, which is left out: ${text}`)
+    else leftOut.push(`an ACL that reaches beyond the copied topics: ${text}`)
   }
   return added
 }
 
-function warnOfLockouts({ ours, theirs }: Survey['acls'], moving: readonly Pattern[], plan: Plan) {
+function warnOfLockouts(ours: AclSet, theirs: AclSet, moving: readonly Pattern[], plan: Plan) {
   const locked = moving.filter(
-    (one) =>
-      prefixOf(one) === undefined && !theirs.guards(one) && (ours.guards(one) || !ours.mayBeOpen),
+    (one) => !theirs.guards(one) && (ours.guards(one) || !ours.mayBeOpen),
   )
   const reason = theirs.absence || `the source may have ${ALLOW_EVERYONE}=true`
   const notes = locked.map(({ resourceType, resourceName: name }) => {

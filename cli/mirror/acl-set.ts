@@ -31,20 +31,18 @@ const ALL_ACLS = {
 
 export type Pattern = Pick<Acl, 'resourceType' | 'resourceName' | 'patternType'>
 
-export interface Scope {
-  /** The resources that move. A prefix applies only if it matches none of the others. */
-  readonly moving: readonly Pattern[]
-  /** The resources whose permissions must not change. */
-  readonly others: readonly Pattern[]
-  /** Whether the resources that an ACL will match in the future belong to the move. */
-  includes(acl: Acl): boolean
+export const isAllow = ({ permissionType }: Acl) => permissionType === PERMISSIONS.allow
+
+/** A name such as `orders-*` is a prefix. */
+export function topicPattern(name: string): Pattern {
+  const prefix = /^([^*]+)\*$/.exec(name)?.[1]
+  const patternType = prefix === undefined ? PATTERNS.literal : PATTERNS.prefixed
+  return { resourceType: RESOURCES.topic, resourceName: prefix ?? name, patternType }
 }
 
-const literalOf =
-  (resourceType: number) =>
-  (resourceName: string): Pattern => ({ resourceType, resourceName, patternType: PATTERNS.literal })
-export const topicPattern = literalOf(RESOURCES.topic)
-export const groupPattern = literalOf(RESOURCES.group)
+export function groupPattern(resourceName: string): Pattern {
+  return { resourceType: RESOURCES.group, resourceName, patternType: PATTERNS.literal }
+}
 
 /** Returns '' for the wildcard, and undefined for a single name. */
 export function prefixOf({ resourceName, patternType }: Pattern): string | undefined {
@@ -61,6 +59,12 @@ function keysOf(pattern: Pattern): string[] {
 }
 
 const keyOf = (pattern: Pattern) => keysOf(pattern).at(-1)!
+
+/** Returns a test for the patterns that contain one of these. */
+export function containsAny(patterns: readonly Pattern[]): (pattern: Pattern) => boolean {
+  const keys = new Set(patterns.flatMap(keysOf))
+  return (pattern) => keys.has(keyOf(pattern))
+}
 
 export function describeAcl(acl: Acl): string {
   const { permission, principal, operation, resource, name, pattern, host } = aclWords(acl)
@@ -96,6 +100,13 @@ export class AclSet {
     }
   }
 
+  /** Returns the topics that the ACLs name, in the notation of `--topics`. */
+  topicNames(): string[] {
+    return this.valid
+      .filter(({ resourceType }) => resourceType === RESOURCES.topic)
+      .map((acl) => prefixOf(acl)?.concat('*') ?? acl.resourceName)
+  }
+
   /** Returns the ACLs that apply to all resources of a pattern, each limited to that pattern. */
   on(pattern: Pattern): Acl[] {
     const { resourceName, patternType } = pattern
@@ -116,7 +127,7 @@ export class AclSet {
     const missing = this.absence ? [] : other.on(pattern).filter((acl) => !this.implies(acl))
     const isOpened =
       this.on(pattern).length > 0
-        ? missing.some(({ permissionType }) => permissionType === PERMISSIONS.deny)
+        ? !missing.every(isAllow)
         : this.mayBeOpen === true && missing.length > 0
     return { missing: missing.map(describeAcl), isOpened }
   }
@@ -127,15 +138,11 @@ export class AclSet {
   }
 
   /**
-   * Returns ACLs that decide as these do for the moving resources, and match none of the others. An
-   * ACL that is too wide is repeated on the patterns inside it, so no allow ACL escapes a deny ACL.
+   * Returns ACLs that decide as these do inside the patterns, and match nothing else. An ACL that
+   * is too wide is repeated on the patterns inside it, so no allow ACL escapes a deny ACL.
    */
-  within({ moving, others, includes }: Scope): Acl[] {
-    const tooWide = new Set(others.flatMap(keysOf))
-    const included = [...this.valid.filter(includes), ...moving].filter(
-      (one) => !tooWide.has(keyOf(one)),
-    )
-    const roots = new Map(included.map((pattern) => [keyOf(pattern), pattern]))
+  within(patterns: readonly Pattern[]): Acl[] {
+    const roots = new Map(patterns.map((pattern) => [keyOf(pattern), pattern]))
     const rootOf = (pattern: Pattern) => keysOf(pattern).find((key) => roots.has(key))
     const acls = [
       ...this.valid.filter((acl) => rootOf(acl) !== undefined),

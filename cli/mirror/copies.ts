@@ -1,19 +1,22 @@
 /** Plans and applies the creation and the update of copies, for `create` and `promote`. */
-import { RESOURCES } from '../../base/security/acls.ts'
 import { changeMirror } from '../../libraries/client/admin/mirror.ts'
-import type { AclSet } from './acl-set.ts'
-import { expectPermissions, hiddenTopics } from './permissions.ts'
+import { type AccessPlan, applyAccess, planAccess } from './access-plan.ts'
+import { readPositions, unverifiedGroups } from './groups.ts'
+import { expectPermissions } from './permissions.ts'
 import { type Plan, planTopics, reconfigured, updateSettings } from './plan.ts'
-import { listed, namedTopic, type Sides } from './sides.ts'
-import { hasOriginal, type MovedTopic, namesOf, selectorOf } from './states.ts'
+import { namedTopic, type Sides } from './sides.ts'
+import { hasOriginal, type MovedTopic, namesOf } from './states.ts'
 
 const TOPICS_PER_REQUEST = 100
 
 /** Checks the permissions on both sides. Leaves out a copy whose original is gone. */
 export async function planCopies(
-  { here, source }: Sides,
+  sides: Sides,
+  all: readonly MovedTopic[],
   topics: readonly MovedTopic[],
-): Promise<Plan> {
+  isNew = false,
+) {
+  const { here, source } = sides
   const names = namesOf(topics)
   // Without Describe on the cluster, ListGroups omits groups and reports no error.
   await expectPermissions(source, {
@@ -30,23 +33,16 @@ export async function planCopies(
   })
   const plan = await planTopics(source, here, wanted)
   await expectPermissions(here, { topics: { alterConfigs: namesOf(reconfigured(plan)) } })
-  return plan
+  const originals = new Set(namesOf(all.filter(({ theirs }) => theirs)))
+  const groups = await readPositions(source.requests, originals, false)
+  plan.warnings.push(...(await unverifiedGroups(source.requests)))
+  const access = await planAccess(sides, { topics: all, groups, isNew }, plan)
+  return { plan: { ...plan, ...access }, groups }
 }
 
-/** A list of topics omits those that the user may not describe, but ACLs give their names away. */
-export async function warnOfHiddenTopics({ source, definition }: Sides, acls: AclSet, plan: Plan) {
-  const named = acls.valid.flatMap((acl) =>
-    acl.resourceType === RESOURCES.topic ? acl.resourceName : [],
-  )
-  const names = [...new Set([...named, ...definition.include, '*'])]
-  const hidden = await hiddenTopics(source, names.filter(selectorOf(definition)))
-  if (hidden.length === 0) return
-  plan.leftOut.push(
-    `any topics that this user may not describe in the source, among: ${listed(hidden, 20)}`,
-  )
-}
-
-export async function applyCopies({ here }: Sides, mirrorId: string, plan: Plan): Promise<void> {
+export async function applyCopies({ here }: Sides, mirrorId: string, plan: Plan & AccessPlan) {
+  // The ACLs come first, so that no topic is ever readable without them.
+  await applyAccess(here.requests, plan)
   const added = plan.topics
     .filter((topic) => topic.partitionCount > topic.existingPartitions)
     .map(({ name, id: sourceTopicId, partitionCount, settings }) => {

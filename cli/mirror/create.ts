@@ -6,10 +6,8 @@ import { changeMirror } from '../../libraries/client/admin/mirror.ts'
 import { EXIT } from '../client/session.ts'
 import { ask } from '../confirm.ts'
 import { type Format, printResult, printStatus } from '../output.ts'
-import { applyAccess, planAccess } from './access-plan.ts'
-import { AclSet } from './acl-set.ts'
-import { applyCopies, planCopies, warnOfHiddenTopics } from './copies.ts'
-import { allGroups, isOfType, readPositions, unverifiedGroups } from './groups.ts'
+import { applyCopies, planCopies } from './copies.ts'
+import { allGroups, isOfType } from './groups.ts'
 import { isChanged, linesOf, type Note, printPlan } from './plan.ts'
 import { POLL_MS, progressPrinter } from './quiet.ts'
 import { planSchemas } from './schemas.ts'
@@ -70,8 +68,6 @@ export async function create(
   }
   await schemas?.copy()
   await schemas?.handOver()
-  // The ACLs come first, so that no topic is ever readable without them.
-  await applyAccess(here.requests, plan)
   await applyCopies(sides, mirrorId, plan)
   const mirror = await untilCopying(here)
   const count = counted(mirror.topics.filter(awaitsPromotion).length, 'topic')
@@ -109,19 +105,15 @@ function choose({ definition }: Sides, topics: readonly MovedTopic[], options: C
 
 /** Changes nothing. */
 async function planCreate(sides: Sides, old: MirrorStatus | null, options: CreateOptions) {
-  const { here, source, definition } = sides
+  const { source, definition } = sides
   const topics = await surveyTopics(sides, old)
   const { copied, discarded, skipped } = choose(sides, topics, options)
-  const plan = await planCopies(sides, copied)
+  const { plan } = await planCopies(sides, topics, copied, old === null)
   const { leftOut, warnings } = plan
   leftOut.push(...linesOf(skipped))
   for (const name of discarded) plan.changes.push(`delete the copy of the excluded topic ${name}`)
   for (const { name } of copied.filter(({ state }) => state === 'deleted'))
     warnings.push(`--topics copies the source's outdated topic ${name}, which was deleted here`)
-  const acls = { theirs: await AclSet.read(source), ours: await AclSet.read(here) }
-  const names = namesOf(topics.filter(({ theirs }) => theirs))
-  const groups = await readPositions(source.requests, new Set(names), false)
-  const access = await planAccess(sides, { topics, groups, acls }, plan)
 
   const next = new Map<string, TopicState>(plan.topics.map(({ name }) => [name, 'copying']))
   for (const name of discarded) next.set(name, 'discarded')
@@ -130,18 +122,17 @@ async function planCreate(sides: Sides, old: MirrorStatus | null, options: Creat
   if (schemas === undefined) leftOut.push('schemas, because --source-registry is not given')
   leftOut.push('broker settings such as super.users, delegation tokens and transactional IDs')
 
-  warnings.push(...(await unverifiedGroups(source.requests)))
-  await warnOfHiddenTopics(sides, acls.theirs, plan)
   const streams = (await allGroups(source.requests)).filter((group) => isOfType(group, 'streams'))
   if (streams.length > 0) {
     warnings.push(
       `these streams groups need group.protocol=classic here: ${listed(namesOf(streams))}`,
     )
   }
+  const names = namesOf(topics.filter(({ theirs }) => theirs))
   for (const pattern of definition.include) {
     if (!names.some(matcherOf([pattern]))) warnings.push(`no topic matches ${pattern}`)
   }
-  return { plan: { ...plan, ...access, discarded }, schemas }
+  return { plan: { ...plan, discarded }, schemas }
 }
 
 async function untilCopying({ cluster, requests }: Side): Promise<MirrorStatus> {

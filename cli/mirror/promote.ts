@@ -9,10 +9,8 @@ import { withRegistry } from '../client/registry.ts'
 import { EXIT } from '../client/session.ts'
 import { modeOf } from '../commands/topics/schema-import.ts'
 import { type Format, printResult, printStatus } from '../output.ts'
-import { applyAccess, planAccess } from './access-plan.ts'
-import { AclSet } from './acl-set.ts'
-import { applyCopies, planCopies, warnOfHiddenTopics } from './copies.ts'
-import { groupsIn, readPositions, unverifiedGroups } from './groups.ts'
+import { applyCopies, planCopies } from './copies.ts'
+import { groupsIn } from './groups.ts'
 import { Approval, linesOf } from './plan.ts'
 import {
   type Ends,
@@ -123,11 +121,10 @@ async function planPromotion(
   options: PromoteOptions,
   known?: readonly MirrorGroup[],
 ) {
-  const { here, source } = sides
-  const status = await expectStatus(here.requests)
+  const status = await expectStatus(sides.here.requests)
   const topics = await surveyTopics(sides, status)
   const { chosen, skipped } = choose(sides, topics, options)
-  const plan = await planCopies(sides, chosen)
+  const { plan, groups: positions } = await planCopies(sides, topics, chosen)
   const names = new Set(namesOf(plan.topics))
   for (const topic of chosen.filter(({ name, copy }) => copy && !names.has(name))) {
     const reason = hasOriginal(topic)
@@ -135,17 +132,7 @@ async function planPromotion(
       : 'The source has deleted the topic'
     throw cannotPromote(topic.name, reason)
   }
-  const acls = { theirs: await AclSet.read(source), ours: await AclSet.read(here) }
-  const originals = new Set(namesOf(topics.filter(({ theirs }) => theirs)))
-  const positions = await readPositions(source.requests, originals, false)
-  const access = await planAccess(
-    sides,
-    { topics, groups: positions, acls, isPromotion: true },
-    plan,
-  )
-  await warnOfHiddenTopics(sides, acls.theirs, plan)
   plan.leftOut.push(...linesOf(skipped))
-  plan.warnings.push(...(await unverifiedGroups(source.requests)))
   for (const name of names) plan.changes.push(`promote topic ${name}`)
   const groups = known ?? groupsIn(positions, [...names])
   for (const { groupId } of groups) plan.changes.push(`copy the positions of group ${groupId}`)
@@ -153,7 +140,7 @@ async function planPromotion(
     (one): MovedTopic => (names.has(one.name) ? { ...one, state: 'promoted' } : one),
   )
   const schemas = await planSchemas(sides, after, 'changes', plan)
-  return { mirrorId: status.id, plan, access, schemas }
+  return { mirrorId: status.id, plan, schemas }
 }
 
 /** Returns the number of groups. */
@@ -165,10 +152,9 @@ export async function promoteTopics(
   const { here, source } = sides
   const approval = new Approval(format, options)
   const prepare = async (groups?: readonly MirrorGroup[]) => {
-    const { mirrorId, plan, access, schemas } = await planPromotion(sides, options, groups)
+    const { mirrorId, plan, schemas } = await planPromotion(sides, options, groups)
     const question = `stop copying ${counted(plan.topics.length, 'topic')} and accept writes here?`
     const isNew = plan.changes.length > 0 && (await approval.obtain(plan, question))
-    await applyAccess(here.requests, access)
     await applyCopies(sides, mirrorId, plan)
     await schemas?.copy()
     return {
