@@ -42,7 +42,7 @@ export const BUGS: readonly Bug[] = [
     id: 'mirror-copy-all-acls',
     name: "a mirror copies the ACLs of other teams' topics",
     file: 'cli/mirror/acl-choice.js',
-    mutation: rewrite('@.within(@)', '$1.valid'),
+    mutation: rewrite('@.within([...@, ...@])', '$1.valid'),
     test: MIRROR_COMMANDS,
   },
   {
