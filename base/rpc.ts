@@ -53,6 +53,8 @@ export interface RpcStream {
 }
 
 export interface RpcPeer {
+  /** Whether the peer's host has accepted a connection, even if no handshake has finished. */
+  readonly isReached?: boolean
   stream(method: string, handler: RpcStreamHandler): RpcStream
   call(method: string, request: Uint8Array, timeoutMs: number): Promise<Buffer>
   close(): void

@@ -100,7 +100,7 @@ function secure(
 ): tls.TLSSocket {
   return tls.connect({
     socket,
-    secureContext: tls.createSecureContext(certificates.context()),
+    secureContext: certificates.clientContext(),
     rejectUnauthorized: true,
     checkServerIdentity(_host, certificate) {
       connection.identity = identityIn(certificate.subjectaltname)

@@ -4,7 +4,7 @@
  * call that adds them.
  */
 
-import type { SecureContextOptions } from 'node:tls'
+import type { SecureContext, SecureContextOptions } from 'node:tls'
 import type { ChannelCredentials, experimental, ServerCredentials } from '@grpc/grpc-js'
 import { asTrustAnchors } from '../base/pem.ts'
 import { secureContextOf } from '../base/real/tls.ts'
@@ -23,6 +23,7 @@ const ALL_VERSIONS: TlsVersions = { oldest: 'TLSv1.2', newest: 'TLSv1.3' }
 export class LinkCertificates implements experimental.CertificateProvider {
   current: NodeCertificates
   readonly #versions: TlsVersions
+  #clientContext: SecureContext | undefined
   readonly #onAuthorities = new Set<OnAuthorities>()
   readonly #onIdentity = new Set<OnIdentity>()
 
@@ -38,8 +39,14 @@ export class LinkCertificates implements experimental.CertificateProvider {
 
   /** Limits the TLS versions of outgoing connections. */
   restrictChannel(credentials: ChannelCredentials): ChannelCredentials {
-    const getLatestSecureContext = () => secureContextOf(this.context())
+    const getLatestSecureContext = () => this.clientContext()
     return Object.assign(credentials, { getLatestSecureContext })
+  }
+
+  /** Creating a context costs more than a handshake, so outgoing connections share one. */
+  clientContext(): SecureContext {
+    this.#clientContext ??= secureContextOf(this.context())
+    return this.#clientContext
   }
 
   /** The options for a TLS context with the latest certificates. */
@@ -51,6 +58,7 @@ export class LinkCertificates implements experimental.CertificateProvider {
 
   renew(certificates: NodeCertificates): void {
     this.current = certificates
+    this.#clientContext = undefined
     for (const listener of this.#onAuthorities) this.#publishCas(listener)
     for (const listener of this.#onIdentity) this.#publishIdentity(listener)
   }

@@ -43,6 +43,8 @@ const FLOW_CONTROL_WINDOW_BYTES = 4 * 1024 * 1024
 /** The keepalive interval and timeout together detect an unresponsive peer within a second. */
 const KEEP_ALIVE_AFTER_MS = 400
 const KEEP_ALIVE_WITHIN_MS = 400
+/** Only clients detect failures. A server just frees the connections of clients that are gone. */
+const SERVER_KEEP_ALIVE_MS = 3000
 const RECONNECT_AFTER_MS = 100
 const RECONNECT_AFTER_MS_MAX = 1000
 const STREAMS_PER_CONNECTION_MAX = 4096
@@ -140,6 +142,8 @@ export class GrpcRpc implements Rpc {
     }
     const server = new grpc.Server({
       ...this.#options,
+      'grpc.keepalive_time_ms': SERVER_KEEP_ALIVE_MS,
+      'grpc.keepalive_timeout_ms': SERVER_KEEP_ALIVE_MS,
       interceptors: [authenticator(authentication)],
       'grpc.max_receive_message_length': this.#messageBytesMax,
       'grpc.max_send_message_length': RPC_RESPONSE_BYTES_MAX,
@@ -362,6 +366,10 @@ class GrpcPeer implements RpcPeer {
     this.#bulk = deps.bulk
     this.#bulkMethods = bulkMethodsOf(deps.methods)
     this.#client = new grpc.Client(deps.target, this.#sockets.watch(deps.credentials), options)
+  }
+
+  get isReached(): boolean {
+    return this.#sockets.size > 0
   }
 
   stream(method: string, handler: RpcStreamHandler): RpcStream {

@@ -15,6 +15,10 @@ export class ChannelSockets {
   readonly #open = new Set<Socket>()
   #isClosed = false
 
+  get size(): number {
+    return this.#open.size
+  }
+
   /** Modifies the credentials to track each new socket. Use them for only one channel. */
   watch(credentials: ChannelCredentials): ChannelCredentials {
     const make = credentials._createSecureConnector.bind(credentials)

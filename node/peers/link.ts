@@ -8,7 +8,9 @@
  * its address is wrong. The link then tries the address that the calling process has registered, as
  * after a replacement. If that fails too, this is logged, and the node is treated as dead.
  */
+
 import { assert } from '../../base/assert.ts'
+import { Backoff } from '../../base/backoff.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import {
   type Rpc,
@@ -56,6 +58,8 @@ export interface LinkEvents {
 
 /** Timeout for the response to our hello. */
 const HELLO_WITHIN_MS = 1000
+/** Handshakes can take this much longer on overloaded machines. */
+const HELLO_EXTENSION_MS_MAX = 8000
 /** Retry delays. The first is short, because a dying process closes its sockets in any order. */
 const RETRY_AFTER_MS: readonly number[] = [10, 25, 50, 100, 200, 400, 1000]
 const BRIEF_MS = 100
@@ -101,6 +105,7 @@ export class PeerLink {
   #detour: { readonly address: PeerAddress; readonly error: RpcError | undefined } | undefined
   #timer: Timer | undefined
   #attempts = 0
+  readonly #extension = new Backoff(HELLO_WITHIN_MS, HELLO_EXTENSION_MS_MAX)
   #upAtMs = 0
   #downAtMs = 0
   /** Arrival times of the last two messages. */
@@ -222,7 +227,7 @@ export class PeerLink {
       !this.#isClosed && this.#pulse === undefined,
       'only one connection attempt may be in progress',
     )
-    this.#timer = this.#deps.clock.after(HELLO_WITHIN_MS, () => this.#pulse?.cancel())
+    this.#timer = this.#deps.clock.after(HELLO_WITHIN_MS, () => this.#onHelloLate())
     const pulse = openWithHandshake(this.#channel(CLUSTER_PULSE), CLUSTER_PULSE, {
       self: this.#deps.self,
       toNodeId: this.nodeId,
@@ -238,6 +243,16 @@ export class PeerLink {
       },
     })
     this.#pulse = pulse
+  }
+
+  /**
+   * A node that has accepted the connection is slow, and gets more time after each miss. Without a
+   * connection, a new attempt notices the end of a network partition sooner.
+   */
+  #onHelloLate(): void {
+    const cancel = () => this.#pulse?.cancel()
+    if (this.#channel(CLUSTER_PULSE).isReached !== true) cancel()
+    else this.#timer = this.#deps.clock.after(this.#extension.next(), cancel)
   }
 
   #onConnected(remote: RemoteNode): void {
@@ -269,6 +284,7 @@ export class PeerLink {
       this.#downAtMs = this.#deps.clock.monotonicMs()
       const isBrief = this.#downAtMs - this.#upAtMs < BRIEF_MS
       if (!isBrief) this.#attempts = 0
+      if (this.#downAtMs - this.#upAtMs > HELLO_EXTENSION_MS_MAX) this.#extension.reset()
       this.#events.onDown(this, error)
       // A listener may have closed the link.
       if (this.#isClosed || this.isOpen) return
