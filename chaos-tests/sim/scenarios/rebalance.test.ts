@@ -65,6 +65,39 @@ async function warningsOf(all: Operated) {
 describe('rebalancing and resizing', () => {
   silenceOutput()
 
+  it('adds a node although it is wiped, and a new plan lifts the throttle', async () => {
+    const play = async (all: Operated) => {
+      await create(all, 'orders', 32, 3)
+      await fill(all, 'orders', 2)
+      await all.start(4)
+      const adding = addNodes(all.connect(), 'text', [4], { ...NOW, throttle: '50KB' })
+      const outcome = adding.catch((error: unknown) => error)
+      await all.until('the moves have begun', () => isMoving(all))
+      const records = [28, 29, 30].map((partition) => ({ value: Buffer.alloc(900_000), partition }))
+      await all.withClient((one) => new Producer(one).send('orders', records))
+      all.wipe(4)
+      await all.start(4)
+      await all.withClient((one) => rebalance(one, 'text', { yes: true, throttle: 'none' }))
+      assert.equal(await all.ask(outcome), undefined)
+      assert.deepEqual(replicaCounts(all, [4]), [24])
+    }
+    await Operated.play('lifted', play, FOURTH_LATER)
+  })
+
+  it('fails to add a node if its moves are cancelled', async () => {
+    const play = async (all: Operated) => {
+      await create(all, 'orders', 8, 3)
+      await fill(all, 'orders', 4)
+      await all.start(4)
+      const adding = addNodes(all.connect(), 'text', [4], { ...NOW, throttle: '50KB' })
+      const rejection = assert.rejects(adding, /cancelled/)
+      await all.until('the moves have begun', () => isMoving(all))
+      await all.withClient((one) => cancelRebalance(remoteRequests(one)))
+      await all.ask(rejection)
+    }
+    await Operated.play('cancelled wait', play, FOURTH_LATER)
+  })
+
   it('gives a new node its share at the throttled rate, a few partitions at a time', async () => {
     const play = async (all: Operated) => {
       await create(all, 'orders', 16, 3)

@@ -3,7 +3,12 @@
 import { UserError } from '../../../base/errors.ts'
 import { bytesText, counted, durationText } from '../../../base/units.ts'
 import type { RebalanceChange, RebalanceStatus } from '../../../base/wire/messages/rebalance.ts'
-import { diskUsage, rebalanceStatus } from '../../../libraries/client/admin/rebalance.ts'
+import {
+  diskUsage,
+  type Goal,
+  rebalanceStatus,
+  tryPlanning,
+} from '../../../libraries/client/admin/rebalance.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { expectNotIsolated } from '../../client/brokers.ts'
@@ -12,6 +17,8 @@ import { printStatus } from '../../output.ts'
 import { type Copy, copyTimeMs, totalBytes } from './plan-output.ts'
 
 const POLL_MS = 250
+/** A broker may apply the last moves later than the controller, so it is asked this often. */
+const RESULT_CHECKS = 12
 /** The interval between progress lines grows with the time that has passed. */
 const REPORT_MS_MIN = 2000
 const REPORT_MS_MAX = 30_000
@@ -26,6 +33,7 @@ const MOVE_OVERHEAD_BYTES = 1_000_000
 export async function followRebalance(
   cluster: Cluster,
   planned: RebalanceChange['moves'],
+  goal: Goal,
 ): Promise<void> {
   const { clock } = cluster
   const startedMs = clock.monotonicMs()
@@ -34,7 +42,7 @@ export async function followRebalance(
   let last = { atMs: startedMs, work: Number.POSITIVE_INFINITY }
   for (;;) {
     const status = await rebalanceStatus(remoteRequests(cluster))
-    if (status.moves.length === 0) return expectMoved(cluster, planned)
+    if (status.moves.length === 0) return expectMoved(cluster, planned, goal)
     const atMs = clock.monotonicMs()
     if (atMs >= reportAtMs) {
       const { copies, downIds } = await remainingWork(cluster, status)
@@ -105,18 +113,47 @@ async function remainingWork(cluster: Cluster, { moves }: RebalanceStatus) {
   return { copies, downIds: down(moves.flatMap(({ to }) => to)) }
 }
 
-/** The end of a rebalance looks the same whether it was completed or cancelled. */
-async function expectMoved(cluster: Cluster, planned: RebalanceChange['moves']): Promise<void> {
-  const { partitions } = await partitionsOf(cluster, planned)
-  const missed = planned.filter((move) => {
-    const replicas = partitions.get(keyOf(move))?.replicaNodes
-    return replicas !== undefined && replicas.join() !== move.to.join()
-  })
-  if (missed.length === 0) return
+/**
+ * The end of a rebalance looks the same whether it was completed, cancelled or replaced. It has
+ * succeeded if its moves were made, or if other moves have reached its goal.
+ */
+async function expectMoved(
+  cluster: Cluster,
+  planned: RebalanceChange['moves'],
+  goal: Goal,
+): Promise<void> {
+  let missed = planned
+  let isSettled = false
+  for (let checks = 0; checks < RESULT_CHECKS; checks++) {
+    const { partitions } = await partitionsOf(cluster, missed)
+    missed = missed.filter((move) => {
+      const replicas = partitions.get(keyOf(move))?.replicaNodes
+      return replicas !== undefined && replicas.join() !== move.to.join()
+    })
+    if (missed.length === 0) return
+    // A partition has additional replicas for as long as another command is moving it.
+    isSettled = missed.every(
+      (one) => partitions.get(keyOf(one))!.replicaNodes.length === one.to.length,
+    )
+    await cluster.pause(POLL_MS)
+  }
+  const { moves, obstacle } = await tryPlanning(remoteRequests(cluster), goal)
+  if (isSettled && obstacle === '' && isReached(goal, moves)) return
   throw new UserError(
     `${missed.length} of ${counted(planned.length, 'move')} were cancelled or replaced by ` +
       'another command; run this command again to see what is left',
   )
+}
+
+/** A new plan may still exchange replicas by size once the goal's nodes have the right number. */
+function isReached({ joiningNodes, leavingNodes }: Goal, moves: RebalanceChange['moves']): boolean {
+  const ids = [...joiningNodes, ...leavingNodes]
+  if (ids.length === 0 || moves.some(({ from, to }) => to.length > from.length)) {
+    return moves.length === 0
+  }
+  const count = (id: number, side: 'from' | 'to') =>
+    moves.filter((one) => one[side].includes(id)).length
+  return ids.every((id) => count(id, 'from') === count(id, 'to'))
 }
 
 interface Named {

@@ -187,7 +187,7 @@ export class Moves {
   /** Follows the moves to their end if the user wants to wait. */
   async finish(): Promise<void> {
     if (this.count === 0 && !this.isInProgress) return
-    const { cluster, earlier, waits } = this.#deps
+    const { cluster, earlier, waits, goal } = this.#deps
     if (!waits) {
       printStatus(
         'the moves continue in the background; `odradek partition moves` lists them, and ' +
@@ -197,7 +197,7 @@ export class Moves {
     }
     const started = earlier.filter(({ hasStarted }) => hasStarted)
     const all = new Map([...started, ...this.plan.moves].map((move) => [keyOf(move), move]))
-    await followRebalance(cluster, [...all.values()])
+    await followRebalance(cluster, [...all.values()], goal)
     printStatus('all moves are complete')
   }
 }
