@@ -44,12 +44,7 @@ describe('odradek/queue features', function () {
     await q.until('the job is due', async () => (await q.jobs.counts()).waiting === 2)
     const source = nodes.nodes[0]!
     const folder = join(source.dataDirectory, `${q.name}-0`)
-    // On a running node, a job could become due between the command's passes over the directory.
-    await source.stop()
-    await q
-      .odradek('topic', 'restore', folder, '--to', `${restored.name}:0`)
-      .finally(() => source.start())
-    await waitUntilInSync(q.client.cluster, null, 60_000)
+    await q.odradek('topic', 'restore', folder, '--to', `${restored.name}:0`)
     const crons = (await restored.jobs.schedules()).map(({ cron }) => cron)
     assert.deepEqual(crons, ['0 0 29 2 *', '0 1 29 2 *'])
     await restored.jobs.work({ onCompleted: restored.onCompleted }, (job) =>

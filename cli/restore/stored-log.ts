@@ -68,6 +68,8 @@ export class StoredLog {
   readonly #journaled: readonly Entry[]
   readonly #baseOffsets: readonly number[]
   readonly #startOffset: number
+  /** Each segment's size in the first pass. Later passes ignore what a running node has added. */
+  readonly #sizes = new Map<number, number>()
   /** Corruption found so far. Each pass over the records finds the same again. */
   readonly #problems = new Set<string>()
   /** Numbers of records that the last pass left out, by reason. */
@@ -193,7 +195,15 @@ export class StoredLog {
     for (const baseOffset of this.#baseOffsets) {
       const file = new JournaledSegment(this.#disk, this.#folder, baseOffset, this.#journaled)
       try {
-        const bounds = { writtenBytes: file.size(), nextOffset: Number.POSITIVE_INFINITY }
+        const sizeBytes = this.#sizes.get(baseOffset) ?? file.size()
+        this.#sizes.set(baseOffset, sizeBytes)
+        const writtenBytes = Math.min(sizeBytes, file.size())
+        if (writtenBytes < sizeBytes) {
+          this.#problems.add(
+            `${file.name} was truncated or removed meanwhile; records may be missing`,
+          )
+        }
+        const bounds = { writtenBytes, nextOffset: Number.POSITIVE_INFINITY }
         let offset = 0
         let segmentOffset: number | undefined = baseOffset
         for (let at = 0; at < bounds.writtenBytes; ) {

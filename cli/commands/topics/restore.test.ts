@@ -8,6 +8,7 @@ import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { encodeMarker } from '../../../storage/log/producers/transaction-index.ts'
 import { startCluster } from '../../../testing/cluster.ts'
 import { withCluster } from '../../client/session.ts'
+import { StoredLog } from '../../restore/stored-log.ts'
 import { restore, summaryOf, targetOf } from './restore.ts'
 
 const AT_MS = 1_700_000_000_000
@@ -53,6 +54,18 @@ describe('cli/commands/topics/restore', () => {
       summaryOf(folder, target),
       /^orders:0: 3 records, offsets 10 to 13, 2023-11-14T22:/,
     )
+  })
+
+  it('reads the same batches in every pass while a node appends to the directory', () => {
+    const last = join(folder, `${String(13).padStart(20, '0')}.log`)
+    writeFileSync(last, encodeBatch([RECORD], { baseOffset: 13 }))
+    const log = new StoredLog(folder)
+    const batches = [...log.batches()]
+    writeFileSync(last, encodeBatch([RECORD], { baseOffset: 14 }), { flag: 'a' })
+    assert.deepEqual([...log.batches()], batches)
+    writeFileSync(last, '')
+    assert.equal([...log.batches()].length, batches.length - 1)
+    assert.match(log.notes().join(), /13.log was truncated/)
   })
 
   it('continues after a batch whose length is corrupt', () => {
