@@ -4,6 +4,7 @@ import { SimClock } from '../../base/sim/clock.ts'
 import { Scheduler } from '../../base/sim/scheduler.ts'
 import { Turn } from '../../base/turn.ts'
 import { encodeBatch } from '../../base/wire/batch/records.ts'
+import { NOT_LEADER_OR_FOLLOWER } from '../../base/wire/errors.ts'
 import { type Decision, UNCHANGED } from './decision.ts'
 import { CoordinatorProbe } from './probe.ts'
 import { Shard, type ShardPort, type StateMachine } from './shard.ts'
@@ -284,6 +285,16 @@ describe('a coordinator shard', () => {
     shard.lead(new MemoryLog(partition, 0, clock))
     shard.lead(new MemoryLog(partition, 1, clock))
     assert.equal(shard.state, state)
+  })
+
+  it('counts no failure when the leader changes during a load', async () => {
+    const { scheduler, log, shard, probe, partition } = setUp()
+    const record = { timestampMs: 0, key: Buffer.from('a'), value: Buffer.from('5') }
+    partition.batches.push(encodeBatch([record]))
+    log.whenReplicated = (_offset, callback) => callback(NOT_LEADER_OR_FOLLOWER)
+    shard.lead(log)
+    await scheduler.runUntil(() => shard.phase === 'failed', 1000)
+    assert.deepEqual([shard.phase, probe.loadsFailed], ['failed', 0])
   })
 
   it('logs an error and retries when its log cannot be read', async () => {

@@ -543,6 +543,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     log.whenReplicated(log.logEndOffset - 1, (error) => {
       if (this.#term !== term) return
       if (error === NONE) this.#activate(records, startedMs)
+      else if (error === NOT_LEADER_OR_FOLLOWER) this.#abandonLoad()
       else
         this.#failLoad(new LoadError(`the end of the log was not replicated (${errorName(error)})`))
     })
@@ -578,6 +579,10 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
       partition: this.partition,
       error: error.message,
     })
+    this.#abandonLoad()
+  }
+
+  #abandonLoad(): void {
     this.#term++
     this.#phase = 'failed'
     this.#state = undefined
