@@ -123,7 +123,8 @@ describe('chaos-tests/aged/store', function () {
   })
 
   it('reads each index once to rebuild a manifest', async () => {
-    assert.equal((await findObjects(bucket, DIRECTORY, tier))?.length, HISTORY.objects)
+    const found = await findObjects(bucket, DIRECTORY, tier)
+    assert.equal(Array.isArray(found) && found.length, HISTORY.objects)
     assert.equal(bucket.probe.requests.get, HISTORY.objects)
   })
 })

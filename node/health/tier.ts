@@ -89,7 +89,7 @@ export class TierHealth {
 }
 
 function* partitionSymptoms(partition: Partition, tier: NodeTier): Generator<Symptom> {
-  const { errors, restoreError } = tier.ledOf(partition) ?? {}
+  const { errors, restoreError, tiering } = tier.ledOf(partition) ?? {}
   const isWorking = tier.bucket.failure === undefined
   if (restoreError !== undefined && isWorking) {
     yield {
@@ -102,7 +102,7 @@ function* partitionSymptoms(partition: Partition, tier: NodeTier): Generator<Sym
       }),
     }
   }
-  const { gap, pointer, reader, earliestOffset } = partition.tier
+  const { gap, pointer, reader } = partition.tier
   const damages = [...(reader?.damages ?? [])]
   if (gap !== undefined && partition.isLeader) {
     const message = 'These offsets are neither in the tier nor in the local log'
@@ -120,7 +120,7 @@ function* partitionSymptoms(partition: Partition, tier: NodeTier): Generator<Sym
       explain: () => ({
         evidence: `${first.message}.`,
         offsets: offsetsOf(damages),
-        action: adviceFor(first, earliestOffset, partition.logStartOffset),
+        action: adviceFor(first, partition, tiering?.rebuildableFrom),
       }),
     }
   } else if (isObjectError(uploadError) && isWorking) {
@@ -142,7 +142,8 @@ const offsetsOf = (damages: readonly Damage[]): string =>
   damages.map(({ offset, endOffset }) => `${offset}-${endOffset - 1}`).join(',')
 
 /** Deletion removes everything before an offset, so it is advised only if all of that is lost. */
-function adviceFor(damage: Damage, earliestOffset: number, logStartOffset: number): string {
+function adviceFor(damage: Damage, partition: Partition, rebuildableFrom = 0): string {
+  const { earliestOffset, logStartOffset } = partition
   const { offset, endOffset, code, hasRecords } = damage
   if (code === 'unreadable') {
     return (
@@ -151,6 +152,14 @@ function adviceFor(damage: Damage, earliestOffset: number, logStartOffset: numbe
     )
   }
   const putBack = 'Put the object back, and check the lifecycle rules of the bucket.'
+  if (!hasRecords && rebuildableFrom > earliestOffset) {
+    return (
+      `The records just before offset ${rebuildableFrom} are missing too, as when retention has ` +
+      'run since a restored copy of the data directories was made. To read the later ones, ' +
+      `delete the records before offset ${rebuildableFrom} with kafka-delete-records.sh. If the ` +
+      'cluster did not delete these objects itself, put them back instead.'
+    )
+  }
   if (!hasRecords) return `The records are not in this object, which only lists them. ${putBack}`
   if (endOffset > logStartOffset) return `The local log still has some of its records. ${putBack}`
   const remedy = offset <= earliestOffset ? 'delete the records before' : 'move the consumers to'

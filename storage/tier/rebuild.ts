@@ -24,7 +24,8 @@ interface Candidate {
 }
 
 /**
- * Returns the objects in order, or undefined unless they certainly cover every readable offset.
+ * Returns the objects in order if they certainly cover every readable offset. If an object is
+ * missing, returns the offset after it, and otherwise undefined.
  * The directory also has uploads that the controller never accepted, which can hold other records
  * after an unclean election. The accepted upload came after any of them that ends at its end.
  */
@@ -32,7 +33,7 @@ export async function findObjects(
   bucket: Pick<Bucket, 'list' | 'getDocument'>,
   directory: string,
   { earliestOffset, range }: TierPointer,
-): Promise<Span[] | undefined> {
+): Promise<Span[] | number | undefined> {
   const byEnd = new Map<number, Candidate[]>()
   const unreadable: (Writer & { readonly offset: number })[] = []
   let failure: unknown
@@ -63,7 +64,7 @@ export async function findObjects(
   const spans: Span[] = []
   for (let offset = range.endOffset; offset > earliestOffset; ) {
     const [last, ...others] = (byEnd.get(offset) ?? []).sort((a, b) => compare(b.writer, a.writer))
-    if (last === undefined) return undefined
+    if (last === undefined) return unreadable.length === 0 ? offset : undefined
     const { span, writer, checksums } = last
     // The order of two writers is unknown if a forced recovery lies between them.
     const isAmbiguous =

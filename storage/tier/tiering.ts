@@ -77,7 +77,9 @@ export class Tiering {
   #pendingSinceMs: number | undefined
   /** The monotonic time at which the expired objects were last read from the manifest. */
   #measuredAtMs = Number.NEGATIVE_INFINITY
-  #failedRebuild: { readonly atMs: number; readonly earliestOffset: number } | undefined
+  #failedRebuild:
+    | { atMs: number; earliestOffset: number; missingTo: number | undefined }
+    | undefined
 
   constructor(deps: TieringDeps, term: TieredTerm) {
     this.#deps = deps
@@ -261,6 +263,11 @@ export class Tiering {
     return uploadObject(this.#deps.bucket, { term, directory, writer, fromOffset, upTo, nowMs })
   }
 
+  /** If a missing object has prevented a rebuild, the offset from which all others exist. */
+  get rebuildableFrom(): number | undefined {
+    return this.#failedRebuild?.missingTo
+  }
+
   /** Replaces the manifest if it, or one of its pages, is missing or corrupt. False if not. */
   rebuildManifest(): Promise<boolean> {
     return this.#lock.run(() => this.#rebuild())
@@ -282,16 +289,17 @@ export class Tiering {
         () => undefined,
         (error: Error) => (isObjectError(error) ? error.message : Promise.reject(error)),
       )
+    this.#failedRebuild = undefined
     if (damage === undefined) return false
     await checkStore()
     const spans = await findObjects(bucket, directory, pointer)
     const fields = { topic: this.term.topic, partition: this.term.index, error: damage }
-    if (spans === undefined) {
+    if (!Array.isArray(spans)) {
       logger.error('Cannot rebuild a manifest, because other objects are missing or ambiguous', {
         event: 'tier.manifest_rebuild_failed',
         ...fields,
       })
-      this.#failedRebuild = { atMs: clock.monotonicMs(), earliestOffset }
+      this.#failedRebuild = { atMs: clock.monotonicMs(), earliestOffset, missingTo: spans }
       return false
     }
     const added = spans.map((span, at) => ({ span, epochs: at === 0 ? range.epochs : [] }))

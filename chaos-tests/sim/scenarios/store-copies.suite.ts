@@ -1,5 +1,7 @@
 /** Clones, rebuilt clusters and old copies on one object store. */
+
 import assert from 'node:assert/strict'
+import { deleteRecords } from '../../../base/wire/messages/21-delete-records.ts'
 import { claimStore } from '../../../libraries/client/admin/backups.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import { decodeDocument, encodeDocument } from '../../../storage/tier/format.ts'
@@ -298,6 +300,40 @@ describe('chaos-tests/sim/scenarios/store-copies', () => {
       await one.wait(one.admin.restoreBackup({ id, topics: ['plain'], as: 'restored' }))
       assert.deepEqual(await one.values('restored'), ['a', 'b'])
     }))
+
+  for (const deleted of [1, 2, 4]) {
+    it(`reads its tier from older disks after ${deleted} of 4 objects were deleted`, () =>
+      BackedUp.play(`older disks ${deleted}`, async (one) => {
+        const values = ['first', 'second', 'third', 'fourth']
+        const deleteBefore = ({ all }: BackedUp, offset: number) =>
+          all.withClient(async (client) => {
+            await client.topic('tiered')
+            const topics = [{ name: 'tiered', partitions: [{ partitionIndex: 0, offset }] }]
+            const { leader } = all.partition('tiered')!
+            await client.request(leader, deleteRecords, { topics, timeoutMs: 5000 })
+          })
+        await one.create('tiered')
+        for (const value of values) {
+          await one.send('tiered', value)
+          await one.untilOnlyTiered()
+        }
+        const start = one.twin('clone')
+        await deleteBefore(one, deleted)
+        await one.all.until('the objects are deleted', () => !one.stores(values[deleted - 1]!))
+        await one.runFor(SWEPT_MS)
+        one.all.kill(1, 2, 3)
+
+        const restored = await start()
+        await claim(restored)
+        await restored.send('tiered', 'fifth')
+        const step = `delete the records before offset ${deleted}`
+        await restored.all.until('health names the step', () => restored.advice.includes(step))
+        await deleteBefore(restored, deleted)
+        await restored.untilOnlyTiered()
+        assert.deepEqual(await restored.values('tiered'), [...values.slice(deleted), 'fifth'])
+        await restored.all.until('the cluster is healthy', () => restored.findings.length === 0)
+      }))
+  }
 
   it('uses an older copy of the store only after the operator has claimed it', () =>
     BackedUp.play('old store', async (one) => {
