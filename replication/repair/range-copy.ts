@@ -40,6 +40,8 @@ export async function copyRange(
   try {
     const length = await log.reader.copyAsync(plan, upTo, target, 0, target.length)
     if (log.cuts !== cuts || log.isClosed) return noCopy('UNAVAILABLE')
+    // Compaction or retention has removed the segment meanwhile.
+    if (plan.segment === undefined) return await copyRange(log, fromOffset, toOffset, isFromDevice)
     // Nothing was copied, because the first batch extends past `toOffset`.
     if (length === 0) return noCopy('ABSENT')
     return intactCopy(log, target.subarray(0, length), plan.nextOffset)

@@ -49,7 +49,6 @@ export async function scrubSegments(state: LogState, pace: ScrubPace): Promise<v
       await segment.checkIndexes()
       continue
     }
-    if (isIntact && state.swappedOut.includes(segment)) continue
     state.deps.probe.corruptReads++
     if (isIntact) state.integrity.suspect(segment, true)
     if (JSON.stringify(verification.holes) !== JSON.stringify(known)) await examine(state, segment)

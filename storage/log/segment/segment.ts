@@ -596,12 +596,17 @@ export class Segment implements FileOwner {
   async readFromDevice(target: Uint8Array, position: number): Promise<number> {
     const part = target.subarray(0, Math.max(0, this.writtenBytes - position))
     if (position + part.length > this.storedBytes) this.file.held?.store()
-    try {
-      return await this.#deps.disk.readFromDevice(this.file.path, part, position)
-    } catch (error) {
-      if (isUnreadable(error) || (error instanceof StorageError && error.code === 'ENOENT'))
-        return 0
-      throw error
-    }
+    const { disk, log } = this.#deps
+    const count = await disk
+      .readFromDevice(this.file.path, part, position)
+      .catch((error: unknown) => {
+        if (isUnreadable(error) || (error instanceof StorageError && error.code === 'ENOENT'))
+          return 0
+        throw error
+      })
+    // During a swap, the path names no file or the new one. Only the descriptor has this segment.
+    // Mutation test: read-swapped-path
+    if (log.swappedOut.includes(this)) return this.readAsync(part, 0, part.length, position)
+    return count
   }
 }

@@ -67,6 +67,7 @@ export async function verifySegment(
     }
     if (rest !== undefined && !((await rest(map.position - start)) && isCurrent())) return undefined
   }
+  if (state.swappedOut.includes(segment)) return undefined // Its `.sums` file has been renamed.
   if (map.offset < endOffset && !mayEndEarly(state, segment)) map.addHole(writtenBytes, endOffset)
   const stretches = map.finish(endOffset)
   for (const stretch of stretches) if (!stretch.isHole) state.epochs.reveal(stretch)
