@@ -447,7 +447,8 @@ export class Partition implements ServingReplica, SyncOwner, Led {
   async copyRange({ fromOffset, toOffset, isVerifyOnly }: RangeRequest): Promise<RangeCopy> {
     if (!this.isLogReadable) return noCopy('UNAVAILABLE')
     // The follower would truncate records that may prove its copy of this log's hole right.
-    if (isVerifyOnly && this.log.hasHiddenEpochs) return noCopy('CORRUPT', toOffset)
+    const keepsCopies = this.log.integrity.remedies('leader').has('keep-copies')
+    if (isVerifyOnly && keepsCopies) return noCopy('CORRUPT', toOffset)
     const copy = await copyRange(this.log, fromOffset, toOffset, isVerifyOnly)
     return isVerifyOnly ? noCopy(copy.state, copy.nextOffset) : copy
   }

@@ -70,6 +70,8 @@ export class SimDisk implements Disk {
   latencyUs: (operation: DiskOperation, random: SimRandom) => number
   /** Delivers the result of an asynchronous call to its process, later if the process is frozen. */
   tell: (settle: () => void) => void = (settle) => settle()
+  /** Whether a test has changed stored bytes, or made an operation fail with an I/O error. */
+  wasDamaged = false
   writeCount = 0
   syncCount = 0
   readonly #random: SimRandom
@@ -262,16 +264,19 @@ export class SimDisk implements Disk {
 
   /** Durably replaces `path` with a copy, or removes it if `copy` is undefined. */
   replace(path: string, copy: SimNode | undefined): void {
+    this.wasDamaged = true
     this.#tree.replace(path, copy)
   }
 
   /** Durably truncates a file. */
   shorten(path: string, size: number): void {
+    this.wasDamaged = true
     this.#tree.file(path, 'shorten').shorten(size)
   }
 
   /** Flips one bit, both on the device and in the cache. */
   flip(path: string, position: number, bit = this.#random.below(8)): void {
+    this.wasDamaged = true
     const inode = this.#tree.file(path, 'flip')
     const byte = new Uint8Array(1)
     assert(inode.read(byte, 0, 1, position) === 1, 'the position is within the file')
@@ -284,6 +289,7 @@ export class SimDisk implements Disk {
    * the device fail until the next power loss.
    */
   breakSectors(path: string, position: number, length: number, isCached = false): void {
+    this.wasDamaged = true
     const inode = this.#tree.file(path, 'break')
     inode.badRanges.push({ from: position, to: Math.min(position + length, inode.size), isCached })
   }
@@ -299,6 +305,7 @@ export class SimDisk implements Disk {
 
   /** Overwrites bytes, both on the device and in the cache. */
   corrupt(path: string, position: number, bytes: Uint8Array): void {
+    this.wasDamaged = true
     this.#tree.file(path, 'corrupt').corrupt(position, bytes)
   }
 
@@ -328,10 +335,16 @@ export class SimDisk implements Disk {
     return this.#generation
   }
 
+  #faultOf(operation: DiskOperation, path: string): StorageCode | undefined {
+    const code = this.fault(operation, path)
+    this.wasDamaged ||= code === 'EIO'
+    return code
+  }
+
   /** Returns how many bytes of a `SimFile` write succeed, and the error code if it then fails. */
   admitWrite(inode: SimInode, length: number, position: number, path: string) {
     const growth = this.isCopyOnWrite ? length : position + length - inode.size
-    let code = this.fault('write', path)
+    let code = this.#faultOf('write', path)
     let allowed = code === undefined ? length : this.#random.below(length + 1)
     if (growth > 0 && this.quotaBytes < DISK_BYTES) {
       const free = this.quotaBytes - this.usedBytes()
@@ -353,7 +366,7 @@ export class SimDisk implements Disk {
     run: () => T,
     fail: () => void = () => {},
   ): Promise<T> {
-    const code = this.fault(operation, path)
+    const code = this.#faultOf(operation, path)
     const generation = this.#generation
     return new Promise((resolve, reject) => {
       const finish = () => {
@@ -388,7 +401,7 @@ export class SimDisk implements Disk {
   }
 
   #check(operation: DiskOperation, path: string): void {
-    const code = this.fault(operation, path)
+    const code = this.#faultOf(operation, path)
     if (code !== undefined) throw new StorageError(code, path, operation)
   }
 

@@ -92,7 +92,7 @@ export async function writeHistory(
     deps: { disk, clock, probe, shared, logger: new SimLogger(() => 0), maybe: () => false },
   })
   for (const batch of batchesOf(history, nowMs)) {
-    log.appendAsFollower(batch, 0, batch.length, history.batches)
+    log.appendAsFollower(batch, 0, batch.length, { liveFrom: history.batches, epochStarts: [] })
     if (log.logEndOffset % SYNC_BATCHES !== 0) continue
     log.write()
     log.producers.forgetDecided(await log.sync())

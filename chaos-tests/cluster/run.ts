@@ -242,6 +242,7 @@ async function play(flags: Flags): Promise<Played> {
     count: flags.nodes,
     peer: 'odradek',
     isLinked: true,
+    isDamaged: flags.faults.some(({ name }) => name === 'flip' || name.endsWith('-error')),
     properties: RETENTION,
     environmentOf: environmentFor(flags.faults),
     runtimeArguments: ['--import', new URL('storage-faults.js', import.meta.url).href],

@@ -358,7 +358,7 @@ async function main(): Promise<void> {
   const endMs = performance.now() + Number(values.minutes) * 60_000
   const print = (line: string) => process.stdout.write(`${line}\n`)
   const properties = { 'log.scrub.bytes.per.second': '50000000', 'log.scrub.interval.ms': '5000' }
-  const group = await ServerGroup.start({ peer: 'odradek', count: 3, properties })
+  const group = await ServerGroup.start({ peer: 'odradek', isDamaged: true, count: 3, properties })
   const run = new Run(group, seeded(seed))
   const { tally } = run
   try {

@@ -261,7 +261,7 @@ function parseFlags() {
 async function main(): Promise<void> {
   const flags = parseFlags()
   const print = (line: string) => process.stdout.write(`${line}\n`)
-  const server = await prepareServer({ peer: 'odradek' })
+  const server = await prepareServer({ peer: 'odradek', isDamaged: true })
   print(`seed ${flags.seed}, ${flags.flips} flips, ${server.directory}`)
   await server.start()
   await fill(server.ports.kafka)

@@ -60,7 +60,12 @@ describe('durability/unreadable-blocks on btrfs', function () {
     const reason = whyNotFileSystem('btrfs')
     if (reason !== undefined) skip(this, reason)
     root = temporaryDirectory('unreadable')
-    group = await ServerGroup.prepare({ peer: 'odradek', count: 3, properties: {} })
+    group = await ServerGroup.prepare({
+      peer: 'odradek',
+      isDamaged: true,
+      count: 3,
+      properties: {},
+    })
     for (const [at, { dataDirectory }] of group.nodes.entries()) {
       disks.push(new LoopDisk(join(root, `${at}`), dataDirectory, MEGABYTES, 'btrfs'))
     }

@@ -33,7 +33,7 @@ describe('operations/lost-records', () => {
   }
 
   before(async () => {
-    group = await ServerGroup.start({ peer: 'odradek', count: 3 })
+    group = await ServerGroup.start({ peer: 'odradek', isDamaged: true, count: 3 })
   })
 
   after(() => group.remove())

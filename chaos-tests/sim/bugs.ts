@@ -907,18 +907,4 @@ export const BUGS: readonly Bug[] = [
     test: JOURNAL,
   },
   ...FIXED_BUGS,
-  {
-    id: 'truncate-hidden-epoch',
-    name: "a follower truncates an epoch that the leader's hole hides",
-    file: 'replication/leader/admission.js',
-    mutation: never,
-    test: 'chaos-tests/sim/scenarios/hidden-epochs.suite.js',
-  },
-  {
-    id: 'fill-hidden-epoch',
-    name: 'a diverged copy fills a hole that hides an epoch',
-    file: 'storage/log/repair/donors.js',
-    mutation: never,
-    test: 'chaos-tests/sim/scenarios/hidden-epochs.suite.js',
-  },
 ]

@@ -156,7 +156,7 @@ function corruption(replica: Partition, ranges: readonly CorruptRange[]): Sympto
     const skipped = formatRange(log.integrity.firstSkippable ?? ranges[0]!)
     const offsets = listed.join(',') + (ranges.length > listed.length ? ',...' : '')
     const subject = /^\d+$/.test(offsets) ? `Offset ${offsets} is` : `Offsets ${offsets} are`
-    const advice = log.hasHiddenEpochs
+    const advice = log.integrity.has('hidden-epochs')
       ? 'A leader change may be hidden, so a copy may be uncommitted. If this finding remains ' +
         'with all replicas online, accept such a copy, or the loss if there is none, with'
       : 'Only if every replica reports the same offsets or has not reached them, ' +

@@ -300,7 +300,7 @@ export class Fetcher implements LeaderSink, Flushable {
       }
       if (end > start) {
         if (followed.mustBeginBefore(source, start, end)) return
-        partition.following.appendFetched(source, start, end, followed.liveFrom)
+        partition.following.appendFetched(source, start, end, followed)
       }
       partition.following.onLeaderState(highWatermark, logStartOffset)
       followed.heardHandle = handle
@@ -351,6 +351,16 @@ export class Fetcher implements LeaderSink, Flushable {
   onProducers(handle: number, liveFrom: number): void {
     const followed = this.#byHandle.get(handle)
     if (followed !== undefined) followed.liveFrom = liveFrom
+  }
+
+  onEpoch(handle: number, epoch: number, startOffset: number): void {
+    const followed = this.#byHandle.get(handle)
+    if (followed === undefined || followed.onEpoch({ epoch, startOffset })) return
+    const { topic, index: partition } = followed.partition
+    const message =
+      'Replica has records of an older epoch than the leader; reassign it to copy the log again'
+    const fields = { topic, partition, leader: this.leaderId, epoch, offset: startOffset }
+    this.#deps.logger.warn(message, { event: 'replica.history_differs', ...fields })
   }
 
   /** Removes and returns a subscription that the leader has ended. */

@@ -5,7 +5,9 @@
  * Invariants: a leader's high watermark is valid only in its epoch. Unchanged progress is not
  * reported twice.
  */
+
 import { assert } from '../../base/assert.ts'
+import type { LeaderHistory } from '../../storage/log/partition-log.ts'
 import type { Deletions } from '../deletions.ts'
 import { checkEpochs } from '../leader/admission.ts'
 import type { Handover } from '../leader/handover.ts'
@@ -46,12 +48,12 @@ export class FollowerRole {
   }
 
   /** Appends the leader's batches in source[start, end). Throws CorruptionError or StorageError. */
-  appendFetched(source: Buffer, start: number, end: number, liveFrom = 0): void {
+  appendFetched(source: Buffer, start: number, end: number, history?: LeaderHistory): void {
     assert(this.#replica.state === 'following', 'only a follower appends fetched batches')
     const before = this.#replica.log.logEndOffset
     checkEpochs(source, start, end, this.#replica.leaderEpoch, this.#replica.log.directory)
     try {
-      this.#replica.log.appendAsFollower(source, start, end, liveFrom)
+      this.#replica.log.appendAsFollower(source, start, end, history)
     } finally {
       if (this.#replica.log.isFailed)
         this.#replica.onStorageFailed(this.#replica.log.upkeep.failure)

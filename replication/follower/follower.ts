@@ -6,6 +6,7 @@
 
 import { assert } from '../../base/assert.ts'
 import { baseOffsetAt, lastOffsetDeltaAt, RECORDS_AT } from '../../base/wire/batch/batch-layout.ts'
+import type { EpochStart, LeaderHistory } from '../../storage/log/partition-log.ts'
 import type { Partition } from '../partition.ts'
 import type { FollowLink } from '../role.ts'
 import type { Subscribe } from '../stream/messages.ts'
@@ -19,15 +20,15 @@ export interface FollowerStream {
   remove(partition: Partition): void
 }
 
-export class Followed implements FollowLink {
+export class Followed implements FollowLink, LeaderHistory {
   readonly partition: Partition
   readonly epoch: number
   /** The subscription handle, or 0 while there is no subscription. */
   handle = 0
   /** The last handle for which the leader has sent something. */
   heardHandle = 0
-  /** See `LeaderSink.onProducers`. */
   liveFrom = 0
+  epochStarts: EpochStart[] = []
   /**
    * True if `handle` identifies a request to leave the ISR instead of a subscription. The leader
    * responds once the replica has been removed from the ISR.
@@ -51,6 +52,7 @@ export class Followed implements FollowLink {
     // Records that will be refetched must not count as replicated.
     const position = log.integrity.needsRefetch ? 0 : this.partition.position
     assert(position <= log.logEndOffset, 'a position is within the log')
+    this.epochStarts = []
     return {
       handle,
       topicId,
@@ -128,6 +130,14 @@ export class Followed implements FollowLink {
     if (log.logEndOffset >= from || log.tombstones.from >= from) return
     this.#stream.unsubscribe(this, true)
     this.#truncate(() => end.refetchAll())
+  }
+
+  /** Handles one of the leader's epochs. Returns false if a stored record contradicts it. */
+  onEpoch(start: EpochStart): boolean {
+    const { log } = this.partition
+    if (start.startOffset <= log.logEndOffset) this.epochStarts.length = 0
+    this.epochStarts.push(start)
+    return log.integrity.needsRefetch || log.adoptEpoch(start)
   }
 
   /** Handles a fetch offset that is outside the leader's log. */

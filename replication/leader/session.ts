@@ -276,7 +276,9 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
         })
         this.#subscriptions.set(subscribe.handle, subscription)
         this.#sendTombstones(subscription)
-        const { producers, writtenOffset } = partition!.log
+        const { producers, writtenOffset, mayHaveGaps } = partition!.log
+        // The follower may have derived its earlier epochs from a compacted log.
+        this.#sendEpochs(subscription, mayHaveGaps ? 0 : subscribe.fetchOffset)
         if (this.#revision >= 1 && subscribe.fetchOffset < writtenOffset) {
           this.#writer.producers(subscribe.handle, producers.liveFrom(writtenOffset))
         }
@@ -297,6 +299,17 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     if (tombstonesFrom === subscription.sentTombstones) return
     subscription.sentTombstones = tombstonesFrom
     this.#writer.tombstones(subscription.handle, tombstonesFrom)
+  }
+
+  /** Tells the follower where epochs begin, because compaction removes the batches that show it. */
+  #sendEpochs(subscription: Subscription, fromOffset: number): void {
+    const { handle, partition, sentEpoch } = subscription
+    if (this.#revision < 1 || sentEpoch >= partition.log.latestEpoch) return
+    subscription.sentEpoch = partition.log.latestEpoch
+    for (const { epoch, startOffset } of partition.log.epochStarts(fromOffset)) {
+      if (epoch > sentEpoch) this.#writer.epoch(handle, epoch, startOffset)
+      if (this.#writer.sizeBytes >= MESSAGE_BYTES) this.#send(this.#writer.take())
+    }
   }
 
   onPosition(handle: number, position: number, logStartOffset: number): void {
@@ -537,6 +550,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     if (nextOffset >= upTo) return false
     const { log } = partition
     this.#sendTombstones(subscription)
+    this.#sendEpochs(subscription, nextOffset)
     log.reader.locate(
       isBeforeAll(log, nextOffset) ? nextOffset : Math.max(nextOffset, log.logStartOffset),
       upTo,

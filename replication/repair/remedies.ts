@@ -105,6 +105,7 @@ export class Remedies {
           void log.integrity.onApplied('follower', remedy, 'report')
         break
       case 'compare-and-refetch': // The fetcher checks `needsRefetch` once the leader responds.
+      case 'keep-copies': // See `admit` and `Partition.copyRange`.
       case 'reject-writes': // Appends and subscriptions check `rejectsWrites`.
       case 'report': // See node/replicas/replica-evidence.ts.
       case 'object': // The truncation that raised the doubt waits (follower/objection.ts).

@@ -31,6 +31,7 @@ function leader(said: unknown[][]): LeaderSink {
     onEnded: (...all) => said.push(['ended', ...all]),
     onDiverged: (...all) => said.push(['diverged', ...all]),
     onTombstones: (...all) => said.push(['tombstones', ...all]),
+    onEpoch: (...all) => said.push(['epoch', ...all]),
     onProducers: (...all) => said.push(['producers', ...all]),
   }
 }

@@ -13,8 +13,8 @@ import { readInt64, readUuid, writeInt64, writeUuid } from '../../base/bytes.ts'
 export const FORMAT = 1
 export const HEADER_BYTES = 1
 /**
- * Tells the leader which entries the follower can read: 1 adds PRODUCERS. It is sent as the
- * position of handle 0, which a leader of revision 0 ignores.
+ * Tells the leader which entries the follower can read: 1 adds PRODUCERS and EPOCH. It is sent as
+ * the position of handle 0, which a leader of revision 0 ignores.
  */
 const REVISION = 1
 
@@ -29,6 +29,7 @@ const ENDED = 17
 const DIVERGED = 18
 const TOMBSTONES = 19
 const PRODUCERS = 20
+const EPOCH = 21
 
 const UUID_BYTES = 16
 const HELLO_BYTES = 1 + 4 + 8 + 4
@@ -40,7 +41,7 @@ const LEAVE_BYTES = 1 + 4 + UUID_BYTES + 4 + 4
 /** Size of the header that precedes the records of a data entry. */
 export const DATA_HEADER_BYTES = 1 + 4 + 8 + 8 + 4
 const ENDED_BYTES = 1 + 4 + 2 + 8 + 8
-const DIVERGED_BYTES = 1 + 4 + 4 + 8
+const EPOCH_BYTES = 1 + 4 + 4 + 8
 const OFFSET_BYTES = 1 + 4 + 8
 
 /** A follower's request to replicate a partition, with the state of its log. */
@@ -105,6 +106,8 @@ export interface LeaderSink {
   onTombstones(handle: number, from: number): void
   /** The leader's `Producers.liveFrom`. Sent before the records of a follower that is behind. */
   onProducers(handle: number, liveFrom: number): void
+  /** Where an epoch begins in the leader's log. Sent in order, and before any gap that it is in. */
+  onEpoch(handle: number, epoch: number, startOffset: number): void
 }
 
 /** Builds a message from entries in a reusable buffer. `take` returns the message. */
@@ -188,11 +191,19 @@ export class MessageWriter {
   }
 
   diverged(handle: number, epoch: number, endOffset: number): void {
-    assert(endOffset >= 0, 'the end offset is not negative')
-    const at = this.#entry(DIVERGED, DIVERGED_BYTES)
+    this.#epoch(DIVERGED, handle, epoch, endOffset)
+  }
+
+  epoch(handle: number, epoch: number, startOffset: number): void {
+    this.#epoch(EPOCH, handle, epoch, startOffset)
+  }
+
+  #epoch(type: number, handle: number, epoch: number, offset: number): void {
+    assert(offset >= 0, 'the offset is not negative')
+    const at = this.#entry(type, EPOCH_BYTES)
     this.#buffer.writeUInt32BE(handle, at)
     this.#buffer.writeInt32BE(epoch, at + 4)
-    writeInt64(this.#buffer, endOffset, at + 8)
+    writeInt64(this.#buffer, offset, at + 8)
   }
 
   tombstones(handle: number, from: number): void {
@@ -338,6 +349,8 @@ export function readLeaderMessage(message: Buffer, sink: LeaderSink): void {
       sink.onEnded(handle, error, readOffset(message, from + 6), readOffset(message, from + 14))
     } else if (type === PRODUCERS) {
       sink.onProducers(handle, readOffset(message, from + 4))
+    } else if (type === EPOCH) {
+      sink.onEpoch(handle, message.readInt32BE(from + 4), readOffset(message, from + 8))
     } else if (type === TOMBSTONES) {
       sink.onTombstones(handle, readOffset(message, from + 4))
     } else {
@@ -378,7 +391,8 @@ function sizeOfLeaderEntry(type: number): number {
     case ENDED:
       return ENDED_BYTES
     case DIVERGED:
-      return DIVERGED_BYTES
+    case EPOCH:
+      return EPOCH_BYTES
     case TOMBSTONES:
     case PRODUCERS:
       return OFFSET_BYTES

@@ -16,13 +16,14 @@ import type { Producers } from './producers/producer-state.ts'
 import type { AbortedEntry } from './producers/transaction-index.ts'
 import { LogReader } from './read/reader.ts'
 import { type FoundOffset, searchMaxTimestamp, searchTime } from './read/time-search.ts'
+import { adoptEpoch } from './recovery/gap-epochs.ts'
 import { newState, openState } from './recovery/recovery.ts'
 import { LogRepair } from './repair/log-repair.ts'
-import type { EpochEnd } from './state/leader-epochs.ts'
+import { type EpochEnd, type EpochStart, startsOf } from './state/leader-epochs.ts'
 import type { LogOptions, LogState, NewLogOptions } from './state/log-state.ts'
 import type { Tombstones } from './state/tombstones.ts'
 import { type AppendContext, type AppendOutcome, rejectAppend } from './write/append-outcome.ts'
-import { storageErrorCode } from './write/appender.ts'
+import { NO_HISTORY, storageErrorCode } from './write/appender.ts'
 import { cleanableSegments } from './write/cleanable-segments.ts'
 import { LogWork, type SyncListener } from './write/log-work.ts'
 import type { RecentReader } from './write/recent-batches.ts'
@@ -33,9 +34,10 @@ export type { ActiveProducer } from './producers/producer-state.ts'
 export { ReadPlan } from './read/reader.ts'
 export type { FoundOffset } from './read/time-search.ts'
 export type { CorruptRange } from './segment/corrupt-ranges.ts'
-export type { EpochEnd } from './state/leader-epochs.ts'
+export type { EpochEnd, EpochStart } from './state/leader-epochs.ts'
 export type { CopyHold, LogDeps, LogOptions } from './state/log-state.ts'
 export { type AppendContext, AppendOutcome } from './write/append-outcome.ts'
+export type { LeaderHistory } from './write/appender.ts'
 export type { SyncListener } from './write/log-work.ts'
 export type { QuarantineCopy } from './write/quarantine.ts'
 
@@ -232,9 +234,8 @@ export class PartitionLog implements CleanableLog {
   /**
    * Appends whole fetched batches, which must start at or after the log end offset. Throws
    * CorruptionError if they are invalid or cannot follow the log, and StorageError if I/O fails.
-   * `liveFrom` is the leader's `Producers.liveFrom`.
    */
-  appendAsFollower(source: Buffer, start: number, end: number, liveFrom = 0): void {
+  appendAsFollower(source: Buffer, start: number, end: number, history = NO_HISTORY): void {
     const appender = this.#work.writable()
     if (appender === undefined) {
       if (this.isEndChanging && !this.isFailed) {
@@ -245,7 +246,7 @@ export class PartitionLog implements CleanableLog {
       throw new StorageError(code, this.directory, 'append to', { cause: this.#work.failure })
     }
     try {
-      appender.appendAsFollower(source, start, end, liveFrom)
+      appender.appendAsFollower(source, start, end, history)
     } catch (error) {
       if (error instanceof StorageError) this.#work.onWriteError(error)
       throw error
@@ -294,9 +295,14 @@ export class PartitionLog implements CleanableLog {
     return this.#state.epochs.endOf(requestedEpoch, this.#state.logEndOffset)
   }
 
-  /** Whether the leader epochs of some corrupt records are not known. */
-  get hasHiddenEpochs(): boolean {
-    return this.#state.epochs.hidden.length > 0
+  /** The epochs of the offsets from `offset` on. */
+  epochStarts(offset: number): EpochStart[] {
+    return startsOf(this.#state.epochs.entries, offset)
+  }
+
+  /** Adds an epoch that begins in a stored gap. Returns false if a record contradicts it. */
+  adoptEpoch(start: EpochStart): boolean {
+    return adoptEpoch(this.#state, start)
   }
 
   /** Whether a log that ends in `epoch` at `endOffset` cannot be compared with this one yet. */

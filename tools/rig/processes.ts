@@ -3,6 +3,7 @@
  * published jars. Each runs in its own directory on free loopback ports. Invariant: a process that
  * was started here is ended by its own pid, at the latest when this process exits.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, existsSync, mkdirSync, mkdtempSync, openSync, readFileSync } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
@@ -10,6 +11,7 @@ import { createServer, connect as openSocket, type Server } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { reportsCorruption } from '../../base/testing/corruption-events.ts'
 
 export type Peer = 'odradek' | 'kafka'
 
@@ -37,6 +39,8 @@ export interface ServerOptions {
   /** Environment variables to add to those of this process. */
   environment?: Readonly<Record<string, string>>
   readyTimeoutMs?: number
+  /** The test damages files. Otherwise `remove` throws if the node has reported corruption. */
+  isDamaged?: boolean
 }
 
 const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
@@ -232,7 +236,12 @@ export class ServerProcess {
   /** Stops the server and removes its directory. */
   async remove(): Promise<void> {
     await this.stop()
+    const { peer, program, isDamaged } = this.options
+    const isChecked = peer === 'odradek' && program === undefined && isDamaged !== true
+    const lines = isChecked ? this.logTail(Number.POSITIVE_INFINITY).split('\n') : []
+    const report = lines.find((line) => reportsCorruption(line))
     await rm(this.directory, { recursive: true, force: true })
+    if (report !== undefined) throw new Error(`an intact disk was reported as corrupt: ${report}`)
   }
 
   logTail(lineCount = 40): string {

@@ -96,8 +96,7 @@ export class ServerGroup {
 
   /** Stops the servers and removes their directories. */
   async remove(): Promise<void> {
-    await Promise.all(this.nodes.map((node) => node.remove()))
-    await this.mesh?.close()
+    await Promise.all(this.nodes.map((node) => node.remove())).finally(() => this.mesh?.close())
   }
 }
 

@@ -2,9 +2,11 @@
  * Periodically samples the running nodes and records their leadership claims, votes and high
  * watermarks in the history, where the checkers verify them.
  */
+
 import type { Put, Send } from '../../checkers/history.ts'
 import type { SimCluster } from '../runner/cluster.ts'
 import { hostsOf, InSync, type Replica } from './in-sync.ts'
+import { IntegrityWatch } from './integrity.ts'
 import { MemoryWatch } from './memory.ts'
 import type { Recorder } from './recorder.ts'
 import { durableVote, durableVoter } from './votes.ts'
@@ -27,6 +29,7 @@ export class Watch {
   readonly #cluster: SimCluster
   readonly #recorder: Recorder
   readonly inSync: InSync
+  readonly integrity: IntegrityWatch
   readonly #memory: MemoryWatch
   readonly #others: (() => void)[] = []
   readonly #leaders = new Set<string>()
@@ -39,6 +42,7 @@ export class Watch {
     this.#cluster = cluster
     this.#recorder = recorder
     this.inSync = new InSync(cluster, recorder)
+    this.integrity = new IntegrityWatch(cluster)
     this.#memory = new MemoryWatch(cluster, recorder)
     cluster.onStarted = ({ id }, running) => {
       this.inSync.follow(running)
@@ -77,6 +81,7 @@ export class Watch {
     this.#sampleVotes()
     const hosts = hostsOf(this.#cluster)
     this.inSync.sample(hosts)
+    this.integrity.sample(hosts)
     this.#memory.sample()
     for (const sample of this.#others) sample()
     const atMs = this.#recorder.nowMs

@@ -194,6 +194,10 @@ export class SimCluster {
     return this.sim.scheduler.nowMs
   }
 
+  get hasOtherBuild(): boolean {
+    return this.#options.otherBuild !== undefined
+  }
+
   get bootstrap(): string[] {
     return this.nodes.map(({ name }) => `${name}:${KAFKA_PORT}`)
   }

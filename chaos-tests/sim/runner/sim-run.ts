@@ -204,6 +204,9 @@ class SimRun {
       const message = `node ${node} stopped at ${atMs} ms but still holds ${holdings.join(', ')}`
       this.#violations.push({ checker: 'leak', message })
     }
+    for (const message of this.#watch.integrity.violations()) {
+      this.#violations.push({ checker: 'integrity', message })
+    }
     const history = this.#recorder.entries
     sim.scheduler.note('history', hashText(serialize(history), 0))
     return {

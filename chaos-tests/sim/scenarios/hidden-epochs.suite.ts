@@ -266,7 +266,7 @@ describe('chaos-tests/sim: hidden leader epochs', () => {
       await all.cluster.sim.runFor(10_000)
       assert.ok(isStored(topic, all, 1, 'latelate'), 'node 1 has the diverged copy')
       assert.ok(!isStored(topic, all, 2, 'latelate'), 'the leader has no uncommitted record')
-      assert.ok(topic.replica(2)!.log.hasHiddenEpochs)
+      assert.ok(topic.replica(2)!.log.integrity.has('hidden-epochs'))
       assert.deepEqual(all.partition('t')!.isr, [2])
     },
     { replicas: [1, 2], voterIds: [3] },

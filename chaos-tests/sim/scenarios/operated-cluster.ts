@@ -2,6 +2,7 @@
  * A simulated cluster that a test operates step by step. By default it has three voters and two
  * more brokers. The test chooses each topic's replicas, and reads the records back at the end.
  */
+
 import assert from 'node:assert/strict'
 import type { Disk } from '../../../base/disk.ts'
 import { COMMIT_BY_NAME, offsetCommit } from '../../../base/wire/messages/08-offset-commit.ts'
@@ -17,6 +18,7 @@ import { check, KafkaError } from '../../../libraries/client/errors.ts'
 import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { LogProbe } from '../../../storage/log/probe.ts'
+import { IntegrityWatch } from '../observers/integrity.ts'
 import { watchRejections } from '../observers/unhandled-rejections.ts'
 import { DATA_DIRECTORY, PEER_PORT, SimCluster, type SimNode } from '../runner/cluster.ts'
 
@@ -75,6 +77,7 @@ export class Operated {
     const complete = async () => {
       await operated.start(...(options.startIds ?? operated.cluster.nodes.map(({ id }) => id)))
       await scenario(operated)
+      assert.deepEqual(new IntegrityWatch(operated.cluster).violations(), [])
       for (const node of operated.cluster.nodes) operated.cluster.kill(node)
     }
     await watchRejections(complete, (error) => errors.push(error))
@@ -283,6 +286,7 @@ export class Operated {
   /** Runs `run` on the disk of a stopped node. */
   async onDisk(id: number, run: (disk: Disk) => Promise<void>): Promise<void> {
     const { host } = this.node(id)
+    host.disk.wasDamaged = true
     await this.ask(run(host.boot().disk))
     host.kill()
   }

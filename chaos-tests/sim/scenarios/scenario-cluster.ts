@@ -155,6 +155,7 @@ export class ScenarioCluster {
       return !('node' in one && this.#strangerIds.includes(one.node))
     })
     assert.deepEqual(checkAll(entries), [])
+    assert.deepEqual(this.#watch.integrity.violations(), [])
   }
 
   #unfenced(): number {

@@ -81,7 +81,7 @@ describe('chaos-tests/sim: shortages', () => {
       const path = '/data/recovery-point-offset-checkpoint'
       disk.fault = (operation, file) =>
         operation === 'write' && file.startsWith(path) ? 'ENOSPC' : undefined
-      await day.ask(disk.remove(path))
+      disk.replace(path, undefined)
       day.restart(node)
       await day.until('the node serves', () => node.running !== undefined)
       assert.deepEqual(day.cluster.crashes, [])

@@ -10,6 +10,8 @@ export type Doubt =
   | ({ readonly kind: 'suspect' } & CorruptRange)
   /** These records are corrupt, unreadable or missing. They are not served. */
   | ({ readonly kind: 'hole' } & CorruptRange)
+  /** A leader epoch may begin in a hole, so a diverged copy could pass for its records. */
+  | { readonly kind: 'hidden-epochs' }
   /** The records of this segment can be read now, but its file is damaged or gone. */
   | ({ readonly kind: 'unsound-file' } & CorruptRange)
   /** A leader cannot fill a hole at present, although another replica may have the records. */
@@ -67,6 +69,8 @@ export type Remedy =
   | 'catch-up'
   /** Ask the controller to elect another in-sync replica. */
   | 'hand-over'
+  /** Let no follower truncate records that the repair may need. */
+  | 'keep-copies'
   /** Accept neither producers nor followers. */
   | 'reject-writes'
   /** Take the log as it is, because the followers will now match it. */
@@ -100,6 +104,7 @@ function rule(leader: Remedy, follower: Remedy, evidence: Evidence, until?: 'nex
 export const RULES: Readonly<Record<DoubtKind, Rule>> = {
   suspect: rule('repair-range', 'repair-range', 'whole'),
   hole: rule('repair-range', 'repair-range', 'cut'),
+  'hidden-epochs': rule('keep-copies', 'repair-range', 'cut'),
   'unsound-file': rule('repair-range', 'repair-range', 'whole'),
   'repair-blocked': rule('hand-over', 'repair-range', 'whole', 'next epoch'),
   'read-failed': rule('hand-over', 'repair-range', 'whole', 'next epoch'),

@@ -18,6 +18,7 @@ import { holdTail } from '../files/unreplayed-tail.ts'
 import type { CorruptRange } from '../segment/corrupt-ranges.ts'
 import type { IndexFile } from '../segment/index-file.ts'
 import { hasFailedSync, markFailedSync } from '../state/failed-sync.ts'
+import { startsOf } from '../state/leader-epochs.ts'
 import { type LogOptions, LogState, type NewLogOptions } from '../state/log-state.ts'
 import { rebuildEpochs, rebuildSegment } from '../state/rebuild-indexes.ts'
 import {
@@ -31,6 +32,7 @@ import {
 import { TOMBSTONES_FROM } from '../state/tombstones.ts'
 import { examine } from '../state/verification.ts'
 import { finishSwaps } from '../write/replacement.ts'
+import { adoptEpoch, nextBatch } from './gap-epochs.ts'
 import { findMissingSegments } from './missing-segments.ts'
 import type { Listing } from './recovery-scan.ts'
 import { recoverTail } from './recovery-scan.ts'
@@ -78,6 +80,7 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
   const savedEpoch = state.epochs.latest
   const lastSavedStart = state.epochs.entries.at(-1)?.startOffset ?? 0
   let savedTo = options.recoveryPoint >= 0 ? options.recoveryPoint : lastSavedStart
+  const savedStarts = startsOf(state.epochs.entries, savedTo)
   await findMissingSegments(state, options, slices)
   if (options.isCleanShutdown && !hasFailedSync(state) && openClean(state, listing, options)) {
     state.syncedOffset = state.logEndOffset
@@ -100,9 +103,15 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
   state.writtenOffset = state.logEndOffset
   if (state.logStartOffset > state.logEndOffset) await restartAtLogStart(state)
   await rebuildMissing(state, listing)
+  for (const start of savedStarts) {
+    adoptEpoch(state, start)
+    // The next recovery must not adopt the epoch of dropped records, whose offsets may be a gap.
+    if (start.epoch > state.epochs.latest) state.epochs.requireSave()
+  }
   const isLost = savedEpoch < 0 && options.recoveryPoint > state.logStartOffset
-  if (isLost || !areEpochsIntact(state) || epochBefore(state, options.recoveryPoint) > savedEpoch) {
-    await rebuildEpochs(state)
+  const isOutdated = isLost || epochBefore(state, options.recoveryPoint) > savedEpoch
+  if (isOutdated || !areEpochsIntact(state)) {
+    await rederiveEpochs(state, savedEpoch >= 0 && !isOutdated)
     savedTo = 0
   }
   state.epochs.truncateFromStart(state.logStartOffset)
@@ -275,6 +284,20 @@ function loadEpochs(state: LogState): void {
   state.epochs.markSaved()
 }
 
+/** Even an intact checkpoint lacks the first epochs if a later log start offset was not saved. */
+async function rederiveEpochs(state: LogState, isCheckpointIntact: boolean): Promise<void> {
+  const known = isCheckpointIntact ? [...state.epochs.entries] : []
+  if (!isCheckpointIntact) {
+    state.deps.probe.rebuiltCheckpoints++
+    state.deps.logger.warn('Rebuilding the leader epoch cache from the records', {
+      event: 'log.epochs_rebuilt',
+      ...state.fields(),
+    })
+  }
+  await rebuildEpochs(state)
+  for (const start of known) adoptEpoch(state, start)
+}
+
 /** The epochs from `savedTo` on were read from the records, so a hole there may hide one. */
 function hideEpochsOfHoles({ epochs, integrity, logEndOffset }: LogState, savedTo: number): void {
   // The log lists the holes of each segment separately.
@@ -286,14 +309,22 @@ function hideEpochsOfHoles({ epochs, integrity, logEndOffset }: LogState, savedT
   for (const hole of joined.filter(({ fromOffset, toOffset }) => fromOffset < toOffset)) {
     if (epochs.at(hole.fromOffset) !== epochs.following(hole, logEndOffset)) epochs.hide(hole)
   }
+  if (epochs.hidden.length === 0) return
+  integrity.report({ kind: 'hidden-epochs' })
+  epochs.onRevealed = () => integrity.settle('hidden-epochs')
 }
 
-/** Every record has an epoch, so a non-empty log needs an entry at or before its start offset. */
+/** Every record has an epoch, so a log needs an entry at or before its first batch. */
 function areEpochsIntact(state: LogState): boolean {
   const { epochs, logStartOffset, logEndOffset } = state
   if (logStartOffset === logEndOffset) return true
   const first = epochs.entries[0]
-  return first !== undefined && first.startOffset <= logStartOffset
+  if (first === undefined) return false
+  const { startOffset } = first
+  return (
+    startOffset <= logStartOffset ||
+    startOffset <= (nextBatch(state, logStartOffset)?.nextOffset ?? 0)
+  )
 }
 
 /**

@@ -277,7 +277,7 @@ export class LogRepair {
     if (!(await this.#work.replace([segment], target, cuts, true))) return false
     const repaired = state.segmentAt(segment.baseOffset)
     this.#report(holes, rewrite, donors)
-    if (rewrite.unavailable.length > 0 || state.epochs.hidden.length > 0) {
+    if (rewrite.unavailable.length > 0 || state.integrity.has('hidden-epochs')) {
       state.integrity.suspect(repaired)
       await examine(state, repaired)
     }

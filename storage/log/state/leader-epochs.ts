@@ -3,6 +3,9 @@
  * epochs, which determines where a follower truncates (KIP-101, KIP-279) and which epoch a stored
  * batch must carry.
  *
+ * An epoch can begin in a gap that compaction has left, where no batch shows it. The leader
+ * therefore sends its entries, and those in a gap are saved before the next batch counts as synced.
+ *
  * Recovery reads unsaved epochs from the records, so it cannot see those of corrupt records. Such
  * offsets are *hidden*: `at` is only a lower bound for them, until the records or a copy are read.
  *
@@ -29,7 +32,19 @@ const NONE: readonly never[] = []
 const END = Number.MAX_SAFE_INTEGER
 const startOf = ({ startOffset }: EpochStart): number => startOffset
 
+/** The entries that give the epochs of the offsets in [fromOffset, toOffset). */
+export function startsOf(
+  entries: readonly EpochStart[],
+  fromOffset: number,
+  toOffset = END,
+): EpochStart[] {
+  const first = Math.max(0, countUpTo(entries, fromOffset, startOf) - 1)
+  return entries.slice(first, countUpTo(entries, toOffset - 1, startOf))
+}
+
 export class LeaderEpochs {
+  /** Called when the last hidden range has become known. */
+  onRevealed: (() => void) | undefined = undefined
   #entries: EpochStart[] = []
   /** In offset order, and never adjacent. */
   #hidden: readonly CorruptRange[] = NONE
@@ -39,6 +54,8 @@ export class LeaderEpochs {
   #unsavedFrom: number | undefined = undefined
   /** The value that `#unsavedFrom` had when the save in progress began. */
   #savingFrom: number | undefined = undefined
+  /** Whether the file has the changes that recovery could not derive from the batches. */
+  #gapChanges: 'saved' | 'saving' | 'unsaved' = 'saved'
 
   get latest(): number {
     return this.#entries.length === 0 ? -1 : this.#entries[this.#entries.length - 1]!.epoch
@@ -56,6 +73,25 @@ export class LeaderEpochs {
     const saving = this.#savingFrom
     const unsaved = this.#unsavedFrom
     return saving === undefined ? unsaved : Math.min(saving, unsaved ?? saving)
+  }
+
+  /** Whether the next fsync of records has to save the file too. */
+  get isSaveDue(): boolean {
+    return this.#gapChanges !== 'saved'
+  }
+
+  requireSave(): void {
+    this.#gapChanges = 'unsaved'
+    this.#markUnsaved(END)
+  }
+
+  /** Makes `epoch` begin at `startOffset` at the latest. No older batch may follow that offset. */
+  insert(epoch: number, startOffset: number): void {
+    if (epoch <= this.at(startOffset)) return
+    const first = countUpTo(this.#entries, startOffset - 1, startOf)
+    const end = countUpTo(this.#entries, epoch, (one) => one.epoch)
+    this.#entries.splice(first, end - first, { epoch, startOffset })
+    this.requireSave()
   }
 
   /** Starts `epoch` at `startOffset`. Does nothing unless it is newer than the latest epoch. */
@@ -104,12 +140,8 @@ export class LeaderEpochs {
   learn(epoch: number, records: CorruptRange, logEndOffset: number): void {
     const range = this.#hiddenIn(records)
     if (range === undefined) return
-    const startOffset = Math.max(records.fromOffset, range.fromOffset)
-    if (epoch <= this.at(startOffset) || epoch > this.following(range, logEndOffset)) return
-    const before = this.#entries.filter((one) => one.startOffset < startOffset)
-    const after = this.#entries.filter((one) => one.epoch > epoch)
-    this.#entries = [...before, { epoch, startOffset }, ...after]
-    this.#markUnsaved(END)
+    if (epoch > this.following(range, logEndOffset)) return
+    this.insert(epoch, Math.max(records.fromOffset, range.fromOffset))
   }
 
   /** Records that the epochs of the range are known. */
@@ -123,6 +155,7 @@ export class LeaderEpochs {
       .filter(({ fromOffset, toOffset }) => fromOffset < toOffset)
     // After a crash, the range is hidden again and its records are verified, so this can wait.
     this.#markUnsaved(END)
+    if (this.#hidden.length === 0) this.onRevealed?.()
   }
 
   /** The epoch of the record at `offset`, or -1 if it is unknown. */
@@ -192,12 +225,14 @@ export class LeaderEpochs {
     assert(this.#savingFrom === undefined, 'one save at a time')
     this.#savingFrom = this.#unsavedFrom
     this.#unsavedFrom = undefined
+    if (this.#gapChanges === 'unsaved') this.#gapChanges = 'saving'
     return this.encode()
   }
 
   endSave(isSaved: boolean): void {
     const from = this.#savingFrom
     this.#savingFrom = undefined
+    if (isSaved && this.#gapChanges === 'saving') this.#gapChanges = 'saved'
     if (!isSaved && from !== undefined) this.#markUnsaved(from)
   }
 

@@ -11,7 +11,7 @@ import type { Clock } from '../../../base/clock.ts'
 import type { Disk } from '../../../base/disk.ts'
 import type { Logger } from '../../../base/logger.ts'
 import { countUpTo } from '../../../base/sorted.ts'
-import { allOf } from '../concurrency.ts'
+import { allOf, type SharedWork } from '../concurrency.ts'
 import type { LogConfig } from '../config.ts'
 import type { JournalPort } from '../files/journal-port.ts'
 import { TRUNCATION_MARKER } from '../files/names.ts'
@@ -101,6 +101,8 @@ export class LogState {
   readonly integrity: Integrity = new Integrity(this)
   readonly tombstones: Tombstones
   readonly retries: ShortageRetries
+  /** Orders the writes of the leader epoch checkpoint. Allocated lazily. */
+  epochSaves: SharedWork | undefined = undefined
   config: LogConfig
   logStartOffset = 0
   logEndOffset = 0

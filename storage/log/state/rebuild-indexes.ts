@@ -18,12 +18,7 @@ import { examine } from './verification.ts'
  * another leader.
  */
 export async function rebuildEpochs(state: LogState): Promise<void> {
-  const { deps, epochs } = state
-  deps.probe.rebuiltCheckpoints++
-  deps.logger.warn('Rebuilding the leader epoch cache from the records', {
-    event: 'log.epochs_rebuilt',
-    ...state.fields(),
-  })
+  const { epochs } = state
   epochs.clear()
   let corruptBytes = 0
   // The CRC does not cover a batch's epoch, so trust it only if the next batch's is not lower.

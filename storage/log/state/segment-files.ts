@@ -2,6 +2,7 @@
 
 import { assert } from '../../../base/assert.ts'
 import { isShortage, StorageError } from '../../../base/errors.ts'
+import { SharedWork } from '../concurrency.ts'
 import { LEADER_EPOCHS, writeRebuildable } from '../files/checkpoints.ts'
 import { TRUNCATION_MARKER } from '../files/names.ts'
 import { readOrGarbage } from '../files/unreadable.ts'
@@ -192,9 +193,13 @@ export function writeSnapshot(state: LogState, offset: number): void {
   state.isDirectoryDirty = true
 }
 
-/** Saves the leader epochs if they changed. Needs the log's lock. Rejects with StorageError. */
-export async function saveEpochs(state: LogState): Promise<void> {
-  const { epochs, directory, deps } = state
+/** Saves the leader epochs if they changed. Needs one of the log's locks. Throws StorageError. */
+export function saveEpochs(state: LogState): Promise<void> {
+  state.epochSaves ??= new SharedWork(() => writeEpochs(state))
+  return state.epochSaves.request()
+}
+
+async function writeEpochs({ epochs, directory, deps }: LogState): Promise<void> {
   if (epochs.unsavedFrom === undefined) return
   const text = epochs.beginSave()
   let isSaved = false

@@ -38,6 +38,7 @@ import { rollAfterMs } from '../retention.ts'
 import { OFFSET_INDEX } from '../segment/offset-index.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/segment.ts'
 import { TIME_INDEX } from '../segment/time-index.ts'
+import { type EpochStart, startsOf } from '../state/leader-epochs.ts'
 import type { LogState } from '../state/log-state.ts'
 import { rebuildProducers } from '../state/rebuild-producers.ts'
 import { isFull, makeFile, writeSnapshot } from '../state/segment-files.ts'
@@ -61,6 +62,16 @@ interface Mark {
 
 /** The CRC does not cover a batch's offset. A gap of this size takes 65,536 segments to bridge. */
 const GAP_MAX = 2 ** 47
+
+/** What the leader has told a follower, because the batches do not show it. */
+export interface LeaderHistory {
+  /** The leader's `Producers.liveFrom`. */
+  readonly liveFrom: number
+  /** The leader's epochs for the offsets that the follower has yet to fetch. */
+  readonly epochStarts: readonly EpochStart[]
+}
+
+export const NO_HISTORY: LeaderHistory = { liveFrom: 0, epochStarts: [] }
 
 export class Appender {
   readonly #state: LogState
@@ -241,7 +252,8 @@ export class Appender {
    * Appends fetched batches, keeping their offsets and epochs. Throws CorruptionError or
    * StorageError.
    */
-  appendAsFollower(source: Buffer, start: number, end: number, liveFrom: number): void {
+  appendAsFollower(source: Buffer, start: number, end: number, history: LeaderHistory): void {
+    const { liveFrom, epochStarts } = history
     const state = this.#state
     const nowMs = state.deps.clock.nowMs()
     const expiredToMs = state.logEndOffset < liveFrom ? state.shared.producersExpiredToMs() : 0
@@ -250,8 +262,8 @@ export class Appender {
       const size = end - at < RECORDS_AT ? 0 : batchSizeAt(source, at)
       const fault = faultOf(source, at, end, size, state.logEndOffset, state.epochs.latest)
       if (fault !== undefined) throw new CorruptionError(state.directory, fault)
-      this.#bridgeGap(source, at, nowMs)
-      this.#putFetched(source, at, size, nowMs)
+      this.#bridgeGap(source, at, nowMs, epochStarts)
+      this.#putFetched(source, at, size, nowMs, epochStarts)
       const baseOffset = baseOffsetAt(source, at)
       const seenMs = baseOffset < liveFrom ? 0 : nowMs
       const aborted = replayBatch(state.producers, source, at, at + size, baseOffset, seenMs)
@@ -263,8 +275,15 @@ export class Appender {
     }
   }
 
-  #putFetched(source: Buffer, at: number, size: number, nowMs: number): void {
+  #putFetched(
+    source: Buffer,
+    at: number,
+    size: number,
+    nowMs: number,
+    epochStarts: readonly EpochStart[],
+  ): void {
     const state = this.#state
+    const gapOffset = state.logEndOffset
     const firstOffset = baseOffsetAt(source, at)
     const lastOffsetDelta = lastOffsetDeltaAt(source, at)
     const lastOffset = firstOffset + lastOffsetDelta
@@ -273,10 +292,15 @@ export class Appender {
     if (this.#mustRoll(size, reach, maxTimestampMs, nowMs)) {
       this.#withFreedSpace(() => this.roll())
     }
-    if (firstOffset > state.logEndOffset) this.#noteGap()
+    if (firstOffset > gapOffset) this.#noteGap()
     const epoch = leaderEpochAt(source, at)
     this.#put(source, at, size, firstOffset, lastOffset, maxTimestampMs, epoch)
     if (this.#gathered > 0) this.#mark.hasProducers = true
+    if (firstOffset === gapOffset) return
+    for (const one of startsOf(epochStarts, gapOffset, firstOffset)) {
+      // Mutation test: epochs-from-batches
+      if (one.epoch <= epoch) state.epochs.insert(one.epoch, Math.max(one.startOffset, gapOffset))
+    }
   }
 
   /**
@@ -284,21 +308,19 @@ export class Appender {
    * ends each segment in such a gap with an empty batch, so that the next one starts further on.
    * Without that batch, recovery would take the gap at the segment's end for a torn write.
    */
-  #bridgeGap(source: Buffer, at: number, nowMs: number): void {
+  #bridgeGap(source: Buffer, at: number, nowMs: number, epochStarts: readonly EpochStart[]): void {
     const state = this.#state
     const firstOffset = baseOffsetAt(source, at)
     const lastOffset = firstOffset + lastOffsetDeltaAt(source, at)
     while (lastOffset - state.logEndOffset > RELATIVE_OFFSET_MAX) {
-      const { epochs, logEndOffset } = state
-      const batch = placeholderBatch(
-        // This timestamp keeps the segment from outliving the records after it.
-        maxTimestampAt(source, at),
-        {
-          baseOffset: Math.min(logEndOffset + RELATIVE_OFFSET_MAX, firstOffset - 1),
-          leaderEpoch: epochs.latest >= 0 ? epochs.latest : leaderEpochAt(source, at),
-        },
-      )
-      this.#putFetched(batch, 0, batch.length, nowMs)
+      const baseOffset = Math.min(state.logEndOffset + RELATIVE_OFFSET_MAX, firstOffset - 1)
+      const [told] = startsOf(epochStarts, baseOffset, baseOffset + 1)
+      const known = Math.max(state.epochs.latest, told?.epoch ?? -1)
+      const next = leaderEpochAt(source, at)
+      const leaderEpoch = known < 0 ? next : Math.min(known, next)
+      // This timestamp keeps the segment from outliving the records after it.
+      const batch = placeholderBatch(maxTimestampAt(source, at), { baseOffset, leaderEpoch })
+      this.#putFetched(batch, 0, batch.length, nowMs, epochStarts)
     }
   }
 

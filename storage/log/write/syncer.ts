@@ -5,6 +5,7 @@
  * began after the records were written. While there are unsynced records, either the log's owner
  * syncs them (group commit, `flush=group`) or the log is in the flush schedule.
  */
+
 import { assert } from '../../../base/assert.ts'
 import { StorageError } from '../../../base/errors.ts'
 import { allOf } from '../concurrency.ts'
@@ -12,7 +13,7 @@ import type { Flushable } from '../files/flush-schedule.ts'
 import type { JournaledLog, PendingEntry } from '../files/journal-port.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { LogState } from '../state/log-state.ts'
-import { makeGapsDurable } from '../state/segment-files.ts'
+import { makeGapsDurable, saveEpochs } from '../state/segment-files.ts'
 import type { RecentBatches } from './recent-batches.ts'
 
 /** Under every flush policy, this many unsynced bytes start a background fsync. */
@@ -141,6 +142,8 @@ export class Syncer {
       // Mutation test: skip-directory-fsync
       if (!state.areNamesDurable) work.push(state.settleNames())
       if (!tombstones.isSaved) work.push(tombstones.save())
+      // Mutation test: ack-unsaved-epochs
+      if (state.epochs.isSaveDue) work.push(saveEpochs(state))
       await Promise.all(work)
     } catch (error) {
       await allOf(work) // Throws the most serious of the errors.
@@ -213,8 +216,8 @@ export class Syncer {
   }
 
   get #isOnlyActiveUnsynced(): boolean {
-    const { active, areNamesDurable, syncedOffset, tombstones } = this.#state
-    if (!areNamesDurable || !tombstones.isSaved) return false
+    const { active, areNamesDurable, syncedOffset, tombstones, epochs } = this.#state
+    if (!areNamesDurable || !tombstones.isSaved || epochs.isSaveDue) return false
     if (active.writtenBytes <= active.syncedBytes) return false
     if (active.hasGaps && active.indexes.gapsRecord !== 'durable') return false
     if (active.previous === undefined) return true
