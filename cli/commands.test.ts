@@ -222,7 +222,7 @@ describe('cli/commands', () => {
     const health = await run('cluster health --timeout 4000')
     assert.match(
       health.out,
-      /quorum has no leader that these nodes can reach: 1; unreachable nodes: 2, 3/,
+      /quorum has no leader that these nodes can reach: node 1; unreachable nodes: node 2, node 3/,
     )
     const groups = await run('group list --timeout 4000')
     assert.match(groups.out, /GROUP/)

@@ -37,7 +37,12 @@ import {
 } from '../kafka/metadata/identity/metadata-location.ts'
 import { RunMarks, readRunMark } from '../kafka/metadata/identity/run-marks.ts'
 import type { MetadataDelta } from '../kafka/metadata/image/apply.ts'
-import { type MetadataImage, overridesOf, RESOURCE } from '../kafka/metadata/image/image.ts'
+import {
+  isBookkeepingTopic,
+  type MetadataImage,
+  overridesOf,
+  RESOURCE,
+} from '../kafka/metadata/image/image.ts'
 import { isMirrored } from '../kafka/metadata/image/mirror.ts'
 import type { ElectionKind } from '../kafka/metadata/partitions/election-counts.ts'
 import { knownDirectory } from '../kafka/metadata/partitions/replica-facts.ts'
@@ -597,7 +602,9 @@ export class Node {
   #sample(): void {
     if (!this.#isSampling) return
     const { clock } = this.#deps.world
-    this.#meter.sample(this.partitions.all(), clock.monotonicMs(), clock.nowMs())
+    this.#meter.sample(this.partitions.all(), clock.monotonicMs(), clock.nowMs(), (topic) =>
+      isBookkeepingTopic(this.partitions.image, topic),
+    )
     this.health.sample()
     this.#sampling = clock.after(SAMPLE_MS, () => this.#sample())
   }

@@ -32,11 +32,6 @@ const INTERNAL = new Set([
   SCHEMA_REGISTRY_TOPIC,
 ])
 
-/** Whether the cluster or a stream application, ours or Kafka's, writes the topic for itself. */
-export function isBookkeepingTopic(name: string): boolean {
-  return INTERNAL.has(name) || name.endsWith('-changelog') || name.endsWith('-repartition')
-}
-
 export function isInternalTopic(name: string): boolean {
   return INTERNAL.has(name)
 }

@@ -124,7 +124,7 @@ describe('operations/growth', () => {
       const { stdout } = run('node', 'status')
       return /^1 .* fenced/m.test(stdout) && /^3 .* running/m.test(stdout)
     })
-    assert.match(run('cluster', 'health').stdout, /unreachable nodes: 1/)
+    assert.match(run('cluster', 'health').stdout, /unreachable nodes: node 1/)
     assert.match(unregister(4).stderr, /node 4 is running/)
     assert.match(unregister(9).stderr, /node 9 does not exist/)
     await more[0]!.kill()

@@ -1,6 +1,7 @@
 /** The overview of the cluster, and its live stream. */
 import { delay } from '../../base/clock.ts'
-import { isBookkeepingTopic, isInternalTopic } from '../../base/wire/topic-names.ts'
+import { isInternalTopic } from '../../base/wire/topic-names.ts'
+import { isBookkeepingTopic } from '../../kafka/metadata/image/image.ts'
 import type { Overview, OverviewPartition } from '../api/cluster.ts'
 import type { Handlers } from '../server/handlers.ts'
 import { compare } from './lists.ts'
@@ -51,7 +52,7 @@ function overviewOf(cluster: UserCluster, rates: Rates, listedMax = PARTITIONS_D
       const { recordsPerSecond, bytesPerSecond } = rates.of(topic, state)
       throughput.recordsPerSecond += recordsPerSecond ?? 0
       throughput.bytesPerSecond += bytesPerSecond ?? 0
-      if (isBookkeepingTopic(topic)) {
+      if (isBookkeepingTopic(image, topic)) {
         throughput.internalRecordsPerSecond += recordsPerSecond ?? 0
         throughput.internalBytesPerSecond += bytesPerSecond ?? 0
       }

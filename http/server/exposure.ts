@@ -75,7 +75,7 @@ export function capabilityOf(
 ): Capability {
   const name = feature === 'records' ? 'http.records' : 'http.changes'
   const subject = feature === 'records' ? 'Records are hidden' : 'Changes are disabled'
-  const choice = settings.text(name)
+  const choice = settings.text(name).toLowerCase()
   if (choice !== 'auto')
     return choice === 'true' ? ENABLED : disabled(`${subject} by ${name}=false.`)
   const obstacle = obstacleOf(settings, arrival)
@@ -92,7 +92,7 @@ export function anonymousFeatures(settings: Settings): string[] {
 /** Whether a drain needs the node's token or a user's credentials, even from its own machine. */
 export const protectsDrain = (settings: Settings): boolean =>
   isSecured(settings) ||
-  settings.text('http.changes') === 'false' ||
+  settings.text('http.changes').toLowerCase() === 'false' ||
   settings.text('http.tls') === 'proxy'
 
 function obstacleOf(settings: Settings, arrival: Arrival): string | undefined {

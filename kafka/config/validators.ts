@@ -55,7 +55,7 @@ export function oneOfAnyCase(...words: string[]): Validator {
   return {
     describe: () => `(case insensitive) [${oneLine(words)}]`,
     check(name, value) {
-      if (typeof value === 'string' && words.includes(value.toUpperCase())) return undefined
+      if (words.some((word) => word.toUpperCase() === String(value).toUpperCase())) return undefined
       const reason = `String must be one of (case insensitive): ${oneLine(words)}`
       return invalid(name, value, reason)
     },

@@ -82,7 +82,7 @@ export class PlacementReview {
       ...voterWarnings(nodes, voterIds),
       ...crowdedVoterWarnings(nodes, voterIds),
       ...this.#replication.warnings,
-      ...unevenWarnings(this.#plan),
+      ...unevenWarnings(this.#plan, context.settings.boolean('auto.leader.rebalance.enable')),
       ...(isRebalancing ? [] : leavingWarnings(image, nodes, voterIds)),
     ]
   }
@@ -147,34 +147,41 @@ function crowdedVoterWarnings(nodes: readonly PlacementNode[], voters: number[])
     }))
 }
 
-/** Finds the topics that accept no writes after one failure, although more replicas would. */
+const CONSEQUENCES = {
+  'internal-topics': 'groups or transactions stop if one node fails',
+  'unreplicated-topics': 'their records are lost if one disk fails',
+  topics: 'some of their partitions accept no writes if one node fails',
+}
+
+/** Finds the topics that do not survive one failure, although they would with more replicas. */
 function replicationWarnings(
   { image, settings, internalReplicas }: PlanningContext,
   nodes: readonly PlacementNode[],
 ): Warning[] {
   const brokerCount = nodes.filter(({ state }) => state === 'available' || state === 'down').length
   const rules = new ClusterRules(image, settings)
-  const weak: { name: string; needed: number }[] = []
+  const weak: { name: string; needed: number; resource: string }[] = []
   for (const { name, partitions } of image.topics.values()) {
+    const hasFewer = (count: number) => partitions.some((one) => replicationFactorOf(one) < count)
     const needed = rules.of(name).minInsyncReplicas + 1
-    const isWeak = partitions.some((partition) => replicationFactorOf(partition) < needed)
-    if (isWeak && needed <= brokerCount) weak.push({ name, needed })
+    if (!isInternalTopic(name) && brokerCount > 1 && hasFewer(2)) {
+      weak.push({ name, needed: Math.min(needed, brokerCount), resource: 'unreplicated-topics' })
+    } else if (needed <= brokerCount && hasFewer(needed)) {
+      weak.push({ name, needed, resource: isInternalTopic(name) ? 'internal-topics' : 'topics' })
+    }
   }
-  return [true, false].flatMap((isInternal): Warning[] => {
-    const topics = weak.filter(({ name }) => isInternalTopic(name) === isInternal)
+  return Object.entries(CONSEQUENCES).flatMap(([resource, consequence]): Warning[] => {
+    const topics = weak.filter((topic) => topic.resource === resource)
     if (topics.length === 0) return []
     const needed = topics.reduce((most, topic) => Math.max(most, topic.needed), 0)
     const isConfigured = topics.every((one) => (internalReplicas(one.name) ?? 0) >= one.needed)
     const option = isConfigured ? '' : ` --replication-factor ${needed}`
-    const consequence = isInternal
-      ? 'groups or transactions stop'
-      : 'some of their partitions accept no writes'
     return [
       {
-        kind: isInternal ? 'single-point-of-failure' : 'too-few-replicas',
-        resource: isInternal ? 'internal-topics' : 'topics',
+        kind: resource === 'internal-topics' ? 'single-point-of-failure' : 'too-few-replicas',
+        resource,
         evidence:
-          `These topics have too few replicas, so ${consequence} if one node fails: ` +
+          `These topics have too few replicas, so ${consequence}: ` +
           `${listOf(topics.map(({ name }) => name).sort())}.`,
         action: `Run \`odradek cluster rebalance${option}\`.`,
       },
@@ -183,10 +190,18 @@ function replicationWarnings(
 }
 
 /** The planner decides what is even, so a rebalance always resolves the warning. */
-function unevenWarnings({ nodes, crowdedCount }: ClusterPlan): Warning[] {
+function unevenWarnings(
+  { nodes, moves, crowdedCount }: ClusterPlan,
+  leadersReturn: boolean,
+): Warning[] {
+  // A restarted node gets its leaders back by itself, so only new preferred leaders are a change.
+  const gainOf = (id: number) =>
+    moves.reduce((sum, { from, to }) => sum + Number(to[0] === id) - Number(from[0] === id), 0)
   const facts = (['replicas', 'leaders'] as const).flatMap((name) => {
-    const isUneven = nodes.some(({ before, after }) => {
-      const change = Math.abs(before[name] - after[name])
+    const isUneven = nodes.some(({ nodeId, before, after }) => {
+      const change = Math.abs(
+        name === 'leaders' && leadersReturn ? gainOf(nodeId) : before[name] - after[name],
+      )
       return change >= UNEVEN_COUNT && change >= UNEVEN_SHARE * after[name]
     })
     if (!isUneven) return []

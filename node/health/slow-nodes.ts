@@ -1,5 +1,6 @@
 /** Reports the nodes that the controller has demoted because they are slow. */
 import type { Settings } from '../../kafka/config/settings.ts'
+import { HANG_MS } from '../../kafka/metadata/brokers/slowness.ts'
 import {
   type Demotion,
   type Demotions,
@@ -34,9 +35,13 @@ function explanationOf(id: number, demotion: Demotion): Explanation {
     link: ['its network', `a round trip to node ${where} took`, 'the network'],
     cpu: ['its CPU', 'its process could not run for', 'the CPU limits, swapping and disks'],
   }[cause]
+  const reason =
+    cause === 'link' && delayMs >= HANG_MS
+      ? `its link to node ${where} is cut or stalled: no response arrived for`
+      : `${subject} is slow: ${measured}`
   return {
     evidence:
-      `Node ${id} is demoted because ${subject} is slow: ${measured} ${Math.round(delayMs)} ms, ` +
+      `Node ${id} is demoted because ${reason} ${Math.round(delayMs)} ms, ` +
       `compared with ${Math.round(peerMs)} ms on the other nodes. It leads and stays in sync ` +
       'only where no other replica can.',
     action:

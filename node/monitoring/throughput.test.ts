@@ -36,6 +36,7 @@ describe('node/monitoring/throughput', () => {
       topics.map((topic) => ({ ...flowOf(0), topic, traffic })),
       1000,
       1000,
+      (topic) => topic !== 'orders',
     )
     const sample = { atMs: 1000, recordsPerSecond: 20, internalRecordsPerSecond: 15 }
     assert.deepEqual(meter.read().history.at(-1), sample)

@@ -3,7 +3,7 @@
  * the last ten seconds, or the time since this node became leader. Totals are kept for 15 minutes.
  */
 import { assert } from '../../base/assert.ts'
-import { isBookkeepingTopic } from '../../base/wire/topic-names.ts'
+import { isInternalTopic } from '../../base/wire/topic-names.ts'
 
 const WINDOW_SECONDS = 10
 const HISTORY_SECONDS = 15 * 60
@@ -63,7 +63,12 @@ export class ThroughputMeter {
    * Call once per second with all hosted partitions. Followers are sampled too, so that the first
    * second after a leader change is measured.
    */
-  sample(flows: Iterable<Flow>, monotonicMs: number, nowMs: number): void {
+  sample(
+    flows: Iterable<Flow>,
+    monotonicMs: number,
+    nowMs: number,
+    isInternal = isInternalTopic,
+  ): void {
     const slot = this.#samples % this.#times.length
     this.#times[slot] = monotonicMs
     this.#samples++
@@ -84,7 +89,7 @@ export class ThroughputMeter {
       track.lastSeen = this.#samples
       const rate = this.#rate(track, track.records)
       recordsPerSecond += rate
-      if (rate > 0 && isBookkeepingTopic(flow.topic)) internalRecordsPerSecond += rate
+      if (rate > 0 && isInternal(flow.topic)) internalRecordsPerSecond += rate
       count++
     }
     if (count < this.#tracks.size) this.#forgetGone()

@@ -40,7 +40,7 @@ describe('commands with an isolated node', () => {
           assert.deepEqual(isolated, [id])
           assert.notEqual((await all.ask(quorumOf(client))).leaderId, id)
           const summary = summaryOf(await all.ask(healthOf(client)))
-          assert.match(summary, new RegExp(`^nodes cut off from the quorum: ${id};`))
+          assert.match(summary, new RegExp(`^nodes cut off from the quorum: node ${id};`))
           const lost = { unclean: true, yes: true, lost: String(id) }
           await assert.rejects(all.ask(elect(client, [], lost)), /not lost/)
           for (const named of [[], [{ topic: 'single', index: 0 }]]) {
@@ -72,8 +72,8 @@ describe('commands with an isolated node', () => {
       for (const id of [2, 3, 4]) all.cluster.sim.links.cut('operator', `n${id}`)
       const { problems } = await all.ask(healthOf(client))
       assert.deepEqual(problems.slice(0, 2), [
-        'the metadata quorum has no leader that these nodes can reach: 1',
-        'unreachable nodes: 2, 3, 4',
+        'the metadata quorum has no leader that these nodes can reach: node 1',
+        'unreachable nodes: node 2, node 3, node 4',
       ])
       await all.ask(client.close())
     }

@@ -141,12 +141,14 @@ export async function healthOf(cluster: Cluster): Promise<ClusterHealth> {
   const silent = idsOf(nodes, 'unreachable')
   const findings = nodes.flatMap((one) => one.findings)
   const kinds = [...new Set(findings.map(({ kind }) => kind))]
-  const asked = brokers.flatMap(({ brokerId, isFenced }) => (isFenced ? [] : [brokerId])).join(', ')
+  const asked = brokers
+    .flatMap(({ brokerId, isFenced }) => (isFenced ? [] : [`node ${brokerId}`]))
+    .join(', ')
   const problems = [
     ...(controllerId < 0
       ? [`${NO_LEADER}${asked === '' ? '' : ` that these nodes can reach: ${asked}`}`]
       : []),
-    ...(isolated.length > 0 ? [`nodes cut off from the quorum: ${isolated.join(', ')}`] : []),
+    ...(isolated.length > 0 ? [`nodes cut off from the quorum: ${idsOf(nodes, 'isolated')}`] : []),
     ...(silent !== '' ? [`unreachable nodes: ${silent}`] : []),
     // Without a controller, the metadata of the partitions is out of date.
     ...(controllerId < 0 ? [] : await partitionProblems(cluster)),
@@ -172,7 +174,7 @@ async function partitionProblems(cluster: Cluster): Promise<string[]> {
 }
 
 function idsOf(nodes: ClusterHealth['nodes'], status: NodeHealth['status']): string {
-  return nodes.flatMap((one) => (one.status === status ? [one.node] : [])).join(', ')
+  return nodes.flatMap((one) => (one.status === status ? [`node ${one.node}`] : [])).join(', ')
 }
 
 /**
@@ -194,6 +196,9 @@ export function summaryOf({ isHealthy, problems, warnings, nodes }: ClusterHealt
   }
   if (warnings.some(({ kind }) => kind === 'single-point-of-failure')) {
     return ['working, but cannot survive the failure of a node', ...gaps].join('; ')
+  }
+  if (warnings.some(({ resource }) => resource === 'unreplicated-topics')) {
+    return ['working, but topics with one replica can lose records', ...gaps].join('; ')
   }
   return gaps.length === 0 ? 'healthy' : ['no problems found', ...gaps].join('; ')
 }

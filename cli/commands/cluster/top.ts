@@ -2,7 +2,6 @@
 
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
-import { isBookkeepingTopic } from '../../../base/wire/topic-names.ts'
 import type { ThroughputOfCluster } from '../../../node/monitoring/cluster-throughput.ts'
 import type { PartitionRate } from '../../../node/monitoring/throughput.ts'
 import { httpUrlOf } from '../../client/http-address.ts'
@@ -95,18 +94,23 @@ async function askAny(nodes: URL[], http: HttpClient): Promise<ThroughputOfClust
   throw new UserError(message, EXIT.unreachable, { cause })
 }
 
-function show({ total, partitions, unheard }: ThroughputOfCluster, lines: number, format: Format) {
+function show(
+  { total, partitions, history, unheard }: ThroughputOfCluster,
+  lines: number,
+  format: Format,
+) {
   const { recordsPerSecond, bytesPerSecond } = total
   const sum = `${rounded(recordsPerSecond)} records/s, ${rounded(bytesPerSecond)} bytes/s`
   // On a terminal the summary is part of the display. Otherwise only rows go to stdout.
   const head = process.stdout.isTTY ? print : printStatus
   head(`all partitions: ${sum}`)
-  const own = partitions.filter(({ topic }) => !isBookkeepingTopic(topic))
-  if (own.length < partitions.length) {
-    const rate = rounded(own.reduce((sum, one) => sum + one.recordsPerSecond, 0))
+  const internal = history.at(-1)?.internalRecordsPerSecond ?? 0
+  if (internal > 0) {
+    const rate = rounded(Math.max(0, recordsPerSecond - internal))
     head(`without internal, changelog and repartition topics: ${rate} records/s`)
   }
-  if (unheard.length > 0) head(`excluding partitions led by unreachable nodes: ${unheard}`)
+  if (unheard.length > 0)
+    head(`excluding partitions led by unreachable nodes: node ${unheard.join(', node ')}`)
   printRows(
     busiest(partitions).slice(0, lines),
     [

@@ -11,7 +11,14 @@ import {
   type Setting,
   text,
 } from '../definition.ts'
-import { atLeast, hostAndPort, hostAndPortOrAuto, httpUrl, oneOf } from '../validators.ts'
+import {
+  atLeast,
+  hostAndPort,
+  hostAndPortOrAuto,
+  httpUrl,
+  oneOf,
+  oneOfAnyCase,
+} from '../validators.ts'
 
 export const OWN_SETTINGS: readonly Setting[] = [
   int('broker.slow.threshold.ms', 100, atLeast(0), MEDIUM, CLUSTER).is(
@@ -34,7 +41,7 @@ export const OWN_SETTINGS: readonly Setting[] = [
     'The address of the web console and the HTTP API, which also serves metrics and probes. An ' +
       'empty value disables HTTP.',
   ),
-  text('http.changes', 'auto', oneOf('auto', 'true', 'false'), MEDIUM, FIXED).is(
+  text('http.changes', 'auto', oneOfAnyCase('auto', 'true', 'false'), MEDIUM, FIXED).is(
     'Whether the web console and the HTTP API may change the cluster and produce records. ' +
       '`false` makes them read-only. For `auto`, see ' +
       '[HTTP access](../operate/http-access.md#anonymous-access).',
@@ -58,7 +65,7 @@ export const OWN_SETTINGS: readonly Setting[] = [
       '9644 on the hosts of `listeners` if `http.address` is not set, and no address if it is. ' +
       'An empty value disables it.',
   ),
-  text('http.records', 'auto', oneOf('auto', 'true', 'false'), MEDIUM, FIXED).is(
+  text('http.records', 'auto', oneOfAnyCase('auto', 'true', 'false'), MEDIUM, FIXED).is(
     'Whether the web console and the HTTP API show the keys, values and headers of records. ' +
       'For `auto`, see [HTTP access](../operate/http-access.md#anonymous-access).',
   ),

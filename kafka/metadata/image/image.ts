@@ -6,6 +6,7 @@
 import type { Acl } from '../../../base/security/acls.ts'
 import type { Limits } from '../../../base/security/quotas.ts'
 import type { ScramCredential } from '../../../base/security/scram.ts'
+import { isInternalTopic } from '../../../base/wire/topic-names.ts'
 import type { PartitionCopy, TierPointer } from '../../../storage/tier/format.ts'
 import { enablesTier } from '../../config/topic-log-config.ts'
 import type { BrokerEndpoint, BrokerFeature, RecordOf } from './records.ts'
@@ -222,4 +223,13 @@ export function endpointOf(
   const broker = image.brokers.get(brokerId)
   if (broker === undefined || broker.isFenced) return undefined
   return broker.endpoints.find((endpoint) => endpoint.name === listener)
+}
+
+/**
+ * Whether the cluster or a stream application writes the topic for itself. Anybody can choose such
+ * a name, but both our library and Kafka Streams also set the timestamp type of their topics.
+ */
+export function isBookkeepingTopic(image: MetadataImage, name: string): boolean {
+  if (!/-(changelog|repartition)$/.test(name)) return isInternalTopic(name)
+  return overridesOf(image, RESOURCE.topic, name).get('message.timestamp.type') === 'CreateTime'
 }
