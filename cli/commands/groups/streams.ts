@@ -13,9 +13,7 @@ import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../
 import { ask } from '../../confirm.ts'
 import { type Format, print, printRows, printStatus } from '../../output.ts'
 import { removeTopics } from '../topics/remove-topics.ts'
-
-/** Matches internal topics, which are named as in Kafka Streams, such as `APP-NAME-changelog`. */
-const OWN = /-(changelog|repartition|subscription-(registration|response)-topic)$/
+import { likelyTopics, provenTopics } from './streams-topics.ts'
 
 interface Found {
   readonly state: string
@@ -61,7 +59,7 @@ export function addStreamsCommands(program: Command): void {
 
 async function list(cluster: Cluster, format: Format): Promise<void> {
   const groups = await groupsOf(cluster)
-  const owners = (await allOwnTopics(cluster)).map(({ name }) => ownerOf(name, groups.rows))
+  const owners = (await likelyTopics(cluster, groups.rows)).map(({ app }) => app)
   const apps = groups.rows.filter((group) => owners.includes(group)).sort()
   const rows = await Promise.all(
     apps.map(async (app) => {
@@ -85,7 +83,9 @@ async function list(cluster: Cluster, format: Format): Promise<void> {
 
 async function describe(cluster: Cluster, app: string, format: Format): Promise<void> {
   const { state, processes } = await find(cluster, app)
-  const topics = await ownTopics(cluster, app)
+  const topics = (await likelyTopics(cluster, await allGroups(cluster))).flatMap(
+    ({ app: owner, ...topic }) => (owner === app ? topic : []),
+  )
   const reads = await lagOf(cluster, app)
   if (format === 'json' || format === 'ndjson') {
     print(JSON.stringify({ app, state, processes, topics, reads }, null, 2))
@@ -126,7 +126,7 @@ async function lag(cluster: Cluster, app: string, format: Format): Promise<void>
 }
 
 async function reset(cluster: Cluster, app: string, isConfirmed: boolean): Promise<void> {
-  const topics = (await ownTopics(cluster, app)).map(({ name }) => name)
+  const topics = await provenTopics(cluster, app, await allGroups(cluster))
   const found = await find(cluster, app, topics.length > 0)
   if (found.processes.length > 0) {
     const processes = found.processes.map(({ clientHost }) => clientHost).join(', ')
@@ -136,7 +136,8 @@ async function reset(cluster: Cluster, app: string, isConfirmed: boolean): Promi
   await ask(`reset application ${app} by deleting ${what}?`, isConfirmed)
   // An interrupted earlier reset may have deleted the group already.
   await deleteGroup(remoteRequests(cluster), app).catch(unlessMissing)
-  if (topics.length > 0) await removeTopics(cluster, topics)
+  // The topology goes only after the topics that it names, so that a reset can be repeated.
+  for (const topic of topics) await removeTopics(cluster, [topic])
   printStatus(`reset application ${app}; it will start from scratch`)
 }
 
@@ -175,23 +176,8 @@ function groupsOf(cluster: Cluster) {
   })
 }
 
-async function allOwnTopics(cluster: Cluster) {
-  const { topics } = await cluster.metadata(null)
-  return [...topics]
-    .map(({ name, partitions }) => ({ name: name ?? '', partitions: partitions.length }))
-    .filter(({ name }) => OWN.test(name))
-    .sort((a, b) => (a.name < b.name ? -1 : 1))
-}
-
-async function ownTopics(cluster: Cluster, app: string) {
+async function allGroups(cluster: Cluster): Promise<readonly string[]> {
   const groups = await groupsOf(cluster)
   groups.expectAll()
-  const known = [app, ...groups.rows]
-  return (await allOwnTopics(cluster)).filter(({ name }) => ownerOf(name, known) === app)
-}
-
-/** Picks the longest matching name: `shop-2-sums-changelog` belongs to `shop-2`, not `shop`. */
-function ownerOf(topic: string, apps: readonly string[]): string | undefined {
-  const owners = apps.filter((app) => topic.startsWith(`${app}-`))
-  return owners.sort((a, b) => b.length - a.length)[0]
+  return groups.rows
 }

@@ -1,0 +1,84 @@
+/** Finds the internal topics of stream applications. */
+import { UserError } from '../../../base/errors.ts'
+import { groupOffsets } from '../../../libraries/client/admin/offsets.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import { topicExists } from '../../../libraries/client/admin/setup.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { Fetcher } from '../../../libraries/client/fetcher.ts'
+import { printStatus } from '../../output.ts'
+
+/** Internal topics are named as in Kafka Streams, such as `APP-NAME-changelog`. */
+const INTERNAL = /-(changelog|repartition|subscription-(registration|response)-topic)$/
+const TOPOLOGY = '-__topology-changelog'
+
+/** The operators that an application has or has had, by name (libraries/streams/topology.ts). */
+type Topology = Record<string, { form: string; keys: string; isRemoved?: true }>
+
+/**
+ * Returns the visible topics that are named like internal ones. `app` is only a guess, the longest
+ * name that fits: `shop-2-sums-changelog` goes to `shop-2`, not `shop`.
+ */
+export async function likelyTopics(cluster: Cluster, groups: readonly string[]) {
+  const topics = [...(await cluster.metadata(null)).topics]
+    .map(({ name, partitions }) => ({ name: name ?? '', partitions: partitions.length }))
+    .filter(({ name }) => INTERNAL.test(name))
+    .sort((a, b) => (a.name < b.name ? -1 : 1))
+  const apps = topics
+    .flatMap(({ name }) => (name.endsWith(TOPOLOGY) ? name.slice(0, -TOPOLOGY.length) : []))
+    .concat(groups)
+    .sort((a, b) => b.length - a.length)
+  return topics.map((one) => ({ ...one, app: apps.find((app) => one.name.startsWith(`${app}-`)) }))
+}
+
+/**
+ * Returns the topics that the application's stored topology or its offsets name. The topology's
+ * own topic comes last. Throws UserError if the application may have state that nothing names.
+ */
+export async function provenTopics(cluster: Cluster, app: string, groups: readonly string[]) {
+  const visible = await likelyTopics(cluster, [app, ...groups])
+  const last = visible.flatMap(({ name }) => (name === app + TOPOLOGY ? name : []))
+  const topology = last.length > 0 ? await readTopology(cluster, app + TOPOLOGY) : undefined
+  const offsets = await groupOffsets(remoteRequests(cluster), { name: app, isShare: false })
+  const inputs = offsets.map(({ topic }) => topic)
+  const named = new Set<string>()
+  for (const [name, { form, keys, isRemoved }] of Object.entries(topology ?? {})) {
+    inputs.push(...keys.split(', '))
+    const changelog = `${app}-${name}-changelog`
+    if (name.includes(' ') || form.startsWith(`a copy of ${changelog}`)) continue
+    // This throws if an ACL hides the changelog, whose state would survive the reset.
+    if (!isRemoved && !form.startsWith('a copy of ')) await topicExists(cluster, changelog)
+    named.add(changelog)
+  }
+  // An application reads its repartition topics, whereas a changelog that it reads is not its own.
+  for (const topic of inputs) {
+    if (topic.startsWith(`${app}-`) && !topic.endsWith('-changelog')) named.add(topic)
+  }
+  const proven = [...visible.flatMap(({ name }) => (named.has(name) ? name : [])), ...last]
+  const unproven = visible
+    .flatMap((one) => (one.app === app ? one.name : []))
+    .filter((name) => !proven.includes(name) && !inputs.includes(name))
+    .join(', ')
+  if (unproven === '') return proven
+  if (topology === undefined) {
+    throw new UserError(
+      `application ${app} has no stored topology that shows whether it owns ${unproven}; delete ` +
+        `its own topics with \`odradek topic delete\`, and run \`odradek group delete ${app}\``,
+    )
+  }
+  printStatus(`warning: keeping ${unproven}, which the topology of ${app} does not name`)
+  return proven
+}
+
+/** Merges the stored versions, so that the stores of earlier releases are included. */
+async function readTopology(cluster: Cluster, topic: string): Promise<Topology | undefined> {
+  const fetcher = new Fetcher(cluster, { startAt: 'earliest' })
+  const endOffset = await fetcher.offset(topic, 0, 'latest')
+  await fetcher.assign([{ topic, partition: 0 }])
+  let topology: Topology | undefined
+  while (fetcher.positions()[0]!.offset < endOffset) {
+    for (const { key, value } of await fetcher.poll()) {
+      if (String(key) === 'topology') topology = { ...topology, ...JSON.parse(String(value)) }
+    }
+  }
+  return topology
+}
