@@ -12,7 +12,9 @@ import type {
 import type { StartRequest } from '../../base/wire/messages/backups.ts'
 import { isTiered, leaderOf, RESOURCE, topicById } from '../../kafka/metadata/image/image.ts'
 import { awaitsPromotion } from '../../kafka/metadata/image/mirror.ts'
+import { decodeRecord } from '../../kafka/metadata/image/records.ts'
 import { NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
+import { canOpen } from '../../kafka/metadata/tier/restored-metadata.ts'
 import { isRestoring } from '../../kafka/metadata/tier/restores.ts'
 import { claimOf } from '../../kafka/metadata/tier/store-claim.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
@@ -378,7 +380,16 @@ export class BackupService {
     const backupId = (filled.find((one) => tier.isOwn(one)) ?? filled[0])?.id ?? namedId
     const { backup, catalog } = await chooseBackup(this.#deps, { backupId, topics: [] })
     const problems: BackupVerification['problems'][number][] = []
-    let problemCount = 0
+    const vault = this.#deps.member.vault?.()
+    if (
+      catalog.records.some((text) => !canOpen(decodeRecord(Buffer.from(text, 'base64')), vault))
+    ) {
+      const message =
+        'The users and password settings cannot be restored, because secrets.key.file lacks the ' +
+        'key that encrypted them; add that key as its last line'
+      problems.push({ topic: '', partition: -1, message })
+    }
+    let problemCount = problems.length
     job.totalBytes = backup.sizeBytes
     const slots = new Slots(CONCURRENT_VERIFICATIONS)
     const checks = catalog.topics.flatMap(({ name: topic, id, partitions }) =>

@@ -81,6 +81,7 @@ export interface BackupVerification {
   /** Includes the problems that are not listed. */
   readonly problemCount: number
   readonly problems: readonly {
+    /** Empty for a problem with the users and settings. */
     readonly topic: string
     readonly partition: number
     readonly message: string

@@ -185,10 +185,14 @@ async function verify(cluster: Cluster, format: Format, id: string | undefined):
   const { backup, verifiedBytes, problemCount, problems } = result
   const intact = `backup ${backup.id} is intact: ${bytesText(verifiedBytes)} verified`
   if (problemCount === 0 || !isText(format)) printResult(result, format, intact)
-  else for (const one of problems) print(`${one.topic}-${one.partition}: ${one.message}`)
+  else
+    for (const one of problems)
+      print(`${one.topic ? `${one.topic}-${one.partition}` : 'secrets'}: ${one.message}`)
   if (problemCount === 0) return
+  const objectCount = problemCount - problems.filter(({ topic }) => topic === '').length
+  if (objectCount === 0) throw new UserError(`backup ${backup.id} cannot be restored completely`)
   throw new UserError(
-    `backup ${backup.id} has ${counted(problemCount, 'object')} that cannot be read. The ` +
+    `backup ${backup.id} has ${counted(objectCount, 'object')} that cannot be read. The ` +
       'leaders upload again what they still have; put the others back, or take a new backup',
   )
 }
