@@ -3,6 +3,7 @@
  */
 import { UserError } from '../base/errors.ts'
 import { ClientError, KafkaError } from '../libraries/client/errors.ts'
+import { withNeededAcls } from './client/denials.ts'
 import { exitCodeOf } from './client/session.ts'
 import { withOwnSpellings } from './kafka-spellings.ts'
 import { guardOutput, printStatus } from './output.ts'
@@ -16,11 +17,11 @@ makeProgram(process.argv[2])
   .then((program) =>
     program.parseAsync(withOwnSpellings(program, process.argv.slice(2)), { from: 'user' }),
   )
-  .catch((error: unknown) => {
+  .catch(async (error: unknown) => {
     const isExpected =
       error instanceof UserError || error instanceof ClientError || error instanceof KafkaError
     const text = isExpected ? error.message : error instanceof Error ? error.stack : String(error)
-    printStatus(`odradek: ${text}`)
+    printStatus(`odradek: ${await withNeededAcls(String(text))}`)
     process.exitCode = exitCodeOf(error)
     // Handles left open by a failed command must not keep the process alive.
     setTimeout(() => process.exit(), LINGER_MS).unref()

@@ -2,6 +2,7 @@
  * Reports the outcome for each of several resources, so that one failure does not hide the rest.
  */
 import { UserError } from '../base/errors.ts'
+import { withNeededAcls } from './client/denials.ts'
 import { exitCodeOf } from './client/session.ts'
 import { printStatus } from './output.ts'
 
@@ -22,7 +23,7 @@ export async function forEach(
     } catch (error) {
       if (names.length === 1 || !(error instanceof Error)) throw error
       faults.push(error)
-      printStatus(`failed for ${name}: ${error.message}`)
+      printStatus(`failed for ${name}: ${await withNeededAcls(error.message)}`)
     }
   }
   if (faults.length === 0) return

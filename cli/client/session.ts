@@ -8,6 +8,7 @@ import { ClientError, KafkaError } from '../../libraries/client/errors.ts'
 import { type Duration, durationMs } from '../../libraries/client/options/duration.ts'
 import { type Format, formatOf, printStatus } from '../output.ts'
 import { accessOf } from './client-properties.ts'
+import { noteDenials } from './denials.ts'
 
 export interface SharedOptions {
   readonly bootstrap: string
@@ -86,6 +87,7 @@ export async function withAnyCluster<T>(options: SharedOptions, work: Work<T>): 
       bootstrap: addressesOf(options.bootstrap),
       clientId: 'odradek-cli',
       timeoutMs: timeoutOf(options.timeout),
+      onResponse: noteDenials,
       onIsolated: ({ nodeId, address }) => {
         printStatus(
           `warning: node ${nodeId} (${address}) is running, but is cut off from the quorum`,

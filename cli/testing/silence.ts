@@ -8,8 +8,9 @@ export function silenceOutput(): () => string {
   beforeEach(() => {
     text = ''
     for (const stream of streams) {
-      stream.write = (chunk: unknown) => {
+      stream.write = (chunk: unknown, done?: unknown) => {
         text += String(chunk)
+        if (typeof done === 'function') process.nextTick(done)
         return true
       }
     }

@@ -153,7 +153,9 @@ export class SlowRequests {
   }
 }
 
-function apisOf({ telemetry, queues, backups, mirror }: Broker): readonly Api[] {
+type Services = Partial<Record<'telemetry' | 'queues' | 'backups' | 'mirror', unknown>>
+
+export function apisOf({ telemetry, queues, backups, mirror }: Services): readonly Api[] {
   const optional = [
     ...(telemetry ? telemetryApis : []),
     ...(queues ? [queueJobs] : []),

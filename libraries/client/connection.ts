@@ -54,7 +54,10 @@ export interface ConnectOptions {
   readonly login?: SaslCredentials | undefined
   /** A cache of SCRAM keys, shared by connections with the same credentials. */
   readonly keys?: ScramKeys | undefined
+  readonly onResponse?: OnResponse | undefined
 }
+
+export type OnResponse = (key: number, version: number, request: unknown, response: unknown) => void
 
 /**
  * Caps the version of each listed API key, to act like an older client. A cap of -1 disables the
@@ -95,6 +98,7 @@ export class BrokerConnection implements ConnectionHandler {
   readonly #clock: Clock
   readonly #clientId: string
   readonly #newestVersions: NewestVersions | undefined
+  readonly #observe: OnResponse | undefined
   readonly #pending: Pending[] = []
   readonly #versions = new Map<number, readonly [first: number, last: number]>()
   #connection: Connection | undefined
@@ -116,6 +120,7 @@ export class BrokerConnection implements ConnectionHandler {
     const { clientId, host, port, newestVersions } = options
     this.#clock = clock
     this.#clientId = clientId
+    this.#observe = options.onResponse
     this.#newestVersions = newestVersions
     this.address = hostPort({ host, port })
   }
@@ -193,6 +198,7 @@ export class BrokerConnection implements ConnectionHandler {
     const decoded = api.responseCodec(version).decode(answer, headerBytes)
     const { throttleTimeMs = 0 } = decoded as { throttleTimeMs?: number }
     if (throttleTimeMs > 0) this.#muteFor(throttleTimeMs)
+    this.#observe?.(api.key, version, body, decoded)
     return decoded
   }
 

@@ -10,6 +10,7 @@ import {
   BrokerConnection,
   type ClientDeps,
   type NewestVersions,
+  type OnResponse,
   type SaslCredentials,
 } from './connection.ts'
 import { ClientError } from './errors.ts'
@@ -22,6 +23,7 @@ export interface NodesOptions {
   readonly timeoutMs: number
   readonly newestVersions?: NewestVersions
   readonly login?: SaslCredentials | undefined
+  readonly onResponse?: OnResponse
 }
 
 const FIRST_TIMEOUT_MS = 1000
@@ -259,6 +261,7 @@ export class Nodes {
         newestVersions: this.#options.newestVersions,
         login: this.#options.login,
         keys: this.#keys,
+        onResponse: this.#options.onResponse,
       })
       this.timed(startMs)
       this.wasReached = true

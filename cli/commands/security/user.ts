@@ -35,7 +35,7 @@ export function addUserCommands(program: Command): void {
   withSharedOptions(
     group
       .command('delete <name>')
-      .description('Delete the credentials of a user; existing connections stay open'),
+      .description('Delete the credentials of a user; its ACLs, roles and open connections remain'),
   )
     .option('--yes', 'Do not ask for confirmation')
     .action((name: string, options: SharedOptions & { yes?: boolean }) =>
@@ -45,6 +45,9 @@ export function addUserCommands(program: Command): void {
         await ask(`delete user ${name}?`, options.yes === true)
         await deleteUser(remoteRequests(cluster), name)
         printStatus(`deleted user ${name}; existing connections stay open`)
+        printStatus(
+          `its ACLs and roles remain in effect; to revoke them, run \`odradek acl delete --user ${name}\``,
+        )
       }),
     )
 }
