@@ -38,6 +38,12 @@ export interface ClientPermissions {
   allowsAny(to: Operation, on: Resource): boolean
 }
 
+/** Whether a client may change how a topic behaves. A denial goes to the audit log. */
+export const mayConfigureTopic = (permissions: ClientPermissions, topic: string): boolean =>
+  permissions.allows('create', 'cluster') ||
+  permissions.allows('create', 'topic', topic) ||
+  permissions.check('alterConfigs', 'topic', topic)
+
 /** The principal of an unauthenticated client. */
 export const ANONYMOUS = 'User:ANONYMOUS'
 

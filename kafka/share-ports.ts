@@ -28,6 +28,7 @@ import type {
 import type { QueueJobsRequest, QueueJobsResponse } from '../base/wire/messages/1000-queue-jobs.ts'
 import type { RequestContext } from './api/request-context.ts'
 import type { Failure } from './api/spec.ts'
+import type { ClientPermissions } from './client-permissions.ts'
 
 export type DescribedShareGroup = ShareGroupDescribeResponse['groups'][number]
 export type ShareOffsetsQuery = DescribeShareGroupOffsetsRequest['groups'][number]
@@ -82,7 +83,10 @@ export interface ShareFetchesPort {
 
 /** Delayed jobs, job IDs and schedules, on the partition's leader. */
 export interface QueuesPort {
-  perform(request: QueueJobsRequest): Promise<QueueJobsResponse | Failure>
+  perform(
+    request: QueueJobsRequest,
+    permissions: ClientPermissions,
+  ): Promise<QueueJobsResponse | Failure>
 }
 
 export function isFailure(result: object): result is Failure {

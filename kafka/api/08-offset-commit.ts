@@ -11,8 +11,11 @@ import {
   type OffsetCommitResponse,
   offsetCommit as schema,
 } from '../../base/wire/messages/08-offset-commit.ts'
+import { isReplayGroup } from '../../base/wire/queue/replay-groups.ts'
 import { ZERO_UUID } from '../../base/wire/schema.ts'
 import type { DataPort } from '../broker.ts'
+import type { ClientPermissions } from '../client-permissions.ts'
+import { outcomeOf } from '../gate.ts'
 import { defineApi } from './define.ts'
 import { topicName } from './required-acls.ts'
 
@@ -35,6 +38,7 @@ export const offsetCommit = defineApi(schema, {
       return { topics: screened.map((topic) => answer(topic, undefined)) }
     }
     const response = await groups.offsetCommit(context, { ...request, topics })
+    if (request.memberId === '') auditReplay(context.permissions, request.groupId, topics, response)
     const committed = new Map(response.topics.map((topic) => [topic.name, topic.partitions]))
     return {
       ...response,
@@ -59,6 +63,23 @@ interface ScreenedTopic {
   readonly errors: readonly number[]
   /** The part that is passed to the coordinator, with the topic's name resolved. */
   readonly accepted: RequestedTopic | undefined
+}
+
+/** A replay or a discard removes dead letters by committing the offsets of a replay group. */
+function auditReplay(
+  permissions: ClientPermissions,
+  groupId: string,
+  topics: readonly RequestedTopic[],
+  response: OffsetCommitResponse,
+): void {
+  const names = topics.map(({ name }) => name)
+  const group = { groupId, protocolType: '', hasOffsetsOf: () => false }
+  if (!isReplayGroup(group, permissions.hasTopic)) return
+  permissions.noteChange({
+    request: schema.name,
+    names: [groupId, ...names],
+    ...outcomeOf(response),
+  })
 }
 
 /** Filters out partitions that do not exist and offsets beyond 2^53. */

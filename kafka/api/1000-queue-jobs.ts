@@ -19,9 +19,9 @@ export const queueJobs = defineApi(schema, {
       { to: 'describe', on: 'group', name: ({ countedGroup }) => countedGroup ?? undefined },
     ],
   },
-  async handle({ broker, fetchQuota }, request) {
+  async handle({ broker, fetchQuota, permissions }, request) {
     if (!broker.shareGroups.isEnabled) return failed(SHARE_GROUPS_DISABLED)
-    const result = await broker.queues!.perform(request)
+    const result = await broker.queues!.perform(request, permissions)
     if (isFailure(result)) return failed(result)
     const bytes = request.operations.reduce((sum, one) => sum + sizeOf(one), 0)
     return { ...result, throttleTimeMs: fetchQuota?.produce(bytes) ?? 0 }

@@ -136,6 +136,7 @@ export class Adder {
     record: ProducerRecord,
     jobId?: string,
   ): Promise<void> {
+    this.#declared ??= this.#declare()
     const { key, value, headers } = contentsOf(record)
     const named = jobId === undefined ? [] : [{ key: ID_HEADER, value: Buffer.from(jobId) }]
     const contents = { key, value, headers: [...headers, ...named] }

@@ -31,12 +31,15 @@ import {
   SCHEDULE,
   sizeOf,
 } from '../../base/wire/messages/1000-queue-jobs.ts'
+import { SHARE_TOPICS } from '../../base/wire/queue/share-topics.ts'
 import { isInternalTopic } from '../../base/wire/topic-names.ts'
 import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
 import { updateFeatures } from '../../kafka/api/57-update-features.ts'
+import { settingNames } from '../../kafka/api/required-acls.ts'
 import type { Failure } from '../../kafka/api/spec.ts'
+import { type ClientPermissions, mayConfigureTopic } from '../../kafka/client-permissions.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
-import { effectiveValue, topicSetting } from '../../kafka/config/topic-log-config.ts'
+import { effectiveValue, isQueue, topicSetting } from '../../kafka/config/topic-log-config.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
 import type { LedPartitions } from '../../kafka/coordinator/share/leader/led-partitions.ts'
 import type { ShareStateClient } from '../../kafka/coordinator/share/operations.ts'
@@ -48,13 +51,14 @@ import {
   type QueueSettings,
 } from '../../kafka/coordinator/share/queue/queue-partition.ts'
 import { queuedBytesMax } from '../../kafka/coordinator/share/queue/records.ts'
+import { outcomeOf } from '../../kafka/gate.ts'
 import {
   QUEUE_LEVEL,
   RECORDS_FEATURE,
   TICK_IDS_LEVEL,
 } from '../../kafka/metadata/image/features.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
-import { groupsByQueue } from '../../kafka/metadata/image/queues.ts'
+import { groupsByQueue, isDenied } from '../../kafka/metadata/image/queues.ts'
 import type { QueuesPort } from '../../kafka/share-ports.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { RetentionHold } from '../../storage/log/retention.ts'
@@ -75,6 +79,17 @@ const CONTROLLER_TIMEOUT_MS = 10_000
 const UPKEEP_MS_MAX = 10_000
 /** A follower deletes only what its leader has deleted. */
 const FOLLOWING: RetentionHold = { offset: 0, firmOffset: 0, bytesMax: 0, onHeld() {} }
+
+/**
+ * A client that may only write can add delayed jobs, but cannot set `queue.enable`. This group then
+ * names the topic, so that later leaders of any release look for those jobs. It never has members.
+ */
+const timerGroupOf = (topic: string) => `__timers.${topic}`
+
+const notAQueue = (topic: string): Failure => ({
+  errorCode: POLICY_VIOLATION,
+  message: `Topic ${topic} lacks ${ENABLE}=true, which needs Create or AlterConfigs on the topic.`,
+})
 
 export class Queues implements QueuesPort {
   readonly #deps: QueuesDeps
@@ -138,7 +153,8 @@ export class Queues implements QueuesPort {
   }
 
   holdOf(topic: string, index: number): RetentionHold | undefined {
-    if (!this.#isQueue(topic)) return undefined
+    if (!this.#isQueue(topic) || !(this.#keepsJobs(topic) || this.#hasTimers(topic)))
+      return undefined
     const replica = this.#deps.partitions.find(topic, index)
     return (replica && this.open(replica)?.hold) ?? FOLLOWING
   }
@@ -148,33 +164,53 @@ export class Queues implements QueuesPort {
     const overrides = overridesOf(partitions.image, RESOURCE.topic, topic)
     const number = (name: string) =>
       Number(effectiveValue(topicSetting(name)!, overrides, settings()))
+    const [isEnabled, keepsJobs] = [this.#isEnabled(topic), this.#keepsJobs(topic)]
     return {
-      isEnabled: this.#isEnabled(topic),
+      isEnabled,
+      keepsJobs,
       indexedJobsMax: number('queue.max.indexed.jobs'),
       holdBytesMax: number('queue.retention.hold.bytes'),
-      groups: this.#groupsOf(topic),
+      groups: keepsJobs && !isEnabled ? this.#claimantsOf(topic) : this.#groupsOf(topic),
     }
   }
 
-  async perform(request: QueueJobsRequest): Promise<QueueJobsResponse | Failure> {
+  async perform(
+    request: QueueJobsRequest,
+    permissions: ClientPermissions,
+  ): Promise<QueueJobsResponse | Failure> {
     const { topic, operations, countedGroup } = request
     const replica = this.#deps.partitions.find(topic, request.partition)
     const errorCode = readerError(replica)
     if (replica === undefined || errorCode !== NONE)
       return { errorCode, message: errorName(errorCode) }
+    // A request that asks for nothing else checks whether retention keeps the jobs.
+    const isCheck = operations.length === 0 && countedGroup === null && !request.listsSchedules
+    if (isCheck && !this.#keepsJobs(topic)) return notAQueue(topic)
     const absent = operations.map(() => ({ errorCode: NONE, existed: false, offset: -1 }))
     if (operations.length === 1 && operations[0]!.kind === DECLARE) {
-      return (await this.#declare(replica)) ?? { errorCode: NONE, results: absent, schedules: [] }
+      return (
+        (await this.#declare(replica, permissions)) ?? {
+          errorCode: NONE,
+          results: absent,
+          schedules: [],
+        }
+      )
     }
     if (operations.length === 1 && operations[0]!.kind === ENABLE_TICK_IDS) {
       const results = [{ errorCode: NONE, existed: true, offset: -1 }]
-      return (await this.#enable(replica, TICK_IDS_LEVEL)) ?? { errorCode, results, schedules: [] }
+      return (
+        (await this.#enable(replica, permissions, TICK_IDS_LEVEL)) ?? {
+          errorCode,
+          results,
+          schedules: [],
+        }
+      )
     }
     if (!this.#isQueue(topic) && operations.some(({ kind }) => kind === REPLAY)) {
       return { errorCode: POLICY_VIOLATION, message: `Topic ${topic} is not a job queue.` }
     }
     const isAdding = operations.some(({ kind }) => kind === ADD || kind === SCHEDULE)
-    const failure = isAdding ? await this.#enable(replica) : undefined
+    const failure = isAdding ? await this.#enable(replica, permissions) : undefined
     const partition = this.open(replica)
     // Without the lease, another leader may have newer jobs.
     if (failure === undefined && (!replica.lease.isHeld || (isAdding && !partition))) {
@@ -209,7 +245,7 @@ export class Queues implements QueuesPort {
     const key = { groupId, topicId: replica.topicId, partition: replica.index }
     const progress = await Progress.read(states, [key], true)
     if (progress === undefined) return undefined
-    const groups = this.#groupsOf(replica.topic)
+    const groups = this.#claimantsOf(replica.topic)
     const inFlight = progress.countInFlight(clock.nowMs())
     // Stored locks expire only once a leader has loaded them, and their worker may be gone.
     const led = inFlight.running > 0 && this.#deps.led.open(key)
@@ -225,13 +261,17 @@ export class Queues implements QueuesPort {
   }
 
   /** Makes sure that every later leader of the partition will look for its delayed jobs. */
-  async #enable(replica: Partition, level = QUEUE_LEVEL): Promise<Failure | undefined> {
+  async #enable(
+    replica: Partition,
+    permissions: ClientPermissions,
+    level = QUEUE_LEVEL,
+  ): Promise<Failure | undefined> {
     const { partitions, controller } = this.#deps
     const { topic } = replica
     // After a rollback, release 0.2.0 accepts delays only at this level.
     const hasLevel = (partitions.image.features.get(RECORDS_FEATURE) ?? 0) >= level
-    const wasEnabled = this.#isEnabled(topic)
-    const failure = await this.#declare(replica)
+    const wasEnabled = this.#hasTimers(topic)
+    const failure = await this.#declare(replica, permissions, true)
     if (failure !== undefined || (hasLevel && wasEnabled)) return failure
     if (!hasLevel) {
       const featureUpdates = [
@@ -254,8 +294,12 @@ export class Queues implements QueuesPort {
     }
   }
 
-  /** Sets `queue.enable`, unless an administrator has set it to false. */
-  async #declare({ topic, log }: Partition): Promise<Failure | undefined> {
+  /** Sets `queue.enable`, unless an administrator has set it to false or the client may not. */
+  async #declare(
+    { topic, log }: Partition,
+    permissions: ClientPermissions,
+    needsTimers = false,
+  ): Promise<Failure | undefined> {
     const { partitions, controller } = this.#deps
     if (isInternalTopic(topic) || log.config.isCompacted) {
       const message = `Topic ${topic} is internal or compacted, so it cannot be a job queue.`
@@ -265,14 +309,24 @@ export class Queues implements QueuesPort {
     if (overridesOf(partitions.image, RESOURCE.topic, topic).has(ENABLE)) {
       return { errorCode: POLICY_VIOLATION, message: `Topic ${topic} has ${ENABLE}=false.` }
     }
-    const configs = [{ name: ENABLE, configOperation: 0, value: 'true' }]
-    const resources = [{ resourceType: RESOURCE.topic, resourceName: topic, configs }]
-    const request = { resources, validateOnly: false }
+    const isAllowed = mayConfigureTopic(permissions, topic)
+    if (!isAllowed && !needsTimers) return this.#keepsJobs(topic) ? undefined : notAQueue(topic)
+    if (!isAllowed && this.#hasTimers(topic)) return undefined
+    const [resourceType, resourceName, name, value] = isAllowed
+      ? [RESOURCE.topic, topic, ENABLE, 'true']
+      : [RESOURCE.group, timerGroupOf(topic), SHARE_TOPICS, topic]
+    const configs = [{ name, configOperation: 0, value }]
+    const request = { resources: [{ resourceType, resourceName, configs }], validateOnly: false }
     const [response] = (await controller.ask(incrementalAlterConfigs, request)).responses
+    permissions.noteChange({
+      request: 'QueueJobs',
+      names: settingNames(request),
+      ...outcomeOf(response),
+    })
     const { errorCode = REQUEST_TIMED_OUT, errorMessage } = response ?? {}
     if (errorCode === NONE) return undefined
     const reason = errorMessage ?? errorName(errorCode)
-    const message = `Cannot set ${ENABLE} on topic ${topic}: ${reason}`
+    const message = `Cannot set ${name} for topic ${topic}: ${reason}`
     return { errorCode, message }
   }
 
@@ -282,15 +336,32 @@ export class Queues implements QueuesPort {
   }
 
   #isEnabled(topic: string): boolean {
-    const overrides = overridesOf(this.#deps.partitions.image, RESOURCE.topic, topic)
-    return overrides.get(ENABLE)?.trim().toLowerCase() === 'true'
+    return isQueue(overridesOf(this.#deps.partitions.image, RESOURCE.topic, topic))
+  }
+
+  /** Whether somebody who may configure the topic has asked retention to keep unfinished jobs. */
+  #keepsJobs(topic: string): boolean {
+    return this.#isEnabled(topic) || this.#claimantsOf(topic).length > 0
+  }
+
+  #hasTimers(topic: string): boolean {
+    return this.#isEnabled(topic) || this.#groupsOf(topic).includes(timerGroupOf(topic))
+  }
+
+  #claimantsOf(topic: string): string[] {
+    const { image } = this.#deps.partitions
+    return this.#groupsOf(topic).filter(
+      (group) => group !== timerGroupOf(topic) && !isDenied(image, group, `retention ${topic}`),
+    )
   }
 
   #groupsOf(topic: string): readonly string[] {
     const { image } = this.#deps.partitions
     if (image.configs !== this.#grouped) this.#groups = groupsByQueue(image)
     this.#grouped = image.configs
-    return isInternalTopic(topic) ? [] : (this.#groups.get(topic) ?? [])
+    const groups = isInternalTopic(topic) ? [] : (this.#groups.get(topic) ?? [])
+    const isDecided = groups.length > 0 && overridesOf(image, RESOURCE.topic, topic).has(ENABLE)
+    return isDecided ? groups.filter((group) => group !== timerGroupOf(topic)) : groups
   }
 }
 

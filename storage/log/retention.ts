@@ -30,6 +30,8 @@ export interface RetentionHold {
   readonly bytesMax: number
   /** The records from this offset on are kept at any size. It is at least `offset`. */
   readonly firmOffset: number
+  /** Set if the held records will be appended again, for which they need a new segment. */
+  readonly isMovable?: true
   /** Receives the size of the expired segments that are needed, before `bytesMax` is applied. */
   onHeld(bytes: number): void
 }

@@ -36,7 +36,7 @@ export const UNCLAIM = 7
 /** Like ADD, for a dead letter. Its token is remembered until a CONFIRM, or for a day. */
 export const REPLAY = 8
 export const CONFIRM = 9
-/** Sets `queue.enable`, unless the topic has a value for it. */
+/** Sets `queue.enable`, unless the topic has a value for it or the client may not. */
 export const DECLARE = 10
 /** Raises the feature level, so that every later leader will honour the IDs of ticks. */
 export const ENABLE_TICK_IDS = 11

@@ -10,6 +10,7 @@ import {
 import type { AlterConfigsRequest } from '../../../base/wire/messages/33-alter-configs.ts'
 import type { IncrementalAlterConfigsRequest } from '../../../base/wire/messages/44-incremental-alter-configs.ts'
 import { isInternalTopic } from '../../../base/wire/topic-names.ts'
+import { ALLOW_ALL } from '../../client-permissions.ts'
 import {
   alterIncrementally,
   alterWhole,
@@ -27,6 +28,7 @@ import type { MetadataRecord } from '../image/records.ts'
 import { ClusterRules } from '../partitions/cluster-rules.ts'
 import { nextRepairs } from '../partitions/leadership.ts'
 import { type Author, decideOwners, type Requested } from '../security/dead-letter-owners.ts'
+import { decideClaims } from '../security/queue-claims.ts'
 import { MIN_ISR_SETTING } from './bootstrap-records.ts'
 import type { View } from './decision.ts'
 import { decideInPortions, mapInPortions, type PortionDeps } from './portions.ts'
@@ -157,7 +159,7 @@ function checkInternal({ resourceName }: Resource, changes: Changes | Refused): 
   return checkInternalTopic(changes) ?? changes
 }
 
-/** Records who made the dead-letter settings of a group. */
+/** Records who made the dead-letter settings of a group, and which of its claims are denied. */
 function decideOwner(
   image: MetadataImage,
   { resourceType, resourceName: group, configs }: Resource,
@@ -166,7 +168,12 @@ function decideOwner(
 ): MetadataRecord[] | Refused {
   if (resourceType !== RESOURCE.group) return []
   const decided = decideOwners(image, { group, changes, requested: configs }, author)
-  if (Array.isArray(decided)) return decided
+  if (Array.isArray(decided)) {
+    return [
+      ...decided,
+      ...decideClaims(image, { group, changes }, author?.permissions ?? ALLOW_ALL),
+    ]
+  }
   const { deniedTopic } = decided
   const message = `Configuring dead letters requires the Write permission on topic ${deniedTopic}.`
   return { error: TOPIC_AUTHORIZATION_FAILED, message }

@@ -1,12 +1,39 @@
-/** What the settings of topics and share groups say about job queues. */
-import {
-  SHARE_TOPICS,
-  shareTopicsOf,
-  topicOverridesOf,
-} from '../../../base/wire/queue/share-topics.ts'
+/**
+ * What the settings of topics and share groups say about job queues.
+ *
+ * A group's settings can make two claims on a topic: that retention keeps its unfinished records,
+ * and that it gets no new partitions while the group orders it by key. The controller marks a claim
+ * as denied if its author may not change the topic. The marks are a config resource of a type that
+ * no client can name, which a release that does not know the type keeps and ignores.
+ */
+import { SHARE_TOPICS, shareTopicsOf } from '../../../base/wire/queue/share-topics.ts'
+import { isQueue } from '../../config/topic-log-config.ts'
 import { type MetadataImage, overridesOf, parseConfigKey, RESOURCE } from './image.ts'
 
+/** The config resource type. */
+export const DENIED_CLAIMS = 110
 const ORDERING = 'share.ordering'
+
+type Claim = `${'retention' | 'ordering'} ${string}`
+
+/** Returns the claims of a group, each with its topic. A queue's default group has its name. */
+export function claimsOf(group: string, settings: ReadonlyMap<string, string | null>) {
+  const entries = shareTopicsOf(settings.get(SHARE_TOPICS))
+  const claims = new Map<Claim, string>(entries.map(({ topic }) => [`retention ${topic}`, topic]))
+  const own = new Map(entries.flatMap((one) => (one.name === ORDERING ? [[one.topic, one]] : [])))
+  for (const topic of [group, ...claims.values()]) {
+    const ordering = own.get(topic)?.value ?? settings.get(ORDERING)
+    if (ordering?.trim() === 'key') claims.set(`ordering ${topic}`, topic)
+  }
+  return claims
+}
+
+/** The claim of a reader takes effect once the topic's owner makes it a queue. */
+export function isDenied(image: MetadataImage, group: string, claim: Claim): boolean {
+  const mark = overridesOf(image, DENIED_CLAIMS, group).get(claim)
+  if (mark !== 'reader') return mark !== undefined
+  return !isQueue(overridesOf(image, RESOURCE.topic, claim.split(' ')[1]!))
+}
 
 /** Returns the groups that name each topic in `share.topics`. */
 export function groupsByQueue({ configs }: MetadataImage): Map<string, string[]> {
@@ -24,13 +51,14 @@ export function groupsByQueue({ configs }: MetadataImage): Map<string, string[]>
   return groups
 }
 
-/** Returns a group that orders the topic's records by key. A queue's default group has its name. */
+/** Returns a group that orders the topic's records by key. */
 export function orderingGroupOf(image: MetadataImage, topic: string): string | undefined {
-  return [...(groupsByQueue(image).get(topic) ?? []), topic].find((group) => {
-    const overrides = overridesOf(image, RESOURCE.group, group)
-    const own = topicOverridesOf(overrides.get(SHARE_TOPICS), topic).get(ORDERING)
-    return (own ?? overrides.get(ORDERING))?.trim() === 'key'
-  })
+  const claim = `ordering ${topic}` as const
+  return [...(groupsByQueue(image).get(topic) ?? []), topic].find(
+    (group) =>
+      claimsOf(group, overridesOf(image, RESOURCE.group, group)).has(claim) &&
+      !isDenied(image, group, claim),
+  )
 }
 
 /** Whether a setting pauses a share group or limits its rate. */

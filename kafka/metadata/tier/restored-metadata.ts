@@ -9,6 +9,7 @@ import type { Vault } from '../../../base/security/vault.ts'
 import { brokerSetting } from '../../config/settings.ts'
 import { newUuid } from '../identity/meta-properties.ts'
 import { type MetadataImage, overridesOf, RESOURCE, userKey } from '../image/image.ts'
+import { DENIED_CLAIMS } from '../image/queues.ts'
 import { entityOf } from '../image/quota-entities.ts'
 import type { MetadataRecord, RecordOf } from '../image/records.ts'
 import { imageOfSnapshot, snapshotRecords } from '../image/snapshot-records.ts'
@@ -21,6 +22,7 @@ const SAVED_RESOURCES: readonly number[] = [
   RESOURCE.group,
   RESOURCE.clientMetrics,
   DEAD_LETTER_OWNERS,
+  DENIED_CLAIMS,
 ]
 
 function isSaved(record: MetadataRecord): boolean {

@@ -3,7 +3,8 @@
  */
 import { UserError } from '../../../base/errors.ts'
 import { checkOptionNames } from '../../../base/option-names.ts'
-import { MESSAGE_TOO_LARGE } from '../../../base/wire/errors.ts'
+import { MESSAGE_TOO_LARGE, TOPIC_AUTHORIZATION_FAILED } from '../../../base/wire/errors.ts'
+import { SHARE_TOPICS } from '../../../base/wire/queue/share-topics.ts'
 import type { Cluster } from '../cluster.ts'
 import { originOf } from '../dead-letters.ts'
 import { hasCode } from '../errors.ts'
@@ -74,11 +75,17 @@ export class DeadLetters {
   ): Promise<DeadLetters | undefined> {
     const { group = queue } = options
     let topic = options.deadLetter
+    let isUnused = false
     if (topic === undefined) {
       const settings = await readQueueSettings(remoteRequests(cluster), { queue, group })
       topic = settings.get(DEAD_LETTER_TOPIC) || `dlq.${queue}`
+      isUnused = settings.has(SHARE_TOPICS) && settings.get(DEAD_LETTER_TOPIC) === ''
     }
-    const exists = await topicExists(cluster, topic)
+    // A group without dead letters may have earlier ones, but needs no ACL for them.
+    const exists = await topicExists(cluster, topic).catch((error: unknown) => {
+      if (isUnused && hasCode(error, [TOPIC_AUTHORIZATION_FAILED])) return false
+      throw error
+    })
     return exists ? new DeadLetters(cluster, topic, { queue, group }) : undefined
   }
 

@@ -91,6 +91,9 @@ export class Housekeeping {
     const state = this.#state
     const reasons = this.#expired(nowMs, highWatermark, hold)
     const count = reasons.length
+    if (count < state.segmentCount && hold?.isMovable && !state.active.isEmpty) {
+      if (this.#expired(nowMs, highWatermark).length === state.segmentCount) this.#appender().roll()
+    }
     if (count === 0) return
     if (count < state.segmentCount) return this.#drop(reasons)
     // Delete the closed segments first, which frees space for the roll on a full disk.

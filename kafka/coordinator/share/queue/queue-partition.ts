@@ -38,6 +38,8 @@ import { type QueueReplica, StepLog } from './step-log.ts'
 export interface QueueSettings {
   /** `queue.enable` */
   readonly isEnabled: boolean
+  /** If false, retention keeps only the delayed jobs and schedules. */
+  readonly keepsJobs: boolean
   readonly indexedJobsMax: number
   readonly holdBytesMax: number
   /** The groups that name the topic in `share.topics`. */
@@ -129,12 +131,13 @@ export class QueuePartition {
   }
 
   get hold(): RetentionHold {
-    const { groups, holdBytesMax: bytesMax } = this.#deps.settings()
+    const { groups, keepsJobs, holdBytesMax: bytesMax } = this.#deps.settings()
     const { offset, firmOffset } = this.#hold
     const onHeld = (bytes: number) => {
       if (bytes > bytesMax && this.heldBytes <= bytesMax) this.#logExceeded(bytes)
       this.heldBytes = bytes
     }
+    if (!keepsJobs) return { offset: firmOffset, firmOffset, bytesMax, onHeld, isMovable: true }
     return {
       offset: groups.join() === this.#hold.groups ? offset : 0,
       firmOffset,
@@ -374,7 +377,10 @@ export class QueuePartition {
     const isHolding = this.heldBytes > 0 && firmOffset < unfinishedOffset
     const isOver = this.heldBytes > this.#deps.settings().holdBytesMax
     const factor = isOver ? 1.1 : isHolding ? 2 : SPAN_FACTOR
-    if (span <= factor * waitingCount + (isOver || isHolding ? 0 : SPAN_RECORDS_MIN)) return
+    const spanMax = factor * waitingCount + (isOver || isHolding ? 0 : SPAN_RECORDS_MIN)
+    // In an ordinary topic, they move once each time that retention has waited for them.
+    if (this.heldBytes > 0 && !this.#deps.settings().keepsJobs) this.heldBytes = 0
+    else if (span <= spanMax) return
     this.#carry = { fromOffset: firmOffset, toOffset: logEndOffset }
     if (!this.#isMoving) this.#arm(this.#deps.timers)
   }

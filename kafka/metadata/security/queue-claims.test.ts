@@ -1,0 +1,76 @@
+import assert from 'node:assert/strict'
+import { type ClientPermissions, DENY_ALL } from '../../client-permissions.ts'
+import { replay } from '../image/apply.ts'
+import { EMPTY_IMAGE, isBookkeepingTopic, type MetadataImage, RESOURCE } from '../image/image.ts'
+import { isDenied, orderingGroupOf } from '../image/queues.ts'
+import type { MetadataRecord } from '../image/records.ts'
+import { decideClaims } from './queue-claims.ts'
+
+const CLAIMS = { 'share.topics': 't', 'share.ordering': 'key' }
+
+function set(
+  image: MetadataImage,
+  type: 'group' | 'topic',
+  resourceName: string,
+  settings: Record<string, string | null>,
+  right = '',
+) {
+  const allows = (to: string, on: string) => to === right && on === 'topic'
+  const permissions: ClientPermissions = { ...DENY_ALL, allows, check: allows }
+  const changes = Object.entries(settings)
+  const records = changes.map(
+    ([name, value]): MetadataRecord => ({
+      type: 'ConfigRecord',
+      resourceType: RESOURCE[type],
+      resourceName,
+      name,
+      value,
+    }),
+  )
+  records.push(...decideClaims(image, { group: resourceName, changes }, permissions))
+  return replay(image, records, image.offset + records.length, 0).image
+}
+
+const effectsOf = (image: MetadataImage) => [
+  !isDenied(image, 'g', 'retention t'),
+  orderingGroupOf(image, 't') === 'g',
+]
+
+describe('kafka/metadata/security/queue-claims', () => {
+  for (const right of ['describe', 'write', 'read', 'create', 'alterConfigs']) {
+    it(`judges the claims of a user with ${right} on the topic`, () => {
+      const isOwner = right === 'create' || right === 'alterConfigs'
+      const claimed = set(EMPTY_IMAGE, 'group', 'g', CLAIMS, right)
+      for (const later of ['describe', 'create']) {
+        const paused = set(
+          claimed,
+          'group',
+          'g',
+          { 'share.topics': 't,t:share.paused=true' },
+          later,
+        )
+        assert.deepEqual(effectsOf(paused), [isOwner, isOwner])
+      }
+      const isWorker = isOwner || right === 'read'
+      assert.deepEqual(effectsOf(set(claimed, 'topic', 't', { 'queue.enable': 'true' })), [
+        isWorker,
+        isWorker,
+      ])
+      const removed = set(claimed, 'group', 'g', { 'share.topics': null })
+      assert.deepEqual(effectsOf(set(removed, 'group', 'g', CLAIMS, 'create')), [true, true])
+      const namesake = set(EMPTY_IMAGE, 'group', 't', { 'share.ordering': 'key' }, right)
+      assert.equal(orderingGroupOf(namesake, 't'), isOwner ? 't' : undefined)
+    })
+  }
+
+  it("does not take a topic for an application's by its name alone", () => {
+    const image = set(EMPTY_IMAGE, 'topic', 'app-sums-changelog', {
+      'message.timestamp.type': 'CreateTime',
+    })
+    const names = ['app-sums-changelog', 'price-changelog', '__consumer_offsets']
+    assert.deepEqual(
+      names.map((name) => isBookkeepingTopic(image, name)),
+      [true, false, true],
+    )
+  })
+})
