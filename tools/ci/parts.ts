@@ -95,7 +95,7 @@ export const PARTS: readonly Part[] = [
   {
     name: 'operations',
     description: 'Operating procedures on real clusters',
-    suites: /^chaos-tests\/(operations|upgrade)\//,
+    suites: /^chaos-tests\/(operations|teams|upgrade)\//,
     commands: ['node dist/chaos-tests/operations/large-restart.js --gigabytes 1 --restarts 1'],
   },
   {

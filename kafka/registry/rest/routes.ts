@@ -24,7 +24,7 @@ const textOf =
 const CONFIG = { GET: changes.getConfig, PUT: changes.setConfig, DELETE: changes.deleteConfig }
 const MODE = { GET: changes.getMode, PUT: changes.setMode, DELETE: changes.deleteMode }
 
-const ROUTES: Readonly<Record<string, Readonly<Record<string, Handler>>>> = {
+export const ROUTES: Readonly<Record<string, Readonly<Record<string, Handler>>>> = {
   '/schemas/ids/{id}': { GET: reads.schemaById },
   '/schemas/ids/{id}/schema': { GET: textOf(reads.schemaById) },
   '/schemas/ids/{id}/hash': { GET: reads.hashOfId },

@@ -1,0 +1,333 @@
+/** Two teams share a secured cluster: each can do its job, and team A changes nothing of team B. */
+import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { gunzipSync } from 'node:zlib'
+import { until } from '../../base/testing/until.ts'
+import { HttpClient } from '../../cli/client/http-client.ts'
+import { silenceOutput } from '../../cli/testing/silence.ts'
+import { CLUSTER_HEADER } from '../../http/api/common.ts'
+import type { Acl } from '../../libraries/client/admin/types.ts'
+import { bytes, type Client, string, topic } from '../../libraries/client/client.ts'
+import { queue, Reject } from '../../libraries/queue/queue.ts'
+import { sleep } from '../../tools/rig/processes.ts'
+import { callsOf, commandsOf, counter, routesOf, textTopic, WRITTEN } from './actions.ts'
+import { GuideCluster, PASSWORD, sharedRecipe } from './guide-cluster.ts'
+
+let nodes: GuideCluster
+let root: Client
+
+/** A grant is `OPERATIONS RESOURCE NAME`, and a name that ends with `*` is a prefix. */
+async function addUser(user: string, ...grants: string[]): Promise<Client> {
+  await root.admin.setPassword(user, PASSWORD)
+  const acls = grants.flatMap((grant) => {
+    const [operations = '', resource, name = ''] = grant.split(' ')
+    const pattern = name.endsWith('*') ? 'prefixed' : 'literal'
+    const acl = { principal: `User:${user}`, resource, name: name.replace('*', ''), pattern }
+    return operations.split(',').map((operation) => ({ ...acl, operation }) as Acl)
+  })
+  await root.admin.createAcls(acls)
+  // No response shows that every node has the ACLs.
+  await sleep(500)
+  return nodes.connect(user)
+}
+
+const owning = (name: string) =>
+  ['topic', 'group', 'transactionalId'].map((type) => `all ${type} ${name}`)
+const ofApp = (name: string) => [
+  `read,write,delete,create topic ${name}-*`,
+  `read,delete group ${name}`,
+  `write transactionalId ${name}-*`,
+]
+const send = (name: string) => root.send(textTopic(name), { key: 'k', value: 'of-b', partition: 0 })
+const startOf = async (name: string) => (await root.admin.listOffsets(name))[0]!.earliest
+
+async function runApp(user: string, name: string): Promise<void> {
+  await using running = await counter(name, 'clicks').start(nodes.optionsOf(user))
+  for await (const _ of running.stores.counts.watch()) break
+}
+
+describe('teams/sharing', function () {
+  this.timeout('10m')
+
+  before(async () => {
+    nodes = new GuideCluster(sharedRecipe())
+    await nodes.start()
+    root = await nodes.connect('admin')
+    await root.admin.createTopics(['clicks'])
+    await send('clicks')
+    await using _ = await addUser(
+      'bob',
+      ...owning('b.*'),
+      ...owning('dlq.b.*'),
+      ...ofApp('shop-eu'),
+      'read topic clicks',
+    )
+    await runApp('bob', 'shop-eu')
+  })
+  after(async () => {
+    await root?.close()
+    await nodes[Symbol.asyncDispose]()
+  })
+
+  describe('team A changes nothing', isolationTests)
+  describe('roles', roleTests)
+  describe('administration', administrationTests)
+})
+
+/** Returns the state of team B, apart from the records that team A may write. */
+async function stateOfB(prefix: string, mayWrite: boolean) {
+  const { admin } = root
+  const isOfB = (name: string) =>
+    name.startsWith('shop-eu') || (name.includes(prefix) && /(orders|mails)$/.test(name))
+  const state: Record<string, unknown> = {
+    acls: (await admin.listAcls()).map((one) => JSON.stringify(one)).sort(),
+    quotas: await admin.listQuotas(),
+  }
+  const http = new HttpClient(nodes.clientFileOf('bob'))
+  for (const path of [
+    `subjects/${prefix}orders-value/versions`,
+    `config/${prefix}orders-value`,
+    `mode/${prefix}orders-value`,
+    'config',
+    'mode',
+  ]) {
+    state[path] = (await http.get(new URL(path, nodes.urlOf(8081)), 30_000)).body
+  }
+  for (const name of (await admin.listTopics()).filter(isOfB)) {
+    const records = []
+    for await (const { offset, value } of root.read(topic(name, { key: bytes, value: bytes }), {
+      until: 'latest',
+    })) {
+      if (!mayWrite || String(value) !== WRITTEN) records.push([offset, value])
+    }
+    const { id, partitions } = await admin.describeTopic(name)
+    state[name] = [id, partitions.length, records, await admin.describeConfigs({ topic: name })]
+  }
+  for (const group of ['shop-eu', `${prefix}orders`, `${prefix}mails`]) {
+    state[`group ${group}`] = [
+      await admin.listGroupOffsets(group),
+      await admin.describeConfigs({ group }),
+    ]
+  }
+  state['failed'] = await queue(`${prefix}mails`, string, root).deadLetters()
+  return state
+}
+
+async function failOneJob(client: Client, name: string): Promise<void> {
+  const jobs = queue(name, string, root)
+  await using _ = await queue(name, string, client).work({}, () =>
+    Promise.reject(new Reject('bad')),
+  )
+  await jobs.drained()
+  await until('the job has failed', async () => (await jobs.counts()).failed === 1)
+}
+
+function isolationTests(): void {
+  silenceOutput()
+
+  for (const right of ['none', 'read', 'write']) {
+    it(`with the right ${right}`, async () => {
+      const [user, prefix] = [`a-${right}`, `b.${right}.`]
+      const [orders, mails, shorter] = [`${prefix}orders`, `${prefix}mails`, `${prefix}order`]
+      await using bob = await nodes.connect('bob')
+      await bob.admin.createTopics([orders])
+      await send(orders)
+      await bob.admin.resetOffsets(orders, { to: 'latest', topic: orders })
+      await nodes.admin(`schema register ${orders}-value ${nodes.write('b.avsc', '"string"')}`)
+      await queue(mails, string, bob).add('bad')
+      await failOneJob(bob, mails)
+      const granted = right === 'none' ? [] : [`${right} topic ${prefix}*`]
+      await using client = await addUser(
+        user,
+        ...owning('a.*'),
+        ...owning(shorter),
+        ...ofApp('shop'),
+        'read topic clicks',
+        ...granted,
+      )
+      await runApp(user, 'shop')
+      const before = await stateOfB(prefix, right === 'write')
+
+      const targets = [
+        ...[orders, mails, shorter, 'shop'].map((name) => ({ nodes, user, name, group: name })),
+        ...[orders, mails].map((name) => ({ nodes, user, name, group: `a.${name}.g` })),
+      ]
+      const actions = new Map([
+        ...(await Promise.all(targets.map(commandsOf))).flat(),
+        ...targets.flatMap(routesOf),
+        ...targets.flatMap((target) => callsOf(target, client)),
+      ])
+      const faults: string[] = []
+      for (const [label, run] of actions)
+        await run().catch((error) => faults.push(`${label}: ${error}`))
+
+      assert.deepEqual(await stateOfB(prefix, right === 'write'), before)
+      assert.ok(!(await root.admin.listTopics()).some((name) => /^shop-(?!eu)/.test(name)))
+      const { offset } = await send(orders)
+      await bob.admin.alterConfigs({ topic: orders }, { 'retention.ms': 1000 })
+      await until('retention deletes the records', async () => (await startOf(orders)) > offset)
+      if (right === 'write') assert.equal((await queue(orders, string, root).counts()).delayed, 2)
+      await bob.admin.createPartitions(orders, 2)
+      await bob.admin.alterConfigs({ topic: orders }, { 'cleanup.policy': 'compact' })
+      // A reader of a queue is one of its workers, whose ordering is protected.
+      if (right !== 'read') await bob.admin.createPartitions(mails, 2)
+      assert.deepEqual(faults, [])
+    })
+  }
+}
+
+function roleTests(): void {
+  for (const creator of ['first', 'admin']) {
+    it(`serves the six queue roles on a topic that ${creator} has created`, async () => {
+      const name = `jobs-${creator}`
+      const [topic, group, letters] = [`topic ${name}`, `group ${name}`, `topic dlq.${name}`]
+      const working = [
+        `read ${topic}`,
+        `read,describeConfigs ${group}`,
+        `write,describeConfigs ${letters}`,
+      ]
+      const viewing = [
+        `describe ${topic}`,
+        `describe,describeConfigs ${group}`,
+        `describe ${group}.replay.${name}`,
+        `read ${letters}`,
+      ]
+      if (creator === 'admin') await root.admin.createTopics([name])
+      const creating = creator === 'first' ? [`create ${topic}`] : []
+      await using _first = await addUser(
+        'first',
+        ...working,
+        ...creating,
+        `create ${letters}`,
+        `alterConfigs ${group}`,
+      )
+      await using adder = await addUser('adder', `write ${topic}`)
+      await using worker = await addUser('worker', ...working)
+      await using pauser = await addUser(
+        'pauser',
+        `describe ${topic}`,
+        `describe,describeConfigs,alterConfigs ${group}`,
+      )
+      await using viewer = await addUser('viewer', ...viewing)
+      await using _ = await addUser(
+        'replayer',
+        ...viewing,
+        `read,write ${topic}`,
+        `read ${group}.replay.${name}`,
+      )
+      const warnings: string[] = []
+      await using starter = queue(name, string, {
+        ...nodes.optionsOf('first'),
+        log: (text) => void warnings.push(text),
+      })
+      await (await starter.work({}, () => {})).close()
+      assert.equal(/retention may delete/.test(warnings.join()), creator === 'admin')
+      await queue(name, string, adder).add('bad', { id: 'one', delay: '1s' })
+      await queue(name, string, pauser).pause()
+      await queue(name, string, pauser).resume()
+      for (const command of ['replay', 'discard']) {
+        await failOneJob(worker, name)
+        assert.equal((await queue(name, string, viewer).counts()).failed, 1)
+        nodes.log = ''
+        assert.match((await nodes.run('replayer', `queue ${command} ${name}`)).output, /ed 1 dead/)
+        assert.match(nodes.log, /audit.change_requested.*User:replayer.*\.replay\.jobs/)
+      }
+    })
+  }
+
+  it("keeps the jobs of a topic's owner, and counts them without a dead-letter topic", async () => {
+    await using owner = await addUser('owner', ...owning('kept'))
+    await root.admin.createTopics(['kept', 'expiring'], { configs: { 'retention.ms': 1000 } })
+    const jobs = queue('kept', string, owner)
+    const worker = await jobs.work({ deadLetter: false }, () => {})
+    await send('kept')
+    await jobs.drained()
+    await worker.close()
+    await send('kept')
+    for (const end of [1, 2]) {
+      await send('expiring')
+      await until('retention has run', async () => (await startOf('expiring')) === end)
+    }
+    assert.deepEqual(await jobs.counts(), { waiting: 1, delayed: 0, running: 0, failed: 0 })
+    await jobs.add('job')
+    await until('the change is audited', () => /User:owner.*kept queue\.enable/.test(nodes.log))
+  })
+
+  it('resets no topic that is only named like an internal one', async () => {
+    await root.admin.createTopics(['till-prices-changelog'])
+    assert.match(
+      (await nodes.run('admin', 'streams reset till --yes')).output,
+      /no stored topology/,
+    )
+    await runApp('admin', 'till')
+    await nodes.admin('streams reset till --yes')
+    const left = (await root.admin.listTopics()).filter((name) => name.startsWith('till-'))
+    assert.deepEqual(left, ['till-prices-changelog'])
+  })
+}
+
+function administrationTests(): void {
+  it('uses one client file for Kafka, HTTPS and the registry', async () => {
+    const [http, file] = [`--http ${nodes.urlOf(9644)}`, `${nodes.directory}/bundle`]
+    await nodes.admin(`debug bundle ${http} --file ${file}`)
+    assert.match(gunzipSync(readFileSync(file)).toString(), /shop-eu-counts-changelog/)
+    assert.equal((await nodes.run('nobody', `debug bundle ${http} --file ${file}2`)).code, 6)
+    assert.doesNotMatch((await nodes.run('admin', `doctor ${http}`)).output, /not checked/)
+    await nodes.admin(`top ${http}`)
+    const schema = '{"type":"record","name":"R","fields":[{"name":"n","type":"int"}]}'
+    await nodes.admin(`schema register typed-value ${nodes.write('r.avsc', schema)}`)
+    await nodes.admin('produce typed {"n":4711} --schema')
+    assert.match(await nodes.admin('consume typed --schema --from-beginning --exit'), /4711/)
+    assert.match(await nodes.admin(['sql', 'select * from typed']), /4711/)
+  })
+
+  it('sends its credentials to no other registry', async () => {
+    const received: unknown[] = []
+    const other = createServer(({ headers, url }, response) => {
+      received.push(headers.authorization)
+      response
+        .writeHead(401, url!.startsWith('/odradek') ? { [CLUSTER_HEADER]: 'other' } : {})
+        .end()
+    })
+    await once(other.listen(0, '127.0.0.1'), 'listening')
+    const url = `http://127.0.0.1:${(other.address() as AddressInfo).port}`
+    for (const words of [
+      `list --registry ${url}`,
+      `list --registry ${url}/odradek`,
+      `import ${url}`,
+    ]) {
+      assert.equal((await nodes.run('admin', `schema ${words}`)).code, 6)
+    }
+    other.close()
+    assert.deepEqual([...new Set(received)], [undefined])
+  })
+
+  it('says how to revoke what a deleted user keeps', async () => {
+    await using _ = await addUser('leaver', 'all user Role:readers', 'read topic clicks')
+    const [, command] = /roles remain.*`odradek (.*)`/.exec(
+      await nodes.admin('user delete leaver --yes'),
+    )!
+    await nodes.admin(`${command} --yes`)
+    assert.deepEqual(await root.admin.listAcls({ principal: 'User:leaver' }), [])
+  })
+
+  it('reports a backup whose secrets key has been removed', async () => {
+    await nodes.admin('backup create')
+    const old = readFileSync(`${nodes.directory}/secrets.key`, 'utf8')
+    const fresh = randomBytes(32).toString('base64')
+    const problemCount = async () => (await root.admin.verifyBackup()).problemCount
+    // The guide gives the nodes ten seconds to reload the file, and ten to encrypt again.
+    nodes.write('secrets.key', `${fresh}\n${old}`)
+    await sleep(25_000)
+    assert.equal(await problemCount(), 0)
+    nodes.write('secrets.key', fresh)
+    await until('the key is missing', async () => (await problemCount()) === 1)
+    const { code, output } = await nodes.run('admin', 'backup verify')
+    assert.equal(code, 1)
+    assert.match(output, /secrets\.key\.file lacks/)
+  })
+}
