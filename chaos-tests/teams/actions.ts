@@ -3,7 +3,6 @@
  * the compiler checks that the library calls are complete, so a new one cannot be left out.
  */
 import assert from 'node:assert/strict'
-import type { Command } from 'commander'
 import { withNeededAcls } from '../../cli/client/denials.ts'
 import { HttpClient } from '../../cli/client/http-client.ts'
 import { EXIT, exitCodeOf } from '../../cli/client/session.ts'
@@ -17,6 +16,8 @@ import { type Queue, queue } from '../../libraries/queue/queue.ts'
 import { app } from '../../libraries/streams/app.ts'
 import { sleep } from '../../tools/rig/processes.ts'
 import type { GuideCluster } from './guide-cluster.ts'
+
+type Command = Awaited<ReturnType<typeof makeProgram>>
 
 export interface Target {
   readonly nodes: GuideCluster

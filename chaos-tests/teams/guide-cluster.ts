@@ -83,7 +83,8 @@ export class GuideCluster {
       .replace('node-1.pem', `node-${id}.pem`)
       .replace(/log\.dirs=.*/, `log.dirs=data-${id}`)
       .replace(/(?:(\d)@)?[\w.-]*:(\d{4})\b/g, (_, voter, port) => {
-        return `${voter ? `${voter}@` : ''}localhost:${this.#portOf(Number(voter ?? id), Number(port))}`
+        const address = `localhost:${this.#portOf(Number(voter ?? id), Number(port))}`
+        return voter ? `${voter}@${address}` : address
       })
     const file = this.write(`node-${id}.properties`, text)
     const node = spawn(process.execPath, [program, 'start', file], { cwd: this.directory })

@@ -417,7 +417,7 @@ describe('chaos-tests/sim: health findings', () => {
       const statuses = found.nodes.map(({ status }) => status)
       assert.deepEqual(statuses, ['checked', 'unsupported', 'checked', 'checked'])
       assert.equal(found.isHealthy, true)
-      assert.match(summaryOf(found), /not checked.*: 2$/)
+      assert.match(summaryOf(found), /not checked.*: node 2$/)
     })
   })
 

@@ -215,7 +215,7 @@ describe('rebalancing and resizing', () => {
       )
       await all.start(3)
       await all.until('in sync', () => partitionsOf(all).every(({ isr }) => isr.length === 3))
-      assert.deepEqual(await warningsOf(all), ['uneven-placement cluster'])
+      assert.deepEqual(await warningsOf(all), [])
       await all.withClient((one) => rebalance(one, 'text', NOW))
       assert.deepEqual(leaderCounts(all, [1, 2, 3]), [4, 4, 4])
     }

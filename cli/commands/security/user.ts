@@ -46,7 +46,7 @@ export function addUserCommands(program: Command): void {
         await deleteUser(remoteRequests(cluster), name)
         printStatus(`deleted user ${name}; existing connections stay open`)
         printStatus(
-          `its ACLs and roles remain in effect; to revoke them, run \`odradek acl delete --user ${name}\``,
+          `its ACLs and roles remain; to revoke them, run \`odradek acl delete --user ${name}\``,
         )
       }),
     )

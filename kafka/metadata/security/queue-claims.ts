@@ -6,7 +6,7 @@ import { claimsOf, DENIED_CLAIMS } from '../image/queues.ts'
 import type { MetadataRecord } from '../image/records.ts'
 import type { GroupChange } from './dead-letter-owners.ts'
 
-/** A claim is judged once, so that a queue keeps its jobs when the user who set it up is deleted. */
+/** A claim is judged once, so that a queue keeps its jobs when its first user is deleted. */
 export function decideClaims(
   image: MetadataImage,
   { group, changes }: Pick<GroupChange, 'group' | 'changes'>,
