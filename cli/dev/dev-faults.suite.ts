@@ -115,7 +115,7 @@ describe('cli/dev/dev-faults', function () {
     const { findings } = await api.call('findings', {})
     const slow = findings.filter(({ kind }) => kind === 'slow-node')
     // A busy machine may starve a node, but it does not make the loopback interface slow.
-    assert.doesNotMatch(slow.map(({ evidence }) => evidence).join(), /network is slow/)
+    assert.doesNotMatch(slow.map(({ evidence }) => evidence).join(), /network is slow|is cut/)
   })
 
   it('prints the findings with doctor, and stops although a node is paused', async () => {
