@@ -28,6 +28,8 @@ export interface AclChecks {
 export interface ClientPermissions {
   readonly topicOf: (id: string) => string | undefined
   readonly hasTopic: (name: string) => boolean
+  /** See `AclChecks.epoch`. Undefined for permissions that never change. */
+  epoch?(): number
   /** Checks without an audit log entry, for filtering results. `name` defaults to the cluster. */
   allows(to: Operation, on: Resource, name?: string): boolean
   /** Like `allows`, for what the client explicitly requested. A denial goes to the audit log. */
@@ -87,6 +89,10 @@ export class CheckedAcls implements ClientPermissions {
     this.#subject = subject
     this.topicOf = (id) => port.topicOf(id)
     this.hasTopic = (name) => port.hasTopic(name)
+  }
+
+  epoch(): number {
+    return this.#port.epoch()
   }
 
   allows(to: Operation, on: Resource, name = CLUSTER_NAME): boolean {

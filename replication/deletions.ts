@@ -17,6 +17,7 @@ interface DeletionsDeps {
   readonly clock: Clock
   /** A request is delayed, so `expire` must be called periodically. */
   onWaiting(): void
+  wakeReaders(): void
 }
 
 export class Deletions {
@@ -43,6 +44,7 @@ export class Deletions {
     assert(offset <= this.#replica.highWatermark, 'only committed records are deleted')
     this.#replica.log.advanceLogStart(offset)
     this.#replica.leader?.onWatermark()
+    this.#deps.wakeReaders()
   }
 
   /**

@@ -118,11 +118,12 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     }
     this.#handover = handover
     this.#syncs = new SyncLoop(this)
-    this.tier = new ReplicaTier(this, deps, () => this.reads.wake())
+    const wakeReaders = () => this.reads.wake()
+    this.tier = new ReplicaTier(this, deps, wakeReaders)
     this.lease = new Lease(this, deps)
     this.end = new LogEnd(this, deps)
     this.hold = options.hold ?? new WatermarkHold(deps.nodeId, deps)
-    this.deletions = new Deletions(this, { clock: deps.clock, onWaiting })
+    this.deletions = new Deletions(this, { clock: deps.clock, onWaiting, wakeReaders })
     this.following = new FollowerRole(this, handover, this.deletions)
     const parts = { following: this.following, handover, warnings: new StorageWarnings(this, deps) }
     this.writes = new ReplicaWrites(this, deps, {

@@ -61,6 +61,8 @@ const PREVIOUS = 6
 const NEXT = 7
 const COLUMNS = 8
 const TWO_32 = 2 ** 32
+/** The rank of a removed row. */
+const REMOVED = Number.MAX_SAFE_INTEGER
 
 export class FetchEntries {
   size = 0
@@ -74,6 +76,9 @@ export class FetchEntries {
   #keys: string[] = ['']
   /** Pairs of the high watermark and log start offset last sent in a session. */
   #lastSent: Float64Array | undefined
+  /** In a session, a number for each row that increases along the list. */
+  #ranks: Float64Array | undefined
+  #nextRank = 0
   /** Topic names by row, for sessions that use topic IDs. */
   #names: string[] | undefined
 
@@ -123,6 +128,15 @@ export class FetchEntries {
     return this.#numbers[row * COLUMNS + INDEX]!
   }
 
+  /** Orders the rows of a session. Removed rows come last. */
+  rankOf(row: number): number {
+    return this.#ranks![row]!
+  }
+
+  has(row: number): boolean {
+    return this.rankOf(row) !== REMOVED
+  }
+
   /** Returns the next row, or NO_ROW after the last. */
   after(row: number): number {
     return this.#numbers[row * COLUMNS + NEXT]!
@@ -148,6 +162,7 @@ export class FetchEntries {
   /** Starts tracking what was sent for each partition, as a fetch session requires. */
   beginSession(usesTopicIds: boolean): void {
     this.#lastSent = new Float64Array(2 * this.capacity).fill(-1)
+    this.#ranks = new Float64Array(this.capacity).map(() => this.#nextRank++)
     if (usesTopicIds) this.#names = new Array<string>(this.capacity).fill('')
   }
 
@@ -167,6 +182,7 @@ export class FetchEntries {
     else numbers[previous * COLUMNS + NEXT] = next
     if (next === NO_ROW) this.#last = previous
     else numbers[next * COLUMNS + PREVIOUS] = previous
+    if (this.#ranks !== undefined) this.#ranks[row] = REMOVED
     this.size--
     assert(this.size >= 0)
   }
@@ -185,6 +201,7 @@ export class FetchEntries {
     if (this.#last === NO_ROW) this.first = row
     else numbers[this.#last * COLUMNS + NEXT] = row
     this.#last = row
+    if (this.#ranks !== undefined) this.#ranks[row] = this.#nextRank++
     this.size++
   }
 
@@ -195,6 +212,7 @@ export class FetchEntries {
     this.#numbers = new Int32Array(capacity * COLUMNS)
     this.#keys = new Array<string>(capacity).fill('')
     if (lastSent !== undefined) this.#lastSent = new Float64Array(2 * capacity)
+    if (lastSent !== undefined) this.#ranks = new Float64Array(capacity)
     if (names !== undefined) this.#names = new Array<string>(capacity).fill('')
     let row = this.first
     this.#empty()

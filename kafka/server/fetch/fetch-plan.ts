@@ -8,6 +8,7 @@
  * be in the leader's, so it also gets NOT_LEADER_OR_FOLLOWER: OFFSET_OUT_OF_RANGE would make many
  * clients reset their position.
  */
+
 import { assert } from '../../../base/assert.ts'
 import { CorruptionError } from '../../../base/errors.ts'
 import {
@@ -25,6 +26,7 @@ import { ReadPlan } from '../../../storage/log/partition-log.ts'
 import type { DataPort, Isolation, PartitionPort, TopicPort } from '../../broker.ts'
 import type { ClientPermissions } from '../../client-permissions.ts'
 import { type FetchEntries, FetchEntry, IncludedEntries, NO_ROW } from './fetch-entries.ts'
+import type { SessionWatch } from './session-watch.ts'
 
 /** Maximum size of a partition's response fields, excluding records and aborted transactions. */
 const PARTITION_BYTES = 112
@@ -43,6 +45,10 @@ export interface PlanLimits {
   maxBytes: number
   /** Omit partitions that have not changed since the session's last response (KIP-227). */
   readonly isIncremental: boolean
+  /** Chooses the partitions of an incremental fetch to evaluate. Without it, all are evaluated. */
+  readonly watch: SessionWatch | undefined
+  /** The monotonic time. */
+  readonly nowMs: number
   /** An error code to return for every partition, or 0. */
   readonly refusal: number
   /** The consumer's permissions. */
@@ -91,17 +97,30 @@ export class FetchPlanner {
     this.#reservedBytes = 0
     this.#isFull = false
     this.#lastKey = ''
-    for (let row = entries.first; row !== NO_ROW; row = entries.after(row)) {
-      const entry = this.#entry(included.count)
-      entries.load(row, entry)
-      const hasRoom = !this.#isFull
-      if (this.#evaluate(entry, limits) && hasRoom) this.#want(entry, limits, mayPrefetch)
-      if (isUrgent(entry.error) || isRedirected(entry)) this.isUrgent = true
-      if (limits.isIncremental && !hasChanges(entry)) continue
-      included.add(row, entry.topicKey, hasRoom ? entry.wantedBytes : NOT_LOCATED)
-      this.responseBytes += PARTITION_BYTES + entry.wantedBytes + 3 * entry.topicKey.length
+    const due = limits.watch?.take(limits, limits.nowMs)
+    if (due !== undefined) {
+      for (let i = 0; i < due.length; i++) this.#planRow(due[i]!, limits, mayPrefetch)
+    } else {
+      for (let row = entries.first; row !== NO_ROW; row = entries.after(row)) {
+        this.#planRow(row, limits, mayPrefetch)
+      }
     }
     this.#lastTopic = undefined
+  }
+
+  #planRow(row: number, limits: PlanLimits, mayPrefetch: boolean): void {
+    const { included } = this
+    const entry = this.#entry(included.count)
+    included.entries.load(row, entry)
+    const hasRoom = !this.#isFull
+    const hasRecords = this.#evaluate(entry, limits)
+    if (hasRecords && hasRoom) this.#want(entry, limits, mayPrefetch)
+    if (isUrgent(entry.error) || isRedirected(entry)) this.isUrgent = true
+    const isIncluded = !limits.isIncremental || hasChanges(entry)
+    limits.watch?.settle(row, entry.partition, hasRecords || isIncluded)
+    if (!isIncluded) return
+    included.add(row, entry.topicKey, hasRoom ? entry.wantedBytes : NOT_LOCATED)
+    this.responseBytes += PARTITION_BYTES + entry.wantedBytes + 3 * entry.topicKey.length
   }
 
   /** Returns the entry object for included partition `i`. */

@@ -5,9 +5,11 @@
  * Invariant: a session's partitions change only together with its epoch, so a response that was
  * started in one epoch is never sent in another.
  */
+
 import { assert } from '../../../base/assert.ts'
 import type { Random } from '../../../base/random.ts'
 import { type FetchEntries, NO_ROW } from './fetch-entries.ts'
+import { SessionWatch } from './session-watch.ts'
 
 /** The epoch of a request that creates a session. */
 export const INITIAL_EPOCH = 0
@@ -25,6 +27,8 @@ export function nextEpoch(epoch: number): number {
 export interface SessionUser {
   /** Called when a newer request arrives in the session, which makes this one obsolete. */
   onSuperseded(): void
+  /** Ends the wait for data. */
+  hurry(): void
 }
 
 export class FetchSession {
@@ -37,6 +41,8 @@ export class FetchSession {
   readonly entries: FetchEntries
   /** The request that is currently delayed or being responded to. */
   user: SessionUser | undefined
+  /** Undefined once the session has left the cache. */
+  watch: SessionWatch | undefined
   readonly #index: RowIndex
 
   /** Takes ownership of a full fetch's entries. For a repeated partition, the last one wins. */
@@ -53,6 +59,7 @@ export class FetchSession {
     this.usedMs = options.nowMs
     this.entries = options.entries
     this.entries.beginSession(options.usesTopicIds)
+    this.watch = new SessionWatch(options.entries)
     this.#index = new RowIndex(options.entries, options.seed)
     for (let row = this.entries.first; row !== NO_ROW; row = this.entries.after(row)) {
       const before = this.#index.find(this.entries.keyOf(row), this.entries.indexOf(row))
@@ -64,11 +71,15 @@ export class FetchSession {
   /** Returns a partition's row, appending one if it is new to the session. */
   open(topicKey: string, index: number): number {
     const known = this.#index.find(topicKey, index)
-    if (known !== NO_ROW) return known
+    if (known !== NO_ROW) {
+      this.watch?.mark(known)
+      return known
+    }
     const isNumberedAnew = this.entries.isFull
     const row = this.entries.add(topicKey, index)
-    if (isNumberedAnew) this.#index.rebuild()
+    if (isNumberedAnew) this.#onRenumbered()
     else this.#index.add(row)
+    this.watch?.add(row)
     return row
   }
 
@@ -79,6 +90,7 @@ export class FetchSession {
 
   #remove(row: number): void {
     this.#index.remove(row)
+    this.watch?.remove(row)
     this.entries.remove(row)
   }
 
@@ -87,7 +99,18 @@ export class FetchSession {
     const { entries } = this
     if (entries.capacity <= SMALL || entries.size * 4 > entries.capacity) return
     entries.makeRoom(entries.size)
+    this.#onRenumbered()
+  }
+
+  #onRenumbered(): void {
     this.#index.rebuild()
+    this.watch?.clear()
+  }
+
+  close(): void {
+    if (this.watch?.waiter !== undefined) this.user?.hurry()
+    this.watch?.clear()
+    this.watch = undefined
   }
 }
 
@@ -130,6 +153,7 @@ export class FetchSessionCache {
     const session = this.#sessions.get(id)
     if (session === undefined) return
     this.#sessions.delete(id)
+    session.close()
     this.partitionCount -= session.entries.size
     assert(this.partitionCount >= 0)
   }
@@ -218,7 +242,7 @@ class RowIndex {
 
   #evict(): void {
     const { capacity } = this.#entries
-    const bits = Math.max(1, 32 - Math.clz32(capacity - 1))
+    const bits = 32 - Math.clz32(Math.max(1, capacity - 1))
     this.#shift = 32 - bits
     this.#heads = new Int32Array(2 ** bits).fill(NO_ROW)
     this.#nexts = new Int32Array(capacity)

@@ -5,8 +5,9 @@
  * There is no zero-copy transfer as in Kafka, because Node has no sendfile for sockets. Batches are
  * read into buffers and written to the socket without being decoded.
  *
- * Invariants: a delayed fetch has a deadline and a waiter on each of its partitions, and both are
- * removed however it ends. It is re-evaluated at most once per event loop iteration.
+ * Invariants: a delayed fetch has a deadline, and waits on its session or else on each of its
+ * partitions. Both are removed however it ends. It is re-evaluated at most once per event loop
+ * iteration.
  */
 import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
@@ -338,6 +339,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
 
   /** Called when the connection has closed. */
   onAbandoned(ticket: FetchTicket): void {
+    if (ticket.session?.user === ticket) ticket.session.watch?.clear()
     if (ticket.isReading) {
       ticket.parted?.proceed()
       return // the ticket completes when the read does
@@ -368,6 +370,8 @@ export class FetchHandler implements Flushable, FetchTicketListener {
       listener: ticket.owner!.listener,
       maxBytes: ticket.maxBytes,
       isIncremental: ticket.isIncremental,
+      watch: ticket.session?.watch,
+      nowMs: this.#deps.clock.monotonicMs(),
       refusal: ticket.refusal,
       permissions: ticket.permissions,
     }
@@ -439,11 +443,16 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     if (ticket.isWaiting) return
     ticket.isWaiting = true
     this.#deps.probe.waitingFetches++
+    this.#deps.wheel.add(ticket, ticket.waitsUntilMs)
+    const watch = ticket.session?.watch
+    if (watch !== undefined) {
+      watch.waiter = ticket
+      return
+    }
     const partitions = this.#planner.partitionsOf(ticket.entries, ticket.usesTopicIds)
     // An indexed loop avoids an iterator allocation per element.
     for (let i = 0; i < partitions.length; i++) partitions[i]!.reads.addDataWaiter(ticket)
     ticket.waitsOn = partitions
-    this.#deps.wheel.add(ticket, ticket.waitsUntilMs)
   }
 
   #stopWaiting(ticket: FetchTicket): void {
@@ -453,7 +462,8 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     if (!ticket.isWaiting) return
     ticket.isWaiting = false
     this.#deps.probe.waitingFetches--
-    const { waitsOn } = ticket
+    const { waitsOn, session } = ticket
+    if (session?.watch !== undefined) session.watch.waiter = undefined
     for (let i = 0; i < waitsOn.length; i++) waitsOn[i]!.reads.removeDataWaiter(ticket)
     ticket.waitsOn = EMPTY_ARRAY
     this.#deps.wheel.remove(ticket)
