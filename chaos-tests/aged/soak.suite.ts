@@ -19,6 +19,8 @@ const SETTINGS = {
   'log.retention.check.interval.ms': '2000',
   'log.segment.delete.delay.ms': '1000',
   'log.cleaner.backoff.ms': '2000',
+  // Transaction markers would otherwise stay for a day, and make compaction ever less frequent.
+  'log.cleaner.delete.retention.ms': '20000',
   'group.initial.rebalance.delay.ms': '0',
   'offsets.topic.num.partitions': '3',
   'offsets.retention.minutes': '1',

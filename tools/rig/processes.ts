@@ -236,8 +236,9 @@ export class ServerProcess {
   /** Stops the server and removes its directory. */
   async remove(): Promise<void> {
     await this.stop()
-    const { peer, program, isDamaged } = this.options
-    const isChecked = peer === 'odradek' && program === undefined && isDamaged !== true
+    const { peer, isDamaged } = this.options
+    const isChecked =
+      peer === 'odradek' && this.#main().startsWith(join(REPOSITORY, 'dist')) && isDamaged !== true
     const lines = isChecked ? this.logTail(Number.POSITIVE_INFINITY).split('\n') : []
     const report = lines.find((line) => reportsCorruption(line))
     await rm(this.directory, { recursive: true, force: true })
