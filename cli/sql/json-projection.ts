@@ -1,6 +1,7 @@
 /**
  * Copies the members that a query needs out of a JSON object, and only validates the others. It
- * allocates nothing, which makes it several times faster than `JSON.parse`.
+ * allocates nothing, which makes it faster than `JSON.parse`. Characters are written as their
+ * codes, because the bundler turns constants into variables, which are slower.
  */
 import { isUtf8 } from 'node:buffer'
 
@@ -12,20 +13,8 @@ const LOOP_BYTES_MAX = 64
 /** A double holds any number of this many digits. */
 const DIGITS_MAX = 15
 /** The position after text that is not JSON. No byte is there, so every later step fails too. */
-const INVALID = 2 ** 29
+const INVALID = 0x2000_0000
 
-const QUOTE = 0x22
-const PLUS = 0x2b
-const COMMA = 0x2c
-const MINUS = 0x2d
-const DOT = 0x2e
-const ZERO = 0x30
-const COLON = 0x3a
-const ARRAY_START = 0x5b
-const BACKSLASH = 0x5c
-const ARRAY_END = 0x5d
-const OBJECT_START = 0x7b
-const OBJECT_END = 0x7d
 const ESCAPED = new Set(Buffer.from('"\\/bfnrt'))
 const HEX_DIGITS = new Set(Buffer.from('0123456789abcdefABCDEF'))
 const WORDS = [true, false, null].map((value) => ({ value, bytes: Buffer.from(String(value)) }))
@@ -52,7 +41,7 @@ export class JsonProjection {
   readonly #isNeeded: (name: string) => boolean
   readonly #known = new Map<string, Name>()
   #last: Name | undefined
-  /** The value that was skipped last, or undefined if it needs a parser. */
+  /** The value that was skipped last: 0 for a number, and undefined if it needs a parser. */
   #value: unknown
   #isAscii = true
 
@@ -62,28 +51,30 @@ export class JsonProjection {
 
   /** Returns false if the text must be parsed whole: it is invalid or deep, or has a new name. */
   read(json: Buffer): boolean {
-    if (json[0] !== OBJECT_START) return false
+    if (json[0] !== 0x7b /* { */) return false
     if (this.output.length < json.length) this.output = Buffer.alloc(2 * json.length, '{')
     this.length = 1
     this.count = 0
     this.isPlain = true
     this.#isAscii = true
-    const end = afterSpace(json, this.#afterContainer(json, 0, 0))
-    this.output[this.length++] = OBJECT_END
+    let end = this.#afterContainer(json, 0, 0)
+    while (end < json.length && isSpace(json[end]!)) end++
+    this.output[this.length++] = 0x7d /* } */
     return end === json.length && (this.#isAscii || isUtf8(json))
   }
 
   #afterContainer(json: Buffer, start: number, depth: number): number {
-    const closer = json[start] === OBJECT_START ? OBJECT_END : ARRAY_END
+    const closer = json[start] === 0x7b /* { */ ? 0x7d /* } */ : 0x5d /* ] */
     let at = afterSpace(json, start + 1)
     if (json[at] === closer) return at + 1
     while (depth < DEPTH_MAX) {
       at =
-        closer === OBJECT_END
+        closer === 0x7d /* } */
           ? this.#afterMember(json, at, depth)
           : this.#afterValue(json, at, depth)
+      if (at >= json.length) break
       at = afterSpace(json, at)
-      if (json[at] !== COMMA) return json[at] === closer ? at + 1 : INVALID
+      if (json[at] !== 0x2c /* , */) return json[at] === closer ? at + 1 : INVALID
       at = afterSpace(json, at + 1)
     }
     return INVALID
@@ -94,21 +85,21 @@ export class JsonProjection {
     if (depth === 0 && name === undefined) return INVALID
     const nameEnd = name ? start + name.bytes.length : this.#afterString(json, start)
     const colon = afterSpace(json, nameEnd)
-    if (json[colon] !== COLON) return INVALID
+    if (json[colon] !== 0x3a /* : */) return INVALID
     const valueStart = afterSpace(json, colon + 1)
     const end = this.#afterValue(json, valueStart, depth)
     if (!name?.isNeeded || end >= INVALID) return end
     const { output } = this
     let { length } = this
-    if (this.count > 0) output[length++] = COMMA
+    if (this.count > 0) output[length++] = 0x2c /* , */
     for (let at = start; at < nameEnd; at++) output[length++] = json[at]!
-    output[length++] = COLON
+    output[length++] = 0x3a /* : */
     if (end - valueStart > LOOP_BYTES_MAX) length += json.copy(output, length, valueStart, end)
     else for (let at = valueStart; at < end; at++) output[length++] = json[at]!
     this.length = length
     this.isPlain &&= name.isPlain && this.#value !== undefined
     this.names[this.count] = name.text
-    this.values[this.count++] = this.#value
+    this.values[this.count++] = this.#value === 0 ? magnitudeAt(json, valueStart, end) : this.#value
     return end
   }
 
@@ -141,9 +132,9 @@ export class JsonProjection {
 
   #afterValue(json: Buffer, start: number, depth: number): number {
     const first = json[start]!
-    if (first === QUOTE) return this.#afterString(json, start)
-    if (first === MINUS || isDigit(first)) return this.#afterNumber(json, start)
-    if (first === OBJECT_START || first === ARRAY_START) {
+    if (first === 0x22 /* " */) return this.#afterString(json, start)
+    if (first === 0x2d /* - */ || isDigit(first)) return this.#afterNumber(json, start)
+    if (first === 0x7b /* { */ || first === 0x5b /* [ */) {
       const end = this.#afterContainer(json, start, depth + 1)
       this.#value = undefined
       return end
@@ -156,54 +147,60 @@ export class JsonProjection {
   }
 
   #afterString(json: Buffer, start: number): number {
-    if (json[start] !== QUOTE) return INVALID
+    if (json[start] !== 0x22 /* " */) return INVALID
     this.#value = ''
     for (let at = start + 1, end = json.length; at < end; at++) {
       const byte = json[at]!
-      if (byte > QUOTE && byte < 0x80 && byte !== BACKSLASH) continue
-      if (byte === QUOTE) {
-        const isTime = at > start + 5 && (json[start + 5] === MINUS || json[start + 3] === COLON)
+      if (byte > 0x22 /* " */ && byte < 0x80 && byte !== 0x5c /* \ */) continue
+      if (byte === 0x22 /* " */) {
+        const isTime =
+          at > start + 5 && (json[start + 5] === 0x2d /* - */ || json[start + 3] === 0x3a) /* : */
         if (isTime && this.#value === '') this.#value = '00:'
         return at + 1
       }
       if (byte < 0x20) break
       if (byte >= 0x80) this.#isAscii = false
-      if (byte !== BACKSLASH || ESCAPED.has(json[++at]!)) continue
+      if (byte !== 0x5c /* \ */ || ESCAPED.has(json[++at]!)) continue
       // An escape with \u may be a lone surrogate.
-      if (json[at] !== 0x75) break
+      if (json[at] !== 0x75 /* u */) break
       for (let left = 4; left > 0; left--) if (!HEX_DIGITS.has(json[++at]!)) return INVALID
       this.#value = undefined
     }
     return INVALID
   }
 
-  /** Leaves out the sign, which has no effect on the type. */
   #afterNumber(json: Buffer, start: number): number {
-    const first = json[start] === MINUS ? start + 1 : start
-    const point = json[first] === ZERO ? first + 1 : afterDigits(json, first)
-    const end = json[point] === DOT ? afterDigits(json, point + 1) : point
-    this.#value = undefined
-    if (json[end] === 0x65 || json[end] === 0x45) {
-      return afterDigits(
-        json,
-        json[end + 1] === PLUS || json[end + 1] === MINUS ? end + 2 : end + 1,
-      )
-    }
-    if (end - first > DIGITS_MAX) return end
-    let digits = 0
-    let unit = 1
-    for (let at = first; at < end; at++) {
-      if (at !== point) digits = 10 * digits + json[at]! - ZERO
-      if (at > point) unit *= 10
-    }
-    this.#value = digits / unit
-    return end
+    const first = json[start] === 0x2d /* - */ ? start + 1 : start
+    const point = json[first] === 0x30 /* 0 */ ? first + 1 : afterDigits(json, first)
+    const end = json[point] === 0x2e /* . */ ? afterDigits(json, point + 1) : point
+    const hasExponent = json[end] === 0x65 /* e */ || json[end] === 0x45 /* E */
+    this.#value = hasExponent || end - first > DIGITS_MAX ? undefined : 0
+    if (!hasExponent) return end
+    return afterDigits(
+      json,
+      json[end + 1] === 0x2b /* + */ || json[end + 1] === 0x2d /* - */ ? end + 2 : end + 1,
+    )
   }
 }
 
-const isDigit = (byte: number): boolean => byte >= ZERO && byte <= ZERO + 9
-const isSpace = (byte: number): boolean =>
-  byte === 0x20 || byte === 0x0a || byte === 0x0d || byte === 0x09
+/** Reads a short number. Leaves out the sign, which has no effect on the type. */
+function magnitudeAt(json: Buffer, start: number, end: number): number {
+  let digits = 0
+  let unit = 0
+  for (let at = start; at < end; at++) {
+    unit = json[at] === 0x2e /* . */ ? 1 : 10 * unit
+    if (isDigit(json[at]!)) digits = 10 * digits + json[at]! - 0x30 /* 0 */
+  }
+  return digits / (unit || 1)
+}
+
+function isDigit(byte: number): boolean {
+  return byte >= 0x30 /* 0 */ && byte <= 0x39 /* 9 */
+}
+
+function isSpace(byte: number): boolean {
+  return byte === 0x20 || byte === 0x0a || byte === 0x0d || byte === 0x09
+}
 
 function afterDigits(json: Buffer, start: number): number {
   let at = start
@@ -213,11 +210,12 @@ function afterDigits(json: Buffer, start: number): number {
 
 function afterSpace(json: Buffer, start: number): number {
   let at = start
-  while (at < json.length && isSpace(json[at]!)) at++
+  while (json[at]! <= 0x20 && isSpace(json[at]!)) at++
   return at
 }
 
 function startsWith(json: Buffer, start: number, bytes: Buffer): boolean {
-  for (let at = 0; at < bytes.length; at++) if (json[start + at] !== bytes[at]) return false
+  for (let at = 0, end = bytes.length; at < end; at++)
+    if (json[start + at] !== bytes[at]) return false
   return true
 }

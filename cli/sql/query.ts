@@ -68,7 +68,10 @@ export class Query {
   async #run(connection: DuckDBConnection, prefix: string): Promise<boolean> {
     const { sql, format, isExact } = this.#options
     if (this.#tokens.length === 0) {
-      await connection.extractStatements(sql).catch((cause: unknown) => {
+      await connection.extractStatements(sql).catch(async (cause: unknown) => {
+        const tokens = await tokensOf(connection, sql).catch(() => undefined)
+        if (tokens && statementsOf(tokens).length === 0)
+          throw new UserError('the query is empty', EXIT.usage)
         const name = UNQUOTED_TOPIC.exec(sql)?.[1]
         const hint = name ? `\nIf ${name} is a topic, write its name in double quotes.` : ''
         rethrow(EXIT.usage)(new Error(messageOf(cause) + hint, { cause }))
@@ -77,7 +80,6 @@ export class Query {
       this.#usage = await FieldUsage.of(connection, sql, this.#tokens)
     }
     const statements = statementsOf(this.#tokens)
-    if (statements.length === 0) throw new UserError('the query is empty', EXIT.usage)
     const topics = await this.#findTopics()
     // The ends are looked up before any topic is read, so that they belong to one moment.
     const stable = await Promise.all(topics.map((topic) => stableEnds(this.#cluster, topic)))

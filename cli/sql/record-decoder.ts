@@ -31,6 +31,8 @@ const INEXACT = /\d[\d.]{15}|\d[eE][+-]?\d{3,}\s*[,}\]]/
 const ESCAPE = /\\ud[89ab]..\\ud[c-f]..|\\ud[89a-f]..|\\./gi
 const OBJECT_START = /^\s*\{/
 const MISFITS_MAX = 10
+/** If most of a record has to be parsed anyway, this many more are parsed without a projection. */
+const UNPROJECTED_RECORDS = 20
 
 type Place = Pick<ConsumedRecord, 'partition' | 'offset'>
 
@@ -62,13 +64,13 @@ export function textOf(bytes: Buffer): string {
 
 export class RecordDecoder {
   #sources: SchemaSources | undefined
-  #isForeign: boolean | undefined
   readonly usage: FieldUsage
   readonly #needs = (name: string) => this.usage.needs(name)
   readonly #isNamed = (name: string) => this.usage.named.has(name)
   readonly #needsValue: boolean
   readonly #projection = new JsonProjection(this.#needs)
   #shape = new JsonShape(this.#isNamed)
+  #unprojected = 0
   #unresolved: string | undefined
   readonly #declared = new Map<ParsedSchema, Map<string | undefined, ValueType>>()
   #hasTypeField = false
@@ -177,8 +179,7 @@ export class RecordDecoder {
     const { isForeign, isRequired } = this.#sources!
     try {
       const result = await request
-      this.#isForeign ??= await isForeign()
-      if (!this.#isForeign) return result
+      if (isRequired || !(await isForeign())) return result
     } catch (error) {
       const isUnreachable = error instanceof RegistryError && error.code === UNAVAILABLE
       if (!isUnreachable || isRequired) throw userErrorOf(error)
@@ -192,9 +193,10 @@ export class RecordDecoder {
     const key = decodedKey ? textOfData(decodedKey.data) : record.key && textOf(record.key)
     if (record.value === null) return { key, value: null, fields: null, isTyped: false }
     const projection = this.#projection
-    if (!found && !this.#needsValue && projection.read(record.value)) {
+    if (!found && !this.#needsValue && --this.#unprojected < 0 && projection.read(record.value)) {
       const { isPlain, output, length } = projection
       if (isPlain) this.#shape.addProjected(projection)
+      else if (2 * length > record.value.length) this.#unprojected = UNPROJECTED_RECORDS
       const fields = isPlain ? projection : this.infer(output.toString('utf8', 0, length), record)
       return { key, value: '', fields, isTyped: false }
     }
@@ -206,7 +208,10 @@ export class RecordDecoder {
       const fields = found ? null : this.infer(text, record)
       return { key, value: this.#needsValue ? text : '', fields, isTyped: Boolean(found) }
     }
-    const schema = found.schema!
+    return this.#decodedRow(record, key, found.schema!, decoded)
+  }
+
+  #decodedRow(record: Place, key: string | null, schema: ParsedSchema, decoded: Decoded) {
     const rowOf = (type: ValueType): Row => {
       const { data } = decoded
       const value = this.#needsValue ? textOfData(data) : ''

@@ -351,6 +351,7 @@ describe('cli/sql', () => {
     const { child, done } = start('sql')
     child.stdin.end(text.replace('show tables', 'from my-topic'))
     assert.match((await done).err, /my-topic .* double quotes/)
+    assert.match((await run('-- nothing\n;')).err, /is empty/)
   })
 
   it('multiplies with doubles only if exact decimals overflow, even in a late row', async () => {

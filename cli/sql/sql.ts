@@ -102,6 +102,11 @@ async function runSql(cluster: Cluster, sql: string, options: SqlOptions, hasReg
   const format = options.output === 'csv' ? csv : formatOf(options.output)
   const everyMs = options.watch === undefined ? undefined : intervalOf(options.watch)
   checkedRange(options, clock.nowMs())
+  let verdict: Promise<boolean> | undefined
+  const isForeign = () => {
+    verdict ??= isForeignRegistry(cluster, options)
+    return verdict
+  }
   const query = new Query(cluster, new Database(), {
     sql: withBoundedRowGroups(sql),
     format,
@@ -109,7 +114,7 @@ async function runSql(cluster: Cluster, sql: string, options: SqlOptions, hasReg
     isRepeated: everyMs !== undefined,
     isExact: options.exact === true,
     decoderOf: async (topic, usage) =>
-      new RecordDecoder(await sourcesOf(cluster, topic, options, hasRegistry), usage),
+      new RecordDecoder(await sourcesOf(topic, options, hasRegistry, isForeign), usage),
   })
   const isRedrawn = everyMs !== undefined && process.stdout.isTTY
   let shown: readonly string[] = []
@@ -147,10 +152,10 @@ function intervalOf(text: string): number {
 
 /** The default registry is local, so its IDs mean nothing for the records of a remote cluster. */
 async function sourcesOf(
-  cluster: Cluster,
   topic: string,
   options: SqlOptions,
   isRequired: boolean,
+  isForeign: () => Promise<boolean>,
 ) {
   if (!isRequired && !addressesOf(options.bootstrap).every((one) => LOOPBACK.test(one))) {
     return undefined
@@ -159,7 +164,6 @@ async function sourcesOf(
     const catalog = new Catalog(client)
     const key = new TopicJson(catalog, topic, 'key', { ...options, omitsIds: true })
     const value = new TopicJson(catalog, topic, 'value', { ...options, omitsIds: true })
-    const isForeign = async () => !isRequired && isForeignRegistry(cluster, options)
     return { key, value, isRequired, isForeign }
   })
 }

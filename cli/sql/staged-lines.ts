@@ -24,12 +24,16 @@ export const FIELDS = `CASE WHEN f = '${SAME_AS_VALUE}' THEN ${textIn('v')} ELSE
 
 export class StagedLines {
   #bytes = Buffer.alloc(0)
+  /** Consecutive records often have the same timestamp. */
+  #time = { ms: 0, text: '0' }
   sizeBytes = 0
 
   add(record: ConsumedRecord, { key, value, fields, isTyped }: Row): void {
     this.#integer(record.partition)
     this.#integer(record.offset)
-    this.#cell(String(record.timestampMs))
+    if (record.timestampMs !== this.#time.ms)
+      this.#time = { ms: record.timestampMs, text: String(record.timestampMs) }
+    this.#cell(this.#time.text)
     // A binary key must differ from the text that spells it.
     this.#text(key, key?.includes('\\x') && key !== record.key!.toString())
     this.#text(record.headers.length === 0 ? null : jsonOfHeaders(record))
@@ -54,7 +58,7 @@ export class StagedLines {
     for (let limit = 10; value >= limit; limit *= 10) length++
     const bytes = this.#reserve(length)
     for (let at = length - 1, rest = value; at >= 0; at--, rest = Math.floor(rest / 10)) {
-      bytes[this.sizeBytes + at] = 0x30 + (rest % 10)
+      bytes[this.sizeBytes + at] = 0x30 + (rest - 10 * Math.floor(rest / 10))
     }
     this.sizeBytes += length
     this.#mark(SEPARATOR)

@@ -3,6 +3,7 @@
  */
 
 import { UserError } from '../../base/errors.ts'
+import { trackAllocation } from '../../base/real/young.ts'
 import { counted } from '../../base/units.ts'
 import { lookUpOffsets } from '../../libraries/client/admin/offset-lookup.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
@@ -80,6 +81,7 @@ function* recordsIn(
     const reader = new BatchReader(batches)
     const end = ends.get(batches.partition)!
     while (reader.next() && reader.offset < end) if (isWithin(range, reader)) yield reader.record()
+    trackAllocation(batches.end - batches.start)
   }
 }
 
