@@ -109,7 +109,7 @@ export class ColumnTypes {
     const name = path.at(-1)!
     if ('items' in type) return { ...type, items: this.#checked(type.items, path) }
     if (type.kind === 'unknown') {
-      // Only the type NULL compares with both text and numbers, but a stored column of it is useless.
+      // Only the type NULL compares with both text and numbers, but it can store no later value.
       const isOperand = usage.stores
         ? USES.some((use) => usage.hasRole(name, use))
         : usage.named.has(name)

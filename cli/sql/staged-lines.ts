@@ -18,7 +18,8 @@ const SHORT_LENGTH = 32
 const SPARE_BYTES = 16
 
 export const textIn = (cell: string): string =>
-  `CASE WHEN prefix(${cell}, '${PLAIN}') THEN substr(${cell}, 2) ELSE decode(from_base64(${cell}[2:])) END`
+  `CASE WHEN prefix(${cell}, '${PLAIN}') THEN substr(${cell}, 2)
+  ELSE decode(from_base64(${cell}[2:])) END`
 
 export const FIELDS = `CASE WHEN f = '${SAME_AS_VALUE}' THEN ${textIn('v')} ELSE ${textIn('f')} END`
 

@@ -38,7 +38,8 @@ const files = [
   ...['decimal', 'date', 'datetime', 'timeofday', 'money'].map((name) => `google/type/${name}`),
   'confluent/type/decimal',
 ]
-export const PROTOBUF_HEAD = `syntax = "proto3"; ${files.map((one) => `import "${one}.proto";`).join(' ')}`
+export const PROTOBUF_HEAD = `syntax = "proto3";
+  ${files.map((one) => `import "${one}.proto";`).join(' ')}`
 
 const having = (type: string, field: string, values: unknown[] = [2, 9, 10]): Ordered => [
   type,
