@@ -9,6 +9,57 @@ import { Site } from './backlog/site.ts'
 
 const uploads = topic('uploads', { key: string, value: json<number>() })
 
+/** The length of a burst, and the duration of a call before and during `close()`. */
+const BURSTS: [number, number, number][] = [
+  [50, 10, 200],
+  [50, 50, 500],
+  [20, 500, 1000],
+  [50, 20, 400],
+  [50, 25, 500],
+  [50, 100, 500],
+  [50, 200, 400],
+  [20, 100, 100],
+  [200, 10, 100],
+]
+
+/** Starts 16 handlers on a backlog of bursts, and resolves after the first call. */
+async function startUploads(site: Site, runner: string, length: number, firstMs: number) {
+  await site.create('uploads', 1)
+  const records = Array.from({ length: 40 * length }, (_, value) => {
+    return { key: `${Math.floor(value / length)}`, value }
+  })
+  await site.write('uploads', records)
+  const handled: number[] = []
+  let [callMs, startedCount, peak] = [firstMs, 0, 0]
+  const handle = async (value: number) => {
+    peak = Math.max(peak, ++startedCount - handled.length)
+    await delay(site.client.clock, callMs)
+    handled.push(value)
+  }
+  const options = { concurrency: 16 }
+  const devices = app('devices', (t) => t.each('store', uploads, options, handle))
+  const client = clientOn(site.all.connect(), new SimRandom(1))
+  const consume = () =>
+    client.consume(uploads, { ...options, group: 'g' }, ({ value }) => handle(value!))
+  const running = await (runner === 'each'
+    ? site.start('a', () => devices)
+    : site.all.ask(consume()))
+  while (handled.length === 0) await site.runFor(callMs)
+  return {
+    get peak() {
+      return peak
+    },
+    /** Slows the handler, closes, checks that no gap is left, and returns how long it took. */
+    async closeAt(slowMs: number): Promise<number> {
+      callMs = slowMs
+      const startMs = site.all.cluster.nowMs
+      await site.all.ask(running.close())
+      assert.equal(handled.length, Math.max(...handled) + 1)
+      return site.all.cluster.nowMs - startMs
+    },
+  }
+}
+
 describe('closing during bursts of one key', () => {
   for (const concurrency of shortOrLong([16], [16, 64])) {
     for (const callMs of shortOrLong([2500], [1000, 2500])) {
@@ -37,36 +88,23 @@ describe('closing during bursts of one key', () => {
   }
 
   for (const runner of ['each', 'consume']) {
-    for (const quickMs of shortOrLong([10, 50], [10, 20, 25, 50, 100])) {
-      it(`leaves no gap if calls of ${quickMs} ms slow 20-fold in ${runner}`, () =>
+    for (const [length, callMs, slowMs] of shortOrLong(BURSTS.slice(0, 3), BURSTS)) {
+      it(`overlaps ${length} calls of ${callMs} ms in ${runner}, and drains at ${slowMs} ms`, () =>
         Site.play('slowed', async (site) => {
-          await site.create('uploads', 1)
-          const records = Array.from({ length: 2000 }, (_, value) => {
-            return { key: `${Math.floor(value / 50)}`, value }
-          })
-          await site.write('uploads', records)
-          const handled: number[] = []
-          let callMs = quickMs
-          const handle = async (value: number) => {
-            await delay(site.client.clock, callMs)
-            handled.push(value)
-          }
-          const options = { concurrency: 16 }
-          const devices = app('devices', (t) => t.each('store', uploads, options, handle))
-          const client = clientOn(site.all.connect(), new SimRandom(1))
-          const consume = () =>
-            client.consume(uploads, { ...options, group: 'g' }, ({ value }) => handle(value!))
-          const running = await (runner === 'each'
-            ? site.start('a', () => devices)
-            : site.all.ask(consume()))
-          while (handled.length < 45) await site.runFor(quickMs)
-          callMs *= 20
-          const startMs = site.all.cluster.nowMs
-          await site.all.ask(running.close())
-          const tookMs = site.all.cluster.nowMs - startMs
-          assert.ok(tookMs < (quickMs < 50 ? 52 : 12) * callMs, `${tookMs} ms`)
-          assert.equal(handled.length, Math.max(...handled) + 1)
+          const run = await startUploads(site, runner, length, callMs)
+          await site.runFor(1.5 * length * callMs)
+          // A consumer lets at most 256 records wait.
+          const least = runner === 'each' ? 16 : Math.floor(256 / length)
+          assert.ok(run.peak >= least, `${run.peak} calls at a time`)
+          assert.ok((await run.closeAt(slowMs)) < (length + 2) * slowMs)
         }))
     }
+
+    it(`does not pass a burst that needs most of a drain in ${runner}`, () =>
+      Site.play('long', async (site) => {
+        const run = await startUploads(site, runner, 50, 500)
+        await site.runFor(5000)
+        assert.ok((await run.closeAt(1000)) < 2000)
+      }))
   }
 })

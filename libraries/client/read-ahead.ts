@@ -7,8 +7,8 @@
  * margin, because it can slow down at any time.
  */
 
-/** A short burst needs at most this part of a drain's timeout, so it fits if calls slow 20-fold. */
-const BURST_PART = 1 / 22
+/** The part of a drain's timeout that the waiting records may need. */
+export const DRAIN_PART = 0.5
 /** The weight of an earlier duration in an estimate falls by this factor with each call. */
 export const ESTIMATE_DECAY = 0.9
 
@@ -28,7 +28,7 @@ export function nextEstimateMs(estimateMs: number | undefined, tookMs: number): 
 }
 
 /**
- * Returns how many records of a key may wait as a short burst, or 0. `burstLength` is the number of
+ * Returns how many records of a key may wait as a burst, or 0. `burstLength` is the number of
  * consecutive records that the key has received, of which `depth` are waiting. If it has had others
  * since it was last idle, it is a hot key, and reading further would not raise the throughput.
  * `handlerMs` is the estimate for the calls of all keys.
@@ -40,7 +40,7 @@ export function burstMaxOf(
   drainTimeoutMs: number,
 ): number {
   if (burstLength < depth + (pace?.count ?? 0)) return 0
-  const burstMs = drainTimeoutMs * BURST_PART
+  const burstMs = drainTimeoutMs * DRAIN_PART
   if (pace !== undefined) return burstMs / pace.callMs - pace.count
   // If each burst had to be measured first, those shorter than this would leave handlers idle.
   return Math.min(concurrency, burstMs / (handlerMs ?? Infinity))

@@ -14,7 +14,10 @@ export interface Ticket {
 }
 
 interface Chunk {
+  readonly batches: FetchedBatches
   readonly reader: BatchReader
+  /** A second reader for `recurs`. It only moves forward, so each record is examined once. */
+  ahead?: BatchReader
   readonly sizeBytes: number
 }
 
@@ -27,6 +30,8 @@ type State = 'open' | 'draining' | 'halted' | 'dropped'
 const CHUNK_OBJECT_BYTES = 512
 /** Batches that would keep a response of this many times their size alive are copied out of it. */
 const PINNED_MAX = 4
+/** The number of records after a run of one key that `recurs` examines. */
+const RECURRENCE_RECORDS = 8
 
 export class Claim {
   readonly topic: string
@@ -129,7 +134,8 @@ export class Claim {
     }
     const sizeBytes = end - start + CHUNK_OBJECT_BYTES
     if (this.#unread.length === 0) this.#readTo = fetched.fromOffset
-    this.#unread.push({ reader: new BatchReader({ ...fetched, ...copy }), sizeBytes })
+    const batches = { ...fetched, ...copy }
+    this.#unread.push({ batches, reader: new BatchReader(batches), sizeBytes })
     this.sizeBytes += sizeBytes
   }
 
@@ -158,6 +164,20 @@ export class Claim {
       this.#free()
     }
     return undefined
+  }
+
+  /** Whether the current fetch has the key again soon after its run. Throws CorruptionError. */
+  recurs(key: string): boolean {
+    const chunk = this.#unread[0]
+    if (chunk === undefined) return false
+    chunk.ahead ??= new BatchReader(chunk.batches)
+    for (let others = 0; others < RECURRENCE_RECORDS && chunk.ahead.next(); ) {
+      const { offset, bytes, keyStart, keyLength } = chunk.ahead
+      if (offset < this.#readTo) continue
+      if (bytes.toString('latin1', keyStart, keyStart + keyLength) !== key) others++
+      else if (others > 0) return true
+    }
+    return false
   }
 
   /** Covers the records from `offset` up to the next ticket. */

@@ -11,7 +11,7 @@ import { ProcessingError } from '../errors.ts'
 import type { ConsumedRecord } from '../fetched-batches.ts'
 import type { Log } from '../observe/log.ts'
 import { isObserved, isPromise, type Observer, observed } from '../observe/observed.ts'
-import { burstMaxOf, ESTIMATE_DECAY, type KeyPace, nextPace } from '../read-ahead.ts'
+import { burstMaxOf, DRAIN_PART, ESTIMATE_DECAY, type KeyPace, nextPace } from '../read-ahead.ts'
 import { attemptDelayMs, faultOf } from '../retry.ts'
 import { NotReadyError, whenReady } from '../topics/codec.ts'
 import type { Topic } from '../topics/topic.ts'
@@ -77,6 +77,8 @@ interface Lane {
   waiting: Job[] | undefined
   /** How long the key's jobs have recently taken. */
   pace: KeyPace | undefined
+  /** Whether the key returns after its first run of records. Undefined while that run is short. */
+  isHot: boolean | undefined
 }
 
 /** The jobs of one claim that have been read and not started. */
@@ -92,10 +94,8 @@ interface Queue {
 
 /** How many records of a partition may wait for their keys, for each unit of concurrency. */
 const AHEAD_PER_HANDLER = 16
-/** Outside a short burst, a drain allows at least this long for each job. */
+/** Outside a burst, a drain allows at least this long for each job. */
 const JOB_MS_MIN = 1500
-/** The part of `closeTimeout` that the waiting records may need. */
-const DRAIN_PART = 0.5
 /** After starting handlers for this long, yield to the event loop for heartbeats and fetches. */
 const TURN_MS_MAX = 20
 const SWEEP_MS_MAX = 1000
@@ -236,7 +236,7 @@ export class Dispatcher {
   /** Returns the next record whose key is free. Those before it wait behind their keys. */
   #readRecord(claim: Claim, queue: Queue): Job | undefined {
     const { concurrency, topics } = this.#options
-    while (queue.waiting === 0 || this.#canDrain(queue)) {
+    while (queue.waiting === 0 || this.#canDrain(claim, queue)) {
       const reader = claim.next()
       if (reader === undefined) break
       const { bytes, keyStart, keyLength } = reader
@@ -262,22 +262,23 @@ export class Dispatcher {
    * Starting a record obliges a drain to run all that wait before it, or else the next owner would
    * repeat it. So reading stops while those of one key, or all together, would take too long.
    */
-  #canDrain({ waiting, lastLane, burstLength }: Queue): boolean {
+  #canDrain(claim: Claim, { waiting, lastLane, burstLength }: Queue): boolean {
     const { concurrency, closeTimeoutMs } = this.#options
     if (waiting >= concurrency * AHEAD_PER_HANDLER) return false
     const drainMs = closeTimeoutMs * DRAIN_PART
     const jobMs = this.#jobMs ?? 0
     const depth = lastLane?.waiting?.length ?? 0
     const pace = lastLane?.pace
-    const depthMax = Math.max(
-      drainMs / Math.max(JOB_MS_MIN, jobMs, pace?.callMs ?? 0),
-      burstMaxOf({ depth, burstLength, pace }, this.#jobMs, concurrency, closeTimeoutMs),
-    )
-    if (depth > depthMax) return false
+    if (lastLane && depth > drainMs / Math.max(JOB_MS_MIN, jobMs, pace?.callMs ?? 0)) {
+      const burst = { depth, burstLength, pace }
+      if (depth > burstMaxOf(burst, this.#jobMs, concurrency, closeTimeoutMs)) return false
+      lastLane.isHot ??= claim.recurs(lastLane.key)
+      if (lastLane.isHot) return false
+    }
     const { claims } = this.#subscription
     const waitingMax = (concurrency * drainMs) / jobMs
     if (waiting * claims.length <= waitingMax) return true
-    return claims.reduce((sum, claim) => sum + this.#queueOf(claim).waiting, 0) <= waitingMax
+    return claims.reduce((sum, one) => sum + this.#queueOf(one).waiting, 0) <= waitingMax
   }
 
   /** A record that cannot be decoded ends the batch, and forms a job of its own after it. */
@@ -586,7 +587,7 @@ function isTimeout(error: unknown): boolean {
 }
 
 function newLane(key: string): Lane {
-  return { key, waiting: undefined, pace: undefined }
+  return { key, waiting: undefined, pace: undefined, isHot: undefined }
 }
 
 function newJob(claim: Claim, queue: Queue, item: Item, lane: Lane | undefined): Job {
