@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { app, json, string, topic, tumbling } from '../../libraries/streams/app.ts'
 import { Site } from './backlog/site.ts'
 
+const DAY_MS = 86_400_000
 const topicOf = (name: string) => topic(name, { key: string, value: json<number>() })
 
 function recordsOf(site: Site, length: number, aheadMs: number, stepMs: number, key = 'a') {
@@ -15,12 +16,12 @@ function recordsOf(site: Site, length: number, aheadMs: number, stepMs: number, 
 }
 
 /** Starts a program, and returns a function that counts the records of 'a' in closed windows. */
-async function startCounting(site: Site, isPunctual: boolean): Promise<() => number> {
+async function startCounting(site: Site, isPunctual: boolean, options = {}): Promise<() => number> {
   await site.create('orders', 1)
   if (isPunctual) await site.write('orders', recordsOf(site, 5, 0, 0, 'punctual'))
   let sum = 0
   const shop = app('shop', (t) => {
-    t.stream(topicOf('orders'))
+    t.stream(topicOf('orders'), options)
       .filter((_, key) => key === 'a')
       .window(tumbling(100, { grace: 0 }))
       .count('counts')
@@ -98,4 +99,38 @@ describe('records from fast clocks', () => {
         assert.equal(counted(), 100)
       }))
   }
+
+  for (const [count, aheadMs, pauseMs] of [
+    [1, 1_800_000, 1500],
+    [20, 60_000, 4000],
+    [1, DAY_MS, 500],
+  ] as const) {
+    it(`make no record of a live replay late, if ${count} are ${aheadMs} ms ahead of it`, () =>
+      Site.play('replay', async (site) => {
+        const counted = await startCounting(site, false)
+        await site.write('orders', recordsOf(site, 40, -DAY_MS, 0, 'first'))
+        await site.write('orders', recordsOf(site, count, aheadMs - DAY_MS, 0, 'wrong'))
+        await site.runFor(pauseMs)
+        await site.write('orders', recordsOf(site, 100, -DAY_MS, 1))
+        // A gap that keeps pace with the wall clock does not wait.
+        await site.runFor(15_000)
+        await site.write('orders', recordsOf(site, 1, -DAY_MS, 0, 'end'))
+        await site.runFor(1000)
+        assert.equal(counted(), 100)
+      }))
+  }
+
+  it('never move the clock if the program declares maxAhead', () =>
+    Site.play('declared', async (site) => {
+      await site.create('dead', 1)
+      const counted = await startCounting(site, false, { maxAhead: '10s', deadLetter: 'dead' })
+      for (const stepMs of [0, 30_000]) {
+        await site.write('orders', recordsOf(site, 40, 60_000, stepMs))
+        await site.runFor(4000)
+      }
+      await site.write('orders', recordsOf(site, 100, 0, 1))
+      await site.write('orders', recordsOf(site, 1, 1000, 0, 'end'))
+      await site.runFor(1000)
+      assert.equal(counted(), 100)
+    }))
 })

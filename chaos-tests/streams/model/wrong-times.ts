@@ -12,7 +12,7 @@ const FOLLOWERS = 5
 
 /**
  * Except on a backlog, all outliers are ahead of the wall clock and follow another record, because
- * the library never waits for the records that would expose any other.
+ * the records that would expose any other may arrive after the library has stopped waiting.
  */
 export function withWrongTimes(
   input: readonly InputRecord[],

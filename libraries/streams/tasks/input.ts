@@ -18,8 +18,8 @@ import {
   CONFIRMATIONS,
   GAP_MS_MAX,
   JUMP_MS,
+  JUMP_WAIT_MS,
   judge,
-  LEAP_WAIT_MS,
   PartitionClock,
   WITNESSES_MAX,
   type Witness,
@@ -480,7 +480,10 @@ export class Input {
     const { timeMs, isFinal } = judge(clockMs, jump.timeMs, jumpMs, witnessAt)
     const isAtEnd = isEndKnown && this.fetches.isAtEnd(this.readTo)
     if (!isFinal && !isAtEnd) return undefined
-    if (!isFuture || !clock.isLeap(clockMs, timeMs, arrivedMs)) return timeMs
+    if (!clock.isSudden(clockMs, timeMs, arrivedMs)) return timeMs
+    if (!isFuture || !clock.isFuture(timeMs, arrivedMs)) {
+      return isJudged && !isFinal && this.#awaitsWitnesses(arrivedMs) ? undefined : timeMs
+    }
 
     const isConfirmed = isFinal || clock.outlierCount >= CONFIRMATIONS
     // In `lookAhead`, the records before this one have not been passed to the clock.
@@ -507,7 +510,7 @@ export class Input {
   #awaitsWitnesses(arrivedMs: WallMs): boolean {
     const isTest = this.#deps.isClockStopped !== undefined
     if (isTest) return false
-    const waitMs = Math.min(this.#quietMsMax, this.plan.isStrict ? Infinity : LEAP_WAIT_MS)
+    const waitMs = Math.min(this.#quietMsMax, this.plan.isStrict ? Infinity : JUMP_WAIT_MS)
     return Math.max(0, this.fetches.atEndMs - arrivedMs) < waitMs
   }
 

@@ -345,6 +345,11 @@ describe('records that are ahead of the wall clock', () => {
     assert.equal(sumOf(d), 54)
   })
 
+  it('are reported with the option that rejects them, if the clock follows them', async () => {
+    const d = await backlog(counting(), future(40))
+    assert.match(d.log.join(), /maxAhead: '10s'/)
+  })
+
   it('look up the rows that exist', async () => {
     const d = await backlog((t) => t.stream(out).filter(() => false), future(3))
     await d.send(dead, 'a', 1)

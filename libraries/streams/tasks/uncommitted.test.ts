@@ -35,6 +35,7 @@ class Bench {
         backupOf: () => undefined,
       },
       isEager: false,
+      isClockStopped: () => true,
       groupReports: () => 'all',
       commitEveryMs: HOUR_MS,
       log: () => {},

@@ -69,7 +69,8 @@ const FINDINGS = {
     event: 'streams.time_unconfirmed',
     outcome:
       ', and the clock follows it into the future, so punctual records can be late; check the ' +
-      'clocks of the producers and of this machine',
+      'clocks of the producers and of this machine, or reject future times with the options ' +
+      "{ maxAhead: '10s', deadLetter }",
   },
 } as const
 

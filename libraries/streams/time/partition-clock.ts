@@ -4,7 +4,7 @@
  *
  * A jump is a time that is more than `jumpMs` ahead of the clock. Every other time moves the clock.
  *
- * 1. A jump is an outlier if the records that already follow it, its witnesses, return from it.
+ * 1. A jump is an outlier if the records that follow it, its witnesses, return from it.
  *    A jump to a past time is judged only if windows or timers depend on the topic.
  * 2. A leap is a jump into the future that the partition's earlier lead over the wall clock does
  *    not explain. It is an outlier unless its witnesses confirm it.
@@ -23,8 +23,8 @@ const WITNESS_BYTES_MAX = 4 * 1024 * 1024
 /** Future records that keep arriving for this long, or are this many, are not one batch. */
 const LASTING_MS = 3000
 const LASTING_RECORDS = 2000
-/** How long a leap at the end of its partition waits for witnesses. */
-export const LEAP_WAIT_MS = 5000
+/** How long a sudden jump at the end of its partition waits for witnesses. */
+export const JUMP_WAIT_MS = 5000
 /** No traffic pauses for 20 years, so the earlier side of such a jump comes from a wrong clock. */
 export const GAP_MS_MAX = 20 * 365 * 86_400_000
 /** One record that returns from a jump is merely late, so it takes this many to disprove it. */
@@ -129,9 +129,13 @@ export class PartitionClock {
     return timeMs > this.punctualMsAt(arrivedMs) + JUMP_MS
   }
 
+  /** Whether a time jumps further than the wall clock has advanced, unlike sparse traffic. */
+  isSudden(clockMs: ProgressMs, timeMs: number, arrivedMs: WallMs): boolean {
+    return timeMs > Math.max(clockMs, arrivedMs - this.#lagMs) + this.#jumpMs
+  }
+
   isLeap(clockMs: ProgressMs, timeMs: number, arrivedMs: WallMs): boolean {
-    const expectedMs = Math.max(clockMs, arrivedMs - this.#lagMs)
-    return timeMs > expectedMs + this.#jumpMs && this.isFuture(timeMs, arrivedMs)
+    return this.isSudden(clockMs, timeMs, arrivedMs) && this.isFuture(timeMs, arrivedMs)
   }
 
   /**
