@@ -11,8 +11,10 @@
  * consumer produced before it committed an offset. The starts precede the positions, so it also has
  * the records that an application deletes after its next commit. Only the last step uses the store.
  */
+
 import type { Timer } from '../../base/clock.ts'
 import { isObjectError } from '../../base/object-store.ts'
+import { Slices } from '../../base/slices.ts'
 import type { GroupPosition } from '../../kafka/coordinator/group/offsets.ts'
 import { OFFSETS_TOPIC } from '../../kafka/coordinator/group/records.ts'
 import { SHARE_STATE_TOPIC } from '../../kafka/coordinator/share/records.ts'
@@ -244,8 +246,9 @@ export class Cut {
     // Compaction waits for the copy, so compacted partitions go first.
     const rank = (end: End) => Number(!end.tiering.term.log.config.isCompacted)
     const ends = this.#ends.toSorted((one, other) => rank(one) - rank(other))
-    for (const end of ends)
+    await new Slices(tier.clock).each(ends, (end) => {
       this.#progress.totalBytes += pendingBytes(end, ranges.get(end.key), request.isFull)
+    })
     const slots = new Slots(CONCURRENT_COPIES)
     // The other copies continue after a failure, so that the next attempt has less to do.
     await allOf(ends.map((end) => slots.run(() => this.#copyOne(end, request, ranges))))
