@@ -67,5 +67,12 @@ for (const [size, scale] of [
         assert.equal(countLines(cluster, DAMAGE), 0)
       })
     }
+
+    it('stops cleanly while it still deletes files', async () => {
+      const stops = () => countLines(cluster, /"event":"node\.stopped"/)
+      const before = stops()
+      await cluster.group.nodes[0]!.stop()
+      assert.equal(stops(), before + 1)
+    })
   })
 }

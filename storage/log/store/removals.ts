@@ -17,11 +17,14 @@ import type { Slots } from '../concurrency.ts'
 import { LOG_STARTS, renderOffsets, writeChecked } from '../files/checkpoints.ts'
 import { isForeignEntry, removedStem } from '../files/names.ts'
 import type { PartitionLog } from '../partition-log.ts'
-import { ShortageRetries } from '../shortage.ts'
+import { ignoreStorageError, ShortageRetries } from '../shortage.ts'
 import { foreignEvidenceIn } from './foreign-files.ts'
 import type { LogDirectory } from './log-directory.ts'
 
 export const REMOVED = /\.[0-9a-f]{32}-delete$/
+
+/** Deleting an old log can take minutes. The next startup removes what a shutdown has left. */
+const CLOSE_WITHIN_MS = 2000
 
 export interface RemovalDeps {
   readonly disk: Disk
@@ -44,6 +47,8 @@ export class Removals {
   readonly #retries: ShortageRetries
   /** Renamed directories whose rename could not be fsynced for lack of space or descriptors. */
   readonly #unsynced = new Set<string>()
+  /** The monotonic time from which no more files are removed. */
+  #stopAtMs = Number.POSITIVE_INFINITY
 
   constructor(deps: RemovalDeps) {
     this.#retries = new ShortageRetries(deps)
@@ -179,18 +184,17 @@ export class Removals {
    * Entries that are not part of a log are kept, in a directory whose name ends in `-stray`.
    */
   async #removeDirectory(path: string): Promise<void> {
-    const { disk, logger } = this.#deps
-    if (!disk.exists(path)) return
+    const { disk, logger, clock } = this.#deps
+    const isStopped = () => clock.monotonicMs() >= this.#stopAtMs
+    if (isStopped() || !disk.exists(path)) return
     const entries = await disk.listAsync(path)
-    try {
-      for (const entry of entries) {
-        if (!isForeignEntry(entry)) await disk.remove(`${path}/${entry.name}`, { isGradual: true })
-      }
-    } catch (error) {
-      // Any remaining files are removed with the directory.
-      if (!(error instanceof StorageError)) throw error
+    let evidence: string | undefined
+    for (const entry of entries) {
+      if (isStopped()) return
+      if (isForeignEntry(entry)) evidence ??= entry.name
+      // A file that remains is removed with the directory.
+      else await disk.remove(`${path}/${entry.name}`, { isGradual: true }).catch(ignoreStorageError)
     }
-    const evidence = entries.find(isForeignEntry)?.name
     if (evidence === undefined) return disk.removeDirectory(path)
     const kept = path.replace(/-delete$/, '-stray')
     disk.rename(path, kept)
@@ -204,6 +208,7 @@ export class Removals {
   /** Resolves when no rename or deletion is in flight. */
   async close(): Promise<void> {
     this.#retries.stop()
+    this.#stopAtMs = this.#deps.clock.monotonicMs() + CLOSE_WITHIN_MS
     await Promise.allSettled(this.#renames.values())
     await Promise.all(this.#removals.values())
   }
