@@ -37,7 +37,7 @@ class Counters implements StateMachine<[string, number]> {
 
 const reject = (error: number) => -1000 - error
 
-function setUp() {
+function setUp(logger = SILENT) {
   const scheduler = new Scheduler()
   const clock = new SimClock(scheduler)
   const probe = new CoordinatorProbe()
@@ -46,7 +46,7 @@ function setUp() {
   const shard = new Shard<Counters, [string, number]>(0, {
     clock,
     turn: new Turn(clock),
-    logger: SILENT,
+    logger,
     probe,
     appendTimeoutMs: 5000,
     makeState: (port) => new Counters(port),
@@ -295,6 +295,16 @@ describe('a coordinator shard', () => {
     shard.lead(log)
     await scheduler.runUntil(() => shard.phase === 'failed', 1000)
     assert.deepEqual([shard.phase, probe.loadsFailed], ['failed', 0])
+  })
+
+  it('reports no lost records when the leader changes during a write', async () => {
+    const warnings: string[] = []
+    const warn = (message: string) => warnings.push(message)
+    const { scheduler, log, load, add } = setUp(Object.create(SILENT, { warn: { value: warn } }))
+    await load()
+    log.whenReplicated = (_offset, callback) => callback(NOT_LEADER_OR_FOLLOWER)
+    assert.equal(await scheduler.complete(add('a')), reject(16))
+    assert.deepEqual(warnings, [])
   })
 
   it('logs an error and retries when its log cannot be read', async () => {

@@ -442,12 +442,15 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
   #lose(batch: Batch, error: number): void {
     const { probe, logger } = this.#deps
     probe.appendsFailed++
-    logger.warn('Coordinator records were lost before they were replicated', {
-      event: 'coordinator.records_lost',
-      partition: this.partition,
-      error: errorName(error),
-    })
     const isLed = error !== NOT_LEADER_OR_FOLLOWER
+    // After a leader change, the clients retry with the next coordinator.
+    if (isLed) {
+      logger.warn('Coordinator records were lost before they were replicated', {
+        event: 'coordinator.records_lost',
+        partition: this.partition,
+        error: errorName(error),
+      })
+    }
     const at = this.#inFlight.indexOf(batch)
     assert(at >= 0, 'a lost batch must be in flight')
     if (isLed && !batch.hasReplayed && at === this.#inFlight.length - 1) {
