@@ -37,6 +37,8 @@ import { type StoredBatch, withOutcomes } from './stored-transactions.ts'
 /** Matches a partition directory such as `orders-0`, with an optional stray or delete suffix. */
 const FOLDER = /^([a-zA-Z0-9._-]{1,249}?)-(\d{1,10})(\.[0-9a-f]{32}-(stray|delete))?$/
 const SEGMENT = /^\d{20}\.log$/
+/** Retention and compaction begin with the oldest segments, so this many of them stay open. */
+const OPEN_SEGMENTS_MAX = 512
 
 export interface Target {
   readonly topic: string
@@ -65,11 +67,9 @@ export class StoredLog {
   readonly #disk = new RealDisk()
   readonly #folder: string
   readonly #selection: Selection
-  readonly #journaled: readonly Entry[]
-  readonly #baseOffsets: readonly number[]
+  /** Every pass reads these views, so that all agree although a running node changes the files. */
+  readonly #segments: JournaledSegment[] = []
   readonly #startOffset: number
-  /** Each segment's size in the first pass. Later passes ignore what a running node has added. */
-  readonly #sizes = new Map<number, number>()
   /** Corruption found so far. Each pass over the records finds the same again. */
   readonly #problems = new Set<string>()
   /** Numbers of records that the last pass left out, by reason. */
@@ -77,17 +77,31 @@ export class StoredLog {
 
   /** Throws UserError if the folder is not a readable partition directory. */
   constructor(folder: string, selection: Selection = {}) {
-    const onDisk = baseOffsetsIn(folder)
+    namesIn(folder) // Rejects an unreadable folder.
     this.#folder = realpathSync(folder)
     this.#selection = selection
+    // Reading the journal takes a while, so the segments are listed and opened after it.
+    const entries = this.#readJournal()
+    const names = namesIn(folder)
+    const onDisk = names.filter((one) => SEGMENT.test(one)).map((one) => Number.parseInt(one, 10))
+    for (const name of names.filter((one) => one.endsWith('.log.swap'))) {
+      this.#problems.add(`Compaction has not installed ${name} yet; records may be missing`)
+    }
     // As in a replay, entries below the oldest segment belong to segments that have expired.
-    this.#journaled = this.#readJournal().filter(({ baseOffset }) => baseOffset >= (onDisk[0] ?? 0))
-    const all = new Set([...onDisk, ...this.#journaled.map(({ baseOffset }) => baseOffset)])
-    this.#baseOffsets = [...all].sort((a, b) => a - b)
+    const journaled = entries.filter(({ baseOffset }) => baseOffset >= (onDisk[0] ?? 0))
+    const all = new Set([...onDisk, ...journaled.map(({ baseOffset }) => baseOffset)])
     if (all.size === 0) {
       throw new UserError(`${folder} is not a partition directory: it has no segment files (*.log)`)
     }
     this.#startOffset = this.#readLogStartOffset()
+    for (const baseOffset of [...all].sort((a, b) => a - b)) {
+      const segment = new JournaledSegment(this.#disk, this.#folder, baseOffset, journaled)
+      if (this.#segments.push(segment) > OPEN_SEGMENTS_MAX) segment.close()
+    }
+  }
+
+  close(): void {
+    for (const segment of this.#segments) segment.close()
   }
 
   /** Yields the records in log order. Corrupt data is skipped, and listed in `notes`. */
@@ -192,20 +206,15 @@ export class StoredLog {
   /** Yields each intact batch in its own buffer, and notes the corrupt ranges between them. */
   *#batches(): Generator<StoredBatch> {
     let followsCorruption = false
-    for (const baseOffset of this.#baseOffsets) {
-      const file = new JournaledSegment(this.#disk, this.#folder, baseOffset, this.#journaled)
+    for (const [index, file] of this.#segments.entries()) {
+      file.open()
       try {
-        const sizeBytes = this.#sizes.get(baseOffset) ?? file.size()
-        this.#sizes.set(baseOffset, sizeBytes)
-        const writtenBytes = Math.min(sizeBytes, file.size())
-        if (writtenBytes < sizeBytes) {
-          this.#problems.add(
-            `${file.name} was truncated or removed meanwhile; records may be missing`,
-          )
+        if (file.isTruncated) {
+          this.#problems.add(`${file.name} was truncated meanwhile; records may be missing`)
         }
-        const bounds = { writtenBytes, nextOffset: Number.POSITIVE_INFINITY }
+        const bounds = { writtenBytes: file.size(), nextOffset: Number.POSITIVE_INFINITY }
         let offset = 0
-        let segmentOffset: number | undefined = baseOffset
+        let segmentOffset: number | undefined = file.baseOffset
         for (let at = 0; at < bounds.writtenBytes; ) {
           const batch = batchAt(file, at)
           if (batch !== undefined) {
@@ -222,16 +231,15 @@ export class StoredLog {
           at = end
         }
       } finally {
-        file.close()
+        if (index >= OPEN_SEGMENTS_MAX) file.close()
       }
     }
   }
 }
 
-function baseOffsetsIn(folder: string): number[] {
+function namesIn(folder: string): string[] {
   try {
-    const names = readdirSync(folder).filter((name) => SEGMENT.test(name))
-    return names.sort().map((name) => Number.parseInt(name, 10))
+    return readdirSync(folder).sort()
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
     throw new UserError(`cannot read ${folder} (${code})`, EXIT.notFound, { cause: error })

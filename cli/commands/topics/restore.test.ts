@@ -66,6 +66,39 @@ describe('cli/commands/topics/restore', () => {
     writeFileSync(last, '')
     assert.equal([...log.batches()].length, batches.length - 1)
     assert.match(log.notes().join(), /13.log was truncated/)
+    log.close()
+  })
+
+  for (const change of ['deletes', 'compacts', 'completes a batch in']) {
+    it(`reads the same batches in every pass while a node ${change} a segment`, () => {
+      const path = join(folder, `${String(13).padStart(20, '0')}.log`)
+      const [kept, torn] = [13, 14].map((baseOffset) => encodeBatch([RECORD], { baseOffset }))
+      writeFileSync(path, Buffer.concat([kept!, torn!.subarray(0, 30)]))
+      const log = new StoredLog(folder)
+      const batches = [...log.batches()]
+      if (change === 'completes a batch in') writeFileSync(path, torn!.subarray(30), { flag: 'a' })
+      else rmSync(path)
+      if (change === 'compacts') writeFileSync(path, torn!)
+      assert.deepEqual([...log.batches()], batches)
+      log.close()
+    })
+  }
+
+  it('names a deleted segment that was one too many to keep open', () => {
+    const pathOf = (offset: number) => join(folder, `${String(offset).padStart(20, '0')}.log`)
+    for (let offset = 20; offset <= 600; offset++) writeFileSync(pathOf(offset), '')
+    writeFileSync(pathOf(600), encodeBatch([RECORD], { baseOffset: 600 }))
+    const log = new StoredLog(folder)
+    assert.equal([...log.records()].at(-1)!.offset, 600)
+    rmSync(pathOf(600))
+    assert.throws(() => [...log.records()], /600.log was deleted while it was being read/)
+    log.close()
+  })
+
+  it('reports a segment that compaction has not put in place yet', () => {
+    const path = join(folder, `${String(10).padStart(20, '0')}.log`)
+    renameSync(path, `${path}.swap`)
+    assert.match(summaryOf(folder, target), /10.log.swap.*records may be missing/)
   })
 
   it('continues after a batch whose length is corrupt', () => {

@@ -91,6 +91,7 @@ export function summaryOf(folder: string, target: Target, options: RestoreOption
   const records = `${count} records, offsets ${firstOffset} to ${lastOffset}${times}`
   const lines = [`${nameOf(target)}: ${count === 0 ? 'no records' : records}`, ...log.notes()]
   const summary = describeTimers(new StoredTimers(log))
+  log.close()
   if (summary !== undefined) lines.push(`The job queue also has ${summary}`)
   if (original.stored !== undefined) {
     const { partitionCount, replicationFactor, overrides } = original.stored
@@ -106,8 +107,13 @@ export async function restore(
   target: Target,
   options: RestoreOptions = {},
 ): Promise<void> {
-  const present = await presentIn(cluster, new StoredLog(folder, options), target)
+  const whole = new StoredLog(folder, options)
+  const present = await presentIn(cluster, whole, target).finally(() => whole.close())
   const source = sourceOf(folder, { ...options, present })
+  await append(cluster, source, target, options).finally(() => source.log.close())
+}
+
+async function append(cluster: Cluster, source: Source, target: Target, options: RestoreOptions) {
   const { log, survey, original } = source
   const { obstacles, settings, partitionCount } = await assess(cluster, source, target)
   const canForce = obstacles.every(({ effect }) => effect !== 'rejected')
