@@ -153,14 +153,20 @@ function adviceFor(damage: Damage, partition: Partition, rebuildableFrom = 0): s
   }
   const putBack = 'Put the object back, and check the lifecycle rules of the bucket.'
   if (!hasRecords && rebuildableFrom > earliestOffset) {
+    const saveFirst = ` Before you delete any, save the local records from offset ${logStartOffset}.`
     return (
-      `The records just before offset ${rebuildableFrom} are missing too, as when retention has ` +
+      `The objects just before offset ${rebuildableFrom} are missing too, as when retention has ` +
       'run since a restored copy of the data directories was made. To read the later ones, ' +
       `delete the records before offset ${rebuildableFrom} with kafka-delete-records.sh. If the ` +
-      'cluster did not delete these objects itself, put them back instead.'
+      'cluster did not delete these objects itself, put them back instead.' +
+      (logStartOffset < rebuildableFrom ? saveFirst : '')
     )
   }
-  if (!hasRecords) return `The records are not in this object, which only lists them. ${putBack}`
+  if (!hasRecords) {
+    const askLeader = "Follow the finding of the partition's leader, which tries to rebuild it."
+    const step = partition.isLeader ? putBack : askLeader
+    return `The records are not in this object, which only lists them. ${step}`
+  }
   if (endOffset > logStartOffset) return `The local log still has some of its records. ${putBack}`
   const remedy = offset <= earliestOffset ? 'delete the records before' : 'move the consumers to'
   return `${putBack} If it is lost, ${remedy} offset ${endOffset}.`

@@ -237,7 +237,7 @@ export class Tiering {
     const hold = this.#hold
     const count = hold ? releasedCount(expired, hold, earliestOffset) : expired.length
     earliestOffset = Math.max(earliestOffset, expired[count - 1]?.nextOffset ?? 0)
-    const object = isWanted ? await this.#upload(pointer, writer) : undefined
+    const object = isWanted ? await this.#upload(writer, range.endOffset) : undefined
     const trimmed = upTo === undefined ? undefined : stored.trimFirst(earliestOffset, writer)
     const first = await trimmed?.catch((error: unknown) => {
       if (!isObjectError(error)) throw error // The backup reports the object.
@@ -252,12 +252,12 @@ export class Tiering {
     return true
   }
 
-  #upload({ range }: TierPointer, writer: Writer): Promise<NewObject | undefined> {
+  #upload(writer: Writer, offset: number, endOffset?: number): Promise<NewObject | undefined> {
     const { term } = this
     checkCurrent(term)
     if (term.log.config.tier?.isCopyDisabled !== false) return Promise.resolve(undefined)
-    const fromOffset = Math.max(range.endOffset, term.log.logStartOffset)
-    const upTo = term.lastStableOffset()
+    const fromOffset = Math.max(offset, term.log.logStartOffset)
+    const upTo = endOffset ?? term.lastStableOffset()
     const nowMs = this.#deps.clock.nowMs()
     const directory = this.#directory
     return uploadObject(this.#deps.bucket, { term, directory, writer, fromOffset, upTo, nowMs })
@@ -270,7 +270,7 @@ export class Tiering {
 
   /** Replaces the manifest if it, or one of its pages, is missing or corrupt. False if not. */
   rebuildManifest(): Promise<boolean> {
-    return this.#lock.run(() => this.#rebuild())
+    return this.#deps.uploads.run(() => this.#lock.run(() => this.#rebuild()))
   }
 
   async #rebuild(): Promise<boolean> {
@@ -292,7 +292,10 @@ export class Tiering {
     this.#failedRebuild = undefined
     if (damage === undefined) return false
     await checkStore()
-    const spans = await findObjects(bucket, directory, pointer)
+    let spans = await findObjects(bucket, directory, pointer)
+    if (typeof spans === 'number' && (await this.#uploadAgain(pointer, spans))) {
+      spans = await findObjects(bucket, directory, pointer)
+    }
     const fields = { topic: this.term.topic, partition: this.term.index, error: damage }
     if (!Array.isArray(spans)) {
       logger.error('Cannot rebuild a manifest, because other objects are missing or ambiguous', {
@@ -309,6 +312,18 @@ export class Tiering {
       event: 'tier.manifest_rebuilt',
       ...fields,
     })
+    return true
+  }
+
+  /** Uploads the tier's records before `upTo` again. False unless the local log has all of them. */
+  async #uploadAgain(pointer: TierPointer, upTo: number): Promise<boolean> {
+    const { log } = this.term
+    if (log.logStartOffset > pointer.earliestOffset || !continues(log, pointer.range)) return false
+    for (let offset = pointer.earliestOffset; offset < upTo; ) {
+      const object = await this.#upload(this.#writer(pointer), offset, upTo)
+      if (object === undefined) return false
+      offset = object.span.endOffset
+    }
     return true
   }
 

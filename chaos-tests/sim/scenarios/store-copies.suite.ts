@@ -302,16 +302,50 @@ describe('chaos-tests/sim/scenarios/store-copies', () => {
     }))
 
   for (const deleted of [1, 2, 4]) {
+    const values = ['first', 'second', 'third', 'fourth']
+    const deleteBefore = ({ all }: BackedUp, offset: number) =>
+      all.withClient(async (client) => {
+        await client.topic('tiered')
+        const topics = [{ name: 'tiered', partitions: [{ partitionIndex: 0, offset }] }]
+        const { leader } = all.partition('tiered')!
+        await client.request(leader, deleteRecords, { topics, timeoutMs: 5000 })
+      })
+
+    it(`uploads ${deleted} of 4 deleted objects again from older disks that have their records`, () =>
+      BackedUp.play(
+        `older local logs ${deleted}`,
+        async (one) => {
+          const configs = { 'remote.storage.enable': 'true', 'local.retention.ms': '120000' }
+          const options = { partitions: 1, replicationFactor: 3, configs }
+          await one.wait(one.admin.createTopics(['tiered'], options))
+          for (const value of values) {
+            await one.send('tiered', value)
+            await one.all.until('the record is uploaded', () => one.stores(value))
+            await one.runFor(1000)
+          }
+          const start = one.twin('clone')
+          await deleteBefore(one, deleted)
+          await one.all.until('the objects are deleted', () => !one.stores(values[deleted - 1]!))
+          await one.runFor(SWEPT_MS)
+          one.all.kill(1, 2, 3)
+
+          const restored = await start()
+          await claim(restored)
+          await restored.send('tiered', 'fifth')
+          await restored.all.until('uploads continue', () => {
+            assert.doesNotMatch(restored.advice, /delete the records/)
+            return restored.stores('fifth')
+          })
+          await restored.runFor(120_000)
+          await restored.untilOnlyTiered()
+          assert.deepEqual(await restored.values('tiered'), [...values, 'fifth'])
+          assert.deepEqual(restored.findings, [])
+        },
+        { 'remote.log.upload.interval.ms': '500' },
+      ))
+
     it(`reads its tier from older disks after ${deleted} of 4 objects were deleted`, () =>
       BackedUp.play(`older disks ${deleted}`, async (one) => {
-        const values = ['first', 'second', 'third', 'fourth']
-        const deleteBefore = ({ all }: BackedUp, offset: number) =>
-          all.withClient(async (client) => {
-            await client.topic('tiered')
-            const topics = [{ name: 'tiered', partitions: [{ partitionIndex: 0, offset }] }]
-            const { leader } = all.partition('tiered')!
-            await client.request(leader, deleteRecords, { topics, timeoutMs: 5000 })
-          })
         await one.create('tiered')
         for (const value of values) {
           await one.send('tiered', value)
@@ -328,6 +362,10 @@ describe('chaos-tests/sim/scenarios/store-copies', () => {
         await restored.send('tiered', 'fifth')
         const step = `delete the records before offset ${deleted}`
         await restored.all.until('health names the step', () => restored.advice.includes(step))
+        for (const { tier } of restored.replicas('tiered'))
+          await restored.wait(tier.reader!.sample())
+        await restored.runFor(3000)
+        assert.doesNotMatch(restored.advice, /Put the object back/)
         await deleteBefore(restored, deleted)
         await restored.untilOnlyTiered()
         assert.deepEqual(await restored.values('tiered'), [...values.slice(deleted), 'fifth'])
