@@ -274,6 +274,7 @@ export class CorruptedTopic {
   appendGarbage(id: number, offset: number): void {
     const { path } = this.#batch(id, offset)
     const { disk } = this.#all.node(id).host
+    disk.wasDamaged = true
     const file = disk.open(path, 'write')
     file.write(Buffer.alloc(300, 0x5a), 0, 300, file.size())
     file.close()
