@@ -153,7 +153,7 @@ function adviceFor(damage: Damage, partition: Partition, rebuildableFrom = 0): s
   }
   const putBack = 'Put the object back, and check the lifecycle rules of the bucket.'
   if (!hasRecords && rebuildableFrom > earliestOffset) {
-    const saveFirst = ` Before you delete any, save the local records from offset ${logStartOffset}.`
+    const saveFirst = ` Before deleting, save the local records from offset ${logStartOffset}.`
     return (
       `The objects just before offset ${rebuildableFrom} are missing too, as when retention has ` +
       'run since a restored copy of the data directories was made. To read the later ones, ' +

@@ -311,7 +311,7 @@ describe('chaos-tests/sim/scenarios/store-copies', () => {
         await client.request(leader, deleteRecords, { topics, timeoutMs: 5000 })
       })
 
-    it(`uploads ${deleted} of 4 deleted objects again from older disks that have their records`, () =>
+    it(`uploads ${deleted} of 4 deleted objects again from the logs on older disks`, () =>
       BackedUp.play(
         `older local logs ${deleted}`,
         async (one) => {
