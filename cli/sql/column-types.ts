@@ -80,18 +80,25 @@ export class ColumnTypes {
     return this.#withAbsentMembers(new Map(fields), name)
   }
 
-  /** Turns objects and lists into JSON, except on the paths that the query follows. */
+  /** Turns objects and lists into JSON, except on the paths that the query follows by name. */
   #collapsed(type: ValueType, name: string): ValueType {
-    const { named, members, expanded } = this.#usage
+    const { named, members, expanded, readAsJson, hasIndex } = this.#usage
+    if (readAsJson.has(name)) {
+      if (hasIndex || type.kind === 'string')
+        this.#warn(
+          [name],
+          'is JSON in these wide records, so indexes start at 0 and text has quotes',
+        )
+      return JSON_TYPE
+    }
     if (type.kind !== 'record' && !('items' in type)) return type
     if (!named.has(name)) return JSON_TYPE
     if ('items' in type) return { ...type, items: this.#collapsed(type.items, name) }
-    const fields = [...type.fields]
-    if (!expanded.has(name) && !fields.some(([one]) => members.has(one))) return JSON_TYPE
-    return this.#withAbsentMembers(
-      new Map(fields.map(([one, of]) => [one, this.#collapsed(of, one)])),
-      name,
-    )
+    const fields = [...type.fields].map(([one, of]) => [one, this.#collapsed(of, one)] as const)
+    const isFollowed = fields.some(([one]) => members.has(one) && !readAsJson.has(one))
+    return isFollowed || expanded.has(name)
+      ? this.#withAbsentMembers(new Map(fields), name)
+      : JSON_TYPE
   }
 
   /** A member that no record has is NULL, as it is in JSON. */
@@ -118,15 +125,16 @@ export class ColumnTypes {
     const sqlType = sqlTypeOf(type)
     const isCompared = usage.named.has(name) && usage.hasRole(name, 'value')
     if (sqlType === 'JSON') {
-      if (isCompared || usage.hasRole(name, 'form')) {
+      const hasTypedMember = usage.hasRole(name, 'type') && usage.membersOf(name).size > 0
+      if (isCompared || hasTypedMember || usage.hasRole(name, 'form')) {
         this.#warn(path, 'is JSON, whose values compare as JSON text; use ->> and a cast')
       }
       return JSON_TYPE
     }
     const isStoredForm = type.meaning !== undefined && /^(VARCHAR|BLOB|STRUCT)/.test(sqlType)
-    if (isCompared && isStoredForm && usage.whole.has(name)) {
+    if (isStoredForm && (usage.comparesUnnamed || (isCompared && usage.whole.has(name)))) {
       const reason = type.meaning === 'mixed' ? 'has several types' : `is a ${type.meaning}`
-      this.#warn(path, `${reason}, but this query compares it as ${sqlType}`)
+      this.#warn(path, `${reason}, but in this query it compares as ${sqlType}`)
     }
     if (type.kind === 'record') {
       const fields = [...type.fields].map(

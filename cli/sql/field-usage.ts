@@ -17,9 +17,11 @@ interface Node {
   readonly column_names?: readonly string[]
   readonly column_name_alias?: readonly string[]
   readonly qualified_name?: { readonly path: readonly string[] }
-  readonly literal?: { readonly text?: string }
+  readonly literal?: { readonly kind?: string; readonly text?: string }
+  readonly type_expr?: { readonly type_name?: string }
+  readonly syntax_type?: string
   readonly function?: Node
-  readonly arguments?: readonly unknown[]
+  readonly arguments?: readonly { readonly expression: Node }[]
   readonly children?: readonly Node[]
   readonly right?: Node
   readonly select_list?: readonly Node[]
@@ -37,8 +39,10 @@ const ROLES: readonly (readonly [Role, RegExp])[] = [
   ['value', /^(COMPARE_.*|[-+*/]|(list_)?(min|max|sum|avg|median|sort)|greatest|least)$/],
   ['value', /^(.*quantile.*|epoch.*|date_part)$/],
 ]
+const CLAUSE_ROLES: Readonly<Record<string, Role>> = { orders: 'value', partitions: 'type' }
 /** Protobuf's only spelling of a duration, which is equal as text if it is equal by value. */
-const DURATION_TEXT = /^-?\d+(\.(\d{3})+(?<!000))?s$/
+const DURATION_TEXT = /^(-?\d+(\.(\d{3})+(?<!000))?s)?$/
+const JSON_READER = /^(->>?|from_json\w*|json_(?!(object|array|group_\w+)$)\w+)$/
 const CATALOG_TABLE = /^(duckdb|pragma|pg|sqlite)_/i
 const PLAIN_TABLE_FUNCTION = /^(unnest|range|generate_series|read_\w+)$/
 
@@ -59,6 +63,9 @@ class Names extends Set<string> {
 export class FieldUsage {
   /** Whether the query may depend on columns that it does not name, as `select *` does. */
   needsAll = false
+  /** Whether the query compares columns without naming them, as `from t order by 1` does. */
+  comparesUnnamed = false
+  hasIndex = false
   multiplies = false
   /** Whether the query writes a file or a table. */
   stores = false
@@ -71,6 +78,8 @@ export class FieldUsage {
   readonly whole = new Names()
   /** The `a` of `a.*` or `unnest(a)`. */
   readonly expanded = new Names()
+  /** The operands of indexes and JSON operators, which treat JSON unlike other types. */
+  readonly readAsJson = new Names()
   readonly #roles = { value: new Names(), form: new Names(), type: new Names() }
   readonly #tables = new Names()
   readonly #references = new Names()
@@ -97,16 +106,19 @@ export class FieldUsage {
       usage.stores ||= isOuter
       usage.needsAll ||= statements === undefined || (isOuter && words[1] !== '(')
       if (statements !== undefined) trees.push(statements)
-      else for (const { value } of statement) usage.#roles.value.add(value)
+      else usage.#addUnparsed(statement)
     }
     // Each pass follows the aliases one step further.
-    const count = () => USES.reduce((sum, use) => sum + usage.#roles[use].size, 0)
+    const count = () =>
+      USES.reduce((sum, use) => sum + usage.#roles[use].size, usage.readAsJson.size)
     for (let known = -1; known < count(); ) {
       known = count()
       usage.#visit(trees, 'passed')
     }
     // The name of a table stands for its whole row.
     usage.needsAll ||= [...usage.#tables].some((name) => usage.#references.has(name))
+    // Whether a column is JSON depends on the size of all columns.
+    usage.needsAll ||= [...usage.readAsJson].some((name) => !/^_(key|value|headers)$/.test(name))
     return usage
   }
 
@@ -127,7 +139,7 @@ export class FieldUsage {
     const wordAt = (at: number) => tokens[at]?.word ?? ''
     const isMember = (at: number) =>
       wordAt(at - 1) === '.'
-        ? wordAt(at) !== '*' && !/^(\(|->>?)$/.test(wordAt(at + 1))
+        ? wordAt(at) !== '*' && wordAt(at + 1) !== '('
         : wordAt(at - 1) === '[' && wordAt(at)[0] === "'" && wordAt(at + 1) === ']'
     for (const [at, { word, value }] of tokens.entries()) {
       this.spellings.add(value)
@@ -141,12 +153,19 @@ export class FieldUsage {
       if (/^(unnest|struct_\w+)$/.test(word)) {
         for (const one of tokens.slice(at + 2, endOf(tokens, at + 2))) this.expanded.add(one.value)
       }
-      // A query with JSON functions may count on a wide table's columns being JSON.
-      this.needsAll ||= /^(->>?|json_\w+)$/.test(word) && wordAt(at - 1) !== '_value'
     }
   }
 
-  #visit(tree: unknown, outer: Role): void {
+  /** Without a syntax tree, any name may be the operand of any operator in the statement. */
+  #addUnparsed(statement: readonly Token[]): void {
+    const isJson = statement.some(({ word }) => word === '[' || JSON_READER.test(word))
+    for (const { value } of statement) {
+      this.#roles.value.add(value)
+      if (isJson) this.readAsJson.add(value)
+    }
+  }
+
+  #visit(tree: unknown, outer: Role, isInJson = false): void {
     if (typeof tree !== 'object' || tree === null) return
     const node = tree as Node
     const role = this.#roleOf(node, outer)
@@ -155,12 +174,17 @@ export class FieldUsage {
     }
     const reference = node.column_names?.at(-1) ?? node.schema
     if (reference !== undefined) this.#references.add(reference)
+    const isPassedOn = isInJson || aliasesOf(node).some((alias) => this.readAsJson.has(alias))
+    const isJson = readsJson(node) || (isPassedOn && !isComputed(node))
+    if (isJson && reference !== undefined) this.readAsJson.add(reference)
+    this.hasIndex ||= isIndex(node)
+    this.comparesUnnamed ||= role === 'value' && /^(STAR|POSITIONAL)/.test(node.class ?? '')
     if (node.type === 'BASE_TABLE') this.#tables.add(node.alias ?? node.qualified_name!.path[0]!)
     this.needsAll ||= hasUnnamedColumns(node)
     this.multiplies ||= node.function_name === '*'
     this.#isSummary ||= node.show_type === 'SUMMARY'
     if (/^arg_?(min|max)|^(min|max)_by/.test(node.function_name ?? '')) {
-      this.#visit((node.arguments ?? node.children)?.[1], 'value')
+      this.#visit(secondOperand(node), 'value')
     }
     const { modifiers = [], ...parts } = node
     for (const { orders = [], ...rest } of modifiers) {
@@ -168,22 +192,46 @@ export class FieldUsage {
       for (const { expression } of orders) this.#visit(sortedBy(expression, parts), 'value')
     }
     for (const [key, part] of Object.entries(parts))
-      this.#visit(part, key === 'orders' ? 'value' : role)
+      this.#visit(part, CLAUSE_ROLES[key] ?? role, isJson)
   }
 
   #roleOf(node: Node, outer: Role): Role {
-    const isDuration = (one?: Node) => DURATION_TEXT.test(one?.literal?.text ?? '')
+    const isDuration = (one?: Node) =>
+      one?.literal !== undefined && DURATION_TEXT.test(one.literal.text ?? '')
     const isEquality = /^COMPARE_(NOT_?)?(EQUAL|IN)$/.test(String(node.type))
     if (isEquality && (node.children?.slice(1) ?? [node.right]).every(isDuration)) return 'type'
     const operation = String(node.function_name ?? node.type)
-    const aliases = node.class && node.alias ? [node.alias] : (node.column_name_alias ?? [])
-    const ofAlias = USES.find((role) => aliases.some((alias) => this.#roles[role].has(alias)))
+    const ofAlias = USES.find((role) =>
+      aliasesOf(node).some((alias) => this.#roles[role].has(alias)),
+    )
     const isOperation = /^(FUNCTION|OPERATOR|CASE)$/.test(node.class ?? '')
     const inherited =
       USES.find((use) => use === outer || use === ofAlias) ?? (isOperation ? 'type' : outer)
     return ROLES.find(([, names]) => names.test(operation))?.[0] ?? inherited
   }
 }
+
+const aliasesOf = (node: Node) =>
+  node.class && node.alias ? [node.alias] : (node.column_name_alias ?? [])
+
+const secondOperand = (node: Node) =>
+  node.right ?? node.children?.[1] ?? node.arguments?.[1]?.expression
+
+const isIndex = ({ type, children }: Node) =>
+  type === 'ARRAY_EXTRACT' && children![1]!.literal?.kind !== 'STRING'
+
+/** Whether the type of an expression is independent of whether its operands are JSON. */
+const isComputed = (node: Node) =>
+  /^(FUNCTION|COMPARISON)$/.test(node.class ?? '') &&
+  !/^(any_value|first|last|arg_?m..|m.._by|nullif)$/.test(node.function_name ?? '')
+
+/** A comparison with text in double quotes also expects JSON. */
+const readsJson = (node: Node) =>
+  isIndex(node) ||
+  JSON_READER.test(node.function_name ?? '') ||
+  node.syntax_type === 'SINGLE_ARROW' ||
+  node.type_expr?.type_name?.toLowerCase() === 'json' ||
+  /^"./.test(secondOperand(node)?.literal?.text ?? '')
 
 /** Resolves `order by 2` and `order by all`. */
 function sortedBy(expression: Node, query: Node): unknown {

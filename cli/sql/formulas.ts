@@ -2,9 +2,10 @@
 import { createReadStream, statSync } from 'node:fs'
 import { endOf, type Token } from './tokens.ts'
 
-/** A sign alone, or one in front of a number, is harmless. */
+const NUMBER = String.raw`[+-][ .]?\d[\d., ]*(?:[eE][+-]?\d+|%)?`
+/** Signs alone and signed numbers are harmless. So is `@`, unless a call or a link follows. */
 const formulaUpTo = (end: string) =>
-  String.raw`(?:[=@]|[+-](?!\d*(?:\.\d*)?(?:[eE][+-]?\d+)?(?:${end})))`
+  `(?:@(?:(?!${end})[^(|])*[(|]|(?!(?:[=+-]+|${NUMBER})(?:${end}))[=+-])`
 const FORMULA = new RegExp(String.raw`^\s*${formulaUpTo('$')}`)
 const FORMULA_CELL = new RegExp(String.raw`[,;\t\n]"? *${formulaUpTo('[",;|\\t\\r\\n\\]}]|$')}`)
 const OVERLAP_LENGTH = 64

@@ -327,8 +327,8 @@ describe('cli/sql', () => {
   })
 
   it('protects text in CSV from spreadsheets, and warns of an exact COPY', async () => {
-    const query = `select '=1+1' "@a", -1 b, '-2.5' c, '-2+3' d, '-inf'::double e`
-    const exact = '@a,b,c,d,e\n=1+1,-1,-2.5,-2+3,-Infinity\n'
+    const query = `select '=1+1' "@a()", -1 b, '-2.5' c, '-2+3' d, '-inf'::double e`
+    const exact = '@a(),b,c,d,e\n=1+1,-1,-2.5,-2+3,-Infinity\n'
     const { out, err } = await run('-o', 'csv', query)
     assert.deepEqual([out, /--exact/.test(err)], [exact.replace(/@|=|-2\+/g, "'$&"), true])
     assert.deepEqual(await run('-o', 'csv', '--exact', query), { code: 0, out: exact, err: '' })
@@ -429,6 +429,10 @@ describe('cli/sql', () => {
       await rows('select f0, f1.value from well_known where f2 > 2.555 and f0 in ($$10s$$)'),
       [{ f0: '10s', value: '1e1' }],
     )
+    const ranked = `select f0, rank() over (partition by f0 order by _offset) r from well_known
+      where f0 != '' and _offset = 0 qualify r = 1`
+    assert.deepEqual(await rows(ranked), [{ f0: '10s', r: 1 }])
+    assert.match((await run('from well_known order by 1')).err, /f0 is a duration/)
   })
 
   it('reads all rows of a pipe, however often DuckDB binds the statement', async () => {

@@ -111,6 +111,31 @@ describe('cli/sql/topic-table', () => {
     }
   })
 
+  it('keeps the JSON of a wide column for indexes and JSON operators', async () => {
+    const o = { ...filler(501), n: 1, s: 'a', tags: ['p', 'q'] }
+    const documents = [{ o, l: [o, { n: 2 }] }, { o: { n: 2 } }]
+    const file = join(folder, 'wide.json')
+    writeFileSync(file, JSON.stringify(documents))
+    const peer = `with t as (from read_json('${file}', columns = {o: 'JSON', l: 'JSON'}))`
+    for (const sql of [
+      "select l[0].n::int, l[1]->>'n', o.tags[0] from t",
+      "select o['tags'][1], coalesce(l, '[]')[1].n from t",
+      'select x[0], y[1] from (select l, o.tags y from t) s(x)',
+      "select o.n::int, o.s->>'$' from t",
+      'select o.n::int, o.s::json from t',
+      'select o.n::int, len(json_keys(o)) from t',
+      `select o.s = '"a"' from t`,
+      `select o.s like '"a%' from t`,
+    ]) {
+      const expected = (await connection.runAndReadAll(`${peer} ${sql}`)).getRowsJson()
+      const { rows, warnings } = await query(sql, documents)
+      assert.deepEqual(rows, expected, sql)
+      if (sql.includes('[')) assert.match(`${warnings}`, /start at 0/, sql)
+    }
+    const typed = await query("select split(o.s, '/')[1], o.tags->>0 from t limit 1", documents)
+    assert.deepEqual(typed.rows, [['a', 'p']])
+  })
+
   it('gives NULL and a warning for a member that no record has', async () => {
     for (const table of ['t', '(from t)']) {
       const { rows, warnings } = await query(`select o.x1, o.y from ${table}`, [{ o: filler(600) }])
