@@ -20,6 +20,7 @@ import { nodeClientsBenchmark } from './clients/node-clients.ts'
 import { sqlBenchmark } from './clients/sql.ts'
 import { AGED_BENCHMARKS } from './cluster/aged.ts'
 import { backlogBenchmark } from './cluster/backlog.ts'
+import { DELIVERY_BENCHMARKS } from './cluster/delivery.ts'
 import {
   type Fault,
   failoverBenchmark,
@@ -456,6 +457,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   replicatedBenchmark('replicated-100b-1x1', { inFlight: 1 }),
   scaleBenchmark(1, LOAD),
   scaleBenchmark(2, LOAD),
+  ...DELIVERY_BENCHMARKS,
   ...KEYED_BENCHMARKS,
   ...AGED_BENCHMARKS,
   SHARE_GROUP_BENCHMARK,

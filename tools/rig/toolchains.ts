@@ -126,7 +126,15 @@ export async function preparePython(lock = 'python/requirements.txt'): Promise<s
   return join(directory, 'venv/bin/python')
 }
 
-const GO_SOURCES = ['main.go', 'checks.go', 'sarama.go', 'kafka_go.go', 'mechanisms.go', 'load.go']
+const GO_SOURCES = [
+  'main.go',
+  'checks.go',
+  'sarama.go',
+  'kafka_go.go',
+  'mechanisms.go',
+  'load.go',
+  'delivery.go',
+]
 
 /** Returns the path of the compiled Go driver. */
 export async function prepareGo(folder = 'go', sources = GO_SOURCES): Promise<string> {

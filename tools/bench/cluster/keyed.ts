@@ -109,7 +109,7 @@ async function createTopic(
 }
 
 /** Deletes a topic and waits until its files are gone, so that they load no later benchmark. */
-async function deleteTopic(group: ServerGroup, topic: string): Promise<void> {
+export async function deleteTopic(group: ServerGroup, topic: string): Promise<void> {
   const client = await connect({ brokers: group.bootstrap })
   await client.admin.deleteTopics([topic]).finally(() => client.close())
   const isGone = () =>
@@ -122,7 +122,7 @@ async function deleteTopic(group: ServerGroup, topic: string): Promise<void> {
   })
 }
 
-async function startWarmedUp({ target }: BenchmarkContext): Promise<ServerGroup> {
+export async function startWarmedUp({ target }: BenchmarkContext): Promise<ServerGroup> {
   // By default, deleted files would stay for a minute, and load the disk during the peer's run.
   const properties = { ...target.options.properties, 'log.segment.delete.delay.ms': '1000' }
   const group = await ServerGroup.start({ ...target.options, properties, count: 3 })

@@ -269,6 +269,10 @@ func main() {
 		runLoad(os.Args[2])
 		return
 	}
+	if len(os.Args) == 3 && os.Args[1] == "deliver" {
+		runDelivery(os.Args[2])
+		return
+	}
 	if len(os.Args) == 3 && os.Args[1] == "reread" {
 		runReread(os.Args[2])
 		return
