@@ -388,7 +388,9 @@ async function apply(found: Found, plan: GroupPlan, settings: Configs, validateO
       : hasCode(error, DENIED)
         ? `the worker needs the ACL Write on its dead-letter topic ${plan.deadLetter} to set`
         : `the broker rejected the settings of group ${group} (${(error as Error).message}):`
-    throw new UserError(`${text} ${list}`, 1, {
+    const isUndeclared = hasCode(error, DENIED) && current.get(SHARE_TOPICS) === ''
+    const declaration = isUndeclared ? `, ${SHARE_TOPICS}=${queue}` : ''
+    throw new UserError(`${text} ${list}${declaration}`, 1, {
       code: hasCode(error, DENIED) ? 'unauthorized' : 'invalid',
       cause: error,
     })

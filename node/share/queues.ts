@@ -164,13 +164,12 @@ export class Queues implements QueuesPort {
     const overrides = overridesOf(partitions.image, RESOURCE.topic, topic)
     const number = (name: string) =>
       Number(effectiveValue(topicSetting(name)!, overrides, settings()))
-    const [isEnabled, keepsJobs] = [this.#isEnabled(topic), this.#keepsJobs(topic)]
     return {
-      isEnabled,
-      keepsJobs,
+      isEnabled: this.#isEnabled(topic),
+      keepsJobs: this.#keepsJobs(topic),
       indexedJobsMax: number('queue.max.indexed.jobs'),
       holdBytesMax: number('queue.retention.hold.bytes'),
-      groups: keepsJobs && !isEnabled ? this.#claimantsOf(topic) : this.#groupsOf(topic),
+      groups: this.#groupsOf(topic),
     }
   }
 
@@ -339,7 +338,7 @@ export class Queues implements QueuesPort {
     return isQueue(overridesOf(this.#deps.partitions.image, RESOURCE.topic, topic))
   }
 
-  /** Whether somebody who may configure the topic has asked retention to keep unfinished jobs. */
+  /** Whether an authorized user has asked retention to keep unfinished jobs. */
   #keepsJobs(topic: string): boolean {
     return this.#isEnabled(topic) || this.#claimantsOf(topic).length > 0
   }

@@ -59,7 +59,7 @@ describe('kafka/metadata/security/queue-claims', () => {
       const removed = set(claimed, 'group', 'g', { 'share.topics': null })
       assert.deepEqual(effectsOf(set(removed, 'group', 'g', CLAIMS, 'create')), [true, true])
       const namesake = set(EMPTY_IMAGE, 'group', 't', { 'share.ordering': 'key' }, right)
-      assert.equal(orderingGroupOf(namesake, 't'), isOwner ? 't' : undefined)
+      assert.equal(orderingGroupOf(namesake, 't'), isWorker ? 't' : undefined)
     })
   }
 

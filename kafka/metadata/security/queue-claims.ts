@@ -18,6 +18,8 @@ export function decideClaims(
   const marks = overridesOf(image, DENIED_CLAIMS, group)
   const markOf = (topic: string) => {
     const isReader = permissions.allows('read', 'topic', topic)
+    // AlterConfigs on the group that has the topic's name is the role of a queue's first worker.
+    if (isReader && group === topic) return null
     if (isReader && isQueue(overridesOf(image, RESOURCE.topic, topic))) return null
     if (mayConfigureTopic(permissions, topic)) return null
     return isReader ? 'reader' : 'stranger'
