@@ -15,3 +15,6 @@ export function isUnderReplicated(
 ): boolean {
   return partition.isr.length < replicationFactorOf(partition)
 }
+
+/** Ends the evidence of a `too-few-replicas` warning if one of its topics has a single replica. */
+export const SINGLE_REPLICA_RISK = 'Topics with one replica lose their records if one disk fails.'

@@ -30,6 +30,7 @@ describe('teams/recipes', function () {
       assert.equal(count, 24)
       await client.admin.createTopics(['single'], { replicationFactor: 1 })
       assert.match(await nodes.admin('cluster health'), /one replica can lose records/)
+      assert.match(await nodes.admin('cluster health -o json'), /"resource": "topics"/)
     })
   }
 })

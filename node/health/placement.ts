@@ -6,7 +6,7 @@
 import type { Clock } from '../../base/clock.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { Slices } from '../../base/slices.ts'
-import { replicationFactorOf } from '../../base/wire/replication-factor.ts'
+import { replicationFactorOf, SINGLE_REPLICA_RISK } from '../../base/wire/replication-factor.ts'
 import { isInternalTopic } from '../../base/wire/topic-names.ts'
 import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
 import { ClusterRules } from '../../kafka/metadata/partitions/cluster-rules.ts'
@@ -147,42 +147,39 @@ function crowdedVoterWarnings(nodes: readonly PlacementNode[], voters: number[])
     }))
 }
 
-const CONSEQUENCES = {
-  'internal-topics': 'groups or transactions stop if one node fails',
-  'unreplicated-topics': 'their records are lost if one disk fails',
-  topics: 'some of their partitions accept no writes if one node fails',
-}
-
-/** Finds the topics that do not survive one failure, although they would with more replicas. */
+/** Finds the topics that accept no writes after one failure, although more replicas would. */
 function replicationWarnings(
   { image, settings, internalReplicas }: PlanningContext,
   nodes: readonly PlacementNode[],
 ): Warning[] {
   const brokerCount = nodes.filter(({ state }) => state === 'available' || state === 'down').length
   const rules = new ClusterRules(image, settings)
-  const weak: { name: string; needed: number; resource: string }[] = []
+  const weak: { name: string; needed: number; isSingle: boolean }[] = []
   for (const { name, partitions } of image.topics.values()) {
-    const hasFewer = (count: number) => partitions.some((one) => replicationFactorOf(one) < count)
     const needed = rules.of(name).minInsyncReplicas + 1
-    if (!isInternalTopic(name) && brokerCount > 1 && hasFewer(2)) {
-      weak.push({ name, needed: Math.min(needed, brokerCount), resource: 'unreplicated-topics' })
-    } else if (needed <= brokerCount && hasFewer(needed)) {
-      weak.push({ name, needed, resource: isInternalTopic(name) ? 'internal-topics' : 'topics' })
+    const hasFewer = (count: number) => partitions.some((one) => replicationFactorOf(one) < count)
+    const isSingle = !isInternalTopic(name) && brokerCount > 1 && hasFewer(2)
+    if (isSingle || (needed <= brokerCount && hasFewer(needed))) {
+      weak.push({ name, needed: Math.min(needed, brokerCount), isSingle })
     }
   }
-  return Object.entries(CONSEQUENCES).flatMap(([resource, consequence]): Warning[] => {
-    const topics = weak.filter((topic) => topic.resource === resource)
+  return [true, false].flatMap((isInternal): Warning[] => {
+    const topics = weak.filter(({ name }) => isInternalTopic(name) === isInternal)
     if (topics.length === 0) return []
     const needed = topics.reduce((most, topic) => Math.max(most, topic.needed), 0)
     const isConfigured = topics.every((one) => (internalReplicas(one.name) ?? 0) >= one.needed)
     const option = isConfigured ? '' : ` --replication-factor ${needed}`
+    const risk = topics.some(({ isSingle }) => isSingle) ? ` ${SINGLE_REPLICA_RISK}` : ''
+    const consequence = isInternal
+      ? 'groups or transactions stop'
+      : 'some of their partitions accept no writes'
     return [
       {
-        kind: resource === 'internal-topics' ? 'single-point-of-failure' : 'too-few-replicas',
-        resource,
+        kind: isInternal ? 'single-point-of-failure' : 'too-few-replicas',
+        resource: isInternal ? 'internal-topics' : 'topics',
         evidence:
-          `These topics have too few replicas, so ${consequence}: ` +
-          `${listOf(topics.map(({ name }) => name).sort())}.`,
+          `These topics have too few replicas, so ${consequence} if one node fails: ` +
+          `${listOf(topics.map(({ name }) => name).sort())}.${risk}`,
         action: `Run \`odradek cluster rebalance${option}\`.`,
       },
     ]

@@ -72,8 +72,8 @@ describe('commands with an isolated node', () => {
       for (const id of [2, 3, 4]) all.cluster.sim.links.cut('operator', `n${id}`)
       const { problems } = await all.ask(healthOf(client))
       assert.deepEqual(problems.slice(0, 2), [
-        'the metadata quorum has no leader that these nodes can reach: node 1',
-        'unreachable nodes: node 2, node 3, node 4',
+        'the metadata quorum has no leader that these nodes can reach: 1',
+        'unreachable nodes: 2, 3, 4',
       ])
       await all.ask(client.close())
     }

@@ -133,7 +133,7 @@ describe('rebalancing and resizing', () => {
       assert.deepEqual((await warningsOf(all)).slice(0, 3), [
         'single-point-of-failure quorum',
         'single-point-of-failure internal-topics',
-        'too-few-replicas unreplicated-topics',
+        'too-few-replicas topics',
       ])
       assert.match(summaryOf(await all.withClient(healthOf)), /cannot survive/)
       const options = { yes: true, replicationFactor: '3', throttle: '100KB' }
@@ -141,7 +141,7 @@ describe('rebalancing and resizing', () => {
       await all.until('copying', () => all.partition('orders')!.addingReplicas.length > 0)
       await fill(all, 'orders', 1, 1000)
       assert.ok(all.partition('orders')!.addingReplicas.length > 0, 'written during the copy')
-      assert.ok((await warningsOf(all)).includes('too-few-replicas unreplicated-topics'))
+      assert.ok((await warningsOf(all)).includes('too-few-replicas topics'))
       await untilDone(all)
       assert.deepEqual(votersOf(all), [1, 2, 3])
       assert.deepEqual(await warningsOf(all), [])

@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander'
 import { messageOf, UserError } from '../../../base/errors.ts'
+import { SINGLE_REPLICA_RISK } from '../../../base/wire/replication-factor.ts'
 import { partitionHealth } from '../../../libraries/client/admin/replicas.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
@@ -141,9 +142,7 @@ export async function healthOf(cluster: Cluster): Promise<ClusterHealth> {
   const silent = idsOf(nodes, 'unreachable')
   const findings = nodes.flatMap((one) => one.findings)
   const kinds = [...new Set(findings.map(({ kind }) => kind))]
-  const asked = brokers
-    .flatMap(({ brokerId, isFenced }) => (isFenced ? [] : [`node ${brokerId}`]))
-    .join(', ')
+  const asked = brokers.flatMap(({ brokerId, isFenced }) => (isFenced ? [] : [brokerId])).join(', ')
   const problems = [
     ...(controllerId < 0
       ? [`${NO_LEADER}${asked === '' ? '' : ` that these nodes can reach: ${asked}`}`]
@@ -174,7 +173,12 @@ async function partitionProblems(cluster: Cluster): Promise<string[]> {
 }
 
 function idsOf(nodes: ClusterHealth['nodes'], status: NodeHealth['status']): string {
-  return nodes.flatMap((one) => (one.status === status ? [`node ${one.node}`] : [])).join(', ')
+  return nodes.flatMap((one) => (one.status === status ? [one.node] : [])).join(', ')
+}
+
+/** A reader would take `nodes: 2` for a count. Scripts get the plain IDs in JSON. */
+function withNodeNames(problem: string): string {
+  return problem.replace(/: \d+(, \d+)*$/, (ids) => ids.replace(/\d+/g, 'node $&'))
 }
 
 /**
@@ -189,15 +193,15 @@ export function summaryOf({ isHealthy, problems, warnings, nodes }: ClusterHealt
     ...(unlisted !== '' ? [`nodes not checked (they do not have this listener): ${unlisted}`] : []),
     ...(old !== '' ? [`nodes not checked (they report no findings): ${old}`] : []),
     ...(denied !== '' ? [`nodes not checked (needs Describe on the cluster): ${denied}`] : []),
-  ]
-  if (!isHealthy) return [...problems, ...gaps].join('; ')
+  ].map(withNodeNames)
+  if (!isHealthy) return [...problems.map(withNodeNames), ...gaps].join('; ')
   if (warnings.some(({ kind }) => kind === 'records-missing')) {
     return ['working, but records may be missing', ...gaps].join('; ')
   }
   if (warnings.some(({ kind }) => kind === 'single-point-of-failure')) {
     return ['working, but cannot survive the failure of a node', ...gaps].join('; ')
   }
-  if (warnings.some(({ resource }) => resource === 'unreplicated-topics')) {
+  if (warnings.some(({ evidence }) => evidence.endsWith(SINGLE_REPLICA_RISK))) {
     return ['working, but topics with one replica can lose records', ...gaps].join('; ')
   }
   return gaps.length === 0 ? 'healthy' : ['no problems found', ...gaps].join('; ')
@@ -219,7 +223,7 @@ function printHealth(health: ClusterHealth, format: Format): void {
     const silent = idsOf(health.nodes, 'unreachable')
     if (silent !== '' && health.problems[0]?.startsWith(NO_LEADER) === true) {
       print(
-        `\nThe nodes that did not respond (${silent}) may still have a working quorum. ` +
+        `\nThe nodes that did not respond (IDs: ${silent}) may still have a working quorum. ` +
           'Before you change anything, check whether they are running, and run this ' +
           'command on one of them.',
       )
