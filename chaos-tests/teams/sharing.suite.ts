@@ -14,6 +14,7 @@ import type { Acl } from '../../libraries/client/admin/types.ts'
 import { bytes, type Client, string, topic } from '../../libraries/client/client.ts'
 import { queue, Reject } from '../../libraries/queue/queue.ts'
 import { sleep } from '../../tools/rig/processes.ts'
+import { runCommand } from '../operations/command.ts'
 import { callsOf, commandsOf, counter, routesOf, textTopic, WRITTEN } from './actions.ts'
 import { GuideCluster, PASSWORD, sharedRecipe } from './guide-cluster.ts'
 
@@ -75,6 +76,7 @@ describe('teams/sharing', function () {
 
   describe('team A changes nothing', isolationTests)
   describe('roles', roleTests)
+  describe('prepared topics', preparedTopicTests)
   describe('administration', administrationTests)
 })
 
@@ -225,7 +227,7 @@ function roleTests(): void {
         log: (text) => void warnings.push(text),
       })
       await (await starter.work({}, () => {})).close()
-      assert.equal(/retention may delete/.test(warnings.join()), creator === 'admin')
+      assert.doesNotMatch(warnings.join(), /retention may delete/)
       await queue(name, string, adder).add('bad', { id: 'one', delay: '1s' })
       await queue(name, string, pauser).pause()
       await queue(name, string, pauser).resume()
@@ -259,6 +261,7 @@ function roleTests(): void {
 
   it('resets no topic that is only named like an internal one', async () => {
     await root.admin.createTopics(['till-prices-changelog'])
+    await send('till-prices-changelog')
     assert.match(
       (await nodes.run('admin', 'streams reset till --yes')).output,
       /no stored topology/,
@@ -269,6 +272,55 @@ function roleTests(): void {
     assert.deepEqual(left, ['till-prices-changelog'])
   })
 }
+
+/** An administrator creates these topics, without any setting for queues. */
+function preparedTopicTests(): void {
+  for (const setup of ['default', 'second', 'advised', 'foreign']) {
+    it(`keeps the jobs of the ${setup} group, or warns`, async () => {
+      const name = `prepared-${setup}`
+      const group = setup === 'default' ? name : `${name}-workers`
+      await root.admin.createTopics([name, `${name}-clock`])
+      const rights = `read,describeConfigs${setup === 'advised' ? '' : ',alterConfigs'}`
+      await using _ = await addUser(name, `read,write topic ${name}`, `${rights} group ${group}`)
+      const warnings: string[] = []
+      const log = (text: string) => void warnings.push(text)
+      await using jobs = queue(name, string, { ...nodes.optionsOf(name), log })
+      await using owned = queue(name, string, root)
+      const work = () => jobs.work({ group, deadLetter: false }, () => {})
+      if (setup === 'second') await owned.work({}, () => {})
+      if (setup === 'advised') {
+        const advice = String(await work().catch(String)).split('or set ')[1]!
+        const settings = advice.split(', ').map((setting) => setting.split('='))
+        await root.admin.alterConfigs({ group }, Object.fromEntries(settings))
+        await sleep(500)
+        warnings.length = 0
+      }
+      const worker = await work()
+      await jobs.add('finished')
+      await owned.drained({ group })
+      await worker.close()
+      await jobs.add('unfinished')
+      for (const topic of [name, `${name}-clock`]) {
+        await root.admin.alterConfigs({ topic }, { 'retention.ms': 1000 })
+      }
+      for (const end of [1, 2]) {
+        await send(`${name}-clock`)
+        await until('retention has run', async () => (await startOf(`${name}-clock`)) === end)
+      }
+      assert.equal((await owned.counts({ group })).waiting, setup === 'foreign' ? 0 : 1)
+      assert.equal(/retention may delete/.test(warnings.join()), setup === 'foreign')
+    })
+  }
+
+  it('resets an application that has never run', async () => {
+    await root.admin.createTopics(['fresh-__topology-changelog', 'fresh-counts-changelog'])
+    await nodes.admin('streams reset fresh --yes')
+  })
+}
+
+/** Runs a command that is given no brokers. */
+const listSchemas = (url: string) =>
+  runCommand(['schema', 'list', '--registry', url, '--command-config', nodes.clientFileOf('admin')])
 
 function administrationTests(): void {
   it('uses one client file for Kafka, HTTPS and the registry', async () => {
@@ -302,6 +354,8 @@ function administrationTests(): void {
     ]) {
       assert.equal((await nodes.run('admin', `schema ${words}`)).code, 6)
     }
+    assert.equal((await listSchemas(`${url}/odradek`)).code, 6)
+    assert.equal((await listSchemas(nodes.urlOf(8081))).code, 0)
     other.close()
     assert.deepEqual([...new Set(received)], [undefined])
   })

@@ -18,8 +18,11 @@ import { accessOf, securityOf } from './client-properties.ts'
 
 const REDIRECTS_MAX = 5
 
-/** Decides from the cluster ID in a 401 response, if it has one, whether the server is ours. */
-type IsOwn = (clusterId: string | undefined) => boolean | Promise<boolean>
+/**
+ * Decides whether a server is ours, from the cluster ID in its 401 response and from whether a CA
+ * in the file has signed its certificate.
+ */
+type IsOwn = (clusterId: string | undefined, hasOwnCa: boolean) => boolean | Promise<boolean>
 
 export const isCertificateError = (error: unknown): boolean =>
   /CERT|UNABLE_TO_VERIFY/.test(String((error as NodeJS.ErrnoException).code))
@@ -88,8 +91,12 @@ export class HttpClient {
     const { login } = accessOf(this.#file)
     if (login === undefined) return undefined
     const isPrivate = url.protocol === 'https:' || isLoopback(url.hostname.replace(/^\[|\]$/g, ''))
-    if (isPrivate && (await this.#isOwn(headers[CLUSTER_HEADER]?.toString()))) return login
-    const reason = isPrivate ? 'is not known to belong to this cluster' : 'does not use https://'
+    const hasOwnCa = this.#tlsByOrigin.get(url.origin)?.ca !== undefined
+    const clusterId = headers[CLUSTER_HEADER]?.toString()
+    if (isPrivate && (await this.#isOwn(clusterId, hasOwnCa))) return login
+    const reason = isPrivate
+      ? 'is not known to belong to the cluster at --bootstrap'
+      : 'does not use https://'
     printStatus(`warning: ${url.origin} ${reason}, so it gets no credentials from ${this.#file}`)
     return undefined
   }

@@ -8,7 +8,7 @@ import { RegistryError, UNAVAILABLE } from '../../libraries/schemas/rest-types.t
 import { InvalidSchemaError, MAP_ENTRIES } from '../../libraries/schemas/schema.ts'
 import { printStatus } from '../output.ts'
 import { HttpClient } from './http-client.ts'
-import { EXIT, type SharedOptions, withCluster } from './session.ts'
+import { DEFAULT_BOOTSTRAP, EXIT, type SharedOptions, withCluster } from './session.ts'
 
 /** The three nodes of `odradek dev`. */
 export const DEFAULT_URLS = 'http://127.0.0.1:8081,http://127.0.0.1:8181,http://127.0.0.1:8281'
@@ -44,7 +44,7 @@ export async function withRegistry<T>(
   if (!urls.every(isHttpUrl)) {
     throw new UserError('a schema registry needs a URL such as http://localhost:8081', EXIT.usage)
   }
-  const http = new HttpClient(options.commandConfig, (id) => isOwnCluster(id, options))
+  const http = new HttpClient(options.commandConfig, isOwnCluster.bind(undefined, options))
   const request = http.request.bind(http)
   try {
     return await work(new RestClient(httpTransport({ urls, request, timeoutMs: TIMEOUT_MS })))
@@ -53,10 +53,12 @@ export async function withRegistry<T>(
   }
 }
 
-/** For a command without brokers, the cluster is the one whose built-in registry it was given. */
-async function isOwnCluster(id: string | undefined, options: Target): Promise<boolean> {
-  const { bootstrap, timeout = `${TIMEOUT_MS}` } = options
-  if (id === undefined || bootstrap === undefined) return id !== undefined
+/** If a command names a registry and no brokers, only the file's CAs identify the cluster. */
+async function isOwnCluster(options: Target, id: string | undefined, hasOwnCa: boolean) {
+  const implied = options.registry === DEFAULT_URLS ? DEFAULT_BOOTSTRAP : undefined
+  const { bootstrap = implied, timeout = `${TIMEOUT_MS}` } = options
+  if (id === undefined) return false
+  if (bootstrap === undefined) return hasOwnCa
   return withCluster(
     { ...options, bootstrap, timeout, output: 'text' },
     async (cluster) => (await cluster.metadata([])).clusterId === id,

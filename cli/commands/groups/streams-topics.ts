@@ -57,16 +57,27 @@ export async function provenTopics(cluster: Cluster, app: string, groups: readon
   const unproven = visible
     .flatMap((one) => (one.app === app ? one.name : []))
     .filter((name) => !proven.includes(name) && !inputs.includes(name))
-    .join(', ')
-  if (unproven === '') return proven
-  if (topology === undefined) {
+  if (unproven.length === 0) return proven
+  const list = unproven.join(', ')
+  if (topology === undefined && (await hasRecords(cluster, unproven))) {
     throw new UserError(
-      `application ${app} has no stored topology that shows whether it owns ${unproven}; delete ` +
+      `application ${app} has no stored topology that shows whether it owns ${list}; delete ` +
         `its own topics with \`odradek topic delete\`, and run \`odradek group delete ${app}\``,
     )
   }
-  printStatus(`warning: keeping ${unproven}, which the topology of ${app} does not name`)
+  printStatus(`warning: keeping ${list}, which the topology of ${app} does not name`)
   return proven
+}
+
+async function hasRecords(cluster: Cluster, topics: readonly string[]): Promise<boolean> {
+  const fetcher = new Fetcher(cluster, { startAt: 'earliest' })
+  for (const topic of topics) {
+    for (const partition of (await cluster.topic(topic)).partitions.keys()) {
+      const startOffset = await fetcher.offset(topic, partition, 'earliest')
+      if (startOffset < (await fetcher.offset(topic, partition, 'latest'))) return true
+    }
+  }
+  return false
 }
 
 /** Merges the stored versions, so that the stores of earlier releases are included. */
