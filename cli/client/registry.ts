@@ -1,5 +1,5 @@
 /** Connects a command to a schema registry. */
-import { Option } from 'commander'
+import { type Command, Option } from 'commander'
 import { UserError } from '../../base/errors.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { httpTransport, isHttpUrl } from '../../libraries/schemas/http-transport.ts'
@@ -69,11 +69,11 @@ async function isOwnCluster(options: Target, id: string | undefined, hasOwnCa: b
  * Warns and resolves to true if the user has named no registry, and the default one reports that it
  * belongs to another cluster. The same schema ID means something else there.
  */
-export async function isForeignRegistry(cluster: Cluster, options: RegistryOptions) {
-  if (options.registry !== DEFAULT_URLS) return false
+export async function isForeignRegistry(cluster: Cluster, command: Command) {
+  if (command.getOptionValueSource('registry') !== 'default') return false
   type Identity = { scope?: { clusters?: Record<string, string> } }
   // Some registries lack this route. Any other failure recurs when a schema is requested.
-  const identity = await withRegistry(options, (client) =>
+  const identity = await withRegistry(command.opts<Target>(), (client) =>
     client.call<Identity>('GET', '/v1/metadata/id'),
   ).catch(() => undefined)
   const owner = identity?.scope?.clusters?.['kafka-cluster']

@@ -15,6 +15,7 @@ const LEAVES_MAX = 500
 const JSON_TYPE: ValueType = { kind: 'json' }
 
 type Fields = ReadonlyMap<string, ValueType>
+type Path = readonly string[]
 
 export class ColumnTypes {
   /** The column of each field. */
@@ -33,12 +34,12 @@ export class ColumnTypes {
     this.#isApproximate = isApproximate
     this.#chooseNames([...fields.keys()].filter(isColumnName))
     for (const name of this.names.keys()) {
-      if (usage.needs(name)) this.types.set(name, this.#pruned(fields.get(name)!, name))
+      if (usage.needs(name)) this.types.set(name, this.#pruned(fields.get(name)!, [name]))
     }
     const sizes = [...this.types].map(([name, type]) => ({ name, type, leaves: leavesOf(type) }))
     let excess = sizes.reduce((sum, { leaves }) => sum + leaves, -LEAVES_MAX)
     for (const { name, type, leaves } of sizes.sort((a, b) => b.leaves - a.leaves)) {
-      const narrow = excess > 0 && leaves > 1 ? this.#collapsed(type, name) : type
+      const narrow = excess > 0 && leaves > 1 ? this.#collapsed(type, [name]) : type
       this.types.set(name, this.#checked(narrow, [name]))
       excess -= Math.max(0, leaves - 1)
     }
@@ -67,51 +68,52 @@ export class ColumnTypes {
   }
 
   /** Keeps only the named members of an object that the query never uses whole. */
-  #pruned(type: ValueType, name: string): ValueType {
+  #pruned(type: ValueType, path: Path): ValueType {
     const { needsAll, whole, members, spellings } = this.#usage
-    if (type.kind !== 'record' || needsAll || whole.has(name)) return type
+    if (type.kind !== 'record' || needsAll || whole.has(path.at(-1)!)) return type
     const named = [...type.fields.keys()].filter((one) => members.has(one))
     const distinct = structNames(named)
     const kept = named.filter((one) => distinct.includes(one) || spellings.has(one))
     for (const other of named.filter((one) => !kept.includes(one))) {
-      this.#warn([name, other], 'is a separate field, which the query does not read')
+      this.#warn([...path, other], 'is a separate field, which the query does not read')
     }
-    const fields = kept.map((one) => [one, this.#pruned(type.fields.get(one)!, one)] as const)
-    return this.#withAbsentMembers(new Map(fields), name)
+    const fields = kept.map(
+      (one) => [one, this.#pruned(type.fields.get(one)!, [...path, one])] as const,
+    )
+    return this.#withAbsentMembers(new Map(fields), path)
   }
 
   /** Turns objects and lists into JSON, except on the paths that the query follows by name. */
-  #collapsed(type: ValueType, name: string): ValueType {
+  #collapsed(type: ValueType, path: Path): ValueType {
+    const name = path.at(-1)!
     const { named, members, expanded, readAsJson, hasIndex } = this.#usage
     if (readAsJson.has(name)) {
       if (hasIndex || type.kind === 'string')
-        this.#warn(
-          [name],
-          'is JSON in these wide records, so indexes start at 0 and text has quotes',
-        )
+        this.#warn(path, 'is JSON in these wide records, so indexes start at 0 and text has quotes')
       return JSON_TYPE
     }
     if (type.kind !== 'record' && !('items' in type)) return type
     if (!named.has(name)) return JSON_TYPE
-    if ('items' in type) return { ...type, items: this.#collapsed(type.items, name) }
-    const fields = [...type.fields].map(([one, of]) => [one, this.#collapsed(of, one)] as const)
+    if ('items' in type) return { ...type, items: this.#collapsed(type.items, path) }
+    const fields = [...type.fields].map(
+      ([one, of]) => [one, this.#collapsed(of, [...path, one])] as const,
+    )
     const isFollowed = fields.some(([one]) => members.has(one) && !readAsJson.has(one))
-    return isFollowed || expanded.has(name)
-      ? this.#withAbsentMembers(new Map(fields), name)
-      : JSON_TYPE
+    const record = this.#withAbsentMembers(new Map(fields), path)
+    return isFollowed || expanded.has(name) ? record : JSON_TYPE
   }
 
   /** A member that no record has is NULL, as it is in JSON. */
-  #withAbsentMembers(fields: Map<string, ValueType>, name: string): ValueType {
-    for (const member of this.#usage.membersOf(name)) {
+  #withAbsentMembers(fields: Map<string, ValueType>, path: Path): ValueType {
+    for (const member of this.#usage.membersOf(path.at(-1)!)) {
       if ([...fields.keys()].some((one) => one.toLowerCase() === member.toLowerCase())) continue
       fields.set(member, { kind: 'unknown' })
-      this.#warn([name, member], 'is in none of the records')
+      this.#warn([...path, member], 'is in none of the records')
     }
     return { kind: 'record', fields }
   }
 
-  #checked(type: ValueType, path: readonly string[]): ValueType {
+  #checked(type: ValueType, path: Path): ValueType {
     const usage = this.#usage
     const name = path.at(-1)!
     if ('items' in type) return { ...type, items: this.#checked(type.items, path) }
@@ -149,7 +151,7 @@ export class ColumnTypes {
     return { kind: 'double' }
   }
 
-  #warn(path: readonly string[], problem: string): void {
+  #warn(path: Path, problem: string): void {
     this.warnings.push(`${nameText(path.join('.'))} ${problem}`)
   }
 }

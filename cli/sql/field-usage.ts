@@ -9,7 +9,7 @@ import { endOf, statementsOf, type Token } from './tokens.ts'
 interface Node {
   readonly class?: string
   readonly type?: string
-  readonly alias?: string
+  readonly alias?: string | undefined
   readonly schema?: string
   readonly ref_type?: string
   readonly show_type?: string
@@ -172,7 +172,7 @@ export class FieldUsage {
     for (const [at, name] of node.column_names?.toReversed().entries() ?? []) {
       if (role !== 'passed') this.#roles[at === 0 || role === 'type' ? role : 'form'].add(name)
     }
-    const reference = node.column_names?.at(-1) ?? node.schema
+    const reference = lastName(node) ?? node.schema
     if (reference !== undefined) this.#references.add(reference)
     const isPassedOn = isInJson || aliasesOf(node).some((alias) => this.readAsJson.has(alias))
     const isJson = readsJson(node) || (isPassedOn && !isComputed(node))
@@ -187,6 +187,8 @@ export class FieldUsage {
       this.#visit(secondOperand(node), 'value')
     }
     const { modifiers = [], ...parts } = node
+    // The column `a.b` of a subquery has the implicit alias `b`.
+    parts.select_list &&= parts.select_list.map((one) => ({ alias: lastName(one), ...one }))
     for (const { orders = [], ...rest } of modifiers) {
       this.#visit(rest, role)
       for (const { expression } of orders) this.#visit(sortedBy(expression, parts), 'value')
@@ -210,6 +212,8 @@ export class FieldUsage {
     return ROLES.find(([, names]) => names.test(operation))?.[0] ?? inherited
   }
 }
+
+const lastName = (node: Node) => node.column_names?.at(-1)
 
 const aliasesOf = (node: Node) =>
   node.class && node.alias ? [node.alias] : (node.column_name_alias ?? [])

@@ -7,7 +7,10 @@ const NUMBER = String.raw`[+-][ .]?\d[\d., ]*(?:[eE][+-]?\d+|%)?`
 const formulaUpTo = (end: string) =>
   `(?:@(?:(?!${end})[^(|])*[(|]|(?!(?:[=+-]+|${NUMBER})(?:${end}))[=+-])`
 const FORMULA = new RegExp(String.raw`^\s*${formulaUpTo('$')}`)
-const FORMULA_CELL = new RegExp(String.raw`[,;\t\n]"? *${formulaUpTo('[",;|\\t\\r\\n\\]}]|$')}`)
+const UNQUOTED = formulaUpTo(String.raw`[",;|\t\r\n\]}]|$`)
+const FORMULA_CELL = new RegExp(
+  String.raw`[,;|\t\n](?:" *${formulaUpTo('"(?!")|$')}| *${UNQUOTED})`,
+)
 const OVERLAP_LENGTH = 64
 
 export const isFormula = (text: string): boolean => FORMULA.test(text)

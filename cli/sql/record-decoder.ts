@@ -179,7 +179,7 @@ export class RecordDecoder {
     const { isForeign, isRequired } = this.#sources!
     try {
       const result = await request
-      if (isRequired || !(await isForeign())) return result
+      if (!(await isForeign())) return result
     } catch (error) {
       const isUnreachable = error instanceof RegistryError && error.code === UNAVAILABLE
       if (!isUnreachable || isRequired) throw userErrorOf(error)

@@ -97,7 +97,8 @@ const textOf = (value: unknown): string => (typeof value === 'string' ? value : 
 function printerOf(names: readonly string[], format: ResultFormat): Printer {
   if (format === 'text' || format === 'wide') return tablePrinter(names)
   if (format === 'csv' || format === 'exact-csv') {
-    const line = (row: readonly unknown[]) => `${row.map(csvCell).join(',')}\n`
+    const line = (row: readonly unknown[]) =>
+      `${row.map((one) => csvCell(one, format)).join(',')}\n`
     return (rows, isFirst) => (isFirst ? [names, ...rows] : rows).map(line).join('')
   }
   const pairsOf = (row: readonly unknown[], separator: string) =>
@@ -113,10 +114,12 @@ function printerOf(names: readonly string[], format: ResultFormat): Printer {
 }
 
 /** NULL is an empty cell, and an empty string has quotes, as in PostgreSQL and DuckDB. */
-function csvCell(value: unknown): string {
+function csvCell(value: unknown, format: ResultFormat): string {
   if (value === null) return ''
   const text = textOf(value)
-  return /^$|[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text
+  // A spreadsheet may also split unquoted text at semicolons and tabs.
+  const isUnsafe = format === 'csv' && /[;\t]/.test(text) && text.split(/[;\t]/).some(isFormula)
+  return isUnsafe || /^$|[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text
 }
 
 /** The first rows decide the widths of the columns. Numbers are aligned to the right. */

@@ -341,6 +341,11 @@ describe('cli/sql', () => {
     for (const file of files) rmSync(file)
   })
 
+  it('quotes a formula after a semicolon or a tab, where a spreadsheet may split', async () => {
+    const { out } = await run('-o', 'csv', "select 'a;=1' a, 'a\t+b' b, 'a; b' c, 'a;-1' d")
+    assert.equal(out, 'a,b,c,d\n"a;=1","a\t+b",a; b,a;-1\n')
+  })
+
   it('reads a query as editors save it, lists topics, and explains quotes', async () => {
     await fill('my-topic', [{ value: '1' }])
     const text = '\ufeff-- é\r\nshow tables;\r\n'

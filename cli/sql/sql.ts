@@ -70,10 +70,7 @@ export function addSqlCommand(program: Command): void {
     .addOption(registryOption())
     .action(async (given: string | undefined, options: SqlOptions) => {
       const sql = await queryText(given, options.file)
-      const hasRegistry = command.getOptionValueSource('registry') !== 'default'
-      await withCluster({ ...options, output: 'text' }, (cluster) =>
-        runSql(cluster, sql, options, hasRegistry),
-      )
+      await withCluster({ ...options, output: 'text' }, (cluster) => runSql(cluster, sql, command))
     })
 }
 
@@ -96,7 +93,9 @@ async function queryText(given: string | undefined, file: string | undefined): P
   }
 }
 
-async function runSql(cluster: Cluster, sql: string, options: SqlOptions, hasRegistry: boolean) {
+async function runSql(cluster: Cluster, sql: string, command: Command) {
+  const options = command.opts<SqlOptions>()
+  const hasRegistry = command.getOptionValueSource('registry') !== 'default'
   const { clock } = cluster
   const csv = options.exact ? 'exact-csv' : 'csv'
   const format = options.output === 'csv' ? csv : formatOf(options.output)
@@ -104,7 +103,7 @@ async function runSql(cluster: Cluster, sql: string, options: SqlOptions, hasReg
   checkedRange(options, clock.nowMs())
   let verdict: Promise<boolean> | undefined
   const isForeign = () => {
-    verdict ??= isForeignRegistry(cluster, options)
+    verdict ??= isForeignRegistry(cluster, command)
     return verdict
   }
   const query = new Query(cluster, new Database(), {

@@ -143,6 +143,27 @@ describe('cli/sql/topic-table', () => {
     }
   })
 
+  it('names the whole path of a member that no record has', async () => {
+    const documents = [
+      { a: { user: { id: 1, ...filler(600) } }, b: { user: { id: 2, name: 'x' } } },
+    ]
+    for (const table of ['t', '(from t)']) {
+      const { warnings } = await query(`select a.user.name, b.user.name from ${table}`, documents)
+      assert.deepEqual(warnings, ['warning: t: a.user.name is in none of the records'])
+    }
+  })
+
+  it('warns of comparing a member of JSON that a subquery passes on', async () => {
+    const documents = [9, 10].map((n) => ({ o: { ...filler(501), n, p: { n } } }))
+    for (const column of ['o.n', 'o.p.n', 't.o.n', 'o.n as n', 'o.n::int as n']) {
+      for (const result of ['max(n)', 'first(n order by n desc)']) {
+        const sql = `select ${result} from (select ${column}, o->>'x1' from t)`
+        const { rows, warnings } = await query(sql, documents)
+        assert.equal(/o is JSON/.test(`${warnings}`), `${rows}` !== '10', sql)
+      }
+    }
+  })
+
   it('warns if values are compared as text', async () => {
     const documents = ['9.50', '20.00', 100].map((price) => ({ price, o: filler(1100) }))
     assert.match(

@@ -102,17 +102,13 @@ export function addConsumeCommand(program: Command): void {
     .option('--schema', 'Print keys and values that have a registered schema as JSON')
     .addOption(mapEntriesOption())
     .addOption(registryOption())
-    .action((topic: string, options: ConsumeOptions) =>
-      withCluster(options, (cluster, format) => consume(cluster, topic, options, format)),
+    .action((topic: string, options: ConsumeOptions, command: Command) =>
+      withCluster(options, (cluster, format) => consume(cluster, topic, command, format)),
     )
 }
 
-async function consume(
-  cluster: Cluster,
-  topic: string,
-  options: ConsumeOptions,
-  format: Format,
-): Promise<void> {
+async function consume(cluster: Cluster, topic: string, command: Command, format: Format) {
+  const options = command.opts<ConsumeOptions>()
   if (options.raw === true && format !== 'text') {
     throw new UserError(`--raw cannot be used with -o ${format}`, EXIT.usage)
   }
@@ -121,7 +117,7 @@ async function consume(
   const decode = options.schema
     ? (await import('../../records/schema-json.ts')).jsonDecoder(cluster, topic, options)
     : undefined
-  if (options.schema) await isForeignRegistry(cluster, options)
+  if (options.schema) await isForeignRegistry(cluster, command)
   const range = checkedRange(options, cluster.clock.nowMs())
   const subscription = await subscriptionOf(cluster, topic, options, range)
   const interrupt = () => void subscription.close()

@@ -88,8 +88,8 @@ export function addProduceCommand(program: Command): void {
     .action(produce)
 }
 
-async function produce(topic: string, named: string | undefined, given: ProduceOptions) {
-  const { value, options } = withValueAfterHeaders(named, given)
+async function produce(this: Command, topic: string, named: string | undefined) {
+  const { value, options } = withValueAfterHeaders(named, this.opts<ProduceOptions>())
   checkUtf8(value, options)
   const parser = new LineParser(options, printStatus)
   if (options.charset !== undefined) checkCharset(options.charset)
@@ -99,7 +99,7 @@ async function produce(topic: string, named: string | undefined, given: ProduceO
     : undefined
   const single = plain && encode ? await encode(plain) : plain
   await withCluster(options, async (cluster) => {
-    if (options.schema) await isForeignRegistry(cluster, options)
+    if (options.schema) await isForeignRegistry(cluster, this)
     const deliveryTimeoutMs = cluster.options.timeoutMs
     const producer = new Producer(cluster, { compression: options.compression, deliveryTimeoutMs })
     const sender = new LineSender(producer, topic)
