@@ -49,7 +49,7 @@ async function assertAcls({ here }: SimPair, expected: readonly Acl[]): Promise<
   assert.deepEqual(acls.map(describeAcl).sort(), expected.map(describeAcl).sort())
 }
 
-function permits(acls: readonly Acl[], request: Acl): boolean {
+function permits(acls: readonly Acl[], request: Acl, isOpen = false): boolean {
   const filter = {
     ...request,
     patternType: MATCH,
@@ -57,6 +57,7 @@ function permits(acls: readonly Acl[], request: Acl): boolean {
     operation: ANY,
     permissionType: ANY,
   }
+  if (!acls.some((acl) => isAclMatching(filter, acl))) return isOpen
   const matching = acls.filter(
     (acl) =>
       isAclMatching(filter, acl) &&
@@ -109,6 +110,52 @@ describe('chaos-tests/mirror: copied permissions', function () {
     }
   })
 
+  for (const [resource, operation] of [
+    ['cluster', 'alter'],
+    ['transactionalId', 'write'],
+  ] as const) {
+    it(`keep ${operation} on the ${resource} if both clusters allow everyone without ACLs`, () => {
+      const random = new SimRandom(1)
+      const request = aclOf('bob', operation, resource, 'b1')
+      const pool = ['ann', 'bob'].flatMap((user) => [
+        aclOf(user, 'write', 'topic', 'b2'),
+        aclOf(user, 'idempotentWrite', 'cluster'),
+        ...(resource === 'cluster' ? ['*'] : ['*', 'b*', 'b1']).map((name) =>
+          aclOf(user, operation, resource, name),
+        ),
+      ])
+      for (let round = 0; round < 200; round++) {
+        const acls = pool.filter(() => random.chance(0.4))
+        const hasOwn = random.chance(0.5)
+        const { chosen } = chooseAcls(new AclSet(acls, true), new AclSet([], true), {
+          topics: ['b1', 'b2'].map(topicPattern),
+          readers: [],
+          selected: [],
+          promoted: [],
+          others: [],
+          hasOwn,
+        })
+        const text = acls.map(describeAcl).join('\n')
+        if (hasOwn) assert.ok(permits(chosen, aclOf('own', operation, resource, 'own'), true), text)
+        else assert.equal(permits(chosen, request, true), permits(acls, request, true), text)
+      }
+    })
+  }
+
+  it('keep an application working beside an unused topic', () => {
+    const needed = [
+      aclOf('app', 'all', 'topic', 'a-*'),
+      aclOf('app', 'read', 'group'),
+      aclOf('app', 'write', 'transactionalId'),
+      aclOf('app', 'create', 'cluster'),
+    ]
+    return play([...needed, aclOf('app', 'alter', 'cluster')], async (pair) => {
+      await pair.here.create('smoke-test')
+      await runCommand(pair, { command: 'create' })
+      await assertAcls(pair, needed)
+    })
+  })
+
   for (const [cause, own] of Object.entries({
     'a missing ACL': [operatorOf('a-orders'), operatorOf('b-orders')],
     'a deny ACL': [operatorOf('*'), denied(operatorOf('b-sal*'))],
@@ -117,6 +164,7 @@ describe('chaos-tests/mirror: copied permissions', function () {
       const wide = ['*', 'b-*', 'b-salaries'].map((name) => aclOf('root', 'all', 'topic', name))
       return play([...wide, aclOf('root', 'all', 'group')], async (pair) => {
         await pair.here.create('b-salaries')
+        await pair.here.commit('payroll', 'b-salaries', [0])
         await restrict(pair, own)
         await runCommand(pair, { command: 'create' })
         await runCommand(pair, { command: 'promote' })

@@ -143,6 +143,7 @@ describe('chaos-tests/mirror: the commands', function () {
         permissionType: PERMISSIONS.deny,
       })
       await here.create('salaries')
+      await here.commit('payroll', 'salaries', [0])
       await source.create('a-orders')
       await source.commit('billing', 'a-orders', [0])
       await addAcls(source.requests, [
@@ -223,13 +224,14 @@ describe('chaos-tests/mirror: the commands', function () {
         aclOf('app', 'write', 'transactionalId'),
         aclOf('app', 'read', 'group'),
         aclOf('app', 'create', 'cluster'),
+        aclOf('app', 'describe', 'cluster'),
         { ...aclOf('*', 'all', 'group', 'secret'), permissionType: PERMISSIONS.deny },
       ]
       const others = [aclOf('app', 'alter', 'cluster'), aclOf('bob', 'read', 'group')]
       await addAcls(source.requests, [...needed, ...others, aclOf('app', 'all', 'topic')])
       await here.create('salaries')
       const plan = await runCommand(pair, { command: 'create', topics: ['a-*'], dryRun: true })
-      assert.match(plan, /warning: .*User:app write on literal transactionalId/)
+      assert.match(plan, /warning: .*User:app describe on literal cluster/)
       await deleteTopic(here.requests, 'salaries')
       await runCommand(pair, { command: 'create', topics: ['a-*'] })
       assert.deepEqual(

@@ -28,6 +28,8 @@ export interface Move {
   readonly hasOwn: boolean
 }
 
+const isOnCluster = ({ resourceType }: Acl) => resourceType === RESOURCES.cluster
+
 const isOfApplication = ({ resourceType, operation }: Acl) =>
   resourceType === RESOURCES.cluster
     ? CLIENT_OPERATIONS.includes(operation)
@@ -54,19 +56,23 @@ export function chooseAcls(theirs: AclSet, ours: AclSet, move: Move) {
   // Mutation test: mirror-copy-all-acls
   const ofTopics = theirs.within([...topics, ...selected])
 
-  const isUser = usersOf(ofTopics)
+  // Everyone is a user of a topic that needs no ACL, and moves with the first such topic.
+  const isOpen = (one: Pattern) => ours.mayBeOpen === true && !ours.guards(one)
+  const isPublic = (one: Pattern) => isOpen(one) && !theirs.guards(one)
+  const isUser = topics.some(isPublic) && !promoted.some(isPublic) ? () => true : usersOf(ofTopics)
   const hasMoved = usersOf([
     ...theirs.within(promoted),
     ...ours.within(promoted).filter(({ principal }) => principal !== EVERYONE),
   ])
   // The future groups and transactional IDs of an application are unknown, so none is narrowed.
   const fits = (acl: Acl) => {
-    if (acl.resourceType === RESOURCES.cluster)
-      return hasOwn
-        ? acl.operation === OPERATIONS.idempotentWrite
-        : acl.operation !== OPERATIONS.all
+    if (isOnCluster(acl)) {
+      const revealsOwn = hasOwn && DESCRIBING.includes(acl.operation)
+      return !isOpen(acl) && !revealsOwn && acl.operation !== OPERATIONS.all
+    }
     const prefix = prefixOf(acl)
-    return (prefix !== undefined && !hasOwn) || (prefix !== '' && !reachesOthers(acl))
+    if (prefix !== undefined && !hasOwn) return true
+    return !reachesOthers(acl) && !(prefix === '' && isOpen(acl))
   }
   const candidates = theirs.valid.filter(isOfApplication)
   const needed = candidates.filter(({ principal }) => isUser(principal))
@@ -74,14 +80,13 @@ export function chooseAcls(theirs: AclSet, ours: AclSet, move: Move) {
   // A deny ACL comes along where it limits one of those, whichever user it names.
   const denied = candidates
     .filter((acl) => !isAllow(acl) && (acl.principal === EVERYONE || !hasMoved(acl.principal)))
-    .filter(
-      (acl) =>
-        acl.resourceType !== RESOURCES.cluster || acl.operation === OPERATIONS.all || fits(acl),
-    )
+    .filter((acl) => !isOnCluster(acl) || acl.operation === OPERATIONS.all || fits(acl))
   const ofUsers = new AclSet([...fitting.filter(isAllow), ...new AclSet(denied).within(fitting)])
   const ofReaders = theirs.within(readers).filter((acl) => !ofUsers.implies(acl))
+  // The first ACL on an open cluster locks out everyone else, so it gets all of them or none.
+  const ofCluster = hasOwn ? [] : theirs.valid.filter(isOnCluster).filter(isOpen)
   return {
-    chosen: [...ofTopics, ...ofUsers.valid, ...ofReaders],
+    chosen: [...ofCluster, ...ofTopics, ...ofUsers.valid, ...ofReaders],
     needed: needed.filter(isAllow),
     isMoving: (principal: string) => isUser(principal) && !hasMoved(principal),
   }
