@@ -359,6 +359,8 @@ export class LogShared {
   syncingLogs = 0
   /** Serializes file deletions, because concurrent ones would delay record fsyncs. */
   readonly unlinks = new Slots(1)
+  /** The same for the backlog of retention and compaction, which no operation may wait for. */
+  readonly delayedUnlinks = new Slots(1)
   /** Limits the lookups in old segments, so that one request cannot fill the thread pool. */
   readonly coldLookups = new Slots(COLD_LOOKUPS)
   /** Limits the searches by time separately, because one may have to scan a segment. */

@@ -13,7 +13,7 @@ import type { Disk } from '../../../base/disk.ts'
 import { isShortage, StorageError } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/logger.ts'
 import type { Random } from '../../../base/random.ts'
-import type { Slots } from '../concurrency.ts'
+import { Slots } from '../concurrency.ts'
 import { LOG_STARTS, renderOffsets, writeChecked } from '../files/checkpoints.ts'
 import { isForeignEntry, removedStem } from '../files/names.ts'
 import type { PartitionLog } from '../partition-log.ts'
@@ -32,8 +32,6 @@ export interface RemovalDeps {
   readonly random: Random
   readonly logger: Logger
   readonly directories: readonly LogDirectory[]
-  /** See `LogShared.unlinks`. */
-  readonly unlinks: Slots
   /** Waits for the log's I/O to end, since it could otherwise touch a new log at the same path. */
   leave(name: string, log: PartitionLog | undefined): Promise<void>
 }
@@ -44,6 +42,8 @@ export class Removals {
   readonly #renames = new Map<string, Promise<void>>()
   /** Directory deletions in flight, keyed by path. */
   readonly #removals = new Map<string, Promise<void>>()
+  /** Deletes one log at a time. That can take minutes, so open logs do not use this queue. */
+  readonly #unlinks = new Slots(1)
   readonly #retries: ShortageRetries
   /** Renamed directories whose rename could not be fsynced for lack of space or descriptors. */
   readonly #unsynced = new Set<string>()
@@ -159,13 +159,13 @@ export class Removals {
 
   removeLater(parent: LogDirectory, path: string): void {
     if (this.#removals.has(path)) return
-    const { unlinks, logger } = this.#deps
+    const { logger } = this.#deps
     const removal = this.#saveForgotten(parent)
       .then(() =>
         this.#retries.run(async () => {
           if (this.#unsynced.has(path)) await parent.syncNames()
           this.#unsynced.delete(path)
-          await unlinks.run(() => this.#removeDirectory(path))
+          await this.#unlinks.run(() => this.#removeDirectory(path))
         }),
       )
       .catch((error: unknown) => {

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { delay } from '../../../base/clock.ts'
 import { SIM_EPOCH_MS, SimClock } from '../../../base/sim/clock.ts'
 import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimLogger } from '../../../base/sim/logger.ts'
@@ -779,4 +780,48 @@ describe('storage/log/store/store', () => {
       [],
     )
   })
+
+  for (const causes of [['topic'], ['retention'], ['retention', 'topic']]) {
+    it(`truncates and stops during a long deletion: ${causes.join(', ')}`, async () => {
+      const config = { ...DEFAULT_LOG_CONFIG, segmentBytes: 100, fileDeleteDelayMs: 0 }
+      const bench = new Bench(1, config)
+      await bench.open({ isServing: false })
+      const { disk, store, clock, scheduler } = bench
+      for (const topic of ['t', ...causes]) {
+        const log = await bench.create(topic)
+        for (let i = 0; i < 40; i++) bench.append(`${i}`, 'v', log)
+        await bench.complete(log.sync())
+        await bench.complete(log.upkeep.maintain(clock.nowMs(), 40))
+      }
+      await bench.complete(store.checkpoint())
+      const remove = disk.remove.bind(disk)
+      let removed = 0
+      disk.remove = async (path) => {
+        if (/(-delete\/\d+\.log|\.log\.deleted)$/.test(path)) {
+          await delay(clock, 3000)
+          removed++
+        }
+        await remove(path)
+      }
+      store.get('retention', 0)?.advanceLogStart(39)
+      void store.get('retention', 0)?.upkeep.maintain(clock.nowMs(), 40)
+      await bench.complete(delay(clock, 4000))
+      if (causes.includes('topic')) await bench.complete(store.delete('topic', 0))
+      await bench.complete(delay(clock, 4000))
+      assert.ok(removed > 0, 'the deletion has begun')
+
+      const startMs = scheduler.nowMs
+      await bench.complete(bench.log.truncateTo(38))
+      await bench.complete(store.close())
+      assert.ok(scheduler.nowMs - startMs < 10_000, `it took ${scheduler.nowMs - startMs} ms`)
+
+      disk.remove = remove
+      await bench.restart('process end')
+      await bench.complete(delay(bench.clock, 10_000))
+      assert.equal(bench.records().length, 38)
+      const logs = disk.list(ROOT).filter(({ isDirectory }) => isDirectory)
+      const entries = logs.flatMap((log) => [log, ...disk.list(`${ROOT}/${log.name}`)])
+      assert.doesNotMatch(entries.map(({ name }) => name).join(), /delete/)
+    })
+  }
 })

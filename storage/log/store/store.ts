@@ -185,8 +185,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     this.#logDeps = new Map(
       directories.map((one) => [one, { ...logDeps, gate: one.gate, journal: one.journal }]),
     )
-    const { unlinks } = this.#shared
-    this.#out = new Removals({ disk, clock, random, logger, directories, unlinks, leave })
+    this.#out = new Removals({ disk, clock, random, logger, directories, leave })
     this.#dropped = new DroppedLogs({ disk, logger, directories, removals: this.#out })
     this.mover = this.#createMover()
     if (cleaning !== 'off') {

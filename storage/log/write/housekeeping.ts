@@ -331,7 +331,7 @@ export class Housekeeping {
     const { clock, disk } = deps
     const timer = clock.after(this.#state.config.fileDeleteDelayMs, () => {
       this.#removals?.delete(path)
-      const removal = shared.unlinks.run(() => disk.remove(path, { isGradual: true }))
+      const removal = shared.delayedUnlinks.run(() => disk.remove(path, { isGradual: true }))
       removal.catch(ignoreStorageError) // The next startup removes it.
     })
     this.#removals ??= new Map()
