@@ -273,6 +273,17 @@ function roleTests(): void {
   })
 }
 
+/** Returns once retention has run twice on a second topic, `NAME-clock`. */
+async function passRetention(name: string): Promise<void> {
+  for (const topic of [name, `${name}-clock`]) {
+    await root.admin.alterConfigs({ topic }, { 'retention.ms': 1000 })
+  }
+  for (const end of [1, 2]) {
+    await send(`${name}-clock`)
+    await until('retention has run', async () => (await startOf(`${name}-clock`)) === end)
+  }
+}
+
 /** An administrator creates these topics, without any setting for queues. */
 function preparedTopicTests(): void {
   for (const setup of ['default', 'second', 'advised', 'foreign']) {
@@ -300,15 +311,37 @@ function preparedTopicTests(): void {
       await owned.drained({ group })
       await worker.close()
       await jobs.add('unfinished')
-      for (const topic of [name, `${name}-clock`]) {
-        await root.admin.alterConfigs({ topic }, { 'retention.ms': 1000 })
-      }
-      for (const end of [1, 2]) {
-        await send(`${name}-clock`)
-        await until('retention has run', async () => (await startOf(`${name}-clock`)) === end)
-      }
+      await passRetention(name)
       assert.equal((await owned.counts({ group })).waiting, setup === 'foreign' ? 0 : 1)
       assert.equal(/retention may delete/.test(warnings.join()), setup === 'foreign')
+      warnings.length = 0
+      await work()
+      assert.equal(/retention may delete/.test(warnings.join()), setup === 'foreign')
+    })
+  }
+
+  for (const state of ['configured', 'paused', 'deleted']) {
+    it(`keeps the jobs until a worker starts in the ${state} group`, async () => {
+      const name = `unstarted-${state}`
+      await root.admin.createTopics([name, `${name}-clock`])
+      await using adder = await addUser(name, `write topic ${name}`)
+      await using owned = queue(name, string, root)
+      if (state === 'paused') await owned.pause()
+      else await root.admin.alterConfigs({ group: name }, { 'share.topics': name })
+      if (state === 'deleted') {
+        await send(name)
+        await using _ = await owned.work({}, () => {})
+        await owned.drained()
+      }
+      await sleep(500)
+      const settings = await root.admin.describeConfigs({ topic: name })
+      await queue(name, string, adder).add('unfinished')
+      assert.deepEqual(await root.admin.describeConfigs({ topic: name }), settings)
+      if (state === 'deleted') await nodes.admin(`group delete ${name} --yes`)
+      await passRetention(name)
+      assert.equal(await startOf(name), 0)
+      await root.admin.alterConfigs({ group: name }, { 'share.topics': null })
+      await until('the hold ends with the claim', async () => (await startOf(name)) > 0)
     })
   }
 

@@ -220,12 +220,12 @@ async function findGroup(cluster: Cluster, { topic, group }: GroupPlan, log: Log
     // Of two queues that start together, at least the second one then sees the other.
     if (current.has(SHARE_TOPICS) && (await declareQueue(requests, source, current))) {
       for (const entry of await untilApplied(cluster, source, {})) current.set(...entry)
-      await describeJobs(once(requests), topic, {}, 1).catch((error: unknown) => {
-        if (!hasCode(error, [POLICY_VIOLATION])) return
-        const text = `retention may delete jobs of ${topic} (${messageOf(error)})`
-        log(text, { event: 'queue.no_retention_hold', queue: topic })
-      })
     }
+    await describeJobs(once(requests), topic, {}, 1).catch((error: unknown) => {
+      if (!hasCode(error, [POLICY_VIOLATION])) return
+      const text = `retention may delete jobs of ${topic} (${messageOf(error)})`
+      log(text, { event: 'queue.no_retention_hold', queue: topic })
+    })
   } catch (error) {
     if (!hasCode(error, [...DENIED, ...INVALID])) throw error
     if (hasCode(error, INVALID)) current.delete(SHARE_TOPICS)

@@ -81,8 +81,8 @@ const UPKEEP_MS_MAX = 10_000
 const FOLLOWING: RetentionHold = { offset: 0, firmOffset: 0, bytesMax: 0, onHeld() {} }
 
 /**
- * A client that may only write can add delayed jobs, but cannot set `queue.enable`. This group then
- * names the topic, so that later leaders of any release look for those jobs. It never has members.
+ * A client that may only write can add jobs, but cannot set `queue.enable`. This group then names
+ * the topic, so that later leaders of any release look for delayed jobs. It never has members.
  */
 const timerGroupOf = (topic: string) => `__timers.${topic}`
 
@@ -153,7 +153,7 @@ export class Queues implements QueuesPort {
   }
 
   holdOf(topic: string, index: number): RetentionHold | undefined {
-    if (!this.#isQueue(topic) || !(this.#keepsJobs(topic) || this.#hasTimers(topic)))
+    if (!this.#isQueue(topic) || !(this.#keepsJobs(topic) || this.#isDeclared(topic)))
       return undefined
     const replica = this.#deps.partitions.find(topic, index)
     return (replica && this.open(replica)?.hold) ?? FOLLOWING
@@ -165,7 +165,7 @@ export class Queues implements QueuesPort {
     const number = (name: string) =>
       Number(effectiveValue(topicSetting(name)!, overrides, settings()))
     return {
-      isEnabled: this.#isEnabled(topic),
+      isDeclared: this.#isDeclared(topic),
       keepsJobs: this.#keepsJobs(topic),
       indexedJobsMax: number('queue.max.indexed.jobs'),
       holdBytesMax: number('queue.retention.hold.bytes'),
@@ -269,9 +269,9 @@ export class Queues implements QueuesPort {
     const { topic } = replica
     // After a rollback, release 0.2.0 accepts delays only at this level.
     const hasLevel = (partitions.image.features.get(RECORDS_FEATURE) ?? 0) >= level
-    const wasEnabled = this.#hasTimers(topic)
+    const wasDeclared = this.#isDeclared(topic)
     const failure = await this.#declare(replica, permissions, true)
-    if (failure !== undefined || (hasLevel && wasEnabled)) return failure
+    if (failure !== undefined || (hasLevel && wasDeclared)) return failure
     if (!hasLevel) {
       const featureUpdates = [
         {
@@ -309,8 +309,8 @@ export class Queues implements QueuesPort {
       return { errorCode: POLICY_VIOLATION, message: `Topic ${topic} has ${ENABLE}=false.` }
     }
     const isAllowed = mayConfigureTopic(permissions, topic)
-    if (!isAllowed && !needsTimers) return this.#keepsJobs(topic) ? undefined : notAQueue(topic)
-    if (!isAllowed && this.#hasTimers(topic)) return undefined
+    if (!isAllowed && !needsTimers && !this.#keepsJobs(topic)) return notAQueue(topic)
+    if (!isAllowed && this.#isDeclared(topic)) return undefined
     const [resourceType, resourceName, name, value] = isAllowed
       ? [RESOURCE.topic, topic, ENABLE, 'true']
       : [RESOURCE.group, timerGroupOf(topic), SHARE_TOPICS, topic]
@@ -343,7 +343,7 @@ export class Queues implements QueuesPort {
     return this.#isEnabled(topic) || this.#claimantsOf(topic).length > 0
   }
 
-  #hasTimers(topic: string): boolean {
+  #isDeclared(topic: string): boolean {
     return this.#isEnabled(topic) || this.#groupsOf(topic).includes(timerGroupOf(topic))
   }
 
