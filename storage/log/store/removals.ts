@@ -24,7 +24,7 @@ import type { LogDirectory } from './log-directory.ts'
 export const REMOVED = /\.[0-9a-f]{32}-delete$/
 
 /** Deleting an old log can take minutes. The next startup removes what a shutdown has left. */
-const CLOSE_WITHIN_MS = 2000
+export const CLOSE_WITHIN_MS = 2000
 
 export interface RemovalDeps {
   readonly disk: Disk

@@ -781,9 +781,49 @@ describe('storage/log/store/store', () => {
     )
   })
 
-  for (const causes of [['topic'], ['retention'], ['retention', 'topic']]) {
+  for (const [fileDeleteDelayMs, when] of [
+    [0, 'without a delay'],
+    [1000, 'after an earlier file of the same name'],
+  ] as const) {
+    it(`keeps a replaced segment while it serves reads, ${when}`, async () => {
+      const bench = new Bench(1, { ...COMPACTED, fileDeleteDelayMs })
+      await bench.open()
+      const { disk, clock, scheduler, store } = bench
+      await bench.create()
+      const first = `${ROOT}/t-0/${'0'.repeat(20)}.log`
+      const isSwapping = () => !disk.exists(first)
+      const remove = disk.remove.bind(disk)
+      const syncDirectory = disk.syncDirectory.bind(disk)
+      let isBacklogged = fileDeleteDelayMs > 0
+      const shrunk: string[] = []
+      disk.syncDirectory = async (path) => {
+        if (isSwapping()) await delay(clock, 500)
+        await syncDirectory(path)
+      }
+      disk.remove = async (path) => {
+        if (path.endsWith('.deleted')) {
+          // On a real disk, a gradual removal truncates the file under its readers.
+          if (isSwapping() && path.startsWith(first.slice(0, -3))) shrunk.push(path)
+          while (isBacklogged && !isSwapping()) await delay(clock, 100)
+          isBacklogged = false
+        }
+        await remove(path)
+      }
+      for (let round = 0; round < 2; round++) {
+        for (let i = 0; i < 100; i++) bench.append(`k${i % 5}`, `v${i}`)
+        await bench.sync()
+        await scheduler.runFor(25_000)
+      }
+      assert.equal(store.probe.cleanings, 2)
+      assert.deepEqual(shrunk, [])
+      assert.ok(!disk.list(`${ROOT}/t-0`).some(({ name }) => name.endsWith('.deleted')))
+    })
+  }
+
+  for (const causes of [['topic'], ['retention'], ['retention', 'topic'], ['retention', 'delay']]) {
     it(`truncates and stops during a long deletion: ${causes.join(', ')}`, async () => {
-      const config = { ...DEFAULT_LOG_CONFIG, segmentBytes: 100, fileDeleteDelayMs: 0 }
+      const fileDeleteDelayMs = causes.includes('delay') ? 60_000 : 0
+      const config = { ...DEFAULT_LOG_CONFIG, segmentBytes: 100, fileDeleteDelayMs }
       const bench = new Bench(1, config)
       await bench.open({ isServing: false })
       const { disk, store, clock, scheduler } = bench
@@ -808,12 +848,15 @@ describe('storage/log/store/store', () => {
       await bench.complete(delay(clock, 4000))
       if (causes.includes('topic')) await bench.complete(store.delete('topic', 0))
       await bench.complete(delay(clock, 4000))
-      assert.ok(removed > 0, 'the deletion has begun')
+      assert.equal(removed > 0, fileDeleteDelayMs === 0, 'the deletion begins after the delay')
 
       const startMs = scheduler.nowMs
       await bench.complete(bench.log.truncateTo(38))
       await bench.complete(store.close())
       assert.ok(scheduler.nowMs - startMs < 10_000, `it took ${scheduler.nowMs - startMs} ms`)
+      const removedAtClose = removed
+      await bench.complete(delay(clock, 20_000))
+      assert.ok(removed <= removedAtClose + 1, 'a closed store starts no deletion')
 
       disk.remove = remove
       await bench.restart('process end')

@@ -40,7 +40,7 @@ import {
   type OpenAttempt,
 } from './log-opener.ts'
 import { nameOf, occupied } from './log-paths.ts'
-import { REMOVED, Removals } from './removals.ts'
+import { CLOSE_WITHIN_MS, REMOVED, Removals } from './removals.ts'
 
 export interface StoreDeps {
   readonly disk: Disk
@@ -878,6 +878,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     await this.#scrubber?.stop()
     const hadFailures = await this.#openings.close()
     await this.#maintenance
+    this.#shared.removalDeadlineMs = this.#deps.clock.monotonicMs() + CLOSE_WITHIN_MS
     await this.#out.close()
     for (const { journal } of this.#directories) await journal.stop()
     const haveAllClosed = await this.#closeLogs()

@@ -40,6 +40,8 @@ import { markSegmentDeleted } from './replacement.ts'
 
 /** Segments that are fsynced together, between checks for operations waiting for the lock. */
 const GROUP_SEGMENTS = 16
+/** How long a deletion is postponed if compaction is swapping segments. */
+const SWAP_RETRY_MS = 100
 /** Records count as recent for between one and two of these periods. */
 const PERIOD_MS = 300_000
 /** Once per period, this share of the usual bytes is enough for a snapshot. */
@@ -325,13 +327,19 @@ export class Housekeeping {
   }
 
   /** Deletes a file after a delay, because readers and tools may still have it open. */
-  readonly removeLater = (path: string): void => {
+  readonly removeLater = (path: string, delayMs = this.#state.config.fileDeleteDelayMs): void => {
     if (this.#isStopped) return // The next startup removes it.
     const { deps, shared } = this.#state
     const { clock, disk } = deps
-    const timer = clock.after(this.#state.config.fileDeleteDelayMs, () => {
-      this.#removals?.delete(path)
-      const removal = shared.delayedUnlinks.run(() => disk.remove(path, { isGradual: true }))
+    const timer = clock.after(delayMs, () => {
+      const removal = shared.delayedUnlinks.run(async () => {
+        // The name may have passed to a newer file or log while this removal was queued.
+        if (this.#isStopped || this.#removals?.get(path) !== timer) return
+        // Replaced segments serve reads until the swap ends, and a removal would truncate them.
+        if (this.#state.swappedOut.length > 0) return this.removeLater(path, SWAP_RETRY_MS)
+        this.#removals.delete(path)
+        await disk.remove(path, { isGradual: true })
+      })
       removal.catch(ignoreStorageError) // The next startup removes it.
     })
     this.#removals ??= new Map()
@@ -344,12 +352,17 @@ export class Housekeeping {
     for (const timer of this.#removals?.values() ?? []) timer.cancel()
   }
 
-  /** Performs the delayed deletions immediately. Must be called after `stop`. */
+  /** Performs the delayed deletions until the shutdown's deadline. Must be called after `stop`. */
   async removeNow(): Promise<void> {
     assert(this.#isStopped, 'no further deletions are scheduled')
     const paths = [...(this.#removals?.keys() ?? [])]
     this.#removals = undefined
-    await Promise.all(paths.map((path) => removeIfThere(this.#state, path)))
+    const { deps, shared } = this.#state
+    const remove = async (path: string) => {
+      if (deps.clock.monotonicMs() >= shared.removalDeadlineMs) return
+      await deps.disk.remove(path, { isGradual: true }).catch(ignoreStorageError)
+    }
+    for (const path of paths) await shared.unlinks.run(() => remove(path))
   }
 }
 
