@@ -361,8 +361,8 @@ export class LogShared {
   readonly unlinks = new Slots(1)
   /** The same for the backlog of retention and compaction, which no operation may wait for. */
   readonly delayedUnlinks = new Slots(1)
-  /** The monotonic time from which closing logs leave `.deleted` files to the next startup. */
-  removalDeadlineMs = Number.POSITIVE_INFINITY
+  /** Closing logs remove `.deleted` files until this monotonic time. Only a shutdown sets it. */
+  removalDeadlineMs = Number.NEGATIVE_INFINITY
   /** Limits the lookups in old segments, so that one request cannot fill the thread pool. */
   readonly coldLookups = new Slots(COLD_LOOKUPS)
   /** Limits the searches by time separately, because one may have to scan a segment. */

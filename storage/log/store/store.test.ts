@@ -213,6 +213,13 @@ describe('storage/log/store/store', () => {
     }
   })
 
+  it('closes a single log, as a move does, without waiting for its deletions', async () => {
+    const bench = await filled(6)
+    await bench.scheduler.runFor(20_000)
+    await bench.complete(bench.log.close())
+    assert.ok(bench.disk.list(`${ROOT}/t-0`).some(({ name }) => name.endsWith('.log.deleted')))
+  })
+
   it('leaves no deletion pending on close, even if a name was reused', async () => {
     const bench = await filled(6)
     await bench.scheduler.runFor(20_000)
