@@ -36,7 +36,7 @@ async function startCounting(site: Site, isPunctual: boolean, options = {}): Pro
 }
 
 describe('records from fast clocks', () => {
-  for (const count of [5, 50]) {
+  for (const count of [33, 50]) {
     for (const hasKeyBy of [false, true]) {
       it(`look up ${count} rows of their time ${hasKeyBy ? 'after keyBy' : 'in their task'}`, () =>
         Site.play('lookup', async (site) => {
@@ -119,6 +119,17 @@ describe('records from fast clocks', () => {
         assert.equal(counted(), 100)
       }))
   }
+
+  it('make no record late if a live replay begins with one', () =>
+    Site.play('first', async (site) => {
+      const counted = await startCounting(site, false)
+      await site.write('orders', recordsOf(site, 1, 1_800_000 - DAY_MS, 0, 'wrong'))
+      await site.runFor(1500)
+      await site.write('orders', recordsOf(site, 100, -DAY_MS, 1))
+      await site.write('orders', recordsOf(site, 1, 1000 - DAY_MS, 0, 'end'))
+      await site.runFor(1000)
+      assert.equal(counted(), 100)
+    }))
 
   it('never move the clock if the program declares maxAhead', () =>
     Site.play('declared', async (site) => {

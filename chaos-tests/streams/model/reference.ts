@@ -5,8 +5,9 @@
  * 1. A record's place is the highest timestamp so far in its partition, or for its key in a table
  *    with `time`. Among equal places, topics that feed a table which is read come first, then lower
  *    topic names, partitions and offsets. An outlier does not count toward the place: it is more
- *    than 10 s ahead of the wall clock, or else windows or timers depend on its topic, it is that
- *    far ahead of its partition, and the records after it return to the earlier time.
+ *    than 10 s ahead of the wall clock, or it is that far ahead of its partition and the records
+ *    after it return to the earlier time. A stream with lookups, but without windows or timers, has
+ *    only the first kind.
  * 2. The clock passes each millisecond before the records of that millisecond. Upstream operators
  *    see it first, and then those with lower names.
  * 3. An operator's event time is the clock, less what the windows and joins upstream of it may
@@ -75,7 +76,7 @@ export class Interpreter implements Flow {
   readonly readTables: Vertex[] = []
   failureCount = 0
   wallClockMs = Infinity
-  /** Whether windows or timers depend on the time of a topic. */
+  /** Whether a past time can be an outlier in a topic. */
   isJudged = (_topic: string) => false
   readonly #sources = new Map<string, Source>()
   /** The topics of the tables with `time`. */

@@ -9,7 +9,6 @@
 import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { BatchReader, FetchedBatches } from '../../client/fetched-batches.ts'
-import { MAX_AHEAD_MS } from '../flow/source-options.ts'
 import type { Node } from '../graph/graph.ts'
 import type { Position, TopicPartition } from '../partition.ts'
 import { Feed, type Highest } from '../time/feed.ts'
@@ -51,6 +50,8 @@ const FRESH_MS = 2000
 /** How long a partition without traffic holds time back, and one that never had a record. */
 export const QUIET_MS = 30_000
 const QUIET_IF_EMPTY_MS = 5000
+/** A record that was written longer than this after its time is a replay, and not just delayed. */
+const DELAY_MS_MAX = 3_600_000
 
 /**
  * - 'empty': no record can be processed, because none is fetched or the sort buffer holds them.
@@ -226,10 +227,6 @@ export class Input {
     return idleMs ?? (quietMs === QUIET_MS && this.readTo === 0 ? QUIET_IF_EMPTY_MS : quietMs)
   }
 
-  #pacedMsAt(atMs: WallMs): ProgressMs {
-    return this.#clock.pacedMsAt(atMs - Math.max(QUIET_MS, this.#quietMsMax))
-  }
-
   /** Called periodically, to account for a partition that has no records. */
   tick(highest: Highest): void {
     const feed = this.#feed
@@ -245,7 +242,8 @@ export class Input {
     // An open transaction hides the newest records, which prolongs the wait by its age.
     const hiddenMs = Math.ceil(Math.max(0, fetchedMs - this.fetches.stableMs))
     const { idleMs } = this.plan
-    feed.ownMs = Math.max(feed.ownMs, this.#pacedMsAt(fetchedMs))
+    const pacedMs = this.#clock.pacedMsAt(fetchedMs - Math.max(QUIET_MS, this.#quietMsMax))
+    feed.ownMs = Math.max(feed.ownMs, pacedMs)
     if (idleMs === undefined) feed.onQuiet(atMs, this.#quietMsMax + hiddenMs, highest)
     else if (this.#silentMs >= idleMs) feed.onActive(atMs - hiddenMs - idleMs)
   }
@@ -398,7 +396,9 @@ export class Input {
     if (this.buffer?.moment === undefined && !(hasFailed && this.#deps.hasKafkaTime)) {
       const { ms } = this.moment
       const validMs = this.plan.isUnordered ? Math.max(this.#validMs, ms) : this.#validMs
-      const timeMs = this.plan.hasOutliers && !hasFailed ? validMs : -1
+      const isDelayed =
+        validMs < ms - JUMP_MS && this.#witnessedMs(this.record, validMs) >= ms - JUMP_MS
+      const timeMs = this.plan.hasOutliers && !hasFailed && !isDelayed ? validMs : -1
       if (timeMs >= 0) this.#report(timeMs, ms)
       this.#clock.pass(timeMs, ms, this.arrivedMs)
       this.#feed!.onActive(ms)
@@ -411,7 +411,6 @@ export class Input {
     const { reachedMs } = this.#clock
     const isLeap = this.#clock.isLeap(reachedMs, timeMs, this.arrivedMs) && this.#hasWallClock
     const finding = this.#findings.add(this.record.offset, timeMs, reachedMs, placeMs, isLeap)
-    // Without windows and timers, no record is late.
     if (finding === undefined || (finding.kind === 'followed' && !this.plan.isJudged)) return
     this.#deps.onTimeFinding({ topic: this.topic, partition: this.index }, finding)
   }
@@ -472,45 +471,33 @@ export class Input {
 
   /** Returns the time to which a record moves the clock, or undefined while it needs witnesses. */
   #judge(clockMs: ProgressMs, jump: Witness, isEndKnown: boolean, witnessAt: WitnessAt) {
-    const { hasOutliers, isJudged, isTimed, isFollowed, isStrict, isTable, jumpMs } = this.plan
+    const { hasOutliers, isJudged, needsLastingLead, jumpMs } = this.plan
+    if (!hasOutliers || (!isJudged && !this.isFuture(jump.timeMs))) return jump.timeMs
     const { arrivedMs } = jump
     const clock = this.#clock
-    const isFuture = hasOutliers && this.#hasWallClock && clock.isFuture(jump.timeMs, arrivedMs)
-    if (!isJudged && !isFuture) return jump.timeMs
     const { timeMs, isFinal } = judge(clockMs, jump.timeMs, jumpMs, witnessAt)
     const isAtEnd = isEndKnown && this.fetches.isAtEnd(this.readTo)
     if (!isFinal && !isAtEnd) return undefined
     if (!clock.isSudden(clockMs, timeMs, arrivedMs)) return timeMs
-    if (!isFuture || !clock.isFuture(timeMs, arrivedMs)) {
-      return isJudged && !isFinal && this.#awaitsWitnesses(arrivedMs) ? undefined : timeMs
-    }
+    if (!isFinal && this.#awaitsWitnesses(arrivedMs)) return undefined
+    if (!this.isFuture(timeMs)) return timeMs
+    if (!isFinal && clock.outlierCount < CONFIRMATIONS) return -1
+    if (!needsLastingLead) return timeMs
 
-    const isConfirmed = isFinal || clock.outlierCount >= CONFIRMATIONS
-    // In `lookAhead`, the records before this one have not been passed to the clock.
-    const isNew = clock.isNew && clockMs === Math.max(0, clock.reachedMs)
-    const isPunctual = !isNew && !clock.isFuture(clockMs, arrivedMs)
-    if (isTimed || isFollowed) {
-      const lasts = isConfirmed ? clock.lasts(jump, witnessAt) : undefined
-      if (lasts !== undefined) return lasts ? timeMs : this.#pacedMsAt(arrivedMs)
-      if (!isAtEnd) return undefined
-      if (isConfirmed && !isPunctual) return timeMs
-      return this.#awaitsWitnesses(arrivedMs) ? undefined : this.#pacedMsAt(arrivedMs)
-    }
-    // Without windows and timers, no record is late, and the clock only orders the lookups.
-    if (isConfirmed) return timeMs
-    if (isStrict && this.#awaitsWitnesses(arrivedMs)) return undefined
-    const isAlone = isNew && clock.outlierCount === 0 && witnessAt(0) === undefined
-    if (!isPunctual && !isAlone) return timeMs
-    // An outlier of a current stream looks up the present rows.
-    const nowMs = clock.punctualMsAt(arrivedMs)
-    return isTable || isStrict || (isPunctual && clockMs < nowMs - MAX_AHEAD_MS) ? -1 : nowMs
+    const lasts = clock.lasts(jump, witnessAt)
+    if (lasts !== undefined) return lasts ? timeMs : -1
+    if (!isAtEnd) return undefined
+    // Only a partition that has had punctual records can expect them to return.
+    if (clockMs === 0 || this.isFuture(clockMs)) return timeMs
+    return this.#awaitsWitnesses(arrivedMs) ? undefined : -1
   }
 
   /** The wait ends with a fetch, so that an outage does not count as silence. */
   #awaitsWitnesses(arrivedMs: WallMs): boolean {
     const isTest = this.#deps.isClockStopped !== undefined
-    if (isTest) return false
-    const waitMs = Math.min(this.#quietMsMax, this.plan.isStrict ? Infinity : JUMP_WAIT_MS)
+    const { isTimed, isFollowed, isStrict } = this.plan
+    if (isTest || !(isTimed || isFollowed || isStrict)) return false
+    const waitMs = Math.min(this.#quietMsMax, isStrict ? Infinity : JUMP_WAIT_MS)
     return Math.max(0, this.fetches.atEndMs - arrivedMs) < waitMs
   }
 
@@ -531,7 +518,18 @@ export class Input {
   #witnessOf(reader: BatchReader, arrivedMs: WallMs): Witness {
     this.#later.read(reader)
     const { offset, sizeBytes } = reader
-    return { offset, timeMs: this.#validMsOf(this.#later), arrivedMs, sizeBytes }
+    const timeMs = this.#witnessedMs(this.#later, this.#validMsOf(this.#later))
+    return { offset, timeMs, arrivedMs, sizeBytes }
+  }
+
+  /**
+   * Returns the time that a record shows to have come. Without windows and timers, no `grace`
+   * covers delayed events, so such an event counts with the time at which it was written.
+   */
+  #witnessedMs({ writtenMs }: InputRecord, timeMs: EventMs): EventMs {
+    const { isTimed, isFollowed } = this.plan
+    if (isTimed || isFollowed || timeMs < 0 || writtenMs - timeMs > DELAY_MS_MAX) return timeMs
+    return Math.max(timeMs, writtenMs)
   }
 
   #tieAt(offset: number): string {

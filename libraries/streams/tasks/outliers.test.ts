@@ -152,7 +152,7 @@ describe('a record that is ahead of its partition', () => {
   })
 
   it('does not pass its time on to the later updates of an aggregate', async () => {
-    const rows = every(10, SECOND).toSpliced(3, 0, ['a', NOW_MS + 10 * DAY + HOUR / 2])
+    const rows = every(10, SECOND).toSpliced(3, 0, ['a', NOW_MS + HOUR])
     const d = await backlog(
       (t) => t.stream(events).count('n').updates({ every: 'record' }).to(out),
       rows,
@@ -350,19 +350,70 @@ describe('records that are ahead of the wall clock', () => {
     assert.match(d.log.join(), /maxAhead: '10s'/)
   })
 
-  it('look up the rows that exist', async () => {
-    const d = await backlog((t) => t.stream(out).filter(() => false), future(3))
-    await d.send(dead, 'a', 1)
-    await d.upgrade(
-      app('shop', (t) =>
-        t
-          .stream(events)
-          .lookup(t.table('rows', dead), () => 1)
-          .to(out),
-      ),
-    )
-    assert.equal(sumOf(d), 3)
+  it('do not move a delayed stream to the present when their time comes', async () => {
+    const delayedMs = PRESENT_MS - 5 * MINUTE
+    const d = await backlog(counting(), [['old', delayedMs]])
+    for (const [, timestampMs] of every(3, 16 * SECOND, PRESENT_MS + 20 * SECOND)) {
+      await d.send(events, 'fast', 1, { timestampMs })
+      await d.advance('16s')
+    }
+    await d.send(events, 'a', 1, { timestampMs: delayedMs + 48 * SECOND })
+    await d.send(events, 'end', 1)
+    assert.equal(sumOf(d), 1)
   })
+})
+
+describe('a lookup finds the row of its time', () => {
+  const prices = topic('prices', { key: string, value: json<number>() })
+  const [PAST, FAST] = [-6 * MINUTE, 2 * MINUTE]
+  /** The times of the earlier records, and the start of the 50 that must match, from `NOW_MS`. */
+  const CASES: Record<string, { table: number[]; stream: number[]; fromMs: number }> = {
+    'if the producer becomes fast': { table: [PAST], stream: [PAST], fromMs: 30 * SECOND },
+    'if the table begins in the future': { table: [FAST, FAST], stream: [], fromMs: 0 },
+    'if the stream begins in the future': { table: [], stream: [FAST, FAST], fromMs: 0 },
+    'after a future record in a delayed stream': { table: [], stream: [PAST, FAST], fromMs: PAST },
+  }
+
+  const matching = (hasWindow: boolean) =>
+    app('shop', (t) => {
+      const matches = t
+        .stream(events)
+        .filter((_, key) => key === 'a')
+        .lookup(t.table('prices', prices), (value, price) => Number(value === price))
+      matches.to(out)
+      if (hasWindow) matches.window(tumbling('1m', { grace: 0 })).count('minutes')
+    })
+  const stopped = app('shop', (t) => t.stream(dead).filter(() => false))
+
+  async function sendPairs(d: Driver, fromMs: number): Promise<void> {
+    for (const to of [prices, events]) {
+      for (const [key, timestampMs] of every(50, 10, NOW_MS + fromMs))
+        await d.send(to, key, timestampMs, { timestampMs })
+    }
+  }
+
+  for (const hasWindow of [false, true]) {
+    const suffix = hasWindow ? 'with a window' : 'without windows'
+
+    for (const [name, { table, stream, fromMs }] of Object.entries(CASES)) {
+      it(`${name}, ${suffix}`, async () => {
+        const d = driver(matching(hasWindow), { partitions: 1, startMs: NOW_MS })
+        await d.advance(0)
+        for (const ms of table) await d.send(prices, 'b', 0, { timestampMs: NOW_MS + ms })
+        for (const ms of stream) await d.send(events, 'b', 0, { timestampMs: NOW_MS + ms })
+        await d.upgrade(stopped)
+        await sendPairs(d, fromMs)
+        assert.equal(sumOf(await d.upgrade(matching(hasWindow))), 50)
+      })
+    }
+
+    it(`after a past outlier in the table, ${suffix}`, async () => {
+      const d = driver(stopped, { partitions: 1, startMs: NOW_MS })
+      for (const ms of [PAST, -MINUTE]) await d.send(prices, 'b', 0, { timestampMs: NOW_MS + ms })
+      await sendPairs(d, PAST)
+      assert.equal(sumOf(await d.upgrade(matching(hasWindow))), 50)
+    })
+  }
 })
 
 describe('a record that is far behind its partition', () => {

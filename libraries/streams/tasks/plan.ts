@@ -49,8 +49,16 @@ export interface InputPlan {
   readonly isFollowed: boolean
   /** Whether some operator depends on its clock, so that a jump into the future is judged. */
   readonly hasOutliers: boolean
-  /** Whether its clock closes windows or fires timers, so that a jump to a past time is judged. */
+  /**
+   * Whether a jump to a past time is judged too. A stream with lookups is exempt unless it closes
+   * windows or fires timers, because a punctual record before delayed ones would miss its row.
+   */
   readonly isJudged: boolean
+  /**
+   * Whether its clock ignores a single batch of future times. Topics that meet in an operator do
+   * not, because holding back one of them would change the order between them.
+   */
+  readonly needsLastingLead: boolean
   /** A step in time up to this size is no jump, because the first timed operators all accept it. */
   readonly jumpMs: number
   readonly eventMsAt: TimeMapping
@@ -210,6 +218,8 @@ function inputPlanner(
   const upstreamOf = (nodes: readonly Node[]) => reachable(nodes, (one) => flow.feeding(one))
   const beforeTimed = upstreamOf(flow.nodes.filter(({ timing }) => timing !== undefined))
   const beforeTables = upstreamOf(flow.nodes.flatMap(tablesOf))
+  const beforeLookups = upstreamOf(flow.nodes.filter((node) => tablesOf(node).length > 0))
+  const beforeMerges = upstreamOf(flow.nodes.filter(({ inputs }) => inputs.length > 1))
   const strictByDefault = strictByDefaultIn(flow)
   // A row takes effect before the records that have the same time.
   const isRow = (topic: string) => flow.sourcesOf(topic).some((node) => beforeTables.has(node))
@@ -229,6 +239,9 @@ function inputPlanner(
     const mayLoop = !isSorted && flow.nodes.some((node) => flow.canLoop(node, topic))
     const hasOrder =
       !options.hasKafkaTime && !first.source!.isOwn && (!isUnordered(first) || isTimed)
+    const hasLookups = nodes.some((node) => beforeLookups.has(node))
+    const meetsOthers = hasLookups || isRow(topic) || nodes.some((node) => beforeMerges.has(node))
+    const isOnlyLookingUp = hasLookups && !isRow(topic) && !isTimed && !isFollowed
     return {
       nodes,
       lane: stageOf(first).lane,
@@ -244,7 +257,8 @@ function inputPlanner(
       isSorted,
       mayLoop,
       hasOutliers: hasOrder && (isFollowed || mayLoop || nodes.some(flow.needsOrder)),
-      isJudged: hasOrder && (isTimed || isFollowed) && !isUnordered(first),
+      isJudged: hasOrder && !isOnlyLookingUp && !isUnordered(first),
+      needsLastingLead: isTimed && !meetsOthers && !isUnordered(first),
       jumpMs: Math.max(JUMP_MS, graceMsOf(flow, nodes)),
       isTimed,
       isFollowed,

@@ -5,10 +5,11 @@
  * A jump is a time that is more than `jumpMs` ahead of the clock. Every other time moves the clock.
  *
  * 1. A jump is an outlier if the records that follow it, its witnesses, return from it.
- *    A jump to a past time is judged only if windows or timers depend on the topic.
+ *    A stream with lookups, but without windows or timers, accepts every past time.
  * 2. A leap is a jump into the future that the partition's earlier lead over the wall clock does
  *    not explain. It is an outlier unless its witnesses confirm it.
- * 3. If a leap could make punctual records late, its lead must also last. One batch does not.
+ * 3. If a leap could make punctual records late, and the topic meets no other in a lookup, join or
+ *    merge, its lead must also last. One batch does not.
  */
 import { assert } from '../../../base/assert.ts'
 import type { EventMs, ProgressMs, WallMs } from './stamp.ts'
@@ -95,12 +96,10 @@ export class PartitionClock {
   #outliers: { readonly sinceMs: WallMs; readonly firstMs: EventMs; lastMs: EventMs } | undefined
   /** The number of those outliers. */
   #outlierCount = 0
-  #isNew: boolean
 
   /** `startMs` is the time that the partition is taken to have at `nowMs`, if it has no clock. */
   constructor(reachedMs: ProgressMs, startMs: number, nowMs: WallMs, jumpMs: number) {
     this.#jumpMs = jumpMs
-    this.#isNew = reachedMs <= 0
     this.#reachedMs = reachedMs
     this.#punctualLagMs = nowMs - startMs
     this.#lagMs = nowMs - (reachedMs > 0 ? reachedMs : startMs)
@@ -111,31 +110,28 @@ export class PartitionClock {
     return this.#reachedMs
   }
 
-  /** Whether the partition has had no records, or only outliers. */
-  get isNew(): boolean {
-    return this.#isNew
-  }
-
   get outlierCount(): number {
     return this.#outlierCount
   }
 
   /** Returns the time of a punctual record that arrives at `arrivedMs`. */
-  punctualMsAt(arrivedMs: WallMs): number {
+  #punctualMsAt(arrivedMs: WallMs): number {
     return Math.round(arrivedMs - this.#punctualLagMs)
   }
 
-  isFuture(timeMs: number, arrivedMs: WallMs): boolean {
-    return timeMs > this.punctualMsAt(arrivedMs) + JUMP_MS
+  #isFuture(timeMs: number, arrivedMs: WallMs): boolean {
+    return timeMs > this.#punctualMsAt(arrivedMs) + JUMP_MS
   }
 
   /** Whether a time jumps further than the wall clock has advanced, unlike sparse traffic. */
   isSudden(clockMs: ProgressMs, timeMs: number, arrivedMs: WallMs): boolean {
-    return timeMs > Math.max(clockMs, arrivedMs - this.#lagMs) + this.#jumpMs
+    const expectedMs = arrivedMs - this.#lagMs
+    if (this.#reachedMs <= 0 && timeMs < expectedMs - this.#jumpMs) return true
+    return timeMs > Math.max(clockMs, expectedMs) + this.#jumpMs
   }
 
   isLeap(clockMs: ProgressMs, timeMs: number, arrivedMs: WallMs): boolean {
-    return this.isSudden(clockMs, timeMs, arrivedMs) && this.isFuture(timeMs, arrivedMs)
+    return this.isSudden(clockMs, timeMs, arrivedMs) && this.#isFuture(timeMs, arrivedMs)
   }
 
   /**
@@ -145,14 +141,14 @@ export class PartitionClock {
    */
   lasts(leap: Witness, witnessAt: WitnessAt): boolean | undefined {
     const { sinceMs = leap.arrivedMs, firstMs = leap.timeMs } = this.#outliers ?? {}
-    const leadMs = leap.timeMs - this.punctualMsAt(leap.arrivedMs)
+    const leadMs = leap.timeMs - this.#punctualMsAt(leap.arrivedMs)
     let [returning, sizeBytes] = [0, 0]
     for (let at = 0; at < LASTING_RECORDS && sizeBytes < WITNESS_BYTES_MAX; at++) {
       const witness = at === 0 ? leap : witnessAt(at - 1)
       if (witness === undefined) return undefined
       const { timeMs, arrivedMs } = witness
       sizeBytes += witness.sizeBytes
-      if (this.isFuture(timeMs, arrivedMs)) {
+      if (this.#isFuture(timeMs, arrivedMs)) {
         if (arrivedMs - sinceMs >= LASTING_MS || timeMs - firstMs >= leadMs) return true
       } else if (timeMs >= 0 && timeMs < leap.timeMs - this.#jumpMs) returning++
       if (returning === RETURNS) return false
@@ -161,12 +157,11 @@ export class PartitionClock {
   }
 
   /**
-   * Returns the time that a partition has reached by `atMs` if it has had only outliers since then,
-   * or -1. Its time approaches theirs at the pace of the wall clock, so that a producer whose clock
-   * is always fast delays windows but does not keep them open.
+   * Returns the time that a silent partition has reached by `atMs`, or -1. If its last records were
+   * outliers, nothing has disproved them, so time approaches them at the pace of the wall clock.
    */
   pacedMsAt(atMs: WallMs): ProgressMs {
-    if (this.#outliers === undefined || atMs < this.#outliers.sinceMs) return -1
+    if (this.#outliers === undefined) return -1
     return Math.floor(Math.min(this.#outliers.lastMs, atMs - this.#lagMs))
   }
 
@@ -179,13 +174,9 @@ export class PartitionClock {
       this.#outliers ??= { sinceMs: arrivedMs, firstMs: timeMs, lastMs: timeMs }
       this.#outliers.lastMs = timeMs
       this.#outlierCount++
-      // The first of these future times has come, so the partition is no longer in the past.
-      const dueMs = this.#outliers.firstMs + this.#punctualLagMs
-      if (this.#outliers.sinceMs < dueMs && dueMs <= arrivedMs) this.#lagMs = this.#punctualLagMs
     } else if (timeMs >= 0) {
       this.#outliers = undefined
       this.#outlierCount = 0
-      this.#isNew = false
     }
   }
 }
