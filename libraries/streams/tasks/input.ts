@@ -481,7 +481,11 @@ export class Input {
     if (!clock.isSudden(clockMs, timeMs, arrivedMs)) return timeMs
     if (!isFinal && this.#awaitsWitnesses(arrivedMs)) return undefined
     if (!this.isFuture(timeMs)) return timeMs
-    if (!isFinal && clock.outlierCount < CONFIRMATIONS) return -1
+    if (!isFinal && clock.outlierCount < CONFIRMATIONS) {
+      // Without a clock, an outlier would precede every row that it looks up.
+      const startsNow = clockMs === 0 && !isJudged && !this.plan.isTimed && !this.plan.isStrict
+      return startsNow ? clock.punctualMsAt(arrivedMs) : -1
+    }
     if (!needsLastingLead) return timeMs
 
     const lasts = clock.lasts(jump, witnessAt)

@@ -350,6 +350,20 @@ describe('records that are ahead of the wall clock', () => {
     assert.match(d.log.join(), /maxAhead: '10s'/)
   })
 
+  it('look up the rows that exist', async () => {
+    const d = await backlog((t) => t.stream(out).filter(() => false), future(3))
+    await d.send(dead, 'a', 1)
+    await d.upgrade(
+      app('shop', (t) =>
+        t
+          .stream(events)
+          .lookup(t.table('rows', dead), () => 1)
+          .to(out),
+      ),
+    )
+    assert.equal(sumOf(d), 3)
+  })
+
   it('do not move a delayed stream to the present when their time comes', async () => {
     const delayedMs = PRESENT_MS - 5 * MINUTE
     const d = await backlog(counting(), [['old', delayedMs]])

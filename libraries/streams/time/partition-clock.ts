@@ -115,12 +115,12 @@ export class PartitionClock {
   }
 
   /** Returns the time of a punctual record that arrives at `arrivedMs`. */
-  #punctualMsAt(arrivedMs: WallMs): number {
+  punctualMsAt(arrivedMs: WallMs): number {
     return Math.round(arrivedMs - this.#punctualLagMs)
   }
 
   #isFuture(timeMs: number, arrivedMs: WallMs): boolean {
-    return timeMs > this.#punctualMsAt(arrivedMs) + JUMP_MS
+    return timeMs > this.punctualMsAt(arrivedMs) + JUMP_MS
   }
 
   /** Whether a time jumps further than the wall clock has advanced, unlike sparse traffic. */
@@ -141,7 +141,7 @@ export class PartitionClock {
    */
   lasts(leap: Witness, witnessAt: WitnessAt): boolean | undefined {
     const { sinceMs = leap.arrivedMs, firstMs = leap.timeMs } = this.#outliers ?? {}
-    const leadMs = leap.timeMs - this.#punctualMsAt(leap.arrivedMs)
+    const leadMs = leap.timeMs - this.punctualMsAt(leap.arrivedMs)
     let [returning, sizeBytes] = [0, 0]
     for (let at = 0; at < LASTING_RECORDS && sizeBytes < WITNESS_BYTES_MAX; at++) {
       const witness = at === 0 ? leap : witnessAt(at - 1)
