@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { delay } from '../../../base/clock.ts'
 import { SILENT } from '../../../base/logger.ts'
 import { SIM_EPOCH_MS, SimClock } from '../../../base/sim/clock.ts'
 import { SimDisk } from '../../../base/sim/disk.ts'
@@ -44,8 +45,8 @@ class Bench {
   store!: LogStore
   log!: PartitionLog
 
-  constructor() {
-    this.disk = new CountingDisk({ random: new SimRandom(1), scheduler: this.scheduler })
+  constructor(seed = 1) {
+    this.disk = new CountingDisk({ random: new SimRandom(seed), scheduler: this.scheduler })
   }
 
   async open({ segmentBytes = 1000, value = 'value', batches = 40 } = {}): Promise<void> {
@@ -259,4 +260,35 @@ describe('scrubber', () => {
     assert.deepEqual(bench.found, [])
     await bench.scheduler.complete(bench.store.close())
   })
+})
+
+describe('a scrub of an intact log reports nothing', () => {
+  const TRUNCATIONS: Record<string, (log: PartitionLog) => Promise<unknown>> = {
+    'the active segment': (log) => log.truncateTo(17),
+    'an earlier segment': (log) => log.truncateTo(7),
+    'the whole log': (log) => log.truncateFullyAndStartAt(100),
+  }
+  for (const [what, truncate] of Object.entries(TRUNCATIONS)) {
+    it(`while ${what} is truncated`, async () => {
+      for (let seed = 1; seed < 60; seed++) {
+        const bench = new Bench(seed)
+        await bench.open({ segmentBytes: 400, value: 'v', batches: 19 })
+        const { log, store, scheduler } = bench
+        const clock = new SimClock(scheduler)
+        await scheduler.complete(log.sync().then(() => store.checkpoint()))
+        let isDone = false
+        const rest = () => delay(clock, 0.2).then(() => true)
+        const scrubbing = async () => {
+          while (!isDone) await log.repair.scrub({ isDue: () => true, rest }).then(rest)
+        }
+        const truncating = async () => {
+          await delay(clock, seed / 7)
+          await truncate(log)
+          isDone = true
+        }
+        await scheduler.complete(Promise.all([scrubbing(), truncating()]))
+        assert.deepEqual([store.probe.corruptReads, ...log.integrity.doubts], [0], `seed ${seed}`)
+      }
+    })
+  }
 })

@@ -35,8 +35,14 @@ export async function verifySegment(
   const { file, writtenBytes, cuts, hasGaps: allowsGaps } = segment
   const isSealed = segment.state !== 'active'
   const endOffset = isSealed ? segment.nextOffset : state.writtenOffset
+  // A truncation changes the log's segments and offsets first, and the files afterwards.
   const isCurrent = () =>
-    segment.state !== 'gone' && segment.cuts === cuts && state.writtenOffset >= endOffset
+    segment.state !== 'gone' &&
+    segment.cuts === cuts &&
+    state.segmentAt(segment.baseOffset) === segment &&
+    segment.nextOffset <= state.logEndOffset &&
+    state.writtenOffset >= endOffset
+  if (!isCurrent()) return undefined
   const map = new StretchMap(segment.baseOffset)
   let seenBytes = writtenBytes
   while (map.position < writtenBytes) {
