@@ -45,7 +45,7 @@ export class ColumnTypes {
     }
   }
 
-  /** Of the fields that differ only in case, the one that the query spells gets the plain name. */
+  /** If fields differ only in case, the one that matches the query keeps its name. */
   #chooseNames(names: readonly string[]): void {
     const { spellings } = this.#usage
     const words = new Set([...spellings].map((one) => one.toLowerCase()))

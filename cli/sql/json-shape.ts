@@ -154,7 +154,7 @@ export class JsonShape {
     for (const item of items) this.#items.add(item)
   }
 
-  /** Of a field that is not needed, only the name is kept. */
+  /** Keeps only the name of a field that is not needed. */
   addFields(object: JsonObject, isNeeded?: (name: string) => boolean): void {
     this.#counts.object++
     if (this.#depth === DEPTH_MAX) return
