@@ -1,6 +1,7 @@
 /**
  * A simulated cluster that a test operates step by step. By default it has three voters and two
  * more brokers. The test chooses each topic's replicas, and reads the records back at the end.
+ * busy-cluster.ts adds a running producer.
  */
 
 import assert from 'node:assert/strict'
@@ -66,23 +67,30 @@ export class Operated {
     })
   }
 
-  /** Runs a scenario. Unhandled rejections and node crashes fail the test. */
-  static async play(
+  static play(
     seed: string,
     scenario: (operated: Operated) => Promise<void>,
     options: OperatedOptions = {},
   ): Promise<void> {
     const operated = new Operated(Operated.#clusterOf(seed, options))
-    const errors: unknown[] = []
-    const complete = async () => {
+    return operated.run(async () => {
       await operated.start(...(options.startIds ?? operated.cluster.nodes.map(({ id }) => id)))
       await scenario(operated)
-      assert.deepEqual(new IntegrityWatch(operated.cluster).violations(), [])
-      for (const node of operated.cluster.nodes) operated.cluster.kill(node)
+    })
+  }
+
+  /** Runs a scenario. Unhandled rejections, node crashes and integrity violations fail the test. */
+  protected async run(scenario: () => Promise<void>): Promise<void> {
+    const { cluster } = this
+    const errors: unknown[] = []
+    const complete = async () => {
+      await scenario()
+      assert.deepEqual(new IntegrityWatch(cluster).violations(), [])
+      for (const node of cluster.nodes) cluster.kill(node)
     }
     await watchRejections(complete, (error) => errors.push(error))
     assert.deepEqual(errors, [], 'unhandled rejections')
-    assert.deepEqual(operated.cluster.crashes, [], 'a node crashed')
+    assert.deepEqual(cluster.crashes, [], 'a node crashed')
   }
 
   /** Starts the nodes and waits until all of them are serving. */
@@ -104,6 +112,18 @@ export class Operated {
 
   kill(...ids: number[]): void {
     for (const id of ids) this.cluster.kill(this.node(id))
+  }
+
+  /** Kills the node if it runs, and starts it without waiting for it. */
+  restart(id: number): void {
+    if (this.node(id).host.isRunning) this.kill(id)
+    this.boot(id)
+  }
+
+  /** Makes the node the controller. */
+  async giveControl(id: number): Promise<void> {
+    await this.ask(this.cluster.controller()!.running!.quorum.transferLeadership(id))
+    await this.until(`node ${id} is the controller`, () => this.cluster.controller()?.id === id)
   }
 
   /** Kills the nodes and erases their disks. */
@@ -128,8 +148,12 @@ export class Operated {
     return this.cluster.sim.complete(promise, LIMIT_MS)
   }
 
-  async until(what: string, condition: () => boolean): Promise<void> {
-    const deadlineMs = this.cluster.nowMs + LIMIT_MS
+  runFor(durationMs: number): Promise<void> {
+    return this.cluster.sim.runFor(durationMs)
+  }
+
+  async until(what: string, condition: () => boolean, limitMs = LIMIT_MS): Promise<void> {
+    const deadlineMs = this.cluster.nowMs + limitMs
     while (!condition()) {
       assert.ok(this.cluster.nowMs < deadlineMs, `Timed out waiting until: ${what}`)
       await this.cluster.sim.runFor(20)

@@ -5,10 +5,10 @@ import { shortOrLong } from '../../../base/testing/test-run.ts'
 import { segmentsOf } from '../observers/disk-contents.ts'
 import { withJournal } from '../observers/journal-contents.ts'
 import { DATA_DIRECTORY } from '../runner/cluster.ts'
-import { ScenarioCluster, TOPIC } from './scenario-cluster.ts'
+import { BusyCluster, TOPIC } from './busy-cluster.ts'
 
 /** Cuts the power while every replica has a write in flight, which the cut may tear. */
-async function cutPower(day: ScenarioCluster): Promise<void> {
+async function cutPower(day: BusyCluster): Promise<void> {
   const { nodes } = day.cluster
   for (const node of nodes) day.cluster.powerLoss(node)
   for (const { host } of nodes) {
@@ -22,7 +22,7 @@ async function cutPower(day: ScenarioCluster): Promise<void> {
   }
   for (const node of nodes) day.cluster.start(node)
   await day.until('all replicas are in sync', () => {
-    return nodes.every(({ running }) => running !== undefined) && day.partition.isr.length === 3
+    return nodes.every(({ running }) => running !== undefined) && day.partition().isr.length === 3
   })
   await day.expectProgress()
 }
@@ -30,9 +30,11 @@ async function cutPower(day: ScenarioCluster): Promise<void> {
 describe('chaos-tests/sim: a power cut of all nodes', () => {
   for (let seed = 1; seed <= shortOrLong(1, 3); seed++) {
     it(`causes no unclean election, although every log is torn (seed ${seed})`, async () => {
-      await ScenarioCluster.play(`power cut ${seed}`, async (day) => {
+      await BusyCluster.play(`power cut ${seed}`, async (day) => {
         const logged = (event: string) =>
-          day.cluster.nodes.flatMap((node) => day.lines(node)).filter((one) => one.includes(event))
+          day.cluster.nodes
+            .flatMap((node) => day.lines(node.id))
+            .filter((one) => one.includes(event))
         // The replay of the journal overwrites some torn writes.
         for (let cut = 0; cut < 2 || logged('log.torn_write').length === 0; cut++) {
           assert.ok(cut < 10, 'a write is torn')

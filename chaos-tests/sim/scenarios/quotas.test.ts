@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { alterClientQuotas } from '../../../base/wire/messages/49-alter-client-quotas.ts'
 import type { SimNode } from '../runner/cluster.ts'
-import { ScenarioCluster } from './scenario-cluster.ts'
+import { BusyCluster } from './busy-cluster.ts'
 
 /** In bytes per second, about a tenth of what the producer writes when it is not throttled. */
 const RATE = 1000
 
-async function setQuota(day: ScenarioCluster, value: number | null): Promise<void> {
+async function setQuota(day: BusyCluster, value: number | null): Promise<void> {
   const entity = [{ entityType: 'client-id', entityName: null }]
   const ops = [{ key: 'producer_byte_rate', value: value ?? 0, remove: value === null }]
   const request = { entries: [{ entity, ops }], validateOnly: false }
@@ -19,12 +19,12 @@ const isThrottling = ({ running }: SimNode) => running!.throttledSeconds['produc
 
 describe('chaos-tests/sim: quotas', () => {
   it('throttle a producer on every leader, including after a restart', async () => {
-    await ScenarioCluster.play('quotas', async (day) => {
+    await BusyCluster.play('quotas', async (day) => {
       await setQuota(day, RATE)
       await day.until('the leader throttles', () => isThrottling(day.leader))
       const first = day.leader
       day.cluster.stop(first)
-      await day.until('another leads', () => day.partition.leader !== first.id)
+      await day.until('another leads', () => day.partition().leader !== first.id)
       await day.until('the new leader throttles', () => isThrottling(day.leader))
       day.cluster.start(first)
       await day.until('all serve', () => first.running?.state === 'running')

@@ -7,7 +7,7 @@ import { deleteTopics } from '../../../base/wire/messages/20-delete-topics.ts'
 import { encodeMarker } from '../../../storage/log/producers/transaction-index.ts'
 import { AppendOutcome } from '../../../storage/log/write/append-outcome.ts'
 import type { SimNode } from '../runner/cluster.ts'
-import { ScenarioCluster, TOPIC } from './scenario-cluster.ts'
+import { BusyCluster, TOPIC } from './busy-cluster.ts'
 
 const SHORTAGES: Record<string, (node: SimNode) => void> = {
   'disk space': ({ host: { disk } }) => {
@@ -20,7 +20,7 @@ const SHORTAGES: Record<string, (node: SimNode) => void> = {
   },
 }
 
-async function createTopic(day: ScenarioCluster, name: string): Promise<void> {
+async function createTopic(day: BusyCluster, name: string): Promise<void> {
   const topic = { name, numPartitions: 1, replicationFactor: 3, assignments: [], configs: [] }
   const request = { topics: [topic], timeoutMs: 3000, validateOnly: false }
   const response = await day.ask(day.client.request(undefined, createTopics, request))
@@ -32,13 +32,13 @@ const replicaOf = (node: SimNode, topic = TOPIC) => node.running?.partitions.fin
 describe('chaos-tests/sim: shortages', () => {
   for (const [resource, runOut] of Object.entries(SHORTAGES)) {
     it(`recovers when all nodes run out of ${resource} while a topic is created`, async () => {
-      await ScenarioCluster.play(resource, async (day) => {
+      await BusyCluster.play(resource, async (day) => {
         const { nodes, crashes } = day.cluster
         await day.runFor(2000)
         for (const node of nodes) runOut(node)
         await createTopic(day, 'late')
         await day.runFor(10_000)
-        await day.says(nodes[0]!, new RegExp(`${resource}.*replica\\.creation_delayed`))
+        await day.says(nodes[0]!.id, new RegExp(`${resource}.*replica\\.creation_delayed`))
         for (const node of nodes) day.cluster.restoreDisk(node)
         await day.until('the new topic is in sync', () => {
           return nodes.every((node) => replicaOf(node, 'late')?.isr.length === 3)
@@ -49,7 +49,7 @@ describe('chaos-tests/sim: shortages', () => {
   }
 
   it('starts on full disks, where deleting a topic frees space', async () => {
-    await ScenarioCluster.play('full start', async (day) => {
+    await BusyCluster.play('full start', async (day) => {
       const { nodes, crashes } = day.cluster
       await createTopic(day, 'large')
       await day.runFor(2000)
@@ -60,14 +60,14 @@ describe('chaos-tests/sim: shortages', () => {
       for (const { host } of nodes) host.disk.quotaBytes = host.disk.usedBytes()
       await day.runFor(3000)
       for (let start = 0; start < 2; start++) {
-        for (const node of nodes) day.restart(node)
+        for (const node of nodes) day.restart(node.id)
         await day.until('all serve', () => nodes.every(({ running }) => running !== undefined))
         for (const { running } of nodes) assert.equal(running!.store.lastEnd, 'crashed')
       }
       const topics = [{ topicId: leader.topicId }]
       const request = { topics, timeoutMs: 3000 }
       await day.ask(day.client.request(undefined, deleteTopics, request))
-      await day.until('all replicas are in sync', () => day.partition.isr.length === 3)
+      await day.until('all replicas are in sync', () => day.partition().isr.length === 3)
       await day.expectProgress()
       assert.deepEqual(crashes, [])
       for (const node of nodes) day.cluster.restoreDisk(node)
@@ -75,14 +75,14 @@ describe('chaos-tests/sim: shortages', () => {
   })
 
   it('starts although there is no space for the recovery point checkpoint', async () => {
-    await ScenarioCluster.play('no checkpoint', async (day) => {
+    await BusyCluster.play('no checkpoint', async (day) => {
       const node = day.cluster.nodes[2]!
       const { disk } = node.host
       const path = '/data/recovery-point-offset-checkpoint'
       disk.fault = (operation, file) =>
         operation === 'write' && file.startsWith(path) ? 'ENOSPC' : undefined
       disk.replace(path, undefined)
-      day.restart(node)
+      day.restart(node.id)
       await day.until('the node serves', () => node.running !== undefined)
       assert.deepEqual(day.cluster.crashes, [])
       disk.fault = () => undefined
@@ -91,14 +91,14 @@ describe('chaos-tests/sim: shortages', () => {
   })
 
   it('waits for space if the recovery of the metadata log needs some', async () => {
-    await ScenarioCluster.play('metadata recovery', async (day) => {
+    await BusyCluster.play('metadata recovery', async (day) => {
       const node = day.cluster.nodes[2]!
       const { disk } = node.host
       // After a failed fsync the log is rewritten, which needs space on copy-on-write file systems.
       disk.open('/data/__cluster_metadata-0/sync-failed', 'write').close()
       disk.fault = (operation, file) =>
         operation === 'write' && /__cluster_metadata-0.*\.log$/.test(file) ? 'ENOSPC' : undefined
-      day.restart(node)
+      day.restart(node.id)
       await day.runFor(2000)
       disk.fault = () => undefined
       await day.until('the node serves', () => node.running !== undefined)
@@ -107,7 +107,7 @@ describe('chaos-tests/sim: shortages', () => {
   })
 
   it('keeps no memory for replicated transactions on any replica', async () => {
-    await ScenarioCluster.play('ended transactions', async (day) => {
+    await BusyCluster.play('ended transactions', async (day) => {
       await createTopic(day, 'tx')
       await day.runFor(500)
       const replicas = day.cluster.nodes.map((node) => replicaOf(node, 'tx')!)

@@ -1,6 +1,6 @@
 /**
  * Tests one invalid request or one fault at a time, and checks its effect and what is logged.
- * scenario-cluster.ts verifies after each test that no acknowledged record was lost.
+ * busy-cluster.ts verifies after each test that no acknowledged record was lost.
  */
 import assert from 'node:assert/strict'
 import {
@@ -19,7 +19,7 @@ import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { filesBelow } from '../faults/corruption.ts'
 import { segmentsOf } from '../observers/disk-contents.ts'
 import { PEER_PORT, type SimNode } from '../runner/cluster.ts'
-import { ScenarioCluster, type ScenarioOptions, TOPIC } from './scenario-cluster.ts'
+import { BusyCluster, type BusyOptions, TOPIC } from './busy-cluster.ts'
 
 const DAY_MS = 86_400_000
 /** Covers a broker session, the leader's grace period, one poll and a reconnect. */
@@ -39,11 +39,11 @@ const QUORUM = {
 
 function day(
   name: string,
-  scenario: (day: ScenarioCluster) => Promise<void>,
-  options?: ScenarioOptions,
+  scenario: (day: BusyCluster) => Promise<void>,
+  options?: BusyOptions,
 ): void {
   it(name, async () => {
-    await ScenarioCluster.play(name, scenario, options)
+    await BusyCluster.play(name, scenario, options)
   })
 }
 
@@ -52,14 +52,14 @@ const voters = (...ids: number[]): Readonly<Record<string, string>> => ({
 })
 
 async function leavesAndReturns(
-  day: ScenarioCluster,
+  day: BusyCluster,
   node: SimNode,
   repair: () => void,
 ): Promise<void> {
-  await day.until('it is out of the ISR', () => !day.partition.isr.includes(node.id))
+  await day.until('it is out of the ISR', () => !day.partition().isr.includes(node.id))
   await day.expectProgress()
   repair()
-  await day.until('it is in the ISR again', () => day.partition.isr.includes(node.id))
+  await day.until('it is in the ISR again', () => day.partition().isr.includes(node.id))
 }
 
 describe('chaos-tests/sim: bad requests', () => {
@@ -68,19 +68,20 @@ describe('chaos-tests/sim: bad requests', () => {
     for (const acks of [-1, 1]) {
       const { errorCode, currentLeader } = await day.ask(day.produceAt(node, acks))
       assert.equal(errorCode, NOT_LEADER_OR_FOLLOWER)
-      const { leader: leaderId, leaderEpoch } = day.partition
+      const { leader: leaderId, leaderEpoch } = day.partition()
       assert.deepEqual(currentLeader, { leaderId, leaderEpoch })
     }
     const offsets = await day.ask(day.client.request(node.id, listOffsets, LIST_OFFSETS))
     assert.equal(offsets.topics[0]!.partitions[0]!.errorCode, NOT_LEADER_OR_FOLLOWER)
-    await day.says(node, /^info .*request\.misdirected.*NOT_LEADER_OR_FOLLOWER/)
+    await day.says(node.id, /^info .*request\.misdirected.*NOT_LEADER_OR_FOLLOWER/)
   })
 
   day('a stale or future leader epoch is rejected (KIP-320)', async (day) => {
     const first = day.leader
     day.cluster.stop(first)
-    await day.until('another leads', () => day.partition.leaderEpoch > 0 && day.leader !== first)
-    const { leader: node, partition } = day
+    await day.until('another leads', () => day.partition().leaderEpoch > 0 && day.leader !== first)
+    const node = day.leader
+    const partition = day.partition()
     for (const [epoch, error] of [
       [partition.leaderEpoch - 1, FENCED_LEADER_EPOCH],
       [partition.leaderEpoch + 1, UNKNOWN_LEADER_EPOCH],
@@ -93,7 +94,7 @@ describe('chaos-tests/sim: bad requests', () => {
       const response = await day.ask(day.client.request(node.id, fetch, body))
       assert.equal(response.responses[0]!.partitions[0]!.errorCode, error)
     }
-    await day.says(node, /^info .*request\.misdirected.*_LEADER_EPOCH/)
+    await day.says(node.id, /^info .*request\.misdirected.*_LEADER_EPOCH/)
     day.cluster.start(first)
   })
 
@@ -105,13 +106,13 @@ describe('chaos-tests/sim: bad requests', () => {
       day.client.request(undefined, unregisterBroker, { brokerId: node.id }),
     )
     assert.equal(response.errorCode, 0)
-    await day.says(node, /^warn .*broker\.registration_lost/)
+    await day.says(node.id, /^warn .*broker\.registration_lost/)
     await day.until('it has a new epoch', () => (epoch() ?? -1) > before!)
     await day.runFor(2000)
     const { nodes } = day.cluster
     assert.deepEqual(
       nodes.flatMap((one) =>
-        day.lines(one).filter((line) => /replica\.invalid_\w+_message/.test(line)),
+        day.lines(one.id).filter((line) => /replica\.invalid_\w+_message/.test(line)),
       ),
       [],
     )
@@ -124,10 +125,10 @@ describe('chaos-tests/sim: node and cluster identity', () => {
     day.cluster.wipe(node)
     await leavesAndReturns(day, node, () => day.cluster.start(node))
     const controller = day.cluster.controller()!
-    await day.says(controller, /^warn .*controller\.directories_lost/)
-    await day.says(node, /^warn .*raft\.voter_directory_changed/)
+    await day.says(controller.id, /^warn .*controller\.directories_lost/)
+    await day.says(node.id, /^warn .*raft\.voter_directory_changed/)
     await day.until('it votes again', () => {
-      return /raft\.voters_changed/.test(day.lines(node).join())
+      return /raft\.voters_changed/.test(day.lines(node.id).join())
     })
   })
 
@@ -137,9 +138,9 @@ describe('chaos-tests/sim: node and cluster identity', () => {
       const [, second, third, twin] = day.cluster.nodes
       day.cluster.start(twin!)
       const pattern = /^warn .*peer\.duplicate_id.* as node 1,/
-      await day.says(second!, pattern)
-      await day.says(third!, pattern)
-      await day.says(twin!, /^warn .*node\.waiting_for_quorum.*node 1 is already running/)
+      await day.says(second!.id, pattern)
+      await day.says(third!.id, pattern)
+      await day.says(twin!.id, /^warn .*node\.waiting_for_quorum.*node 1 is already running/)
       await day.expectProgress()
       day.cluster.kill(twin!)
     },
@@ -159,10 +160,10 @@ describe('chaos-tests/sim: node and cluster identity', () => {
       day.cluster.start(other!)
       await day.until('the other cluster is founded', () => other!.running !== undefined)
       isMoved = true
-      day.restart(other!)
+      day.restart(other!.id)
       const pattern = /^warn .*peer\.rejected.*cluster .*controller.quorum.voters/
-      await day.says(other!, pattern)
-      await day.says(first!, pattern)
+      await day.says(other!.id, pattern)
+      await day.says(first!.id, pattern)
       await day.expectProgress()
       day.cluster.kill(other!)
     },
@@ -183,10 +184,10 @@ describe('chaos-tests/sim: node and cluster identity', () => {
     async (day) => {
       const [first, , third] = day.cluster.nodes
       isOther = true
-      day.restart(third!)
+      day.restart(third!.id)
       const pattern = /^info .*peer\.voters_differ.*controller.quorum.voters/
-      await day.says(first!, pattern)
-      await day.says(third!, pattern)
+      await day.says(first!.id, pattern)
+      await day.says(third!.id, pattern)
       await day.expectProgress()
       const { voters: listed } = third!.running!.quorum
       assert.deepEqual(listed.map(({ nodeId }) => nodeId).sort(), [1, 2, 3])
@@ -211,10 +212,10 @@ describe('chaos-tests/sim: node and cluster identity', () => {
       const gone = { clusterId: null, voterId: 4, voterDirectoryId: directoryId }
       const response = await day.ask(day.client.request(undefined, removeRaftVoter, gone))
       assert.equal(response.errorCode, 0, response.errorMessage ?? '')
-      await day.says(day.cluster.controller()!, /^info .*raft\.voters_changed/)
+      await day.says(day.cluster.controller()!.id, /^info .*raft\.voters_changed/)
       const term = quorum().leaderEpoch
       day.cluster.start(fourth)
-      await day.says(fourth, /^info .*raft\.not_a_voter/)
+      await day.says(fourth.id, /^info .*raft\.not_a_voter/)
       await day.runFor(10_000)
       assert.equal(quorum().leaderEpoch, term)
       assert.deepEqual(
@@ -244,7 +245,7 @@ describe('chaos-tests/sim: node and cluster identity', () => {
         }),
       )
       assert.equal(added.errorCode, 0, added.errorMessage ?? '')
-      await day.giveControl(fourth!)
+      await day.giveControl(fourth!.id)
       day.cluster.stop(second!)
       await day.until('it has stopped', () => !second!.host.isRunning)
       day.cluster.start(second!)
@@ -272,12 +273,12 @@ describe('chaos-tests/sim: clock skew and pauses', () => {
     first!.host.setClock(DAY_MS)
     second!.host.setClock(2 * DAY_MS)
     for (const node of day.cluster.nodes) {
-      await day.until('all are in sync', () => day.partition.isr.length === 3)
-      day.restart(node)
+      await day.until('all are in sync', () => day.partition().isr.length === 3)
+      day.restart(node.id)
       await day.until('it serves', () => node.running !== undefined)
       await day.expectProgress()
     }
-    await day.says(day.cluster.controller()!, /^warn .*clock\.skew_detected.*86400/)
+    await day.says(day.cluster.controller()!.id, /^warn .*clock\.skew_detected.*86400/)
   })
 
   day('a leader that was suspended for 5 s acknowledges nothing in its old epoch', async (day) => {
@@ -286,13 +287,13 @@ describe('chaos-tests/sim: clock skew and pauses', () => {
     await day.ask(day.client.request(node.id, listOffsets, LIST_OFFSETS))
     node.host.freeze()
     const sent = [-1, 1].map((acks) => day.produceAt(node, acks, 20_000))
-    await day.until('another leads', () => day.partition.leader > 0 && day.leader !== node)
+    await day.until('another leads', () => day.partition().leader > 0 && day.leader !== node)
     await day.runFor(5000)
     node.host.thaw()
     for (const response of sent) {
       assert.equal((await day.ask(response)).errorCode, NOT_LEADER_OR_FOLLOWER)
     }
-    await day.says(node, /^warn .*node\.paused/)
+    await day.says(node.id, /^warn .*node\.paused/)
   })
 })
 
@@ -309,7 +310,7 @@ describe('chaos-tests/sim: disk and log faults', () => {
       for (const { name } of day.cluster.nodes) {
         if (name !== old.name) day.cluster.sim.links.cut(old.name, name)
       }
-      await day.until('another leads', () => day.partition.leaderEpoch > 0 && day.leader !== old)
+      await day.until('another leads', () => day.partition().leaderEpoch > 0 && day.leader !== old)
       const after = day.leader.running!.partitions.find(TOPIC, 0)!.highWatermark
       const read = async () => {
         const records = await consumer.poll()
@@ -332,29 +333,29 @@ describe('chaos-tests/sim: disk and log faults', () => {
     }
     // These acks=1 records reach no other replica, so they may be lost.
     for (let i = 0; i < 20; i++) void day.produceAt(node, 1).catch(() => {})
-    await day.until('another leads', () => day.partition.leader > 0 && day.leader !== node)
+    await day.until('another leads', () => day.partition().leader > 0 && day.leader !== node)
     await day.runFor(2000)
     day.cluster.sim.links.healAll()
-    await day.says(node, /^info .*"replica\.truncated"/)
+    await day.says(node.id, /^info .*"replica\.truncated"/)
   })
 
   day('a follower with a full disk leaves the ISR, and rejoins when it has space', async (day) => {
     const node = day.followers[0]!
     node.host.disk.quotaBytes = 0
     await leavesAndReturns(day, node, () => day.cluster.restoreDisk(node))
-    await day.says(node, /replica\.append_rejected/)
+    await day.says(node.id, /replica\.append_rejected/)
   })
 
   day('a leader and controller with a full disk hands over both roles', async (day) => {
     const { leader: node } = day
-    if (day.cluster.controller() !== node) await day.giveControl(node)
+    if (day.cluster.controller() !== node) await day.giveControl(node.id)
     // Give the nodes time to allocate their reserved disk space.
     await day.runFor(2000)
     node.host.disk.quotaBytes = 0
-    await day.until('another leads', () => day.partition.leader > 0 && day.leader !== node)
-    await day.says(node, /replica\.append_rejected/)
+    await day.until('another leads', () => day.partition().leader > 0 && day.leader !== node)
+    await day.says(node.id, /replica\.append_rejected/)
     assert.notEqual(day.cluster.controller(), node)
-    await day.says(node, /raft\.append_rejected/)
+    await day.says(node.id, /raft\.append_rejected/)
     await day.expectProgress()
     day.cluster.restoreDisk(node)
   })
@@ -366,12 +367,12 @@ describe('chaos-tests/sim: disk and log faults', () => {
         return operation.startsWith('sync') && path.includes(`/${TOPIC}-0/`) ? 'EIO' : undefined
       }
       const pattern = /^error .*"replica\.offline".*EIO/
-      await day.says(node, pattern)
+      await day.says(node.id, pattern)
       day.cluster.restoreDisk(node)
       await day.runFor(5000)
-      assert.equal(day.partition.isr.includes(node.id), false, 'the failed fsync is not retried')
-      await leavesAndReturns(day, node, () => day.restart(node))
-      assert.equal(day.lines(node).filter((line) => pattern.test(line)).length, 1)
+      assert.equal(day.partition().isr.includes(node.id), false, 'the failed fsync is not retried')
+      await leavesAndReturns(day, node, () => day.restart(node.id))
+      assert.equal(day.lines(node.id).filter((line) => pattern.test(line)).length, 1)
     })
 
     day(`a corrupt segment of a ${who} is repaired from the others`, async (day) => {
@@ -381,8 +382,8 @@ describe('chaos-tests/sim: disk and log faults', () => {
       disk.flip(segmentsOf(disk, TOPIC, 0)[0]!, 100)
       // On the leader a consumer finds the corruption; on a follower the scrubber does.
       if (who === 'leader') void day.readFromStart()
-      await day.says(node, /"event":"log.corrupt_range"/)
-      await day.says(node, /"event":"log.range_repaired"/)
+      await day.says(node.id, /"event":"log.corrupt_range"/)
+      await day.says(node.id, /"event":"log.range_repaired"/)
     })
   }
 
@@ -399,8 +400,8 @@ describe('chaos-tests/sim: disk and log faults', () => {
       // Corrupt the vote too. Otherwise the node would repair its log and remain a voter.
       for (const at of [20, 4116]) disk.flip('/data/quorum-state', at)
       day.cluster.start(node)
-      await day.says(node, /^error .*metadata\.log_quarantined/)
-      await day.says(node, /^warn .*raft\.voter_directory_changed/)
+      await day.says(node.id, /^error .*metadata\.log_quarantined/)
+      await day.says(node.id, /^warn .*raft\.voter_directory_changed/)
     },
   )
 })

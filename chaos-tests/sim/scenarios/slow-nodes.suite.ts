@@ -6,7 +6,7 @@ import { healthOf } from '../../../cli/commands/cluster/cluster.ts'
 import { demotedNodes } from '../../../kafka/metadata/image/demoted-nodes.ts'
 import { SLOWNESSES, type Slowness, slowDown, starve } from '../faults/slowness.ts'
 import type { SimNode } from '../runner/cluster.ts'
-import { ScenarioCluster } from './scenario-cluster.ts'
+import { BusyCluster } from './busy-cluster.ts'
 
 const CAUSES: Readonly<Record<Slowness, string>> = {
   'hung disk': 'disk',
@@ -17,36 +17,36 @@ const CAUSES: Readonly<Record<Slowness, string>> = {
 /** The nodes need some measurements of each other before anything can be compared. */
 const WARM_MS = 2000
 
-const demotions = ({ cluster }: ScenarioCluster) =>
+const demotions = ({ cluster }: BusyCluster) =>
   demotedNodes(cluster.controller()!.running!.quorum.image)
 
-const countOf = ({ cluster }: ScenarioCluster, event: string) =>
+const countOf = ({ cluster }: BusyCluster, event: string) =>
   cluster.nodes
     .flatMap(({ host }) => host.logLines)
     .filter(({ fields }) => fields['event'] === event).length
 
-async function writesIn(day: ScenarioCluster, durationMs: number): Promise<number> {
+async function writesIn(day: BusyCluster, durationMs: number): Promise<number> {
   const before = day.acknowledged
   await day.runFor(durationMs)
   return day.acknowledged - before
 }
 
 /** Makes the node the controller or not, whatever else it does. */
-async function cast(day: ScenarioCluster, node: SimNode, isController: boolean): Promise<void> {
+async function cast(day: BusyCluster, node: SimNode, isController: boolean): Promise<void> {
   const wanted = isController ? node : day.cluster.nodes.find((other) => other !== node)!
-  if (day.cluster.controller() !== wanted) await day.giveControl(wanted)
+  if (day.cluster.controller() !== wanted) await day.giveControl(wanted.id)
   await day.runFor(WARM_MS)
 }
 
-async function createTopicOn(day: ScenarioCluster, node: SimNode): Promise<void> {
+async function createTopicOn(day: BusyCluster, node: SimNode): Promise<void> {
   const assignments = [{ partitionIndex: 0, brokerIds: [node.id] }]
   const topic = { name: 'one', numPartitions: -1, replicationFactor: -1, assignments, configs: [] }
   const request = { topics: [topic], timeoutMs: 3000, validateOnly: false }
   await day.ask(day.client.request(undefined, createTopics, request))
 }
 
-function scenario(name: string, play: (day: ScenarioCluster) => Promise<void>, nodes = 3): void {
-  it(name, () => ScenarioCluster.play(name, play, { nodes }))
+function scenario(name: string, play: (day: BusyCluster) => Promise<void>, nodes = 3): void {
+  it(name, () => BusyCluster.play(name, play, { nodes }))
 }
 
 describe('chaos-tests/sim/scenarios/slow-nodes', () => {
@@ -60,7 +60,7 @@ describe('chaos-tests/sim/scenarios/slow-nodes', () => {
         await day.runFor(slowness === 'hung disk' ? 5000 : 15_000)
         assert.ok((await writesIn(day, 2000)) > 0.7 * usual)
         assert.equal(demotions(day).get(node.id)?.cause, CAUSES[slowness])
-        assert.ok(!day.partition.isr.includes(node.id))
+        assert.ok(!day.partition().isr.includes(node.id))
         assert.notEqual(day.cluster.controller(), node)
         const { findings } = await day.ask(healthOf(day.client))
         const reported = findings.filter(({ kind }) => kind === 'slow-node')
@@ -70,8 +70,8 @@ describe('chaos-tests/sim/scenarios/slow-nodes', () => {
         )
         repair()
         await day.runFor(15_000)
-        assert.ok(!day.partition.isr.includes(node.id), 'it has not been well for long enough')
-        await day.until('it is in sync', () => day.partition.isr.includes(node.id), 20_000)
+        assert.ok(!day.partition().isr.includes(node.id), 'it has not been well for long enough')
+        await day.until('it is in sync', () => day.partition().isr.includes(node.id), 20_000)
         assert.equal(countOf(day, 'controller.broker_demoted'), 1)
       })
     }
@@ -113,7 +113,7 @@ describe('chaos-tests/sim/scenarios/slow-nodes', () => {
     const { links } = day.cluster.sim
     links.latencyUs = (_, from, to) => (ends.includes(from) && ends.includes(to) ? 120_000 : 200)
     await day.runFor(30_000)
-    assert.equal(day.partition.isr.length, 2)
+    assert.equal(day.partition().isr.length, 2)
     assert.equal(countOf(day, 'controller.broker_demoted'), 1)
     links.latencyUs = day.cluster.usualLatencyUs
   })
@@ -156,15 +156,15 @@ describe('chaos-tests/sim/scenarios/slow-nodes', () => {
     const [slow, other] = day.followers as [SimNode, SimNode]
     await cast(day, day.leader, true)
     const repair = slowDown(day.cluster, slow, 'stalling disk')
-    await day.until('it has left the ISR', () => !day.partition.isr.includes(slow.id))
+    await day.until('it has left the ISR', () => !day.partition().isr.includes(slow.id))
     day.cluster.kill(other)
     await day.expectProgress()
-    assert.ok(day.partition.isr.includes(slow.id))
+    assert.ok(day.partition().isr.includes(slow.id))
     day.cluster.start(other)
-    await day.until('it has left again', () => !day.partition.isr.includes(slow.id), 15_000)
+    await day.until('it has left again', () => !day.partition().isr.includes(slow.id), 15_000)
     repair()
-    day.restart(slow)
-    await day.until('a restart ends the demotion', () => day.partition.isr.length === 3, 5000)
+    day.restart(slow.id)
+    await day.until('a restart ends the demotion', () => day.partition().isr.length === 3, 5000)
   })
 
   scenario('exchanges a slow node for one that hangs', async (day) => {

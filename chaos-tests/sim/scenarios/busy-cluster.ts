@@ -1,5 +1,5 @@
 /**
- * A small simulated cluster with a running producer, for tests that inject a single fault and check
+ * An operated cluster with a running producer, for tests that inject a single fault and check
  * the logs and the responses to clients. At the end, the ISR must be full again, everything is read
  * back, and the checkers verify that no acknowledged record was lost.
  */
@@ -14,15 +14,14 @@ import { checkAll } from '../../checkers/all.ts'
 import { batchesOf, STORED_WITHIN_MS, segmentsOf } from '../observers/disk-contents.ts'
 import { readEverything } from '../observers/final-state.ts'
 import { Recorder } from '../observers/recorder.ts'
-import { watchRejections } from '../observers/unhandled-rejections.ts'
 import { Watch } from '../observers/watch.ts'
 import { SimCluster, type SimNode } from '../runner/cluster.ts'
 import { DISKS, LATENCIES } from '../runner/shapes.ts'
 import { ClientContext } from '../workloads/client-context.ts'
 import { type ProducerSpec, runProducer } from '../workloads/producers.ts'
+import { Operated, type OperatedOptions } from './operated-cluster.ts'
 
 export const TOPIC = 'orders'
-const LIMIT_MS = 60_000
 /** Rolls segments quickly, so that the scrubber has closed segments to read. */
 const SHORT_SEGMENTS = { name: 'segment.ms', value: '1000' }
 
@@ -40,29 +39,23 @@ const WRITER: ProducerSpec = {
   deliveryTimeoutMs: 30_000,
 }
 
-export interface ScenarioOptions {
-  readonly nodes?: number
+export interface BusyOptions extends Pick<OperatedOptions, 'nodes' | 'startIds' | 'settingsOf'> {
   readonly settings?: Readonly<Record<string, string>>
-  readonly settingsOf?: (nodeId: number) => Readonly<Record<string, string>>
-  /** The nodes to start before the topic is created. The test starts the rest. Default: all. */
-  readonly startIds?: readonly number[]
   /** Nodes that belong to another cluster, and that the checkers ignore. */
   readonly strangerIds?: readonly number[]
 }
 
-export class ScenarioCluster {
-  readonly cluster: SimCluster
+export class BusyCluster extends Operated {
   /** A client for the test's own requests, on a separate machine. */
   readonly client: Cluster
   readonly #recorder: Recorder
   readonly #watch: Watch
   readonly #writer: ClientContext
-  readonly #errors: unknown[] = []
   readonly #strangerIds: readonly number[]
   #writing: Promise<void> = Promise.resolve()
 
-  private constructor(seed: string, options: ScenarioOptions) {
-    this.cluster = new SimCluster(seed, {
+  private constructor(seed: string, options: BusyOptions) {
+    const cluster = new SimCluster(seed, {
       nodes: options.nodes ?? 3,
       maybeProbability: 0,
       latencyUs: LATENCIES.typical,
@@ -70,6 +63,7 @@ export class ScenarioCluster {
       settings: { 'min.insync.replicas': '2', ...options.settings },
       ...(options.settingsOf === undefined ? {} : { settingsOf: options.settingsOf }),
     })
+    super(cluster)
     this.#strangerIds = options.strangerIds ?? []
     this.#recorder = new Recorder(() => this.cluster.nowMs)
     this.#watch = new Watch(this.cluster, this.#recorder)
@@ -80,22 +74,20 @@ export class ScenarioCluster {
   }
 
   /** Runs a scenario on a cluster with a topic and a producer, then checks for lost records. */
-  static async play(
+  static override play(
     seed: string,
-    scenario: (day: ScenarioCluster) => Promise<void>,
-    options: ScenarioOptions = {},
+    scenario: (day: BusyCluster) => Promise<void>,
+    options: BusyOptions = {},
   ): Promise<void> {
-    const day = new ScenarioCluster(seed, options)
-    const complete = async () => {
+    const day = new BusyCluster(seed, options)
+    return day.run(async () => {
       await day.#begin(options)
       await scenario(day)
       await day.#end()
-    }
-    await watchRejections(complete, (error) => day.#errors.push(error))
-    assert.deepEqual(day.#errors, [], 'unhandled rejections')
+    })
   }
 
-  async #begin({ startIds }: ScenarioOptions): Promise<void> {
+  async #begin({ startIds }: BusyOptions): Promise<void> {
     const { nodes, sim } = this.cluster
     const first = nodes.filter(({ id }) => startIds?.includes(id) ?? true)
     for (const node of first) this.cluster.start(node)
@@ -123,7 +115,7 @@ export class ScenarioCluster {
   async #end(): Promise<void> {
     const { cluster } = this
     cluster.sim.links.healAll()
-    await this.until('all replicas are in sync', () => this.partition.isr.length === 3)
+    await this.until('all replicas are in sync', () => this.partition().isr.length === 3)
     const before = this.acknowledged
     await this.until('records are acknowledged', () => this.acknowledged > before)
     this.#writer.isOver = true
@@ -159,8 +151,7 @@ export class ScenarioCluster {
   }
 
   #unfenced(): number {
-    const image = this.cluster.controller()?.running?.quorum.image
-    return [...(image?.brokers.values() ?? [])].filter(({ isFenced }) => !isFenced).length
+    return [...(this.image?.brokers.values() ?? [])].filter(({ isFenced }) => !isFenced).length
   }
 
   #contextOf(host: string, name: string): ClientContext {
@@ -174,8 +165,8 @@ export class ScenarioCluster {
   }
 
   /** The topic's only partition, according to the controller. */
-  get partition(): PartitionImage {
-    return this.#topic?.partitions[0] ?? NONE
+  override partition(topic = TOPIC): PartitionImage {
+    return super.partition(topic) ?? NONE
   }
 
   get topicId(): string {
@@ -184,36 +175,21 @@ export class ScenarioCluster {
   }
 
   get #topic(): TopicImage | undefined {
-    return this.cluster.controller()?.running?.quorum.image.topics.get(TOPIC)
+    return this.image?.topics.get(TOPIC)
   }
 
   get leader(): SimNode {
-    return this.cluster.node(this.partition.leader)
+    return this.cluster.node(this.partition().leader)
   }
 
   get followers(): SimNode[] {
-    const { leader, replicas } = this.partition
+    const { leader, replicas } = this.partition()
     return replicas.filter((id) => id !== leader).map((id) => this.cluster.node(id))
   }
 
   /** Number of batches acknowledged with acks=all. */
   get acknowledged(): number {
     return this.#recorder.entries.filter((one) => one.op === 'send' && one.outcome === 'ok').length
-  }
-
-  ask<T>(promise: Promise<T>): Promise<T> {
-    return this.cluster.sim.complete(promise, LIMIT_MS)
-  }
-
-  async until(what: string, condition: () => boolean, limitMs = LIMIT_MS): Promise<void> {
-    const deadlineMs = this.cluster.nowMs + limitMs
-    while (!condition()) {
-      assert.ok(
-        this.cluster.nowMs < deadlineMs,
-        `Timed out after ${limitMs} ms waiting until: ${what}`,
-      )
-      await this.cluster.sim.runFor(20)
-    }
   }
 
   /** Sends one record without a producer ID to `node`, and returns the partition's response. */
@@ -236,39 +212,10 @@ export class ScenarioCluster {
     await readEverything(this.#contextOf('reader', 'reader'), topics, [])
   }
 
-  runFor(durationMs: number): Promise<void> {
-    return this.cluster.sim.runFor(durationMs)
-  }
-
   /** Waits until several more batches have been acknowledged. */
   async expectProgress(): Promise<void> {
     const before = this.acknowledged
     await this.until('records are acknowledged', () => this.acknowledged > before + 5, 10_000)
-  }
-
-  /** Returns a node's log lines, each as level, message and JSON fields. */
-  lines({ host }: SimNode): string[] {
-    return host.logLines.map(({ level, message, fields }) => {
-      return `${level} ${message} ${JSON.stringify(fields)}`
-    })
-  }
-
-  /** Waits until a node logs a matching line above the debug level. */
-  async says(node: SimNode, pattern: RegExp): Promise<void> {
-    const isLogged = () =>
-      this.lines(node).some((line) => !/^debug/.test(line) && pattern.test(line))
-    await this.until(`${node.name} logs ${pattern}`, isLogged)
-  }
-
-  /** Makes `node` the controller. */
-  async giveControl(node: SimNode): Promise<void> {
-    await this.ask(this.cluster.controller()!.running!.quorum.transferLeadership(node.id))
-    await this.until('it is the controller', () => this.cluster.controller() === node)
-  }
-
-  restart(node: SimNode): void {
-    if (node.host.isRunning) this.cluster.kill(node)
-    this.cluster.start(node)
   }
 }
 
