@@ -605,6 +605,7 @@ export class Node {
     this.#meter.sample(this.partitions.all(), clock.monotonicMs(), clock.nowMs(), (topic) =>
       isBookkeepingTopic(this.partitions.image, topic),
     )
+    this.throughput.onSample()
     this.health.sample()
     this.#sampling = clock.after(SAMPLE_MS, () => this.#sample())
   }

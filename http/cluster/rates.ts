@@ -45,7 +45,7 @@ export class RateCache {
     const { brokers } = this.#node.quorum.image
     const isHeard = (id: number) => brokers.get(id)?.isFenced === false && !unheard.includes(id)
     const rates: Rates = {
-      // A node that has restarted no longer knows its earlier traffic.
+      // The earlier traffic of a node that is down or has restarted is not known.
       history: history.slice(history.length - completeSeconds),
       unreachableNodes: unheard,
       // A leader does not report a partition until it has sampled it once.

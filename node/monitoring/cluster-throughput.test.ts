@@ -123,7 +123,7 @@ describe('node/monitoring/cluster-throughput', () => {
     await assert.rejects(asked, (error) => error instanceof RpcError && error.code === 'denied')
   })
 
-  it('is the same on each of three nodes', async () => {
+  it('is the same on each of three nodes, and does not appear to rise when one dies', async () => {
     const world = new SimWorld(SEED)
     const starts = IDS.map((id) =>
       Node.start(world.host(`node-${id}`).boot(), settingsOf(id), (error) => {
@@ -135,12 +135,15 @@ describe('node/monitoring/cluster-throughput', () => {
     const bootstrap = ['node-1:9092']
     const client = new Cluster(outside, { bootstrap, clientId: 'test', timeoutMs: 5000 })
     const producer = new Producer(client)
-    for (let round = 0; round < 15; round++) {
+    const produceForASecond = async () => {
       const records = Array.from({ length: 60 }, (_, at) => {
         return { value: Buffer.from('x'), partition: at % 3 }
       })
       await world.complete(producer.send('t', records), 10_000)
       await world.runFor(1000)
+    }
+    for (let round = 0; round < 15; round++) {
+      await produceForASecond()
       if (round > 0) continue
       const { total } = await world.complete(nodes[0]!.throughput.read(), 5000)
       assert.ok(Math.abs(total.recordsPerSecond - 60) < 6, `first: ${total.recordsPerSecond} of 60`)
@@ -153,11 +156,32 @@ describe('node/monitoring/cluster-throughput', () => {
       assert.equal(total.recordsPerSecond, sum)
       assert.ok(Math.abs(sum - 60) < 6, `${sum} records/s of 60`)
     }
+    world.host('node-3').kill()
+    await world.runUntil(() => nodes[0]!.quorum.image.brokers.get(3)!.isFenced, 10_000)
+    for (let round = 0; round < 15; round++) {
+      const { history, completeSeconds } = await world.complete(nodes[0]!.throughput.read(), 5000)
+      const complete = history.slice(history.length - completeSeconds)
+      const rates = complete.map(({ recordsPerSecond }) => Math.round(recordsPerSecond))
+      assert.ok(completeSeconds >= round)
+      // The failover itself delays the records of one second.
+      assert.ok(
+        rates.slice(1).every((rate) => Math.abs(rate - 60) < 12),
+        rates.join(),
+      )
+      await produceForASecond()
+    }
     await world.complete(client.close(), 1000)
-    for (const id of IDS) world.host(`node-${id}`).kill()
+    for (const id of [1, 2]) world.host(`node-${id}`).kill()
   })
 })
 
 function settingsOf(id: number) {
-  return simNodeSettings({ id }, { 'controller.quorum.voters': VOTERS, 'num.partitions': '3' })
+  return simNodeSettings(
+    { id },
+    {
+      'controller.quorum.voters': VOTERS,
+      'num.partitions': '3',
+      'default.replication.factor': '3',
+    },
+  )
 }

@@ -26,7 +26,7 @@ export interface ClusterThroughputDeps {
 export interface ThroughputOfCluster extends Throughput {
   /** Nodes that did not respond. The partitions that they lead are missing from the result. */
   readonly unheard: readonly number[]
-  /** How many of the newest history entries include every node that responded. */
+  /** How many of the newest history entries lack no node, apart from those in `unheard`. */
   readonly completeSeconds: number
 }
 
@@ -34,6 +34,8 @@ export class ClusterThroughput {
   /** Handles the call of another node. */
   readonly answer: CallRoute
   readonly #deps: ClusterThroughputDeps
+  /** For each node, how many samples ago it was last unfenced. */
+  readonly #absentSeconds = new Map<number, number>()
   #inFlight: Promise<ThroughputOfCluster> | undefined
 
   constructor(deps: ClusterThroughputDeps) {
@@ -41,6 +43,14 @@ export class ClusterThroughput {
     this.answer = callRoute(deps.self, [throughputRequest, throughputResponse], () =>
       this.#answer(),
     )
+  }
+
+  /** Call after each sample of the meter, to note which nodes had a share of that second. */
+  onSample(): void {
+    for (const [id, seconds] of this.#absentSeconds) this.#absentSeconds.set(id, seconds + 1)
+    for (const { id, isFenced } of this.#deps.image().brokers.values()) {
+      if (!isFenced) this.#absentSeconds.set(id, 0)
+    }
   }
 
   /** Never rejects. Concurrent calls share one result. */
@@ -79,6 +89,11 @@ export class ClusterThroughput {
     const rates = [...own.partitions]
     const history = own.history.map((entry) => ({ ...entry }))
     let completeSeconds = history.length
+    // A node that is fenced or removed has taken its share of the history with it.
+    for (const [id, seconds] of this.#absentSeconds) {
+      const isIncluded = id === self.nodeId || others.some((other) => other.id === id)
+      if (!isIncluded) completeSeconds = Math.min(completeSeconds, seconds)
+    }
     for (const { id, response } of responses) {
       if (response) completeSeconds = Math.min(completeSeconds, response.history.length)
       for (const rate of response?.partitions ?? []) rates.push({ ...rate, leader: id })
