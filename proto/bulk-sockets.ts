@@ -4,7 +4,7 @@
  * connection is not for gRPC, and whose last byte says whether TLS follows.
  *
  * A peer that accepts the connection but not the preface is reached over gRPC instead. That covers
- * earlier releases, HTTP/2 proxies, and TLS settings that differ.
+ * HTTP/2 proxies, and TLS settings that differ.
  */
 import { connect, type Socket } from 'node:net'
 import * as tls from 'node:tls'

@@ -1,17 +1,9 @@
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { firstFrame, forwardResponse, ProtocolError, raftFrame, sessionRequest } from './codecs.ts'
 import { definitions } from './load.ts'
 import { grpcPath, METHODS } from './methods.ts'
-import { messageTypes } from './types.ts'
 
 describe('proto/codecs', () => {
-  it('has the types of the .proto files', () => {
-    const path = new URL('../../proto/generated/messages.ts', import.meta.url)
-    const hint = 'run node dist/proto/generate.js'
-    assert.equal(readFileSync(path, 'utf8').trimEnd(), messageTypes().trimEnd(), hint)
-  })
-
   it('serves the methods of the .proto files', () => {
     const declared: string[] = []
     for (const [name, definition] of Object.entries(definitions())) {

@@ -5,7 +5,6 @@ import type { Api } from '../../kafka/api/define.ts'
 import type { Caller } from '../../kafka/control.ts'
 import { decodeRequest, encodeResponse, ForwardError } from '../../kafka/forward.ts'
 import type { Controller } from '../../kafka/metadata/controller/controller.ts'
-import { reportFailedReplica } from '../../kafka/metadata/partitions/replica-apis.ts'
 import { type MetadataQuorum, NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import { forwardRequest, forwardResponse, ProtocolError } from '../../proto/codecs.ts'
@@ -41,11 +40,6 @@ export class ForwardService {
     if (quorum.leaderId !== self.nodeId) {
       const sentence = `node ${self.nodeId} is not the controller`
       return { outcome: 'NOT_CONTROLLER', sentence }
-    }
-    if (request.failedReplica !== null) {
-      // Release 0.2.0 sends the report in this field.
-      const { errorCode } = await controller.ask(reportFailedReplica, request.failedReplica)
-      return { outcome: 'ANSWERED', errorCode }
     }
     const {
       api,

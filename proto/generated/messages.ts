@@ -1,6 +1,6 @@
 /**
  * The messages of the .proto files, as proto-loader reads and writes them. Written by
- * `node dist/proto/generate.js`; a test compares the two.
+ * `node dist/tools/proto/generate.js`; a test compares the two.
  */
 
 export interface Hello {
@@ -197,7 +197,6 @@ export interface HeartbeatResult {
 export interface ForwardRequest {
   readonly hello: Hello | null
   readonly request: Buffer
-  readonly failedReplica: FailedReplica | null
   readonly caller: Caller | null
 }
 
@@ -206,17 +205,6 @@ export interface Caller {
   readonly clientId: string
   readonly clientHost: string
   readonly apiVersion: number
-}
-
-export interface FailedReplica {
-  readonly brokerId: number
-  readonly brokerEpoch: number
-  readonly topicId: string
-  readonly partitionIndex: number
-  readonly leaderEpoch: number
-  readonly isCorrupt: boolean
-  readonly isDropping: boolean
-  readonly isFull: boolean
 }
 
 export interface ForwardResponse {

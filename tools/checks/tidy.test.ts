@@ -77,7 +77,6 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['proto/certificates.test.ts', 'Date', 'parses the validity of certificates: pure'],
   ['proto/certificates.ts', 'node:crypto Date', 'reads certificates and keys: pure'],
   ['proto/testing/', 'node:child_process node:os', 'certificates for tests, by openssl'],
-  ['proto/generate.ts', '*', 'the entry point that generates the message types'],
   ['node/node.test.ts', 'node:os', 'temporary directories for a real node'],
   ['node/fuzz.test.ts', 'node:os', 'temporary directories for a real node'],
   ['http/scrapes.test.ts', 'node:os', 'temporary directories for a real node'],

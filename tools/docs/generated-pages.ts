@@ -1,6 +1,7 @@
 /** The pages of docs/reference that are generated from the code. */
-import { configurationPage } from '../../kafka/config/page.ts'
+
 import { commandsPage } from './commands-page.ts'
+import { configurationPage } from './configuration-page.ts'
 import { eventsPage } from './events-page.ts'
 import { metricsPage } from './metrics-page.ts'
 import { protocolPage } from './protocol-page.ts'

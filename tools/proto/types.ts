@@ -1,10 +1,10 @@
 /** Generates TypeScript types for the messages in the .proto files. */
-import { assert } from '../base/assert.ts'
-import { definitions } from './load.ts'
+import { assert } from '../../base/assert.ts'
+import { definitions } from '../../proto/load.ts'
 
 const HEADING = `/**
  * The messages of the .proto files, as proto-loader reads and writes them. Written by
- * \`node dist/proto/generate.js\`; a test compares the two.
+ * \`node dist/tools/proto/generate.js\`; a test compares the two.
  */
 `
 

@@ -1,4 +1,4 @@
-/** Generates generated/messages.ts from the .proto files. Run it from the repository root. */
+/** Writes proto/generated/messages.ts. Run it from the repository root. */
 import { writeFileSync } from 'node:fs'
 import { messageTypes } from './types.ts'
 

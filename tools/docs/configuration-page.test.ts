@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { UserError } from '../../base/errors.ts'
-import { BROKER_SETTINGS } from './broker-settings.ts'
-import { loadSettings } from './load.ts'
-import { configurationPage, REJECTED } from './page.ts'
-import { complaintOf } from './settings.ts'
+import { BROKER_SETTINGS } from '../../kafka/config/broker-settings.ts'
+import { loadSettings } from '../../kafka/config/load.ts'
+import { complaintOf } from '../../kafka/config/settings.ts'
+import { configurationPage, REJECTED } from './configuration-page.ts'
 
-describe('kafka/config/page', () => {
+describe('tools/docs/configuration-page', () => {
   it('names every setting of a node', () => {
     const page = configurationPage()
     for (const { name } of BROKER_SETTINGS) assert.ok(page.includes(`\`${name}\``), name)

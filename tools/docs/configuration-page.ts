@@ -1,12 +1,12 @@
 /** Generates `docs/reference/configuration.md` from the setting definitions. */
-import { BROKER_SETTINGS } from './broker-settings.ts'
-import { CLIENT_METRICS_SETTINGS } from './client-metrics-settings.ts'
-import type { Setting } from './definition.ts'
-import { GROUP_SETTINGS } from './group-settings.ts'
-import { profileSettings } from './load.ts'
-import { QUOTA_SETTINGS } from './quota-settings.ts'
-import { isReadAtStartup } from './security.ts'
-import { TOPIC_SETTINGS } from './topic-settings.ts'
+import { BROKER_SETTINGS } from '../../kafka/config/broker-settings.ts'
+import { CLIENT_METRICS_SETTINGS } from '../../kafka/config/client-metrics-settings.ts'
+import type { Setting } from '../../kafka/config/definition.ts'
+import { GROUP_SETTINGS } from '../../kafka/config/group-settings.ts'
+import { profileSettings } from '../../kafka/config/load.ts'
+import { QUOTA_SETTINGS } from '../../kafka/config/quota-settings.ts'
+import { isReadAtStartup } from '../../kafka/config/security.ts'
+import { TOPIC_SETTINGS } from '../../kafka/config/topic-settings.ts'
 
 const INTRODUCTION = `# Configuration
 
@@ -48,7 +48,7 @@ one of them is set as described below, mostly because ignoring it would be unsaf
 have no effect.
 `
 
-/** Unimplemented settings that can stop a node from starting; page.test.ts checks the list. */
+/** Unimplemented settings that can stop a node from starting; a test checks the list. */
 export const REJECTED: Readonly<Record<string, string>> = {
   'alter.config.policy.class.name': 'It is not empty. Java classes cannot be loaded.',
   'client.quota.callback.class': 'It is not empty. Java classes cannot be loaded.',
