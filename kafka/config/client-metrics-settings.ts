@@ -1,5 +1,5 @@
 /** The settings of a client metrics subscription (KIP-714). */
-import { CLUSTER, int, list, MEDIUM, type Setting } from './definition.ts'
+import { CLUSTER, int, list, type Setting } from './definition.ts'
 import { anyList } from './validators.ts'
 
 export const PUSH_INTERVAL_MS = { min: 100, standard: 300_000, max: 3_600_000 } as const
@@ -14,14 +14,14 @@ const SELECTORS: readonly string[] = [
 ]
 
 export const CLIENT_METRICS_SETTINGS: readonly Setting[] = [
-  int('interval.ms', PUSH_INTERVAL_MS.standard, null, MEDIUM, CLUSTER).is(
+  int('interval.ms', PUSH_INTERVAL_MS.standard, null, CLUSTER).is(
     `How often clients push metrics, from ${PUSH_INTERVAL_MS.min} to ${PUSH_INTERVAL_MS.max}.`,
   ),
-  list('match', '', anyList('null', 'duplicates'), MEDIUM, CLUSTER).is(
+  list('match', '', anyList('null', 'duplicates'), CLUSTER).is(
     'Conditions of the form `SELECTOR=REGEX`, all of which a client must meet. The selectors are ' +
       `${SELECTORS.map((name) => `\`${name}\``).join(', ')}.`,
   ),
-  list('metrics', '', anyList('null', 'duplicates'), MEDIUM, CLUSTER).is(
+  list('metrics', '', anyList('null', 'duplicates'), CLUSTER).is(
     'The prefixes of the metric names that clients push, or `*` for all metrics.',
   ),
 ]

@@ -35,8 +35,6 @@ export const TYPE_CODES: Readonly<Record<SettingType, number>> = {
   PASSWORD: 9,
 }
 
-export type Importance = 'HIGH' | 'MEDIUM' | 'LOW'
-
 /** The dynamic update mode: whether a setting can change at run time, and at what scope. */
 export type Mode = 'read-only' | 'per-broker' | 'cluster-wide'
 
@@ -53,7 +51,6 @@ export interface Setting {
   /** The default as text, or null if there is none. */
   readonly default: string | null
   readonly validator: Validator | null
-  readonly importance: Importance
   readonly mode: Mode
   /** The synonyms in order of precedence. The setting's own name comes before all of them. */
   readonly synonyms: readonly Synonym[]
@@ -89,7 +86,6 @@ export function defineAs(
   name: string,
   defaultText: string | null,
   validator: Validator | null,
-  importance: Importance,
   mode: Mode,
 ): UndocumentedSetting {
   const complete = (
@@ -101,7 +97,6 @@ export function defineAs(
     type,
     default: defaultText,
     validator,
-    importance,
     mode,
     synonyms: (extras.synonyms ?? []).map((synonym) =>
       typeof synonym === 'string' ? { name: synonym, times: 1 } : synonym,
@@ -122,14 +117,13 @@ type Define<D> = (
   name: string,
   value: D,
   validator: Validator | null,
-  importance: Importance,
   mode: Mode,
 ) => UndocumentedSetting
 
 const define =
   (type: SettingType): Define<string | number | boolean | null> =>
-  (name, value, validator, importance, mode) =>
-    defineAs(type, name, value === null ? null : String(value), validator, importance, mode)
+  (name, value, validator, mode) =>
+    defineAs(type, name, value === null ? null : String(value), validator, mode)
 
 export const bool: Define<boolean | null> = define('BOOLEAN')
 export const text: Define<string | null> = define('STRING')
@@ -141,9 +135,6 @@ export const double: Define<number | string | null> = define('DOUBLE')
 export const list: Define<string | null> = define('LIST')
 export const password: Define<string | null> = define('PASSWORD')
 
-export const HIGH = 'HIGH'
-export const MEDIUM = 'MEDIUM'
-export const LOW = 'LOW'
 export const FIXED = 'read-only'
 export const PER_BROKER = 'per-broker'
 export const CLUSTER = 'cluster-wide'

@@ -22,7 +22,6 @@ interface KafkaSetting {
   type: string
   default?: string | null
   validator?: string
-  importance: string
   mode?: string
   synonyms?: (string | { name: string; times: number })[]
   internal?: boolean
@@ -100,7 +99,6 @@ describe('kafka/config/describe', () => {
       if (own.deviation === undefined) assert.equal(own.default, theirs.default ?? null, own.name)
       else assert.equal(expected, theirs.default ?? own.default, own.name)
       assert.equal(own.type, theirs.type, own.name)
-      assert.equal(own.importance, theirs.importance, own.name)
       if (theirs.mode !== undefined) assert.equal(own.mode, theirs.mode, own.name)
       assert.equal(own.isInternal, theirs.internal === true, own.name)
       const rule = theirs.type === 'LIST' ? undefined : theirs.validator

@@ -1,5 +1,5 @@
 /** Per-group settings. Their defaults come from the corresponding broker settings. */
-import { bool, CLUSTER, int, list, MEDIUM, type Setting, text } from './definition.ts'
+import { bool, CLUSTER, int, list, type Setting, text } from './definition.ts'
 import {
   atLeast,
   between,
@@ -10,40 +10,40 @@ import {
 } from './validators.ts'
 
 export const GROUP_SETTINGS: readonly Setting[] = [
-  int('consumer.assignment.interval.ms', 1000, atLeast(0), MEDIUM, CLUSTER).is(
+  int('consumer.assignment.interval.ms', 1000, atLeast(0), CLUSTER).is(
     'The minimum time between two runs of the assignor of a consumer group.',
     { synonyms: ['group.consumer.assignment.interval.ms'] },
   ),
-  int('consumer.heartbeat.interval.ms', 5000, atLeast(1), MEDIUM, CLUSTER).is(
+  int('consumer.heartbeat.interval.ms', 5000, atLeast(1), CLUSTER).is(
     'The heartbeat interval of the members of a stable consumer group.',
     { synonyms: ['group.consumer.heartbeat.interval.ms'] },
   ),
-  int('consumer.session.timeout.ms', 45_000, atLeast(1), MEDIUM, CLUSTER).is(
+  int('consumer.session.timeout.ms', 45_000, atLeast(1), CLUSTER).is(
     'How long a member of a consumer group can go without a heartbeat before it is removed.',
     { synonyms: ['group.consumer.session.timeout.ms'] },
   ),
-  bool('errors.deadletterqueue.copy.record.enable', false, null, MEDIUM, CLUSTER).is(
+  bool('errors.deadletterqueue.copy.record.enable', false, null, CLUSTER).is(
     'Whether a dead-letter record includes the key, value and headers of the original record.',
   ),
-  text('errors.deadletterqueue.topic.name', '', deadLetterTopic, MEDIUM, CLUSTER).is(
+  text('errors.deadletterqueue.topic.name', '', deadLetterTopic, CLUSTER).is(
     'The topic to which a share group writes the records that are rejected or reach the ' +
       'delivery limit. If it is empty, such records are only archived.',
   ),
-  int('share.assignment.interval.ms', 1000, atLeast(0), MEDIUM, CLUSTER).hasNoEffect(
+  int('share.assignment.interval.ms', 1000, atLeast(0), CLUSTER).hasNoEffect(
     'the assignment of a share group is computed as soon as it is needed.',
     { synonyms: ['group.share.assignment.interval.ms'] },
   ),
-  text('share.auto.offset.reset', 'latest', shareOffsetReset, MEDIUM, CLUSTER).is(
+  text('share.auto.offset.reset', 'latest', shareOffsetReset, CLUSTER).is(
     'Where a share group starts in a partition for which it has no start offset yet.',
   ),
-  int('share.delivery.count.limit', 5, atLeast(2), MEDIUM, CLUSTER).is(
+  int('share.delivery.count.limit', 5, atLeast(2), CLUSTER).is(
     'The maximum number of times that a record is delivered before it is archived.',
     { synonyms: ['group.share.delivery.count.limit'] },
   ),
-  int('share.delivery.delay.ms', 0, atLeast(0), MEDIUM, CLUSTER).is(
+  int('share.delivery.delay.ms', 0, atLeast(0), CLUSTER).is(
     'How long after the largest timestamp of its batch a record is first delivered.',
   ),
-  int('share.heartbeat.interval.ms', 5000, atLeast(1), MEDIUM, CLUSTER).is(
+  int('share.heartbeat.interval.ms', 5000, atLeast(1), CLUSTER).is(
     'The interval at which the members of a share group send heartbeats.',
     { synonyms: ['group.share.heartbeat.interval.ms'] },
   ),
@@ -51,73 +51,72 @@ export const GROUP_SETTINGS: readonly Setting[] = [
     'share.isolation.level',
     'read_uncommitted',
     oneOf('read_committed', 'read_uncommitted'),
-    MEDIUM,
     CLUSTER,
   ).is('With `read_committed`, the records of open and aborted transactions are not delivered.'),
-  text('share.ordering', 'none', oneOf('none', 'key'), MEDIUM, CLUSTER).is(
+  text('share.ordering', 'none', oneOf('none', 'key'), CLUSTER).is(
     'With `key`, a record is not delivered while an earlier record with the same key in its ' +
       'partition is unfinished.',
   ),
-  int('share.partition.max.record.locks', 2000, atLeast(100), MEDIUM, CLUSTER).is(
+  int('share.partition.max.record.locks', 2000, atLeast(100), CLUSTER).is(
     'The maximum number of unfinished records that a share group has in flight per partition. ' +
       'Records that wait for a retry, or that `share.ordering` withholds, do not count.',
     { synonyms: ['group.share.partition.max.record.locks'] },
   ),
-  bool('share.paused', false, null, MEDIUM, CLUSTER).is(
+  bool('share.paused', false, null, CLUSTER).is(
     'Whether the group receives no records. Those that members hold can still be acknowledged.',
   ),
-  int('share.rate.limit.interval.ms', 1000, atLeast(1), MEDIUM, CLUSTER).is(
+  int('share.rate.limit.interval.ms', 1000, atLeast(1), CLUSTER).is(
     'The interval to which `share.rate.limit.records` applies.',
   ),
-  int('share.rate.limit.records', 0, atLeast(0), MEDIUM, CLUSTER).is(
+  int('share.rate.limit.records', 0, atLeast(0), CLUSTER).is(
     'The most records of each topic that all members together receive in any interval of ' +
       '`share.rate.limit.interval.ms`, or 0 for no limit.',
   ),
-  int('share.record.lock.duration.ms', 30_000, atLeast(1000), MEDIUM, CLUSTER).is(
+  int('share.record.lock.duration.ms', 30_000, atLeast(1000), CLUSTER).is(
     'How long a member holds a record before the record is delivered again.',
     { synonyms: ['group.share.record.lock.duration.ms'] },
   ),
-  bool('share.renew.acknowledge.enable', true, null, MEDIUM, CLUSTER).is(
+  bool('share.renew.acknowledge.enable', true, null, CLUSTER).is(
     'Whether a member can renew the lock on a record.',
   ),
-  int('share.retry.backoff.max.ms', 300_000, atLeast(0), MEDIUM, CLUSTER).is(
+  int('share.retry.backoff.max.ms', 300_000, atLeast(0), CLUSTER).is(
     'The limit up to which `share.retry.backoff.ms` doubles. It never shortens the first backoff.',
   ),
-  int('share.retry.backoff.ms', 0, atLeast(0), MEDIUM, CLUSTER).is(
+  int('share.retry.backoff.ms', 0, atLeast(0), CLUSTER).is(
     'How long a released or expired record waits before its second delivery. The wait doubles ' +
       'with each further delivery.',
   ),
-  int('share.session.timeout.ms', 45_000, atLeast(1), MEDIUM, CLUSTER).is(
+  int('share.session.timeout.ms', 45_000, atLeast(1), CLUSTER).is(
     'How long a member of a share group can go without a heartbeat before it is removed.',
     { synonyms: ['group.share.session.timeout.ms'] },
   ),
-  int('share.spare.delivery.count', 0, between(0, 100), MEDIUM, CLUSTER).is(
+  int('share.spare.delivery.count', 0, between(0, 100), CLUSTER).is(
     'How many deliveries beyond `share.delivery.count.limit` a record gets if its consumer ' +
       'disappears without having processed it alone. `odradek/queue` sets this.',
   ),
-  list('share.topics', '', shareTopics, MEDIUM, CLUSTER).is(
+  list('share.topics', '', shareTopics, CLUSTER).is(
     'The topics in which retention keeps the records that the group has not finished. An entry ' +
       '`TOPIC:NAME=VALUE` also overrides a setting for that topic, where ' +
       '`share.delivery.count.limit` can be from 1 to 25. `odradek/queue` sets this, and other ' +
       "consumers get at least the group's own delivery limit.",
   ),
-  int('streams.assignment.interval.ms', 1000, atLeast(0), MEDIUM, CLUSTER).hasNoEffect(
+  int('streams.assignment.interval.ms', 1000, atLeast(0), CLUSTER).hasNoEffect(
     'streams groups are not supported.',
     { synonyms: ['group.streams.assignment.interval.ms'] },
   ),
-  int('streams.heartbeat.interval.ms', 5000, atLeast(1), MEDIUM, CLUSTER).hasNoEffect(
+  int('streams.heartbeat.interval.ms', 5000, atLeast(1), CLUSTER).hasNoEffect(
     'streams groups are not supported.',
     { synonyms: ['group.streams.heartbeat.interval.ms'] },
   ),
-  int('streams.initial.rebalance.delay.ms', 3000, atLeast(0), MEDIUM, CLUSTER).hasNoEffect(
+  int('streams.initial.rebalance.delay.ms', 3000, atLeast(0), CLUSTER).hasNoEffect(
     'streams groups are not supported.',
     { synonyms: ['group.streams.initial.rebalance.delay.ms'] },
   ),
-  int('streams.num.standby.replicas', 0, atLeast(0), MEDIUM, CLUSTER).hasNoEffect(
+  int('streams.num.standby.replicas', 0, atLeast(0), CLUSTER).hasNoEffect(
     'streams groups are not supported.',
     { synonyms: ['group.streams.num.standby.replicas'] },
   ),
-  int('streams.session.timeout.ms', 45_000, atLeast(1), MEDIUM, CLUSTER).hasNoEffect(
+  int('streams.session.timeout.ms', 45_000, atLeast(1), CLUSTER).hasNoEffect(
     'streams groups are not supported.',
     { synonyms: ['group.streams.session.timeout.ms'] },
   ),

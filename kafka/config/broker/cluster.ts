@@ -1,20 +1,9 @@
 /** Broker settings for nodes, controllers and the metadata quorum. */
-import {
-  FIXED,
-  HIGH,
-  int,
-  LONG_MAX,
-  LOW,
-  list,
-  long,
-  MEDIUM,
-  type Setting,
-  text,
-} from '../definition.ts'
+import { FIXED, int, LONG_MAX, list, long, type Setting, text } from '../definition.ts'
 import { anyList, atLeast, listOf } from '../validators.ts'
 
 export const CLUSTER_SETTINGS: readonly Setting[] = [
-  int('broker.heartbeat.interval.ms', 200, atLeast(10), MEDIUM, FIXED).is(
+  int('broker.heartbeat.interval.ms', 200, atLeast(10), FIXED).is(
     "The interval between a broker's heartbeats to the controller.",
     {
       deviation: {
@@ -23,13 +12,13 @@ export const CLUSTER_SETTINGS: readonly Setting[] = [
       },
     },
   ),
-  int('broker.id', -1, null, HIGH, FIXED).is(
+  int('broker.id', -1, null, FIXED).is(
     'A legacy name for `node.id`. If both are set, they must be equal.',
   ),
-  text('broker.rack', null, null, MEDIUM, FIXED).is(
+  text('broker.rack', null, null, FIXED).is(
     'The rack of this node. The replicas of a partition are spread across racks.',
   ),
-  int('broker.session.timeout.ms', 1200, atLeast(50), MEDIUM, FIXED).is(
+  int('broker.session.timeout.ms', 1200, atLeast(50), FIXED).is(
     'How long a broker can go without a heartbeat before it is fenced. A fenced broker leads ' +
       'no partitions.',
     {
@@ -39,50 +28,46 @@ export const CLUSTER_SETTINGS: readonly Setting[] = [
       },
     },
   ),
-  long(
-    'controller.performance.always.log.threshold.ms',
-    2000,
-    atLeast(0),
-    MEDIUM,
-    FIXED,
-  ).hasNoEffect('controller performance is reported through metrics.', { isInternal: true }),
-  long('controller.performance.sample.period.ms', 60_000, atLeast(100), MEDIUM, FIXED).hasNoEffect(
+  long('controller.performance.always.log.threshold.ms', 2000, atLeast(0), FIXED).hasNoEffect(
     'controller performance is reported through metrics.',
     { isInternal: true },
   ),
-  list('controller.quorum.voters', '', anyList('null', 'duplicates'), HIGH, FIXED).is(
+  long('controller.performance.sample.period.ms', 60_000, atLeast(100), FIXED).hasNoEffect(
+    'controller performance is reported through metrics.',
+    { isInternal: true },
+  ),
+  list('controller.quorum.voters', '', anyList('null', 'duplicates'), FIXED).is(
     'The voters of the metadata quorum, as a comma-separated list of id@host:port. If not ' +
       'set, this node is the only voter.',
   ),
-  int('initial.broker.registration.timeout.ms', 60_000, null, MEDIUM, FIXED).is(
+  int('initial.broker.registration.timeout.ms', 60_000, null, FIXED).is(
     'How long a starting broker tries to register with the controller before it exits.',
   ),
-  long('internal.metadata.delete.delay.millis', 60_000, null, LOW, FIXED).hasNoEffect(
+  long('internal.metadata.delete.delay.millis', 60_000, null, FIXED).hasNoEffect(
     'the metadata log has a fixed segment size and is trimmed after snapshots.',
     { isInternal: true },
   ),
-  int('internal.metadata.log.segment.bytes', null, null, LOW, FIXED).hasNoEffect(
+  int('internal.metadata.log.segment.bytes', null, null, FIXED).hasNoEffect(
     'the metadata log has a fixed segment size and is trimmed after snapshots.',
     { isInternal: true },
   ),
-  int('internal.metadata.max.batch.size.in.bytes', 8_388_608, null, LOW, FIXED).hasNoEffect(
+  int('internal.metadata.max.batch.size.in.bytes', 8_388_608, null, FIXED).hasNoEffect(
     'the controller sizes metadata batches itself.',
     { isInternal: true },
   ),
-  text('metadata.log.dir', null, null, HIGH, FIXED).is(
+  text('metadata.log.dir', null, null, FIXED).is(
     'The directory of the metadata log. Defaults to the first directory in `log.dirs`.',
   ),
-  long('metadata.log.max.record.bytes.between.snapshots', 20_971_520, atLeast(1), HIGH, FIXED).is(
+  long('metadata.log.max.record.bytes.between.snapshots', 20_971_520, atLeast(1), FIXED).is(
     'The number of bytes written to the metadata log between two snapshots.',
   ),
-  int('node.id', null, atLeast(0), HIGH, FIXED).is(
+  int('node.id', null, atLeast(0), FIXED).is(
     'The ID of this node. It must be unique in the cluster and must never change.',
   ),
   list(
     'process.roles',
     'broker,controller',
     listOf(['broker', 'controller'], 'null', 'empty', 'duplicates'),
-    HIGH,
     FIXED,
   ).is(
     'The roles of this node. A `broker` serves clients, and a `controller` is a voter in the ' +
@@ -91,7 +76,7 @@ export const CLUSTER_SETTINGS: readonly Setting[] = [
       deviation: { kafkaDefault: null, reason: 'A single node then needs no configuration.' },
     },
   ),
-  long('server.max.startup.time.ms', LONG_MAX, atLeast(0), MEDIUM, FIXED).hasNoEffect(
+  long('server.max.startup.time.ms', LONG_MAX, atLeast(0), FIXED).hasNoEffect(
     'startup timeouts are left to the process supervisor.',
     { isInternal: true },
   ),
