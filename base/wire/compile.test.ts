@@ -1,7 +1,7 @@
 /** Tests codec defaults, versions, limits and lazy arrays. */
 import assert from 'node:assert/strict'
 import { compile } from './compile.ts'
-import { errorCodes, errorName, errorOf } from './errors.ts'
+import { errorName, isRetriableCode } from './errors.ts'
 import { ELEMENTS_MAX, REQUEST_ELEMENTS_MAX, UNKNOWN_TAGS_MAX, WireError } from './reader.ts'
 import {
   array,
@@ -282,24 +282,13 @@ describe('error codes', () => {
       code: number
       name: string
       retriable: boolean
-      refreshMetadata?: boolean
     }[] = JSON.parse(readText('errors.json'))
     assert.deepEqual(
-      errorCodes.map(({ code, name, isRetriable, refreshesMetadata }) => [
-        code,
-        name,
-        isRetriable,
-        refreshesMetadata,
-      ]),
-      theirs.map(({ code, name, retriable, refreshMetadata = false }) => [
-        code,
-        name,
-        retriable,
-        refreshMetadata,
-      ]),
+      theirs.map(({ code }) => [errorName(code), isRetriableCode(code)]),
+      theirs.map(({ name, retriable }) => [name, retriable]),
     )
     assert.equal(errorName(3), 'UNKNOWN_TOPIC_OR_PARTITION')
     assert.equal(errorName(9999), 'error 9999')
-    assert.equal(errorOf(9999), undefined)
+    assert.equal(isRetriableCode(9999), false)
   })
 })

@@ -2,7 +2,7 @@
 import { type Command, Option } from 'commander'
 import { UserError } from '../../base/errors.ts'
 import { realClock } from '../../base/real/clock.ts'
-import { errorOf, THROTTLING_QUOTA_EXCEEDED } from '../../base/wire/errors.ts'
+import { isRetriableCode, THROTTLING_QUOTA_EXCEEDED } from '../../base/wire/errors.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
 import { ClientError, KafkaError } from '../../libraries/client/errors.ts'
 import { type Duration, durationMs } from '../../libraries/client/options/duration.ts'
@@ -147,7 +147,7 @@ function isOutage(error: unknown): error is ClientError | KafkaError {
   if (!(error instanceof KafkaError) || NOT_FOUND_ERRORS.has(error.code)) return false
   // This error's own message already says what to do.
   if (error.code === THROTTLING_QUOTA_EXCEEDED) return false
-  return errorOf(error.code)?.isRetriable === true
+  return isRetriableCode(error.code)
 }
 
 /** Rejects with ClientError 'timeout' if `response` takes longer than --timeout in total. */

@@ -1,7 +1,7 @@
 /** The errors with which the HTTP API responds. */
 
 import type { Operation, Resource } from '../../base/security/acls.ts'
-import { errorName, errorOf, NONE } from '../../base/wire/errors.ts'
+import { errorName, isRetriableCode, NONE } from '../../base/wire/errors.ts'
 import type { ClientPermissions } from '../../kafka/client-permissions.ts'
 import { KafkaError } from '../../libraries/client/errors.ts'
 import type { ApiError } from '../api/common.ts'
@@ -45,7 +45,7 @@ const STATUS_BY_NAME: readonly (readonly [RegExp, number])[] = [
 export function kafkaError(errorCode: number, message: string): HttpError {
   const name = errorName(errorCode)
   const status = STATUS_BY_NAME.find(([pattern]) => pattern.test(name))?.[1]
-  return new HttpError(status ?? (errorOf(errorCode)?.isRetriable ? 503 : 400), name, message)
+  return new HttpError(status ?? (isRetriableCode(errorCode) ? 503 : 400), name, message)
 }
 
 /** Converts the errors of admin operations. Returns undefined for an unexpected error. */

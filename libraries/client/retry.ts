@@ -3,7 +3,6 @@ import { isError } from '../../base/errors.ts'
 import {
   CONCURRENT_TRANSACTIONS,
   CORRUPT_MESSAGE,
-  errorOf,
   FENCED_MEMBER_EPOCH,
   ILLEGAL_GENERATION,
   INVALID_PRODUCER_EPOCH,
@@ -11,6 +10,7 @@ import {
   INVALID_RECORD,
   INVALID_TIMESTAMP,
   INVALID_TOPIC_EXCEPTION,
+  isRetriableCode,
   MESSAGE_TOO_LARGE,
   NOT_ENOUGH_REPLICAS,
   OUT_OF_ORDER_SEQUENCE_NUMBER,
@@ -109,7 +109,7 @@ export function isBeforeAppend(code: number): boolean {
 /** Returns true if a retry, later or on another node, could succeed. */
 export function isTransient(error: unknown): boolean {
   if (error instanceof KafkaError) {
-    return !error.isFinal && errorOf(error.code)?.isRetriable === true
+    return !error.isFinal && isRetriableCode(error.code)
   }
   return error instanceof ClientError && !error.isFinal && !PERMANENT.includes(error.code)
 }
