@@ -19,7 +19,7 @@ import {
 } from './messages.ts'
 import type { RaftOptions } from './options.ts'
 import { ElectionEndings } from './probe.ts'
-import { isVoter, voterIds } from './quorum.ts'
+import { voterIds } from './quorum.ts'
 import type { Ready } from './ready.ts'
 import { isSameSnapshot } from './sender.ts'
 import { type MessageBody, RaftState } from './state.ts'
@@ -544,11 +544,6 @@ export class RaftCore {
     const { snapshot } = this.state.storage
     assert(snapshot !== undefined && startOffset <= snapshot.endOffset, 'no entry is lost')
     this.state.log.dropBefore(startOffset)
-  }
-
-  /** Whether this member is a voter according to its own log. */
-  get isVoter(): boolean {
-    return isVoter(this.state.log.membership, this.state.self)
   }
 }
 

@@ -107,7 +107,6 @@ export class RaftDisk {
       logger.info('Metadata log accepts appends again', { event: 'raft.append_resumed' })
     }
     this.#isFull = false
-    probe.appendedEntries += entries.length
     for (const { data } of entries) probe.appendedBytes += data.length
     core.written(entries)
   }
@@ -133,9 +132,8 @@ export class RaftDisk {
   }
 
   #truncate(endOffset: number): void {
-    const { core, storage, logger, probe } = this.#deps
+    const { core, storage, logger } = this.#deps
     assert(endOffset >= core.state.log.commit, 'committed entries are never truncated')
-    probe.truncations++
     logger.info('Truncating the metadata log where it diverges from the leader', {
       event: 'raft.log_truncated',
       endOffset,

@@ -410,7 +410,6 @@ export class RaftDriver {
     assert(entries[0]!.baseOffset === this.#core.state.log.applied, 'no entry is skipped')
     this.#core.applied(applied)
     // Proposals of an earlier term have an unknown outcome, and are rejected by `#announce`.
-    this.probe.appliedEntries += entries.length
     if (this.#core.leader !== undefined) {
       const nowMs = this.#options.clock.monotonicMs()
       this.#proposals.applied(applied, this.#core.state.term, (sinceMs) =>

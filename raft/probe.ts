@@ -26,10 +26,7 @@ export class RaftProbe {
   readonly syncSeconds = new Histogram(SECONDS_BUCKETS)
   /** Heartbeat round-trip time, by peer node ID. */
   readonly roundTrips = new Map<number, Histogram>()
-  appendedEntries = 0
   appendedBytes = 0
-  appliedEntries = 0
-  truncations = 0
   snapshotsInstalled = 0
   /** Snapshots that this member took of its own state. */
   snapshotsTaken = 0

@@ -35,8 +35,6 @@ export class Progress {
   lastCaughtUpMs = -1
   /** The latest heartbeat round that the follower has acknowledged. */
   round = 0
-  /** The event loop counter that the follower last reported. */
-  loopProgress = 0
   /** Whether the follower last reported having disk space for another entry. */
   hasDiskSpace = false
   readonly #sent: Sent[] = []

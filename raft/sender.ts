@@ -107,7 +107,6 @@ export class Sender {
   heartbeatReturned(progress: Progress, response: HeartbeatResponseMessage): boolean {
     const { log, nowMs } = this.#state
     progress.round = Math.max(progress.round, response.round)
-    progress.loopProgress = response.progress
     progress.hasDiskSpace = response.hasDiskSpace
     if (response.endOffset < progress.match) {
       progress.restart(progress.directoryId, response.endOffset)

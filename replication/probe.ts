@@ -4,11 +4,9 @@ export class ReplicationProbe {
   /** The number of replicas on this node that went offline after a storage failure. */
   failedReplicas = 0
   producesExpired = 0
-  rejectedNotEnoughReplicas = 0
   /** ISR changes proposed by this node's leaders. */
   isrShrinks = 0
   isrExpansions = 0
-  isrUpdatesFailed = 0
   /** As leader: the bytes sent to each follower. */
   readonly sentBytes = new Map<number, number>()
   sentMessages = 0

@@ -82,7 +82,6 @@ export class ReplicaWrites {
       return KAFKA_STORAGE_ERROR
     if (this.#parts.handover.isPending()) return NOT_ENOUGH_REPLICAS
     if (acks === -1 && this.#replica.leader.isr.committed.length < this.#replica.minIsr) {
-      this.#deps.probe.rejectedNotEnoughReplicas++
       return NOT_ENOUGH_REPLICAS
     }
     return 0

@@ -26,13 +26,8 @@ export class CoordinatorProbe {
   /** Partitions in OffsetCommit responses, by error code. */
   readonly commits = new Map<number, number>()
   offsetsExpired = 0
-  offsetsDeleted = 0
-  batchesAppended = 0
-  recordsAppended = 0
   appendsFailed = 0
-  loads = 0
   loadsFailed = 0
-  recordsLoaded = 0
   recordsSkipped = 0
   readonly loadSeconds = new Histogram(SECONDS_BUCKETS)
 
@@ -42,7 +37,7 @@ export class CoordinatorProbe {
     this.rebalances = rebalances
   }
 
-  committed(error: number, partitions = 1): void {
-    this.commits.set(error, (this.commits.get(error) ?? 0) + partitions)
+  committed(error: number): void {
+    this.commits.set(error, (this.commits.get(error) ?? 0) + 1)
   }
 }

@@ -340,8 +340,6 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
       done(coordinatorError(error))
       return
     }
-    probe.batchesAppended++
-    probe.recordsAppended += records
     replay(this.#state!)
     const batch: Batch = {
       waiting: [{ settle: done }],
@@ -400,10 +398,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
       return
     }
     assert(lastOffset + 1 === log.logEndOffset, 'the shard must be the only writer of its log')
-    const { probe } = this.#deps
-    probe.batchesAppended++
     // Mutation test: ack-unreplicated-commit
-    probe.recordsAppended += batch.records
     this.#await(batch, lastOffset, log)
   }
 
@@ -560,8 +555,6 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
       'the shard must have finished loading',
     )
     this.#phase = 'active'
-    probe.loads++
-    probe.recordsLoaded += records
     probe.loadSeconds.observe(seconds)
     logger.debug('Finished loading coordinator partition', {
       event: 'coordinator.loaded',

@@ -99,15 +99,6 @@ export class Fetcher implements LeaderSink, Flushable {
     return this.#followed.size
   }
 
-  get isConnected(): boolean {
-    return this.#stream !== undefined
-  }
-
-  /** Whether the partition has a subscription that the leader has not rejected so far. */
-  isSubscribed(partition: Partition): boolean {
-    return this.#followed.get(partition)?.handle !== 0
-  }
-
   /** Starts following this leader for the partition's current epoch. */
   add(partition: Partition): void {
     assert(partition.leaderId === this.leaderId, 'a partition follows its leader')

@@ -415,7 +415,6 @@ export class Leader {
       this.#watchIfNeeded()
       return
     }
-    this.#deps.probe.isrUpdatesFailed++
     this.#proposeAtMs = this.#deps.clock.monotonicMs() + PROPOSE_AGAIN_MS
     const next = this.isr.refused(error)
     if (next === 'image') this.#proposeAtMs = Number.POSITIVE_INFINITY

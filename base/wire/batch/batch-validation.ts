@@ -125,8 +125,6 @@ export class BatchVerdict {
   lastOffsetDelta = 0
   /** The max timestamp to store, which is the append time if the topic uses LogAppendTime. */
   maxTimestampMs = NO_TIMESTAMP
-  /** Offset delta of the first record with that timestamp. */
-  offsetOfMaxTimestampDelta = 0
   producerId = NO_PRODUCER_ID
   producerEpoch = -1
   baseSequence = -1
@@ -234,7 +232,6 @@ function reset(verdict: BatchVerdict): void {
   verdict.recordCount = 0
   verdict.lastOffsetDelta = 0
   verdict.maxTimestampMs = NO_TIMESTAMP
-  verdict.offsetOfMaxTimestampDelta = 0
   verdict.producerId = NO_PRODUCER_ID
   verdict.producerEpoch = -1
   verdict.baseSequence = -1
@@ -442,7 +439,6 @@ class BatchChecker {
     const count = verdict.recordCount
     let minDelta = Number.POSITIVE_INFINITY
     let maxDelta = Number.NEGATIVE_INFINITY
-    let offsetOfMax = 0
     let keyless = 0
     let misplaced = 0
     const filter = this.#rules.isClient ? this.#rules.recordFilter : undefined
@@ -460,10 +456,7 @@ class BatchChecker {
       if (cursor.keyLength < 0) keyless++
       const delta = cursor.timestampDelta
       if (delta < minDelta) minDelta = delta
-      if (delta > maxDelta) {
-        maxDelta = delta
-        offsetOfMax = index
-      }
+      if (delta > maxDelta) maxDelta = delta
     }
     if (!cursor.isAtEnd()) {
       return reject(
@@ -482,7 +475,6 @@ class BatchChecker {
     this.#isInOrder = misplaced === 0
     const maxTimestamp = Math.max(NO_TIMESTAMP, this.#timestampOf(maxDelta))
     verdict.maxTimestampMs = isCreateTime ? maxTimestamp : this.#nowMs
-    verdict.offsetOfMaxTimestampDelta = isCreateTime && maxTimestamp >= 0 ? offsetOfMax : 0
     return true
   }
 

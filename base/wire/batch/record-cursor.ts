@@ -22,8 +22,6 @@ export class RecordCursor {
   /** Start of the current record, including its length prefix. `end` is the position after it. */
   start = 0
   end = 0
-  /** Start of the record's body, which begins with the attributes byte. */
-  bodyStart = 0
   attributes = 0
   timestampDelta = 0
   offsetDelta = 0
@@ -84,7 +82,6 @@ export class RecordCursor {
     const end = at + length
     if (length < RECORD_BODY_BYTES_MIN) return this.#broken('the record length is too small')
     if (end > this.#end) return this.#broken('a record extends past the end of its batch')
-    this.bodyStart = at
     this.end = end
     this.attributes = source[at]!
     let byte = source[at + 1]!

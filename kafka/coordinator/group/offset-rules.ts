@@ -90,7 +90,6 @@ export class OffsetRules {
         return { partitionIndex, errorCode }
       })
     })
-    this.#deps.probe.offsetsDeleted += records.length
     return { records, response }
   }
 
@@ -106,7 +105,6 @@ export class OffsetRules {
       if (this.#offsets.get(group, topic, partition) !== undefined) continue
       records.push(offsetTombstone(group, topic, partition))
     }
-    this.#deps.probe.offsetsDeleted += records.length
     return records
   }
 
@@ -127,7 +125,6 @@ export class OffsetRules {
       })
       if (isGone) records.push(offsetTombstone(group, topic, partition))
     }
-    this.#deps.probe.offsetsDeleted += records.length
     return records
   }
 

@@ -68,5 +68,4 @@ export type AbortReason = (typeof ABORT_REASONS)[number]
 export class TransactionProbe {
   committed = 0
   readonly aborted: Record<AbortReason, number> = { client: 0, timeout: 0, fenced: 0 }
-  idsExpired = 0
 }

@@ -435,7 +435,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
 
   /** Deletes transactional IDs that have been idle for `transactional.id.expiration.ms`. */
   expireIds(): Change<TransactionRecord> {
-    const { expiryMs, options, probe } = this.#deps
+    const { expiryMs, options } = this.#deps
     const nowMs = expiryMs()
     const records: TransactionRecord[] = []
     for (const [transactionalId, { state, updatedMs }] of this.#byId) {
@@ -443,7 +443,6 @@ export class Transactions implements StateMachine<TransactionRecord> {
       if (!isIdle || nowMs - updatedMs < options.idExpirationMs) continue
       records.push({ transactionalId, value: null })
     }
-    probe.idsExpired += records.length
     return records.length === 0 ? UNCHANGED : { records, response: undefined }
   }
 

@@ -41,7 +41,6 @@ export interface MetadataDelta {
   readonly passedPartitions: ReadonlyMap<string, readonly PartitionImage[]>
   readonly changedBrokers: ReadonlySet<number>
   readonly changedConfigs: readonly ConfigResource[]
-  readonly isFeaturesChanged: boolean
 }
 
 const NONE: ReadonlySet<string> = new Set()
@@ -203,7 +202,6 @@ export class ImageBuilder {
       passedPartitions: this.#passedPartitions,
       changedBrokers: this.#changedBrokers,
       changedConfigs: [...this.#changedConfigs].map(parseConfigKey),
-      isFeaturesChanged: this.#isFeaturesChanged,
     }
     return { image, delta }
   }

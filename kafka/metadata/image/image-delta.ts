@@ -33,7 +33,6 @@ export function deltaBetween(before: MetadataImage, after: MetadataImage): Metad
     passedPartitions: new Map(), // a snapshot has no intermediate states
     changedBrokers: changedBrokers(before, after),
     changedConfigs: changedConfigs(before, after),
-    isFeaturesChanged: !isSameMap(before.features, after.features),
   }
 }
 
@@ -78,10 +77,7 @@ function changedConfigs(before: MetadataImage, after: MetadataImage): ConfigReso
   return [...keys].map(parseConfigKey)
 }
 
-function isSameMap(
-  one: ReadonlyMap<string, number> | ConfigOverrides,
-  other: ReadonlyMap<string, number> | ConfigOverrides | undefined,
-): boolean {
+function isSameMap(one: ConfigOverrides, other: ConfigOverrides | undefined): boolean {
   if (other === undefined || one.size !== other.size) return false
   for (const [key, value] of one) if (other.get(key) !== value) return false
   return true
