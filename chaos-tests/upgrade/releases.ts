@@ -24,4 +24,4 @@ export const RELEASES: readonly Release[] = [
 export const PREVIOUS_RELEASE: Release = RELEASES.at(-1)!
 
 /** The releases whose nodes can run beside the current code, as in a rolling upgrade. */
-export const PEER_RELEASES: readonly Release[] = RELEASES.filter(({ format }) => format >= 4)
+export const PEER_RELEASES: readonly Release[] = RELEASES.filter(({ format }) => format >= 5)

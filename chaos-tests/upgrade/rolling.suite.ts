@@ -152,13 +152,17 @@ describe('chaos-tests/upgrade: real processes', function () {
     })
 
     it(`upgrades from ${release.name} with a full stop`, async function () {
-      const { group, contents } = await start(this, release)
+      const { group, services, contents } = await start(this, release)
       await group.stop()
       for (const node of group.nodes) node.options.program = undefined
       await group.start()
       await untilInSync(group)
       assert.deepEqual(await contentsOf(group.bootstrap, release.format), contents)
       await expectFirstUser(group.bootstrap, release.format)
+      if (release.format < 4) return
+      await expectUploads(services[0]!, 'tiered-later')
+      await expectServices(services[0]!)
+      await expectRestore(services[0]!)
     })
   }
 })

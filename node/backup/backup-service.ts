@@ -22,7 +22,7 @@ import { allOf, Slots } from '../../storage/log/concurrency.ts'
 import { verifyCopy } from '../../storage/tier/backup/verify.ts'
 import { nameIdOf } from '../../storage/tier/format.ts'
 import { Superseded } from '../../storage/tier/upload.ts'
-import { hasOlderBrokers, knowsTopic } from '../tier/claim-objects.ts'
+import { knowsTopic } from '../tier/claim-objects.ts'
 import { type BackupReferences, Sweeper } from '../tier/sweeper.ts'
 import { type BackupDeps, failed, failureOf } from './calls.ts'
 import {
@@ -132,7 +132,6 @@ export class BackupService {
           if (topic !== undefined && !isKept) this.#sweeper.onTiersRemoved(topic)
         }
       } else this.#sweeper.forgetTiers()
-      if (hasOlderBrokers(image)) this.#sweeper.forgetTiers()
       before = image
     })
   }

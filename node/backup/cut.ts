@@ -20,7 +20,6 @@ import { OFFSETS_TOPIC } from '../../kafka/coordinator/group/records.ts'
 import { SHARE_STATE_TOPIC } from '../../kafka/coordinator/share/records.ts'
 import type { StoredProgress } from '../../kafka/coordinator/share/share-states.ts'
 import { TRANSACTIONS_TOPIC } from '../../kafka/coordinator/transaction/records.ts'
-import { claimOf } from '../../kafka/metadata/tier/store-claim.ts'
 import type { Unavailable } from '../../kafka/unavailable.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { allOf, Slots } from '../../storage/log/concurrency.ts'
@@ -240,8 +239,7 @@ export class Cut {
   async #copyAll(request: CopyRequest, { ranges }: Stored): Promise<void> {
     const { tier, member } = this.#deps
     const { bucket, namespace } = tier
-    // Without a claim, the controller runs release 0.2.0 and has checked the store in its own way.
-    if (claimOf(member.quorum.image) !== undefined) await tier.checkStore()
+    await tier.checkStore()
     await this.#loadPrevious(request.previousId, ranges)
     // Compaction waits for the copy, so compacted partitions go first.
     const rank = (end: End) => Number(!end.tiering.term.log.config.isCompacted)

@@ -4,7 +4,7 @@ import { POLICY_VIOLATION } from '../../base/wire/errors.ts'
 import type { RestoredTopic, RestorePlan } from '../../base/wire/messages/backup-results.ts'
 import { isInternalTopic, SCHEMA_REGISTRY_TOPIC } from '../../base/wire/topic-names.ts'
 import { topicLogConfig } from '../../kafka/config/topic-log-config.ts'
-import { levelFor, RECORDS_FEATURE, STORE_LEVEL } from '../../kafka/metadata/image/features.ts'
+import { levelFor } from '../../kafka/metadata/image/features.ts'
 import type { MetadataImage, TopicImage } from '../../kafka/metadata/image/image.ts'
 import { decodeRecord, type MetadataRecord } from '../../kafka/metadata/image/records.ts'
 import { canOpen, isAbsent, isUser } from '../../kafka/metadata/tier/restored-metadata.ts'
@@ -26,9 +26,8 @@ import {
 import { chooseBackup, type Selection } from './choice.ts'
 
 export interface RestoreRequest extends Selection {
-  /** These are undefined if a node of release 0.2.0 has passed the request on. */
-  readonly targetName?: string
-  readonly configs?: readonly { readonly name: string; readonly value: string }[]
+  readonly targetName: string
+  readonly configs: readonly { readonly name: string; readonly value: string }[]
 }
 
 export interface PreparedRestore {
@@ -55,10 +54,8 @@ export async function prepareRestore(
   request: RestoreRequest,
 ): Promise<PreparedRestore> {
   const { member, tier } = deps
-  const { targetName = '' } = request
-  const configs = Object.fromEntries(
-    (request.configs ?? []).map(({ name, value }) => [name, value]),
-  )
+  const { targetName } = request
+  const configs = Object.fromEntries(request.configs.map(({ name, value }) => [name, value]))
   const isWhole = request.topics.length === 0
   checkChanges(request)
   const wanted = new Set(request.topics)
@@ -127,7 +124,7 @@ export async function prepareRestore(
 }
 
 function checkChanges({ topics, targetName, configs }: RestoreRequest): void {
-  if (configs?.length && topics.length === 0) {
+  if (configs.length > 0 && topics.length === 0) {
     throw conflict('Settings can be changed only for named topics; add --topic')
   }
   if (!targetName) return
@@ -179,14 +176,13 @@ function checkTopic(deps: BackupDeps, backup: Summary, topic: SavedTopic, replic
     warnings.push(`Topic ${name} had ${topic.replicationFactor} replicas, and gets ${replicas}`)
   }
   const { log } = topicLogConfig(new Map(Object.entries(configs)), view.settings)
-  const mayRollBack = (image.features.get(RECORDS_FEATURE) ?? 0) < STORE_LEVEL
   const hasExpired = partitions.some(
     ({ copy }) => copy.sizeBytes > 0 && clock.nowMs() - copy.oldestTimestampMs > log.retentionMs,
   )
   if (log.isDeleted && log.retentionMs >= 0 && hasExpired) {
     warnings.push(
       `Topic ${name} has records older than its retention.ms of ${log.retentionMs}; they are ` +
-        `kept for that long after the restore${mayRollBack ? ', except by release 0.2.0' : ''}`,
+        'kept for that long after the restore',
     )
   }
   const isLarger = partitions.some(({ copy }) => copy.sizeBytes > log.retentionBytes)

@@ -19,9 +19,8 @@ import {
 } from '../../kafka/metadata/tier/store-claim.ts'
 import { Lock } from '../../storage/log/concurrency.ts'
 import {
-  hasOlderBrokers,
   hasTieredRecords,
-  isWitness,
+  isProvenBroker,
   knowsTopic,
   listRenewals,
   markerKey,
@@ -95,7 +94,9 @@ export class StoreOwner {
   get #waiting(): BrokerImage[] {
     const image = this.#image
     const brokers = [...image.brokers.values()]
-    return brokers.filter(({ id, epoch, isFenced }) => !isFenced && !isWitness(image, id, epoch))
+    return brokers.filter(
+      ({ id, epoch, isFenced }) => !isFenced && !isProvenBroker(image, id, epoch),
+    )
   }
 
   /** Renews the claim if that is due. */
@@ -269,14 +270,14 @@ export class StoreOwner {
     await this.#change((claim, current) => {
       if (claim.storeId !== storeId) return claim
       // A broker that is down, or cannot reach its store, keeps the state that it had.
-      const witnesses: Record<number, number> = {}
+      const proven: Record<number, number> = {}
       for (const id of current.brokers.keys()) {
         const response = responses.get(id)
         const epoch = response === true ? image.brokers.get(id)!.epoch : claim.witnesses[id]
-        if (response !== false && epoch !== undefined) witnesses[id] = epoch
+        if (response !== false && epoch !== undefined) proven[id] = epoch
       }
-      const isComplete = unprovenBrokers(current, { ...claim, witnesses }).length === 0
-      return { ...claim, witnesses, isEstablished: claim.isEstablished || isComplete }
+      const isComplete = unprovenBrokers(current, { ...claim, witnesses: proven }).length === 0
+      return { ...claim, witnesses: proven, isEstablished: claim.isEstablished || isComplete }
     })
   }
 
@@ -307,10 +308,10 @@ export class StoreOwner {
     const writers = writersOf(this.#image)
     let hasData = found.some((one) => !hasStamp(writers, one))
     // A cluster that has restored a topic before its first claim was upgraded. It moves only for
-    // another cluster's claim, because a new directory prevents a rollback.
+    // another cluster's claim, because it already uses this directory.
     const image = this.#image
     const hasRestored = [...image.topics.values()].some(({ partitions }) => partitions[0]?.restore)
-    if (hasOlderBrokers(image) || (hasRestored && !hasData && !claimOf(image))) return false
+    if (hasRestored && !hasData && !claimOf(image)) return false
     for (const backup of await listBackups(bucket, namespace)) {
       hasData ||= backup.topicCount > 0 || backup.error !== undefined
       const catalog = await readCatalog(bucket, nameOf(backup)).catch((error: unknown) => {

@@ -8,9 +8,8 @@ import type { Logger } from '../../base/logger.ts'
 import { NONE, NOT_CONTROLLER, REQUEST_TIMED_OUT } from '../../base/wire/errors.ts'
 import type { BackupResponse } from '../../base/wire/messages/backups.ts'
 import type { AlterMirrorRequest, MirrorPort } from '../../base/wire/messages/mirror.ts'
-import { levelFor } from '../../kafka/metadata/image/features.ts'
 import { type MetadataImage, topicById } from '../../kafka/metadata/image/image.ts'
-import { mirrorOf, mirrorRecord } from '../../kafka/metadata/image/mirror.ts'
+import { mirrorOf } from '../../kafka/metadata/image/mirror.ts'
 import type { MirrorNote } from '../../kafka/metadata/tier/mirror-changes.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import type { Partition } from '../../replication/partition.ts'
@@ -129,8 +128,6 @@ export class NodeMirror implements MirrorPort {
   }
 
   async #respond(call: () => Promise<unknown>): Promise<BackupResponse> {
-    // A controller of an earlier release would not respond at all.
-    levelFor(this.#image, [mirrorRecord(null)])
     const result = Buffer.from(JSON.stringify(await call()))
     return { errorCode: NONE, errorMessage: null, result }
   }

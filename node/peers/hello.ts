@@ -11,7 +11,7 @@ import { VERSION } from '../version.ts'
 const PROTOCOL_VERSIONS: readonly [min: number, max: number] = [2, 2]
 
 /** The oldest release that can run beside this one. */
-const OLDEST_PEER = '0.2.0'
+const OLDEST_PEER = '0.3.0'
 
 export const ANY_NODE = -1
 

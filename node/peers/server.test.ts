@@ -90,7 +90,7 @@ describe('node/peers/server', () => {
     const older = { ...helloOf(identityOf(3), 1), metadataVersionMin: 1, metadataVersionMax: 2 }
     for (const [other, expected] of [
       [later, /versions 7 to 9.* 2 to 2/],
-      [{ ...helloOf(identityOf(4), 1), softwareVersion: '0.1.0' }, /node 4 runs 0.1.0, .*0.2.0/],
+      [{ ...helloOf(identityOf(4), 1), softwareVersion: '0.2.0' }, /node 4 runs 0.2.0, .*to 0.3.0/],
       [older, /node 3 .*metadata.version 1 to 2, .*node 1/],
     ] as const) {
       const caller = new Caller()

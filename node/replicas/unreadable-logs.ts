@@ -182,11 +182,11 @@ export class UnreadableLogs {
   }
 
   /**
-   * Reads the witnesses' copies from the first unreadable offset on. They cover the unreadable part
-   * if they are at least as large, or if they reach the end of the committed records.
+   * Reads the eligible replicas' copies from the first unreadable offset on. They cover the
+   * unreadable part if they are at least as large, or reach the end of the committed records.
    */
   async #cover(log: Waiting, part: UnreadablePart): Promise<Cover> {
-    const witnesses = await this.#witnesses(log)
+    const eligible = await this.#eligibleReplicas(log)
     const range = { topicId: log.topicId, partition: log.index, isVerifyOnly: false }
     const toOffset = Number.MAX_SAFE_INTEGER
     let { fromOffset } = part
@@ -195,7 +195,7 @@ export class UnreadableLogs {
       const before = fromOffset
       const ended: LogEnd[] = []
       let holeEnd = toOffset
-      for (const [nodeId, end] of witnesses) {
+      for (const [nodeId, end] of eligible) {
         if (this.#isClosed) return 'none'
         const copy = await this.#deps.readRange(nodeId, { ...range, fromOffset, toOffset })
         if (copy.state === 'ABSENT') ended.push(end)
@@ -217,15 +217,15 @@ export class UnreadableLogs {
   }
 
   /** The replicas that should have every committed record, by node ID. */
-  async #witnesses(log: Waiting): Promise<Map<number, LogEnd>> {
+  async #eligibleReplicas(log: Waiting): Promise<Map<number, LogEnd>> {
     const question = { topicId: log.topicId, partition: log.index, epoch: NEWEST_EPOCH }
-    const witnesses = new Map<number, LogEnd>()
+    const eligible = new Map<number, LogEnd>()
     for (const nodeId of this.#imageOf(log)?.replicas ?? []) {
       if (nodeId === this.#deps.nodeId || !isActive(this.#deps.image(), nodeId)) continue
       const [end] = (await this.#deps.askLogEnds(nodeId, [question])) ?? []
       if (end === undefined || end.leaderEpoch !== this.#imageOf(log)?.leaderEpoch) continue
-      if (end.isEligible) witnesses.set(nodeId, end)
+      if (end.isEligible) eligible.set(nodeId, end)
     }
-    return witnesses
+    return eligible
   }
 }

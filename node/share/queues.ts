@@ -267,7 +267,7 @@ export class Queues implements QueuesPort {
   ): Promise<Failure | undefined> {
     const { partitions, controller } = this.#deps
     const { topic } = replica
-    // After a rollback, release 0.2.0 accepts delays only at this level.
+    // A cluster that was never finalized may still be below this level.
     const hasLevel = (partitions.image.features.get(RECORDS_FEATURE) ?? 0) >= level
     const wasDeclared = this.#isDeclared(topic)
     const failure = await this.#declare(replica, permissions, true)

@@ -1,5 +1,4 @@
 /** The objects with which a cluster claims its directory in the store, and what they prove. */
-import { supportsStoreClaims } from '../../kafka/metadata/image/features.ts'
 import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
 import { claimOf, type Stamp, type StoreClaim } from '../../kafka/metadata/tier/store-claim.ts'
 import type { Bucket } from '../../storage/tier/bucket.ts'
@@ -12,7 +11,7 @@ export interface Renewal extends Stamp {
 export const renewalKey = (namespace: string, { storeId, sequence, writerId }: Renewal): string =>
   `${namespace}/writers/${storeId}-${sequence}-${writerId}`
 
-/** Release 0.2.0 recognizes its store by this object. */
+/** A cluster with tiered records but no claim yet recognizes its store by this object. */
 export const markerKey = (namespace: string): string => `${namespace}/cluster`
 
 export async function listRenewals(bucket: Bucket, namespace: string): Promise<Renewal[]> {
@@ -35,21 +34,14 @@ export const showsClaim = (renewals: readonly Renewal[], claim: StoredClaim): bo
       sequence >= claim.storedSequence,
   )
 
-export const hasOlderBrokers = ({ brokers }: MetadataImage): boolean =>
-  ![...brokers.values()].every(supportsStoreClaims)
-
-/**
- * The brokers that have yet to prove that they see the claimed store. During an upgrade from 0.2.0
- * there are none, because the controller may be unable to ask them.
- */
+/** The brokers that have yet to prove that they see the claimed store. */
 export function unprovenBrokers(image: MetadataImage, claim = claimOf(image)): number[] {
-  if (hasOlderBrokers(image)) return []
   return [...image.brokers.keys()].filter((id) => claim?.witnesses[id] === undefined)
 }
 
 /** Whether the broker has found a renewal since it started, when its store may have changed. */
-export function isWitness(image: MetadataImage, id: number, brokerEpoch: number): boolean {
-  return claimOf(image)?.witnesses[id] === brokerEpoch || hasOlderBrokers(image)
+export function isProvenBroker(image: MetadataImage, id: number, brokerEpoch: number): boolean {
+  return claimOf(image)?.witnesses[id] === brokerEpoch
 }
 
 export function hasTieredRecords({ topics }: MetadataImage): boolean {

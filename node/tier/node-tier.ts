@@ -28,9 +28,8 @@ import { Superseded } from '../../storage/tier/upload.ts'
 import type { ClusterMember } from '../cluster-member.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 import {
-  hasOlderBrokers,
   hasTieredRecords,
-  isWitness,
+  isProvenBroker,
   listRenewals,
   markerKey,
   showsClaim,
@@ -166,12 +165,10 @@ export class NodeTier implements TierAccess {
   get obstacle(): string | undefined {
     const image = this.#image
     const claim = claimOf(image)
-    // A controller of release 0.2.0 makes no claim.
-    if (claim === undefined && (hasOlderBrokers(image) || hasTieredRecords(image))) return undefined
     if (!claim?.storedSequence) return 'The controller has not claimed the object store'
     const { member } = this.#deps
     const { nodeId } = member.settings()
-    const own = isWitness(image, nodeId, member.brokerEpoch(image)) ? [] : [nodeId]
+    const own = isProvenBroker(image, nodeId, member.brokerEpoch(image)) ? [] : [nodeId]
     const ids = [...new Set([...unprovenBrokers(image), ...own])]
     if (ids.length === 0) return undefined
     return (

@@ -23,7 +23,7 @@ import {
 import type { TierAccess } from '../../storage/tier/reader.ts'
 import { StoredLog } from '../../storage/tier/stored-log.ts'
 import { Superseded } from '../../storage/tier/upload.ts'
-import { hasOlderBrokers, knowsTopic } from './claim-objects.ts'
+import { knowsTopic } from './claim-objects.ts'
 
 const INTERVAL_MS_MAX = 86_400_000
 /** A cluster whose nodes restart every day still sweeps. */
@@ -69,7 +69,7 @@ export class Sweeper {
   /** The last pointers of the tiers that were removed and still have objects, by partition. */
   readonly #removed = new Map<string, TierPointer>()
 
-  /** The manifests of release 0.2.0 at the last listing, unless a broker has run it since. */
+  /** The manifests of release 0.2.0 at the last listing. */
   #unclaimed: { keys?: ReadonlySet<string> } = {}
 
   constructor(deps: SweeperDeps) {
@@ -82,7 +82,7 @@ export class Sweeper {
     for (const { index, tier } of partitions) if (tier) this.#removed.set(`${id}/${index}`, tier)
   }
 
-  /** Called when changes may have been missed, or a broker runs release 0.2.0. */
+  /** Called when changes may have been missed. */
   forgetTiers(): void {
     this.#removed.clear()
     this.#unclaimed = {}
@@ -132,9 +132,7 @@ export class Sweeper {
     const { bucket, namespace } = this.#deps
     let directory = ''
     let names: string[] = []
-    const last: { keys?: ReadonlySet<string> } = hasOlderBrokers(this.#deps.image())
-      ? {}
-      : this.#unclaimed
+    const last = this.#unclaimed
     const unclaimed = new Set<string>()
     const emptied = new Set(this.#removed.keys())
     for await (const key of bucket.list(`${namespace()}/`)) {
@@ -165,12 +163,11 @@ export class Sweeper {
     const current = topicById(image, topicId)?.partitions[Number(index)]?.tier
     const tier = current ?? this.#removed.get(`${topicId}/${index}`)
     if (tier?.recoveryId !== (image.recoveryId ?? '')) return
-    const isUpgraded = !hasOlderBrokers(image)
     let newest = { name: '', version: -1 }
     const history = historyOf(tier.recoveryId)
     await this.#eachParsed(names, (one, name) => {
       if (one.history !== history || one.version <= newest.version) return
-      const isUnknown = isUpgraded && isAheadOf(tier, one, name) && isUnclaimed(name)
+      const isUnknown = isAheadOf(tier, one, name) && isUnclaimed(name)
       if (one.version > tier.version || isUnknown) newest = { name, version: one.version }
     })
     if (newest.name) await this.#deps.onForeignUpload(directory + newest.name, newest.version)

@@ -7,7 +7,6 @@ import type { Logger } from '../../../base/logger.ts'
 import type { Settings } from '../../config/settings.ts'
 import type { Decisions } from '../controller/decision.ts'
 import {
-  allowsDemotions,
   type Demotion,
   type Demotions,
   demotedNodes,
@@ -148,7 +147,7 @@ export class SlowNodes {
     const settings = this.#deps.settings()
     const thresholdMs = settings.number('broker.slow.threshold.ms')
     const wanted = new Map<number, Demotion>()
-    if (thresholdMs === 0 || !allowsDemotions(image)) return wanted
+    if (thresholdMs === 0) return wanted
     const demoted = demotedNodes(image)
     const reports = this.#currentReports()
     const isBroker = (id: number) => !isDedicated(image.brokers.get(id)!, settings)

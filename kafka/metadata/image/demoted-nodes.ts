@@ -3,7 +3,6 @@
  * only if no other in-sync replica can, and is in an ISR only if `min.insync.replicas` needs it.
  */
 import { stateRecords, storedState } from './cluster-state.ts'
-import { supportsDemotion } from './features.ts'
 import type { MetadataImage } from './image.ts'
 import type { MetadataRecord } from './records.ts'
 
@@ -29,10 +28,6 @@ const RESOURCE = 'demoted'
 const NOBODY: Demotions = new Map()
 const parsed = new WeakMap<MetadataImage, Demotions>()
 
-/** Demotions apply only while every node could end them as the controller. */
-export const allowsDemotions = ({ brokers }: MetadataImage): boolean =>
-  [...brokers.values()].every(supportsDemotion)
-
 /** Returns the demotions that are in effect, by node ID. */
 export function demotedNodes(image: MetadataImage): Demotions {
   const stored = storedState(image, RESOURCE)
@@ -41,7 +36,7 @@ export function demotedNodes(image: MetadataImage): Demotions {
   if (demotions === undefined) {
     const all = [...stored].map(([id, text]) => [Number(id), JSON.parse(text) as Demotion] as const)
     const current = all.filter(([id, one]) => image.brokers.get(id)?.epoch === one.brokerEpoch)
-    demotions = allowsDemotions(image) ? new Map(current) : NOBODY
+    demotions = new Map(current)
     parsed.set(image, demotions)
   }
   return demotions

@@ -71,14 +71,11 @@ const SUBJECT_STRATEGY = /^confluent\.(key|value)\.subject\.name\.strategy$/
 export const QUEUE_LEVEL = 4
 /** Earlier releases would add a schedule's tick although an unfinished job has its ID. */
 export const TICK_IDS_LEVEL = 5
-/** The level of the nodes that honour and end the demotion of a slow node. */
-const DEMOTION_LEVEL = 5
 /** The level for a directory in the object store that is not named after the cluster ID. */
-export const STORE_LEVEL = 5
+const STORE_LEVEL = 5
 const MIRROR_LEVEL = 5
 const RECORDS_VERSION = Math.max(
   MIRROR_LEVEL,
-  DEMOTION_LEVEL,
   STORE_LEVEL,
   QUEUE_LEVEL,
   TICK_IDS_LEVEL,
@@ -181,12 +178,6 @@ function whyUnsupported(
 function levelNeededBy(records: readonly MetadataRecord[]): number {
   return records.reduce((level, record) => Math.max(level, levelOfRecord(record)), 0)
 }
-
-export const supportsDemotion = (broker: Pick<BrokerImage, 'features'>): boolean =>
-  rangeOf(broker, RECORDS_FEATURE)[1] >= DEMOTION_LEVEL
-
-export const supportsStoreClaims = (broker: Pick<BrokerImage, 'features'>): boolean =>
-  rangeOf(broker, RECORDS_FEATURE)[1] >= STORE_LEVEL
 
 function levelOfRecord(record: MetadataRecord): number {
   // Release 0.2.0 would look for a renamed topic in the backup under its new name.

@@ -3,7 +3,7 @@
  * (docs/internals/decisions/0032-store-ownership.md). The controller reserves each renewal here
  * before it writes it to the store, so a renewal that the metadata lacks is another cluster's.
  *
- * The claim is stored in config records, which release 0.2.0 keeps without reading them.
+ * The claim is stored in config records.
  */
 import { type ConfigOverrides, type MetadataImage, overridesOf } from '../image/image.ts'
 import type { MetadataRecord } from '../image/records.ts'
@@ -33,9 +33,12 @@ export interface StoreClaim {
   readonly storedWriterId: string
   /** The time between renewals. */
   readonly intervalMs: number
-  /** The brokers that have found a renewal in their store, with their broker epochs at the time. */
+  /**
+   * The proven brokers, which have found a renewal in their store, with their broker epochs at the
+   * time. The name of the field is part of the stored format.
+   */
   readonly witnesses: Readonly<Record<number, number>>
-  /** Whether all brokers have ever been witnesses, so that the store may have records. */
+  /** Whether all brokers have ever been proven, so that the store may have records. */
   readonly isEstablished: boolean
   /** The key of an object that shows another writer, or null. */
   readonly rivalClaim: string | null
