@@ -13,13 +13,11 @@ const uploads = topic('uploads', { key: string, value: json<number>() })
 const BURSTS: [number, number, number][] = [
   [50, 10, 200],
   [50, 50, 500],
-  [20, 500, 1000],
+  [20, 150, 1000],
   [50, 20, 400],
   [50, 25, 500],
-  [50, 100, 500],
-  [50, 200, 400],
   [20, 100, 100],
-  [200, 10, 100],
+  [200, 4, 100],
 ]
 
 /** Starts 16 handlers on a backlog of bursts, and resolves after the first call. */
@@ -97,6 +95,18 @@ describe('closing during bursts of one key', () => {
           const least = runner === 'each' ? 16 : Math.floor(256 / length)
           assert.ok(run.peak >= least, `${run.peak} calls at a time`)
           assert.ok((await run.closeAt(slowMs)) < (length + 2) * slowMs)
+        }))
+    }
+
+    for (let seed = 1; seed <= shortOrLong(3, 20); seed++) {
+      it(`drains a long burst within a few calls that have slowed in ${runner} (seed ${seed})`, () =>
+        Site.play('generated', async (site) => {
+          const random = new SimRandom(seed)
+          const length = 30 + random.below(170)
+          const callMs = Math.ceil((length > 64 ? 1100 : 4400) / length) * (1 + random.below(4))
+          const run = await startUploads(site, runner, length, callMs)
+          await site.runFor(random.below(3 * length * callMs))
+          assert.ok((await run.closeAt(1000)) < 13_000)
         }))
     }
 

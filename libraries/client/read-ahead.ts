@@ -3,12 +3,17 @@
  *
  * Reading past a busy key finds work for idle handlers. But offsets are committed as a prefix, so
  * a rebalance or `close()` must first drain the records that were passed, or else the next owner
- * repeats the later ones. The limit is therefore the time that the handler needs for them, with a
- * margin, because it can slow down at any time.
+ * repeats the later ones. A handler can slow down at any time, so the reading passes only about ten
+ * records of a key, or a short burst (decision 36).
  */
 
 /** The part of a drain's timeout that the waiting records may need. */
 export const DRAIN_PART = 0.5
+/** A burst is short if the handler needs at most this long for it. */
+const BURST_MS_MAX = 1000
+/** A burst of few records may take longer, because a slowdown delays its drain less. */
+const FEW_RECORDS = 64
+const FEW_RECORDS_MS_MAX = 4000
 /** The weight of an earlier duration in an estimate falls by this factor with each call. */
 export const ESTIMATE_DECAY = 0.9
 
@@ -40,8 +45,10 @@ export function burstMaxOf(
   drainTimeoutMs: number,
 ): number {
   if (burstLength < depth + (pace?.count ?? 0)) return 0
-  const burstMs = drainTimeoutMs * DRAIN_PART
-  if (pace !== undefined) return burstMs / pace.callMs - pace.count
+  const callMs = pace?.callMs ?? handlerMs ?? Infinity
+  const burstMs = burstLength <= FEW_RECORDS ? FEW_RECORDS_MS_MAX : BURST_MS_MAX
+  const lengthMax = Math.min(burstMs, drainTimeoutMs * DRAIN_PART) / callMs
+  if (pace !== undefined) return lengthMax - pace.count
   // If each burst had to be measured first, those shorter than this would leave handlers idle.
-  return Math.min(concurrency, burstMs / (handlerMs ?? Infinity))
+  return Math.min(concurrency, lengthMax)
 }
