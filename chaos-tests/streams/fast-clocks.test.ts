@@ -56,6 +56,32 @@ describe('records from fast clocks', () => {
     }
   }
 
+  for (const futureCount of [1, 2, 20]) {
+    for (const hasRestart of [false, true]) {
+      const when = hasRestart ? 'after a restart' : 'on a backlog'
+      it(`give no newer row to a delayed record that follows ${futureCount} of them ${when}`, () =>
+        Site.play('delayed', async (site) => {
+          for (const name of ['rows', 'orders', 'out']) await site.create(name, 1)
+          const shop = app('shop', (t) => {
+            t.stream(topicOf('orders'))
+              .lookup(t.table('rows', topicOf('rows')), (order, row) => row - order)
+              .to(topicOf('out'))
+          })
+          await site.write('orders', recordsOf(site, futureCount, 1_800_000, 0, 'wrong'))
+          if (hasRestart) {
+            await site.start('a', () => shop)
+            await site.runFor(1000)
+            await site.stop('a')
+          }
+          const records = recordsOf(site, 10, -300_000, 100)
+          await site.write('rows', records)
+          await site.write('orders', records.slice(0, 1))
+          await site.start('a', () => shop)
+          assert.deepEqual(await site.read('out', 1), [['a', 0]])
+        }))
+    }
+  }
+
   for (const isPunctual of [false, true]) {
     const where = isPunctual ? 'after punctual ones' : 'in a new partition'
 

@@ -57,7 +57,7 @@ const DELAY_MS_MAX = 3_600_000
  * - 'empty': no record can be processed, because none is fetched or the sort buffer holds them.
  * - 'undecided': the time of the current record has jumped, and its witnesses are being fetched.
  * - 'ready': the current record has its stamp, and waits for its turn.
- * - 'awaiting row': a lookup has undone the current record, which is tried again.
+ * - 'awaiting row': the current record lets other inputs go first, because they may bring its row.
  */
 type State = 'empty' | 'undecided' | 'ready' | 'awaiting row'
 
@@ -99,6 +99,8 @@ export class Input {
   moment: Moment | undefined
   /** How far past its stamp the current record lets other inputs go, to wait for a row. */
   waitMs = 0
+  /** The part of that wait which continues when another input has had a record. */
+  minWaitMs = 0
   /** The result of the last `lookAhead`. */
   ahead: Highest | undefined
   /** The current record at the last `lookAhead`, and `readTo` when `ahead` was last computed. */
@@ -425,7 +427,7 @@ export class Input {
   #next(isEndKnown = true): void {
     const { buffer, record } = this
     const reader = buffer === undefined ? this.#queue.reader : buffer.next()
-    this.waitMs = 0
+    this.waitMs = this.minWaitMs = 0
     this.#validMs = -1
     record.read(reader)
     this.moment = reader && buffer?.moment
@@ -451,6 +453,18 @@ export class Input {
     const ms = Math.max(clockMs, timeMs)
     this.moment = new Moment(ms, this.#tieAt(reader.offset), this.#seenMs(reader.offset))
     this.#feed.onActive(this.#deps.hasKafkaTime ? -1 : ms)
+    if (isJump && ms === 0) this.#awaitExistingRows()
+  }
+
+  /**
+   * Without a clock, an outlier would precede every row that it looks up. So the tables go first,
+   * unless a later record needs their earlier rows.
+   */
+  #awaitExistingRows(): void {
+    if (this.plan.isJudged || this.plan.isTimed || this.plan.isStrict) return
+    if (this.#witnesses.some(({ timeMs }) => timeMs >= 0 && !this.isFuture(timeMs))) return
+    this.minWaitMs = this.#clock.punctualMsAt(this.arrivedMs)
+    this.awaitRow(this.minWaitMs)
   }
 
   /** A record that is going to fail for its time or its encoding does not advance the clock. */
@@ -481,11 +495,7 @@ export class Input {
     if (!clock.isSudden(clockMs, timeMs, arrivedMs)) return timeMs
     if (!isFinal && this.#awaitsWitnesses(arrivedMs)) return undefined
     if (!this.isFuture(timeMs)) return timeMs
-    if (!isFinal && clock.outlierCount < CONFIRMATIONS) {
-      // Without a clock, an outlier would precede every row that it looks up.
-      const startsNow = clockMs === 0 && !isJudged && !this.plan.isTimed && !this.plan.isStrict
-      return startsNow ? clock.punctualMsAt(arrivedMs) : -1
-    }
+    if (!isFinal && clock.outlierCount < CONFIRMATIONS) return -1
     if (!needsLastingLead) return timeMs
 
     const lasts = clock.lasts(jump, witnessAt)

@@ -371,7 +371,7 @@ export class Task implements StepsOwner, Worker {
     this.#inputBytes += input.record.sizeBytes
     input.shift(hasFailed)
     // The record may have brought the row for which another input is waiting.
-    if (this.inputs.length > 1) for (const other of this.inputs) other.waitMs = 0
+    if (this.inputs.length > 1) for (const other of this.inputs) other.waitMs = other.minWaitMs
     return true
   }
 
