@@ -99,7 +99,7 @@ describe('closing during bursts of one key', () => {
     }
 
     for (let seed = 1; seed <= shortOrLong(3, 20); seed++) {
-      it(`drains a long burst within a few calls that have slowed in ${runner} (seed ${seed})`, () =>
+      it(`drains a long burst within a few slowed calls in ${runner} (seed ${seed})`, () =>
         Site.play('generated', async (site) => {
           const random = new SimRandom(seed)
           const length = 30 + random.below(170)

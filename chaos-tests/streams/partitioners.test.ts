@@ -50,6 +50,13 @@ describe('a table with another partitioner', () => {
         await site.write('orders', recordsOf(0, usual))
         await site.runFor(2000)
         assert.ok(isReported(site))
+        const first = site.running.get('p0')!
+        assert.match(
+          await site.all.ask(first.metrics()),
+          /misplaced_records_total\{.*"rows"\} [1-9]/,
+        )
+        assert.ok(first.health().reason!.includes("t.table('rows', rows, { partitioner: 'any' })"))
+        assert.ok(site.events.some(({ event }) => event === 'streams.key_misplaced'))
         for (const name of [...site.running.keys()]) await site.stop(name)
         const run = await site.start('later', shop('rows'))
         assert.ok(isReported(site))

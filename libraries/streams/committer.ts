@@ -3,6 +3,7 @@
  * first and offsets last for at-least-once.
  */
 import { UserError } from '../../base/errors.ts'
+import { groupBy } from '../../base/group-by.ts'
 import {
   FENCED_INSTANCE_ID,
   ILLEGAL_GENERATION,
@@ -19,7 +20,7 @@ import type { Cluster } from '../client/cluster.ts'
 import { KafkaError } from '../client/errors.ts'
 import type { GroupMember } from '../client/group-member.ts'
 import type { Log } from '../client/observe/log.ts'
-import { Producer, type ProducerRecord } from '../client/producer.ts'
+import { Producer } from '../client/producer.ts'
 import { isTransient } from '../client/retry.ts'
 import { TransactionalProducer } from '../client/transactional-producer.ts'
 import { unwritable } from './error-messages.ts'
@@ -76,24 +77,15 @@ const REBALANCE_OR_FENCING_ERRORS: ReadonlySet<number> = new Set([
   UNKNOWN_PRODUCER_ID,
 ])
 
-/** The interface common to the plain and the transactional producer. */
-interface Sender {
-  write(topic: string, records: readonly ProducerRecord[]): Promise<ReadonlyMap<number, number>>
-}
-
 async function sendAll(
-  sender: Sender,
+  sender: Producer | TransactionalProducer,
   outputs: readonly Output[],
   ends: Map<string, number>,
 ): Promise<void> {
-  const byTopic = new Map<string, ProducerRecord[]>()
-  for (const { topic, record } of outputs) {
-    const row = byTopic.get(topic)
-    if (row === undefined) byTopic.set(topic, [record])
-    else row.push(record)
-  }
+  const byTopic = groupBy(outputs, ({ topic }) => topic)
   const sent = await Promise.allSettled(
-    [...byTopic].map(async ([topic, records]) => {
+    [...byTopic].map(async ([topic, own]) => {
+      const records = own.map(({ record }) => record)
       try {
         for (const [partition, end] of await sender.write(topic, records)) {
           const place = `${topic}/${partition}`
@@ -198,14 +190,10 @@ export class ExactlyOnce implements Committer {
     return this.#producer.open()
   }
 
-  claim(positions: readonly Position[]): Promise<boolean> {
-    return this.#commitOffsets(positions)
-  }
-
   /**
    * Stores the transactional ID as offset metadata, so that a successor can fence this instance.
    */
-  #commitOffsets(positions: readonly Position[]): Promise<boolean> {
+  claim(positions: readonly Position[]): Promise<boolean> {
     return this.#member.commit(withMetadata(positions, this.#transactionalId))
   }
 
@@ -216,7 +204,7 @@ export class ExactlyOnce implements Committer {
   ): Promise<Outcome> {
     const { lossCount } = this.#member
     if (outputs.length === 0) {
-      return (await this.#commitOffsets(positions)) ? 'committed' : 'refused'
+      return (await this.claim(positions)) ? 'committed' : 'refused'
     }
     const startedMs = this.#cluster.clock.monotonicMs()
     let mayHaveCommitted = false
@@ -262,9 +250,9 @@ export class ExactlyOnce implements Committer {
 
   async #sendOffsets(positions: readonly Position[], lossCount: number): Promise<void> {
     const offsets = withMetadata(positions, this.#transactionalId)
-    const group = { group: this.#group }
     for (;;) {
       const { memberId, generation } = this.#member.identity
+      const member = { group: this.#group, memberId, generation }
       if (lossCount !== this.#member.lossCount) {
         throw new KafkaError(
           ILLEGAL_GENERATION,
@@ -272,7 +260,7 @@ export class ExactlyOnce implements Committer {
         )
       }
       try {
-        return await this.#producer.sendOffsets({ ...group, memberId, generation }, offsets)
+        return await this.#producer.sendOffsets(member, offsets)
       } catch (error) {
         const isLate = error instanceof KafkaError && error.code === ILLEGAL_GENERATION
         if (!isLate || !(await this.#awaitNextGeneration(generation))) throw error

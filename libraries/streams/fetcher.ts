@@ -7,7 +7,7 @@ import {
   type Truncation,
 } from '../client/fetcher.ts'
 import type { Log } from '../client/observe/log.ts'
-import type { TopicPartition } from './partition.ts'
+import { keyOf, type TopicPartition } from './partition.ts'
 import type { Input } from './tasks/input.ts'
 import type { Tasks } from './tasks/task-manager.ts'
 
@@ -93,21 +93,21 @@ export class Fetcher {
     const { partitions } = this.#tasks
     const maxBytes = Math.min(QUEUED_BYTES_MAX / partitions.length, PARTITION_QUEUED_BYTES_MAX)
     const open = partitions.filter((one) => {
-      return (one.queuedBytes < maxBytes || one.isUndecided) && !this.leaving.has(nameOf(one))
+      return (one.queuedBytes < maxBytes || one.isUndecided) && !this.leaving.has(keyOf(one))
     })
-    const isRead = (one: Input) => this.#reading.get(nameOf(one)) === one
+    const isRead = (one: Input) => this.#reading.get(keyOf(one)) === one
     if (open.length !== this.#reading.size || !open.every(isRead)) {
       const positions = new Map(this.#consumer.positions().map((one) => [keyOf(one), one]))
       await this.#consumer.assign(
         open.map((one) => {
           // A position from before the partition was reopened no longer applies.
-          const known = isRead(one) ? positions.get(nameOf(one)) : undefined
+          const known = isRead(one) ? positions.get(keyOf(one)) : undefined
           const offset = known?.offset ?? one.readTo
-          return { topic: one.topic, partition: one.index, offset, epoch: known?.epoch }
+          return { topic: one.topic, partition: one.partition, offset, epoch: known?.epoch }
         }),
       )
       this.#reading.clear()
-      for (const one of open) this.#reading.set(nameOf(one), one)
+      for (const one of open) this.#reading.set(keyOf(one), one)
     }
     return open.length > 0
   }
@@ -137,7 +137,3 @@ export class Fetcher {
     input.rewind(offset)
   }
 }
-
-const keyOf = ({ topic, partition }: TopicPartition): string => `${topic}/${partition}`
-
-const nameOf = ({ topic, index }: Input): string => `${topic}/${index}`

@@ -7,6 +7,7 @@ import type { Disk, DiskLock } from '../../base/disk.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import type { TopicPartition } from './partition.ts'
+import { releaseLock } from './state/state-directories.ts'
 
 export interface IdentityDeps {
   readonly disk: Disk
@@ -63,12 +64,7 @@ export class Identity {
 
   async release(): Promise<void> {
     await this.#keeping
-    try {
-      this.#lock?.release()
-    } catch (error) {
-      // The next process to take the lock will detect that its holder is gone.
-      if (!(error instanceof StorageError)) throw error
-    }
+    releaseLock(this.#lock)
     this.#lock = undefined
   }
 

@@ -2,7 +2,7 @@
 import { Histogram, type MetricFamily, SECONDS_BUCKETS } from '../../base/metrics.ts'
 import type { Block } from '../client/keep-alive/monitor.ts'
 import type { Outcome } from './committer.ts'
-import type { SlowFunction } from './flow/calls/calls.ts'
+import type { Calls } from './flow/calls/calls.ts'
 import type { Drops } from './tasks/drops.ts'
 import type { Input } from './tasks/input.ts'
 import type { KeyCheck } from './tasks/key-check.ts'
@@ -27,7 +27,7 @@ export class AppMetrics {
 
 export interface Shown {
   readonly partitions: readonly Input[]
-  readonly slow: readonly SlowFunction[]
+  readonly calls: Pick<Calls, 'slow'>
   readonly drops: Pick<Drops, 'counts'>
   readonly keyChecks: ReadonlyMap<string, Pick<KeyCheck, 'misplacedCount' | 'problem'>>
 }
@@ -95,27 +95,25 @@ function countersOf(app: string, stats: AppMetrics): MetricFamily[] {
     name: string,
     help: string,
     { counts }: Tally<string>,
-    labelsOf: (label: string) => Record<string, string>,
+    label: string,
   ): MetricFamily => ({
     name: `odradek_streams_${name}_total`,
     type: 'counter',
     help,
     collect: (emit) => {
-      for (const [label, count] of counts) emit({ app, ...labelsOf(label) }, count)
+      for (const [value, count] of counts) emit({ app, [label]: value }, count)
     },
   })
-  const topic = (name: string) => ({ topic: name })
-  const result = (name: string) => ({ result: name })
   return [
-    counter('records_in', 'Records consumed, by topic.', stats.recordsIn, topic),
-    counter('records_out', 'Records produced and committed, by topic.', stats.recordsOut, topic),
+    counter('records_in', 'Records consumed, by topic.', stats.recordsIn, 'topic'),
+    counter('records_out', 'Records produced and committed, by topic.', stats.recordsOut, 'topic'),
     counter(
       'commits',
       'Commit attempts, by result. committed: succeeded; refused: the output was written, ' +
         'but a rebalance rejected the offsets; postponed: to be retried because of a ' +
         'rebalance; undone: processing resumes from the committed offsets.',
       stats.commits,
-      result,
+      'result',
     ),
     {
       name: 'odradek_streams_rebalances_total',
@@ -133,7 +131,7 @@ function gaugesOf(app: string, shown: () => Shown): MetricFamily[] {
     help,
     collect: (emit) => {
       for (const one of shown().partitions) {
-        emit({ app, topic: one.topic, partition: String(one.index) }, read(one))
+        emit({ app, topic: one.topic, partition: String(one.partition) }, read(one))
       }
     },
   })
@@ -157,7 +155,7 @@ function gaugesOf(app: string, shown: () => Shown): MetricFamily[] {
         'Time that a user function has spent on the record that the labels identify. ' +
         'Reported only after 30 seconds.',
       collect: (emit) => {
-        for (const { name, record, forMs } of shown().slow) {
+        for (const { name, record, forMs } of shown().calls.slow) {
           const { topic: from, partition, offset } = record
           const place = { topic: from, partition: String(partition), offset: String(offset) }
           emit({ app, function: name, ...place }, forMs / 1000)

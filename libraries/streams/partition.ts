@@ -88,3 +88,5 @@ export interface Output {
   readonly record: ProducerRecord
   readonly isWatermark?: true
 }
+
+export const keyOf = ({ topic, partition }: TopicPartition): string => `${topic}/${partition}`

@@ -8,9 +8,7 @@ export function cacheDirectory(): string {
   return join(process.env['XDG_CACHE_HOME'] || join(home(), '.cache'), 'odradek/streams')
 }
 
-export function hostName(): string {
-  return hostname()
-}
+export { hostname }
 
 /** Falls back to the temporary directory, since a container's user may have no passwd entry. */
 function home(): string {

@@ -7,13 +7,14 @@ import { POLICY_VIOLATION, TOPIC_AUTHORIZATION_FAILED } from '../../base/wire/er
 import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { check, hasCode } from '../client/errors.ts'
-import { Fetcher } from '../client/fetcher.ts'
 import type { Log } from '../client/observe/log.ts'
 import type { Definition } from './graph/definition.ts'
 import type { TopicPartition } from './partition.ts'
+import { stateFetcher } from './state/changelog.ts'
 import { timeAt } from './state/layout.ts'
 import type { Store } from './stores/store.ts'
 import type { Tasks } from './tasks/task-manager.ts'
+import { Warnings } from './tasks/warnings.ts'
 
 const PURGE_EVERY_MS = 30_000
 /**
@@ -32,12 +33,10 @@ export class Purge {
   #lastMs: number
   readonly #windowed: readonly Store[]
   readonly #tasks: Tasks
-  readonly #log: Log
+  readonly #logOnce: Log
   /** The event time up to which each changelog was last purged, keyed by `topic/partition`. */
   readonly #purgedToMs = new Map<string, number>()
   #isPurgingChangelog = false
-  /** The topics for which a rejected purge has been logged. */
-  readonly #rejected = new Set<string>()
 
   constructor(cluster: Cluster, app: Definition, tasks: Tasks, log: Log) {
     const sources = app.parts.flatMap((part) => part.sources.map(({ source }) => source!))
@@ -45,7 +44,7 @@ export class Purge {
     this.#cluster = cluster
     this.#windowed = stores.filter(({ retentionMs }) => retentionMs !== undefined)
     this.#tasks = tasks
-    this.#log = log
+    this.#logOnce = new Warnings(cluster.clock, log).warnOnce
     this.#topics = new Set(sources.flatMap(({ isOwn, topic }) => (isOwn ? [topic.name] : [])))
     this.#lastMs = cluster.clock.monotonicMs()
   }
@@ -85,12 +84,7 @@ export class Purge {
 
   /** Returns an offset before which every committed record is older than `timeMs`, or -1. */
   async #firstOffsetFrom({ topic, partition }: TopicPartition, timeMs: number): Promise<number> {
-    const consumer = new Fetcher(this.#cluster, {
-      startAt: 'earliest',
-      isolation: 'committed',
-      maxWaitMs: 0,
-      lane: 'state',
-    })
+    const consumer = stateFetcher(this.#cluster)
     let offset = await consumer.offset(topic, partition, timeMs)
     if (offset < 0) return offset
     // The lookup also stops at transaction markers, which have the broker's time, so read on.
@@ -124,9 +118,7 @@ export class Purge {
   }
 
   #onRejected(topic: string): void {
-    if (this.#rejected.has(topic)) return
-    this.#rejected.add(topic)
-    this.#log(
+    this.#logOnce(
       `the broker rejected a purge of ${topic}, so the topic keeps growing; grant the ` +
         "application the Delete ACL, and check that the topic's cleanup.policy includes delete",
       { event: 'streams.purge_rejected', topic },

@@ -40,7 +40,7 @@ import { Identity } from './identity.ts'
 import { Membership } from './membership.ts'
 import { AppMetrics, familiesOf } from './metrics.ts'
 import { progressIn } from './offset-metadata.ts'
-import type { Output, Position, TopicPartition } from './partition.ts'
+import { keyOf, type Output, type Position, type TopicPartition } from './partition.ts'
 import { committedPositions, committersOf } from './predecessors.ts'
 import { Purge } from './purge.ts'
 import type { AppHealth } from './running.ts'
@@ -123,6 +123,8 @@ const REPORTS_EVERY_MS = 200
 const TIMES_EVERY_MS = 1000
 
 export class Run implements Holder {
+  /** Resolves when the application is closed, and rejects if it stops because of an error. */
+  readonly finished: Promise<void>
   readonly #cluster: Cluster
   readonly #app: Definition
   readonly #options: RunOptions
@@ -141,7 +143,6 @@ export class Run implements Holder {
   readonly #opener: StoreOpener
   readonly #copies: StoreCopies
   readonly #stats = new AppMetrics()
-  #metrics: PrometheusMetrics | undefined
   readonly #outageLine = new RepeatedLine()
   /** The last known committed offset of each partition, or undefined if it has none. */
   readonly #groupOffsets = new Map<string, number | undefined>()
@@ -172,7 +173,6 @@ export class Run implements Holder {
   #failure: string | undefined
   #reader: Promise<void> | undefined
   #closing: Promise<void> | undefined
-  readonly #finished: Promise<void>
   #settle: { resolve: () => void; reject: (error: unknown) => void } | undefined
 
   constructor(cluster: Cluster, app: Definition, options: RunOptions) {
@@ -223,11 +223,11 @@ export class Run implements Holder {
       options.guarantee === 'exactly-once'
         ? new ExactlyOnce(cluster, member, ids, options.log)
         : new AtLeastOnce(cluster, member, app)
-    this.#finished = new Promise((resolve, reject) => {
+    this.finished = new Promise((resolve, reject) => {
       this.#settle = { resolve, reject }
     })
     // A task can fail during the start, before the caller has this promise.
-    this.#finished.catch(() => {})
+    this.finished.catch(() => {})
   }
 
   #makeTasks(): Tasks {
@@ -256,7 +256,7 @@ export class Run implements Holder {
   #reloadRecreatedTables(): void {
     for (const topic of this.#tableIds.takeRecreated()) {
       logRecreated(this.#options.log, this.#app, topic)
-      for (const one of this.#openPartitions)
+      for (const one of this.#tasks.partitions)
         if (one.topic === topic) this.#recreated.add(keyOf(one))
       this.#copies.clear()
       this.#reset()
@@ -307,17 +307,11 @@ export class Run implements Holder {
 
   /** Renders the metrics in the Prometheus text format. */
   async metrics(): Promise<string> {
-    this.#metrics ??= this.#makeMetrics()
-    const page = await this.#metrics.render('prometheus')
-    return Buffer.concat(page).toString()
-  }
-
-  #makeMetrics(): PrometheusMetrics {
     const metrics = new PrometheusMetrics(this.#cluster.clock, { hasProcess: false })
     for (const family of familiesOf(this.#app.name, this.#stats, () => this.#tasks)) {
       metrics.register(family)
     }
-    return metrics
+    return Buffer.concat(await metrics.render('prometheus')).toString()
   }
 
   health(): AppHealth {
@@ -334,11 +328,6 @@ export class Run implements Holder {
 
   get isClosed(): boolean {
     return this.#isClosed
-  }
-
-  /** Resolves when the application is closed, and rejects if it stops because of an error. */
-  get finished(): Promise<void> {
-    return this.#finished
   }
 
   /** Checks and creates the topics, unless that is done. It may be repeated after an error. */
@@ -387,7 +376,7 @@ export class Run implements Holder {
     const { untilMs, partitions } = this.#tasks
     const isAtEnd = partitions.every((one) => one.isCaughtUp || (one.moment?.ms ?? -1) > untilMs)
     if (this.#isClosed || !isAtEnd || !(await this.#topology.isDrained())) return
-    if (this.#tasks.progressCount === progressCount && !this.#tasks.hasCalls) void this.close()
+    if (this.#tasks.progressCount === progressCount && !this.#tasks.calls.isBusy) void this.close()
   }
 
   /** Reads how far the other instances have come, if a task depends on that. */
@@ -459,15 +448,11 @@ export class Run implements Holder {
     this.#onOpened?.()
     this.#tasks.waiter.close()
     this.#membership.stop()
-    const open = this.#openPartitions
+    const open = this.#tasks.partitions
     await this.#whileCalling(open, Promise.all([this.#reader, this.#drain(open)]))
     // Do not wait long for unreachable brokers: uncommitted records are processed again.
     await within(this.#cluster.clock, LAST_COMMIT_MS, this.#commitAll())
     await this.end()
-  }
-
-  get #openPartitions(): TopicPartition[] {
-    return this.#tasks.partitions.map(({ topic, index }) => ({ topic, partition: index }))
   }
 
   /** Stops processing partitions, and finishes their calls, including those that commits cause. */
@@ -607,7 +592,7 @@ export class Run implements Holder {
     }
     this.#tickets.delete(keyOf(found))
     this.#tasks.open(position, stores)
-    this.#know(position, found.offset)
+    this.#groupOffsets.set(keyOf(position), found.offset)
     this.#unclaimed.push(this.#topology.noted(position))
     this.#onOpened?.()
     this.#scheduleCommit()
@@ -630,7 +615,7 @@ export class Run implements Holder {
   /** The tasks keep their state and their results, because the instance may still own them. */
   onLease(isHeld: boolean): void {
     if (isHeld || this.#tasks.partitions.length === 0) return
-    this.#tasks.interrupt()
+    this.#tasks.calls.interrupt()
     const text = `the session of ${this.#app.name} has expired; its handlers wait for the group`
     this.#options.log(text, { event: 'streams.suspended' })
   }
@@ -638,13 +623,12 @@ export class Run implements Holder {
   lose(): void {
     this.#tickets.clear()
     this.#results = undefined
-    this.#drop(this.#openPartitions)
+    this.#drop(this.#tasks.partitions)
   }
 
   #drop(places: readonly TopicPartition[]): void {
     for (const place of places) {
-      // The partition may already have been dropped with another one of the same task.
-      if (this.#tasks.partition(place) !== undefined) this.#tasks.drop(place)
+      this.#tasks.drop(place)
       this.#groupOffsets.delete(keyOf(place))
     }
     const dropped = new Set(places.map(keyOf))
@@ -776,7 +760,7 @@ export class Run implements Holder {
     this.#stats.commitSeconds.observe(tookMs / 1000)
     this.#results = undefined
     results.committed()
-    for (const position of positions) this.#know(position, position.offset)
+    for (const position of positions) this.#groupOffsets.set(keyOf(position), position.offset)
     this.#purge.onCommitted(positions)
     await this.#opener.whenWritable()
     return true
@@ -798,7 +782,7 @@ export class Run implements Holder {
     const claimed = new Set(positions)
     this.#unclaimed = this.#unclaimed.filter((one) => !claimed.has(one))
     for (const one of positions) {
-      this.#know(one, one.offset)
+      this.#groupOffsets.set(keyOf(one), one.offset)
       this.#recreated.delete(keyOf(one))
     }
     return true
@@ -832,10 +816,4 @@ export class Run implements Holder {
       if (!this.#isClosed) this.take(this.#membership.assignment)
     })
   }
-
-  #know(place: TopicPartition, offset: number | undefined): void {
-    this.#groupOffsets.set(keyOf(place), offset)
-  }
 }
-
-const keyOf = ({ topic, partition }: TopicPartition): string => `${topic}/${partition}`

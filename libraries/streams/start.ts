@@ -15,7 +15,7 @@ import {
 } from '../client/options/host.ts'
 import { withExplanation } from './error-messages.ts'
 import type { Definition } from './graph/definition.ts'
-import { cacheDirectory, hostName } from './process.ts'
+import { cacheDirectory, hostname } from './process.ts'
 import { Run } from './run.ts'
 import type { Running, StartOptions } from './running.ts'
 
@@ -59,7 +59,7 @@ export async function start<R>(
       kv: realKvStores,
       random: realRandom,
       root: options.state ?? cacheDirectory(),
-      host: hostName(),
+      host: hostname(),
     },
   })
   const close = () => run.close()

@@ -6,7 +6,6 @@ import { ZERO_UUID } from '../../base/wire/schema.ts'
 import { topicExists } from '../client/admin/setup.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { hasCode } from '../client/errors.ts'
-import { Fetcher } from '../client/fetcher.ts'
 import type { Log } from '../client/observe/log.ts'
 import { Producer } from '../client/producer.ts'
 import { logRecreated } from './error-messages.ts'
@@ -16,7 +15,7 @@ import { prepareInternalTopic } from './internal-topic.ts'
 import type { Position, TopicPartition } from './partition.ts'
 import { committedPositions } from './predecessors.ts'
 import { checkKeyFunctions } from './release-check.ts'
-import { TopicChangelog } from './state/changelog.ts'
+import { stateFetcher, TopicChangelog } from './state/changelog.ts'
 import type { SchemaWaiter } from './stores/schema-codecs.ts'
 import { RecordQueue } from './tasks/record-queue.ts'
 import { isWatermark } from './time/reports.ts'
@@ -255,13 +254,7 @@ export class StoredTopology {
 
   async #hasRecord(position: Position): Promise<boolean> {
     const { topic, partition } = position
-    const options = {
-      startAt: 'earliest',
-      isolation: 'committed',
-      maxWaitMs: 0,
-      lane: 'state',
-    } as const
-    const consumer = new Fetcher(this.#cluster, options)
+    const consumer = stateFetcher(this.#cluster)
     const endOffset = await consumer.offset(topic, partition, 'latest')
     const queue = new RecordQueue(position, stampOf)
     await consumer.assign([position])

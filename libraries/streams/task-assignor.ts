@@ -17,6 +17,7 @@ import {
   type JoinedMember,
   type Share,
 } from '../client/assignor.ts'
+import { keyOf } from './partition.ts'
 import type { GroupReports } from './tasks/task-time.ts'
 
 export interface TaskAssignorOptions {
@@ -88,13 +89,13 @@ class Member {
     this.generation = generation
     this.#had = new Set(
       [...had].flatMap(({ topic, partitions }) => {
-        return [...partitions].map((partition) => nameOf({ topic: topics[topic]!, partition }))
+        return [...partitions].map((partition) => keyOf({ topic: topics[topic]!, partition }))
       }),
     )
   }
 
   had(places: readonly Assigned[]): boolean {
-    return this.#had.size > 0 && places.some((place) => this.#had.has(nameOf(place)))
+    return this.#had.size > 0 && places.some((place) => this.#had.has(keyOf(place)))
   }
 
   /** Returns the number of the member's tasks that belong to a topic group. */
@@ -206,7 +207,7 @@ function tasksOf(
       const places = topics
         .filter((topic) => partition < countOf(topic))
         .map((topic) => ({ topic, partition }))
-      const owners = new Set(places.flatMap((place) => ownersByPartition.get(nameOf(place)) ?? []))
+      const owners = new Set(places.flatMap((place) => ownersByPartition.get(keyOf(place)) ?? []))
       const former = [...takers].filter((one) => one.had(places))
       tasks.push({ places, kind, takers, former, owners })
     }
@@ -243,7 +244,7 @@ function ownersOf(members: readonly Member[]): ReadonlyMap<string, readonly Memb
   const owners = new Map<string, Member[]>()
   for (const member of members) {
     for (const place of member.owned) {
-      const name = nameOf(place)
+      const name = keyOf(place)
       const [other] = owners.get(name) ?? []
       if (other === undefined || other.generation < member.generation) owners.set(name, [member])
       else if (other.generation === member.generation) owners.get(name)!.push(member)
@@ -303,5 +304,3 @@ function bestMove(giver: Member, taker: Member): Move | undefined {
   }
   return best
 }
-
-const nameOf = ({ topic, partition }: Assigned): string => `${topic}/${partition}`

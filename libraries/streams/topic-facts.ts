@@ -114,15 +114,11 @@ export class ClusterTopics implements TopicFacts {
 
   /** Finds the tables that can lose rows. Call this once, before the topics are created. */
   async readRetention(): Promise<void> {
-    for (const { changelog } of this.#app.globals) {
-      const policy = await topicSetting(this.#cluster, changelog, 'cleanup.policy')
-      if (policy === 'compact') this.#compacted.add(changelog)
-    }
-    for (const { store } of this.#app.parts.flatMap(({ stores }) => stores)) {
-      if (!store!.isCopy) continue
-      const policy = await topicSetting(this.#cluster, store!.changelog, 'cleanup.policy')
-      if (policy === 'compact') this.#compacted.add(store!.changelog)
-      const backup = this.backupOf(store!)
+    const stores = this.#app.parts.flatMap((part) => part.stores.map(({ store }) => store!))
+    for (const store of [...this.#app.globals, ...stores.filter(({ isCopy }) => isCopy)]) {
+      const policy = await topicSetting(this.#cluster, store.changelog, 'cleanup.policy')
+      if (policy === 'compact') this.#compacted.add(store.changelog)
+      const backup = store.isGlobal ? undefined : this.backupOf(store)
       if (backup !== undefined) this.#maxBytes.set(backup, undefined)
     }
   }

@@ -5,7 +5,7 @@ import * as configs from '../client/admin/configs.ts'
 import { remoteRequests } from '../client/admin/requests.ts'
 import { readConfigs } from '../client/admin/setup.ts'
 import type { Cluster } from '../client/cluster.ts'
-import { hasCode, KafkaError } from '../client/errors.ts'
+import { hasCode } from '../client/errors.ts'
 
 /** Whether the DescribeConfigs ACL is missing. Does not wait for a topic that does not exist. */
 export function hasHiddenSettings(cluster: Cluster, topic: string): Promise<boolean> {
@@ -24,9 +24,8 @@ export async function topicSetting(
   try {
     return (await readConfigs(cluster, { type: 'topic', name })).get(setting)?.value ?? null
   } catch (error) {
-    if (!(error instanceof KafkaError)) throw error
-    if (error.code === TOPIC_AUTHORIZATION_FAILED) return null
-    if (error.code === UNKNOWN_TOPIC_OR_PARTITION) return undefined
+    if (hasCode(error, [TOPIC_AUTHORIZATION_FAILED])) return null
+    if (hasCode(error, [UNKNOWN_TOPIC_OR_PARTITION])) return undefined
     throw error
   }
 }

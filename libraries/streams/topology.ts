@@ -108,12 +108,10 @@ export async function checkLeftovers(
 ): Promise<void> {
   const topic = await left.withRecords((one) => !inputsOf(app).includes(one))
   if (topic !== undefined) {
-    throw new UserError(
+    throw conflict(
       `${app.name} no longer reads ${topic}, which has records that were never processed. ` +
         'Run the previous program in one process with start({ drain: true }) until it finishes, ' +
         `or discard the records with: npx odradek topic delete ${topic}`,
-      1,
-      { code: 'conflict' },
     )
   }
   for (const [name, { holdsWork, isRemoved }] of Object.entries(stored)) {
@@ -121,11 +119,9 @@ export async function checkLeftovers(
     if (holdsWork.follower !== undefined && next[inputIdOf(holdsWork.follower)]?.isRemoved) continue
     const changelog = changelogOf(app.name, name)
     if (!(await left.hasEntries(changelog))) continue
-    throw new UserError(
+    throw conflict(
       `${app.name} no longer has the store ${name}, whose entries its results depend on. ` +
         `${holdsWork.remedy}. To discard the entries, run: npx odradek topic delete ${changelog}`,
-      1,
-      { code: 'conflict' },
     )
   }
 }
@@ -147,12 +143,12 @@ export function addedFollowersOf({ parts }: Definition, topology: Topology): str
   return nodes.flatMap((node) => (followerIn(topology, node)?.addedCount ? node.follows!.name : []))
 }
 
+const conflict = (text: string): UserError => new UserError(text, 1, { code: 'conflict' })
+
 export function missedChanges(name: string, when: string): UserError {
-  return new UserError(
+  return conflict(
     `${name} has missed the changes of its table ${when}; ` +
       'give it and its aggregations new names, so that they are built from the current rows',
-    1,
-    { code: 'conflict' },
   )
 }
 
@@ -167,11 +163,9 @@ function checkSame(
   if (before.form !== own.form) {
     const id = /keys of schema (\d+)$/.exec(before.form)?.[1]
     const pin = id === undefined ? '' : `pass its key codec the version that has ID ${id}, or `
-    throw new UserError(
+    throw conflict(
       `store ${name} was written as ${before.form} but is now declared as ${own.form}; ` +
         `${pin}give the store a new name`,
-      1,
-      { code: 'conflict' },
     )
   }
   if (before.isRemoved && node.follows !== undefined) {
@@ -235,13 +229,11 @@ function checkFollowers(
   )
   if (odd === undefined) return
   const { name } = groups.follows!
-  throw new UserError(
+  throw conflict(
     hasRun
       ? `${odd.name} is new, but ${name} has already grouped the rows of its table; ` +
           'give it a groupBy with a new name'
       : `${name} is new, so it would add all rows to ${odd.name} again; give that a new name too`,
-    1,
-    { code: 'conflict' },
   )
 }
 

@@ -12,7 +12,7 @@ const FOREIGN = /^(process_|nodejs_)[a-z0-9_]+$|^(up|ALERTS)$/
 const NAME = /\b((?:odradek|process|nodejs)_[a-z0-9_]+)\b(?!:)|(?<![:\w])(up)(?=\{)/g
 
 const known = new Set<string>()
-const shown = { partitions: [], slow: [], keyChecks: new Map(), drops: { counts: [] } }
+const shown = { partitions: [], calls: { slow: [] }, keyChecks: new Map(), drops: { counts: [] } }
 const ofStreams = familiesOf('app', new AppMetrics(), () => shown)
 for (const { name, type } of [...FAMILIES, ...ofStreams]) {
   if (type !== 'histogram') known.add(name)

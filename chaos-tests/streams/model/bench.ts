@@ -90,7 +90,7 @@ export class Bench {
   get unprocessed(): string[] {
     const inputs = this.#instances.flatMap((instance) => instance?.tasks.partitions ?? [])
     const waiting = inputs.filter(({ moment, buffer }) => moment !== undefined || buffer?.size)
-    return waiting.map(({ topic, index }) => `${topic}-${index}`)
+    return waiting.map(({ topic, partition }) => `${topic}-${partition}`)
   }
 
   /** Removes the records before the committed offsets that a later record has replaced. */
@@ -168,7 +168,7 @@ export class Bench {
   }
 
   #fetch(tasks: Tasks, input: Input, count: number): void {
-    const { topic, index: partition, readTo } = input
+    const { topic, partition, readTo } = input
     const log = this.#logOf({ topic, partition })
     const sentMs = this.clock.wallClock.nowMs()
     const records = log.slice(readTo, readTo + count) as ConsumedRecord[]

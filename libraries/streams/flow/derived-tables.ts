@@ -26,12 +26,9 @@ function derived(kind: string, inputs: readonly Edge[], store: Store, compute: C
     inputs,
     store,
     open(task, out) {
-      const rows = new Rows(task, store, out)
-      task.keep(node, rows)
+      const rows = new Rows(task, node, out)
       return (key, change, timestampMs) => {
-        const value = compute((change as RowChange).after, key, task) ?? undefined
-        if (value !== undefined || rows.row(key).value !== undefined)
-          rows.set(key, value, timestampMs)
+        rows.setResult(key, compute((change as RowChange).after, key, task), timestampMs)
       }
     },
   }
@@ -58,7 +55,7 @@ export function derivedTables(wiring: Wiring, table: Node) {
   }
   const joined = (kind: 'join' | 'leftJoin' | 'outerJoin') => {
     return (name: string, given: object, combine: Combine, codec = wiring.json) => {
-      const other = wiring.typed(given).edge.node
+      const other = wiring.edgeOf(given).node
       const store = { ...storeOf(name, codec), detail: `of table ${kind}` }
       const check = checkOf(wiring, store)
       const compute: Compute = (_, key, task) => {

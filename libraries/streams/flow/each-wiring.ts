@@ -106,6 +106,6 @@ export function addEach(
   const spec = { policy, key, state, timers, ttlMs, hasStream, isUndecoded, onTimer, run }
   const sendsTo = [...new Set(options.sendsTo?.map((topic) => topic.name))]
   const node = wiring.add(Object.assign(each(edges, spec), { sendsTo }))
-  const stream = wiring.stream({ edge: { node, port: 'results' }, key, value: emits })
+  const stream = wiring.stream({ node, port: 'results', key, value: emits })
   return Object.assign(stream, { state: state && wiring.queryable(node) })
 }

@@ -114,7 +114,7 @@ export function ordered(input: Edge): Node {
   return { ...plain('ordered', input, (forward) => forward), isStrictWithQuiet: true }
 }
 
-function plain(
+export function plain(
   kind: string,
   input: Edge,
   make: (forward: Forward, task: TaskContext) => Forward,

@@ -36,7 +36,7 @@ import type { EachFunction, EachOptions } from './calls/each-types.ts'
 import type { MapAsyncOptions, SinkOptions } from './calls/options.ts'
 import { derivedTables } from './derived-tables.ts'
 import { addEach } from './each-wiring.ts'
-import { streamJoins, type Typed, tableOperators, type Wiring } from './joins/join-wiring.ts'
+import { streamJoins, tableOperators, type Wiring } from './joins/join-wiring.ts'
 import { globalTableOf, isGlobal, type Lookup, lookup } from './joins/lookup.ts'
 import {
   filter,
@@ -483,18 +483,12 @@ export class Flow {
         const flow = new Dataflow(partsOf(this.nodes))
         return deadLetterOf(flow, node) !== undefined
       },
-      stream: ({ edge, key, value }) => this.#streamOf(edge.node, key, value, edge.port),
-      queryable: (node) => {
-        const state = { name: node.store!.name, isState: true }
-        edges.set(state, { node, port: 'results' })
-        kept.add(state)
-        return state
-      },
+      stream: (output) => this.#streamFrom(output),
+      queryable: (node) => queryable(node, { isState: true }),
       table: (node) => this.#tableOf(node, node.store!.key, node.store!.value),
-      typed: (made) => {
+      edgeOf: (made) => {
         const edge = edgeOf(made)
-        if (!isGlobal(edge.node))
-          return { key: undefined, value: undefined, ...codecs.get(made), edge }
+        if (!isGlobal(edge.node)) return edge
         throw new UserError(`${edge.node.name} is a global table, which only lookups can use`)
       },
     }
@@ -552,11 +546,8 @@ export class Flow {
     if (other !== undefined) throw new UserError(`${other} does not apply to global table ${name}`)
     const own = this.#store('table', name, withSortedProperties(topic.key!), topic.value)
     const store = { ...own, changelog: topic.name, isCopy: true, isPlaced: false, isGlobal: true }
-    const table = { name, isGlobal: true } as const
     this.globals.push(store)
-    edges.set(table, { node: globalTableOf(store), port: 'results' })
-    kept.add(table)
-    return table
+    return queryable(globalTableOf(store), { isGlobal: true } as const)
   }
 
   #add<T extends Node>(node: T): T {
@@ -629,11 +620,10 @@ export class Flow {
       },
       lookup: joinWith(false),
       leftLookup: joinWith(true),
-      ...streamJoins(this.wiring, { edge: from, key, value }),
+      ...streamJoins(this.wiring, from),
       ...this.#byKey(from),
     }
     edges.set(stream, from)
-    codecs.set(stream, { key, value })
     return stream as unknown as AnyStream
   }
 
@@ -657,11 +647,7 @@ export class Flow {
         const { by, within } = options
         const withinMs = within === undefined ? undefined : Math.ceil(durationMs(within))
         const untilMs = withinMs === undefined ? undefined : (ms: number) => ms + withinMs
-        return this.#streamOf(
-          this.#distinct(from, name, { by, untilMs }).node,
-          from.key,
-          from.value,
-        )
+        return this.#streamFrom(this.#distinct(from, name, { by, untilMs }))
       },
       window: (windows: AnyWindows) => ({
         ...this.#windowed(from, windows),
@@ -766,21 +752,16 @@ export class Flow {
   }
 
   #tableOf(node: Node, key: AnyCodec, value: AnyCodec): Table<unknown, unknown> {
-    const table = {
-      name: node.store!.name,
+    return queryable(node, {
       ...tableOperators(this.wiring, node),
       ...derivedTables(this.wiring, node),
       updates: (options?: UpdatesOptions) => this.#updatesOf(node, key, value, options),
-    }
-    edges.set(table, { node, port: 'results' })
-    kept.add(table)
-    return table as unknown as Table<unknown, unknown>
+    }) as unknown as Table<unknown, unknown>
   }
 
   #windowsOf(node: Node, key: AnyCodec, value: AnyCodec) {
     const windowed = windowedKeys(key)
-    const windows = {
-      name: node.store!.name,
+    return queryable(node, {
       updates: (options?: UpdatesOptions) => this.#updatesOf(node, windowed, value, options),
       final: () => this.#streamOf(node, windowed, value, 'final'),
       late: () => this.#streamOf(node, key, undefined, 'late'),
@@ -803,10 +784,7 @@ export class Flow {
         const results = this.#add(ofWindow({ node: nodeOf(best), port: 'final' }))
         return this.#streamOf(results, storedJson, listCodec(topic.value))
       },
-    }
-    edges.set(windows, { node, port: 'results' })
-    kept.add(windows)
-    return windows
+    })
   }
 
   #store(kind: StoreKind, name: string, key: AnyCodec, codec: AnyCodec): Store {
@@ -838,8 +816,15 @@ const COUNT: SessionFold = {
 
 /** Maps streams and tables to their place in the topology without exposing it to user code. */
 const edges = new WeakMap<object, Edge>()
-const codecs = new WeakMap<object, Omit<Typed, 'edge'>>()
 const kept = new WeakSet<object>()
+
+/** Creates the object by which a program refers to the store of a node. */
+function queryable<T extends object>(node: Node, members: T): T & { readonly name: string } {
+  const table = { name: node.store!.name, ...members }
+  edges.set(table, { node, port: 'results' })
+  kept.add(table)
+  return table
+}
 
 function edgeOf(made: object): Edge {
   const edge = edges.get(made)

@@ -44,7 +44,9 @@ export class Updates {
     const results = out('results')
     const every = out(EVERY_UPDATE)
     this.#atCommit = task.isEager ? undefined : results
-    this.immediate = task.isEager ? both(results, every) : every
+    this.immediate = task.isEager
+      ? joined([results, every].filter((one) => one !== undefined))
+      : every
   }
 
   /** Forwards the changes of a commit, with a null value (a tombstone) for each deleted row. */
@@ -55,10 +57,10 @@ export class Updates {
   }
 }
 
-function both(first: Forward | undefined, second: Forward | undefined): Forward | undefined {
-  if (first === undefined || second === undefined) return first ?? second
+/** Returns a function that passes each record to all the takers, or undefined if there are none. */
+export function joined(takers: readonly Forward[]): Forward | undefined {
+  if (takers.length < 2) return takers[0]
   return (key, value, timestampMs) => {
-    first(key, value, timestampMs)
-    second(key, value, timestampMs)
+    for (const take of takers) take(key, value, timestampMs)
   }
 }

@@ -4,20 +4,6 @@ import type { Node } from './graph.ts'
 
 export type Format = 'text' | 'mermaid'
 
-/** A node of the diagram, which represents a topic or an operator. */
-interface Box {
-  readonly id: string
-  readonly label: string
-  readonly isTopic: boolean
-}
-
-interface Arrow {
-  readonly from: string
-  readonly to: string
-  /** The name of the output, such as 'final' or a branch of `split`. */
-  readonly label: string
-}
-
 export function describe(app: Definition, format: Format = 'text'): string {
   return format === 'text' ? textOf(app) : mermaidOf(app)
 }
@@ -49,19 +35,23 @@ function titleOf({ kind, name, source, store }: Node): string {
 
 function mermaidOf({ globals, parts }: Definition): string {
   const topics = new Map<string, string>()
-  const boxes: Box[] = []
-  const arrows: Arrow[] = []
+  const boxes: string[] = []
+  const arrows: string[] = []
+  const box = (id: string, label: string) => boxes.push(`  ${id}[${JSON.stringify(label)}]`)
+  const arrow = (from: string, to: string, label = '') => {
+    arrows.push(`  ${from} -->${label === '' ? '' : `|${JSON.stringify(label)}|`} ${to}`)
+  }
   const topicBox = (name: string) => {
     const known = topics.get(name)
     if (known !== undefined) return known
     const id = `t${topics.size}`
     topics.set(name, id)
-    boxes.push({ id, label: name, isTopic: true })
+    boxes.push(`  ${id}[(${JSON.stringify(name)})]`)
     return id
   }
   globals.forEach(({ name, changelog }, at) => {
-    boxes.push({ id: `g${at}`, label: `global table ${name}`, isTopic: false })
-    arrows.push({ from: topicBox(changelog), to: `g${at}`, label: '' })
+    box(`g${at}`, `global table ${name}`)
+    arrow(topicBox(changelog), `g${at}`)
   })
   const nodes = parts.flatMap((part) => part.nodes)
   const idOf = (node: Node): string => {
@@ -72,25 +62,17 @@ function mermaidOf({ globals, parts }: Definition): string {
   }
   for (const node of nodes) {
     const id = idOf(node)
-    if (id.startsWith('n'))
-      boxes.push({ id, label: `${node.kind} ${node.name ?? ''}`.trim(), isTopic: false })
+    if (id.startsWith('n')) box(id, `${node.kind} ${node.name ?? ''}`.trim())
     if (node.source !== undefined && id.startsWith('n')) {
-      arrows.push({ from: topicBox(node.source.topic.name), to: id, label: '' })
+      arrow(topicBox(node.source.topic.name), id)
     }
     for (const edge of node.inputs) {
       const label = edge.port === 'results' ? '' : edge.port
-      arrows.push({ from: idOf(edge.node), to: id, label })
+      arrow(idOf(edge.node), id, label)
     }
     const global = globals.findIndex(({ name }) => name === node.name && node.reads !== undefined)
-    if (global !== -1) arrows.push({ from: `g${global}`, to: id, label: 'row' })
-    for (const table of node.reads ?? []) arrows.push({ from: idOf(table), to: id, label: 'row' })
+    if (global !== -1) arrow(`g${global}`, id, 'row')
+    for (const table of node.reads ?? []) arrow(idOf(table), id, 'row')
   }
-  const lines = boxes.map(({ id, label, isTopic }) => {
-    const text = JSON.stringify(label)
-    return isTopic ? `  ${id}[(${text})]` : `  ${id}[${text}]`
-  })
-  const links = arrows.map(({ from, to, label }) => {
-    return `  ${from} -->${label === '' ? '' : `|${JSON.stringify(label)}|`} ${to}`
-  })
-  return ['flowchart LR', ...lines, ...links, ''].join('\n')
+  return ['flowchart LR', ...boxes, ...arrows, ''].join('\n')
 }

@@ -95,12 +95,7 @@ export class TopicChangelog implements Changelog {
 
   async *read(from: number, to: number): AsyncGenerator<Changes> {
     const { storeKey = (key: string) => key, accepts, rewrite, onGap } = this.#source
-    const consumer = new Fetcher(this.#cluster, {
-      startAt: 'earliest',
-      isolation: 'committed',
-      maxWaitMs: WAIT_MS,
-      lane: 'state',
-    })
+    const consumer = stateFetcher(this.#cluster, WAIT_MS)
     await consumer.assign([{ topic: this.name, partition: this.#partition, offset: from }])
     let count = 0
     for (let offset = from; offset < to; ) {
@@ -120,6 +115,16 @@ export class TopicChangelog implements Changelog {
     }
     if (onGap !== undefined && count < to - from && (await this.end()) > to) onGap()
   }
+}
+
+/** Creates a read_committed consumer whose fetches do not delay those of the input. */
+export function stateFetcher(cluster: Cluster, maxWaitMs = 0): Fetcher {
+  return new Fetcher(cluster, {
+    startAt: 'earliest',
+    isolation: 'committed',
+    maxWaitMs,
+    lane: 'state',
+  })
 }
 
 /** Whether a changelog has no committed record. */

@@ -27,22 +27,15 @@ export interface DiskPosition {
 /** A memory budget that is divided equally among the stores of an application. */
 export class MemoryLimit {
   readonly #bytes: number
-  readonly #stores = new Set<unknown>()
+  /** The open stores. */
+  readonly stores = new Set<unknown>()
 
   constructor(bytes: number) {
     this.#bytes = bytes
   }
 
   /** Returns the budget of one store, in bytes. */
-  readonly share = (): number => this.#bytes / Math.max(1, this.#stores.size)
-
-  add(store: unknown): void {
-    this.#stores.add(store)
-  }
-
-  delete(store: unknown): void {
-    this.#stores.delete(store)
-  }
+  readonly share = (): number => this.#bytes / Math.max(1, this.stores.size)
 }
 
 export interface DiskStoreDeps {
@@ -95,7 +88,7 @@ export class DiskStore implements CommittedStore {
   /** Keys before this one, on disk or in `#leaving`, have expired and await deletion. */
   #dropTo: string | undefined
   #writing: Promise<void> | undefined
-  #writableWaiters: (() => void)[] = []
+  readonly #writableWaiters: (() => void)[] = []
   #isLost = false
   #isClosing = false
   #rest: Timer | undefined
@@ -107,7 +100,7 @@ export class DiskStore implements CommittedStore {
     this.#changelog = changelog
     this.#offset = offset
     this.#hot = new HotKeys(deps.memory.share)
-    deps.memory.add(this)
+    deps.memory.stores.add(this)
     this.#scheduleTouch()
   }
 
@@ -240,7 +233,7 @@ export class DiskStore implements CommittedStore {
     while (this.#writing !== undefined) await this.#writing
     this.#rest?.cancel()
     this.#isLost = true
-    this.#deps.memory.delete(this)
+    this.#deps.memory.stores.delete(this)
     try {
       await this.#deps.kv.close()
     } catch (error) {
@@ -330,9 +323,7 @@ export class DiskStore implements CommittedStore {
 
   #notifyWritable(): void {
     if (!this.#isWritable) return
-    const told = this.#writableWaiters
-    this.#writableWaiters = []
-    for (const resolve of told) resolve()
+    for (const resolve of this.#writableWaiters.splice(0)) resolve()
   }
 
   #lose(error: unknown): void {

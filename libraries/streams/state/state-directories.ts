@@ -66,14 +66,16 @@ export class StateDirectories {
         for (const directory of found) await disk.removeDirectory(directory)
         return `${folder}/${number}-${random.bytes(ID_BYTES).toString('hex')}`
       },
-      release: () => {
-        try {
-          lock.release()
-        } catch (error) {
-          // The next process to take the lock will detect that its holder is gone.
-          if (!(error instanceof StorageError)) throw error
-        }
-      },
+      release: () => releaseLock(lock),
     }
+  }
+}
+
+export function releaseLock(lock: DiskLock | undefined): void {
+  try {
+    lock?.release()
+  } catch (error) {
+    // The next process to take the lock will detect that its holder is gone.
+    if (!(error instanceof StorageError)) throw error
   }
 }

@@ -1,5 +1,5 @@
 /** An operator's index of store keys. Its changes are recorded in the undo log. */
-import { SortedKeys } from './sorted-keys.ts'
+import { SortedKeys } from '../state/sorted-keys.ts'
 import type { UndoLog } from './undo.ts'
 
 /** A smaller index is not worth sweeping. */

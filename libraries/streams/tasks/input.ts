@@ -77,9 +77,9 @@ export interface InputDeps {
   readonly onLoops: (loops: readonly string[]) => void
 }
 
-export class Input {
+export class Input implements TopicPartition {
   readonly topic: string
-  readonly index: number
+  readonly partition: number
   readonly plan: InputPlan
   readonly isOwn: boolean
   /** The index of this input's reader in `Activity`. */
@@ -132,7 +132,7 @@ export class Input {
     this.record = new InputRecord(plan, position.delayMs)
     this.#later = new InputRecord(plan)
     this.topic = position.topic
-    this.index = position.partition
+    this.partition = position.partition
     const loop = { app: deps.app, topic: this.topic }
     this.#queue = new RecordQueue(
       position,
@@ -291,7 +291,7 @@ export class Input {
   /** Returns the position from which another instance would continue with the current record. */
   position(): Position {
     const { offset, processed } = this.buffer ?? this.#queue
-    const { topic, index: partition, buffer } = this
+    const { topic, partition, buffer } = this
     const reachedMs = this.#clock.reachedMs
     const timeMs =
       buffer === undefined
@@ -414,7 +414,7 @@ export class Input {
     const isLeap = this.#clock.isLeap(reachedMs, timeMs, this.arrivedMs) && this.#hasWallClock
     const finding = this.#findings.add(this.record.offset, timeMs, reachedMs, placeMs, isLeap)
     if (finding === undefined || (finding.kind === 'followed' && !this.plan.isJudged)) return
-    this.#deps.onTimeFinding({ topic: this.topic, partition: this.index }, finding)
+    this.#deps.onTimeFinding(this, finding)
   }
 
   /** Returns how far a timestamp is ahead of the clock if that exceeds a limit, and otherwise 0. */
@@ -547,7 +547,7 @@ export class Input {
   }
 
   #tieAt(offset: number): string {
-    return recordTie(this.plan.rank, this.index, offset)
+    return recordTie(this.plan.rank, this.partition, offset)
   }
 
   #seenMs(offset: number): WallMs {

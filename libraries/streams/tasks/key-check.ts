@@ -78,7 +78,7 @@ export class KeyCheck {
 
   /** Returns the check of an input's current record, which throws MisplacedKey or UserError. */
   checkerOf(input: Input): (node: Node) => void {
-    const { topic, index: partition, record, plan } = input
+    const { topic, partition, record, plan } = input
     let checkedCount = 0
     let checkedOffset = -1
     let fault: string | undefined
@@ -123,7 +123,7 @@ export class KeyCheck {
       const partitioner = facts.partitionerOf(this.topic)
       const count = facts.partitionCount(this.topic)
       // Mutation test: streams-ignore-misplaced
-      if (count > 1 && partitionBy(partitioner, bytes, count) !== input.index) {
+      if (count > 1 && partitionBy(partitioner, bytes, count) !== input.partition) {
         return this.#onWrongPartition(partitioner)
       }
     }
@@ -142,7 +142,7 @@ export class KeyCheck {
     const own = codec.encode(key)
     if (written.equals(own) || !isRounded(codec, written, Buffer.from(own))) return own
     if (isHandled) return written
-    const place = { topic: this.topic, partition: input.index, offset: input.record.offset }
+    const place = { topic: this.topic, partition: input.partition, offset: input.record.offset }
     logRounded(this.#deps.warnOnce, place)
     return own
   }

@@ -8,8 +8,8 @@ import { decodeClock } from '../flow/windows/window-clock.ts'
 import type { ClockState, LoadedStore } from '../graph/graph.ts'
 import type { CommittedStore } from '../state/committed-store.ts'
 import { CLOCK_KEY, dueText, indexKey, indexPrefix, timeAt, timeText } from '../state/layout.ts'
+import { SortedKeys } from '../state/sorted-keys.ts'
 import { mergeableSessions, sessionStartMs } from '../stores/session-keys.ts'
-import { SortedKeys } from '../stores/sorted-keys.ts'
 import type { Store } from '../stores/store.ts'
 
 export async function loadStore(store: Store, committed: CommittedStore): Promise<LoadedStore> {

@@ -4,13 +4,14 @@
  */
 
 import type { Codec } from '../../client/topics/codec.ts'
-import type { Keeper, LoadedStore, Row } from '../graph/graph.ts'
+import { IndexedStore } from '../flow/indexed-store.ts'
+import type { LoadedStore, Row } from '../graph/graph.ts'
 import { indexPrefix, TIME_BYTES, timeAt, UINT32_BYTES, uint32At } from '../state/layout.ts'
+import { SortedKeys } from '../state/sorted-keys.ts'
 import { KeyIndex } from '../stores/key-index.ts'
 import type { Entry } from '../stores/pending.ts'
-import { SortedKeys } from '../stores/sorted-keys.ts'
 import type { Store } from '../stores/store.ts'
-import { type Change, keyTextOf, StoreCache } from '../stores/store-cache.ts'
+import { keyTextOf } from '../stores/store-cache.ts'
 import type { UndoLog } from '../stores/undo.ts'
 import {
   after,
@@ -28,27 +29,7 @@ const stampAt = (text: string, at: number): Stamp => {
   return { ms: timeAt(text, at), tie: text.slice(at + TIME_BYTES) }
 }
 
-abstract class PendingStore implements Keeper {
-  protected readonly cells: StoreCache
-  protected readonly index: KeyIndex
-
-  constructor(store: Store, { committed, index }: LoadedStore, undo: UndoLog) {
-    this.cells = new StoreCache(store, committed, undo)
-    this.index = new KeyIndex(undo, index!)
-  }
-
-  get uncommittedBytes(): number {
-    return this.cells.uncommittedBytes
-  }
-
-  take(): readonly Change[] {
-    return this.cells.take(() => undefined)
-  }
-
-  onCommitted(): void {
-    this.cells.trim()
-  }
-
+abstract class PendingStore extends IndexedStore {
   /** Does nothing and returns false if the key exists. */
   protected put(storeKey: string, entry: Entry): boolean {
     if (!this.index.add(storeKey)) return false

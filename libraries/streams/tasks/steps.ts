@@ -24,6 +24,7 @@ import {
   UnreadableState,
   withAdvice,
 } from '../record-error.ts'
+import type { Entry } from '../stores/pending.ts'
 import { notReadyIn } from '../stores/schema-codecs.ts'
 import { UndoLog } from '../stores/undo.ts'
 import { Moment } from '../time/stamp.ts'
@@ -50,12 +51,7 @@ export interface StepsOwner extends Owner {
   stop(error: Error, isConsistent: boolean): void
 }
 
-interface Delivered {
-  readonly key: unknown
-  readonly value: unknown
-  readonly timestampMs: number
-  readonly headers: readonly RecordHeader[]
-}
+type Delivered = Omit<Entry, 'seenMs'>
 
 /** Thrown through an operator when a step fails downstream of a result that time has caused. */
 class ResultFailed {
@@ -362,7 +358,7 @@ export class Steps {
     moment: Moment,
     stage: Stage | undefined,
   ): Ticket {
-    const { topic, index: partition } = this.#owner.inputs[0]!
+    const { topic, partition } = this.#owner.inputs[0]!
     const hold = stage?.hold(moment)
     unit.left++
     const ticket: Ticket = {

@@ -3,15 +3,14 @@
  * brokers, so both the runtime (`run.ts`) and the test driver use it.
  */
 
-import type { Clock, Timer } from '../../../base/clock.ts'
+import type { Timer } from '../../../base/clock.ts'
 import { messageOf } from '../../../base/errors.ts'
+import { groupBy } from '../../../base/group-by.ts'
 import type { RecordHeader } from '../../../base/wire/batch/records.ts'
 import { BatchReader, type FetchedBatches } from '../../client/fetched-batches.ts'
 import { Activity } from '../../client/keep-alive/activity.ts'
-import type { Log } from '../../client/observe/log.ts'
-import type { Observer } from '../../client/observe/observed.ts'
 import type { NotReadyError } from '../../client/topics/codec.ts'
-import { Calls, type SlowFunction } from '../flow/calls/calls.ts'
+import { Calls, type CallsDeps } from '../flow/calls/calls.ts'
 import { allReadersOf, type Definition } from '../graph/definition.ts'
 import { type LoadedStore, topicsOf } from '../graph/graph.ts'
 import type { TopicFacts } from '../graph/topics.ts'
@@ -21,7 +20,7 @@ import type { CommittedStore, StoredValue } from '../state/committed-store.ts'
 import { SchemaWaiter } from '../stores/schema-codecs.ts'
 import type { Store } from '../stores/store.ts'
 import { type Highest, higher, NO_TIME } from '../time/feed.ts'
-import { type Report, watermarkRecords } from '../time/reports.ts'
+import { watermarkRecords } from '../time/reports.ts'
 import { Spill } from '../time/spill.ts'
 import type { ProgressMs, WallMs } from '../time/stamp.ts'
 import { withoutStamp } from '../time/stamp-headers.ts'
@@ -33,15 +32,13 @@ import { type KeyCheck, keyChecksOf } from './key-check.ts'
 import { type Plan, plansOf } from './plan.ts'
 import { Queries } from './queries.ts'
 import { type TakenStore, Task, type TaskDeps } from './task.ts'
-import { type GroupReports, notedReports } from './task-time.ts'
+import { type GroupReports, notedReports, type TopicReport } from './task-time.ts'
 import { logUnordered } from './unordered.ts'
 import { Warnings } from './warnings.ts'
 
-export interface TasksDeps extends Pick<InputDeps, 'isClockStopped'> {
-  readonly clock: Clock
-  /** Measures the timeouts of calls, if `clock` cannot advance while a call is running. */
-  readonly timeoutClock?: Clock
-  readonly observer?: Observer
+export interface TasksDeps
+  extends Omit<CallsDeps, 'activity'>,
+    Pick<InputDeps, 'isClockStopped' | 'quietMs'> {
   readonly topics: TopicFacts
   /** Holds the records of the sort buffers. By default, they stay in memory. */
   readonly spill?: Spill
@@ -54,13 +51,8 @@ export interface TasksDeps extends Pick<InputDeps, 'isClockStopped'> {
   /** Whether a crash can leave only the first records of a commit in a changelog. */
   readonly mayCommitInPart?: boolean
   readonly groupReports: () => GroupReports
-  /** No call starts while this returns false. */
-  readonly isOwner?: () => boolean
-  /** Replaces the default for sources that do not set `quiet`. */
-  readonly quietMs?: number
   /** How often a task waits for all its calls in order to commit. */
   readonly commitEveryMs: number
-  readonly log: Log
   /** Called when results may be ready to commit. If `isUrgent`, processing waits for the commit. */
   readonly onFinished: (isUrgent: boolean) => void
   /** Called when a record can be neither processed nor dead-lettered. The application must stop. */
@@ -97,6 +89,7 @@ interface Slot {
 
 export class Tasks {
   readonly activity: Activity
+  readonly calls: Calls
   readonly queries: Queries
   readonly globals: GlobalTables
   readonly drops: Drops
@@ -112,7 +105,6 @@ export class Tasks {
   #plans: readonly Plan[]
   readonly #deps: TasksDeps
   readonly #taskDeps: TaskDeps & InputDeps
-  readonly #calls: Calls
   /** The highest time that any partition of each input topic is known to have reached. */
   readonly #highest = new Map<string, Highest>()
   /** The last reports that were taken from the offsets of each partition. */
@@ -149,7 +141,7 @@ export class Tasks {
     this.activity = new Activity(allReadersOf(app))
     this.drops = new Drops(app.name, clock, log)
     const policies = app.parts.flatMap(({ nodes }) => nodes.flatMap(({ calls }) => calls ?? []))
-    this.#calls = new Calls(policies, { ...deps, activity: this.activity })
+    this.calls = new Calls(policies, { ...deps, activity: this.activity })
     this.queries = new Queries({
       waiter: this.waiter,
       topics,
@@ -186,7 +178,7 @@ export class Tasks {
         this.#writers.add(id)
       },
       activity: this.activity,
-      calls: this.#calls,
+      calls: this.calls,
       global: (store) => this.globals.rowsOf(store)!,
       onDrop: (node, reason) => this.drops.add(node.name ?? node.kind, reason),
       onProgress: (task) => this.#onProgress(task),
@@ -272,15 +264,6 @@ export class Tasks {
     return this.#partitions
   }
 
-  get slow(): readonly SlowFunction[] {
-    return this.#calls.slow
-  }
-
-  /** Whether a call is running or waiting for a retry. */
-  get hasCalls(): boolean {
-    return this.#calls.isBusy
-  }
-
   /** Whether a commit can start calls, such as for a batch that is not full. */
   get hasLateCalls(): boolean {
     return this.#plans.some(({ mustDrain, part }) => {
@@ -329,15 +312,17 @@ export class Tasks {
 
   /** Drops the whole task that a partition belongs to, since its inputs are processed together. */
   drop(place: TopicPartition): void {
+    // The partition may already have been dropped with another one of the same task.
+    if (this.partition(place) === undefined) return
     const { slot, key } = this.#slotOf(place)
     for (const input of slot.inputs) {
-      this.#inputs.set(input.topic, input.index, undefined)
+      this.#inputs.set(input.topic, input.partition, undefined)
       input.buffer?.clear()
     }
     this.#slots.delete(key)
     this.#onSlotsChanged()
     if (slot.task !== undefined) slot.task.isDropped = true
-    this.#calls.abortDropped()
+    this.calls.abortDropped()
     for (const { committed } of slot.loaded.values()) void committed.close()
   }
 
@@ -362,7 +347,7 @@ export class Tasks {
     const outputs: Output[] = []
     const positions: Position[] = []
     const taken: { readonly slot: Slot; readonly stores: readonly TakenStore[] }[] = []
-    const reports = new Map<string, Report[]>()
+    const reports: TopicReport[] = []
     const nowMs = this.#deps.clock.monotonicMs()
     for (const slot of this.#slots.values()) {
       const { task, inputs } = slot
@@ -375,10 +360,7 @@ export class Tasks {
       slot.takenMs = nowMs
       for (const output of made.outputs) outputs.push(output)
       taken.push({ slot, stores: made.stores })
-      for (const { topic, report } of made.reports) {
-        if (!reports.has(topic)) reports.set(topic, [])
-        reports.get(topic)!.push(report)
-      }
+      reports.push(...made.reports)
       // Commit offsets even if no input moved, so that the output is fenced if we lose the task.
       for (const input of inputs) positions.push(input.committed)
     }
@@ -397,7 +379,8 @@ export class Tasks {
   }
 
   /** Appends the watermarks, which must follow the records that they cover. */
-  #withWatermarks(outputs: Output[], reports: ReadonlyMap<string, readonly Report[]>): Output[] {
+  #withWatermarks(outputs: Output[], made: readonly TopicReport[]): Output[] {
+    const reports = groupBy(made, ({ topic }) => topic)
     const { clock, topics, groupReports } = this.#deps
     if (groupReports() === 'none') {
       return outputs.map(({ topic, record }) => {
@@ -406,7 +389,8 @@ export class Tasks {
         return { topic, record: { ...record, headers } }
       })
     }
-    for (const [topic, tasks] of reports) {
+    for (const [topic, own] of reports) {
+      const tasks = own.map(({ report }) => report)
       const all = { atMs: Math.floor(clock.nowMs()), wantedMs: this.#wantedMs, tasks }
       for (const record of watermarkRecords(all, topics.partitionCount(topic))) {
         outputs.push({ topic, record, isWatermark: true })
@@ -440,29 +424,24 @@ export class Tasks {
     )
   }
 
-  /** Loads the schemas of fetched records. Returns undefined if their codecs have none. */
-  prepare(fetched: readonly FetchedBatches[]): Promise<unknown> | undefined {
+  /** Loads the schemas of fetched records. */
+  prepare(fetched: readonly FetchedBatches[]): Promise<unknown> {
     const loading = fetched.flatMap((batches) => {
       const framed = this.partition(batches)?.record.framed ?? []
       return framed.map((topic) => this.waiter.prepare(new BatchReader(batches), topic))
     })
-    return loading.length === 0 ? undefined : Promise.all(loading)
-  }
-
-  /** Aborts the running calls. They are repeated when `isOwner` is true again. */
-  interrupt(): void {
-    this.#calls.interrupt()
+    return Promise.all(loading)
   }
 
   /** Stops starting new work. Running calls continue. */
   pause(): void {
     this.#isPaused = true
-    this.#calls.pause()
+    this.calls.pause()
   }
 
   resume(): void {
     this.#isPaused = false
-    this.#calls.resume()
+    this.calls.resume()
     this.wake()
   }
 
@@ -473,7 +452,7 @@ export class Tasks {
   async finish(places: readonly TopicPartition[]): Promise<void> {
     const tasks = this.#tasksOf(places)
     for (const task of tasks) this.#guarded(task, () => task.finish())
-    await this.#calls.idle(tasks)
+    await this.calls.idle(tasks)
   }
 
   /** Whether any of these partitions has calls running whose results another commit would take. */
@@ -485,7 +464,7 @@ export class Tasks {
 
   /** Returns when the most recent of the running calls of these partitions began. */
   lastStartMs(places: readonly TopicPartition[]): number {
-    return this.#calls.lastStartMs(this.#tasksOf(places))
+    return this.calls.lastStartMs(this.#tasksOf(places))
   }
 
   #tasksOf(places: readonly TopicPartition[]): Task[] {
@@ -499,19 +478,11 @@ export class Tasks {
     while (!this.#isClosed && !this.#turn());
   }
 
-  /** Resolves when no call is running. Some may be waiting for a retry. */
-  idle(): Promise<void> {
-    return this.#calls.idle()
-  }
-
   close(): void {
     this.#isClosed = true
     this.#ticker?.cancel()
-    for (const { topic, index } of this.partitions) {
-      const place = { topic, partition: index }
-      if (this.partition(place) !== undefined) this.drop(place)
-    }
-    this.#calls.close()
+    for (const input of this.partitions) this.drop(input)
+    this.calls.close()
     this.waiter.close()
     this.drops.close()
     this.queries.close()
@@ -601,7 +572,7 @@ export class Tasks {
   #work(task: Task, untilMs: number, roomBytes: number): boolean {
     for (let count = 1; !task.isDropped; count++) {
       // A paused timer has not been set again yet, so a record would overtake its next firings.
-      if (this.#calls.isYielding) return false
+      if (this.calls.isYielding) return false
       if (!task.step()) break
       this.progressCount++
       if (count % RECORDS_BETWEEN_CLOCK_READS > 0) continue

@@ -1,7 +1,7 @@
 /** Opens the operators of a task, and connects them within and across its stages. */
 import type { ProducerRecord } from '../../client/producer-record.ts'
 import { ROW_CHANGES, type RowChange } from '../flow/tables/table.ts'
-import { eagerPortOf } from '../flow/updates.ts'
+import { eagerPortOf, joined } from '../flow/updates.ts'
 import { isDeclared } from '../graph/dataflow.ts'
 import type { Forward, Keeper, LoadedStore, Node, Row, TaskContext } from '../graph/graph.ts'
 import { partitionBy } from '../graph/partitioners.ts'
@@ -9,8 +9,8 @@ import { historiesOf, isUnordered, pendingFor } from '../graph/stages.ts'
 import type { TopicFacts } from '../graph/topics.ts'
 import type { CommittedStore } from '../state/committed-store.ts'
 import { MemoryStore } from '../state/memory-store.ts'
+import { SortedKeys } from '../state/sorted-keys.ts'
 import { type Entry, entryCodec } from '../stores/pending.ts'
-import { SortedKeys } from '../stores/sorted-keys.ts'
 import type { Store } from '../stores/store.ts'
 import { isAheadOfClock, JUMP_MS } from '../time/partition-clock.ts'
 import { beforePhases, END, earlier, Moment, type ProgressMs, type WallMs } from '../time/stamp.ts'
@@ -296,7 +296,7 @@ export class Operators {
     this.#changeMs = clockMs
     const { input } = this.#host.steps
     if (input === undefined || clockMs - timestampMs <= JUMP_MS) return
-    const { topic, index: partition, record } = input
+    const { topic, partition, record } = input
     const { offset } = record
     const delay = durationText(clockMs - timestampMs)
     this.#deps.warn(
@@ -350,12 +350,5 @@ export class Operators {
     if (partitioner === 'java' || record.key == null) return record
     const partition = partitionBy(partitioner, record.key, this.#deps.topics.partitionCount(topic))
     return { ...record, partition }
-  }
-}
-
-function joined(takers: readonly Forward[]): Forward | undefined {
-  if (takers.length < 2) return takers[0]
-  return (key, value, timestampMs) => {
-    for (const take of takers) take(key, value, timestampMs)
   }
 }

@@ -146,7 +146,7 @@ export class TaskTime implements Listener {
         if (node.sink?.isOwn !== true) {
           noted.set(String(lane), { ...progress, writer: String(lane), eventMs: -1 })
         } else if (hasNews) {
-          const writer = writerName(flow, topic, node, this.#inputs[0]!.index)
+          const writer = writerName(flow, topic, node, this.#inputs[0]!.partition)
           const eventMs = timeOf(node)(progress.timeMs)
           reports.push({ topic, report: { ...progress, writer, eventMs } })
         }

@@ -5,7 +5,6 @@
 
 import { assert } from '../../../base/assert.ts'
 import { bytesOf } from '../../../base/byte-text.ts'
-import type { Clock } from '../../../base/clock.ts'
 import { messageOf } from '../../../base/errors.ts'
 import type { Activity } from '../../client/keep-alive/activity.ts'
 import type { NotReadyError } from '../../client/topics/codec.ts'
@@ -46,7 +45,6 @@ const LAST_RECORDS_MAX = 10_000
 const LOGGED_BEHIND_MS = 1000
 
 export interface TaskDeps extends StepsDeps, TimeDeps, OperatorsDeps {
-  readonly clock: Clock
   readonly activity: Activity
   readonly keyChecks: ReadonlyMap<string, KeyCheck>
   /** Whether the process has had records recently, so that more watermarks are likely to follow. */
@@ -122,7 +120,7 @@ export class Task implements StepsOwner, Worker {
   ) {
     const { inputs, loaded } = parts
     this.#withOwnKeys = [...loaded].flatMap(([name, { hasOwnKeys }]) => (hasOwnKeys ? [name] : []))
-    const partition = inputs[0]!.index
+    const partition = inputs[0]!.partition
     this.plan = plan
     this.inputs = inputs
     this.partition = partition
@@ -446,16 +444,15 @@ export class Task implements StepsOwner, Worker {
     const { reports, notes } = this.#time.takeReports()
     for (const input of this.inputs) {
       const position = this.#positionOf(input)
-      const own = this.#notesOf(input, notes)
-      input.committed = own === undefined ? position : { ...position, ...own }
+      input.committed = { ...position, ...this.#notesOf(input, notes) }
       input.doneCount = input.nextOffset - position.offset
     }
     return { outputs: this.#steps.results.take(), stores, reports }
   }
 
-  /** Returns what to commit with the offset of an input, if anything. */
-  #notesOf(input: Input, { reports, loops }: Notes): Notes | undefined {
-    let notes: Notes | undefined
+  /** Returns what to commit with the offset of an input. */
+  #notesOf(input: Input, { reports, loops }: Notes): Notes {
+    let notes: Notes = {}
     const table = input.nodes[0]!.store
     if (reports !== undefined && input === this.inputs[0]) notes = { reports }
     const keys = this.#deps.keyChecks.get(input.topic)?.notes
@@ -470,7 +467,7 @@ export class Task implements StepsOwner, Worker {
     for (const one of this.#samples.values()) {
       if (one.input !== input) continue
       const samples = Object.fromEntries(one.samples.map(({ probe, note }) => [probe.name, note]))
-      notes = { ...notes, samples: { ...notes?.samples, ...samples } }
+      notes = { ...notes, samples: { ...notes.samples, ...samples } }
     }
     return notes
   }

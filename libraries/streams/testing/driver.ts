@@ -91,8 +91,7 @@ export class Driver<R = unknown> {
   /** The fields of each message in `log`, including its `event`. */
   readonly logFields: LogFields[] = []
   #app: App<R>
-  readonly #isEager: boolean
-  readonly #hasKafkaTime: boolean
+  readonly #options: DriverOptions
   readonly #partitions: number
   readonly #clock: VirtualClock
   /** The records of each topic, in the order in which they were written. */
@@ -118,8 +117,7 @@ export class Driver<R = unknown> {
   /** Call `driver()` instead of this constructor. */
   constructor(app: App<R>, options: DriverOptions) {
     this.#app = app
-    this.#isEager = options.everyUpdate ?? false
-    this.#hasKafkaTime = options.hasKafkaTime ?? false
+    this.#options = { ...options }
     this.#partitions = options.partitions ?? PARTITIONS
     this.#clock = new VirtualClock(options.startMs ?? 0)
     this.#adopt(app, this.#compare(app))
@@ -223,7 +221,7 @@ export class Driver<R = unknown> {
           ?.topic,
       hasEntries: async (changelog) =>
         this.#tasks.partitions.some(
-          ({ index }) => this.#rowsOf({ name: changelog, changelog }, index).rows.size > 0,
+          ({ partition }) => this.#rowsOf({ name: changelog, changelog }, partition).rows.size > 0,
         ),
     })
     const previous = [this.#app, this.#topology, this.#created] as const
@@ -308,8 +306,8 @@ export class Driver<R = unknown> {
         partitionerOf: (topic) => this.#partitionerOf(topic),
         backupOf: (store) => this.#backupOf(store),
       },
-      isEager: this.#isEager,
-      hasKafkaTime: this.#hasKafkaTime,
+      isEager: this.#options.everyUpdate ?? false,
+      hasKafkaTime: this.#options.hasKafkaTime ?? false,
       groupReports: () => 'all',
       quietMs: 0,
       isClockStopped: () => !this.#hasAdvanced,
@@ -434,13 +432,13 @@ export class Driver<R = unknown> {
       if (tasks.loading !== undefined) await tasks.loading
       const { progressCount } = tasks
       tasks.processAll()
-      for (let i = 0; i < MICROTASKS_MAX && tasks.hasCalls; i++) await undefined
-      if (tasks.hasCalls) await tasks.idle()
+      for (let i = 0; i < MICROTASKS_MAX && tasks.calls.isBusy; i++) await undefined
+      if (tasks.calls.isBusy) await tasks.calls.idle()
       if (tasks !== this.#tasks) return
-      const hadCalls = tasks.hasCalls
+      const hadCalls = tasks.calls.isBusy
       const batch = tasks.take()
       if (batch === undefined) {
-        const hasChanged = tasks.progressCount !== progressCount || tasks.hasCalls !== hadCalls
+        const hasChanged = tasks.progressCount !== progressCount || tasks.calls.isBusy !== hadCalls
         if (hasChanged || this.#mustReopen || tasks.loading !== undefined) continue
         return
       }

@@ -84,10 +84,6 @@ export class Attempt {
     }
   }
 
-  timer(): KeyTimer {
-    return new AttemptTimer(this)
-  }
-
   currentDueMs(): number | undefined {
     return this.dueMs === undefined ? this.#handler.dueMsOf(this.#id) : (this.dueMs ?? undefined)
   }
@@ -143,7 +139,7 @@ export class Attempt {
   }
 }
 
-class AttemptTimer implements KeyTimer {
+export class AttemptTimer implements KeyTimer {
   readonly #attempt: Attempt
 
   constructor(attempt: Attempt) {

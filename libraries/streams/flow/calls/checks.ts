@@ -1,6 +1,6 @@
 /** When to check each key's timer and expiry next. It is stored outside the JavaScript heap. */
 import { dueText, indexPrefix, TIME_BYTES, timeAt } from '../../state/layout.ts'
-import { SortedKeys } from '../../stores/sorted-keys.ts'
+import { SortedKeys } from '../../state/sorted-keys.ts'
 
 export class Checks {
   /** Holds `time id` for each key. */

@@ -1,7 +1,7 @@
 /** What `each` passes to a handler. The signal is costly, so it is created only if it is used. */
 import type { Topic } from '../../../client/topics/topic.ts'
 import type { Ticket } from '../../graph/call.ts'
-import type { Attempt } from './attempt.ts'
+import { type Attempt, AttemptTimer } from './attempt.ts'
 import type { RecordContext, SendOptions, TimerContext } from './each-types.ts'
 
 type OfTimer = TimerContext<unknown, unknown, unknown>
@@ -19,7 +19,7 @@ export class Context implements OfTimer {
     this.key = key
     this.timestampMs = attempt.timestampMs
     this.state = attempt.state()
-    this.timer = attempt.timer()
+    this.timer = new AttemptTimer(attempt)
     this.send = (to: unknown, sentKey: unknown, value: unknown, options?: SendOptions) =>
       attempt.send(to as Topic<unknown, unknown>, sentKey, value, options)
     this.emit = (value) => attempt.emit(value)

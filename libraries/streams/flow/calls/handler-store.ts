@@ -48,9 +48,9 @@ export class HandlerStore implements Keeper {
     return this.#latest.has(id) || this.#committed.get(id) !== undefined
   }
 
-  find(id: unknown): StoredValue | undefined {
-    const version = this.#latest.get(id as string)
-    return version === undefined ? this.#committed.get(id as string) : (version.kept ?? undefined)
+  find(id: string): StoredValue | undefined {
+    const version = this.#latest.get(id)
+    return version === undefined ? this.#committed.get(id) : (version.kept ?? undefined)
   }
 
   set(id: string, value: string | null, timestampMs: number, ticket: Ticket): void {

@@ -7,12 +7,11 @@
 
 import { bytesOf } from '../../../../base/byte-text.ts'
 import { type Codec, encodeText } from '../../../client/topics/codec.ts'
-import type { Edge, Node, TaskContext } from '../../graph/graph.ts'
+import type { Edge, Node } from '../../graph/graph.ts'
 import { indexPrefix } from '../../state/layout.ts'
-import { KeyIndex } from '../../stores/key-index.ts'
 import { murmur3Text } from '../../stores/murmur3.ts'
 import type { Store } from '../../stores/store.ts'
-import { StoreCache } from '../../stores/store-cache.ts'
+import { IndexedStore } from '../indexed-store.ts'
 import { type RowChange, Rows } from '../tables/table.ts'
 import { changesOf } from '../tables/table-groups.ts'
 import {
@@ -72,21 +71,12 @@ export function subscribe({ left, right, isLeft, keyOf }: ForeignKeyJoin): Node 
 }
 
 /** The subscriptions of one partition of the right table, keyed `length foreign primary`. */
-class Subscriptions {
-  readonly cells: StoreCache
-  readonly #index: KeyIndex
-
-  constructor(task: TaskContext, store: Store) {
-    const { committed, index } = task.load(store)
-    this.cells = new StoreCache(store, committed, task.undo)
-    this.#index = new KeyIndex(task.undo, index!)
-  }
-
+class Subscriptions extends IndexedStore {
   apply(foreignKey: unknown, subscription: Subscription, timestampMs: number): void {
     const storeKey = indexPrefix(this.cells.textOf(foreignKey)) + subscription.keyText
     const isKept = subscription.instruction >= SUBSCRIBE
-    if (isKept) this.#index.add(storeKey)
-    else this.#index.delete(storeKey)
+    if (isKept) this.index.add(storeKey)
+    else this.index.delete(storeKey)
     const cell = this.cells.at(storeKey, foreignKey, true)
     this.cells.set(cell, isKept ? subscription : undefined, timestampMs)
   }
@@ -95,7 +85,7 @@ class Subscriptions {
     const foreignText = this.cells.textOf(foreignKey)
     const prefix = indexPrefix(foreignText)
     // U+0100 sorts after every byte.
-    for (const storeKey of this.#index.keys.between(prefix, `${prefix}\u0100`)) {
+    for (const storeKey of this.index.keys.between(prefix, `${prefix}\u0100`)) {
       yield this.cells.peek(storeKey, foreignText)!.value as Subscription
     }
   }
@@ -116,14 +106,8 @@ export function respond(
     reads: [right],
     sink: { topic: to.name, isOwn: true },
     open(task) {
-      const stored = new Subscriptions(task, store)
-      task.keep(node, {
-        take: () => stored.cells.take(({ key }) => key),
-        get uncommittedBytes() {
-          return stored.cells.uncommittedBytes
-        },
-        onCommitted: () => stored.cells.trim(),
-      })
+      const stored = new Subscriptions(store, task.load(store), task.undo)
+      task.keep(node, stored)
       const send = (one: Subscription, row: unknown, timestampMs: number) => {
         const value = to.value.encode({ hash: one.hash, value: row })
         task.send(to.name, {
@@ -161,16 +145,13 @@ export function resolve(spec: ForeignKeyJoin, responses: readonly Edge[], store:
     reads: [left],
     store,
     open(task, out) {
-      const rows = new Rows(task, store, out)
-      task.keep(node, rows)
+      const rows = new Rows(task, node, out)
       return (key, response, timestampMs) => {
         const { hash, value: row } = response as Response
         const value = task.rowOf(left, key).value
         if (hash !== hashOf(left, value)) return
         const hasResult = value !== undefined && (row !== undefined || isLeft)
-        const result = hasResult ? (join(value, row, key) ?? undefined) : undefined
-        if (result !== undefined || rows.row(key).value !== undefined)
-          rows.set(key, result, timestampMs)
+        rows.setResult(key, hasResult ? join(value, row, key) : undefined, timestampMs)
       }
     },
   }

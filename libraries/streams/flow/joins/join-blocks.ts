@@ -63,16 +63,12 @@ export class JoinBlocks {
   /** The blocks created since the last `take`, and those being committed, by sequence number. */
   #fresh = new Map<number, Block>()
   #taken = new Map<number, Block>()
-  #nextSequence: number
+  nextSequence: number
 
   constructor(committed: CommittedStore, undo: UndoLog, nextSequence = FIRST_SEQUENCE) {
     this.#committed = committed
     this.#undo = undo
-    this.#nextSequence = nextSequence
-  }
-
-  get nextSequence(): number {
-    return this.#nextSequence
+    this.nextSequence = nextSequence
   }
 
   /** Appends an encoded record and returns its address. */
@@ -119,8 +115,8 @@ export class JoinBlocks {
   #blockFor(lastMs: number, recordBytes: number): Block {
     const open = this.#open.get(lastMs)
     if (open !== undefined && open.text.length + recordBytes <= BLOCK_BYTES) return open
-    const sequence = this.#nextSequence
-    this.#nextSequence = sequence === LAST_SEQUENCE ? FIRST_SEQUENCE : sequence + 1
+    const sequence = this.nextSequence
+    this.nextSequence = sequence === LAST_SEQUENCE ? FIRST_SEQUENCE : sequence + 1
     const storeKey = timeText(lastMs) + uint32Text(sequence)
     const block = { sequence, storeKey, text: '', latestMs: -1 }
     this.#open.set(lastMs, block)

@@ -40,13 +40,6 @@ type AnyCodec = Codec<unknown>
 type KeyOf = (value: unknown, key: unknown) => unknown
 type Combine = (a: unknown, b: unknown, key: unknown) => unknown
 
-/** An output with its codecs. Values computed by a user function have none. */
-export interface Typed {
-  readonly edge: Edge
-  readonly key: AnyCodec | undefined
-  readonly value: AnyCodec | undefined
-}
-
 /** The parts of the topology builder that these operators use. */
 export interface Wiring {
   readonly app: string
@@ -65,12 +58,12 @@ export interface Wiring {
   feedback(topic: Topic<unknown, unknown>): Node
   /** Whether the records that reach a node have a dead-letter topic. */
   hasDeadLetter(node: Node): boolean
-  stream(output: Typed): object
+  stream(output: Edge): object
   table(node: Node): object
   /** Returns the object through which a handler's state is queried. */
   queryable(node: Node): object
   /** Looks up a stream or table that the program has passed. */
-  typed(made: object): Typed
+  edgeOf(made: object): Edge
 }
 
 const resultsOf = (node: Node): Edge => ({ node, port: 'results' })
@@ -82,7 +75,7 @@ export function checkOf(wiring: Wiring, { name, value: codec }: Store): KeyOf {
 }
 
 /** Returns the join methods of a stream. */
-export function streamJoins(wiring: Wiring, left: Typed) {
+export function streamJoins(wiring: Wiring, left: Edge) {
   const method = (kind: JoinKind) => {
     return (
       name: string,
@@ -91,19 +84,19 @@ export function streamJoins(wiring: Wiring, left: Typed) {
       combine: Combine,
       codecs: Partial<Record<Side, AnyCodec>> = {},
     ) => {
-      const right = wiring.typed(other)
+      const right = wiring.edgeOf(other)
       const { key } = left
       if (key === undefined || right.key === undefined) {
         throw new UserError(`${name} joins by key, but one of its input topics has no key codec`)
       }
       wiring.claim(name)
       const bounds = joinBoundsOf(window)
-      const bufferOf = (side: Side, { value = wiring.json }: Typed): Store => {
+      const bufferOf = (side: Side, { value = wiring.json }: Edge): Store => {
         const store = wiring.store(`${name}-${side}`, key, codecs[side] ?? value)
         return { ...store, ...bufferSpanOf(bounds, side) }
       }
       const stores = { left: bufferOf('left', left), right: bufferOf('right', right) }
-      const inputs = { left: left.edge, right: right.edge }
+      const inputs = { left, right }
       const checks = { left: checkOf(wiring, stores.left), right: checkOf(wiring, stores.right) }
       const [leftBuffer, node] = streamJoin({ kind, name, bounds, inputs, stores, checks })
       wiring.add(leftBuffer)
@@ -112,7 +105,7 @@ export function streamJoins(wiring: Wiring, left: Typed) {
         const made = map({ node, port }, (pair, k) =>
           combine((pair as Pair)[0], (pair as Pair)[1], k),
         )
-        return wiring.stream({ edge: resultsOf(wiring.add(made)), key, value: undefined })
+        return wiring.stream({ ...resultsOf(wiring.add(made)), key })
       }
       const joined = combined(kind === 'join' ? 'results' : WITH_OUTER)
       return Object.assign(joined, {
@@ -121,8 +114,7 @@ export function streamJoins(wiring: Wiring, left: Typed) {
           if (side !== 'left' && side !== 'right') {
             throw new UserError(`unmatched() of ${name} takes 'left' or 'right', not ${side}`)
           }
-          const edge = { node, port: unmatchedPort(side) }
-          return wiring.stream({ edge, key, value: stores[side].value })
+          return wiring.stream({ node, port: unmatchedPort(side), key, value: stores[side].value })
         },
       })
     }
@@ -140,7 +132,7 @@ const COUNT: GroupFold = {
 export function tableOperators(wiring: Wiring, table: Node) {
   const joinBy = (isLeft: boolean) => {
     return (name: string, other: object, keyOf: KeyOf, join: Combine, codec = wiring.json) => {
-      const right = wiring.typed(other).edge.node
+      const right = wiring.edgeOf(other).node
       return foreignKeyJoin(wiring, name, { left: table, right, isLeft, keyOf, join }, codec)
     }
   }
@@ -178,7 +170,7 @@ export function tableOperators(wiring: Wiring, table: Node) {
           const group = keyOf(row, rowKey) ?? undefined
           return group === undefined ? undefined : fold.add(fold.init(), row, group)
         }
-        const stored = wiring.typed(sums).edge.node.store!.value
+        const stored = wiring.edgeOf(sums).node.store!.value
         probes.push(probeOf({ name: storeName, isKey: false }, alone, stored))
         return sums
       },

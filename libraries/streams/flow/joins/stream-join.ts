@@ -9,6 +9,7 @@
 import { bytesOf } from '../../../../base/byte-text.ts'
 import { type Codec, encodeText } from '../../../client/topics/codec.ts'
 import type { Edge, Forward, Keeper, Node, Outputs, TaskContext } from '../../graph/graph.ts'
+import type { CommittedStore } from '../../state/committed-store.ts'
 import {
   indexedTimeMs,
   indexPrefix,
@@ -20,7 +21,7 @@ import {
 import { KeyIndex } from '../../stores/key-index.ts'
 import type { Store } from '../../stores/store.ts'
 import { type Change, decoded, keyTextOf } from '../../stores/store-cache.ts'
-import { Expiry, RESULTS_PER_STEP, WindowClock } from '../windows/window-clock.ts'
+import { dropExpired, RESULTS_PER_STEP, WindowClock } from '../windows/window-clock.ts'
 import type { JoinBounds, Span } from '../windows/windows.ts'
 import { ADDRESS_BYTES, JoinBlocks } from './join-blocks.ts'
 
@@ -56,7 +57,7 @@ class JoinBuffer {
   readonly #blocks: JoinBlocks
   /** Holds `length key time address` for each record. */
   readonly #index: KeyIndex
-  readonly #expiry: Expiry
+  readonly #committed: CommittedStore
   #keptFromMs: number
 
   constructor(task: TaskContext, store: Store, backMs: number, aheadMs: number) {
@@ -70,7 +71,7 @@ class JoinBuffer {
     this.#retentionMs = store.retentionMs!
     this.#index = new KeyIndex(task.undo, index!)
     this.#keptFromMs = clock.keptFromMs ?? 0
-    this.#expiry = new Expiry(committed, Math.max(DROP_STEP_MS_MIN, this.#retentionMs * DROP_STEP))
+    this.#committed = committed
   }
 
   get uncommittedBytes(): number {
@@ -112,7 +113,7 @@ class JoinBuffer {
   onCommitted(): void {
     const fromMs = this.#keptFromMs
     this.#blocks.onCommitted()
-    this.#expiry.dropBefore(fromMs)
+    dropExpired(this.#committed, fromMs, Math.max(DROP_STEP_MS_MIN, this.#retentionMs * DROP_STEP))
     this.#index.sweep(function* (keys) {
       for (const key of keys) if (indexedTimeMs(key) >= fromMs) yield key
     })

@@ -1,13 +1,11 @@
 /** Operators that remember a key until a deadline in event time: `distinct` and `expire`. */
 import { bytesOf } from '../../../../base/byte-text.ts'
 import { reachable } from '../../graph/dataflow.ts'
-import type { Edge, Keeper, Node, TaskContext } from '../../graph/graph.ts'
+import type { Edge, Node, TaskContext } from '../../graph/graph.ts'
 import { isUnordered } from '../../graph/stages.ts'
 import { dueText, indexPrefix, TIME_BYTES, timeAt } from '../../state/layout.ts'
-import { KeyIndex } from '../../stores/key-index.ts'
-import { SortedKeys } from '../../stores/sorted-keys.ts'
 import type { Store } from '../../stores/store.ts'
-import { type Change, StoreCache } from '../../stores/store-cache.ts'
+import { IndexedStore } from '../indexed-store.ts'
 import { type RecordFunction, textOfIdentity } from '../operators.ts'
 import { RESULTS_PER_STEP } from '../windows/window-clock.ts'
 import type { RowChange } from './table.ts'
@@ -22,17 +20,13 @@ export function withDeadlines(store: Store, untilMs: (timestampMs: number) => nu
   return { ...store, isPlaced: false, dueMsOf: ({ timestampMs }) => untilMs(timestampMs) }
 }
 
-class Deadlines implements Keeper {
-  readonly cells: StoreCache
-  /** Holds `deadline id` for each entry that has a deadline. */
-  readonly #index: KeyIndex
+/** The index holds `deadline id` for each entry that has a deadline. */
+class Deadlines extends IndexedStore {
   readonly #onDue: (id: string, dueMs: number) => void
   readonly #dueMsOf: Store['dueMsOf']
 
   constructor(task: TaskContext, store: Store, onDue: (id: string, dueMs: number) => void) {
-    const { committed, index = new SortedKeys() } = task.load(store)
-    this.cells = new StoreCache(store, committed, task.undo)
-    this.#index = new KeyIndex(task.undo, index)
+    super(store, task.load(store), task.undo)
     this.#onDue = onDue
     this.#dueMsOf = store.dueMsOf
   }
@@ -45,35 +39,23 @@ class Deadlines implements Keeper {
   set(id: string, dueMs: number | undefined, timestampMs: number): void {
     const beforeMs = this.get(id)
     if (beforeMs === dueMs) return
-    if (beforeMs !== undefined) this.#index.delete(dueText(beforeMs) + id)
-    if (dueMs !== undefined && dueMs !== NEVER) this.#index.add(dueText(dueMs) + id)
+    if (beforeMs !== undefined) this.index.delete(dueText(beforeMs) + id)
+    if (dueMs !== undefined && dueMs !== NEVER) this.index.add(dueText(dueMs) + id)
     this.cells.set(this.cells.at(id, undefined, false), dueMs, timestampMs)
   }
 
   dueMs(): number {
-    const first = this.#index.keys.first()
+    const first = this.index.keys.first()
     return first === undefined ? Number.POSITIVE_INFINITY : timeAt(first, 0)
   }
 
   pass(toMs: number): void {
     for (let count = 0; count < RESULTS_PER_STEP && this.dueMs() <= toMs; count++) {
-      const first = this.#index.keys.first()!
+      const first = this.index.keys.first()!
       const [id, dueMs] = [first.slice(TIME_BYTES), timeAt(first, 0)]
       this.set(id, undefined, dueMs)
       this.#onDue(id, dueMs)
     }
-  }
-
-  get uncommittedBytes(): number {
-    return this.cells.uncommittedBytes
-  }
-
-  take(): readonly Change[] {
-    return this.cells.take(() => undefined)
-  }
-
-  onCommitted(): void {
-    this.cells.trim()
   }
 }
 

@@ -30,7 +30,9 @@ export class Rows implements Keeper {
   readonly #beforeChange: TaskContext['beforeChange']
   readonly #isOutlier: TaskContext['isOutlier']
 
-  constructor(task: TaskContext, store: Store, out: Outputs) {
+  constructor(task: TaskContext, node: Node, out: Outputs) {
+    const store = node.store!
+    task.keep(node, this)
     this.#cells = new StoreCache(store, task.load(store).committed, task.undo)
     this.#updates = new Updates(task, out)
     this.#rowChanges = out(ROW_CHANGES)
@@ -52,6 +54,12 @@ export class Rows implements Keeper {
     this.#beforeChange?.(key, cell, timestampMs)
     this.#cells.set(cell, value, timestampMs)
     this.#forward(key, before, cell)
+  }
+
+  /** Sets a computed row. A null or undefined result deletes the row, if there is one. */
+  setResult(key: unknown, result: unknown, timestampMs: number): void {
+    if ((result ?? this.row(key).value) !== undefined)
+      this.set(key, result ?? undefined, timestampMs)
   }
 
   add(fold: Fold, key: unknown, value: unknown, timestampMs: number): void {
@@ -90,8 +98,7 @@ export function aggregate(input: Edge, store: Store, fold: Fold, isIsolated = fa
     store,
     isIsolated,
     open(task, out) {
-      const rows = new Rows(task, store, out)
-      task.keep(node, rows)
+      const rows = new Rows(task, node, out)
       return (key, value, timestampMs) => {
         if (value === null) return task.drop(node, 'null_value')
         rows.add(fold, key, value, timestampMs)
@@ -111,8 +118,7 @@ export function tableOf(source: Source, copy: Store): Node {
     source,
     store,
     open(task, out) {
-      const rows = new Rows(task, store, out)
-      task.keep(node, rows)
+      const rows = new Rows(task, node, out)
       return (key, value, timestampMs) => {
         rows.set(key, value ?? undefined, timestampMs)
       }

@@ -3,6 +3,7 @@ import { UserError } from '../../../../base/errors.ts'
 import type { Codec } from '../../../client/topics/codec.ts'
 import type { Edge, Node } from '../../graph/graph.ts'
 import { UINT32_BYTES } from '../../state/layout.ts'
+import { plain } from '../operators.ts'
 import type { SessionFold } from '../windows/session-windows.ts'
 import type { Windowed } from '../windows/windows.ts'
 
@@ -73,29 +74,16 @@ export function rowCodec(key: Codec<unknown>, value: Codec<unknown>): Codec<unkn
  * is its start. A window of one millisecond downstream then closes right after their own.
  */
 export function byWindow(results: Edge): Node {
-  return rekeyed('by window', results, (given, value) => {
+  return plain('by window', results, (forward) => (given, value) => {
     const { key, startMs, endMs } = given as Windowed<unknown>
-    return [{ startMs, endMs }, { key, value }, startMs]
+    forward({ startMs, endMs }, { key, value }, startMs)
   })
 }
 
 /** Creates a node that removes the window of one millisecond from the keys again. */
 export function ofWindow(results: Edge): Node {
-  const node = rekeyed('of window', results, (given, value, timestampMs) => {
-    return [(given as Windowed<unknown>).key, value, timestampMs]
+  const node = plain('of window', results, (forward) => (given, value, timestampMs) => {
+    forward((given as Windowed<unknown>).key, value, timestampMs)
   })
   return { ...node, windowsInKeys: () => -1 }
-}
-
-type Rekey = (key: unknown, value: unknown, timestampMs: number) => [unknown, unknown, number]
-
-function rekeyed(kind: string, input: Edge, change: Rekey): Node {
-  return {
-    kind,
-    inputs: [input],
-    open(_, out) {
-      const forward = out('results')
-      return (key, value, timestampMs) => forward?.(...change(key, value, timestampMs))
-    },
-  }
 }

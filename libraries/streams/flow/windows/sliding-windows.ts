@@ -7,7 +7,7 @@
  * starts before the epoch: the records before time `d` share the window that starts at 0.
  */
 
-import type { Edge, Node, Outputs, TaskContext } from '../../graph/graph.ts'
+import type { Edge, Node, Outputs, Row, TaskContext } from '../../graph/graph.ts'
 import { indexedTimeMs, indexPrefix, timeAt, timeText } from '../../state/layout.ts'
 import { KeyIndex } from '../../stores/key-index.ts'
 import type { Store } from '../../stores/store.ts'
@@ -22,10 +22,7 @@ interface Arrival {
 }
 
 /** An aggregate as it was before the current record. `timestampMs` is that of its last record. */
-interface Aggregate {
-  readonly value: unknown
-  readonly timestampMs: number
-}
+type Aggregate = Row
 
 /** The aggregates of a key's windows around a record, by start time in ascending order. */
 type Around = ReadonlyMap<number, Aggregate>

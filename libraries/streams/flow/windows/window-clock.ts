@@ -10,8 +10,8 @@
 import type { ClockState } from '../../graph/graph.ts'
 import type { CommittedStore, StoredValue } from '../../state/committed-store.ts'
 import { CLOCK_KEY, timeAt, timeText } from '../../state/layout.ts'
+import type { SortedKeys } from '../../state/sorted-keys.ts'
 import { KeyIndex } from '../../stores/key-index.ts'
-import type { SortedKeys } from '../../stores/sorted-keys.ts'
 import type { Store } from '../../stores/store.ts'
 import type { Change } from '../../stores/store-cache.ts'
 import { OperatorTime, type UndoLog } from '../../stores/undo.ts'
@@ -33,17 +33,6 @@ export function decodeClock(kept: StoredValue | undefined): ClockState | undefin
 function encodeClock(state: ClockState): string {
   const emittedTo = Buffer.from(state.emittedTo, 'latin1').toString('base64')
   return JSON.stringify({ ...state, emittedTo })
-}
-
-function isSameClock(a: ClockState, b: ClockState): boolean {
-  return (
-    a.timeMs === b.timeMs &&
-    a.closedMs === b.closedMs &&
-    a.emittedTo === b.emittedTo &&
-    a.latestMs === b.latestMs &&
-    a.keptFromMs === b.keptFromMs &&
-    a.nextSequence === b.nextSequence
-  )
 }
 
 export class WindowClock {
@@ -156,14 +145,14 @@ export class WindowClock {
     const state = { timeMs, closedMs, emittedTo, latestMs, ...join }
     const timestampMs = Math.max(timeMs, latestMs)
     const taken = this.#taken
-    if (timestampMs < 0 || isSameClock(state, taken)) return changes
+    const kept = { value: encodeClock(state), timestampMs }
+    if (timestampMs < 0 || kept.value === encodeClock(taken)) return changes
     // Until the entries are written, the clock accounts for them but closes no more windows.
     const interim = () => {
       const before = { ...taken, latestMs, nextSequence: join?.nextSequence }
       return { value: encodeClock(before), timestampMs }
     }
     this.#taken = state
-    const kept = { value: encodeClock(state), timestampMs }
     const storeKey = CLOCK_KEY
     changes.push({ key: undefined, value: undefined, timestampMs, storeKey, kept, interim })
     return changes
@@ -171,19 +160,7 @@ export class WindowClock {
 }
 
 /** Deletes the expired entries of a store. It does so in bulk, because a deletion scans caches. */
-export class Expiry {
-  readonly #committed: CommittedStore
-  readonly #stepMs: number
-  #doneMs = 0
-
-  constructor(committed: CommittedStore, stepMs: number) {
-    this.#committed = committed
-    this.#stepMs = stepMs
-  }
-
-  dropBefore(timeMs: number): void {
-    if (timeMs - this.#doneMs < this.#stepMs) return
-    this.#doneMs = timeMs
-    this.#committed.dropBefore(timeText(timeMs))
-  }
+export function dropExpired(rows: CommittedStore, beforeMs: number, stepMs: number): void {
+  const droppedMs = rows.droppedTo === undefined ? 0 : timeAt(rows.droppedTo, 0)
+  if (beforeMs - droppedMs >= stepMs) rows.dropBefore(timeText(beforeMs))
 }

@@ -2,11 +2,11 @@
 
 import type { Edge, Forward, Keeper, Node, Outputs, TaskContext } from '../../graph/graph.ts'
 import type { CommittedStore } from '../../state/committed-store.ts'
-import { CLOCK_KEY, PREFIX, TIME_BYTES, timeAt, timeText } from '../../state/layout.ts'
+import { CLOCK_KEY, PREFIX, TIME_BYTES, timeAt } from '../../state/layout.ts'
 import type { Store } from '../../stores/store.ts'
 import { type Change, type Fold, StoreCache } from '../../stores/store-cache.ts'
 import { Updates } from '../updates.ts'
-import { decodeClock, Expiry, WindowClock } from './window-clock.ts'
+import { decodeClock, dropExpired, WindowClock } from './window-clock.ts'
 import { closedBeforeMs, endMsOf, type Windowed } from './windows.ts'
 
 /** Expired windows are deleted in steps of this fraction of the retention period. */
@@ -35,8 +35,7 @@ export function expireCopy(store: Store, rows: CommittedStore): void {
   const clock = store.retentionMs === undefined ? undefined : decodeClock(rows.get(CLOCK_KEY))
   if (clock === undefined) return
   const expiredMs = expiredMsOf(store, clock.timeMs, timeAt(clock.emittedTo, 0))
-  const droppedMs = rows.droppedTo === undefined ? 0 : timeAt(rows.droppedTo, 0)
-  if (expiredMs - droppedMs >= store.retentionMs! * DROP_STEP) rows.dropBefore(timeText(expiredMs))
+  dropExpired(rows, expiredMs, store.retentionMs! * DROP_STEP)
 }
 
 export abstract class WindowedState<F extends Fold = Fold> implements Keeper {
@@ -49,7 +48,7 @@ export abstract class WindowedState<F extends Fold = Fold> implements Keeper {
   protected closedMs = 0
   readonly #task: TaskContext
   readonly #final: Forward | undefined
-  readonly #expiry: Expiry
+  readonly #committed: CommittedStore
   /** The windows before this time had expired at the last `take`. */
   #expiredMs = 0
 
@@ -63,7 +62,7 @@ export abstract class WindowedState<F extends Fold = Fold> implements Keeper {
     this.#final = out('final')
     const due = this.#final === undefined ? undefined : windows!.due
     this.clock = new WindowClock(task.undo, store, windows!.clock, due)
-    this.#expiry = new Expiry(committed, store.retentionMs! * DROP_STEP)
+    this.#committed = committed
   }
 
   /** Adds a record to those of its windows that are not before `closedMs`. */
@@ -117,7 +116,7 @@ export abstract class WindowedState<F extends Fold = Fold> implements Keeper {
 
   onCommitted(): void {
     this.cells.trim(this.clock.emittedToMs - this.store.reachMs)
-    this.#expiry.dropBefore(this.#expiredMs)
+    dropExpired(this.#committed, this.#expiredMs, this.store.retentionMs! * DROP_STEP)
   }
 }
 
