@@ -1,5 +1,8 @@
 /** Checks which registry issues the schema IDs after each way out of a move. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer, request } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { EXIT } from '../../cli/client/session.ts'
 import { modeOf } from '../../cli/commands/topics/schema-import.ts'
 import { httpTransport } from '../../libraries/schemas/http-transport.ts'
@@ -51,6 +54,40 @@ describe('chaos-tests/mirror: the ways out of a move with schemas', function () 
     assert.equal(await modeOf(registryOf(ours)), 'IMPORT')
   })
 
+  it('copies a schema as its warning advises', async () => {
+    await source.create('other')
+    await here.must(...create, '--topics', 'orders')
+    assert.match(await here.must('mirror', 'promote', ...HURRY), /only in the source, and repeat/)
+    await registryOf(theirs).register('other-value', { schema: '"int"' })
+    await registryOf(theirs).register('orders-value', { schema: '"long"' })
+    await here.must(...create)
+    assert.equal((await registryOf(ours).register('orders-value', { schema: '"long"' })).id, 2)
+  })
+
+  it('blocks only the topics that use an ID which both registries have issued', async () => {
+    await here.must('mirror', 'promote', ...HURRY)
+    for (const name of ['clash', 'referrer', 'free']) await source.create(name)
+    await registryOf(ours).register('orders-value', { schema: '"string"' })
+    const registry = registryOf(theirs)
+    await registry.register('clash-value', { schema: '{"type":"fixed","name":"Part","size":1}' })
+    const references = [{ name: 'Part', subject: 'clash-value', version: 1 }]
+    await registry.register('referrer-value', { schema: '["Part"]', references })
+    await registry.register('free-value', { schema: '"int"' })
+    const expectConflict = async (topic: string, ...words: string[]) => {
+      const { code, output } = await here.run(...words)
+      assert.deepEqual([code, output.includes(`subject ${topic}-value: it`)], [1, true], output)
+    }
+    for (const name of ['clash', 'referrer'])
+      await expectConflict(name, ...create, '--topics', name)
+    assert.match(await here.must(...create, '--topics', 'free'), /left out: .*clash-value/)
+    await here.must('mirror', 'promote', ...HURRY)
+    assert.deepEqual(await registryOf(ours).subjects(), ['free-value', 'orders-value'])
+    const { id } = await registryOf(ours).register('free-value', { schema: '"long"' })
+    await expectConflict('orders', 'mirror', 'back', ...HURRY)
+    await here.must('mirror', 'back', ...HURRY, '--exclude', 'orders')
+    assert.equal((await registry.version('free-value', 2))?.id, id)
+  })
+
   it('does not forget a registry that is in import mode', async () => {
     for (const words of [create, ['mirror', 'promote', ...HURRY]])
       assert.equal((await here.run(...words, ...NO_REGISTRY)).code, EXIT.usage)
@@ -65,6 +102,22 @@ describe('chaos-tests/mirror: the ways out of a move with schemas', function () 
     await here.must('mirror', 'back', ...HURRY)
     assert.deepEqual(await registryOf(theirs).subjects(true), ['orders-value'])
     assert.match(output, /warning: .*same IDs/)
+  })
+
+  it("fails the dry run if the source's registry has no import mode", async () => {
+    await here.must('mirror', 'promote', ...HURRY)
+    await registryOf(ours).register('orders-value', { schema: '"string"' })
+    const proxy = createServer(({ method, url }, response) => {
+      if (method !== 'GET') return response.writeHead(405).end()
+      return request(new URL(url!, theirs.urls[0]), (reply) =>
+        reply.pipe(response.writeHead(reply.statusCode!, reply.headers)),
+      ).end()
+    })
+    await once(proxy.listen(0, '127.0.0.1'), 'listening')
+    const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`
+    const { code, output } = await here.run('mirror', 'back', '--dry-run', '--source-registry', url)
+    proxy.close()
+    assert.deepEqual([code, /import mode.*orders-value/.test(output)], [1, true], output)
   })
 
   it('warns before it deletes the last copy of a topic', async () => {

@@ -17,8 +17,19 @@ import { awaitsPromotion, isServiceTopic, type MovedTopic, namesOf, selectorOf }
 const STOP_ISSUING =
   "put this cluster's registry in import mode, so that only the source's issues IDs"
 const SAME_IDS =
-  'if both registries get new schemas, they issue the same IDs, which blocks later moves. ' +
-  'Register schemas in only one of them'
+  'both registries accept schemas, and could issue the same IDs. Register new schemas only in the ' +
+  'source, and repeat `odradek mirror create` to copy them,'
+/** The subjects of TopicNameStrategy and TopicRecordNameStrategy. */
+const TOPIC_SUBJECT = /^(.+)-(?:key|value|\w+\.[\w.]+)$/
+
+/** Any topic may use a subject that is not named after one. */
+function neededBy({ topics }: Plan): (subject: string) => boolean {
+  const names = new Set(namesOf(topics))
+  return (subject) => {
+    const topic = TOPIC_SUBJECT.exec(subject)?.[1]
+    return topic === undefined || names.has(topic)
+  }
+}
 
 export interface SchemaSteps {
   /** Copies the schemas. */
@@ -65,12 +76,10 @@ export function planSchemas(
     const hasTakenOver = !wasImporting && topics.some(({ copy }) => copy && !awaitsPromotion(copy))
     const isSettled = hasTakenOver && topics.every(({ state }) => state !== 'copying')
     const use = isSettled ? undefined : await sourceUse(sides, from, topics, plan)
-    if (hasTakenOver && !isSettled) {
-      plan.warnings.push("the source's registry may reuse the IDs that this cluster's has issued")
-    }
     const options = {
       scope: hasTakenOver ? 'additions' : scope,
       isLast: use === undefined,
+      isNeeded: neededBy(plan),
     } as const
     const schemas = await planImport(from, to, options)
     await expectModeChanges(to, "this cluster's registry")
@@ -97,7 +106,7 @@ export function planSchemaReturn(
   plan: Plan,
 ): Promise<Pick<SchemaSteps, 'copy'> | undefined> {
   return withRegistries(sides, async (theirs, ours) => {
-    const schemas = await planImport(ours, theirs, { scope: 'additions' })
+    const schemas = await planImport(ours, theirs, { scope: 'additions', isNeeded: neededBy(plan) })
     if (schemas.changes.length > 0) {
       const advice =
         `. It lacks ${listed(schemas.additions)}. Register them there with the same IDs, or pass ` +

@@ -114,7 +114,10 @@ describe('cli/commands/topics/schema-import', () => {
     assert.deepEqual(await theirs.subjects(), ['new', 'part', 'whole'])
     assert.deepEqual(await theirs.call('GET', '/mode'), { mode: 'READWRITE' })
     assert.equal(await theirs.level(undefined), 'BACKWARD')
-    await planImport(older, ours)
+    for (const mode of ['READONLY', 'READWRITE']) {
+      await theirs.call('PUT', '/mode', { mode })
+      await planImport(older, ours)
+    }
   })
 
   it('copies the changed settings of a subject without new versions', async () => {

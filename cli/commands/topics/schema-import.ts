@@ -54,7 +54,12 @@ export interface ImportOptions {
   readonly scope?: 'all' | 'changes' | 'additions'
   /** False if a later import may bring the schemas that this user cannot see. */
   readonly isLast?: boolean
+  /** A conflict in a subject that is not needed leaves that version out, and stops nothing. */
+  readonly isNeeded?: (subject: string) => boolean
 }
+
+/** The registries have given one ID or version number to different schemas. */
+class Conflict extends UserError {}
 
 const nameOf = ({ subject, version }: Omit<Reference, 'name'>) =>
   `version ${version} of subject ${subject}`
@@ -116,6 +121,7 @@ class Planner {
   readonly versions = new Set<VersionBody>()
   /** The versions that are not soft-deleted, by subject. */
   readonly live = new Map<string, number[]>()
+  readonly #conflicting = new Set<string>()
   readonly #all: VersionBody[] = []
   readonly #fetched: FetchedVersions = new Map()
   readonly #source: RestClient
@@ -125,7 +131,7 @@ class Planner {
   constructor(source: RestClient, target: RestClient, options: ImportOptions) {
     this.#source = source
     this.#target = target
-    this.#options = { scope: 'all', isLast: true, ...options }
+    this.#options = { scope: 'all', isLast: true, isNeeded: () => true, ...options }
   }
 
   async plan(): Promise<void> {
@@ -148,7 +154,14 @@ class Planner {
     await this.#reserveIds(Math.max(highest?.id ?? 0, theirs?.highestId ?? 0), existing)
     const deletions: Step[] = []
     for (const version of this.versions) {
-      await this.#checking(nameOf(version), () => this.#planVersion(version, deletions))
+      const what = nameOf(version)
+      await this.#checking(what, () =>
+        this.#planVersion(version, deletions).catch((error: unknown) => {
+          if (!(error instanceof Conflict) || this.#options.isNeeded(version.subject)) throw error
+          this.#conflicting.add(what)
+          this.leftOut.push(`${what}, whose topic cannot move, because ${error.message}`)
+        }),
+      )
     }
     this.steps.push(...deletions.toReversed())
     const configured = allSubjects.filter(
@@ -251,6 +264,8 @@ class Planner {
       this.live.get(one.subject)?.includes(one.version)
     const deleted = isLive(given) && references?.find((one) => !isLive(one))
     if (deleted) throw new UserError(`it refers to ${nameOf(deleted)}, which is deleted`)
+    const missing = references?.map(nameOf).find((one) => this.#conflicting.has(one))
+    if (missing) throw new Conflict(`it refers to ${missing}, which has a conflicting ID`)
     const hash = await this.#hashOf(this.#source, given)
     const stored = await target.schema(id)
     const storedHash = stored
@@ -259,11 +274,11 @@ class Planner {
     const hasOtherMetadata =
       stored && JSON.stringify(submissionIn(stored).metadata) !== JSON.stringify(wanted.metadata)
     if ((storedHash ?? hash) !== hash || hasOtherMetadata) {
-      throw new UserError(`its ID ${id} has been given to another schema here`)
+      throw new Conflict(`its ID ${id} has been given to another schema here`)
     }
     const existing = await target.version(subject, version)
     if (existing && existing.id !== id)
-      throw new UserError(`it has ID ${id} there, and ID ${existing.id} here`)
+      throw new Conflict(`it has ID ${id} there, and ID ${existing.id} here`)
     if (existing && this.#options.scope === 'additions') return
     const wasLive = existing !== undefined && (await target.versions(subject)).includes(version)
     const [what, path] = [`${nameOf(given)} (ID ${id})`, `${subjectPath(subject)}/versions`]
