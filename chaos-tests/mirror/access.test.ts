@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import {
   type Acl,
   ANY,
+  CLUSTER_NAME,
   EVERYONE,
   isAclMatching,
   MATCH,
@@ -11,14 +12,9 @@ import {
 } from '../../base/security/acls.ts'
 import { SimRandom } from '../../base/sim/random.ts'
 import { chooseAcls } from '../../cli/mirror/acl-choice.ts'
-import {
-  AclSet,
-  describeAcl,
-  groupPattern,
-  isAllow,
-  topicPattern,
-} from '../../cli/mirror/acl-set.ts'
+import { AclSet, describeAcl, isAllow, patternOf, topicPattern } from '../../cli/mirror/acl-set.ts'
 import { addAcls, removeAcls } from '../../libraries/client/admin/acls.ts'
+import { changeMirror, mirrorStatus } from '../../libraries/client/admin/mirror.ts'
 import { alterQuotas, listQuotas } from '../../libraries/client/admin/quotas.ts'
 import { aclOf } from './party.ts'
 import { runCommand } from './sim-commands.ts'
@@ -87,16 +83,14 @@ describe('chaos-tests/mirror: copied permissions', function () {
     }
     for (let round = 0; round < 500; round++) {
       const acls = Array.from({ length: 8 }, generate)
-      const { chosen } = chooseAcls(new AclSet(acls), new AclSet([]), {
-        topics: [topicPattern('b1')],
-        readers: [groupPattern('b1')],
-        selected: [topicPattern(pick('*', 'a*', 'b*'))],
-        promoted: pick([], [topicPattern('a1')]),
-        others: [topicPattern('a1'), groupPattern('a1')],
+      const chosen = chooseAcls(new AclSet(acls), new AclSet([]), {
+        moving: [topicPattern('b1'), patternOf('group', 'b1'), topicPattern(pick('*', 'a*', 'b*'))],
+        others: [topicPattern('a1'), patternOf('group', 'a1')],
         hasOwn: random.chance(0.5),
       })
       const text = acls.map(describeAcl).join('\n')
-      assert.deepEqual(new AclSet(chosen).on(topicPattern('a1')), [], text)
+      for (const resource of ['topic', 'group'] as const)
+        assert.deepEqual(new AclSet(chosen).on(patternOf(resource, 'a1')), [], text)
       const requests = names.flatMap((name) => [
         aclOf('ann', 'read', 'topic', name),
         aclOf('ann', 'read', 'group', name),
@@ -104,7 +98,7 @@ describe('chaos-tests/mirror: copied permissions', function () {
       ])
       for (const request of requests) {
         const isPermitted = permits(chosen, request)
-        if (isPermitted || request.resourceName === 'b1')
+        if (isPermitted || ['b1', CLUSTER_NAME].includes(request.resourceName))
           assert.equal(isPermitted, permits(acls, request), `${describeAcl(request)} with\n${text}`)
       }
     }
@@ -127,12 +121,9 @@ describe('chaos-tests/mirror: copied permissions', function () {
       for (let round = 0; round < 200; round++) {
         const acls = pool.filter(() => random.chance(0.4))
         const hasOwn = random.chance(0.5)
-        const { chosen } = chooseAcls(new AclSet(acls, true), new AclSet([], true), {
-          topics: ['b1', 'b2'].map(topicPattern),
-          readers: [],
-          selected: [],
-          promoted: [],
-          others: [],
+        const chosen = chooseAcls(new AclSet(acls, true), new AclSet([], true), {
+          moving: ['b1', 'b2'].map(topicPattern),
+          others: hasOwn ? [patternOf('transactionalId', 'own')] : [],
           hasOwn,
         })
         const text = acls.map(describeAcl).join('\n')
@@ -197,7 +188,7 @@ describe('chaos-tests/mirror: copied permissions', function () {
       aclOf('ann', 'idempotentWrite', 'cluster'),
     ]
 
-    it(`move with the first topic of User:${user}, and then stay revoked`, () =>
+    it(`stay revoked when another topic of User:${user} moves`, () =>
       play([onTopics('*'), ...others], async (pair) => {
         const { here, source } = pair
         await source.commit('billing', 'a-orders', [0])
@@ -214,14 +205,83 @@ describe('chaos-tests/mirror: copied permissions', function () {
       }))
   }
 
-  it("include the second team's, with a warning about All on the cluster", () => {
-    const needed = [aclOf('bob', 'write', 'topic', 'b-*'), aclOf('bob', 'write', 'transactionalId')]
-    return play([...needed, aclOf('bob', 'all', 'cluster')], async (pair) => {
+  it("include the second team's, even if it has begun to use a promoted topic", () => {
+    const needed = [
+      aclOf('bob', 'write', 'topic', 'b-*'),
+      aclOf('bob', 'write', 'transactionalId'),
+      aclOf('bob', 'all', 'cluster'),
+    ]
+    return play([], async (pair) => {
       await runCommand(pair, { command: 'create', topics: ['a-*'] })
       await runCommand(pair, { command: 'promote' })
-      const plan = await runCommand(pair, { command: 'create', topics: ['b-*'] })
-      assert.match(plan, /warning: .*User:bob all on literal cluster/)
+      await pair.here.transactional('a-writer')
+      await addAcls(pair.source.requests, [...needed, aclOf('bob', 'read', 'topic', 'a-orders')])
+      await runCommand(pair, { command: 'create', topics: ['b-*'] })
       await assertAcls(pair, needed)
     })
   })
+
+  it('do not reach a transactional ID that is in use here', () =>
+    play([aclOf('bob', 'write', 'transactionalId')], async (pair) => {
+      await pair.here.create('salaries')
+      await pair.here.transactional('payroll')
+      const plan = await runCommand(pair, { command: 'create' })
+      assert.match(plan, /warning: .*odradek acl allow write --user=bob --transactional-id="\*"/)
+      await assertAcls(pair, [])
+    }))
+
+  for (const [first, second] of [
+    ['*', '*'],
+    ['*', 'a-*'],
+    ['a-*', '*'],
+  ] as const) {
+    it(`stay revoked from --topics ${first} to ${second}, until the mirror is deleted`, () => {
+      const acls = [aclOf('ann', 'read', 'topic')]
+      return play(acls, async (pair) => {
+        const { here, cluster, nodes } = pair
+        await runCommand(pair, { command: 'create', topics: [first] })
+        await removeAcls(here.requests, await here.acls())
+        cluster.kill(nodes[0]!)
+        cluster.start(nodes[0]!)
+        assert.match(
+          await runCommand(pair, { command: 'create', topics: [second] }),
+          /warning: .*undo/,
+        )
+        assert.deepEqual(await here.acls('a-orders'), [])
+        const { id: mirrorId } = (await mirrorStatus(here.requests))!
+        await changeMirror(here.requests, 'delete', { mirrorId })
+        await runCommand(pair, { command: 'create' })
+        await assertAcls(pair, acls)
+      })
+    })
+  }
+
+  it('include the replacement of an ACL that both clusters have deleted', () => {
+    const [wide, narrow] = [aclOf('ann', 'all', 'topic'), aclOf('ann', 'read', 'topic', 'a-*')]
+    return play([wide], async (pair) => {
+      await runCommand(pair, { command: 'create' })
+      for (const { requests } of [pair.here, pair.source]) await removeAcls(requests, [wide])
+      await addAcls(pair.source.requests, [narrow])
+      await runCommand(pair, { command: 'promote' })
+      await assertAcls(pair, [narrow])
+    })
+  })
+
+  it('leave out a quota of zero, which Kafka 2.8 accepts', () =>
+    play([], async (pair) => {
+      const entity = [{ entityType: 'user', entityName: 'ann' }]
+      const quota = {
+        type: 'ClientQuotaRecord',
+        entity,
+        key: 'producer_byte_rate',
+        value: 0,
+        remove: false,
+      } as const
+      await pair.sourceNode.running!.member.controller.decide(() => ({
+        records: [quota],
+        result: 0,
+      }))
+      const plan = await runCommand(pair, { command: 'create' })
+      assert.match(plan, /left out: the quota producer_byte_rate=0/)
+    }))
 })

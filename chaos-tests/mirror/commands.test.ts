@@ -216,28 +216,21 @@ describe('chaos-tests/mirror: the commands', function () {
   )
 
   it(
-    "keep what a team's users may do, unless this cluster has applications of its own",
+    'copy the ACLs on the cluster, unless it has topics of its own',
     play(async (pair) => {
       const { here, source } = pair
       for (const name of ['a-orders', 'b-orders']) await source.create(name)
-      const needed = [
-        aclOf('app', 'write', 'transactionalId'),
-        aclOf('app', 'read', 'group'),
-        aclOf('app', 'create', 'cluster'),
-        aclOf('app', 'describe', 'cluster'),
-        { ...aclOf('*', 'all', 'group', 'secret'), permissionType: PERMISSIONS.deny },
-      ]
-      const others = [aclOf('app', 'alter', 'cluster'), aclOf('bob', 'read', 'group')]
-      await addAcls(source.requests, [...needed, ...others, aclOf('app', 'all', 'topic')])
+      await addAcls(source.requests, [aclOf('app', 'all', 'cluster')])
       await here.create('salaries')
       const plan = await runCommand(pair, { command: 'create', topics: ['a-*'], dryRun: true })
-      assert.match(plan, /warning: .*User:app describe on literal cluster/)
+      assert.match(plan, /warning: .*odradek acl allow all --user=app --cluster/)
+      assert.deepEqual(plan.match(/(?<=add the ACL allow User:app )\w+/g), [
+        'create',
+        'idempotentWrite',
+      ])
       await deleteTopic(here.requests, 'salaries')
       await runCommand(pair, { command: 'create', topics: ['a-*'] })
-      assert.deepEqual(
-        (await here.acls()).map(describeAcl).sort(),
-        [...needed, aclOf('app', 'all', 'topic', 'a-*')].map(describeAcl).sort(),
-      )
+      assert.deepEqual(await here.acls(), await source.acls())
     }),
   )
 

@@ -3,9 +3,9 @@
  * topic's state, records and position, and which ACLs each cluster may have.
  */
 import assert from 'node:assert/strict'
-import { RESOURCES } from '../../base/security/acls.ts'
+import { type Acl, PATTERNS, RESOURCES } from '../../base/security/acls.ts'
 import { SimRandom } from '../../base/sim/random.ts'
-import { describeAcl } from '../../cli/mirror/acl-set.ts'
+import { describeAcl, topicPattern } from '../../cli/mirror/acl-set.ts'
 import { statesOf, type TopicState } from '../../cli/mirror/states.ts'
 import { addAcls, removeAcls } from '../../libraries/client/admin/acls.ts'
 import { alterConfigs } from '../../libraries/client/admin/configs.ts'
@@ -27,11 +27,15 @@ const TEAMS = ['a', 'b']
 const OWN_TOPIC = 'b-salaries'
 const RETENTION_MS = '604800000'
 
+const covers = ({ patternType, resourceName }: Acl, name: string) =>
+  patternType === PATTERNS.prefixed ? name.startsWith(resourceName) : name === resourceName
+
 class MoveModel {
   readonly history: string[] = []
   readonly #pair: SimPair
   readonly #random: SimRandom
   readonly #topics: Topic[] = []
+  readonly #revoked: Acl[] = []
 
   constructor(pair: SimPair, seed: number) {
     this.#pair = pair
@@ -104,7 +108,9 @@ class MoveModel {
     this.history.push(`${action} ${name} (${state})`)
     if (action === 'revoke') {
       const acl = this.#pick(await here.acls())
-      if (acl !== undefined) await removeAcls(here.requests, [acl])
+      if (acl === undefined) return
+      await removeAcls(here.requests, [acl])
+      this.#revoked.push(acl)
     } else if (action === 'shorten' && state === 'promoted') {
       await alterConfigs(here.requests, { topic: name }, { 'retention.ms': 86_400_000 })
     } else if (action === 'delete' && ['copying', 'promoted', 'returned'].includes(state)) {
@@ -138,21 +144,25 @@ class MoveModel {
     for (const topic of this.#of(team, 'promoted', 'new')) topic.state = 'returned'
   }
 
-  /** After every interruption, a new ACL must be in the plan, and be of a moving topic or user. */
+  /** After every interruption, a new ACL must be in the plan, and undo no revocation. */
   async #run(invocation: Invocation, copied: readonly Topic[] = []): Promise<void> {
     const { here, source } = this.#pair
     this.history.push(JSON.stringify(invocation))
     const known = new Set((await here.acls()).map(describeAcl))
     const sourceAcls = await source.acls()
+    const selection =
+      invocation.command === 'create'
+        ? invocation.topics!
+        : (await mirrorStatus(here.requests))!.source.include
+    // A selected prefix also covers the names that have no topic here.
+    const isFree = ({ name, state }: Topic) =>
+      state === 'discarded' && selection.includes(`${name[0]}-*`)
     const others = [
       OWN_TOPIC,
-      ...this.#topics.flatMap((one) => (copied.includes(one) ? [] : one.name)),
+      ...this.#topics.flatMap((one) => (copied.includes(one) || isFree(one) ? [] : one.name)),
     ]
     const aclsOfOthers = () => Promise.all(others.map((name) => here.acls(name)))
     const before = await aclsOfOthers()
-    const movedUsers = TEAMS.filter(
-      (team) => this.#of(team, 'promoted', 'returned', 'deleted').length > 0,
-    ).flatMap((team) => [`User:${team}`, 'User:root'])
     await runInterrupted(this.#pair, invocation, async (output) => {
       for (const acl of await here.acls()) {
         const text = describeAcl(acl)
@@ -160,18 +170,25 @@ class MoveModel {
         known.add(text)
         assert.notEqual(invocation.command, 'back', text)
         assert.ok(output.includes(`plan: add the ACL ${text}`), text)
-        if (acl.resourceType === RESOURCES.topic) continue
-        assert.equal(acl.resourceType, RESOURCES.transactionalId, text)
-        assert.ok(!movedUsers.includes(acl.principal), text)
+        assert.notEqual(acl.resourceType, RESOURCES.cluster, text)
+        assert.ok(!this.#isRevoked(acl), text)
       }
       assert.deepEqual(await source.acls(), sourceAcls)
       assert.deepEqual(await aclsOfOthers(), before)
     })
     for (const { name } of copied) {
-      const usersOf = async (party: Party) =>
-        new Set((await party.acls(name)).map((acl) => acl.principal))
-      assert.deepEqual(await usersOf(here), await usersOf(source), name)
+      const users = (await here.acls(name)).map(({ principal }) => principal)
+      for (const acl of await source.acls(name)) {
+        const isRevoked = this.#isRevoked({ ...acl, ...topicPattern(name) })
+        assert.ok(isRevoked || users.includes(acl.principal), `${acl.principal} on ${name}`)
+      }
     }
+  }
+
+  #isRevoked(acl: Acl): boolean {
+    return this.#revoked
+      .filter((one) => one.principal === acl.principal && one.resourceType === acl.resourceType)
+      .some((one) => covers(one, acl.resourceName) || covers(acl, one.resourceName))
   }
 
   async #check(): Promise<void> {

@@ -149,9 +149,16 @@ describe('chaos-tests/mirror: a staged move from Apache Kafka', function () {
     const { mayBeOpen } = await AclSet.read({ ...kafka, name: 'Kafka', isSource: true })
     assert.equal(mayBeOpen, true)
     const acls = await here.acls()
-    assert.equal(acls.length, 4, plan)
-    for (const acl of acls)
-      assert.ok(acl.resourceName.startsWith('a-') && plan.includes(describeAcl(acl)))
+    for (const acl of acls) assert.ok(plan.includes(describeAcl(acl)), plan)
+    const others = acls.filter(({ resourceName }) => !resourceName.startsWith('a-'))
+    assert.deepEqual(others.map(describeAcl).sort(), [
+      describeAcl(aclOf('root', 'create', 'cluster')),
+      describeAcl(aclOf('root', 'idempotentWrite', 'cluster')),
+    ])
+    assert.equal(acls.length - others.length, 4, plan)
+    const [command] = /acl allow describe --user=mirror .*/.exec(plan)!
+    await here.must(...command.split(' '))
+    assert.ok(!(await here.must(...create, '--dry-run')).includes(command))
     assert.match(await here.must('mirror', 'promote', ...HURRY), /same IDs.*b-orders/)
     await assertSame(kafka, here, ['a-orders', 'a-retired'])
     assert.equal(await register(theirs, 'second'), 2)
@@ -199,5 +206,6 @@ describe('chaos-tests/mirror: a staged move from Apache Kafka', function () {
     for (const name of ['a-orders', 'a-newer']) await here.cluster.refresh(name)
     await assertSame(kafka, here, ['a-orders', 'a-newer'])
     assert.equal(await register(ours, 'fifth'), 5)
+    assert.ok((await here.acls()).every(({ principal }) => principal !== READER.principal))
   })
 })

@@ -42,7 +42,14 @@ export const BUGS: readonly Bug[] = [
     id: 'mirror-copy-all-acls',
     name: "a mirror copies the ACLs of other teams' topics",
     file: 'cli/mirror/acl-choice.js',
-    mutation: rewrite('@.within([...@, ...@])', '$1.valid'),
+    mutation: rewrite('@.within(@)', '$1.valid'),
+    test: MIRROR_COMMANDS,
+  },
+  {
+    id: 'mirror-restore-revoked',
+    name: 'a mirror copies an ACL again that was deleted here',
+    file: 'cli/mirror/access-plan.js',
+    mutation: rewrite('!@(@)', 'true'),
     test: MIRROR_COMMANDS,
   },
   {

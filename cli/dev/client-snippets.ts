@@ -2,6 +2,7 @@
  * The configuration snippets that `odradek dev --secure` prints for each client. `npm run interop
  * -- --secured` runs them exactly as printed.
  */
+import { shellWord } from '../output.ts'
 import { type DevSecurity, MECHANISM } from './dev-security.ts'
 
 export interface ClientLines {
@@ -127,9 +128,3 @@ function librdkafkaLiteral(address: string, security: DevSecurity): string {
 
 /** Formats a string literal that is valid in both Python and JavaScript. */
 const quoted = (text: string) => `'${text.replace(/['\\]/g, '\\$&')}'`
-
-/** Quotes a shell argument, preferring double quotes because cmd.exe supports no others. */
-function shellWord(text: string): string {
-  if (/^[\w./:-]+$/.test(text)) return text
-  return /["$`!]/.test(text) ? `'${text.replaceAll("'", "'\\''")}'` : `"${text}"`
-}

@@ -1,54 +1,59 @@
 /** Plans the ACLs, quotas and group settings that are copied with the topics. */
 import { forEachConcurrently } from '../../base/concurrency.ts'
 import { type Acl, aclKey, aclWords, RESOURCES } from '../../base/security/acls.ts'
+import { quotaKey } from '../../base/security/quotas.ts'
 import { counted } from '../../base/units.ts'
 import { INVALID_REQUEST } from '../../base/wire/errors.ts'
-import type { MirrorGroup } from '../../base/wire/messages/mirror.ts'
+import type { Revocation } from '../../base/wire/messages/mirror.ts'
+import { entityOf } from '../../kafka/metadata/image/quota-entities.ts'
 import { addAcls } from '../../libraries/client/admin/acls.ts'
 import { alterConfigs, readConfigs } from '../../libraries/client/admin/configs.ts'
-import { alterQuotas, listQuotas } from '../../libraries/client/admin/quotas.ts'
+import { mirrorStatus } from '../../libraries/client/admin/mirror.ts'
+import { alterQuotas, listQuotas, onWire } from '../../libraries/client/admin/quotas.ts'
 import type { AdminRequests } from '../../libraries/client/admin/requests.ts'
+import { readMetadata } from '../../libraries/client/admin/topics.ts'
+import { transactionsOfNode } from '../../libraries/client/admin/transactions.ts'
 import type { Quota } from '../../libraries/client/admin/types.ts'
 import { listUsers } from '../../libraries/client/admin/users.ts'
 import { hasCode } from '../../libraries/client/errors.ts'
-import { chooseAcls } from './acl-choice.ts'
+import { chooseAcls, undoesAny } from './acl-choice.ts'
 import {
   AclSet,
   ALLOW_EVERYONE,
+  commandOf,
   describeAcl,
-  groupPattern,
   isAllow,
+  isOn,
   type Pattern,
+  patternOf,
   topicPattern,
 } from './acl-set.ts'
-import { allGroups, CONCURRENT_REQUESTS, groupsIn } from './groups.ts'
+import { allGroups, CONCURRENT_REQUESTS } from './groups.ts'
 import { expectPermissions, hiddenTopics } from './permissions.ts'
 import { linesOf, type Plan } from './plan.ts'
 import { isRejection, listed, type Side, type Sides } from './sides.ts'
-import { isServiceTopic, type MovedTopic, namesOf, selectorOf, type TopicState } from './states.ts'
+import { type MovedTopic, namesOf, selectorOf } from './states.ts'
 
 const ACLS_PER_REQUEST = 1000
+const ONLY_IN_SOURCE = ['uncopied', 'discarded']
 
 export interface AccessPlan {
   readonly acls: readonly Acl[]
   readonly quotas: readonly Quota[]
   readonly groupSettings: readonly { group: string; name: string; value: string }[]
-  /** The number of groups that read the topics. */
-  readonly groupCount: number
-}
-
-interface Survey {
-  readonly topics: readonly MovedTopic[]
-  /** The source's positions in all topics. */
-  readonly groups: readonly MirrorGroup[]
-  /** Whether the mirror is new, so that `topics` lacks the own topics that this user cannot see. */
-  readonly isNew: boolean
 }
 
 /** Plans for the topics of `plan`, and adds a line for each entry. Nothing here is replaced. */
-export async function planAccess(sides: Sides, survey: Survey, plan: Plan): Promise<AccessPlan> {
+export async function planAccess(
+  sides: Sides,
+  all: readonly MovedTopic[],
+  readers: readonly string[],
+  plan: Plan,
+): Promise<AccessPlan> {
   const { here, source, definition } = sides
   const [ours, theirs] = await Promise.all([AclSet.read(here), AclSet.read(source)])
+  // This is read after the ACLs, so that it includes the deletion of any that they lack.
+  const revoked = (await mirrorStatus(here.requests))?.revoked ?? []
   const isSelected = selectorOf(definition)
   const names = new Set(namesOf(plan.topics))
   // A list of topics omits those that the user may not describe, but ACLs give their names away.
@@ -57,37 +62,29 @@ export async function planAccess(sides: Sides, survey: Survey, plan: Plan): Prom
   const missed = listed(await hiddenTopics(source, named.filter(isSelected)), 20)
   if (missed !== '')
     plan.leftOut.push(`any topics that this user may not describe in the source, among: ${missed}`)
-  if (hidden.length > 0)
-    plan.leftOut.push('the ACLs that could match topics which this user may not describe here')
 
-  const others = survey.topics.filter(
-    ({ name, state }) => !names.has(name) && !(state === 'uncopied' && isServiceTopic(name)),
-  )
-  const othersIn = (...states: TopicState[]) => others.filter(({ state }) => states.includes(state))
-  const isShared = hidden.length > 0 || othersIn('uncopied', 'discarded').length < others.length
-  const isWhole = !isShared && isSelected('*')
-  const readers = new Set(groupsIn(survey.groups, [...names]).map(({ groupId }) => groupId))
-  // A group that already runs here keeps its permissions, even if it reads the new topics too.
+  const others = all.filter((one) => !names.has(one.name) && !ONLY_IN_SOURCE.includes(one.state))
+  const hasOwn = hidden.length > 0 || others.some(({ state }) => state === 'own' || state === 'new')
   const local = new Set(namesOf(await allGroups(here.requests)))
-  const move = {
-    topics: [...names].map(topicPattern),
-    readers: [...readers].filter((name) => !local.has(name)).map(groupPattern),
-    // An ACL can express only a name or a prefix.
-    selected: named.filter((name) => isSelected(name) && !/\*./.test(name)).map(topicPattern),
-    promoted: namesOf(othersIn('promoted', 'returning', 'returned', 'deleted')).map(topicPattern),
-    others: [...namesOf(others), ...hidden].map(topicPattern).concat([...local].map(groupPattern)),
-    hasOwn: othersIn('own').length > 0 || (survey.isNew && hidden.length > 0),
-  }
-  const { chosen, needed, isMoving } = chooseAcls(theirs, ours, move)
-  const acls = planAcls(ours, theirs, isWhole ? theirs.valid : chosen, new Set(needed), plan)
-  warnOfLockouts(ours, theirs, [...move.topics, ...move.readers], plan)
-  plan.warnings = plan.warnings.concat(exposureOf(theirs, ours, here, [...names]))
+  const groups = namesOf(await allGroups(source.requests)).filter((name) => !local.has(name))
+  const groupPattern = (name: string) => patternOf('group', name)
+  // An ACL can express only a name or a prefix.
+  const selected = named.filter((name) => isSelected(name) && !/\*./.test(name))
+  const inUse = hasOwn ? [...local].map(groupPattern).concat(await transactionalIdsOf(here)) : []
+  const chosen = chooseAcls(theirs, ours, {
+    moving: [...names, ...selected].map(topicPattern).concat(groups.map(groupPattern)),
+    others: [...namesOf(others), ...hidden].map(topicPattern).concat(inUse),
+    hasOwn,
+  })
+  const acls = planAcls(ours, theirs, chosen, revoked, plan)
+  if (hasOwn && acls.some(isOn('transactionalId')))
+    plan.warnings.push('the ACLs may match transactional IDs that this user cannot describe here')
+  const after = new AclSet([...ours.valid, ...acls], ours.mayBeOpen)
+  const used = [...names].map(topicPattern).concat(readers.map(groupPattern))
+  warnOfLockouts(after, theirs, used, plan)
+  plan.warnings = plan.warnings.concat(exposureOf(theirs, after, here, [...names]))
 
-  const quotas = await planQuotas(
-    sides,
-    (user) => !isShared || (typeof user === 'string' && isMoving(`User:${user}`)),
-    plan,
-  )
+  const quotas = await planQuotas(sides, hasOwn, revoked, plan)
   const known = new Set(namesOf(await readList(here, 'SCRAM users', listUsers, plan)))
   const missing = namesOf(await readList(source, 'SCRAM users', listUsers, plan)).filter(
     (name) => !known.has(name),
@@ -95,19 +92,24 @@ export async function planAccess(sides: Sides, survey: Survey, plan: Plan): Prom
   if (missing.length > 0) {
     plan.leftOut.push(`the SCRAM users ${listed(missing, 100)}, whose passwords cannot be read`)
   }
-  const positioned = new Set(survey.groups.map(({ groupId }) => groupId))
-  const groups = namesOf(await allGroups(source.requests)).filter(
-    (name) => !local.has(name) && (isWhole || readers.has(name) || !positioned.has(name)),
-  )
-  const groupSettings = await planGroupSettings(source, here, groups, plan)
-  return { acls, quotas, groupSettings, groupCount: readers.size }
+  return { acls, quotas, groupSettings: await planGroupSettings(source, here, groups, plan) }
+}
+
+function transactionalIdsOf({ requests }: Side): Promise<Pattern[]> {
+  return requests.retried(async () => {
+    const { brokers } = await readMetadata(requests, [])
+    const lists = await Promise.all(
+      brokers.map((it) => transactionsOfNode(requests, it.nodeId, {})),
+    )
+    return lists.flat().map(({ transactionalId }) => patternOf('transactionalId', transactionalId))
+  })
 }
 
 function planAcls(
   ours: AclSet,
   theirs: AclSet,
   wanted: readonly Acl[],
-  needed: ReadonlySet<Acl>,
+  revoked: readonly Revocation[],
   { changes, leftOut, warnings }: Plan,
 ): Acl[] {
   if (theirs.absence && !theirs.mayBeOpen) leftOut.push(`the ACLs, because ${theirs.absence}`)
@@ -115,15 +117,26 @@ function planAcls(
     if (wanted.length > 0) leftOut.push(`${counted(wanted.length, 'ACL')}, because ${ours.absence}`)
     return []
   }
-  const added = wanted.filter((acl) => !ours.implies(acl))
+  const deleted = revoked.flatMap(({ acl }) => acl ?? [])
+  const isRevoked = undoesAny(deleted, theirs)
+  const [present, original] = [new Set(ours.valid.map(aclKey)), new Set(theirs.valid.map(aclKey))]
+  // A narrowed ACL beside its original would keep the access when the original is deleted.
+  const missing = wanted.filter((acl) =>
+    original.has(aclKey(acl)) ? !present.has(aclKey(acl)) : !ours.implies(acl),
+  )
+  // Mutation test: mirror-restore-revoked
+  const added = missing.filter((acl) => !isRevoked(acl))
+  for (const acl of missing.filter(isRevoked))
+    warnings.push(`an ACL is left out, because it would undo a deletion here: ${commandOf(acl)}`)
   const copied = new Set(wanted.map(aclKey))
   for (const acl of added) changes.push(`add the ACL ${describeAcl(acl)}`)
   for (const acl of theirs.invalid) leftOut.push(`an invalid ACL: ${describeAcl(acl)}`)
   for (const acl of theirs.valid) {
     if (copied.has(aclKey(acl)) || ours.implies(acl)) continue
-    const text = describeAcl(acl)
-    if (needed.has(acl)) warnings.push(`applications may need this ACL, which is left out: ${text}`)
-    else leftOut.push(`an ACL that reaches beyond the copied topics: ${text}`)
+    if (isRevoked(acl)) leftOut.push(`an ACL that was deleted here: ${describeAcl(acl)}`)
+    else if (acl.resourceType === RESOURCES.topic)
+      leftOut.push(`an ACL that reaches beyond the copied topics: ${commandOf(acl)}`)
+    else warnings.push(`applications may need this ACL, which is left out: ${commandOf(acl)}`)
   }
   return added
 }
@@ -150,9 +163,7 @@ export function exposureOf(
   const notes = names.flatMap((name) => {
     const pattern = topicPattern(name)
     if (from.mayBeOpen && !from.guards(pattern)) return []
-    const getsAcls = !side.isSource && !to.absence && from.on(pattern).length > 0
-    if (!to.guards(pattern) && !getsAcls)
-      return { name, text: `${side.name} may let everyone use these topics` }
+    if (!to.guards(pattern)) return { name, text: `${side.name} may let everyone use these topics` }
     return to
       .on(pattern)
       .filter((acl) => isAllow(acl) && !from.implies(acl))
@@ -182,7 +193,8 @@ async function readList<T>(
 
 async function planQuotas(
   { here, source }: Sides,
-  isMoving: (user: Quota['entity']['user']) => boolean,
+  hasOwn: boolean,
+  revoked: readonly Revocation[],
   plan: Plan,
 ): Promise<Quota[]> {
   const theirs = await readList(source, 'quotas', listQuotas, plan)
@@ -192,18 +204,19 @@ async function planQuotas(
   const ours = new Map(
     (await listQuotas(here.requests)).map((one) => [keyOf(one.entity), one.limits]),
   )
+  const deleted = new Set(revoked.map(({ quota }) => quota))
   const quotas: Quota[] = []
   for (const { entity, limits } of theirs) {
     const added: Record<string, number> = {}
     for (const [name, value] of Object.entries(limits)) {
-      const [quota, own] = [
-        `the quota ${name}=${value} of ${keyOf(entity)}`,
-        ours.get(keyOf(entity))?.[name],
-      ]
+      const quota = `the quota ${name}=${value} of ${keyOf(entity)}`
+      const own = ours.get(keyOf(entity))?.[name]
       if (own === value) continue
-      if (own !== undefined || !isMoving(entity.user)) {
-        const reason =
-          own === undefined ? 'it could limit other applications' : `this cluster has ${own}`
+      const reason =
+        (own !== undefined && `this cluster has ${own}`) ||
+        (deleted.has(`${name} ${quotaKey(entityOf(onWire(entity)))}`) && 'it was deleted here') ||
+        (hasOwn && typeof entity.user !== 'string' && 'it could limit other applications')
+      if (reason) {
         plan.leftOut.push(`${quota}, as ${reason}`)
         continue
       }

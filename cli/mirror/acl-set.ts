@@ -5,9 +5,11 @@ import {
   ANY,
   aclKey,
   aclWords,
+  OPERATIONS,
   PATTERNS,
   PERMISSIONS,
   RESOURCES,
+  type Resource,
   WILDCARD,
 } from '../../base/security/acls.ts'
 import { SECURITY_DISABLED } from '../../base/wire/errors.ts'
@@ -16,6 +18,7 @@ import { findAcls } from '../../libraries/client/admin/acls.ts'
 import { readConfigs } from '../../libraries/client/admin/configs.ts'
 import { readMetadata } from '../../libraries/client/admin/topics.ts'
 import { hasCode } from '../../libraries/client/errors.ts'
+import { shellWord } from '../output.ts'
 import { isRejection, type Side } from './sides.ts'
 
 export const ALLOW_EVERYONE = 'allow.everyone.if.no.acl.found'
@@ -40,12 +43,16 @@ export function topicPattern(name: string): Pattern {
   return { resourceType: RESOURCES.topic, resourceName: prefix ?? name, patternType }
 }
 
-export function groupPattern(resourceName: string): Pattern {
-  return { resourceType: RESOURCES.group, resourceName, patternType: PATTERNS.literal }
+export function patternOf(resource: Resource, resourceName: string): Pattern {
+  return { resourceType: RESOURCES[resource], resourceName, patternType: PATTERNS.literal }
+}
+
+export function isOn(...resources: Resource[]): (pattern: Pattern) => boolean {
+  return ({ resourceType }) => resources.some((one) => RESOURCES[one] === resourceType)
 }
 
 /** Returns '' for the wildcard, and undefined for a single name. */
-export function prefixOf({ resourceName, patternType }: Pattern): string | undefined {
+function prefixOf({ resourceName, patternType }: Pattern): string | undefined {
   if (patternType === PATTERNS.prefixed) return resourceName
   return resourceName === WILDCARD ? '' : undefined
 }
@@ -70,6 +77,20 @@ export function describeAcl(acl: Acl): string {
   const { permission, principal, operation, resource, name, pattern, host } = aclWords(acl)
   const from = host === WILDCARD ? '' : ` from ${host}`
   return `${permission} ${principal} ${operation} on ${pattern} ${resource} ${name}${from}`
+}
+
+/** Returns the command that adds an ACL, or its description if `odradek acl` cannot express it. */
+export function commandOf(acl: Acl): string {
+  const { permission, principal, operation, resource, name, pattern, host } = aclWords(acl)
+  const [, type, user] = /^(User|Role):(.+)$/.exec(principal) ?? []
+  if (!type || isOn('user', 'delegationToken')(acl)) return describeAcl(acl)
+  const options = [
+    `--${type.toLowerCase()}=${shellWord(user!)}`,
+    resource === 'cluster' ? '--cluster' : `--${resource.replace('Id', '-id')}=${shellWord(name)}`,
+  ]
+  if (pattern === 'prefixed') options.push('--prefix')
+  if (host !== WILDCARD) options.push(`--host=${shellWord(host)}`)
+  return `odradek acl ${permission} ${operation} ${options.join(' ')}`
 }
 
 export class AclSet {
@@ -103,7 +124,7 @@ export class AclSet {
   /** Returns the topics that the ACLs name, in the notation of `--topics`. */
   topicNames(): string[] {
     return this.valid
-      .filter(({ resourceType }) => resourceType === RESOURCES.topic)
+      .filter(isOn('topic'))
       .map((acl) => prefixOf(acl)?.concat('*') ?? acl.resourceName)
   }
 
@@ -114,10 +135,12 @@ export class AclSet {
     return acls.map((acl) => ({ ...acl, resourceName, patternType }))
   }
 
-  /** Whether the cluster has this ACL, possibly with a wider pattern. */
+  /** Whether the cluster has this ACL, possibly with a wider pattern or for all operations. */
   implies(acl: Acl): boolean {
-    const fields = ['principal', 'host', 'operation', 'permissionType'] as const
-    const isSame = (one: Acl) => fields.every((field) => one[field] === acl[field])
+    const fields = ['principal', 'host', 'permissionType'] as const
+    const isSame = (one: Acl) =>
+      fields.every((field) => one[field] === acl[field]) &&
+      [acl.operation, OPERATIONS.all].includes(one.operation)
     return keysOf(acl).some((key) => this.#byPattern.get(key)?.some(isSame))
   }
 

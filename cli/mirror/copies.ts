@@ -14,7 +14,6 @@ export async function planCopies(
   sides: Sides,
   all: readonly MovedTopic[],
   topics: readonly MovedTopic[],
-  isNew = false,
 ) {
   const { here, source } = sides
   const names = namesOf(topics)
@@ -33,11 +32,11 @@ export async function planCopies(
   })
   const plan = await planTopics(source, here, wanted)
   await expectPermissions(here, { topics: { alterConfigs: namesOf(reconfigured(plan)) } })
-  const originals = new Set(namesOf(all.filter(({ theirs }) => theirs)))
-  const groups = await readPositions(source.requests, originals, false)
+  const groups = await readPositions(source.requests, new Set(namesOf(plan.topics)), false)
   plan.warnings.push(...(await unverifiedGroups(source.requests)))
-  const access = await planAccess(sides, { topics: all, groups, isNew }, plan)
-  return { plan: { ...plan, ...access }, groups }
+  const readers = groups.map(({ groupId }) => groupId)
+  const access = await planAccess(sides, all, readers, plan)
+  return { plan: { ...plan, ...access, groupCount: groups.length }, groups }
 }
 
 export async function applyCopies({ here }: Sides, mirrorId: string, plan: Plan & AccessPlan) {

@@ -108,7 +108,7 @@ async function planCreate(sides: Sides, old: MirrorStatus | null, options: Creat
   const { source, definition } = sides
   const topics = await surveyTopics(sides, old)
   const { copied, discarded, skipped } = choose(sides, topics, options)
-  const { plan } = await planCopies(sides, topics, copied, old === null)
+  const { plan } = await planCopies(sides, topics, copied)
   const { leftOut, warnings } = plan
   leftOut.push(...linesOf(skipped))
   for (const name of discarded) plan.changes.push(`delete the copy of the excluded topic ${name}`)

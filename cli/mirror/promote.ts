@@ -10,7 +10,6 @@ import { EXIT } from '../client/session.ts'
 import { modeOf } from '../commands/topics/schema-import.ts'
 import { type Format, printResult, printStatus } from '../output.ts'
 import { applyCopies, planCopies } from './copies.ts'
-import { groupsIn } from './groups.ts'
 import { Approval, linesOf } from './plan.ts'
 import {
   type Ends,
@@ -124,7 +123,7 @@ async function planPromotion(
   const status = await expectStatus(sides.here.requests)
   const topics = await surveyTopics(sides, status)
   const { chosen, skipped } = choose(sides, topics, options)
-  const { plan, groups: positions } = await planCopies(sides, topics, chosen)
+  const { plan, groups } = await planCopies(sides, topics, chosen)
   const names = new Set(namesOf(plan.topics))
   for (const topic of chosen.filter(({ name, copy }) => copy && !names.has(name))) {
     const reason = hasOriginal(topic)
@@ -134,8 +133,8 @@ async function planPromotion(
   }
   plan.leftOut.push(...linesOf(skipped))
   for (const name of names) plan.changes.push(`promote topic ${name}`)
-  const groups = known ?? groupsIn(positions, [...names])
-  for (const { groupId } of groups) plan.changes.push(`copy the positions of group ${groupId}`)
+  for (const { groupId } of known ?? groups)
+    plan.changes.push(`copy the positions of group ${groupId}`)
   const after = topics.map(
     (one): MovedTopic => (names.has(one.name) ? { ...one, state: 'promoted' } : one),
   )

@@ -29,6 +29,7 @@ import {
   isMirrored,
   mirrorOf,
   returnNote,
+  revocationsOf,
   storedAnchors,
   type TopicRole,
   topicRoles,
@@ -227,6 +228,7 @@ export class MirrorService {
         const notes = RETURN_NOTES.map((note) => [note, returnNote(image, id, note)])
         return { topic, ...Object.fromEntries(notes) }
       }),
+      revoked: revocationsOf(image, mirror.id),
       deletedTopics: deletedTopics(image),
       uncopiedTopics,
       anchors: all.flatMap((topic) => anchorsOf(image, topic)),

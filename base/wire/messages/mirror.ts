@@ -2,8 +2,10 @@
  * The schemas of DescribeMirror and AlterMirror (docs/internals/decisions/0037-mirror.md). Only
  * Odradek's own clients send them, so a result is a JSON document.
  */
+
 import { defineApiSchema } from '../api-schema.ts'
 import { array, bool, bytes, type Infer, int32, int64, string, struct } from '../schema.ts'
+import type { DeleteAclsResponse } from './31-delete-acls.ts'
 import { type BackupResponse, describeBackups } from './backups.ts'
 
 const source = struct({
@@ -125,6 +127,15 @@ export interface DeletedTopic {
   readonly state: 'deleted' | 'discarded'
 }
 
+type DeletedAcl = DeleteAclsResponse['filterResults'][number]['matchingAcls'][number]
+
+/** An ACL or a quota that has been deleted here since the mirror was created. */
+export interface Revocation {
+  readonly acl?: Omit<DeletedAcl, 'errorCode' | 'errorMessage'> & { readonly patternType: number }
+  /** The quota's name, a space, and the `quotaKey` of its entity. */
+  readonly quota?: string
+}
+
 export interface MirrorStatus extends Mirror {
   readonly topics: readonly TopicStatus[]
   /** The topics that this cluster had before the mirror. */
@@ -132,7 +143,8 @@ export interface MirrorStatus extends Mirror {
   /** The topics that `mirror back` has begun to copy to the source. */
   readonly returnedTopics: readonly string[]
   readonly anchors: readonly Anchor[]
-  /** A controller of release 0.3.0 omits these two. */
+  /** A controller of release 0.3.0 omits these three. */
+  readonly revoked?: readonly Revocation[] | undefined
   readonly returnNotes?: readonly (ReturnNotes & { readonly topic: string })[] | undefined
   readonly deletedTopics?: readonly DeletedTopic[] | undefined
   /** The source's topics that this cluster lacks, if the source was checked. */

@@ -22,8 +22,9 @@ import type {
   AlterQuotasResponse,
 } from '../../../base/wire/messages/49-alter-client-quotas.ts'
 import type { MetadataImage } from '../image/image.ts'
+import { revocationRecords } from '../image/mirror.ts'
 import { entityOf, type Part, partsOf } from '../image/quota-entities.ts'
-import type { MetadataRecord } from '../image/records.ts'
+import type { MetadataRecord, RecordOf } from '../image/records.ts'
 import { repeated } from '../topics/topic-changes.ts'
 import type { Decision, View } from './decision.ts'
 import { decideInPortions, type PortionDeps } from './portions.ts'
@@ -81,13 +82,20 @@ export function decideAlterQuotas(
       entity: [...alteration.entity],
     })
     if (error === undefined) {
-      for (const record of changes(alteration, image.quotas.get(key))) records.push(record)
+      for (const record of changes(alteration, image.quotas.get(key))) {
+        records.push(record)
+        if (record.remove)
+          records.push(...revocationRecords(image, [{ quota: `${record.key} ${key}` }]))
+      }
     }
   }
   return { records: validateOnly ? [] : records, result: { entries: [...results.values()] } }
 }
 
-function changes({ entity: parts, ops }: Alteration, limits?: Limits): MetadataRecord[] {
+function changes(
+  { entity: parts, ops }: Alteration,
+  limits?: Limits,
+): RecordOf<'ClientQuotaRecord'>[] {
   const entity = partsOf(entityOf(parts))
   return [...ops]
     .filter(({ key, value, remove }) => limits?.get(key) !== (remove ? undefined : value))

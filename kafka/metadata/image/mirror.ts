@@ -2,8 +2,14 @@
  * The cluster's mirror, as the metadata records it (docs/internals/decisions/0037-mirror.md). Its
  * definition is stored in config records, and its partitions have a `RestoreImage`.
  */
-import type { DeletedTopic, Mirror } from '../../../base/wire/messages/mirror.ts'
-import { type ConfigOverrides, type MetadataImage, overridesOf, type TopicImage } from './image.ts'
+import type { DeletedTopic, Mirror, Revocation } from '../../../base/wire/messages/mirror.ts'
+import {
+  type ConfigOverrides,
+  configKey,
+  type MetadataImage,
+  overridesOf,
+  type TopicImage,
+} from './image.ts'
 import type { MetadataRecord } from './records.ts'
 
 export const MIRROR_RESOURCE = 103
@@ -11,6 +17,8 @@ export const MIRROR_RESOURCE = 103
 export const MIRROR_SECRET = 'mirror.security'
 /** A longer secret takes several records, so that each fits into a string once it is encrypted. */
 const SECRET_PART_LENGTH = 16_000
+const REVOKED = 'revoked:'
+const NAME_BYTES_MAX = 32_767
 
 /** The way back leaves out the cluster's `own` topics, and has begun with the `returned` ones. */
 export type TopicRole = 'own' | 'returned'
@@ -81,6 +89,28 @@ export function deletedTopics(image: MetadataImage): DeletedTopic[] {
     const name = key.slice(1)
     return key.startsWith(':') && !image.topics.has(name) ? ({ name, state } as DeletedTopic) : []
   })
+}
+
+/** Each revocation is a resource, because a change copies all values of its resource. */
+export function revocationRecords(
+  image: MetadataImage,
+  revoked: readonly Revocation[],
+  isKept = true,
+): MetadataRecord[] {
+  const mirror = mirrorOf(image)
+  if (mirror === undefined) return []
+  return revoked
+    .map((one) => REVOKED + JSON.stringify(one))
+    .filter((name) => Buffer.byteLength(name) <= NAME_BYTES_MAX)
+    .map((name) => record(name, 'mirror', isKept ? mirror.id : null))
+}
+
+/** Release 0.3.0 does not delete these with the mirror, so they carry its ID. */
+export function revocationsOf(image: MetadataImage, mirrorId: string): Revocation[] {
+  const prefix = configKey(MIRROR_RESOURCE, REVOKED)
+  return [...image.configs.entries()]
+    .filter(([key, values]) => key.startsWith(prefix) && values.get('mirror') === mirrorId)
+    .map(([key]) => JSON.parse(key.slice(prefix.length)))
 }
 
 /** By `topicId/partition`, each as `offset:sourceOffset`. */

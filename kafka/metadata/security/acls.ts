@@ -34,6 +34,7 @@ import type { Decision } from '../controller/decision.ts'
 import { mapInPortions, type PortionDeps } from '../controller/portions.ts'
 import { newUuid } from '../identity/meta-properties.ts'
 import type { MetadataImage } from '../image/image.ts'
+import { revocationRecords } from '../image/mirror.ts'
 import type { MetadataRecord } from '../image/records.ts'
 
 /** Limit per request, as in Kafka, because all changes of a request go into one batch. */
@@ -134,7 +135,9 @@ export async function deleteAclsInPortions(
   await deps.pause()
   await deps.decide(({ image }) => {
     const ids = [...deleted].filter((id) => image.acls.has(id))
-    return { records: ids.map((id) => ({ type: 'RemoveAccessControlEntryRecord', id })), result: 0 }
+    const removals = ids.map((id) => ({ type: 'RemoveAccessControlEntryRecord', id }) as const)
+    const revoked = ids.map((id) => ({ acl: image.acls.get(id)! }))
+    return { records: [...removals, ...revocationRecords(image, revoked)], result: 0 }
   })
   await deps.pause()
   return { filterResults }

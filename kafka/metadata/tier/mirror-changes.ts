@@ -26,6 +26,8 @@ import {
   mirrorOf,
   mirrorRecord,
   returnNoteRecord,
+  revocationRecords,
+  revocationsOf,
   roleRecord,
   secretRecords,
   storedAnchors,
@@ -37,6 +39,8 @@ import { restoreRecord } from './restores.ts'
 
 /** The definition is stored in one string. */
 const DEFINITION_BYTES_MAX = 30_000
+/** The deletion must fit into one change. Any further revocations stay, and have no effect. */
+const REVOCATIONS_MAX = 10_000
 const DEFAULT_REPLICAS = -1
 const OPEN_RANGE = { startOffset: 0, earliestOffset: 0, endOffset: -1 }
 
@@ -241,6 +245,7 @@ export function decideDelete(view: View, mirrorId: string): Decision<undefined> 
     ...deleted.records.filter(({ type }) => type !== 'ConfigRecord'),
     ...roles,
     ...anchors,
+    ...revocationRecords(image, revocationsOf(image, mirrorId).slice(0, REVOCATIONS_MAX), false),
     ...secretRecords(image, ''),
     mirrorRecord(null),
   ])

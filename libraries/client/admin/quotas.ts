@@ -42,7 +42,7 @@ export async function alterQuotas(
   )
 }
 
-function onWire(entity: QuotaEntity) {
+export function onWire(entity: QuotaEntity) {
   return FIELDS.flatMap((field) => {
     const entityName = entity[field]
     return entityName === undefined ? [] : [{ entityType: ENTITY_TYPES[field], entityName }]
