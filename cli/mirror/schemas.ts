@@ -17,8 +17,8 @@ import { awaitsPromotion, isServiceTopic, type MovedTopic, namesOf, selectorOf }
 const STOP_ISSUING =
   "put this cluster's registry in import mode, so that only the source's issues IDs"
 const SAME_IDS =
-  'both registries accept schemas, and could issue the same IDs. Register new schemas only in the ' +
-  'source, and repeat `odradek mirror create` to copy them,'
+  'both registries accept schemas, and could issue the same IDs. Register new schemas only in ' +
+  'the source, and repeat `odradek mirror create` to copy them,'
 /** The subjects of TopicNameStrategy and TopicRecordNameStrategy. */
 const TOPIC_SUBJECT = /^(.+)-(?:key|value|\w+\.[\w.]+)$/
 
