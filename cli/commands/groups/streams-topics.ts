@@ -37,7 +37,7 @@ export async function likelyTopics(cluster: Cluster, groups: readonly string[]) 
 export async function provenTopics(cluster: Cluster, app: string, groups: readonly string[]) {
   const visible = await likelyTopics(cluster, [app, ...groups])
   const last = visible.flatMap(({ name }) => (name === app + TOPOLOGY ? name : []))
-  const topology = last.length > 0 ? await readTopology(cluster, app + TOPOLOGY) : undefined
+  const { topology, used = [] } = last.length > 0 ? await readTopology(cluster, app + TOPOLOGY) : {}
   const offsets = await groupOffsets(remoteRequests(cluster), { name: app, isShare: false })
   const inputs = offsets.map(({ topic }) => topic)
   const named = new Set<string>()
@@ -50,7 +50,7 @@ export async function provenTopics(cluster: Cluster, app: string, groups: readon
     named.add(changelog)
   }
   // An application reads its repartition topics, whereas a changelog that it reads is not its own.
-  for (const topic of inputs) {
+  for (const topic of [...inputs, ...used]) {
     if (topic.startsWith(`${app}-`) && !topic.endsWith('-changelog')) named.add(topic)
   }
   const proven = [...visible.flatMap(({ name }) => (named.has(name) ? name : [])), ...last]
@@ -80,16 +80,21 @@ async function hasRecords(cluster: Cluster, topics: readonly string[]): Promise<
   return false
 }
 
-/** Merges the stored versions, so that the stores of earlier releases are included. */
-async function readTopology(cluster: Cluster, topic: string): Promise<Topology | undefined> {
+/**
+ * Merges the stored versions, so that the stores of earlier releases are included. `used` has the
+ * input and internal topics whose IDs the application has noted, which outlast its offsets.
+ */
+async function readTopology(cluster: Cluster, topic: string) {
   const fetcher = new Fetcher(cluster, { startAt: 'earliest' })
   const endOffset = await fetcher.offset(topic, 0, 'latest')
   await fetcher.assign([{ topic, partition: 0 }])
   let topology: Topology | undefined
+  const used: string[] = []
   while (fetcher.positions()[0]!.offset < endOffset) {
     for (const { key, value } of await fetcher.poll()) {
       if (String(key) === 'topology') topology = { ...topology, ...JSON.parse(String(value)) }
+      if (String(key).startsWith('id ')) used.push(String(key).slice('id '.length))
     }
   }
-  return topology
+  return { topology, used }
 }
