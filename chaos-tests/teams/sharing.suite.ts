@@ -13,6 +13,7 @@ import { CLUSTER_HEADER } from '../../http/api/common.ts'
 import type { Acl } from '../../libraries/client/admin/types.ts'
 import { bytes, type Client, string, topic } from '../../libraries/client/client.ts'
 import { queue, Reject } from '../../libraries/queue/queue.ts'
+import { app } from '../../libraries/streams/app.ts'
 import { sleep } from '../../tools/rig/processes.ts'
 import { runCommand } from '../operations/command.ts'
 import { callsOf, commandsOf, counter, routesOf, textTopic, WRITTEN } from './actions.ts'
@@ -77,6 +78,7 @@ describe('teams/sharing', function () {
   describe('team A changes nothing', isolationTests)
   describe('roles', roleTests)
   describe('prepared topics', preparedTopicTests)
+  describe('streams reset', resetTests)
   describe('administration', administrationTests)
 })
 
@@ -334,16 +336,48 @@ function preparedTopicTests(): void {
         await owned.drained()
       }
       await sleep(500)
-      const settings = await root.admin.describeConfigs({ topic: name })
       await queue(name, string, adder).add('unfinished')
-      assert.deepEqual(await root.admin.describeConfigs({ topic: name }), settings)
       if (state === 'deleted') await nodes.admin(`group delete ${name} --yes`)
       await passRetention(name)
       assert.equal(await startOf(name), 0)
-      await root.admin.alterConfigs({ group: name }, { 'share.topics': null })
-      await until('the hold ends with the claim', async () => (await startOf(name)) > 0)
+      await root.admin.deleteTopics([name])
+      await root.admin.createTopics([name], { configs: { 'retention.ms': 1000 } })
+      await send(name)
+      await until('the hold ends with the topic', async () => (await startOf(name)) > 0)
     })
   }
+
+  it("protects a writer's jobs in a restored copy, and from compaction", async () => {
+    await root.admin.createTopics(['saved', 'copy-clock'])
+    await (await queue('saved', string, root).work({}, () => {})).close()
+    await using adder = await addUser('saver', 'write topic saved')
+    await queue('saved', string, adder).add('later', { delay: '1h' })
+    await queue('saved', string, adder).add('unfinished')
+    await nodes.admin('backup create')
+    await nodes.admin('backup restore --topic saved --as copy --yes')
+    await passRetention('copy')
+    const { waiting, delayed } = await queue('copy', string, root).counts()
+    assert.deepEqual({ waiting, delayed }, { waiting: 1, delayed: 1 })
+    const compacted = root.admin.alterConfigs({ topic: 'saved' }, { 'cleanup.policy': 'compact' })
+    await assert.rejects(compacted, /cannot be compacted/)
+  })
+}
+
+function resetTests(): void {
+  it('resets an application whose offsets are gone', async () => {
+    await root.admin.createTopics(['rekeyed'])
+    const rekeying = app('idle', (t) => {
+      const clicks = t.stream(textTopic('clicks'))
+      clicks.count('counts')
+      clicks.keyBy('by', (value) => value, string).to(textTopic('rekeyed'))
+    })
+    {
+      await using _ = await rekeying.start(nodes.optionsOf('admin'))
+      for await (const _ of root.read(textTopic('rekeyed'))) break
+    }
+    await nodes.admin('group delete idle --yes')
+    assert.match(await nodes.admin('streams reset idle --yes'), /deleted topic idle-by-repartition/)
+  })
 
   it('resets an application that has never run', async () => {
     await root.admin.createTopics(['fresh-__topology-changelog', 'fresh-counts-changelog'])

@@ -81,8 +81,8 @@ const UPKEEP_MS_MAX = 10_000
 const FOLLOWING: RetentionHold = { offset: 0, firmOffset: 0, bytesMax: 0, onHeld() {} }
 
 /**
- * A client that may only write can add jobs, but cannot set `queue.enable`. This group then names
- * the topic, so that later leaders of any release look for delayed jobs. It never has members.
+ * A client that may only write can add delayed jobs to a topic that is no queue. This group then
+ * names the topic, so that later leaders of any release look for those jobs. It never has members.
  */
 const timerGroupOf = (topic: string) => `__timers.${topic}`
 
@@ -153,7 +153,7 @@ export class Queues implements QueuesPort {
   }
 
   holdOf(topic: string, index: number): RetentionHold | undefined {
-    if (!this.#isQueue(topic) || !(this.#keepsJobs(topic) || this.#isDeclared(topic)))
+    if (!this.#isQueue(topic) || !(this.#keepsJobs(topic) || this.#hasTimers(topic)))
       return undefined
     const replica = this.#deps.partitions.find(topic, index)
     return (replica && this.open(replica)?.hold) ?? FOLLOWING
@@ -165,7 +165,7 @@ export class Queues implements QueuesPort {
     const number = (name: string) =>
       Number(effectiveValue(topicSetting(name)!, overrides, settings()))
     return {
-      isDeclared: this.#isDeclared(topic),
+      isEnabled: this.#isEnabled(topic),
       keepsJobs: this.#keepsJobs(topic),
       indexedJobsMax: number('queue.max.indexed.jobs'),
       holdBytesMax: number('queue.retention.hold.bytes'),
@@ -269,9 +269,9 @@ export class Queues implements QueuesPort {
     const { topic } = replica
     // A cluster that was never finalized may still be below this level.
     const hasLevel = (partitions.image.features.get(RECORDS_FEATURE) ?? 0) >= level
-    const wasDeclared = this.#isDeclared(topic)
+    const wasEnabled = this.#hasTimers(topic)
     const failure = await this.#declare(replica, permissions, true)
-    if (failure !== undefined || (hasLevel && wasDeclared)) return failure
+    if (failure !== undefined || (hasLevel && wasEnabled)) return failure
     if (!hasLevel) {
       const featureUpdates = [
         {
@@ -308,9 +308,10 @@ export class Queues implements QueuesPort {
     if (overridesOf(partitions.image, RESOURCE.topic, topic).has(ENABLE)) {
       return { errorCode: POLICY_VIOLATION, message: `Topic ${topic} has ${ENABLE}=false.` }
     }
-    const isAllowed = mayConfigureTopic(permissions, topic)
-    if (!isAllowed && !needsTimers && !this.#keepsJobs(topic)) return notAQueue(topic)
-    if (!isAllowed && this.#isDeclared(topic)) return undefined
+    // A group's valid claim stands for the consent of the topic's owner.
+    const isAllowed = this.#keepsJobs(topic) || mayConfigureTopic(permissions, topic)
+    if (!isAllowed && !needsTimers) return notAQueue(topic)
+    if (!isAllowed && this.#hasTimers(topic)) return undefined
     const [resourceType, resourceName, name, value] = isAllowed
       ? [RESOURCE.topic, topic, ENABLE, 'true']
       : [RESOURCE.group, timerGroupOf(topic), SHARE_TOPICS, topic]
@@ -343,7 +344,7 @@ export class Queues implements QueuesPort {
     return this.#isEnabled(topic) || this.#claimantsOf(topic).length > 0
   }
 
-  #isDeclared(topic: string): boolean {
+  #hasTimers(topic: string): boolean {
     return this.#isEnabled(topic) || this.#groupsOf(topic).includes(timerGroupOf(topic))
   }
 

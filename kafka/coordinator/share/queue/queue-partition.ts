@@ -36,8 +36,8 @@ import { SCHEDULED, type Step } from './records.ts'
 import { type QueueReplica, StepLog } from './step-log.ts'
 
 export interface QueueSettings {
-  /** Whether the topic is known to get jobs, which then wait for the first group to start. */
-  readonly isDeclared: boolean
+  /** `queue.enable` */
+  readonly isEnabled: boolean
   /** If false, retention keeps only the delayed jobs and schedules. */
   readonly keepsJobs: boolean
   readonly indexedJobsMax: number
@@ -346,7 +346,7 @@ export class QueuePartition {
   /** Forgets finished jobs, and advances the checkpoint and the retention hold. */
   async #keepUp(): Promise<void> {
     const { clock, states, timers, upkeepMs, settings } = this.#deps
-    const { groups, isDeclared } = settings()
+    const { groups, isEnabled } = settings()
     const progress = await this.#readProgress(!this.jobs.isEmpty)
     if (this.whyUnloaded !== undefined) return
     const { earliestOffset, highWatermark } = this.replica
@@ -356,7 +356,7 @@ export class QueuePartition {
     const startOffset = Math.min(highWatermark, this.jobs.firstOffset)
     if ((await this.#log.replicated) !== NONE || this.whyUnloaded !== undefined) return
     if (progress !== undefined) {
-      const offset = progress.hasGroups || isDeclared ? progress.startOffset : firmOffset
+      const offset = progress.hasGroups || isEnabled ? progress.startOffset : firmOffset
       this.#hold = { offset: Math.min(offset, firmOffset), firmOffset, groups: groups.join() }
     }
     this.#planCarry(firmOffset, progress?.startOffset ?? 0)
