@@ -35,6 +35,13 @@ async function startCounting(site: Site, isPunctual: boolean, options = {}): Pro
   return () => sum
 }
 
+/** Writes 0 for each order that finds the row of its time. */
+const matching = app('shop', (t) => {
+  t.stream(topicOf('orders'))
+    .lookup(t.table('rows', topicOf('rows')), (order, row) => row - order)
+    .to(topicOf('out'))
+})
+
 describe('records from fast clocks', () => {
   for (const count of [33, 50]) {
     for (const hasKeyBy of [false, true]) {
@@ -56,27 +63,47 @@ describe('records from fast clocks', () => {
     }
   }
 
+  for (const [aheadCount, delayedCount] of [
+    [1, 2],
+    [1, 31],
+    [1, 32],
+    [3, 50],
+    [20, 200],
+  ] as const) {
+    const isPunctual = delayedCount < 32
+    it(`count as ${isPunctual ? 'punctual' : 'wrong'} before ${delayedCount} earlier lookups`, () =>
+      Site.play('past', async (site) => {
+        for (const name of ['rows', 'orders', 'out']) await site.create(name, 1)
+        const delayed = recordsOf(site, delayedCount, -300_000, 100)
+        const ahead = recordsOf(site, aheadCount, -60_000, 1, 'ahead')
+        await site.write('rows', isPunctual ? ahead : delayed)
+        await site.write('orders', [
+          ...recordsOf(site, 5, -360_000, 0, 'old'),
+          ...ahead,
+          ...delayed,
+        ])
+        await site.start('a', () => matching)
+        const expected = (isPunctual ? ahead : delayed).map(({ key }) => [key, 0])
+        assert.deepEqual(await site.read('out', expected.length), expected)
+      }))
+  }
+
   for (const futureCount of [1, 2, 20]) {
     for (const hasRestart of [false, true]) {
       const when = hasRestart ? 'after a restart' : 'on a backlog'
       it(`give no newer row to a delayed record that follows ${futureCount} of them ${when}`, () =>
         Site.play('delayed', async (site) => {
           for (const name of ['rows', 'orders', 'out']) await site.create(name, 1)
-          const shop = app('shop', (t) => {
-            t.stream(topicOf('orders'))
-              .lookup(t.table('rows', topicOf('rows')), (order, row) => row - order)
-              .to(topicOf('out'))
-          })
           await site.write('orders', recordsOf(site, futureCount, 1_800_000, 0, 'wrong'))
           if (hasRestart) {
-            await site.start('a', () => shop)
+            await site.start('a', () => matching)
             await site.runFor(1000)
             await site.stop('a')
           }
           const records = recordsOf(site, 10, -300_000, 100)
           await site.write('rows', records)
           await site.write('orders', records.slice(0, 1))
-          await site.start('a', () => shop)
+          await site.start('a', () => matching)
           assert.deepEqual(await site.read('out', 1), [['a', 0]])
         }))
     }

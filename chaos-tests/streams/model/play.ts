@@ -128,9 +128,7 @@ export async function playModel(seed: number): Promise<Program> {
   const picked = random.pick(MODES)
   const times = random.split('times')
   const expected = expectedOf(random, seed, partitions, true, (sane, program, { isJudged }) => {
-    return times.chance(0.5)
-      ? withWrongTimes(sane, program, times, picked === 'backlog', isJudged)
-      : sane
+    return times.chance(0.5) ? withWrongTimes(sane, program, times, picked, isJudged) : sane
   })
   const { program, input } = expected
   // The rows of a table with `time` take effect before they are written, unless they are a backlog.

@@ -119,7 +119,8 @@ export class Interpreter implements Flow {
       const rest = this.isJudged(topic) ? input.slice(at + 1) : []
       const later = rest.filter((one) => one.topic === topic && one.partition === partition)
       const timesMs = [record, ...later].map(({ timestampMs }) => {
-        return timestampMs > this.wallClockMs + JUMP_MS ? -Infinity : timestampMs
+        const isFuture = timestampMs > this.wallClockMs + JUMP_MS
+        return isFuture && !this.isJudged(topic) ? -Infinity : timestampMs
       })
       reachedMs.set(name, placeOf(clockMs, timesMs))
       return { ...record, placeMs: reachedMs.get(name)! }

@@ -11,16 +11,18 @@ const AHEAD_MS = 1_800_000
 const FOLLOWERS = 5
 
 /**
- * Except on a backlog, all outliers are ahead of the wall clock and follow another record, because
- * the records that would expose any other may arrive after the library has stopped waiting.
+ * In live traffic, all outliers are ahead of the wall clock and follow another record, because the
+ * records that would expose any other may arrive after the library has stopped waiting. A skewed
+ * run waits until every time is past, so it has outliers only where a few records expose those.
  */
 export function withWrongTimes(
   input: readonly InputRecord[],
   program: Program,
   random: SimRandom,
-  isBacklog: boolean,
+  mode: string,
   isJudged: (topic: string) => boolean,
 ): InputRecord[] {
+  const mayWait = mode !== 'live'
   const gapAtMs = random.chance(0.4) ? random.between(100, 160) : Infinity
   const partitions = new Map<string, InputRecord[]>()
   for (const one of input) {
@@ -45,11 +47,12 @@ export function withWrongTimes(
     const behindAt = firstAfterGap !== -1 && mayBeLate ? firstAfterGap + random.between(3, 6) : -1
     return records.flatMap((one, at) => {
       // In the interpreter, a time that any topic accepts would close the windows of all topics.
-      const isPast = isBacklog && random.chance(0.5) && isJudged(one.topic)
+      const isPast = mayWait && random.chance(0.5) && isJudged(one.topic)
       const aheadMs = AHEAD_MS + (isPast ? 0 : START_MS)
-      const length = at === aheadAt && (isBacklog || at > 0) ? random.pick([1, 1, 2, 3]) : 0
+      const isExposed = mode === 'skewed' ? isJudged(one.topic) : mayWait || at > 0
+      const length = at === aheadAt && isExposed ? random.pick([1, 1, 2, 3]) : 0
       const ahead = Array.from({ length }, (_, index) => copy(aheadMs + index))
-      const mayStraggle = at === firstAfterGap && at < lastAhead && isBacklog && mayBeLate
+      const mayStraggle = at === firstAfterGap && at < lastAhead && mayWait && mayBeLate
       const stragglers = Array.from({ length: mayStraggle ? random.below(3) : 0 }, () => copy(100))
       return [...ahead, ...(at === behindAt ? [copy(0)] : []), one, ...stragglers]
     })

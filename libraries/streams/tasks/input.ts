@@ -16,6 +16,7 @@ import { FetchProgress, NEVER } from '../time/fetch-progress.ts'
 import {
   CONFIRMATIONS,
   GAP_MS_MAX,
+  hasRunBefore,
   JUMP_MS,
   JUMP_WAIT_MS,
   judge,
@@ -486,11 +487,17 @@ export class Input implements TopicPartition {
   /** Returns the time to which a record moves the clock, or undefined while it needs witnesses. */
   #judge(clockMs: ProgressMs, jump: Witness, isEndKnown: boolean, witnessAt: WitnessAt) {
     const { hasOutliers, isJudged, needsLastingLead, jumpMs } = this.plan
-    if (!hasOutliers || (!isJudged && !this.isFuture(jump.timeMs))) return jump.timeMs
+    if (!hasOutliers) return jump.timeMs
+    const isAtEnd = isEndKnown && this.fetches.isAtEnd(this.readTo)
+    if (!isJudged && !this.isFuture(jump.timeMs)) {
+      if (this.plan.isUnordered || jump.timeMs <= clockMs + jumpMs) return jump.timeMs
+      const hasRun = hasRunBefore(jump.timeMs - jumpMs, witnessAt)
+      if (hasRun === undefined && !isAtEnd) return undefined
+      if (hasRun !== true) return jump.timeMs
+    }
     const { arrivedMs } = jump
     const clock = this.#clock
     const { timeMs, isFinal } = judge(clockMs, jump.timeMs, jumpMs, witnessAt)
-    const isAtEnd = isEndKnown && this.fetches.isAtEnd(this.readTo)
     if (!isFinal && !isAtEnd) return undefined
     if (!clock.isSudden(clockMs, timeMs, arrivedMs)) return timeMs
     if (!isFinal && this.#awaitsWitnesses(arrivedMs)) return undefined

@@ -50,8 +50,8 @@ export interface InputPlan {
   /** Whether some operator depends on its clock, so that a jump into the future is judged. */
   readonly hasOutliers: boolean
   /**
-   * Whether a jump to a past time is judged too. A stream with lookups is exempt unless it closes
-   * windows or fires timers, because a punctual record before delayed ones would miss its row.
+   * Whether two records can disprove a past time. In a stream with lookups, but without windows or
+   * timers, it takes a long run, or a punctual record before delayed ones would miss its row.
    */
   readonly isJudged: boolean
   /**

@@ -5,7 +5,8 @@
  * A jump is a time that is more than `jumpMs` ahead of the clock. Every other time moves the clock.
  *
  * 1. A jump is an outlier if the records that follow it, its witnesses, return from it.
- *    A stream with lookups, but without windows or timers, accepts every past time.
+ *    A stream with lookups, but without windows or timers, accepts a past time unless a long run
+ *    of records returns from it.
  * 2. A leap is a jump into the future that the partition's earlier lead over the wall clock does
  *    not explain. It is an outlier unless its witnesses confirm it.
  * 3. If a leap could make punctual records late, and the topic meets no other in a lookup, join or
@@ -82,6 +83,19 @@ export function judge(
     return judge(clockMs, lowest.timeMs, jumpMs, (index) => witnessAt(lowest.at + 1 + index))
   }
   return { timeMs, isFinal: true }
+}
+
+/** Whether many witnesses in a row are before a time. Returns undefined if they run out first. */
+export function hasRunBefore(timeMs: number, witnessAt: WitnessAt): boolean | undefined {
+  let [runLength, sizeBytes] = [0, 0]
+  for (let at = 0; at - runLength <= CONFIRMATIONS && sizeBytes < WITNESS_BYTES_MAX; at++) {
+    const witness = witnessAt(at)
+    if (witness === undefined) return undefined
+    sizeBytes += witness.sizeBytes
+    runLength = witness.timeMs < timeMs ? runLength + 1 : 0
+    if (runLength === CONFIRMATIONS) return true
+  }
+  return false
 }
 
 /** Invariant: `reachedMs` never decreases. */
