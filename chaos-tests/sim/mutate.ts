@@ -180,7 +180,7 @@ async function main(): Promise<number> {
   setFlagsFromString('--max-inlined-bytecode-size-cumulative=100')
   for (const part of values.bug.split(',')) {
     if (BUGS.some(({ id, name }) => id.includes(part) || name.includes(part))) continue
-    exitWithUsage(`--bug '${part}' matches no bug in chaos-tests/sim/bugs.ts`)
+    exitWithUsage(`--bug '${part}' matches no bug in chaos-tests/sim/bugs/`)
   }
   if (Number(values.shard) > Number(values.shards)) exitWithUsage('--shard exceeds --shards')
   const copy = mkdtempSync(join(tmpdir(), 'odradek-bugs-'))

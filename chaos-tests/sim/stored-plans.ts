@@ -8,7 +8,7 @@ import type { Plan } from './runner/plan.ts'
 const FOLDER = new URL('../../../chaos-tests/sim/regressions/', import.meta.url)
 
 export interface StoredPlan extends Plan {
-  /** The ID of a bug in bugs.ts. */
+  /** The ID of a bug in bugs/. */
   readonly bug: string
 }
 

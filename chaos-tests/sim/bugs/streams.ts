@@ -1,5 +1,5 @@
-/** The deliberate bugs of the streams library. See bugs.ts. */
-import { always, never, omit, rewrite, value } from './mutations.ts'
+/** The deliberate bugs of the streams library. */
+import { always, never, omit, rewrite, value } from '../mutations.ts'
 
 const STREAMS = 'chaos-tests/streams/model.test.js'
 const FOREIGN = 'chaos-tests/streams/foreign.test.js'

@@ -2,7 +2,7 @@
  * Deliberate bugs that undo the fix of a bug which the simulation found. The test that each names,
  * or a plan in regressions/, must fail with it.
  */
-import { type Bug, never, rewrite, value } from './mutations.ts'
+import { type Bug, never, rewrite, value } from '../mutations.ts'
 
 export const FIXED_BUGS: readonly Bug[] = [
   {

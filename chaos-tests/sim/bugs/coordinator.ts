@@ -1,0 +1,142 @@
+/** The deliberate bugs of groups, transactions and the schema registry. */
+import { always, type Bug, never, omit, replaceWith, rewrite, value } from '../mutations.ts'
+import { BACKUP, CLOCKS, FAILOVER } from './detectors.ts'
+
+const SHARE_GROUPS = 'chaos-tests/sim/share/simulation.suite.js'
+
+export const COORDINATOR_BUGS: readonly Bug[] = [
+  {
+    id: 'backup-without-commit-hold',
+    name: 'transactions commit while a backup chooses its ends',
+    file: 'kafka/coordinator/transaction/transaction-coordinator.js',
+    mutation: never,
+    test: BACKUP,
+  },
+  {
+    id: 'registry-forgets-deleted-id',
+    name: 'the ID of a deleted schema is reused after compaction',
+    file: 'kafka/registry/state.js',
+    mutation: replaceWith("if ('text' in value) $&"),
+    test: 'chaos-tests/sim/registry/simulation.suite.js',
+  },
+  {
+    id: 'share-lock-expires-early',
+    name: 'one expired lock ends all locks, so a record has two holders',
+    file: 'kafka/coordinator/share/leader/share-partition.js',
+    mutation: always,
+    test: SHARE_GROUPS,
+  },
+  {
+    id: 'share-accept-before-write',
+    name: 'an accept is confirmed before it is stored',
+    file: 'kafka/coordinator/share/leader/led-partition.js',
+    mutation: rewrite('@(@)', '$2(undefined)'),
+    test: SHARE_GROUPS,
+  },
+  {
+    id: 'share-release-keeps-lock',
+    name: 'a released record never becomes available',
+    file: 'kafka/coordinator/share/leader/share-partition.js',
+    mutation: omit,
+    test: SHARE_GROUPS,
+  },
+  {
+    id: 'share-archive-without-dead-letter',
+    name: 'a failed record is archived without its dead letter',
+    file: 'kafka/coordinator/share/leader/led-partition.js',
+    mutation: always,
+    test: SHARE_GROUPS,
+  },
+  {
+    id: 'reuse-generation',
+    name: 'a group generation is used twice',
+    file: 'kafka/coordinator/group/classic-group.js',
+    mutation: rewrite('@++', '$1 = Math.max($1, 1)'),
+    faults: ['client-crash', 'client-pause', 'reset'],
+  },
+  {
+    id: 'stale-member-commits',
+    name: 'a member of an earlier generation may commit offsets',
+    file: 'kafka/coordinator/group/membership.js',
+    mutation: rewrite('const @ = @(@, @)', 'if (!$3.members.has($4.memberId)) return NONE; $&'),
+    faults: ['client-pause'],
+  },
+  {
+    id: 'reassign-before-revocation',
+    name: 'a partition is reassigned before its owner has revoked it',
+    file: 'kafka/coordinator/group/consumer/reconcile.js',
+    mutation: never,
+    test: 'kafka/coordinator/group/consumer/simulation.test.js',
+  },
+  {
+    id: 'ack-unreplicated-commit',
+    name: 'an offset commit is acknowledged before it is replicated',
+    file: 'kafka/coordinator/shard.js',
+    mutation: replaceWith('$& for (const one of batch.waiting.splice(0)) one.settle(0);'),
+    faults: ['isolate'],
+  },
+  {
+    id: 'load-skips-last-commit',
+    name: 'a new coordinator does not load the newest commit',
+    file: 'kafka/coordinator/load.js',
+    mutation: rewrite('= @', '= Math.max(log.logStartOffset, $1 - 1)'),
+    faults: ['kill', 'restart', 'client-crash'],
+  },
+  {
+    id: 'expiry-by-local-clock',
+    namesFrom: 'base/real/clock.js',
+    name: 'committed offsets expire by the clock of their coordinator',
+    file: 'node/coordination/coordinators.js',
+    mutation: value('() => world.clock.nowMs()'),
+    test: CLOCKS,
+  },
+  {
+    id: 'hide-aborted-transactions',
+    name: 'consumers are not told which transactions were aborted',
+    file: 'kafka/server/fetch/fetch-response.js',
+    mutation: value('[]'),
+    faults: FAILOVER,
+  },
+  {
+    id: 'accept-late-request',
+    name: 'a late EndTxn ends the next transaction',
+    file: 'kafka/coordinator/late-requests.js',
+    mutation: rewrite('@ < @', 'false'),
+    faults: FAILOVER,
+  },
+  {
+    id: 'accept-after-move',
+    name: 'a late request is applied after the coordinator has moved away and back',
+    file: 'kafka/coordinator/late-requests.js',
+    mutation: rewrite('@(@, @)', 'false'),
+    test: 'chaos-tests/sim/scenarios/transaction-edges.test.js',
+  },
+  {
+    id: 'accept-late-marker',
+    name: 'a late marker ends the next transaction',
+    file: 'node/coordination/transaction-calls.js',
+    mutation: never,
+    faults: FAILOVER,
+  },
+  {
+    id: 'accept-old-leader-marker',
+    name: 'a marker that was sent to an earlier leader ends the next transaction',
+    file: 'node/coordination/transaction-calls.js',
+    mutation: value('false'),
+    test: 'node/coordination/transaction-calls.test.js',
+  },
+  {
+    id: 'forget-open-transaction',
+    name: 'InitProducerId forgets the open transaction of the previous producer',
+    file: 'kafka/coordinator/transaction/transactions.js',
+    mutation: omit,
+    faults: FAILOVER,
+  },
+  {
+    id: 'fenced-producer-ends',
+    name: 'a fenced producer ends the transaction of its successor',
+    file: 'kafka/coordinator/transaction/transactions.js',
+    mutation: rewrite('@ !== @ || ', ''),
+    faults: FAILOVER,
+  },
+]

@@ -1,0 +1,19 @@
+/** The faults and tests that find the deliberate bugs of several areas. */
+import type { FaultName } from '../runner/plan.ts'
+
+export const DISKS = 'node/replicas/disks.test.js'
+export const POWER: readonly FaultName[] = ['power-loss', 'power-loss-all', 'kill', 'reset']
+export const FAILOVER: readonly FaultName[] = [
+  'kill',
+  'restart',
+  'isolate',
+  'cut',
+  'pause',
+  'power-loss',
+]
+export const DIRECTORIES = 'chaos-tests/sim/scenarios/directories.test.js'
+export const CLOCKS = 'chaos-tests/sim/scenarios/clocks.test.js'
+export const TOMBSTONES = 'replication/tombstones.test.js'
+export const CORRUPTION = 'chaos-tests/sim/scenarios/corruption.suite.js'
+export const TIER = 'chaos-tests/sim/scenarios/tier.test.js'
+export const BACKUP = 'chaos-tests/sim/scenarios/backup.test.js'
