@@ -53,8 +53,10 @@ export interface LedPartitionDeps {
   onClosed(partition: LedPartition): void
 }
 
-/** A delayed ShareFetch request. */
+/** A share session that uses the partition. */
 export interface RecordWaiter {
+  /** Increases with each fetch on this node, so that the longest wait is served first. */
+  readonly fetchNumber: number
   /** Called when the partition may have records to acquire, or has been closed. */
   onRecords(partition: LedPartition): void
 }
@@ -91,7 +93,6 @@ export class LedPartition implements Flushable, DataWaiter {
   queued = false
   readonly key: ShareKey
   readonly replica: ShareReplica
-  readonly waiters = new Set<RecordWaiter>()
   /** Why the last dead-letter write failed. Undefined after a success. */
   deadLetterFailure: Failure | undefined
   readonly #deps: LedPartitionDeps
@@ -111,7 +112,7 @@ export class LedPartition implements Flushable, DataWaiter {
   #state: SharePartition | undefined
   #stateEpoch = -1
   #armedForMs = Number.POSITIVE_INFINITY
-  #sessions = 0
+  readonly #sessions = new Set<RecordWaiter>()
   /** The acknowledgements that wait for the next write. */
   #replies: Reply[] = []
   readonly #awaitingLoad: { member: Member; all: readonly Acknowledgement[]; reply: Reply }[] = []
@@ -152,6 +153,11 @@ export class LedPartition implements Flushable, DataWaiter {
     return this.#state?.inFlight
   }
 
+  /** True if the group has finished every record of the log, so that only a write can add work. */
+  get isDrained(): boolean {
+    return (this.inFlight?.startOffset ?? -1) >= this.replica.reads.readLimit('uncommitted')
+  }
+
   /** The error of the last acquisition's reads. */
   get readError(): number {
     return this.#reader.errorCode
@@ -166,16 +172,16 @@ export class LedPartition implements Flushable, DataWaiter {
    * Called when a session starts to use the partition. The group may have been empty, and so its
    * offsets reset, while a session of an expired member kept this state in memory.
    */
-  retain(): void {
-    this.#sessions++
+  retain(session: RecordWaiter): void {
+    this.#sessions.add(session)
     if (this.#state === undefined) return
     this.#isInDoubt = true
     this.#requireWrite()
   }
 
   /** Called when a session that used the partition has ended. */
-  release(): void {
-    this.#sessions--
+  release(session: RecordWaiter): void {
+    this.#sessions.delete(session)
     this.#deps.turn.stores(this)
   }
 
@@ -256,7 +262,7 @@ export class LedPartition implements Flushable, DataWaiter {
 
   onData(): void {
     if (this.replica.leaderEpoch !== this.#leaderEpoch) this.close()
-    else if (this.waiters.size > 0 || this.replica.reads.checkReader(-1) !== NONE) this.#wake()
+    else if (this.#sessions.size > 0 || this.replica.reads.checkReader(-1) !== NONE) this.#wake()
   }
 
   /** Serves the delayed requests and starts a write, once per event loop iteration. */
@@ -264,12 +270,12 @@ export class LedPartition implements Flushable, DataWaiter {
     if (this.#isClosed) return
     if (this.#mayHaveRecords) {
       this.#mayHaveRecords = false
-      for (const waiter of [...this.waiters]) waiter.onRecords(this)
+      this.#notifySessions()
     }
     const state = this.#state
     if (this.#isWriting || this.#isClosed) return
     if (state !== undefined && (state.hasChanges || this.#needsWrite)) void this.#write(state)
-    else if (this.#sessions === 0 && !this.#isLoading) {
+    else if (this.#sessions.size === 0 && !this.#isLoading) {
       const isLeading = this.replica.reads.checkReader(-1) === NONE
       const isBusy = [ACQUIRED, ARCHIVING].some((one) => (state?.inFlight.count(one) ?? 0) > 0)
       if (!isLeading || !isBusy) this.close()
@@ -293,7 +299,12 @@ export class LedPartition implements Flushable, DataWaiter {
     this.#deps.onClosed(this)
     for (const reply of this.#replies.splice(0)) reply(REPLACED)
     for (const { reply } of this.#awaitingLoad.splice(0)) reply(REPLACED)
-    for (const waiter of [...this.waiters]) waiter.onRecords(this)
+    this.#notifySessions()
+  }
+
+  #notifySessions(): void {
+    const sessions = [...this.#sessions].sort((a, b) => a.fetchNumber - b.fetchNumber)
+    for (const session of sessions) session.onRecords(this)
   }
 
   #wake(): void {

@@ -4,8 +4,8 @@ import { NONE, TOPIC_AUTHORIZATION_FAILED } from '../../../../base/wire/errors.t
 import type { ShareFetchRequest } from '../../../../base/wire/messages/78-share-fetch.ts'
 import { ScheduledTask, type Timers } from '../../timers.ts'
 import type { Delivery, FetchBudget } from './delivery.ts'
-import type { LedPartition, RecordWaiter } from './led-partition.ts'
-import type { SessionPartition, ShareSession } from './session.ts'
+import type { LedPartition } from './led-partition.ts'
+import type { DelayedFetch, SessionPartition, ShareSession } from './session.ts'
 
 /** The records or the error code of each partition that has either. */
 export type Fetched = Map<SessionPartition, Delivery | number>
@@ -18,14 +18,15 @@ export interface FetchOptions
   mayRead(topicId: string): boolean
 }
 
-export class PendingFetch implements RecordWaiter {
+export class PendingFetch implements DelayedFetch {
   readonly #session: ShareSession
   readonly #options: FetchOptions
   readonly #timers: Timers
   readonly #resolve: (fetched: Fetched) => void
   readonly #budget: FetchBudget
   readonly #fetched: Fetched = new Map()
-  readonly #watched = new Map<LedPartition, SessionPartition>()
+  /** The partitions that are neither drained nor failed. */
+  readonly #watched = new Map<SessionPartition, LedPartition>()
   readonly #timeout = new ScheduledTask(() => this.#expire())
   #minBytes: number
   #hasNewError = false
@@ -54,41 +55,31 @@ export class PendingFetch implements RecordWaiter {
 
   start(): void {
     const session = this.#session
-    const entries = [...session.partitions.values()].filter(({ isFetched }) => isFetched)
-    const first = session.fetches++ % Math.max(1, entries.length)
-    for (const entry of [...entries.slice(first), ...entries.slice(0, first)]) this.#watch(entry)
+    for (const entry of session.due) this.#watch(entry)
     if (this.#options.maxWaitMs <= 0) this.#minBytes = 0
     this.#acquire(this.#watched.keys())
-    if (this.#isComplete() || this.#options.maxWaitMs <= 0) this.#finish()
+    if (this.#isComplete() || this.#options.maxWaitMs <= 0) this.finish()
     else {
-      session.interrupt = () => this.#finish()
+      session.delayed = this
       this.#timers.set(this.#timeout, this.#options.maxWaitMs)
     }
   }
 
-  onRecords(partition: LedPartition): void {
-    const entry = this.#watched.get(partition)
-    if (entry === undefined) return
-    let current: LedPartition | undefined = partition
-    if (partition.isClosed || partition.replica.reads.checkReader(-1) !== NONE) {
-      this.#watched.delete(partition)
-      partition.waiters.delete(this)
-      current = this.#watch(entry)
-    }
-    if (current !== undefined) this.#acquire(this.#minBytes > 1 ? this.#watched.keys() : [current])
-    if (this.#isComplete()) this.#finish()
+  onRecords(entry: SessionPartition): void {
+    this.#watch(entry)
+    // Opening a partition can close its predecessor, whose signal may have finished this fetch.
+    if (this.#session.delayed !== this) return
+    if (this.#watched.has(entry)) this.#acquire(this.#minBytes > 1 ? this.#watched.keys() : [entry])
+    if (this.#isComplete()) this.finish()
   }
 
-  #watch(entry: SessionPartition): LedPartition | undefined {
+  #watch(entry: SessionPartition): void {
     const isAllowed = this.#options.mayRead(entry.key.topicId)
     const partition = isAllowed ? this.#session.open(entry) : TOPIC_AUTHORIZATION_FAILED
-    if (typeof partition === 'number') {
-      this.#fail(entry, partition)
-      return undefined
-    }
-    this.#watched.set(partition, entry)
-    partition.waiters.add(this)
-    return partition
+    this.#watched.delete(entry)
+    if (typeof partition === 'number') this.#fail(entry, partition)
+    else if (partition.isDrained && entry.reportedError === NONE) this.#session.due.delete(entry)
+    else this.#watched.set(entry, partition)
   }
 
   /** An error that the client already knows does not end the wait, or the client would spin. */
@@ -97,15 +88,15 @@ export class PendingFetch implements RecordWaiter {
     if (entry.reportedError !== errorCode) this.#hasNewError = true
   }
 
-  #acquire(partitions: Iterable<LedPartition>): void {
+  #acquire(entries: Iterable<SessionPartition>): void {
     if (this.#minBytes > 1) {
       let bytes = 0
-      for (const partition of this.#watched.keys()) bytes += partition.availableBytes()
+      for (const partition of this.#watched.values()) bytes += partition.availableBytes()
       if (bytes < this.#minBytes) return
     }
-    for (const partition of partitions) {
+    for (const entry of entries) {
       if (this.#budget.records <= 0) return
-      const entry = this.#watched.get(partition)!
+      const partition = this.#watched.get(entry)!
       const delivery = partition.acquire(this.#budget)
       if (delivery !== undefined) this.#fetched.set(entry, delivery)
       else if (partition.readError !== NONE) this.#fail(entry, partition.readError)
@@ -114,7 +105,7 @@ export class PendingFetch implements RecordWaiter {
 
   #isComplete(): boolean {
     if (!this.#budget.isUnused || this.#hasNewError) return true
-    return this.#options.isHurried && ![...this.#watched.keys()].some((one) => one.isReading)
+    return this.#options.isHurried && ![...this.#watched.values()].some((one) => one.isReading)
   }
 
   #expire(): void {
@@ -122,19 +113,19 @@ export class PendingFetch implements RecordWaiter {
       this.#minBytes = 0
       this.#acquire(this.#watched.keys())
     }
-    this.#finish()
+    this.finish()
   }
 
-  #finish(): void {
-    this.#session.interrupt = undefined
+  finish(): void {
+    this.#session.delayed = undefined
     this.#timers.cancel(this.#timeout)
-    for (const [partition, entry] of this.#watched) {
-      partition.waiters.delete(this)
-      entry.reportedError = NONE
-    }
-    this.#watched.clear()
+    for (const entry of this.#watched.keys()) entry.reportedError = NONE
+    const { due } = this.#session
     for (const [entry, result] of this.#fetched) {
       if (typeof result === 'number') entry.reportedError = result
+      // The other partitions go first in the next fetch.
+      due.delete(entry)
+      due.add(entry)
     }
     this.#resolve(this.#fetched)
   }

@@ -2,12 +2,15 @@
  * A share session (KIP-932): the partitions that one member fetches from this node, and through
  * which it holds locks. The session ends with its connection, and so do the locks, unless the
  * member has asked to keep them.
+ *
+ * Invariant: a fetched partition that is not `due` was drained when it was last evaluated, and has
+ * signalled nothing since.
  */
 
 import { NONE } from '../../../../base/wire/errors.ts'
 import type { RequestConnection } from '../../../api/request-context.ts'
 import type { ShareKey } from '../records.ts'
-import type { LedPartition } from './led-partition.ts'
+import type { LedPartition, RecordWaiter } from './led-partition.ts'
 import type { LedPartitions } from './led-partitions.ts'
 
 export interface SessionPartition {
@@ -20,19 +23,29 @@ export interface SessionPartition {
 }
 
 const EPOCH_MAX = 0x7fffffff
+/** All partitions are evaluated this often, because a leader's lease expires silently. */
+const SWEEP_MS = 500
 
-export class ShareSession {
+/** A delayed ShareFetch request. */
+export interface DelayedFetch {
+  onRecords(entry: SessionPartition): void
+  finish(): void
+}
+
+export class ShareSession implements RecordWaiter {
   readonly groupId: string
   readonly memberId: string
   readonly partitions = new Map<string, SessionPartition>()
   /** The epoch of the next request. */
   epoch = 0
-  /** Counts fetches, so that each partition takes its turn at being read first. */
-  fetches = 0
+  /** The partitions that a fetch evaluates, beginning with the one that has waited longest. */
+  readonly due = new Set<SessionPartition>()
+  fetchNumber = 0
   isClosed = false
   keepsLocks = false
-  /** Completes the delayed fetch, if there is one. */
-  interrupt: (() => void) | undefined
+  delayed: DelayedFetch | undefined
+  #sweepAtMs = 0
+  #topicIds: readonly string[] | undefined
   readonly #led: LedPartitions
   #connection: RequestConnection | undefined
   #unwatch: (() => void) | undefined
@@ -53,15 +66,34 @@ export class ShareSession {
 
   /** Accepts a request. `onDisconnect` is called if the session's latest connection closes. */
   advance(connection: RequestConnection | undefined, onDisconnect: () => void): void {
-    this.interrupt?.()
+    this.delayed?.finish()
     this.epoch = this.epoch === EPOCH_MAX ? 1 : this.epoch + 1
     if (connection === this.#connection) return
     this.#unwatch?.()
     this.#connection = connection
     this.#unwatch = connection?.watch?.((isClosed) => {
       if (isClosed) onDisconnect()
-      else this.interrupt?.()
+      else this.delayed?.finish()
     })
+  }
+
+  get topicIds(): readonly string[] {
+    this.#topicIds ??= [...new Set(Array.from(this.partitions.values(), ({ key }) => key.topicId))]
+    return this.#topicIds
+  }
+
+  /** Makes all partitions due if it is time to, or if some must report a revoked permission. */
+  sweep(nowMs: number, mayRead: (topicId: string) => boolean): void {
+    if (nowMs < this.#sweepAtMs && this.topicIds.every(mayRead)) return
+    this.#sweepAtMs = nowMs + SWEEP_MS
+    for (const entry of this.partitions.values()) if (entry.isFetched) this.due.add(entry)
+  }
+
+  onRecords({ key }: LedPartition): void {
+    const entry = this.partitions.get(`${key.topicId}:${key.partition}`)
+    if (!entry?.isFetched) return
+    this.due.add(entry)
+    this.delayed?.onRecords(entry)
   }
 
   /** Starts over with no partitions to fetch. The member keeps its locks. */
@@ -77,6 +109,7 @@ export class ShareSession {
       const key = { groupId: this.groupId, topicId, partition }
       entry = { key, isFetched: false, led: undefined, reportedError: NONE }
       this.partitions.set(name, entry)
+      this.#topicIds = undefined
     }
     return entry
   }
@@ -90,12 +123,14 @@ export class ShareSession {
     const entry = this.partitions.get(name)
     if (entry === undefined) return undefined
     entry.isFetched = false
+    this.due.delete(entry)
     const isUnknown = this.keepsLocks && entry.led?.isClosed === false
     const holds = entry.led?.inFlight?.ranges.some(({ holder }) => holder === this.memberId)
     if (holds ?? isUnknown) return entry.led
-    entry.led?.release()
+    entry.led?.release(this)
     entry.led = undefined
     this.partitions.delete(name)
+    this.#topicIds = undefined
     return undefined
   }
 
@@ -106,7 +141,7 @@ export class ShareSession {
     const opened = this.#led.open(entry.key)
     if (typeof opened === 'number') return opened
     entry.led = opened
-    opened.retain()
+    opened.retain(this)
     return opened
   }
 
@@ -120,12 +155,13 @@ export class ShareSession {
 
   close(isOrderly: boolean): void {
     this.isClosed = true
-    this.interrupt?.()
+    this.delayed?.finish()
     this.#unwatch?.()
     for (const { led } of this.partitions.values()) {
       led?.unlock(this.memberId, isOrderly)
-      led?.release()
+      led?.release(this)
     }
     this.partitions.clear()
+    this.#topicIds = undefined
   }
 }

@@ -55,6 +55,7 @@ export class ShareFetches implements ShareFetchesPort {
   readonly partitions: LedPartitions
   readonly #deps: ShareFetchesDeps
   readonly #sessions = new Map<string, ShareSession>()
+  #fetchCount = 0
 
   constructor(deps: ShareFetchesDeps) {
     this.#deps = deps
@@ -123,10 +124,9 @@ export class ShareFetches implements ShareFetchesPort {
   }
 
   /** A response has one lock duration, so it is the shortest among the session's topics. */
-  #lockDurationMs({ groupId, partitions }: ShareSession): number {
+  #lockDurationMs({ groupId, topicIds }: ShareSession): number {
     let shortestMs = Number.POSITIVE_INFINITY
-    const ids = new Set(Array.from(partitions.values(), ({ key }) => key.topicId))
-    for (const id of ids.size === 0 ? [''] : ids) {
+    for (const id of topicIds.length === 0 ? [''] : topicIds) {
       const topic = this.#deps.data.topicById(id)?.name ?? ''
       shortestMs = Math.min(shortestMs, this.#deps.settingsOf(groupId, topic).lockDurationMs)
     }
@@ -177,7 +177,7 @@ export class ShareFetches implements ShareFetchesPort {
     const session = known ?? new ShareSession(groupId, memberId, this.partitions)
     this.#sessions.set(name, session)
     if (epoch === OPEN_EPOCH) {
-      session.interrupt?.()
+      session.delayed?.finish()
       session.restart()
     } else if (session.isFenced(context.connection)) {
       const message = 'The share session was opened on another connection.'
@@ -231,7 +231,9 @@ export class ShareFetches implements ShareFetchesPort {
     const before = session.partitions.size
     for (const { topicId, partitions } of request.topics) {
       for (const { partitionIndex: partition } of partitions) {
-        session.add({ topicId, partition }).isFetched = true
+        const entry = session.add({ topicId, partition })
+        entry.isFetched = true
+        session.due.add(entry)
         // The response that opens a session lists all of its partitions.
         if (request.shareSessionEpoch === OPEN_EPOCH) results.of({ topicId, partition })
       }
@@ -266,6 +268,8 @@ export class ShareFetches implements ShareFetchesPort {
       mayRead,
     }
     const { timers } = this.partitions
+    session.fetchNumber = ++this.#fetchCount
+    session.sweep(this.#deps.clock.monotonicMs(), mayRead)
     return new Promise((resolve) => new PendingFetch(session, options, timers, resolve).start())
   }
 
