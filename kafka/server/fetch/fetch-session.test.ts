@@ -318,7 +318,9 @@ describe('kafka/server/fetch/fetch-session', () => {
     assert.notEqual(make(1, 2000), undefined, 'the other was not used for long')
     assert.equal(cache.get(large.id), undefined)
     assert.equal(cache.partitionCount, 4)
-    assert.equal(make(97, 9000), undefined, 'too many partitions in all')
+    assert.equal(make(101, 9000), undefined, 'too many partitions')
+    assert.notEqual(make(100, 9000), undefined, 'abandoned sessions give up their partitions')
+    assert.equal(make(1, 9001), undefined, 'too many partitions in all')
   })
 
   it('wraps the session epoch around to 1', () => {

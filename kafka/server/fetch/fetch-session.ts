@@ -170,9 +170,10 @@ export class FetchSessionCache {
    */
   create(entries: FetchEntries, usesTopicIds: boolean, nowMs: number): FetchSession | undefined {
     const { size } = entries
-    if (size === 0 || this.#sessionsMax === 0) return undefined
-    if (this.partitionCount + size > this.#partitionsMax) return undefined
-    if (this.#sessions.size >= this.#sessionsMax && !this.#evict(size, nowMs)) return undefined
+    if (size === 0 || size > this.#partitionsMax) return undefined
+    while (this.size >= this.#sessionsMax || this.partitionCount + size > this.#partitionsMax) {
+      if (!this.#evict(size, nowMs)) return undefined
+    }
     const id = this.#freeId()
     const session = new FetchSession({ id, entries, usesTopicIds, nowMs, seed: this.#seed })
     this.#sessions.set(session.id, session)
