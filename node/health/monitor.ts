@@ -38,6 +38,10 @@ import type { Guarded } from './visibility.ts'
  * installing a snapshot, during which the offset does not advance.
  */
 const FOLLOWER_STALL_MS = 15_000
+/** A larger cluster is scanned less often than once per second. A report always scans. */
+const PARTITIONS_PER_SECOND = 1000
+/** Less than `STALL_MS`, so that a stall must be seen three times. */
+const SCAN_SECONDS_MAX = 4
 
 export interface HealthMonitorDeps {
   readonly clock: Clock
@@ -57,6 +61,7 @@ export class HealthMonitor {
   readonly tier: TierHealth
   readonly #deps: HealthMonitorDeps
   readonly #symptoms = new Symptoms()
+  #secondsSinceScan = 0
   readonly #shortages: Shortages
   readonly #placement: PlacementReview
   readonly #lost: LostRecords
@@ -112,7 +117,15 @@ export class HealthMonitor {
   sample(): void {
     this.#shortages.sample()
     void this.#lost.save()
-    this.#symptoms.update(this.#observe(), this.#deps.clock.monotonicMs())
+    const { clock, partitions } = this.#deps
+    const seconds = Math.min(
+      partitions.image.partitionCount / PARTITIONS_PER_SECOND,
+      SCAN_SECONDS_MAX,
+    )
+    if (++this.#secondsSinceScan >= seconds) {
+      this.#secondsSinceScan = 0
+      this.#symptoms.update(this.#observe(), clock.monotonicMs())
+    }
     this.openTransactions.investigate()
     this.#placement.warnings()
   }
