@@ -224,9 +224,13 @@ export class Cluster {
 
   /** Returns the cached metadata of a topic, or fetches it. Throws KafkaError. */
   async topic(name: string, options: TopicOptions = {}): Promise<TopicView> {
+    return this.current(name) ?? this.refresh(name, options)
+  }
+
+  /** Returns the cached metadata of a topic, unless it is old or suspect. */
+  current(name: string): TopicView | undefined {
     const known = this.#topics.get(name)
-    const isYoung = known && this.clock.monotonicMs() - known.learnedMs < TOPIC_AGE_MS
-    return isYoung ? known : this.refresh(name, options)
+    return known && this.clock.monotonicMs() - known.learnedMs < TOPIC_AGE_MS ? known : undefined
   }
 
   /**

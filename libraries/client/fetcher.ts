@@ -21,11 +21,17 @@ import { OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC_ID } from '../../base/wire/errors.ts
 import { fetch } from '../../base/wire/messages/01-fetch.ts'
 import { listOffsets } from '../../base/wire/messages/02-list-offsets.ts'
 import { offsetForLeaderEpoch } from '../../base/wire/messages/23-offset-for-leader-epoch.ts'
-import { type Infer, ZERO_UUID } from '../../base/wire/schema.ts'
+import { ZERO_UUID } from '../../base/wire/schema.ts'
 import { listedOffsets, listOffsetsBody } from './admin/offset-lookup.ts'
 import type { Cluster } from './cluster.ts'
 import type { BrokerConnection } from './connection.ts'
 import { ClientError, check, KafkaError } from './errors.ts'
+import {
+  type FetchResult,
+  FetchSession,
+  type PartitionRequest,
+  type PartitionResult,
+} from './fetch-session.ts'
 import {
   type Budget,
   type ConsumedRecord,
@@ -76,7 +82,7 @@ export interface FetcherOptions {
   /** Called for each failure of a partition, before a permanent one rejects a poll. */
   readonly onFailure?: (topic: string, partition: number, error: unknown) => void
   /** Backpressure: a partition is not fetched while this returns true. Call `wake` afterwards. */
-  readonly isFull?: (topic: string, partition: number) => boolean
+  readonly isFull?: (place: Pick<Position, 'topic' | 'partition' | 'name'>) => boolean
 }
 
 export interface PartitionEnd {
@@ -138,10 +144,17 @@ interface Position {
 /** A Fetch request to one node. */
 interface Fetch {
   readonly nodeId: number
+  readonly session: FetchSession
   readonly positions: readonly Position[]
   readonly maxBytes: number
   readonly sentMs: number
   outcome: { readonly response: FetchResult } | { readonly error: unknown } | undefined
+}
+
+/** A partition's leader, or -1 and the failure of its lookup. */
+interface Leader {
+  readonly leaderId: number
+  readonly failure?: unknown
 }
 
 /** What one poll has found so far. */
@@ -172,9 +185,6 @@ interface Taking<T> {
   readonly read: (batches: FetchedBatches) => ReturnType<Read<T>>
 }
 
-type FetchResult = Infer<typeof fetch.response>
-type PartitionResult = FetchResult['responses'][number]['partitions'][number]
-
 const POLL_BYTES = 32 * 1024 * 1024
 const PARTITION_BYTES_MAX = 1024 * 1024
 const PAUSE_MS = 100
@@ -187,8 +197,11 @@ const NEAR_MS = 300_000
 const FIRST_CHECK_MS = 250
 /** The last Fetch version that uses topic names rather than IDs. */
 const BY_NAME = 12
+const SESSIONS_SINCE = 7
 /** From this Fetch version, the leader checks for diverging epochs itself. */
 const EPOCHS_SINCE = 12
+/** A broker has few session slots, so a fetch takes one only if it has this many idle partitions. */
+const SESSION_IDLE_MIN = 16
 /** The replica ID that identifies a consumer. */
 const CONSUMER = -1
 
@@ -199,6 +212,8 @@ export class Fetcher {
   #positions = new Map<string, Position>()
   /** The fetches whose responses no poll has taken yet, by node ID. */
   readonly #fetches = new Map<number, Fetch>()
+  /** By node ID. */
+  readonly #sessions = new Map<number, FetchSession>()
   /**
    * The number of the fetch since which a partition has had records but received none, by
    * `topic/partition`. A broker fills its response in request order, so these partitions go first.
@@ -413,7 +428,14 @@ export class Fetcher {
       }
       return isDue
     })
-    const leaders = await Promise.all(due.map((position) => this.#leaderOf(position)))
+    const leaders = due.map((position) => this.#checkedLeaderOf(position))
+    await Promise.all(
+      [...leaders.keys()]
+        .filter((at) => leaders[at] === undefined)
+        .map(async (at) => {
+          leaders[at] = await this.#leaderOf(due[at]!)
+        }),
+    )
     const byNode = new Map<number, Position[]>()
     due.forEach((position, at) => {
       const { leaderId, failure } = leaders[at]!
@@ -426,7 +448,9 @@ export class Fetcher {
     const maxBytes = Math.ceil((this.#options.pollBytes ?? POLL_BYTES) / nodeCount)
     const sentMs = this.#cluster.clock.monotonicMs()
     for (const [nodeId, positions] of byNode) {
-      const fetch: Fetch = { nodeId, positions, maxBytes, sentMs, outcome: undefined }
+      const session = this.#sessions.get(nodeId) ?? new FetchSession()
+      this.#sessions.set(nodeId, session)
+      const fetch: Fetch = { nodeId, session, positions, maxBytes, sentMs, outcome: undefined }
       this.#fetches.set(nodeId, fetch)
       for (const position of positions) position.fetch = fetch
       const settle = (outcome: Fetch['outcome']) => {
@@ -440,8 +464,8 @@ export class Fetcher {
     }
   }
 
-  #isFull({ topic, partition }: Position): boolean {
-    return this.#options.isFull?.(topic, partition) ?? false
+  #isFull(position: Position): boolean {
+    return this.#options.isFull?.(position) ?? false
   }
 
   #isAssigned(position: Position): boolean {
@@ -483,8 +507,15 @@ export class Fetcher {
     return nearId !== -1 && this.#cluster.clock.monotonicMs() < nearUntilMs
   }
 
-  /** Returns the leader after validating the position against it, or -1 and the failure. */
-  async #leaderOf(position: Position): Promise<{ leaderId: number; failure?: unknown }> {
+  /** Returns the cached leader, if the position has been validated against it. */
+  #checkedLeaderOf({ topic, topicId, partition, checkedEpoch }: Position): Leader | undefined {
+    const view = this.#cluster.current(topic)
+    const leader = view?.id === topicId ? view.partitions[partition] : undefined
+    return leader?.leaderEpoch === checkedEpoch && leader.leaderId >= 0 ? leader : undefined
+  }
+
+  /** Returns the leader after validating the position against it. */
+  async #leaderOf(position: Position): Promise<Leader> {
     const { topic, partition } = position
     try {
       const { leaderId, leaderEpoch } = await this.#cluster.leader(topic, partition)
@@ -554,32 +585,29 @@ export class Fetcher {
 
   /** Takes the outcome of a fetch, and advances the positions that are still assigned. */
   async #receive<T>(fetch: Fetch, found: Fetched<T>, read: Read<T>): Promise<void> {
-    const { nodeId, positions, maxBytes, sentMs } = fetch
+    const { nodeId, session, positions, maxBytes, sentMs } = fetch
     const outcome = fetch.outcome!
     this.#fetches.delete(nodeId)
-    const results = new Map<string, PartitionResult>()
-    for (const { topic, topicId, partitions } of 'error' in outcome
-      ? []
-      : outcome.response.responses) {
-      for (const one of partitions) results.set(`${topic || topicId}/${one.partitionIndex}`, one)
-    }
     const budget = { leftBytes: maxBytes }
     const taking = { found, sentMs, read: (batches: FetchedBatches) => read(batches, budget) }
     // Kafka enforces a quota with an empty response. The next fetch is delayed (KIP-219).
     const isThrottled =
-      'response' in outcome && outcome.response.throttleTimeMs > 0 && results.size === 0
+      'response' in outcome &&
+      outcome.response.throttleTimeMs > 0 &&
+      outcome.response.responses.length === 0
     for (const position of positions) {
-      const { topic, partition, name, offset } = position
+      const { topic, partition, offset } = position
+      const result = session.take(position)
       position.fetch = undefined
       if (isThrottled && this.#isAssigned(position)) continue
       found.unheard.delete(position)
       if (!this.#isAssigned(position)) continue
       try {
         if ('error' in outcome) throw outcome.error
-        const result = results.get(`${position.topicId}/${partition}`) ?? results.get(name)
         // The topic was recreated, and the response is for the old one.
         if (result === undefined) throw new KafkaError(UNKNOWN_TOPIC_ID, `${topic}-${partition}`)
-        await this.#take(position, result, outcome.response, taking)
+        if (result.errorCode === OFFSET_OUT_OF_RANGE) await this.#onOutOfRange(position, found)
+        else this.#take(position, result, outcome.response, taking)
         this.#noteProgress(position, offset)
       } catch (error) {
         position.nearId = -1
@@ -589,13 +617,18 @@ export class Fetcher {
     }
   }
 
-  async #ask({ nodeId, positions, maxBytes }: Fetch): Promise<FetchResult> {
+  async #ask(pending: Fetch): Promise<FetchResult> {
+    const { nodeId, session, positions, maxBytes } = pending
     const led = positions.filter(({ nearId }) => nearId !== nodeId)
     const connection = await this.#cluster.leaderNode(nodeId, led, this.#options.lane ?? 'fetch')
     const newest = connection.version(fetch as never)
     const hasIds = positions.every(({ topicId }) => topicId !== ZERO_UUID)
     const version = hasIds ? newest : Math.min(newest, BY_NAME)
     const maxWaitMs = this.#maxWaitMs(nodeId)
+    const request = session.request(
+      positions.map((position) => this.#requestOf(position)),
+      version >= SESSIONS_SINCE && this.#isWorthSession(positions),
+    )
     const asked = connection.request(
       fetch,
       {
@@ -604,16 +637,26 @@ export class Fetcher {
         minBytes: 1,
         maxBytes,
         isolationLevel: this.#isolationLevel,
-        sessionId: 0,
-        sessionEpoch: -1,
-        topics: this.#topicsOf(positions, version),
-        forgottenTopicsData: [],
+        sessionId: request.sessionId,
+        sessionEpoch: request.sessionEpoch,
+        topics: byTopic(request.listed, version, (one) => ({
+          partition: one.partition,
+          currentLeaderEpoch: one.currentLeaderEpoch,
+          fetchOffset: one.fetchOffset,
+          ...(version >= EPOCHS_SINCE && { lastFetchedEpoch: one.lastFetchedEpoch }),
+          logStartOffset: -1,
+          partitionMaxBytes: this.#options.partitionBytes ?? PARTITION_BYTES_MAX,
+        })),
+        forgottenTopicsData: byTopic(request.forgotten, version, ({ partition }) => partition),
         rackId: this.#options.rack ?? '',
       },
       maxWaitMs + this.#cluster.options.timeoutMs,
       version,
     )
     const response = await this.#fromLeader(connection, asked, nodeId, led, maxWaitMs)
+    session.onResponse(request, response)
+    // The broker has evicted the session, or has restarted.
+    if (response.errorCode !== 0 && request.sessionEpoch > 0) return this.#ask(pending)
     check(response.errorCode, 'fetch')
     return response
   }
@@ -628,44 +671,47 @@ export class Fetcher {
     return maxWaitMs
   }
 
-  #topicsOf(positions: readonly Position[], version: number) {
-    const isById = version > BY_NAME
-    const topics = groupBy(positions, ({ topic }) => topic)
-    return [...topics].map(([topic, row]) => ({
-      ...(isById ? { topicId: row[0]!.topicId } : { topic }),
-      partitions: row.map(({ partition, offset, epochs }) => ({
-        partition,
-        // Fences a former leader that does not know yet that it was replaced (KIP-320).
-        currentLeaderEpoch: this.#cluster.known(topic)?.partitions[partition]?.leaderEpoch ?? -1,
-        fetchOffset: offset,
-        ...(version >= EPOCHS_SINCE && { lastFetchedEpoch: epochs.last }),
-        logStartOffset: -1,
-        partitionMaxBytes: this.#options.partitionBytes ?? PARTITION_BYTES_MAX,
-      })),
-    }))
+  /** Only a fetch without a session can put the starved partitions first. */
+  #isWorthSession(positions: readonly Position[]): boolean {
+    if (this.#starvedSince.has(positions[0]!.name)) return false
+    const idle = positions.filter((one) => one.fetchedMs < Infinity && one.offset >= one.endOffset)
+    return idle.length >= SESSION_IDLE_MIN
   }
 
-  async #take<T>(
+  #requestOf({ name, topic, topicId, partition, offset, epochs }: Position): PartitionRequest {
+    return {
+      name,
+      topic,
+      topicId,
+      partition,
+      fetchOffset: offset,
+      // Fences a former leader that does not know yet that it was replaced (KIP-320).
+      currentLeaderEpoch: this.#cluster.known(topic)?.partitions[partition]?.leaderEpoch ?? -1,
+      lastFetchedEpoch: epochs.last,
+    }
+  }
+
+  async #onOutOfRange(position: Position, found: Fetched<unknown>): Promise<void> {
+    const { topic, partition, nearId, offset: fromOffset } = position
+    position.nearId = -1
+    found.isAnswered = true
+    if (nearId !== -1) return // the leader may have the offset even though this follower does not
+    const toOffset = await this.offset(topic, partition, this.#options.startAt)
+    if (!this.#isAssigned(position)) return
+    position.offset = toOffset
+    position.epochs = new ReadEpochs(-1, toOffset)
+    this.#options.onReset?.({ topic, partition, fromOffset, toOffset })
+  }
+
+  #take<T>(
     position: Position,
     answer: PartitionResult,
     { nodeEndpoints }: FetchResult,
     { found, sentMs, read }: Taking<T>,
-  ): Promise<void> {
+  ): void {
     const { topic, partition } = position
-    const wasNear = position.nearId !== -1
-    if (answer.errorCode !== 0) position.nearId = -1
-    if (answer.errorCode === OFFSET_OUT_OF_RANGE) {
-      found.isAnswered = true
-      if (wasNear) return // the leader may have the offset even though this follower does not
-      const fromOffset = position.offset
-      const toOffset = await this.offset(topic, partition, this.#options.startAt)
-      if (!this.#isAssigned(position)) return
-      position.offset = toOffset
-      position.epochs = new ReadEpochs(-1, toOffset)
-      this.#options.onReset?.({ topic, partition, fromOffset, toOffset })
-      return
-    }
     if (answer.errorCode !== 0) {
+      position.nearId = -1
       this.#onFailure(position, new KafkaError(answer.errorCode, `${topic}-${partition}`), found)
       if (!this.#cluster.learnLeader(position, answer.currentLeader, nodeEndpoints)) {
         this.#cluster.suspect(topic)
@@ -698,6 +744,17 @@ export class Fetcher {
     const progress = { sizeBytes: bytes?.length ?? 0, offset: position.offset, endOffset }
     FETCH_CHANNEL.publish({ clientId, topic, partition, ...progress })
   }
+}
+
+function byTopic<T>(
+  all: readonly PartitionRequest[],
+  version: number,
+  entryOf: (one: PartitionRequest) => T,
+) {
+  return [...groupBy(all, ({ topic }) => topic)].map(([topic, row]) => ({
+    ...(version > BY_NAME ? { topicId: row[0]!.topicId } : { topic }),
+    partitions: row.map(entryOf),
+  }))
 }
 
 function newPosition(topic: string, partition: number, offset: number, epoch: number): Position {

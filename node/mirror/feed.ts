@@ -63,7 +63,7 @@ export class Feed {
       get pollBytes() {
         return Math.ceil(Math.min(POLL_BYTES, deps.rate() / 2))
       },
-      isFull: (topic, partition) => of(topic, partition)?.isWaiting !== true,
+      isFull: ({ topic, partition }) => of(topic, partition)?.isWaiting !== true,
       onEndOffset: (topic, partition, end) => {
         this.#answered.add(of(topic, partition))
         of(topic, partition)?.onEnd(end)

@@ -132,9 +132,9 @@ export class Subscription {
       startAt: 'earliest',
       isolation: options.isolation,
       ...(options.rack !== undefined && { rack: options.rack }),
-      isFull: (topic, partition) =>
+      isFull: ({ name }) =>
         (this.#heldBytes >= BUFFER_BYTES && !this.hasIdleHandler) ||
-        (this.claimOf({ topic, partition })?.sizeBytes ?? 0) >= this.#claimBytes,
+        (this.#byName.get(name)?.sizeBytes ?? 0) >= this.#claimBytes,
       onReset: (reset) => this.#onJump(reset),
       onTruncation: (truncation) => this.#onJump(truncation),
       onStalled: (error) => this.#onOutage(error),

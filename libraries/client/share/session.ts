@@ -153,12 +153,13 @@ export class ShareSession {
       const all = [...this.#partitions.values()]
       const wanted = all.filter(({ isWanted }) => isWanted)
       const forgotten = all.filter(({ isWanted, isInSession }) => isInSession && !isWanted)
-      for (const one of all) one.isInSession = one.isWanted
       for (const one of wanted) {
         const canCarry = !one.locks.mayRenew && this.#epoch !== OPENING
         one.sent = canCarry ? one.locks.take(this.#keepsLocks) : []
         one.locks.onFetch()
       }
+      const listed = wanted.filter(({ isInSession, sent }) => !isInSession || sent.length > 0)
+      for (const one of all) one.isInSession = one.isWanted
       const disownments = new Map(all.map((one) => [one, one.locks.disownments]))
       const sentAtMs = this.#cluster.clock.monotonicMs()
       // A response can be delayed for longer than its locks last, so they count from the request.
@@ -173,7 +174,7 @@ export class ShareSession {
         shareAcquireMode: RECORD_LIMIT,
         isRenewAck: false,
         keepsLocks: true,
-        topics: byTopic(wanted, acknowledged),
+        topics: byTopic(listed, acknowledged),
         forgottenTopicsData: byTopic(forgotten, ({ partition }) => partition),
       }
       const asked = connection.request(shareFetch, body, maxWaitMs + this.#timeoutMs)
