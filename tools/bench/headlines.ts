@@ -4,16 +4,20 @@ import type { Measured } from './harness/benchmark.ts'
 /** The Node.js version of the container image. */
 export const HEADLINE_NODE = 24
 export const HEADLINE_RUNS = 3
-/** A run must be much longer than the latency at the maximum rate, which reaches 2 s. */
-export const HEADLINE_SECONDS = 6
+/** A run includes journal checkpoints and the kernel's writeback, which come every 30 s. */
+export const HEADLINE_SECONDS = 60
 
 const ROWS = [
-  ['Broker CPU at 3,000 records/s, in s/GB', 'keyed-100p', 'CPU s/GB'],
-  ['Broker CPU at 20,000 records/s, in s/GB', 'keyed-20k-100p', 'CPU s/GB'],
-  ['Median producer latency at 20,000 records/s, in ms', 'keyed-20k-100p', 'p50 ms'],
-  ['Maximum records/s with the defaults: only Odradek fsyncs', 'keyed-max-100p', 'records/s'],
-  ['The same if neither fsyncs', 'keyed-unsynced-max-100p', 'records/s'],
-  ['The same if both fsync', 'keyed-synced-max-100p', 'records/s'],
+  [
+    'Services: 20 producers, 3 groups that commit each poll, in records/s',
+    'delivery-services',
+    'records/s',
+  ],
+  ['Fan-out to 20 groups, in records/s', 'delivery-fan-out', 'records/s'],
+  ['Pipeline: 100 partitions and 2 groups, in records/s', 'delivery-pipeline', 'records/s'],
+  ['The same with TLS, SCRAM and the Java client', 'delivery-secured', 'records/s'],
+  ['Broker CPU at 100 records/s, in cores', 'delivery-quiet', 'cores'],
+  ['Producers alone, at any latency, in records/s', 'keyed-max-100p', 'records/s'],
   ['One consumer reading a backlog, in records/s', 'keyed-consume-100p', 'records/s'],
   ['Peak memory per node, in MB', 'keyed-max-100p', 'peak MB'],
 ] as const

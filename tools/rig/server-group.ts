@@ -14,7 +14,10 @@ export interface GroupOptions extends Omit<ServerOptions, 'directory' | 'ports'>
   /** Environment of each node, which depends on its directory. */
   readonly environmentOf?: (directory: string) => Readonly<Record<string, string>>
   /** Returns further settings for the node at this index. */
-  readonly propertiesOf?: (at: number) => Readonly<Record<string, string>>
+  readonly propertiesOf?: (
+    at: number,
+    ports: ServerProcess['ports'],
+  ) => Readonly<Record<string, string>>
 }
 
 const PORTS_OF_A_NODE = 3
@@ -65,7 +68,7 @@ export class ServerGroup {
               }
             : {}),
           ...options.properties,
-          ...options.propertiesOf?.(at),
+          ...options.propertiesOf?.(at, own),
         }
         const directory = temporaryDirectory(options.peer)
         const environment = { ...options.environment, ...options.environmentOf?.(directory) }

@@ -172,6 +172,7 @@ const JAVA_SOURCES = [
   'ToolChecks.java',
   'ClusterToolChecks.java',
   'ShareChecks.java',
+  'DeliveryLoad.java',
   'ShareLoad.java',
   'StreamsChecks.java',
   'ConsumerProtocolChecks.java',

@@ -2,12 +2,13 @@
  * Producers and consumer groups together, on three nodes and a topic with the default settings. The
  * client is franz-go (tools/compat/go/delivery.go), and the records are keyed and have 1,000 bytes.
  */
+
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { metric } from '../../rig/nodes.ts'
 import type { ServerGroup } from '../../rig/server-group.ts'
-import { prepareGo } from '../../rig/toolchains.ts'
+import { prepareGo, prepareJava } from '../../rig/toolchains.ts'
 import {
   alternating,
   type Benchmark,
@@ -15,6 +16,7 @@ import {
   type Prepared,
   type Results,
 } from '../harness/benchmark.ts'
+import { SCRAM_LISTENERS } from '../harness/tls-server.ts'
 import { STEP_SECONDS, usageOf, warmUp } from '../harness/warm-up.ts'
 import { makeReplicatedTopic } from './failover.ts'
 import { deleteTopic, startWarmedUp } from './keyed.ts'
@@ -37,6 +39,8 @@ interface Workload {
   readonly groups: number
   readonly members: number
   readonly commitsEachPoll?: boolean
+  /** Uses Kafka's Java client with TLS and SCRAM, instead of franz-go. */
+  readonly isSecured?: boolean
 }
 
 type Step = (rate: number, seconds: number) => Promise<Results>
@@ -47,7 +51,10 @@ const isMet = (results: Results): boolean => results['p99 ms']! < P99_MS_MAX
 async function search(step: Step, firstRate: number, seconds: number): Promise<Results> {
   const passes = async (rate: number) => isMet(await step(rate, TRIAL_SECONDS))
   let rate = firstRate
-  while (await passes(rate * RATE_STEP)) rate *= RATE_STEP
+  for (const factor of [RATE_STEP ** 4, RATE_STEP]) {
+    // One stall of the machine fails a short trial, so a rate gets two.
+    while ((await passes(rate * factor)) || (await passes(rate * factor))) rate *= factor
+  }
   for (; rate >= RATE_MIN; rate /= RATE_STEP) {
     const results = (await passes(rate)) ? await step(rate, seconds) : undefined
     if (results !== undefined && isMet(results)) return results
@@ -55,16 +62,29 @@ async function search(step: Step, firstRate: number, seconds: number): Promise<R
   throw new Error(`the p99 latency exceeds ${P99_MS_MAX} ms at every rate`)
 }
 
-/** Counts the fsyncs of all nodes, and those that took more than 32 ms. Kafka has none. */
-async function fsyncsOf({ nodes }: ServerGroup): Promise<{ all: number; slow: number }> {
-  const counts = { all: 0, slow: 0 }
+/**
+ * Counts the fsyncs of all nodes and those that took more than 32 ms, and finds the longest event
+ * loop delay since the previous call. Kafka has neither.
+ */
+async function stallsOf({ nodes }: ServerGroup) {
+  const stalls = { all: 0, slow: 0, delayMs: 0 }
   for (const { ports } of nodes.filter(({ peer }) => peer === 'odradek')) {
+    const delay = await metric(ports.http, 'nodejs_eventloop_lag_max_seconds')
     const fast = await metric(ports.http, 'odradek_log_flush_seconds_bucket', 'le="0.032"')
     const all = await metric(ports.http, 'odradek_log_flush_seconds_count')
-    counts.all += all
-    counts.slow += all - fast
+    stalls.all += all
+    stalls.slow += all - fast
+    stalls.delayMs = Math.max(stalls.delayMs, 1000 * delay)
   }
-  return counts
+  return stalls
+}
+
+async function commandOf(group: ServerGroup, topic: string, workload: Workload): Promise<string[]> {
+  const job = JSON.stringify({ ...workload, topic })
+  if (!workload.isSecured) return [await prepareGo(), 'deliver', job]
+  const { address, authority } = SCRAM_LISTENERS.get(group)!
+  const jvm = ['-Xmx512M', '-XX:+UseSerialGC', '-Dlog4j2.level=OFF', '-cp', await prepareJava()]
+  return ['java', ...jvm, 'DeliveryLoad', job, group.bootstrap, address, authority]
 }
 
 async function prepare(
@@ -78,7 +98,8 @@ async function prepare(
     configs: {},
     isSpread: true,
   })
-  const child = spawn(await prepareGo(), ['deliver', JSON.stringify({ ...workload, topic })], {
+  const [program, ...parameters] = await commandOf(group, topic, workload)
+  const child = spawn(program!, parameters, {
     env: { ...process.env, INTEROP_BOOTSTRAP: group.nodes[0]!.bootstrap },
     stdio: ['pipe', 'pipe', 'inherit'],
   })
@@ -86,28 +107,33 @@ async function prepare(
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]()
   const usage = usageOf(group.nodes.map(({ pid }) => pid))
   const step: Step = async (rate, seconds) => {
-    const [fsyncs, before, startedMs] = [await fsyncsOf(group), usage(), performance.now()]
+    const [fsyncs, before, startedMs] = [await stallsOf(group), usage(), performance.now()]
     child.stdin.write(`${JSON.stringify({ rate, seconds })}\n`)
     const { value: line } = await lines.next()
     if (line === undefined) throw new Error('the client has exited')
     const cores =
       (1000 * (usage().totalSeconds - before.totalSeconds)) / (performance.now() - startedMs)
     const { records, p50Ms, p99Ms, producerP99Ms } = JSON.parse(line) as Results
-    const { all, slow } = await fsyncsOf(group)
+    const { all, slow, delayMs } = await stallsOf(group)
     return {
       'records/s': records! / seconds,
       cores,
       'p50 ms': p50Ms!,
       'p99 ms': p99Ms!,
       'producer p99 ms': producerP99Ms!,
-      ...(all > 0 && { 'fsyncs over 32 ms %': (100 * (slow - fsyncs.slow)) / (all - fsyncs.all) }),
+      ...(all > 0 && {
+        'fsyncs over 32 ms %': (100 * (slow - fsyncs.slow)) / (all - fsyncs.all),
+        'event loop delay ms': delayMs,
+      }),
     }
   }
   let { rate } = workload
   // The first record of a partition creates its files, so nearly every partition gets one now.
-  await step(Math.max(rate, (5 * workload.partitions) / STEP_SECONDS), STEP_SECONDS)
-  await warmUp(usage, STEP_SECONDS, (seconds) => step(rate, seconds))
+  await step(1000, Math.max(1, workload.partitions / 200))
+  const pids = [child.pid!, ...group.nodes.map(({ pid }) => pid)]
+  await warmUp(usageOf(pids), STEP_SECONDS, (seconds) => step(rate, seconds))
   return {
+    resume: () => step(rate, TRIAL_SECONDS),
     async measure() {
       if (!workload.isSearched) return step(rate, context.seconds)
       const results = await search(step, rate, context.seconds)
@@ -124,6 +150,7 @@ async function prepare(
 
 const SINGLE = { partitions: 12, rate: 100, producers: 1, lingerMs: 0, groups: 1, members: 1 }
 const SEARCHED = { ...SINGLE, isSearched: true, rate: 300, producers: 2, lingerMs: 5 }
+const PIPELINE = { ...SEARCHED, partitions: 100, rate: 3000, groups: 2, members: 2 }
 
 const WORKLOADS: Readonly<Record<string, Workload>> = {
   'delivery-quiet': { ...SINGLE, producers: 2, members: 2 },
@@ -136,7 +163,8 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
     commitsEachPoll: true,
   },
   'delivery-fan-out': { ...SEARCHED, groups: 20 },
-  'delivery-pipeline': { ...SEARCHED, partitions: 100, rate: 3000, groups: 2, members: 2 },
+  'delivery-pipeline': PIPELINE,
+  'delivery-secured': { ...PIPELINE, isSecured: true },
   'delivery-12p': SINGLE,
   'delivery-5000p': { ...SINGLE, partitions: 5000 },
 }

@@ -2,13 +2,14 @@
  * Keyed records of 1,000 bytes from a real client, on three nodes with three replicas. The client
  * is franz-go (tools/compat/go/load.go). Latency includes its linger time of 5 ms.
  */
+
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readdirSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { until } from '../../../base/testing/until.ts'
 import { connect } from '../../../libraries/client/client.ts'
-import { ServerGroup } from '../../rig/server-group.ts'
+import type { ServerGroup } from '../../rig/server-group.ts'
 import { prepareGo } from '../../rig/toolchains.ts'
 import {
   alternating,
@@ -18,6 +19,7 @@ import {
   type Results,
 } from '../harness/benchmark.ts'
 import { cpuSeconds, peakResidentBytes } from '../harness/measure.ts'
+import { startWithScram } from '../harness/tls-server.ts'
 import {
   compilingShare,
   FRESH_WARM_SECONDS,
@@ -125,7 +127,7 @@ export async function deleteTopic(group: ServerGroup, topic: string): Promise<vo
 export async function startWarmedUp({ target }: BenchmarkContext): Promise<ServerGroup> {
   // By default, deleted files would stay for a minute, and load the disk during the peer's run.
   const properties = { ...target.options.properties, 'log.segment.delete.delay.ms': '1000' }
-  const group = await ServerGroup.start({ ...target.options, properties, count: 3 })
+  const group = await startWithScram({ ...target.options, properties })
   const job = { topic: 'warm-up', partitions: 100, warmSeconds: 0 }
   try {
     await createTopic(group, job.topic, job)
@@ -154,6 +156,7 @@ async function prepare(
   }
   await warmUpWith(group, job)
   return {
+    resume: () => load(group, { ...job, seconds: Math.min(seconds, 5) }),
     measure: () => load(group, { ...job, seconds, warmSeconds }),
     close: () => deleteTopic(group, topic),
   }
@@ -161,11 +164,8 @@ async function prepare(
 
 const UNSYNCED = { flush: 'none' }
 const WORKLOADS: Readonly<Record<string, Workload>> = {
-  'keyed-100p': { partitions: 100, rate: 3000 },
-  'keyed-20k-100p': { partitions: 100, rate: 20_000 },
   'keyed-max-100p': { partitions: 100 },
   'keyed-consume-100p': { partitions: 100, rate: 20_000, isConsumed: true },
-  'keyed-unsynced-100p': { partitions: 100, rate: 3000, configs: UNSYNCED },
   'keyed-unsynced-max-100p': { partitions: 100, configs: UNSYNCED },
   'keyed-synced-max-100p': { partitions: 100, kafkaConfigs: { 'flush.messages': '1' } },
   ...Object.fromEntries(
@@ -175,9 +175,7 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
     ]),
   ),
   'keyed-unsynced-gzip': { partitions: 6, rate: 20_000, codec: 'gzip', configs: UNSYNCED },
-  'keyed-1000p': { partitions: 1000, rate: 3000 },
   'keyed-max-1000p': { partitions: 1000 },
-  'keyed-unsynced-1000p': { partitions: 1000, rate: 3000, configs: UNSYNCED },
 }
 
 export const KEYED_BENCHMARKS: readonly Benchmark[] = Object.entries(WORKLOADS).map(

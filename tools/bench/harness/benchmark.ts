@@ -48,6 +48,8 @@ export interface Benchmark {
 
 /** Servers that have been started and warmed up for one benchmark. */
 export interface Prepared {
+  /** A short load that takes the place of the discarded first run. */
+  resume?(): Promise<unknown>
   measure(): Promise<Results>
   close(): Promise<void>
 }

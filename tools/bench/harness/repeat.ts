@@ -47,7 +47,7 @@ export async function repeat(
     })
     // The first system has been idle during the second one's warm-up, long enough for consumers to
     // leave their group. The first round is therefore discarded.
-    await inTurn(run)
+    await inTurn((side) => side.prepared?.resume?.() ?? run(side))
   }
   for (let i = 0; i < count; i++) await inTurn(async (side) => side.seen.push(await run(side)))
   for (const side of sides) await attempt(side, async ({ prepared }) => prepared?.close())
