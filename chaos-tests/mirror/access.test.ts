@@ -267,6 +267,22 @@ describe('chaos-tests/mirror: copied permissions', function () {
     })
   })
 
+  it('are listed if the source has deleted them since', () => {
+    const stale = [
+      aclOf('ann', 'alter', 'cluster'),
+      aclOf('ann', 'read', 'group'),
+      aclOf('ann', 'write', 'transactionalId'),
+      denied(aclOf('bob', 'read', 'topic', 'a-orders')),
+    ]
+    return play([...stale, aclOf('bob', 'read', 'topic')], async (pair) => {
+      await runCommand(pair, { command: 'create', topics: ['a-*'] })
+      await removeAcls(pair.source.requests, stale)
+      const plan = await runCommand(pair, { command: 'promote' })
+      const lines = plan.match(/(?<=only this cluster has: ).*/g)
+      assert.deepEqual(lines?.sort(), stale.map(describeAcl).sort())
+    })
+  })
+
   it('leave out a quota of zero, which Kafka 2.8 accepts', () =>
     play([], async (pair) => {
       const entity = [{ entityType: 'user', entityName: 'ann' }]

@@ -138,6 +138,8 @@ function planAcls(
       leftOut.push(`an ACL that reaches beyond the copied topics: ${commandOf(acl)}`)
     else warnings.push(`applications may need this ACL, which is left out: ${commandOf(acl)}`)
   }
+  for (const acl of ours.valid.filter((one) => !theirs.absence && !theirs.implies(one)))
+    leftOut.push(`the removal of an ACL that only this cluster has: ${describeAcl(acl)}`)
   return added
 }
 
