@@ -88,6 +88,41 @@ describe('chaos-tests/mirror: the ways out of a move with schemas', function () 
     assert.equal((await registry.version('free-value', 2))?.id, id)
   })
 
+  it("keeps the first team's subjects when the second team moves", async () => {
+    const [from, to] = [registryOf(theirs), registryOf(ours)]
+    await source.create('second')
+    await from.register('Part', { schema: '{"type":"fixed","name":"Part","size":1}' })
+    const references = [{ name: 'Part', subject: 'Part', version: 1 }]
+    await from.register('orders-value', { schema: '["Part"]', references })
+    for (const name of ['orders-key', 'second-key']) await from.register(name, { schema: '"int"' })
+    await here.must(...create)
+    await here.must('mirror', 'promote', ...HURRY, '--topics', 'orders')
+    for (const name of ['orders-value', 'Part', 'second-key'])
+      await from.call('DELETE', `/subjects/${name}`)
+    await to.call('DELETE', '/subjects/orders-key')
+    await from.register('orders-shop.Added', { schema: '"long"' })
+    const configs = ['/config', '/config/orders-value']
+    for (const path of configs) {
+      await from.call('PUT', path, { compatibility: 'NONE' })
+      await to.call('PUT', path, { compatibility: 'FULL' })
+    }
+    for (const words of [create, ['mirror', 'promote', ...HURRY]]) {
+      const output = await here.must(...words)
+      assert.deepEqual((await to.subjects()).sort(), ['Part', 'orders-shop.Added', 'orders-value'])
+      for (const path of configs) assert.match(JSON.stringify(await to.find(path)), /"FULL"/)
+      assert.match(output, /left out: deletions and changed settings/)
+    }
+  })
+
+  it('rejects a conflict in a subject that only seems to be named after a topic', async () => {
+    await here.must('mirror', 'promote', ...HURRY)
+    await source.create('web-shop.carts')
+    await registryOf(ours).register('orders-value', { schema: '"string"' })
+    await registryOf(theirs).register('web-shop.carts', { schema: '"int"' })
+    const { code, output } = await here.run(...create)
+    assert.deepEqual([code, output.includes('web-shop.carts: its ID 1')], [1, true], output)
+  })
+
   it('does not forget a registry that is in import mode', async () => {
     for (const words of [create, ['mirror', 'promote', ...HURRY]])
       assert.equal((await here.run(...words, ...NO_REGISTRY)).code, EXIT.usage)

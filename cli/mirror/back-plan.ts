@@ -14,14 +14,7 @@ import type { Ends, QuietOptions } from './quiet.ts'
 import { acceptsMarkers, foreignRecord, type Range } from './return-records.ts'
 import { planSchemaReturn } from './schemas.ts'
 import { listed, matcherOf, type Sides, type SourceOptions } from './sides.ts'
-import {
-  hasOriginal,
-  isServiceTopic,
-  type MovedTopic,
-  namesOf,
-  selectorOf,
-  surveyTopics,
-} from './states.ts'
+import { hasOriginal, type MovedTopic, namesOf, selectorOf, surveyTopics } from './states.ts'
 
 /** A note holds at most 32 KiB. Any further groups of a topic count as changed. */
 const NOTED_GROUPS_MAX = 2500
@@ -142,12 +135,7 @@ export async function planBack(sides: Sides, status: MirrorStatus, options: Back
   if (options.sourceRegistry === 'none')
     plan.warnings.push('no schema is moved back, so the two registries can issue the same IDs')
   await compareAccess(sides, moving, plan)
-  const staying = topics.filter(
-    ({ name, state }) =>
-      ['promoted', 'own', 'new'].includes(state) && !planned.has(name) && !isServiceTopic(name),
-  )
-  const schemas =
-    chosen.length > 0 ? await planSchemaReturn(sides, namesOf(staying), plan) : undefined
+  const schemas = chosen.length > 0 ? await planSchemaReturn(sides, topics, plan) : undefined
   return { plan, schemas, moving, groups, seen: { ends, groups: allGroups } }
 }
 

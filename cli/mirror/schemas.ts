@@ -19,16 +19,29 @@ const STOP_ISSUING =
 const SAME_IDS =
   'both registries accept schemas, and could issue the same IDs. Register new schemas only in ' +
   'the source, and repeat `odradek mirror create` to copy them,'
+const KEPT =
+  "deletions and changed settings of the subjects that this cluster's applications may use, and " +
+  "the registry's global settings"
 /** The subjects of TopicNameStrategy and TopicRecordNameStrategy. */
-const TOPIC_SUBJECT = /^(.+)-(?:key|value|\w+\.[\w.]+)$/
+const TOPIC_SUBJECT = /^(.+)-(?:key|value|(\w+\.[\w.]+))$/
 
-/** Any topic may use a subject that is not named after one. */
-function neededBy({ topics }: Plan): (subject: string) => boolean {
-  const names = new Set(namesOf(topics))
-  return (subject) => {
-    const topic = TOPIC_SUBJECT.exec(subject)?.[1]
-    return topic === undefined || names.has(topic)
+/** Returns a test for the subjects of `users`. Any topic may use one that is named after none. */
+function usedBy(users: readonly { name: string }[], all: readonly MovedTopic[]) {
+  const [names, known] = [new Set(namesOf(users)), new Set(namesOf(all))]
+  return (subject = ''): boolean => {
+    const [, topic, record] = TOPIC_SUBJECT.exec(subject) ?? []
+    // A subject such as `shared-types.proto` also looks like a topic with a record name.
+    return topic === undefined || names.has(topic) || (record !== undefined && !known.has(topic))
   }
+}
+
+/** Returns the topics that accept writes here, and that the plan does not move. */
+function stayingHere(topics: readonly MovedTopic[], plan: Plan): MovedTopic[] {
+  const planned = new Set(namesOf(plan.topics))
+  return topics.filter(
+    ({ name, state }) =>
+      ['promoted', 'own', 'new'].includes(state) && !planned.has(name) && !isServiceTopic(name),
+  )
 }
 
 export interface SchemaSteps {
@@ -76,10 +89,14 @@ export function planSchemas(
     const hasTakenOver = !wasImporting && topics.some(({ copy }) => copy && !awaitsPromotion(copy))
     const isSettled = hasTakenOver && topics.every(({ state }) => state !== 'copying')
     const use = isSettled ? undefined : await sourceUse(sides, from, topics, plan)
+    const staying = stayingHere(topics, plan)
+    const isShared = !hasTakenOver && staying.some(({ state }) => state === 'promoted')
+    if (isShared) plan.leftOut.push(KEPT)
     const options = {
       scope: hasTakenOver ? 'additions' : scope,
       isLast: use === undefined,
-      isNeeded: neededBy(plan),
+      isNeeded: usedBy(plan.topics, topics),
+      isKept: isShared ? usedBy(staying, topics) : () => false,
     } as const
     const schemas = await planImport(from, to, options)
     await expectModeChanges(to, "this cluster's registry")
@@ -102,11 +119,13 @@ export function planSchemas(
 /** Adds the schemas to the plan of `back`, which only adds versions to the source's registry. */
 export function planSchemaReturn(
   sides: Sides,
-  staying: readonly string[],
+  topics: readonly MovedTopic[],
   plan: Plan,
 ): Promise<Pick<SchemaSteps, 'copy'> | undefined> {
   return withRegistries(sides, async (theirs, ours) => {
-    const schemas = await planImport(ours, theirs, { scope: 'additions', isNeeded: neededBy(plan) })
+    const staying = namesOf(stayingHere(topics, plan))
+    const isNeeded = usedBy(plan.topics, topics)
+    const schemas = await planImport(ours, theirs, { scope: 'additions', isNeeded })
     if (schemas.changes.length > 0) {
       const advice =
         `. It lacks ${listed(schemas.additions)}. Register them there with the same IDs, or pass ` +

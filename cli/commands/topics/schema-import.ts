@@ -56,6 +56,8 @@ export interface ImportOptions {
   readonly isLast?: boolean
   /** A conflict in a subject that is not needed leaves that version out, and stops nothing. */
   readonly isNeeded?: (subject: string) => boolean
+  /** Limits a subject to `additions`. Without a subject, it decides for the global settings. */
+  readonly isKept?: (subject?: string) => boolean
 }
 
 /** The registries have given one ID or version number to different schemas. */
@@ -131,11 +133,13 @@ class Planner {
   constructor(source: RestClient, target: RestClient, options: ImportOptions) {
     this.#source = source
     this.#target = target
-    this.#options = { scope: 'all', isLast: true, isNeeded: () => true, ...options }
+    const isKept = (subject?: string) =>
+      options.scope === 'additions' || options.isKept?.(subject) === true
+    this.#options = { scope: 'all', isLast: true, isNeeded: () => true, ...options, isKept }
   }
 
   async plan(): Promise<void> {
-    const { scope } = this.#options
+    const { scope, isKept } = this.#options
     const existing = new Set(await this.#target.subjects(true))
     const [theirs, ours] =
       scope === 'all' ? [] : await Promise.all([this.#source, this.#target].map(fingerprintsOf))
@@ -164,16 +168,14 @@ class Planner {
       )
     }
     this.steps.push(...deletions.toReversed())
-    const configured = allSubjects.filter(
-      (subject) => scope !== 'additions' || !existing.has(subject),
-    )
+    const configured = allSubjects.filter((subject) => !isKept(subject) || !existing.has(subject))
     if (scope === 'additions')
       this.leftOut.push('deletions and changed settings of existing subjects')
     const planConfig = (subject?: string) => {
       const what = `the settings of ${subject ? `subject ${subject}` : 'the registry'}`
       return this.#checking(what, () => this.#planConfig(what, subject))
     }
-    if (scope !== 'additions') await planConfig()
+    if (!isKept()) await planConfig()
     // No request lists the settings or modes of all subjects.
     await forEachConcurrently(configured, CONCURRENT_REQUESTS, planConfig)
     await this.#planModes(configured)
@@ -279,7 +281,7 @@ class Planner {
     const existing = await target.version(subject, version)
     if (existing && existing.id !== id)
       throw new Conflict(`it has ID ${id} there, and ID ${existing.id} here`)
-    if (existing && this.#options.scope === 'additions') return
+    if (existing && this.#options.isKept(subject)) return
     const wasLive = existing !== undefined && (await target.versions(subject)).includes(version)
     const [what, path] = [`${nameOf(given)} (ID ${id})`, `${subjectPath(subject)}/versions`]
     const isAdded = existing === undefined || (isLive(given) && !wasLive)
