@@ -88,6 +88,48 @@ describe('records from fast clocks', () => {
       }))
   }
 
+  it('do not count as earlier lookups if maxAhead rejects them', () =>
+    Site.play('rejected', async (site) => {
+      for (const name of ['rows', 'orders', 'out', 'dead']) await site.create(name, 1)
+      const punctual = recordsOf(site, 1, -60_000, 0)
+      await site.write('rows', punctual)
+      await site.write('orders', [
+        ...recordsOf(site, 1, -600_000, 0, 'old'),
+        ...punctual,
+        ...recordsOf(site, 2, -400_000, 0, 'delayed'),
+        ...recordsOf(site, 40, 1_800_000, 0, 'wrong'),
+      ])
+      const shop = app('shop', (t) => {
+        t.stream(topicOf('orders'), { maxAhead: '10s', deadLetter: 'dead' })
+          .leftLookup(t.table('rows', topicOf('rows')), (_, row) => row ?? -1)
+          .filter((_, key) => key === 'a')
+          .to(topicOf('out'))
+      })
+      await site.start('a', () => shop)
+      assert.deepEqual(await site.read('out', 1), [['a', 0]])
+    }))
+
+  for (const [delayMs, expected] of [
+    [1500, 0],
+    [8000, -1],
+  ] as const) {
+    it(`wait 5 s in a new partition for a row that takes ${delayMs} ms`, () =>
+      Site.play('wait', async (site) => {
+        for (const name of ['rows', 'orders', 'out']) await site.create(name, 1)
+        const shop = app('shop', (t) => {
+          t.stream(topicOf('orders'))
+            .leftLookup(t.table('rows', topicOf('rows')), { wait: '5s' }, (_, row) => row ?? -1)
+            .to(topicOf('out'))
+        })
+        await site.start('a', () => shop)
+        await site.write('orders', recordsOf(site, 1, 60_000, 0))
+        await site.runFor(delayMs)
+        const others = recordsOf(site, 2, 0, 0, 'other')
+        await site.write('rows', [...others, ...recordsOf(site, 1, 0, 0)])
+        assert.deepEqual(await site.read('out', 1), [['a', expected]])
+      }))
+  }
+
   for (const futureCount of [1, 2, 20]) {
     for (const hasRestart of [false, true]) {
       const when = hasRestart ? 'after a restart' : 'on a backlog'

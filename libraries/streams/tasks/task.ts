@@ -384,11 +384,11 @@ export class Task implements StepsOwner, Worker {
     )
     // When the time is up, a backlog of the table may still have the row.
     if (heldMs >= waitMs && others.length === 0) return
-    const untilMs = input.moment!.ms + waitMs
+    const untilMs = input.moment!.ms + input.minWaitMs + waitMs
     const isPast = ({ moment, waitMs }: Input) =>
       moment !== undefined && moment.ms + waitMs >= untilMs
     if (others.length > 0 && others.every(isPast)) return
-    input.awaitRow(waitMs)
+    input.awaitRow(input.minWaitMs + waitMs)
     throw ROW_MISSING
   }
 

@@ -92,6 +92,7 @@ export function hasRunBefore(timeMs: number, witnessAt: WitnessAt): boolean | un
     const witness = witnessAt(at)
     if (witness === undefined) return undefined
     sizeBytes += witness.sizeBytes
+    if (witness.timeMs < 0) continue
     runLength = witness.timeMs < timeMs ? runLength + 1 : 0
     if (runLength === CONFIRMATIONS) return true
   }
