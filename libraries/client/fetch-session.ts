@@ -3,7 +3,7 @@
  * partitions that have not changed.
  *
  * Invariant: a request is incremental only if the previous one had an ordinary response. After any
- * error, redirection or throttling, the next request lists all partitions and replaces the session.
+ * error or redirection, the next request lists all partitions and replaces the session.
  */
 
 import type { fetch } from '../../base/wire/messages/01-fetch.ts'
@@ -72,7 +72,7 @@ export class FetchSession {
 
   onResponse({ sessionEpoch }: SessionRequest, response: FetchResult): void {
     this.#id = response.sessionId
-    let isOrdinary = response.errorCode === 0 && response.throttleTimeMs === 0
+    let isOrdinary = response.errorCode === 0
     for (const { topic, topicId, partitions } of response.responses) {
       const results = this.#results.get(topic || topicId) ?? []
       this.#results.set(topic || topicId, results)

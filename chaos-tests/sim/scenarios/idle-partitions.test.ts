@@ -3,8 +3,10 @@
 import assert from 'node:assert/strict'
 import { mock } from 'node:test'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { alterClientQuotas } from '../../../base/wire/messages/49-alter-client-quotas.ts'
 import { LedPartition } from '../../../kafka/coordinator/share/leader/led-partition.ts'
 import { BrokerConnection } from '../../../libraries/client/connection.ts'
+import { FetchSession } from '../../../libraries/client/fetch-session.ts'
 import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { playQueues, SimQueue } from '../share/sim-queue.ts'
@@ -44,6 +46,30 @@ describe('chaos-tests/sim: idle partitions', () => {
       for (const { topics } of fetches) assert.ok((topics[0]?.partitions.length ?? 0) <= 2)
       const { length } = acquisitions.calls
       assert.ok(length >= 10 && length < PARTITIONS, `${length} acquisitions`)
+    }))
+
+  it('stay out of the fetches of a throttled consumer', () =>
+    playQueues('quota', async (all) => {
+      const { client } = await SimQueue.open(all, 'jobs', PARTITIONS)
+      const fetcher = new Fetcher(client, { startAt: 'earliest' })
+      await fetcher.assign(INDEXES.map(placeOf))
+      for (let polls = 0; polls < 3; polls++) await all.ask(fetcher.poll())
+      const ops = [{ key: 'consumer_byte_rate', value: 10_000, remove: false }]
+      const entries = [{ entity: [{ entityType: 'client-id', entityName: null }], ops }]
+      await all.ask(client.request(undefined, alterClientQuotas, { entries, validateOnly: false }))
+      const producer = new Producer(client, {})
+      const responses = mock.method(FetchSession.prototype, 'onResponse').mock
+      try {
+        for (const partition of INDEXES.slice(0, 10)) {
+          await all.ask(producer.send('jobs', recordIn(partition, 'x'.repeat(20_000))))
+          assert.equal((await all.ask(fetcher.poll()))[0]!.partition, partition)
+        }
+      } finally {
+        mock.restoreAll()
+      }
+      const exchanges = responses.calls.map((call) => call.arguments)
+      assert.ok(exchanges.some(([, response]) => response.throttleTimeMs > 0))
+      assert.equal(Math.max(...exchanges.map(([request]) => request.listed.length)), 1)
     }))
 
   for (const seed of ['a', 'b', 'c']) {
