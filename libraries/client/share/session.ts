@@ -381,7 +381,17 @@ export class ShareSession {
     let partition = this.#partitions.get(key)
     if (partition === undefined) {
       const locks = this.#options.locksOf(place)
-      partition = { ...place, locks, sent: [], isWanted: false, isLed: false, isInSession: false }
+      // With a spread, V8 gives each object its own hidden class, which slows down every scan.
+      partition = {
+        topic: place.topic,
+        topicId: place.topicId,
+        partition: place.partition,
+        locks,
+        sent: [],
+        isWanted: false,
+        isLed: false,
+        isInSession: false,
+      }
       this.#partitions.set(key, partition)
     }
     return partition
