@@ -200,7 +200,7 @@ const BY_NAME = 12
 const SESSIONS_SINCE = 7
 /** From this Fetch version, the leader checks for diverging epochs itself. */
 const EPOCHS_SINCE = 12
-/** A broker has few session slots, so a fetch takes one only if it has this many idle partitions. */
+/** A broker has few session slots, so a fetch takes one only with this many idle partitions. */
 const SESSION_IDLE_MIN = 16
 /** The replica ID that identifies a consumer. */
 const CONSUMER = -1
