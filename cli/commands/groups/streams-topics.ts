@@ -20,7 +20,11 @@ type Topology = Record<string, { form: string; keys: string; isRemoved?: true }>
  */
 export async function likelyTopics(cluster: Cluster, groups: readonly string[]) {
   const topics = [...(await cluster.metadata(null)).topics]
-    .map(({ name, partitions }) => ({ name: name ?? '', partitions: partitions.length }))
+    .map(({ name, topicId, partitions }) => ({
+      name: name ?? '',
+      topicId,
+      partitions: partitions.length,
+    }))
     .filter(({ name }) => INTERNAL.test(name))
     .sort((a, b) => (a.name < b.name ? -1 : 1))
   const apps = topics
@@ -37,18 +41,23 @@ export async function likelyTopics(cluster: Cluster, groups: readonly string[]) 
 export async function provenTopics(cluster: Cluster, app: string, groups: readonly string[]) {
   const visible = await likelyTopics(cluster, [app, ...groups])
   const last = visible.flatMap(({ name }) => (name === app + TOPOLOGY ? name : []))
-  const { topology, used = [] } = last.length > 0 ? await readTopology(cluster, app + TOPOLOGY) : {}
+  const { topology, ids } = last.length > 0 ? await readTopology(cluster, app + TOPOLOGY) : {}
   const offsets = await groupOffsets(remoteRequests(cluster), { name: app, isShare: false })
   const inputs = offsets.map(({ topic }) => topic)
+  // Another application may have taken the name of a topic that is no longer in use. The topics in
+  // use are not compared, because a restore gives them new IDs.
+  const isSame = (topic: string) =>
+    !visible.some(({ name, topicId }) => name === topic && (ids?.get(name) ?? topicId) !== topicId)
   const named = new Set<string>()
   for (const [name, { form, keys, isRemoved }] of Object.entries(topology ?? {})) {
-    inputs.push(...keys.split(', '))
+    inputs.push(...keys.split(', ').filter((topic) => !isRemoved || isSame(topic)))
     const changelog = `${app}-${name}-changelog`
     if (name.includes(' ') || form.startsWith(`a copy of ${changelog}`)) continue
     // This throws if an ACL hides the changelog, whose state would survive the reset.
     if (!isRemoved && !form.startsWith('a copy of ')) await topicExists(cluster, changelog)
-    named.add(changelog)
+    if (!isRemoved || isSame(changelog)) named.add(changelog)
   }
+  const used = [...(ids?.keys() ?? [])].filter(isSame)
   // An application reads its repartition topics, whereas a changelog that it reads is not its own.
   for (const topic of [...inputs, ...used]) {
     if (topic.startsWith(`${app}-`) && !topic.endsWith('-changelog')) named.add(topic)
@@ -81,20 +90,23 @@ async function hasRecords(cluster: Cluster, topics: readonly string[]): Promise<
 }
 
 /**
- * Merges the stored versions, so that the stores of earlier releases are included. `used` has the
- * input and internal topics whose IDs the application has noted, which outlast its offsets.
+ * Merges the stored versions, so that the stores of earlier releases are included. `ids` has the
+ * noted IDs of the application's input and internal topics, which outlast its offsets.
  */
 async function readTopology(cluster: Cluster, topic: string) {
   const fetcher = new Fetcher(cluster, { startAt: 'earliest' })
   const endOffset = await fetcher.offset(topic, 0, 'latest')
   await fetcher.assign([{ topic, partition: 0 }])
   let topology: Topology | undefined
-  const used: string[] = []
+  const ids = new Map<string, string>()
   while (fetcher.positions()[0]!.offset < endOffset) {
     for (const { key, value } of await fetcher.poll()) {
-      if (String(key) === 'topology') topology = { ...topology, ...JSON.parse(String(value)) }
-      if (String(key).startsWith('id ')) used.push(String(key).slice('id '.length))
+      if (String(key) === 'topology') {
+        for (const operator of Object.values(topology ?? {})) operator.isRemoved = true
+        topology = { ...topology, ...JSON.parse(String(value)) }
+      }
+      if (String(key).startsWith('id ')) ids.set(String(key).slice('id '.length), String(value))
     }
   }
-  return { topology, used }
+  return { topology, ids }
 }

@@ -84,7 +84,7 @@ async function list(cluster: Cluster, format: Format): Promise<void> {
 async function describe(cluster: Cluster, app: string, format: Format): Promise<void> {
   const { state, processes } = await find(cluster, app)
   const topics = (await likelyTopics(cluster, await allGroups(cluster))).flatMap(
-    ({ app: owner, ...topic }) => (owner === app ? topic : []),
+    ({ app: owner, name, partitions }) => (owner === app ? { name, partitions } : []),
   )
   const reads = await lagOf(cluster, app)
   if (format === 'json' || format === 'ndjson') {
