@@ -322,6 +322,39 @@ function preparedTopicTests(): void {
     })
   }
 
+  for (const setup of ['named', 'paused-default', 'paused-named', 'paused-shared']) {
+    it(`protects the jobs and the ordering of a ${setup} group`, async () => {
+      const name = `ordered-${setup}`
+      const group = setup === 'paused-default' ? name : `${name}-workers`
+      const options = { group, ordering: 'key', deadLetter: false } as const
+      const configuring = `describe,describeConfigs,alterConfigs group ${group}`
+      await root.admin.createTopics([name, `${name}-clock`])
+      if (setup === 'paused-shared') {
+        await (await queue(`${name}-first`, string, root).work(options, () => {})).close()
+      }
+      if (setup !== 'named') {
+        await using pauser = await addUser(`${name}-pauser`, `describe topic ${name}`, configuring)
+        await queue(name, string, pauser).pause({ group })
+        await queue(name, string, pauser).resume({ group })
+      }
+      await using _ = await addUser(name, `read topic ${name}`, `read group ${group}`, configuring)
+      const warnings: string[] = []
+      const log = (text: string) => void warnings.push(text)
+      await using jobs = queue(name, string, { ...nodes.optionsOf(name), log })
+      const worker = await jobs.work(options, () => {})
+      await send(name)
+      await queue(name, string, root).drained({ group })
+      await worker.close()
+      await send(name)
+      const command = /ordering.*`odradek (.*?)`/.exec(warnings.join())?.[1]
+      assert.equal(command === undefined, group === name)
+      if (command !== undefined) await nodes.admin(command)
+      await passRetention(name)
+      assert.equal((await queue(name, string, root).counts({ group })).waiting, 1)
+      await assert.rejects(root.admin.createPartitions(name, 2), /order/)
+    })
+  }
+
   for (const state of ['configured', 'paused', 'deleted']) {
     it(`keeps the jobs until a worker starts in the ${state} group`, async () => {
       const name = `unstarted-${state}`
@@ -377,6 +410,20 @@ function resetTests(): void {
     }
     await nodes.admin('group delete idle --yes')
     assert.match(await nodes.admin('streams reset idle --yes'), /deleted topic idle-by-repartition/)
+  })
+
+  it('keeps a topic that has taken the name of a dropped store', async () => {
+    for (const store of ['eu-counts', 'us-counts', 'counts']) {
+      const counting = app('m', (t) => ({ counts: t.stream(textTopic('clicks')).count(store) }))
+      await (await counting.start(nodes.optionsOf('admin'))).close()
+    }
+    // A current store's changelog has a new ID after a restore, and must still be reset.
+    const recreated = ['m-eu-counts-changelog', 'm-counts-changelog']
+    await root.admin.deleteTopics(recreated)
+    await root.admin.createTopics(recreated)
+    await nodes.admin('streams reset m --yes')
+    const left = (await root.admin.listTopics()).filter((name) => name.startsWith('m-'))
+    assert.deepEqual(left, ['m-eu-counts-changelog'])
   })
 
   it('resets an application that has never run', async () => {

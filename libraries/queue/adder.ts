@@ -68,6 +68,8 @@ const METADATA_AGE_MS = 1000
 const FIRST_CHECK_MS = 1000
 const IMMEDIATE: Terms = { id: undefined, delayMs: 0, runAtMs: 0 }
 const DECLARE_MS = 5000
+/** A denied declaration is repeated, because it succeeds once the first worker has started. */
+const DECLARE_AGAIN_MS = 60_000
 /** Clients that contend for an ID wait up to this long, so that one of them gets it. */
 const CONTENTION_MS = 50
 /** The broker's messages for these errors say what to do. */
@@ -90,6 +92,8 @@ export class Adder {
   #calls: Call[] = []
   #last: Promise<unknown> = Promise.resolve()
   #declared: Promise<void> | undefined
+  #declareAgainAtMs: number | undefined
+  #hasWarned = false
   #isRunning = false
   #pendingWithKeys = 0
   #serial = 0
@@ -112,6 +116,8 @@ export class Adder {
   }
 
   async add(record: ProducerRecord, terms: Terms | undefined): Promise<AddedJob> {
+    const againAtMs = this.#declareAgainAtMs
+    if (againAtMs && againAtMs <= this.#cluster.clock.monotonicMs()) this.#declared = undefined
     this.#declared ??= this.#declare()
     const hasKey = record.key != null
     if (terms === undefined && !(hasKey && this.#pendingWithKeys > 0)) {
@@ -227,6 +233,7 @@ export class Adder {
 
   /** Has the broker keep unfinished jobs, also in a topic that somebody else has created. */
   async #declare(): Promise<void> {
+    this.#declareAgainAtMs = undefined
     const deadlineMs = this.#cluster.clock.monotonicMs() + DECLARE_MS
     const operations = [{ ...BLANK, kind: DECLARE, id: '' }]
     try {
@@ -234,6 +241,9 @@ export class Adder {
     } catch (error) {
       if (isTransient(error)) this.#declared = undefined
       else if (hasCode(error, [...OF_USER.keys()])) {
+        this.#declareAgainAtMs = this.#cluster.clock.monotonicMs() + DECLARE_AGAIN_MS
+        if (this.#hasWarned) return
+        this.#hasWarned = true
         const text = `retention may delete jobs of ${this.#topic} (${textOf(error)})`
         this.#log(text, { event: 'queue.no_retention_hold', queue: this.#topic })
       }

@@ -178,6 +178,7 @@ export async function prepareGroup<T>(cluster: Cluster, asked: Plan<T>, log: Log
     try {
       const configured = await configure(found, candidate)
       logDifferences(asked, candidate, kept, log)
+      await checkRetentionHold(cluster, topic, log)
       if (candidate.deadLetter !== undefined || !plan.isDefault.deadLetter) return configured
       log(`the worker cannot use the dead-letter topic ${defaults[0]}: ${messageOf(failures[0])}`, {
         event: 'queue.no_dead_letter_topic',
@@ -191,6 +192,15 @@ export async function prepareGroup<T>(cluster: Cluster, asked: Plan<T>, log: Log
     }
   }
   throw failures.at(-1)
+}
+
+/** Call this after configuring the group, which can start the hold. */
+async function checkRetentionHold(cluster: Cluster, topic: string, log: Log): Promise<void> {
+  await describeJobs(once(remoteRequests(cluster)), topic, {}, 1).catch((error: unknown) => {
+    if (!hasCode(error, [POLICY_VIOLATION])) return
+    const text = `retention may delete jobs of ${topic} (${messageOf(error)})`
+    log(text, { event: 'queue.no_retention_hold', queue: topic })
+  })
 }
 
 /** Returns the settings that a worker or an administrator has given this queue. */
@@ -221,11 +231,6 @@ async function findGroup(cluster: Cluster, { topic, group }: GroupPlan, log: Log
     if (current.has(SHARE_TOPICS) && (await declareQueue(requests, source, current))) {
       for (const entry of await untilApplied(cluster, source, {})) current.set(...entry)
     }
-    await describeJobs(once(requests), topic, {}, 1).catch((error: unknown) => {
-      if (!hasCode(error, [POLICY_VIOLATION])) return
-      const text = `retention may delete jobs of ${topic} (${messageOf(error)})`
-      log(text, { event: 'queue.no_retention_hold', queue: topic })
-    })
   } catch (error) {
     if (!hasCode(error, [...DENIED, ...INVALID])) throw error
     if (hasCode(error, INVALID)) current.delete(SHARE_TOPICS)

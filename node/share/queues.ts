@@ -88,7 +88,9 @@ const timerGroupOf = (topic: string) => `__timers.${topic}`
 
 const notAQueue = (topic: string): Failure => ({
   errorCode: POLICY_VIOLATION,
-  message: `Topic ${topic} lacks ${ENABLE}=true, which needs Create or AlterConfigs on the topic.`,
+  message:
+    `Topic ${topic} is not marked as a queue. To protect its jobs and their ordering by key, ` +
+    `have an administrator run \`odradek topic alter ${topic} --config ${ENABLE}=true\`.`,
 })
 
 export class Queues implements QueuesPort {

@@ -104,11 +104,15 @@ export class Member {
 }
 
 /** Sets configs of the group, or of a topic if one is given. */
-export async function configure(all: Operated, values: Record<string, string>, topic?: string) {
+export async function configure(
+  all: Operated,
+  values: Record<string, string | null>,
+  topic?: string,
+) {
   const configs = Object.entries(values).map(([name, value]) => ({
     name,
     value,
-    configOperation: 0,
+    configOperation: value === null ? 1 : 0,
   }))
   const resourceType = topic === undefined ? RESOURCE.group : RESOURCE.topic
   const resources = [{ resourceType, resourceName: topic ?? GROUP, configs }]

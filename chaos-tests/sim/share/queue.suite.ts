@@ -192,6 +192,12 @@ function settingsTests(): void {
     await runFor(all, 120_000)
     assert.deepEqual([(await q.counts()).waiting, q.events], [1, []])
     assert.deepEqual([await other.counts(), other.events], [NONE_LEFT, ['queue.no_retention_hold']])
+    await all.ask(other.add('denied again'))
+    await runFor(all, 120_000)
+    await configure(all, { 'queue.enable': null }, 'opted-out')
+    await all.ask(other.add('kept'))
+    await runFor(all, 120_000)
+    assert.deepEqual([(await other.counts()).waiting, other.events.length], [1, 1])
   })
 }
 

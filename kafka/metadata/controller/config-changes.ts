@@ -167,12 +167,10 @@ function decideOwner(
   author: Author | undefined,
 ): MetadataRecord[] | Refused {
   if (resourceType !== RESOURCE.group) return []
-  const decided = decideOwners(image, { group, changes, requested: configs }, author)
+  const change = { group, changes, requested: configs }
+  const decided = decideOwners(image, change, author)
   if (Array.isArray(decided)) {
-    return [
-      ...decided,
-      ...decideClaims(image, { group, changes }, author?.permissions ?? ALLOW_ALL),
-    ]
+    return [...decided, ...decideClaims(image, change, author?.permissions ?? ALLOW_ALL)]
   }
   const { deniedTopic } = decided
   const message = `Configuring dead letters requires the Write permission on topic ${deniedTopic}.`

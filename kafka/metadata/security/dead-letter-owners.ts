@@ -18,7 +18,7 @@ export const DEAD_LETTER_OWNERS = 101
 const TOPIC = 'errors.deadletterqueue.topic.name'
 const COPY = 'errors.deadletterqueue.copy.record.enable'
 const OWNED = [TOPIC, COPY]
-const APPEND = 2
+export const APPEND = 2
 
 /** The user who changes the settings. There is none if authorization is disabled. */
 export interface Author {

@@ -6,6 +6,7 @@ import { isDenied, orderingGroupOf } from '../image/queues.ts'
 import type { MetadataRecord } from '../image/records.ts'
 import { decideClaims } from './queue-claims.ts'
 
+const APPEND = 2
 const CLAIMS = { 'share.topics': 't', 'share.ordering': 'key' }
 
 function set(
@@ -14,6 +15,7 @@ function set(
   resourceName: string,
   settings: Record<string, string | null>,
   right = '',
+  configOperation = 0,
 ) {
   const allows = (to: string, on: string) => to === right && on === 'topic'
   const permissions: ClientPermissions = { ...DENY_ALL, allows, check: allows }
@@ -27,7 +29,8 @@ function set(
       value,
     }),
   )
-  records.push(...decideClaims(image, { group: resourceName, changes }, permissions))
+  const requested = changes.map(([name, value]) => ({ name, value, configOperation }))
+  records.push(...decideClaims(image, { group: resourceName, changes, requested }, permissions))
   return replay(image, records, image.offset + records.length, 0).image
 }
 
@@ -61,7 +64,23 @@ describe('kafka/metadata/security/queue-claims', () => {
       const namesake = set(EMPTY_IMAGE, 'group', 't', { 'share.ordering': 'key' }, right)
       assert.equal(orderingGroupOf(namesake, 't'), isWorker ? 't' : undefined)
     })
+
+    it(`judges a claim with ${right} as if no user without Read had made it before`, () => {
+      for (const group of ['g', 't']) {
+        const claim = (image: MetadataImage) =>
+          orderingGroupOf(set(image, 'group', group, CLAIMS, right, APPEND), 't')
+        const paused = set(EMPTY_IMAGE, 'group', group, CLAIMS, 'describe')
+        assert.equal(claim(paused), claim(EMPTY_IMAGE))
+      }
+    })
   }
+
+  it("lets queue.enable=false win over a reader's new claim only", () => {
+    const disable = (image: MetadataImage) => set(image, 'topic', 't', { 'queue.enable': 'false' })
+    const claim = (image: MetadataImage) => set(image, 'group', 't', CLAIMS, 'read', APPEND)
+    assert.equal(isDenied(claim(disable(EMPTY_IMAGE)), 't', 'retention t'), true)
+    assert.equal(isDenied(claim(disable(claim(EMPTY_IMAGE))), 't', 'retention t'), false)
+  })
 
   it("does not take a topic for an application's by its name alone", () => {
     const image = set(EMPTY_IMAGE, 'topic', 'app-sums-changelog', {

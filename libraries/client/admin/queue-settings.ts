@@ -121,6 +121,8 @@ export async function writeQueueSettings(
       removed.push(...own.map(({ text }) => text))
     }
   }
+  // Naming the queue again has the broker check this user's permissions, if a pause named it first.
+  if (entries.length > 0 && Object.keys(changes).length > 0) added.push(queue)
   if (added.length > 0) changes[SHARE_TOPICS] = { list: 'append', item: added.join() }
   const isChanged = Object.keys(changes).length > 0
   if (isChanged) await alterConfigs(requests, { group }, changes, validateOnly)
