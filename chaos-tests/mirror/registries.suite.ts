@@ -114,6 +114,44 @@ describe('chaos-tests/mirror: the ways out of a move with schemas', function () 
     }
   })
 
+  describe("after the source has deleted the first team's subjects", () => {
+    const used = ['orders-value', 'second-key', 'second-value']
+
+    beforeEach(async () => {
+      const from = registryOf(theirs)
+      const register = (name: string, type: string, part: string, subject?: string) => {
+        const fields = [{ name: 'part', type: part }]
+        const schema = JSON.stringify({ type: 'record', name: type, fields })
+        const references = subject ? [{ name: part, subject, version: 1 }] : []
+        return from.register(name, { schema, references })
+      }
+      await source.create('second')
+      await register('second-key', 'Key', 'int')
+      await register('second-value', 'Value', 'Key', 'second-key')
+      await register('orders-value', 'Order', 'Value', 'second-value')
+      await register('second-old.Inner', 'Inner', 'int')
+      await register('second-old.Outer', 'Outer', 'Inner', 'second-old.Inner')
+      await register('Shared', 'Shared', 'int')
+      await here.must(...create)
+      await here.must('mirror', 'promote', ...HURRY, '--topics', 'orders')
+      const unused = ['second-old.Outer', 'second-old.Inner', 'Shared']
+      for (const name of ['orders-value', 'second-value', 'second-key', ...unused])
+        await from.call('DELETE', `/subjects/${name}`)
+    })
+
+    it('promotes the second team, and keeps the versions that they refer to', async () => {
+      const output = await here.must('mirror', 'promote', ...HURRY)
+      assert.deepEqual((await registryOf(ours).subjects()).sort(), ['Shared', ...used])
+      assert.match(output, /left out: the deletion of version 1 of subject second-key/)
+    })
+
+    it('restores them and their references on the way back', async () => {
+      const output = await here.must('mirror', 'back', ...HURRY)
+      assert.deepEqual((await registryOf(theirs).subjects()).sort(), used)
+      assert.match(output, /left out: the restoration of version 1 of subject Shared/)
+    })
+  })
+
   it('rejects a conflict in a subject that only seems to be named after a topic', async () => {
     await here.must('mirror', 'promote', ...HURRY)
     await source.create('web-shop.carts')

@@ -125,7 +125,9 @@ export function planSchemaReturn(
   return withRegistries(sides, async (theirs, ours) => {
     const staying = namesOf(stayingHere(topics, plan))
     const isNeeded = usedBy(plan.topics, topics)
-    const schemas = await planImport(ours, theirs, { scope: 'additions', isNeeded })
+    const returning = new Set(namesOf(plan.topics))
+    const isRestored = (subject: string) => returning.has(TOPIC_SUBJECT.exec(subject)?.[1] ?? '')
+    const schemas = await planImport(ours, theirs, { scope: 'additions', isNeeded, isRestored })
     if (schemas.changes.length > 0) {
       const advice =
         `. It lacks ${listed(schemas.additions)}. Register them there with the same IDs, or pass ` +

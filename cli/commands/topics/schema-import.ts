@@ -58,7 +58,16 @@ export interface ImportOptions {
   readonly isNeeded?: (subject: string) => boolean
   /** Limits a subject to `additions`. Without a subject, it decides for the global settings. */
   readonly isKept?: (subject?: string) => boolean
+  /** Undoes the target's soft deletions in a kept subject and in its references. */
+  readonly isRestored?: (subject: string) => boolean
 }
+
+const DEFAULTS = {
+  scope: 'all',
+  isLast: true,
+  isNeeded: () => true,
+  isRestored: () => false,
+} as const
 
 /** The registries have given one ID or version number to different schemas. */
 class Conflict extends UserError {}
@@ -124,6 +133,7 @@ class Planner {
   /** The versions that are not soft-deleted, by subject. */
   readonly live = new Map<string, number[]>()
   readonly #conflicting = new Set<string>()
+  readonly #restored = new Set<string>()
   readonly #all: VersionBody[] = []
   readonly #fetched: FetchedVersions = new Map()
   readonly #source: RestClient
@@ -135,11 +145,11 @@ class Planner {
     this.#target = target
     const isKept = (subject?: string) =>
       options.scope === 'additions' || options.isKept?.(subject) === true
-    this.#options = { scope: 'all', isLast: true, isNeeded: () => true, ...options, isKept }
+    this.#options = { ...DEFAULTS, ...options, isKept }
   }
 
   async plan(): Promise<void> {
-    const { scope, isKept } = this.#options
+    const { scope, isKept, isRestored } = this.#options
     const existing = new Set(await this.#target.subjects(true))
     const [theirs, ours] =
       scope === 'all' ? [] : await Promise.all([this.#source, this.#target].map(fingerprintsOf))
@@ -156,7 +166,11 @@ class Planner {
     const highest = this.#all.reduce((a, b) => (b.id > a.id ? b : a), this.#all[0]!)
     for (const version of highest ? [highest, ...this.#all] : []) this.#order(version)
     await this.#reserveIds(Math.max(highest?.id ?? 0, theirs?.highestId ?? 0), existing)
-    const deletions: Step[] = []
+    for (const one of [...this.versions].toReversed()) {
+      if (this.#isLive(one) && (isRestored(one.subject) || this.#restored.has(nameOf(one))))
+        for (const used of [one, ...(one.references ?? [])]) this.#restored.add(nameOf(used))
+    }
+    const deletions: VersionBody[] = []
     for (const version of this.versions) {
       const what = nameOf(version)
       await this.#checking(what, () =>
@@ -167,7 +181,7 @@ class Planner {
         }),
       )
     }
-    this.steps.push(...deletions.toReversed())
+    await this.#planDeletions(deletions.toReversed())
     const configured = allSubjects.filter((subject) => !isKept(subject) || !existing.has(subject))
     if (scope === 'additions')
       this.leftOut.push('deletions and changed settings of existing subjects')
@@ -257,14 +271,17 @@ class Planner {
     return hashOf(source.format, (result as { text: string }).text, body.references ?? [])
   }
 
-  async #planVersion(given: VersionBody, deletions: Step[]): Promise<void> {
+  #isLive({ subject, version }: Omit<Reference, 'name'>): boolean {
+    return this.live.get(subject)?.includes(version) === true
+  }
+
+  async #planVersion(given: VersionBody, deletions: VersionBody[]): Promise<void> {
     const { subject, version, id, schema, schemaType, references, metadata, follows } = given
     const target = this.#target
     subjectIn(subject)
     const wanted = submissionIn(given)
-    const isLive = (one: Omit<Reference, 'name'>) =>
-      this.live.get(one.subject)?.includes(one.version)
-    const deleted = isLive(given) && references?.find((one) => !isLive(one))
+    const isLive = this.#isLive(given)
+    const deleted = isLive && references?.find((one) => !this.#isLive(one))
     if (deleted) throw new UserError(`it refers to ${nameOf(deleted)}, which is deleted`)
     const missing = references?.map(nameOf).find((one) => this.#conflicting.has(one))
     if (missing) throw new Conflict(`it refers to ${missing}, which has a conflicting ID`)
@@ -281,10 +298,13 @@ class Planner {
     const existing = await target.version(subject, version)
     if (existing && existing.id !== id)
       throw new Conflict(`it has ID ${id} there, and ID ${existing.id} here`)
-    if (existing && this.#options.isKept(subject)) return
     const wasLive = existing !== undefined && (await target.versions(subject)).includes(version)
     const [what, path] = [`${nameOf(given)} (ID ${id})`, `${subjectPath(subject)}/versions`]
-    const isAdded = existing === undefined || (isLive(given) && !wasLive)
+    const isAdded = existing === undefined || (isLive && !wasLive)
+    if (existing && this.#options.isKept(subject) && !this.#restored.has(nameOf(given))) {
+      if (isAdded) this.leftOut.push(`the restoration of ${what}, which was soft-deleted`)
+      return
+    }
     if (isAdded) {
       const mode = (await modeOf(target, subject)) ?? 'IMPORT'
       if (mode !== 'IMPORT' && mode !== (await modeOf(target)))
@@ -296,12 +316,25 @@ class Planner {
         body: { id, version, schema, schemaType, references, metadata, follows },
       })
     }
-    if (!isLive(given) && (isAdded || wasLive))
-      deletions.push({
-        what: `the deletion of ${what}`,
-        method: 'DELETE',
-        path: `${path}/${version}`,
-      })
+    if (!isLive && (isAdded || wasLive)) deletions.push(given)
+  }
+
+  /** Each version must come before those that it refers to. */
+  async #planDeletions(versions: readonly VersionBody[]): Promise<void> {
+    const deletedIds = new Set<number>()
+    for (const one of versions) {
+      const what = `the deletion of ${nameOf(one)} (ID ${one.id})`
+      const path = `${subjectPath(one.subject)}/versions/${one.version}`
+      const referrers = this.#options.isKept()
+        ? await optional<number[]>(this.#target, `${path}/referencedby`)
+        : []
+      if (referrers?.some((id) => !deletedIds.has(id))) {
+        this.leftOut.push(`${what}, because another schema refers to it`)
+        continue
+      }
+      deletedIds.add(one.id)
+      this.steps.push({ what, method: 'DELETE', path })
+    }
   }
 
   async #planConfig(what: string, subject: string | undefined): Promise<void> {
