@@ -5,6 +5,7 @@ import { realRandom } from '../../base/real/random.ts'
 import {
   NOT_CONTROLLER,
   OUT_OF_ORDER_SEQUENCE_NUMBER,
+  TOPIC_AUTHORIZATION_FAILED,
   TRANSACTION_ABORTABLE,
   UNKNOWN_PRODUCER_ID,
 } from '../../base/wire/errors.ts'
@@ -157,6 +158,16 @@ describe('recovery of odradek/client', () => {
       assert.ok(count >= 4)
     })
   }
+
+  it('leaves its group although its last commit is denied', async () => {
+    await using f = await fixture(cluster.bootstrap)
+    await f.fill(0, 1)
+    const denied = { topics: [{ partitions: [{ errorCode: TOPIC_AUTHORIZATION_FAILED }] }] }
+    using _ = intercept<unknown>('OffsetCommit', async () => denied)
+    const { done } = await f.client.consume(f.numbers, { group: f.group }, () => {})
+    await assert.rejects(done, { codeName: 'TOPIC_AUTHORIZATION_FAILED' })
+    assert.deepEqual((await f.client.admin.describeGroup(f.group)).members, [])
+  })
 
   it('repeats a change that gets NOT_CONTROLLER', async () => {
     await using f = await fixture(cluster.bootstrap)

@@ -4,6 +4,7 @@
  *
  * Invariant: a partition is reported as owned until the holder has released it.
  */
+
 import type { Timer } from '../../../base/clock.ts'
 import {
   FENCED_MEMBER_EPOCH,
@@ -35,6 +36,7 @@ import {
   type CommittedPosition,
   commitOnce,
   committedOnce,
+  isCoordinatorElsewhere,
 } from './offsets.ts'
 
 type Assignment = readonly { readonly topicId: string; readonly partitions: readonly number[] }[]
@@ -226,7 +228,7 @@ export class ConsumerMembership implements Membership {
     const { timeoutMs } = this.#cluster.options
     const [code] = await commitOnce(this.#coordinator, committer, positions, timeoutMs)
     if (code === undefined) return true
-    this.#coordinator.forget()
+    if (isCoordinatorElsewhere(code)) this.#coordinator.forget()
     throw new KafkaError(code, `commit of group ${group}`)
   }
 
@@ -284,7 +286,7 @@ export class ConsumerMembership implements Membership {
       return this.#heartbeat()
     }
     if (errorCode !== 0) {
-      this.#coordinator.forget()
+      if (isCoordinatorElsewhere(errorCode)) this.#coordinator.forget()
       throw new KafkaError(errorCode, errorMessage || `group ${group}`)
     }
     // The thread's heartbeats have overtaken this one.

@@ -1,10 +1,12 @@
 /** Membership of a share group (KIP-932): joins, sends heartbeats and reports the assignment. */
+
 import type { Timer } from '../../../base/clock.ts'
 import { FENCED_MEMBER_EPOCH, UNKNOWN_MEMBER_ID } from '../../../base/wire/errors.ts'
 import { shareGroupHeartbeat } from '../../../base/wire/messages/76-share-group-heartbeat.ts'
 import type { Cluster } from '../cluster.ts'
 import { CoordinatorLink } from '../coordinator.ts'
 import { KafkaError } from '../errors.ts'
+import { isCoordinatorElsewhere } from '../group/offsets.ts'
 import { delayMs, isTransient, persist } from '../retry.ts'
 
 export type ShareAssignment = readonly {
@@ -103,7 +105,7 @@ export class ShareMember {
       return this.#heartbeat()
     }
     if (errorCode !== 0) {
-      this.#coordinator.forget()
+      if (isCoordinatorElsewhere(errorCode)) this.#coordinator.forget()
       throw new KafkaError(errorCode, errorMessage || `share group ${groupId}`)
     }
     this.#epoch = response.memberEpoch
