@@ -205,9 +205,9 @@ async function reassign(cluster: AgedCluster, name: TopicName, replicas: number[
 }
 
 /** Waits until a byte counter moves, and measures its rate in two consecutive periods. */
-async function rateOf(count: () => Promise<number>): Promise<Figures> {
+async function rateOf(count: () => Promise<number>, firstBytes = 10 * MIB): Promise<Figures> {
   const before = await count()
-  await eventually('the transfer has begun', async () => (await count()) > before + 10 * MIB)
+  await eventually('the transfer has begun', async () => (await count()) > before + firstBytes)
   const figures: Figures = {}
   for (const name of ['first MB/s', 'MB/s']) {
     const [bytes, startedMs] = [await count(), performance.now()]
@@ -280,7 +280,8 @@ async function backUp(cluster: AgedCluster): Promise<Figures> {
   const headers = { 'content-type': 'application/json', 'x-odradek-request': '1' }
   const response = await fetch(url, { method: 'POST', headers, body: '{}' })
   assert.ok(response.ok, await response.text())
-  return rateOf(() => metricOf(cluster, 1, 'odradek_store_written_bytes_total'))
+  // The counter moves once per object, and an object of the topic `long` spans all its segments.
+  return rateOf(() => metricOf(cluster, 1, 'odradek_store_written_bytes_total'), 400 * MIB)
 }
 
 async function remove(cluster: AgedCluster): Promise<void> {

@@ -17,7 +17,7 @@ import {
   type Results,
 } from '../harness/benchmark.ts'
 import { SCRAM_LISTENERS } from '../harness/tls-server.ts'
-import { STEP_SECONDS, usageOf, warmUp } from '../harness/warm-up.ts'
+import { compilingShare, STEP_SECONDS, usageOf, warmUp } from '../harness/warm-up.ts'
 import { makeReplicatedTopic } from './failover.ts'
 import { deleteTopic, startWarmedUp } from './keyed.ts'
 
@@ -45,15 +45,17 @@ interface Workload {
 
 type Step = (rate: number, seconds: number) => Promise<Results>
 
-const isMet = (results: Results): boolean => results['p99 ms']! < P99_MS_MAX
+const isMet = (results: Results): boolean =>
+  results['p99 ms']! < P99_MS_MAX && results['unsent records'] === 0
 
 /** Raises the rate until a trial fails, and lowers it until a whole run passes. */
 async function search(step: Step, firstRate: number, seconds: number): Promise<Results> {
-  const passes = async (rate: number) => isMet(await step(rate, TRIAL_SECONDS))
+  // One stall of the machine fails a short trial, so a rate gets two.
+  const passes = async (rate: number) =>
+    isMet(await step(rate, TRIAL_SECONDS)) || isMet(await step(rate, TRIAL_SECONDS))
   let rate = firstRate
   for (const factor of [RATE_STEP ** 4, RATE_STEP]) {
-    // One stall of the machine fails a short trial, so a rate gets two.
-    while ((await passes(rate * factor)) || (await passes(rate * factor))) rate *= factor
+    while (await passes(rate * factor)) rate *= factor
   }
   for (; rate >= RATE_MIN; rate /= RATE_STEP) {
     const results = (await passes(rate)) ? await step(rate, seconds) : undefined
@@ -117,7 +119,9 @@ async function prepare(
     const { all, slow, delayMs } = await stallsOf(group)
     return {
       'records/s': records! / seconds,
+      'unsent records': Math.floor(rate * seconds) - records!,
       cores,
+      'JVM compiling %': 100 * compilingShare(before, usage()),
       'p50 ms': p50Ms!,
       'p99 ms': p99Ms!,
       'producer p99 ms': producerP99Ms!,
