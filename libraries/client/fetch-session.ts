@@ -36,15 +36,27 @@ const OPENING = 0
 const CLOSING = -1
 const EPOCH_MAX = 0x7fff_ffff
 
-export class FetchSession {
+export class FetchSession<Parked> {
+  /** Partitions that stay in the session although `request` is not given them, by name. */
+  readonly parked = new Map<string, Parked>()
   #id = NO_SESSION
   #nextEpoch = OPENING
   /** The partitions as the broker has them, by name. */
   readonly #sent = new Map<string, PartitionRequest>()
   /** The last result of each partition, by the topic's ID or name as in the response. */
   readonly #results = new Map<string, PartitionResult[]>()
+  /** Topic names by ID. */
+  readonly #names = new Map<string, string>()
 
-  /** Returns what to send in order to fetch `wanted`. Without `isKept`, the session ends. */
+  /** True if the next request can be incremental. */
+  get isOpen(): boolean {
+    return this.#nextEpoch !== OPENING
+  }
+
+  /**
+   * Returns what to send in order to fetch `wanted`. Without `isKept`, the session ends. Only an
+   * incremental request covers the parked partitions.
+   */
   request(wanted: readonly PartitionRequest[], isKept: boolean): SessionRequest {
     const sent = this.#sent
     const changed = wanted.filter((one) => !isSame(one, sent.get(one.name)))
@@ -55,17 +67,23 @@ export class FetchSession {
     this.#nextEpoch = OPENING
     if (sessionEpoch <= OPENING) {
       sent.clear()
+      this.#names.clear()
       this.#results.clear()
     }
     const listed = sessionEpoch > OPENING ? changed : wanted
-    if (isKept) for (const one of listed) sent.set(one.name, one)
-    const forgotten = sent.size > wanted.length ? this.#keepOnly(wanted) : []
+    for (const one of isKept ? listed : []) {
+      sent.set(one.name, one)
+      this.#names.set(one.topicId, one.topic)
+    }
+    const forgotten = sent.size > wanted.length + this.parked.size ? this.#keepOnly(wanted) : []
     return { sessionId: this.#id, sessionEpoch, listed, forgotten }
   }
 
   #keepOnly(wanted: readonly PartitionRequest[]): PartitionRequest[] {
     const names = new Set(wanted.map(({ name }) => name))
-    const forgotten = [...this.#sent.values()].filter(({ name }) => !names.has(name))
+    const forgotten = [...this.#sent.values()].filter(
+      ({ name }) => !names.has(name) && !this.parked.has(name),
+    )
     for (const { name } of forgotten) this.#sent.delete(name)
     return forgotten
   }
@@ -83,6 +101,15 @@ export class FetchSession {
       }
     }
     if (isOrdinary && this.#id !== NO_SESSION) this.#nextEpoch = (sessionEpoch % EPOCH_MAX) + 1
+  }
+
+  /** Returns the parked partitions for which a response has news. */
+  parkedIn({ responses }: FetchResult): Parked[] {
+    if (this.parked.size === 0) return []
+    return responses.flatMap(({ topic, topicId, partitions }) => {
+      const name = topic || this.#names.get(topicId)
+      return partitions.flatMap((one) => this.parked.get(`${name}/${one.partitionIndex}`) ?? [])
+    })
   }
 
   /** Must be called for each wanted partition after a response. Records are returned only once. */

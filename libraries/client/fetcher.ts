@@ -5,18 +5,13 @@
  *
  * Leader changes and node failures only cause delays: a position advances only inside a poll,
  * together with the records that are returned.
+ *
+ * An idle partition is parked in its broker's fetch session, where it costs a poll nothing. It
+ * becomes active again when a response names it, when the session ends, and every `SWEEP_MS`.
  */
 
-import { assert } from '../../base/assert.ts'
 import type { Timer } from '../../base/clock.ts'
 import { groupBy } from '../../base/group-by.ts'
-import {
-  baseOffsetAt,
-  batchSizeAt,
-  lastOffsetAt,
-  leaderEpochAt,
-  RECORDS_AT,
-} from '../../base/wire/batch/batch-layout.ts'
 import { OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC_ID } from '../../base/wire/errors.ts'
 import { fetch } from '../../base/wire/messages/01-fetch.ts'
 import { listOffsets } from '../../base/wire/messages/02-list-offsets.ts'
@@ -26,6 +21,7 @@ import { listedOffsets, listOffsetsBody } from './admin/offset-lookup.ts'
 import type { Cluster } from './cluster.ts'
 import type { BrokerConnection } from './connection.ts'
 import { ClientError, check, KafkaError } from './errors.ts'
+import { advancePast, isIdle, newPosition, type Position } from './fetch-position.ts'
 import {
   type FetchResult,
   FetchSession,
@@ -35,7 +31,6 @@ import {
 import {
   type Budget,
   type ConsumedRecord,
-  committedBatches,
   type FetchedBatches,
   recordsWithin,
   verified,
@@ -115,36 +110,12 @@ export interface ReadPosition {
 /** `endOffset` is the partition's readable end offset as of the last fetch. */
 export type ReadProgress = ReadPosition & { readonly endOffset: number }
 
-interface Position {
-  readonly topic: string
-  readonly partition: number
-  /** `topic/partition` */
-  readonly name: string
-  /** The ID of the topic that `offset` belongs to, or the zero UUID until it is known. */
-  topicId: string
-  offset: number
-  endOffset: number
-  /** The monotonic time at which the last successful fetch was sent. */
-  fetchedMs: number
-  epochs: ReadEpochs
-  /** The leader epoch in which the position was last validated. */
-  checkedEpoch: number
-  /** The preferred read replica, or -1 to fetch from the leader. */
-  nearId: number
-  /** Monotonic time at which the consumer returns to the leader. */
-  nearUntilMs: number
-  /** The fetch that covers the partition, until a poll has taken its response. */
-  fetch: Fetch | undefined
-  /** Set while fetching fails. The times are monotonic. */
-  backoff:
-    | { readonly failures: number; readonly sinceMs: number; readonly untilMs: number }
-    | undefined
-}
+type Session = FetchSession<Position>
 
 /** A Fetch request to one node. */
 interface Fetch {
   readonly nodeId: number
-  readonly session: FetchSession
+  readonly session: Session
   readonly positions: readonly Position[]
   readonly maxBytes: number
   readonly sentMs: number
@@ -202,6 +173,7 @@ const SESSIONS_SINCE = 7
 const EPOCHS_SINCE = 12
 /** A broker has few session slots, so a fetch takes one only with this many idle partitions. */
 const SESSION_IDLE_MIN = 16
+const SWEEP_MS = 1000
 /** The replica ID that identifies a consumer. */
 const CONSUMER = -1
 
@@ -213,7 +185,11 @@ export class Fetcher {
   /** The fetches whose responses no poll has taken yet, by node ID. */
   readonly #fetches = new Map<number, Fetch>()
   /** By node ID. */
-  readonly #sessions = new Map<number, FetchSession>()
+  readonly #sessions = new Map<number, Session>()
+  /** The assigned positions that are not parked. */
+  #active = new Set<Position>()
+  /** When the parked positions of each node are next checked against the metadata. */
+  readonly #sweepAtMs = new Map<number, number>()
   /**
    * The number of the fetch since which a partition has had records but received none, by
    * `topic/partition`. A broker fills its response in request order, so these partitions go first.
@@ -262,6 +238,9 @@ export class Fetcher {
       const isSame = known?.offset === offset && known.epochs.last === epoch
       this.#positions.set(name, isSame ? known : newPosition(topic, partition, offset, epoch))
     })
+    const isActive = (one: Position) => this.#active.has(one) || before.get(one.name) !== one
+    this.#active = new Set([...this.#positions.values()].filter(isActive))
+    this.#sweepAtMs.clear()
     for (const name of this.#starvedSince.keys()) {
       if (!this.#positions.has(name)) this.#starvedSince.delete(name)
     }
@@ -270,9 +249,12 @@ export class Fetcher {
 
   /** Returns the next offsets to read, for committing. */
   positions(): readonly ReadProgress[] {
-    return [...this.#positions.values()].map(({ topic, partition, offset, endOffset, epochs }) => {
-      return { topic, partition, offset, endOffset, epoch: epochs.last }
-    })
+    return Array.from(this.#positions.values(), progressOf)
+  }
+
+  /** Like `positions`, but may omit those that the last poll has not moved. */
+  activePositions(): readonly ReadProgress[] {
+    return Array.from(this.#active, progressOf)
   }
 
   /**
@@ -339,7 +321,11 @@ export class Fetcher {
     return this.#cluster.waitFor(connection, asked, {
       firstLookMs: waitMs + FIRST_CHECK_MS,
       looks: 1,
-      isElsewhere: () => this.#cluster.isLedElsewhere(leaderId, places),
+      isElsewhere: () => {
+        const parked = [...(this.#sessions.get(leaderId)?.parked.values() ?? [])]
+        const led = parked.filter(({ nearId }) => nearId !== leaderId)
+        return this.#cluster.isLedElsewhere(leaderId, [...places, ...led])
+      },
     })
   }
 
@@ -372,7 +358,8 @@ export class Fetcher {
   async #poll<T>(read: Read<T>): Promise<T[]> {
     const { clock } = this.#cluster
     const deadlineMs = this.#deadlineMs()
-    const unheard = new Set([...this.#positions.values()].filter((one) => !this.#isFull(one)))
+    for (const position of this.#active) position.polledOffset = position.offset
+    const unheard = new Set([...this.#active].filter((one) => !this.#isFull(one)))
     const found: Fetched<T> = { records: [], failure: undefined, isAnswered: false, unheard }
     const idleUntilMs = unheard.size === 0 ? clock.monotonicMs() + PAUSE_MS : Infinity
     for (;;) {
@@ -405,7 +392,7 @@ export class Fetcher {
     const { clock } = this.#cluster
     const nowMs = clock.monotonicMs()
     let dueMs = this.#fetches.size === 0 ? Math.min(untilMs, nowMs + PAUSE_MS) : untilMs
-    for (const { backoff } of this.#positions.values()) {
+    for (const { backoff } of this.#active) {
       if (backoff !== undefined && backoff.untilMs > nowMs) dueMs = Math.min(dueMs, backoff.untilMs)
     }
     let timer: Timer | undefined
@@ -420,8 +407,14 @@ export class Fetcher {
   /** Sends a fetch to each node that has none pending and has partitions to read. */
   async #startFetches(found: Fetched<unknown>): Promise<void> {
     const nowMs = this.#cluster.clock.monotonicMs()
+    for (const [nodeId, session] of this.#sessions) {
+      if (this.#fetches.has(nodeId)) continue
+      if (session.isOpen && nowMs < (this.#sweepAtMs.get(nodeId) ?? 0)) continue
+      this.#sweepAtMs.set(nodeId, nowMs + SWEEP_MS)
+      this.#activate(session)
+    }
     const due = this.#inFetchOrder().filter((position) => {
-      if (position.fetch !== undefined) return false
+      if (position.isFetching) return false
       const isDue = !this.#isFull(position) && (position.backoff?.untilMs ?? 0) <= nowMs
       if (!isDue && (position.backoff === undefined || found.isAnswered)) {
         found.unheard.delete(position)
@@ -452,7 +445,7 @@ export class Fetcher {
       this.#sessions.set(nodeId, session)
       const fetch: Fetch = { nodeId, session, positions, maxBytes, sentMs, outcome: undefined }
       this.#fetches.set(nodeId, fetch)
-      for (const position of positions) position.fetch = fetch
+      for (const position of positions) position.isFetching = true
       const settle = (outcome: Fetch['outcome']) => {
         fetch.outcome = outcome
         this.#onEvent?.()
@@ -462,6 +455,26 @@ export class Fetcher {
         (error: unknown) => settle({ error }),
       )
     }
+    // Parked partitions are fetched only together with an active one.
+    const stranded = [...this.#sessions].filter(
+      ([id, { parked }]) => parked.size > 0 && !this.#fetches.has(id),
+    )
+    for (const [, session] of stranded) this.#activate(session)
+    if (stranded.length > 0) await this.#startFetches(found)
+  }
+
+  #activate({ parked }: Session, positions: Iterable<Position> = parked.values()): void {
+    for (const position of positions) {
+      parked.delete(position.name)
+      if (this.#isAssigned(position)) this.#active.add(position)
+    }
+  }
+
+  /** Parks the idle positions but one, unless each partition's end offset must be reported. */
+  #park({ parked, isOpen }: Session, positions: readonly Position[]): void {
+    if (!isOpen || this.#options.onEndOffset !== undefined || FETCH_CHANNEL.hasSubscribers) return
+    const idle = positions.filter((one) => isIdle(one) && one.offset === one.polledOffset)
+    for (const one of idle.slice(1)) if (this.#active.delete(one)) parked.set(one.name, one)
   }
 
   #isFull(position: Position): boolean {
@@ -490,7 +503,7 @@ export class Fetcher {
   /** Returns the positions, beginning with the partition that has been starved longest. */
   #inFetchOrder(): readonly Position[] {
     const now = ++this.#fetchCount
-    const positions = [...this.#positions.values()]
+    const positions = [...this.#active]
     if (this.#starvedSince.size === 0) return positions
     const since = ({ name }: Position) => this.#starvedSince.get(name) ?? now
     return positions.sort((a, b) => since(a) - since(b))
@@ -585,8 +598,11 @@ export class Fetcher {
 
   /** Takes the outcome of a fetch, and advances the positions that are still assigned. */
   async #receive<T>(fetch: Fetch, found: Fetched<T>, read: Read<T>): Promise<void> {
-    const { nodeId, session, positions, maxBytes, sentMs } = fetch
+    const { nodeId, session, maxBytes, sentMs } = fetch
     const outcome = fetch.outcome!
+    const named = 'response' in outcome ? session.parkedIn(outcome.response) : []
+    this.#activate(session, named)
+    const positions = [...fetch.positions, ...named]
     this.#fetches.delete(nodeId)
     const budget = { leftBytes: maxBytes }
     const taking = { found, sentMs, read: (batches: FetchedBatches) => read(batches, budget) }
@@ -598,7 +614,7 @@ export class Fetcher {
     for (const position of positions) {
       const { topic, partition, offset } = position
       const result = session.take(position)
-      position.fetch = undefined
+      position.isFetching = false
       if (isThrottled && this.#isAssigned(position)) continue
       found.unheard.delete(position)
       if (!this.#isAssigned(position)) continue
@@ -615,6 +631,8 @@ export class Fetcher {
         this.#onFailure(position, error, found)
       }
     }
+    if ('error' in outcome) this.#activate(session)
+    else if (!isThrottled) this.#park(session, positions)
   }
 
   async #ask(pending: Fetch): Promise<FetchResult> {
@@ -624,11 +642,12 @@ export class Fetcher {
     const newest = connection.version(fetch as never)
     const hasIds = positions.every(({ topicId }) => topicId !== ZERO_UUID)
     const version = hasIds ? newest : Math.min(newest, BY_NAME)
-    const maxWaitMs = this.#maxWaitMs(nodeId)
     const request = session.request(
       positions.map((position) => this.#requestOf(position)),
-      version >= SESSIONS_SINCE && this.#isWorthSession(positions),
+      version >= SESSIONS_SINCE && this.#isWorthSession(pending),
     )
+    if (request.sessionEpoch <= 0) this.#activate(session)
+    const maxWaitMs = this.#maxWaitMs(nodeId)
     const asked = connection.request(
       fetch,
       {
@@ -663,8 +682,8 @@ export class Fetcher {
 
   #maxWaitMs(nodeId: number): number {
     const { maxWaitMs = MAX_WAIT_MS } = this.#options
-    for (const { topic, partition, fetch } of this.#positions.values()) {
-      if (fetch !== undefined) continue
+    for (const { topic, partition, isFetching } of this.#active) {
+      if (isFetching) continue
       const { leaderId = -1 } = this.#cluster.known(topic)?.partitions[partition] ?? {}
       if (leaderId === nodeId) return Math.min(maxWaitMs, SHORT_WAIT_MS)
     }
@@ -672,10 +691,9 @@ export class Fetcher {
   }
 
   /** Only a fetch without a session can put the starved partitions first. */
-  #isWorthSession(positions: readonly Position[]): boolean {
+  #isWorthSession({ positions, session }: Fetch): boolean {
     if (this.#starvedSince.has(positions[0]!.name)) return false
-    const idle = positions.filter((one) => one.fetchedMs < Infinity && one.offset >= one.endOffset)
-    return idle.length >= SESSION_IDLE_MIN
+    return session.parked.size + positions.filter(isIdle).length >= SESSION_IDLE_MIN
   }
 
   #requestOf({ name, topic, topicId, partition, offset, epochs }: Position): PartitionRequest {
@@ -757,61 +775,6 @@ function byTopic<T>(
   }))
 }
 
-function newPosition(topic: string, partition: number, offset: number, epoch: number): Position {
-  return {
-    topic,
-    partition,
-    name: `${topic}/${partition}`,
-    topicId: ZERO_UUID,
-    offset,
-    endOffset: 0,
-    fetchedMs: Number.POSITIVE_INFINITY,
-    epochs: new ReadEpochs(epoch, offset),
-    checkedEpoch: -1,
-    nearId: -1,
-    nearUntilMs: 0,
-    fetch: undefined,
-    backoff: undefined,
-  }
-}
-
-/** Converts as many of the batches as fit into the poll, and moves the position past them. */
-function advancePast<T>(
-  position: Position,
-  bytes: Buffer,
-  { abortedTransactions }: PartitionResult,
-  read: Taking<T>['read'],
-): T[] {
-  const { topic, partition, offset: fromOffset } = position
-  const batches = { topic, partition, source: bytes, start: 0, end: bytes.length, fromOffset }
-  const taken: T[] = []
-  let takenBytes = bytes.length
-  for (const part of committedBatches(batches, abortedTransactions ?? [])) {
-    const { results, end } = read(part)
-    for (const one of results) taken.push(one)
-    if (end === undefined) continue
-    takenBytes = end
-    break
-  }
-  // The broker may cut off a partition's first batch when the response is full.
-  const next = advance(position.epochs, bytes.subarray(0, takenBytes)) ?? fromOffset
-  assert(next >= fromOffset, 'a fetch moves forward')
-  position.offset = next
-  return taken
-}
-
-/**
- * Records the leader epochs of the complete batches. Returns the offset after the last batch, even
- * if compaction has left that batch empty, or undefined if no batch is complete.
- */
-function advance(epochs: ReadEpochs, bytes: Buffer): number | undefined {
-  let next: number | undefined
-  for (let at = 0; at + RECORDS_AT <= bytes.length; ) {
-    const sizeBytes = batchSizeAt(bytes, at)
-    if (at + sizeBytes > bytes.length) break
-    epochs.onRead(leaderEpochAt(bytes, at), baseOffsetAt(bytes, at))
-    next = lastOffsetAt(bytes, at) + 1
-    at += sizeBytes
-  }
-  return next
+function progressOf({ topic, partition, offset, endOffset, epochs }: Position): ReadProgress {
+  return { topic, partition, offset, endOffset, epoch: epochs.last }
 }

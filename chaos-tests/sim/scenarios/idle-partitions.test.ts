@@ -43,6 +43,7 @@ describe('chaos-tests/sim: idle partitions', () => {
         .map((call) => call.arguments[1] as { topics: { partitions: unknown[] }[] })
         .filter((body) => 'forgottenTopicsData' in body)
       assert.ok(fetches.length >= 20)
+      assert.ok(fetcher.activePositions().length <= 2)
       for (const { topics } of fetches) assert.ok((topics[0]?.partitions.length ?? 0) <= 2)
       const { length } = acquisitions.calls
       assert.ok(length >= 10 && length < PARTITIONS, `${length} acquisitions`)

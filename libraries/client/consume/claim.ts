@@ -89,6 +89,10 @@ export class Claim {
     return (this.#first?.offset ?? Infinity) < this.#lastStarted ? this.#lastStarted : undefined
   }
 
+  get isEmpty(): boolean {
+    return this.#first === undefined && this.#unread.length === 0
+  }
+
   get isAtEnd(): boolean {
     return (this.position ?? -1) >= this.untilOffset
   }

@@ -198,6 +198,7 @@ export class Dispatcher {
     for (let left = claims.length; left > 0; left--, this.#cursor++) {
       this.#cursor %= claims.length
       const claim = claims[this.#cursor]!
+      if (claim.isEmpty) continue
       const queue = this.#queueOf(claim)
       const at =
         queue.ready.length === 0

@@ -509,7 +509,7 @@ export class Subscription {
       this.hasIdleHandler = false
       this.#fetchedClaim(batches)?.add(batches)
     }
-    for (const position of this.#fetcher.positions()) {
+    for (const position of this.#fetcher.activePositions()) {
       const claim = this.#fetchedClaim(position)
       if (claim === undefined) continue
       claim.fetchOffset = Math.min(position.offset, claim.untilOffset)
