@@ -114,6 +114,23 @@ describe('chaos-tests/mirror: the ways out of a move with schemas', function () 
     }
   })
 
+  it('leaves the subjects of a topic that is still being copied to its own move', async () => {
+    const [from, to] = [registryOf(theirs), registryOf(ours)]
+    const subjects = ['gone-value', 'orders-key', 'second-key', 'second-value']
+    await source.create('second')
+    for (const name of subjects) await from.register(name, { schema: '"int"' })
+    await here.must(...create)
+    for (const name of ['gone-value', 'orders-key']) await from.call('DELETE', `/subjects/${name}`)
+    await here.must(...create)
+    assert.deepEqual(await to.subjects(), ['second-key', 'second-value'])
+    for (const path of ['second-key', 'second-value', 'second-value?permanent=true'])
+      await from.call('DELETE', `/subjects/${path}`)
+    await here.must('mirror', 'promote', ...HURRY, '--topics', 'orders')
+    assert.deepEqual(await to.subjects(), ['second-key', 'second-value'])
+    await here.must('mirror', 'back', ...HURRY)
+    assert.deepEqual(await from.subjects(), [])
+  })
+
   describe("after the source has deleted the first team's subjects", () => {
     const used = ['orders-value', 'second-key', 'second-value']
 

@@ -7,6 +7,7 @@ import {
   expectModeChanges,
   modeOf,
   planImport,
+  type Role,
   setImportMode,
 } from '../commands/topics/schema-import.ts'
 import { hiddenTopics } from './permissions.ts'
@@ -19,19 +20,29 @@ const STOP_ISSUING =
 const SAME_IDS =
   'both registries accept schemas, and could issue the same IDs. Register new schemas only in ' +
   'the source, and repeat `odradek mirror create` to copy them,'
-const KEPT =
-  "deletions and changed settings of the subjects that this cluster's applications may use, and " +
-  "the registry's global settings"
 /** The subjects of TopicNameStrategy and TopicRecordNameStrategy. */
 const TOPIC_SUBJECT = /^(.+)-(?:key|value|(\w+\.[\w.]+))$/
 
-/** Returns a test for the subjects of `users`. Any topic may use one that is named after none. */
-function usedBy(users: readonly { name: string }[], all: readonly MovedTopic[]) {
-  const [names, known] = [new Set(namesOf(users)), new Set(namesOf(all))]
-  return (subject = ''): boolean => {
+/**
+ * A subject's role depends on its topic, which the plan has `moved`, is still `copying`, is any
+ * `other` one, or is `unknown`. A subject that is named after no topic is `shared` by all.
+ */
+const STAGES = {
+  first: { moved: 'follow', shared: 'follow', unknown: 'follow', copying: 'offer', other: 'offer' },
+  later: { moved: 'follow', shared: 'add', unknown: 'offer', copying: 'offer', other: 'offer' },
+  takenOver: { moved: 'add', shared: 'add', unknown: 'offer', copying: 'offer', other: 'offer' },
+  back: { moved: 'restore', shared: 'add', unknown: 'offer', copying: 'skip', other: 'offer' },
+} as const
+
+function rolesAt(stage: keyof typeof STAGES, topics: readonly MovedTopic[], plan: Plan) {
+  const { moved, shared, unknown, copying, other } = STAGES[stage]
+  const roles = new Map<string, Role>()
+  for (const { name, state } of topics) roles.set(name, state === 'copying' ? copying : other)
+  for (const { name } of plan.topics) roles.set(name, moved)
+  return (subject = ''): Role => {
     const [, topic, record] = TOPIC_SUBJECT.exec(subject) ?? []
     // A subject such as `shared-types.proto` also looks like a topic with a record name.
-    return topic === undefined || names.has(topic) || (record !== undefined && !known.has(topic))
+    return topic === undefined ? shared : (roles.get(topic) ?? (record ? shared : unknown))
   }
 }
 
@@ -89,16 +100,12 @@ export function planSchemas(
     const hasTakenOver = !wasImporting && topics.some(({ copy }) => copy && !awaitsPromotion(copy))
     const isSettled = hasTakenOver && topics.every(({ state }) => state !== 'copying')
     const use = isSettled ? undefined : await sourceUse(sides, from, topics, plan)
-    const staying = stayingHere(topics, plan)
-    const isShared = !hasTakenOver && staying.some(({ state }) => state === 'promoted')
-    if (isShared) plan.leftOut.push(KEPT)
-    const options = {
-      scope: hasTakenOver ? 'additions' : scope,
-      isLast: use === undefined,
-      isNeeded: usedBy(plan.topics, topics),
-      isKept: isShared ? usedBy(staying, topics) : () => false,
-    } as const
-    const schemas = await planImport(from, to, options)
+    const isLater = stayingHere(topics, plan).some(({ state }) => state === 'promoted')
+    const schemas = await planImport(from, to, {
+      roleOf: rolesAt(hasTakenOver ? 'takenOver' : isLater ? 'later' : 'first', topics, plan),
+      isIncremental: hasTakenOver || scope === 'changes',
+      reservesId: hasTakenOver ? 'never' : use === undefined ? 'unreadable' : 'deleted',
+    })
     await expectModeChanges(to, "this cluster's registry")
     plan.changes = plan.changes.concat(schemas.changes)
     plan.leftOut.push(...schemas.leftOut)
@@ -124,10 +131,11 @@ export function planSchemaReturn(
 ): Promise<Pick<SchemaSteps, 'copy'> | undefined> {
   return withRegistries(sides, async (theirs, ours) => {
     const staying = namesOf(stayingHere(topics, plan))
-    const isNeeded = usedBy(plan.topics, topics)
-    const returning = new Set(namesOf(plan.topics))
-    const isRestored = (subject: string) => returning.has(TOPIC_SUBJECT.exec(subject)?.[1] ?? '')
-    const schemas = await planImport(ours, theirs, { scope: 'additions', isNeeded, isRestored })
+    const schemas = await planImport(ours, theirs, {
+      roleOf: rolesAt('back', topics, plan),
+      isIncremental: true,
+      reservesId: 'never',
+    })
     if (schemas.changes.length > 0) {
       const advice =
         `. It lacks ${listed(schemas.additions)}. Register them there with the same IDs, or pass ` +

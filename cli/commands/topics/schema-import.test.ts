@@ -7,7 +7,7 @@ import {
   UNAVAILABLE,
 } from '../../../libraries/schemas/rest-types.ts'
 import { startCluster, type TestCluster } from '../../../testing/start-cluster.ts'
-import { expectModeChanges, planImport } from './schema-import.ts'
+import { expectModeChanges, modeOf, planImport } from './schema-import.ts'
 
 const fixed = (name: string) => ({ schema: JSON.stringify({ type: 'fixed', name, size: 1 }) })
 
@@ -94,7 +94,7 @@ describe('cli/commands/topics/schema-import', () => {
         paths.push(request.path)
         return transport(request)
       })
-    const { changes } = await planImport(counted(from), counted(to), { scope: 'changes' })
+    const { changes } = await planImport(counted(from), counted(to), { isIncremental: true })
     assert.deepEqual([changes, paths.filter((path) => /versions/.test(path))], [[], []])
   })
 
@@ -110,7 +110,13 @@ describe('cli/commands/topics/schema-import', () => {
       return from(request)
     })
     await expectModeChanges(older, 'the registry')
-    await (await planImport(ours, older, { scope: 'additions' })).apply(false)
+    await (
+      await planImport(ours, older, {
+        roleOf: () => 'add',
+        isIncremental: true,
+        reservesId: 'never',
+      })
+    ).apply(false)
     assert.deepEqual(await theirs.subjects(), ['new', 'part', 'whole'])
     assert.deepEqual(await theirs.call('GET', '/mode'), { mode: 'READWRITE' })
     assert.equal(await theirs.level(undefined), 'BACKWARD')
@@ -123,13 +129,71 @@ describe('cli/commands/topics/schema-import', () => {
   it('copies the changed settings of a subject without new versions', async () => {
     const [source, target] = [new RestClient(from), new RestClient(to)]
     await source.register('settled', { schema: '"boolean"' })
-    await (await planImport(source, target, { scope: 'changes' })).apply(false)
+    await (await planImport(source, target, { isIncremental: true })).apply(false)
     await source.call('PUT', '/config/settled', { compatibility: 'FORWARD' })
     await source.call('PUT', '/mode/settled', { mode: 'READONLY' })
-    await (await planImport(source, target, { scope: 'changes' })).apply(false)
+    await (await planImport(source, target, { isIncremental: true })).apply(false)
     for (const path of ['/config/settled', '/mode/settled'])
       assert.deepEqual(await target.find(path), await source.find(path))
   })
+
+  // Each role carries over the differences of the one before it.
+  const offered = ['added', 'addedPart']
+  const restored = [...offered, 'restored', 'restoredPart']
+  const all = [...restored, 'deleted', 'configured', 'frozen']
+  for (const [role, expected, stops] of [
+    ['skip', [], false],
+    ['offer', offered, false],
+    ['add', offered, true],
+    ['restore', restored, true],
+    ['follow', all, true],
+  ] as const) {
+    it(`carries over only the differences that the role ${role} allows`, async () => {
+      const [source, target] = [new RestClient(from), new RestClient(to)]
+      const register = (name: string) =>
+        source.register(`${role}.${name}`, fixed(`${role}.${name}`))
+      const registerWithPart = async (name: string) => {
+        const subject = `${role}.${name}Part`
+        await register(`${name}Part`)
+        const references = [{ name: subject, subject, version: 1 }]
+        await source.register(`${role}.${name}`, { schema: `["${subject}"]`, references })
+      }
+      const plan = (given: typeof role) =>
+        planImport(source, target, {
+          roleOf: (name = '') =>
+            name.startsWith(`${role}.`) && !name.endsWith('Part') ? given : 'skip',
+        })
+      for (const name of ['deleted', 'configured', 'frozen']) await register(name)
+      await registerWithPart('restored')
+      await (await plan('follow')).apply(false)
+      await registerWithPart('added')
+      for (const name of ['restored', 'restoredPart'])
+        await target.call('DELETE', `/subjects/${role}.${name}`)
+      await source.call('DELETE', `/subjects/${role}.deleted`)
+      await source.call('PUT', `/config/${role}.configured`, { compatibility: 'FORWARD' })
+      await source.call('PUT', `/mode/${role}.frozen`, { mode: 'READONLY' })
+      await (await plan(role)).apply(false)
+      for (const name of all) {
+        const subject = `${role}.${name}`
+        const stateOf = async (client: RestClient) =>
+          [
+            await client.versions(subject),
+            await client.level(subject),
+            await modeOf(client, subject),
+          ].join()
+        const isSame = (await stateOf(source)) === (await stateOf(target))
+        assert.equal(
+          isSame,
+          expected.some((one) => one === name),
+          subject,
+        )
+      }
+      await register('conflict')
+      await target.register(`${role}.conflict`, fixed(`${role}.other`))
+      if (stops) await assert.rejects(plan(role), /conflict: its ID/)
+      else assert.deepEqual((await plan(role)).changes, [])
+    })
+  }
 
   it('finds out beforehand that a registry has no import mode', async () => {
     const modeless = new RestClient(() => Promise.reject(new RegistryError(405, 'Not Allowed')))

@@ -46,28 +46,28 @@ interface Step {
   readonly isRedundant?: boolean
 }
 
-export interface ImportOptions {
-  /**
-   * `changes` skips a subject's versions if they are the same in both registries. `additions` also
-   * leaves alone the versions, settings and modes that the target has.
-   */
-  readonly scope?: 'all' | 'changes' | 'additions'
-  /** False if a later import may bring the schemas that this user cannot see. */
-  readonly isLast?: boolean
-  /** A conflict in a subject that is not needed leaves that version out, and stops nothing. */
-  readonly isNeeded?: (subject: string) => boolean
-  /** Limits a subject to `additions`. Without a subject, it decides for the global settings. */
-  readonly isKept?: (subject?: string) => boolean
-  /** Undoes the target's soft deletions in a kept subject and in its references. */
-  readonly isRestored?: (subject: string) => boolean
+/**
+ * What an import may do to a subject. It `adds` missing versions, `restores` soft-deleted ones, and
+ * `overwrites` with the source's deletions and settings. Adding or restoring a version includes its
+ * references, whatever their role. A conflict stops the import only if the subject `isRequired`.
+ */
+const ROLES = {
+  skip: { adds: false, isRequired: false, restores: false, overwrites: false },
+  offer: { adds: true, isRequired: false, restores: false, overwrites: false },
+  add: { adds: true, isRequired: true, restores: false, overwrites: false },
+  restore: { adds: true, isRequired: true, restores: true, overwrites: false },
+  follow: { adds: true, isRequired: true, restores: true, overwrites: true },
 }
+export type Role = keyof typeof ROLES
 
-const DEFAULTS = {
-  scope: 'all',
-  isLast: true,
-  isNeeded: () => true,
-  isRestored: () => false,
-} as const
+export interface ImportOptions {
+  /** Without a subject, returns the role of the global settings. */
+  readonly roleOf?: (subject?: string) => Role
+  /** Skips a subject's versions if they are the same in both registries. */
+  readonly isIncremental?: boolean
+  /** When to reserve the source's highest ID. A schema is `unreadable` if deleted or denied. */
+  readonly reservesId?: 'never' | 'deleted' | 'unreadable'
+}
 
 /** The registries have given one ID or version number to different schemas. */
 class Conflict extends UserError {}
@@ -138,22 +138,24 @@ class Planner {
   readonly #fetched: FetchedVersions = new Map()
   readonly #source: RestClient
   readonly #target: RestClient
-  readonly #options: Required<ImportOptions>
+  readonly #options: ImportOptions
 
   constructor(source: RestClient, target: RestClient, options: ImportOptions) {
     this.#source = source
     this.#target = target
-    const isKept = (subject?: string) =>
-      options.scope === 'additions' || options.isKept?.(subject) === true
-    this.#options = { ...DEFAULTS, ...options, isKept }
+    this.#options = options
+  }
+
+  #role(subject?: string) {
+    return ROLES[this.#options.roleOf?.(subject) ?? 'follow']
   }
 
   async plan(): Promise<void> {
-    const { scope, isKept, isRestored } = this.#options
     const existing = new Set(await this.#target.subjects(true))
-    const [theirs, ours] =
-      scope === 'all' ? [] : await Promise.all([this.#source, this.#target].map(fingerprintsOf))
-    const allSubjects = await this.#source.subjects(true)
+    const kept = new Set([...existing].filter((subject) => !this.#role(subject).overwrites))
+    const compared = this.#options.isIncremental ? [this.#source, this.#target] : []
+    const [theirs, ours] = await Promise.all(compared.map(fingerprintsOf))
+    const allSubjects = (await this.#source.subjects(true)).filter((one) => this.#role(one).adds)
     const subjects = allSubjects.filter((subject) => {
       const versions = theirs?.subjects.get(subject)
       return versions === undefined || !isDeepStrictEqual(versions, ours?.subjects.get(subject))
@@ -167,7 +169,10 @@ class Planner {
     for (const version of highest ? [highest, ...this.#all] : []) this.#order(version)
     await this.#reserveIds(Math.max(highest?.id ?? 0, theirs?.highestId ?? 0), existing)
     for (const one of [...this.versions].toReversed()) {
-      if (this.#isLive(one) && (isRestored(one.subject) || this.#restored.has(nameOf(one))))
+      if (
+        this.#isLive(one) &&
+        (this.#role(one.subject).restores || this.#restored.has(nameOf(one)))
+      )
         for (const used of [one, ...(one.references ?? [])]) this.#restored.add(nameOf(used))
     }
     const deletions: VersionBody[] = []
@@ -175,21 +180,22 @@ class Planner {
       const what = nameOf(version)
       await this.#checking(what, () =>
         this.#planVersion(version, deletions).catch((error: unknown) => {
-          if (!(error instanceof Conflict) || this.#options.isNeeded(version.subject)) throw error
+          if (!(error instanceof Conflict) || this.#role(version.subject).isRequired) throw error
           this.#conflicting.add(what)
           this.leftOut.push(`${what}, whose topic cannot move, because ${error.message}`)
         }),
       )
     }
-    await this.#planDeletions(deletions.toReversed())
-    const configured = allSubjects.filter((subject) => !isKept(subject) || !existing.has(subject))
-    if (scope === 'additions')
-      this.leftOut.push('deletions and changed settings of existing subjects')
+    await this.#planDeletions(deletions.toReversed(), kept.size > 0)
+    const configured = allSubjects.filter((subject) => !kept.has(subject))
+    if (kept.size > 0)
+      this.leftOut.push(`deletions and changed settings of ${kept.size} of the existing subjects`)
     const planConfig = (subject?: string) => {
       const what = `the settings of ${subject ? `subject ${subject}` : 'the registry'}`
       return this.#checking(what, () => this.#planConfig(what, subject))
     }
-    if (!isKept()) await planConfig()
+    if (this.#role().overwrites) await planConfig()
+    else this.leftOut.push("the registry's global settings")
     // No request lists the settings or modes of all subjects.
     await forEachConcurrently(configured, CONCURRENT_REQUESTS, planConfig)
     await this.#planModes(configured)
@@ -235,15 +241,16 @@ class Planner {
     )
     const id = found?.maxId ?? highest
     const [what, path] = [`the reservation of ID ${id}`, subjectPath(PLACEHOLDER.subject)]
-    const { scope, isLast } = this.#options
-    if (scope === 'additions') {
+    const { reservesId } = this.#options
+    if (reservesId === 'never') {
       if (id > highest) this.leftOut.push(`${what}, whose schema has been deleted permanently`)
       return
     }
     const isDeleted = () =>
       this.#source.schema(id).then(
         (schema) => schema === undefined,
-        (error: unknown) => (hasStatus(error, DENIED) ? isLast : Promise.reject(error)),
+        (error: unknown) =>
+          hasStatus(error, DENIED) ? reservesId !== 'deleted' : Promise.reject(error),
       )
     const isAdded =
       id > highest &&
@@ -301,7 +308,7 @@ class Planner {
     const wasLive = existing !== undefined && (await target.versions(subject)).includes(version)
     const [what, path] = [`${nameOf(given)} (ID ${id})`, `${subjectPath(subject)}/versions`]
     const isAdded = existing === undefined || (isLive && !wasLive)
-    if (existing && this.#options.isKept(subject) && !this.#restored.has(nameOf(given))) {
+    if (existing && !this.#role(subject).overwrites && !this.#restored.has(nameOf(given))) {
       if (isAdded) this.leftOut.push(`the restoration of ${what}, which was soft-deleted`)
       return
     }
@@ -320,12 +327,12 @@ class Planner {
   }
 
   /** Each version must come before those that it refers to. */
-  async #planDeletions(versions: readonly VersionBody[]): Promise<void> {
+  async #planDeletions(versions: readonly VersionBody[], keepsSubjects: boolean): Promise<void> {
     const deletedIds = new Set<number>()
     for (const one of versions) {
       const what = `the deletion of ${nameOf(one)} (ID ${one.id})`
       const path = `${subjectPath(one.subject)}/versions/${one.version}`
-      const referrers = this.#options.isKept()
+      const referrers = keepsSubjects
         ? await optional<number[]>(this.#target, `${path}/referencedby`)
         : []
       if (referrers?.some((id) => !deletedIds.has(id))) {
@@ -434,7 +441,7 @@ export async function planImport(
     leftOut: planner.leftOut,
     additions: steps.flatMap(({ method, what }) => (method === 'POST' ? what : [])),
     async apply(staysInImportMode) {
-      const isUnchanged = options.scope === 'changes' && steps.every((step) => step.isRedundant)
+      const isUnchanged = options.isIncremental && steps.every((step) => step.isRedundant)
       await perform(target, isUnchanged ? [] : steps, staysInImportMode)
       return `imported ${versions.size} versions of ${live.size} subjects`
     },
