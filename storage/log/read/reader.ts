@@ -35,6 +35,9 @@ import { Found, RELATIVE_OFFSET_MAX, Segment } from '../segment/segment.ts'
 import { ignoreStorageError } from '../shortage.ts'
 import type { LogState } from '../state/log-state.ts'
 
+/** From this size, streaming one segment per fetch is faster than buffering several. */
+const SMALL_SEGMENT_BYTES = 131_072
+
 export class ReadPlan {
   /**
    * NONE, OFFSET_OUT_OF_RANGE, CORRUPT_MESSAGE if the offset is in a corrupt range, or
@@ -337,7 +340,8 @@ export class LogReader {
     const segment = this.#segmentOf(plan)
     if (segment === undefined) return 0
     // A read that cannot be sized in advance continues in the next segments.
-    if (segment.sizeBytes < limitBytes && segment.nextOffset < upTo) return 0
+    if (segment.sizeBytes < Math.min(limitBytes, SMALL_SEGMENT_BYTES) && segment.nextOffset < upTo)
+      return 0
     try {
       const limit = Math.min(upTo, this.#state.integrity.readLimit(plan.nextOffset))
       return segment.boundaryBefore(plan.position + limitBytes, limit) - plan.position
