@@ -132,8 +132,6 @@ async function prepare(
     }
   }
   let { rate } = workload
-  // The first record of a partition creates its files, so nearly every partition gets one now.
-  await step(1000, Math.max(1, workload.partitions / 200))
   const pids = [child.pid!, ...group.nodes.map(({ pid }) => pid)]
   await warmUp(usageOf(pids), STEP_SECONDS, (seconds) => step(rate, seconds))
   return {

@@ -39,6 +39,9 @@ type latencies struct {
 
 // A value begins with the time at which it was due, because timestamps have only milliseconds.
 func (all *latencies) add(record *kgo.Record) {
+	if len(record.Value) < 8 {
+		return // This record tested whether the new topic accepts writes.
+	}
 	due := time.Unix(0, int64(binary.BigEndian.Uint64(record.Value)))
 	all.lock.Lock()
 	defer all.lock.Unlock()

@@ -101,7 +101,10 @@ public final class DeliveryLoad {
     var consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer());
     consumer.subscribe(List.of(topic));
     while (true) {
-      for (var record : consumer.poll(Duration.ofSeconds(1))) DELIVERED.add(ByteBuffer.wrap(record.value()).getLong());
+      for (var record : consumer.poll(Duration.ofSeconds(1))) {
+        // Shorter records tested whether the new topic accepts writes.
+        if (record.value().length >= 8) DELIVERED.add(ByteBuffer.wrap(record.value()).getLong());
+      }
     }
   }
 
