@@ -110,7 +110,7 @@ describe('chaos-tests/mirror: the ways out of a move with schemas', function () 
       const output = await here.must(...words)
       assert.deepEqual((await to.subjects()).sort(), ['Part', 'orders-shop.Added', 'orders-value'])
       for (const path of configs) assert.match(JSON.stringify(await to.find(path)), /"FULL"/)
-      assert.match(output, /left out: deletions and changed settings/)
+      assert.match(output, /left out: any changed settings/)
     }
   })
 
@@ -164,8 +164,8 @@ describe('chaos-tests/mirror: the ways out of a move with schemas', function () 
 
     it('restores them and their references on the way back', async () => {
       const output = await here.must('mirror', 'back', ...HURRY)
-      assert.deepEqual((await registryOf(theirs).subjects()).sort(), used)
-      assert.match(output, /left out: the restoration of version 1 of subject Shared/)
+      assert.deepEqual((await registryOf(theirs).subjects()).sort(), ['Shared', ...used])
+      assert.match(output, /import version 1 of subject Shared/)
     })
   })
 

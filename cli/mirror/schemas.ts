@@ -31,7 +31,7 @@ const STAGES = {
   first: { moved: 'follow', shared: 'follow', unknown: 'follow', copying: 'offer', other: 'offer' },
   later: { moved: 'follow', shared: 'add', unknown: 'offer', copying: 'offer', other: 'offer' },
   takenOver: { moved: 'add', shared: 'add', unknown: 'offer', copying: 'offer', other: 'offer' },
-  back: { moved: 'restore', shared: 'add', unknown: 'offer', copying: 'skip', other: 'offer' },
+  back: { moved: 'restore', shared: 'restore', unknown: 'offer', copying: 'skip', other: 'offer' },
 } as const
 
 function rolesAt(stage: keyof typeof STAGES, topics: readonly MovedTopic[], plan: Plan) {

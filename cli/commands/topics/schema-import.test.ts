@@ -195,6 +195,27 @@ describe('cli/commands/topics/schema-import', () => {
     })
   }
 
+  it('restores the references of an added version, and names the omitted deletions', async () => {
+    const [source, target] = [new RestClient(from), new RestClient(to)]
+    const plan = (role: 'add' | 'follow') =>
+      planImport(source, target, { roleOf: (name) => (name?.startsWith('x.') ? role : 'skip') })
+    await source.call('PUT', '/mode?force=true', { mode: 'IMPORT' })
+    for (const [at, name] of ['x.part', 'x.old', 'x.old'].entries()) {
+      await source.call('POST', `/subjects/${name}/versions`, { id: 9000 + at, ...fixed(`X${at}`) })
+    }
+    await source.call('PUT', '/mode', { mode: 'READWRITE' })
+    await (await plan('follow')).apply(false)
+    await target.call('DELETE', '/subjects/x.part')
+    const references = [{ name: 'X0', subject: 'x.part', version: 1 }]
+    await source.register('x.whole', { schema: '["X0"]', references })
+    await (await plan('add')).apply(false)
+    assert.deepEqual(await target.versions('x.part'), [1])
+    await source.call('DELETE', '/subjects/x.old/versions/2')
+    assert.match((await plan('add')).leftOut.join(), /deletion of version 2 of subject x.old/)
+    await source.call('DELETE', '/subjects/x.old/versions/2?permanent=true')
+    assert.match((await plan('follow')).leftOut.join(), /deletion of version 2 of subject x.old/)
+  })
+
   it('finds out beforehand that a registry has no import mode', async () => {
     const modeless = new RestClient(() => Promise.reject(new RegistryError(405, 'Not Allowed')))
     await assert.rejects(expectModeChanges(modeless, 'the registry'), /import mode/)

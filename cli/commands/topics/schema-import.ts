@@ -69,7 +69,7 @@ export interface ImportOptions {
   readonly reservesId?: 'never' | 'deleted' | 'unreadable'
 }
 
-/** The registries have given one ID or version number to different schemas. */
+/** One ID or version number belongs to different schemas, or a reference is deleted. */
 class Conflict extends UserError {}
 
 const nameOf = ({ subject, version }: Omit<Reference, 'name'>) =>
@@ -163,16 +163,14 @@ class Planner {
     for (const subject of subjects) {
       for (const version of await this.#source.versions(subject, true))
         await this.#read({ subject, version })
+      if (existing.has(subject) && !kept.has(subject)) await this.#listWithdrawn(subject)
     }
     // With the highest ID first, a failed import leaves none that a new schema could get.
     const highest = this.#all.reduce((a, b) => (b.id > a.id ? b : a), this.#all[0]!)
     for (const version of highest ? [highest, ...this.#all] : []) this.#order(version)
     await this.#reserveIds(Math.max(highest?.id ?? 0, theirs?.highestId ?? 0), existing)
     for (const one of [...this.versions].toReversed()) {
-      if (
-        this.#isLive(one) &&
-        (this.#role(one.subject).restores || this.#restored.has(nameOf(one)))
-      )
+      if (this.#isLive(one) && (await this.#isWanted(one)))
         for (const used of [one, ...(one.references ?? [])]) this.#restored.add(nameOf(used))
     }
     const deletions: VersionBody[] = []
@@ -189,7 +187,7 @@ class Planner {
     await this.#planDeletions(deletions.toReversed(), kept.size > 0)
     const configured = allSubjects.filter((subject) => !kept.has(subject))
     if (kept.size > 0)
-      this.leftOut.push(`deletions and changed settings of ${kept.size} of the existing subjects`)
+      this.leftOut.push(`any changed settings of ${kept.size} of the existing subjects`)
     const planConfig = (subject?: string) => {
       const what = `the settings of ${subject ? `subject ${subject}` : 'the registry'}`
       return this.#checking(what, () => this.#planConfig(what, subject))
@@ -199,6 +197,20 @@ class Planner {
     // No request lists the settings or modes of all subjects.
     await forEachConcurrently(configured, CONCURRENT_REQUESTS, planConfig)
     await this.#planModes(configured)
+  }
+
+  /** Whether the version, and so its references, must be live in the target. */
+  async #isWanted(one: VersionBody): Promise<boolean> {
+    if (this.#role(one.subject).restores || this.#restored.has(nameOf(one))) return true
+    return (await this.#target.version(one.subject, one.version)) === undefined
+  }
+
+  /** A version that only the target has was deleted permanently, or was registered there. */
+  async #listWithdrawn(subject: string): Promise<void> {
+    for (const version of await this.#target.versions(subject)) {
+      if (this.#fetched.has(`${version} ${subject}`)) continue
+      this.leftOut.push(`the deletion of ${nameOf({ subject, version })}, which the source lacks`)
+    }
   }
 
   async #checking(what: string, check: () => Promise<void>): Promise<void> {
@@ -289,7 +301,7 @@ class Planner {
     const wanted = submissionIn(given)
     const isLive = this.#isLive(given)
     const deleted = isLive && references?.find((one) => !this.#isLive(one))
-    if (deleted) throw new UserError(`it refers to ${nameOf(deleted)}, which is deleted`)
+    if (deleted) throw new Conflict(`it refers to ${nameOf(deleted)}, which is deleted`)
     const missing = references?.map(nameOf).find((one) => this.#conflicting.has(one))
     if (missing) throw new Conflict(`it refers to ${missing}, which has a conflicting ID`)
     const hash = await this.#hashOf(this.#source, given)
@@ -310,6 +322,7 @@ class Planner {
     const isAdded = existing === undefined || (isLive && !wasLive)
     if (existing && !this.#role(subject).overwrites && !this.#restored.has(nameOf(given))) {
       if (isAdded) this.leftOut.push(`the restoration of ${what}, which was soft-deleted`)
+      else if (wasLive && !isLive) this.leftOut.push(`the deletion of ${what}`)
       return
     }
     if (isAdded) {
