@@ -164,8 +164,14 @@ describe('chaos-tests/mirror: the ways out of a move with schemas', function () 
 
     it('restores them and their references on the way back', async () => {
       const output = await here.must('mirror', 'back', ...HURRY)
+      assert.deepEqual((await registryOf(theirs).subjects()).sort(), used)
+      assert.match(output, /left out: the restoration of version 1 of subject Shared/)
+    })
+
+    it('restores them and the shared subjects when all teams go back', async () => {
+      await here.must('mirror', 'promote', ...HURRY)
+      await here.must('mirror', 'back', ...HURRY)
       assert.deepEqual((await registryOf(theirs).subjects()).sort(), ['Shared', ...used])
-      assert.match(output, /import version 1 of subject Shared/)
     })
   })
 

@@ -32,6 +32,7 @@ const STAGES = {
   later: { moved: 'follow', shared: 'add', unknown: 'offer', copying: 'offer', other: 'offer' },
   takenOver: { moved: 'add', shared: 'add', unknown: 'offer', copying: 'offer', other: 'offer' },
   back: { moved: 'restore', shared: 'restore', unknown: 'offer', copying: 'skip', other: 'offer' },
+  partBack: { moved: 'restore', shared: 'add', unknown: 'offer', copying: 'skip', other: 'offer' },
 } as const
 
 function rolesAt(stage: keyof typeof STAGES, topics: readonly MovedTopic[], plan: Plan) {
@@ -131,8 +132,9 @@ export function planSchemaReturn(
 ): Promise<Pick<SchemaSteps, 'copy'> | undefined> {
   return withRegistries(sides, async (theirs, ours) => {
     const staying = namesOf(stayingHere(topics, plan))
+    const isPartial = topics.some(({ state }) => state === 'copying')
     const schemas = await planImport(ours, theirs, {
-      roleOf: rolesAt('back', topics, plan),
+      roleOf: rolesAt(isPartial ? 'partBack' : 'back', topics, plan),
       isIncremental: true,
       reservesId: 'never',
     })
