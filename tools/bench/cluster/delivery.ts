@@ -6,7 +6,6 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
-import { metric } from '../../rig/nodes.ts'
 import type { ServerGroup } from '../../rig/server-group.ts'
 import { prepareGo, prepareJava } from '../../rig/toolchains.ts'
 import {
@@ -16,6 +15,7 @@ import {
   type Prepared,
   type Results,
 } from '../harness/benchmark.ts'
+import { watchStalls } from '../harness/stalls.ts'
 import { SCRAM_LISTENERS } from '../harness/tls-server.ts'
 import { compilingShare, STEP_SECONDS, usageOf, warmUp } from '../harness/warm-up.ts'
 import { makeReplicatedTopic } from './failover.ts'
@@ -64,23 +64,6 @@ async function search(step: Step, firstRate: number, seconds: number): Promise<R
   throw new Error(`the p99 latency exceeds ${P99_MS_MAX} ms at every rate`)
 }
 
-/**
- * Counts the fsyncs of all nodes and those that took more than 32 ms, and finds the longest event
- * loop delay since the previous call. Kafka has neither.
- */
-async function stallsOf({ nodes }: ServerGroup) {
-  const stalls = { all: 0, slow: 0, delayMs: 0 }
-  for (const { ports } of nodes.filter(({ peer }) => peer === 'odradek')) {
-    const delay = await metric(ports.http, 'nodejs_eventloop_lag_max_seconds')
-    const fast = await metric(ports.http, 'odradek_log_flush_seconds_bucket', 'le="0.032"')
-    const all = await metric(ports.http, 'odradek_log_flush_seconds_count')
-    stalls.all += all
-    stalls.slow += all - fast
-    stalls.delayMs = Math.max(stalls.delayMs, 1000 * delay)
-  }
-  return stalls
-}
-
 async function commandOf(group: ServerGroup, topic: string, workload: Workload): Promise<string[]> {
   const job = JSON.stringify({ ...workload, topic })
   if (!workload.isSecured) return [await prepareGo(), 'deliver', job]
@@ -109,14 +92,13 @@ async function prepare(
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]()
   const usage = usageOf(group.nodes.map(({ pid }) => pid))
   const step: Step = async (rate, seconds) => {
-    const [fsyncs, before, startedMs] = [await stallsOf(group), usage(), performance.now()]
+    const [stalls, before, startedMs] = [await watchStalls(group), usage(), performance.now()]
     child.stdin.write(`${JSON.stringify({ rate, seconds })}\n`)
     const { value: line } = await lines.next()
     if (line === undefined) throw new Error('the client has exited')
     const cores =
       (1000 * (usage().totalSeconds - before.totalSeconds)) / (performance.now() - startedMs)
     const { records, p50Ms, p99Ms, producerP99Ms } = JSON.parse(line) as Results
-    const { all, slow, delayMs } = await stallsOf(group)
     return {
       'records/s': records! / seconds,
       'unsent records': Math.floor(rate * seconds) - records!,
@@ -125,10 +107,7 @@ async function prepare(
       'p50 ms': p50Ms!,
       'p99 ms': p99Ms!,
       'producer p99 ms': producerP99Ms!,
-      ...(all > 0 && {
-        'fsyncs over 32 ms %': (100 * (slow - fsyncs.slow)) / (all - fsyncs.all),
-        'event loop delay ms': delayMs,
-      }),
+      ...(await stalls()),
     }
   }
   let { rate } = workload

@@ -19,6 +19,7 @@ import {
   type Results,
 } from '../harness/benchmark.ts'
 import { cpuSeconds, peakResidentBytes } from '../harness/measure.ts'
+import { watchStalls } from '../harness/stalls.ts'
 import { startWithScram } from '../harness/tls-server.ts'
 import {
   compilingShare,
@@ -57,6 +58,7 @@ interface Load extends Workload {
 }
 
 async function load(group: ServerGroup, job: Load): Promise<Results> {
+  const stalls = await watchStalls(group)
   const command = job.records === undefined ? 'load' : 'reread'
   const child = spawn(await prepareGo(), [command, JSON.stringify(job)], {
     env: { ...process.env, INTEROP_BOOTSTRAP: group.nodes[0]!.bootstrap },
@@ -88,7 +90,7 @@ async function load(group: ServerGroup, job: Load): Promise<Results> {
   }
   const [code] = await exited
   if (code !== 0 || results === undefined) throw new Error(`the client exited with code ${code}`)
-  return results
+  return { ...results, ...(await stalls()) }
 }
 
 function warmUpWith(group: ServerGroup, job: Load): Promise<void> {
