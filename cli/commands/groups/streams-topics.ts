@@ -45,9 +45,11 @@ export async function provenTopics(cluster: Cluster, app: string, groups: readon
   const offsets = await groupOffsets(remoteRequests(cluster), { name: app, isShare: false })
   const inputs = offsets.map(({ topic }) => topic)
   // Another application may have taken the name of a topic that is no longer in use. The topics in
-  // use are not compared, because a restore gives them new IDs.
+  // use are not compared, because a restore gives them new IDs. Older libraries noted no IDs.
   const isSame = (topic: string) =>
-    !visible.some(({ name, topicId }) => name === topic && (ids?.get(name) ?? topicId) !== topicId)
+    visible
+      .filter(({ name }) => name === topic)
+      .every((one) => (ids?.has(topic) ? ids.get(topic) === one.topicId : one.app === app))
   const named = new Set<string>()
   for (const [name, { form, keys, isRemoved }] of Object.entries(topology ?? {})) {
     inputs.push(...keys.split(', ').filter((topic) => !isRemoved || isSame(topic)))
