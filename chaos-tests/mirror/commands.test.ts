@@ -1,6 +1,8 @@
 /** The mirror commands, between two simulated clusters. */
+
 import assert from 'node:assert/strict'
 import { type Operation, PERMISSIONS, type Resource } from '../../base/security/acls.ts'
+import { SHARE_TOPICS, timerGroupOf } from '../../base/wire/queue/share-topics.ts'
 import { EXIT } from '../../cli/client/session.ts'
 import { describeAcl } from '../../cli/mirror/acl-set.ts'
 import { addAcls, removeAcls } from '../../libraries/client/admin/acls.ts'
@@ -57,6 +59,17 @@ describe('chaos-tests/mirror: the commands', function () {
       await addAcls(here.requests, [own('read', 'topic'), own('describe', 'group')])
       await runCommand(pair, { command: 'back' })
       await assertSame(source, here, ['table'])
+    }),
+  )
+
+  it(
+    'list the delayed jobs that stay behind',
+    play(async (pair) => {
+      await moveIn(pair, { plain: {}, timed: {} })
+      const group = timerGroupOf('timed')
+      await alterConfigs(pair.here.requests, { group }, { [SHARE_TOPICS]: 'timed' })
+      const plan = await runCommand(pair, { command: 'back' })
+      assert.match(plan, /delayed jobs .*queue\.enable: timed/)
     }),
   )
 

@@ -394,6 +394,17 @@ function preparedTopicTests(): void {
     const compacted = root.admin.alterConfigs({ topic: 'saved' }, { 'cleanup.policy': 'compact' })
     await assert.rejects(compacted, /cannot be compacted/)
   })
+
+  it("restores a writer's delayed jobs in a copy of a topic that is no queue", async () => {
+    await root.admin.createTopics(['timed'])
+    await using adder = await addUser('timer', 'write topic timed')
+    await queue('timed', string, adder).add('later', { delay: '1h' })
+    await nodes.admin('backup create')
+    await root.admin.createTopics(['retimed-clock'])
+    await nodes.admin('backup restore --topic timed --as retimed --yes')
+    await passRetention('retimed')
+    assert.equal((await queue('retimed', string, root).counts()).delayed, 1)
+  })
 }
 
 function resetTests(): void {

@@ -1,11 +1,13 @@
 /** The plan that a mirror command prints before it changes anything, and the topics in it. */
+
 import { forEachConcurrently } from '../../base/concurrency.ts'
 import { groupBy } from '../../base/group-by.ts'
-import { alterConfigs } from '../../libraries/client/admin/configs.ts'
+import { SHARE_TOPICS, timerGroupOf } from '../../base/wire/queue/share-topics.ts'
+import { alterConfigs, readConfigs } from '../../libraries/client/admin/configs.ts'
 import { ask } from '../confirm.ts'
 import { type Format, printRows, printStatus } from '../output.ts'
 import { CONCURRENT_REQUESTS } from './groups.ts'
-import type { Side, SourceOptions } from './sides.ts'
+import { isRejection, type Side, type SourceOptions } from './sides.ts'
 import { type ListedTopic, namesOf } from './states.ts'
 import { SettingsPlanner } from './topic-settings.ts'
 
@@ -67,6 +69,8 @@ export async function planTopics(
     } else if (value('queue.enable') === 'true') {
       const text = 'the source keeps running its delayed jobs and schedules until you stop it'
       notes.push({ name, text, isWarning: true })
+    } else if (planned.original.has('queue.enable') && (await hasTimers(from, name))) {
+      notes.push({ name, text: 'the delayed jobs and schedules of topics without queue.enable' })
     }
     if (to.isSource && value('message.timestamp.type') === 'LogAppendTime') {
       notes.push({ name, text: 'records get new timestamps under LogAppendTime', isWarning: true })
@@ -78,6 +82,13 @@ export async function planTopics(
     leftOut: linesOf(notes.filter(({ isWarning }) => !isWarning)),
     warnings: linesOf(notes.filter(({ isWarning }) => isWarning)),
   }
+}
+
+async function hasTimers({ requests }: Side, topic: string): Promise<boolean> {
+  const settings = await readConfigs(requests, { group: timerGroupOf(topic) }).catch((error) => {
+    if (!isRejection(error)) throw error
+  })
+  return settings?.get(SHARE_TOPICS)?.value === topic
 }
 
 export const isChanged = (topic: PlannedTopic) =>

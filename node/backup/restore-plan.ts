@@ -2,6 +2,7 @@
 
 import { POLICY_VIOLATION } from '../../base/wire/errors.ts'
 import type { RestoredTopic, RestorePlan } from '../../base/wire/messages/backup-results.ts'
+import { SHARE_TOPICS, timerGroupOf } from '../../base/wire/queue/share-topics.ts'
 import { isInternalTopic, SCHEMA_REGISTRY_TOPIC } from '../../base/wire/topic-names.ts'
 import { topicLogConfig } from '../../kafka/config/topic-log-config.ts'
 import { levelFor } from '../../kafka/metadata/image/features.ts'
@@ -99,9 +100,8 @@ export async function prepareRestore(
   const [first] = topics.filter(({ name }) => !image.topics.has(name))
   if (first !== undefined)
     levelFor(image, decideRestoreTopic(view, deps, nameOf(backup), first).records)
-  const absent = (isWhole ? catalog.records : [])
-    .map((text) => decodeRecord(Buffer.from(text, 'base64')))
-    .filter((record) => isAbsent(image, record))
+  const saved = catalog.records.map((text) => decodeRecord(Buffer.from(text, 'base64')))
+  const absent = (isWhole ? saved : timersOf(topics, saved)).filter((one) => isAbsent(image, one))
   const records = absent.filter((record) => canOpen(record, member.vault?.()))
   if (records.length < absent.length) {
     warnings.push(
@@ -121,6 +121,16 @@ export async function prepareRestore(
     userCount: new Set(records.filter(isUser).map(({ name }) => name)).size,
   }
   return { plan, topics, records }
+}
+
+/** Returns the settings that make the topics' leaders look for their delayed jobs. */
+function timersOf(topics: readonly SavedTopic[], saved: MetadataRecord[]): MetadataRecord[] {
+  const names = new Map(topics.map((one) => [timerGroupOf(one.sourceTopic ?? one.name), one.name]))
+  return saved.flatMap((record) => {
+    if (record.type !== 'ConfigRecord' || record.name !== SHARE_TOPICS) return []
+    const name = names.get(record.resourceName)
+    return name === undefined ? [] : { ...record, resourceName: timerGroupOf(name), value: name }
+  })
 }
 
 function checkChanges({ topics, targetName, configs }: RestoreRequest): void {

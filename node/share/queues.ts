@@ -31,7 +31,7 @@ import {
   SCHEDULE,
   sizeOf,
 } from '../../base/wire/messages/1000-queue-jobs.ts'
-import { SHARE_TOPICS } from '../../base/wire/queue/share-topics.ts'
+import { SHARE_TOPICS, timerGroupOf } from '../../base/wire/queue/share-topics.ts'
 import { isInternalTopic } from '../../base/wire/topic-names.ts'
 import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
 import { updateFeatures } from '../../kafka/api/57-update-features.ts'
@@ -79,12 +79,6 @@ const CONTROLLER_TIMEOUT_MS = 10_000
 const UPKEEP_MS_MAX = 10_000
 /** A follower deletes only what its leader has deleted. */
 const FOLLOWING: RetentionHold = { offset: 0, firmOffset: 0, bytesMax: 0, onHeld() {} }
-
-/**
- * A client that may only write can add delayed jobs to a topic that is no queue. This group then
- * names the topic, so that later leaders of any release look for those jobs. It never has members.
- */
-const timerGroupOf = (topic: string) => `__timers.${topic}`
 
 const notAQueue = (topic: string): Failure => ({
   errorCode: POLICY_VIOLATION,

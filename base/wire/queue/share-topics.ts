@@ -34,5 +34,11 @@ export function topicOverridesOf(
   )
 }
 
+/**
+ * A client that may only write can add delayed jobs to a topic that is no queue. This group then
+ * names the topic, so that later leaders of any release look for those jobs. It never has members.
+ */
+export const timerGroupOf = (topic: string): string => `__timers.${topic}`
+
 /** How long a member that keeps its locks has to reconnect and renew them. */
 export const RECONNECT_MS = 2000
