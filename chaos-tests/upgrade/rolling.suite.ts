@@ -1,4 +1,5 @@
 /** Upgrades and rolls back real processes one at a time, while clients keep working. */
+
 import assert from 'node:assert/strict'
 import { readFileSync, rmSync } from 'node:fs'
 import { skip } from '../../base/testing/skip.ts'
@@ -7,6 +8,7 @@ import { connect, json, string, topic } from '../../libraries/client/client.ts'
 import { freePorts, sleep, temporaryDirectory } from '../../tools/rig/processes.ts'
 import { ServerGroup, waitUntilInSync } from '../../tools/rig/server-group.ts'
 import { prepareRelease, Unavailable } from '../../tools/rig/toolchains.ts'
+import { runCommand } from '../operations/command.ts'
 import {
   contentsOf,
   expectFirstUser,
@@ -114,13 +116,14 @@ describe('chaos-tests/upgrade: real processes', function () {
   }
 
   for (const release of PEER_RELEASES) {
-    it(`upgrades from ${release.name}, rolls back and upgrades again`, async function () {
+    it(`upgrades from ${release.name}, finalizes, rolls back and repeats`, async function () {
       const { group, program, services, contents } = await start(this, release)
       const { bootstrap, nodes } = group
       await using traffic = await startTraffic(bootstrap)
       for (const [round, next] of [undefined, program, undefined].entries()) {
         for (const [at, node] of nodes.entries()) {
-          await node.stop()
+          // A rollback must also work after a crash.
+          await (next === program && at === 1 ? node.kill() : node.stop())
           node.options.program = next
           await node.start()
           await untilInSync(group)
@@ -131,6 +134,8 @@ describe('chaos-tests/upgrade: real processes', function () {
           await expectUploads(services[at]!, `tiered-${round}-${at}`)
           await expectServices(services[at]!)
         }
+        const { code, output } = await runCommand(['cluster', 'finalize', '-b', bootstrap])
+        assert.equal(code, 0, output)
       }
       await traffic.check()
       await expectRestore(services[0]!)

@@ -199,6 +199,16 @@ describe('chaos-tests/sim: health findings', () => {
     )
   })
 
+  scenario('reports a cut between idle replicas after replica.lag.time.max.ms', async (all) => {
+    const controller = all.cluster.controller()!.id
+    const [leader, follower] = REPLICAS.filter((id) => id !== controller)
+    await all.make('idle', [leader!, follower!], 1)
+    await all.write('idle', 1)
+    all.cluster.sim.links.cut(`n${leader}`, `n${follower}`)
+    await wait(all, 10_000)
+    await until(all, ({ isHealthy }) => !isHealthy)
+  })
+
   describe('coordinator-unavailable', () => {
     scenario('reports a coordinator that does not finish loading', async (all) => {
       await all.commit('billing', 'orders', 3)
