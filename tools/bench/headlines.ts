@@ -8,18 +8,14 @@ export const HEADLINE_RUNS = 3
 export const HEADLINE_SECONDS = 60
 
 const ROWS = [
-  [
-    'Services: 20 producers, 3 groups that commit each poll, in records/s',
-    'delivery-services',
-    'records/s',
-  ],
-  ['Fan-out to 20 groups, in records/s', 'delivery-fan-out', 'records/s'],
-  ['Pipeline: 100 partitions and 2 groups, in records/s', 'delivery-pipeline', 'records/s'],
-  ['The same with TLS, SCRAM and the Java client', 'delivery-secured', 'records/s'],
-  ['Broker CPU at 100 records/s, in cores', 'delivery-quiet', 'cores'],
-  ['Producers alone, at any latency, in records/s', 'keyed-max-100p', 'records/s'],
-  ['One consumer reading a backlog, in records/s', 'keyed-consume-100p', 'records/s'],
-  ['Peak memory per node, in MB', 'keyed-max-100p', 'peak MB'],
+  ['20 producers and 3 groups, in records/s', 'delivery-services', 'records/s'],
+  ['Fan-out to 20 groups', 'delivery-fan-out', 'records/s'],
+  ['100 partitions and 2 groups', 'delivery-pipeline', 'records/s'],
+  ['The same with TLS, SCRAM and Java clients', 'delivery-secured', 'records/s'],
+  ['Producers alone, at any latency (5 MB segments)', 'keyed-max-100p', 'records/s'],
+  ['Reading a backlog (5 MB segments)', 'keyed-consume-100p', 'records/s'],
+  ['Broker cores at 100 records/s', 'delivery-quiet', 'cores'],
+  ['Peak MB per node', 'keyed-max-100p', 'peak MB'],
 ] as const
 
 export const HEADLINE_BENCHMARKS: ReadonlySet<string> = new Set(ROWS.map(([, name]) => name))
@@ -35,6 +31,7 @@ export function headlineTable(results: readonly Measured[]): string {
       if (found === undefined) return 'failed'
       // Memory is one high-water mark, so it has no range.
       if (figure === 'peak MB') return rounded(found.max)
+      if (found.min === found.max) return rounded(found.median)
       return `${rounded(found.median)} (${rounded(found.min)} to ${rounded(found.max)})`
     })
     return `| ${label} | ${cells.join(' | ')} |`

@@ -176,7 +176,6 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
       { partitions: 6, rate: 20_000, codec },
     ]),
   ),
-  'keyed-unsynced-gzip': { partitions: 6, rate: 20_000, codec: 'gzip', configs: UNSYNCED },
   'keyed-max-1000p': { partitions: 1000 },
 }
 
