@@ -1,5 +1,5 @@
 # Generated from the chart by tools/deploy/write-manifests.ts. Do not edit.
-# Chart 22865ececccb73987d93c32e85cca58521b9096644ed6f153e237b0cc3ee7b20
+# Chart 3eb195731b90601fcfb7698876b7f8cd9c34bd89b949ce018e0b99789db0510b
 ---
 # Source: odradek/templates/policies.yaml
 apiVersion: policy/v1
@@ -9,7 +9,7 @@ metadata:
   labels:
     app.kubernetes.io/name: odradek
     app.kubernetes.io/instance: odradek
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -24,7 +24,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: odradek
     app.kubernetes.io/name: odradek
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
   name: odradek-operator
 ---
 # Source: odradek/templates/policies.yaml
@@ -35,7 +35,7 @@ metadata:
   labels:
     app.kubernetes.io/name: odradek
     app.kubernetes.io/instance: odradek
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 ---
 # Source: odradek/templates/configmap.yaml
 apiVersion: v1
@@ -45,7 +45,7 @@ metadata:
   labels:
     app.kubernetes.io/name: odradek
     app.kubernetes.io/instance: odradek
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 data:
   shared.properties: |
     listeners=PLAINTEXT://:9092,CONTROLLER://:9093
@@ -82,7 +82,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: odradek
     app.kubernetes.io/name: odradek
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
   name: odradek-operator
 rules:
   - apiGroups: [apps]
@@ -100,7 +100,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: odradek
     app.kubernetes.io/name: odradek
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
   name: odradek-operator
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: odradek-operator }
 subjects:
@@ -115,7 +115,7 @@ metadata:
   labels:
     app.kubernetes.io/name: odradek
     app.kubernetes.io/instance: odradek
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -137,7 +137,7 @@ metadata:
   labels:
     app.kubernetes.io/name: odradek
     app.kubernetes.io/instance: odradek
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   selector:
     app.kubernetes.io/name: odradek
@@ -156,7 +156,7 @@ metadata:
   labels:
     app.kubernetes.io/name: odradek
     app.kubernetes.io/instance: odradek
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   replicas: 1
   strategy: { type: Recreate }
@@ -193,7 +193,7 @@ spec:
             - kubernetes
             - operate
             - odradek
-            - --values=6842482f0ec4f445d7a940ce66a492dda303b031bc85b649b8501dd6637855b9
+            - --values=ed5b9ce31c4bf33d3a984c9506686a92cdc2c0251cc26fbd5a4afb05300c2e1a
             - --voters=3
             - --storage-size=10Gi
             - --ready-file=/tmp/ready
@@ -206,7 +206,7 @@ spec:
             failureThreshold: 1
             periodSeconds: 2
             timeoutSeconds: 5
-          image: odradek:0.3.0
+          image: odradek:0.4.0
           imagePullPolicy: IfNotPresent
           resources:
             limits:
@@ -236,9 +236,9 @@ metadata:
   labels:
     app.kubernetes.io/name: odradek
     app.kubernetes.io/instance: odradek
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
   annotations:
-    odradek/values: 6842482f0ec4f445d7a940ce66a492dda303b031bc85b649b8501dd6637855b9
+    odradek/values: ed5b9ce31c4bf33d3a984c9506686a92cdc2c0251cc26fbd5a4afb05300c2e1a
     odradek/storage-size: "10Gi"
 spec:
   serviceName: odradek-nodes
@@ -259,10 +259,10 @@ spec:
       labels:
         app.kubernetes.io/name: odradek
         app.kubernetes.io/instance: odradek
-        app.kubernetes.io/version: "0.3.0"
+        app.kubernetes.io/version: "0.4.0"
       annotations:
         kubectl.kubernetes.io/default-container: odradek
-        checksum/config: b51123612f9a50831de41653f9f306e094ca669aff1155ebcb67ca7b32771704
+        checksum/config: e72d3d7ac2faa55335ad69f71e9bdcb73eb4ff5c31b1b8e507fa1d802e7223c7
     spec:
       serviceAccountName: odradek
       automountServiceAccountToken: false
@@ -291,7 +291,7 @@ spec:
       initContainers:
         - name: configure
           command: [sh, -c, "sh /etc/odradek-chart/configure.sh >/etc/odradek/server.properties"]
-          image: odradek:0.3.0
+          image: odradek:0.4.0
           imagePullPolicy: IfNotPresent
           resources:
             limits:
@@ -316,7 +316,7 @@ spec:
             - { name: tmp, mountPath: /tmp }
       containers:
         - name: odradek
-          image: odradek:0.3.0
+          image: odradek:0.4.0
           imagePullPolicy: IfNotPresent
           resources:
             limits:

@@ -124,8 +124,7 @@ describe('tools/docs/pages', () => {
     const linked = PAGES.filter((page) => page.endsWith('/README.md')).flatMap((index) =>
       [...read(index).matchAll(/\]\(([^)#]+)/g)].map(([, to]) => posix.join(index, '..', to!)),
     )
-    // The findings of release 0.2.0 name diagnosis.md, which only leads on to the runbooks.
-    const unlisted = ['docs/README.md', 'docs/internals/README.md', 'docs/operate/diagnosis.md']
+    const unlisted = ['docs/README.md', 'docs/internals/README.md']
     const pages = pagesBelow('docs').filter((page) => !unlisted.includes(page))
     assert.deepEqual(
       pages.filter((page) => !linked.includes(page)),
