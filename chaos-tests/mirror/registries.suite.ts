@@ -46,6 +46,9 @@ describe('chaos-tests/mirror: the ways out of a move with schemas', function () 
     const output = await here.must('mirror', 'promote', ...HURRY)
     assert.equal(await modeOf(registryOf(ours)), 'READWRITE')
     assert.match(output, /warning: .*same IDs.*other, scratch, test/)
+    assert.match(output, /promoted 1 topic \(2 in total\);/)
+    const json = await here.must('mirror', 'promote', ...HURRY, '-o', 'ndjson')
+    assert.match(json, /"topics":\["orders","staying"\]/)
     await here.must('topic', 'delete', 'test', '--yes')
     const partial = await here.must('mirror', 'back', ...HURRY, '--exclude', 'staying')
     assert.equal(await modeOf(registryOf(ours)), 'READWRITE')
@@ -166,6 +169,29 @@ describe('chaos-tests/mirror: the ways out of a move with schemas', function () 
       const output = await here.must('mirror', 'back', ...HURRY)
       assert.deepEqual((await registryOf(theirs).subjects()).sort(), used)
       assert.match(output, /left out: the restoration of version 1 of subject Shared/)
+    })
+
+    it('restores no shared subject beside a topic that was never selected', async () => {
+      await source.create('other')
+      await here.must(...create, '--exclude', 'other')
+      await here.must('mirror', 'promote', ...HURRY)
+      const output = await here.must('mirror', 'back', ...HURRY)
+      assert.deepEqual((await registryOf(theirs).subjects()).sort(), used)
+      assert.match(output, /left out: the restoration of version 1 of subject Shared/)
+    })
+
+    it('restores no shared subject that a returned team has deleted again', async () => {
+      await here.must('mirror', 'promote', ...HURRY)
+      await here.must('mirror', 'back', ...HURRY, '--exclude', 'second')
+      await registryOf(theirs).call('DELETE', '/subjects/Shared')
+      await here.must('mirror', 'back', ...HURRY)
+      assert.deepEqual((await registryOf(theirs).subjects()).sort(), used)
+    })
+
+    it('names the source if a subject is read-only there', async () => {
+      await registryOf(theirs).call('PUT', '/mode/orders-value', { mode: 'READONLY' })
+      const { output } = await here.run('mirror', 'back', ...HURRY)
+      assert.match(output, /orders-value: the subject has the mode READONLY in the source/)
     })
 
     it('restores them and the shared subjects when all teams go back', async () => {

@@ -81,7 +81,9 @@ export async function promote(cluster: Cluster, format: Format, options: Promote
   )
   if (groupCount > 0) printStatus(`copied the positions of ${counted(groupCount, 'group')}`)
   if (left.length > 0) printStatus(`still copying ${listed(left)}`)
-  const text = `promoted ${counted(topics.length, 'topic')}; start their applications here`
+  const count = topics.filter((name) => !isPromoted(name)).length
+  const total = count < topics.length ? ` (${topics.length} in total)` : ''
+  const text = `promoted ${counted(count, 'topic')}${total}; start their applications here`
   printResult({ topics, groupCount }, format, text)
   // A producer may have written to the source since the last check, or since an earlier run.
   const promoted = status.topics.filter((it) => isChosen(it.name) && !awaitsPromotion(it))

@@ -56,6 +56,10 @@ function stayingHere(topics: readonly MovedTopic[], plan: Plan): MovedTopic[] {
   )
 }
 
+const isServedBySource = ({ name, state, theirs }: MovedTopic) =>
+  state === 'copying' ||
+  (theirs !== undefined && !isServiceTopic(name) && state !== 'promoted' && state !== 'deleted')
+
 export interface SchemaSteps {
   /** Copies the schemas. */
   copy(): Promise<unknown>
@@ -71,10 +75,7 @@ async function sourceUse(
   plan: Plan,
 ) {
   const isFrozen = (await modeOf(registry))?.startsWith('READONLY') === true
-  const used = topics.filter(({ name, state, theirs }) => {
-    if (isFrozen || theirs === undefined || isServiceTopic(name)) return state === 'copying'
-    return state !== 'promoted' && state !== 'deleted'
-  })
+  const used = topics.filter((one) => (isFrozen ? one.state === 'copying' : isServedBySource(one)))
   // A topic that is not selected may never move.
   const isSelected = selectorOf(definition)
   const due = used.filter(
@@ -132,11 +133,15 @@ export function planSchemaReturn(
 ): Promise<Pick<SchemaSteps, 'copy'> | undefined> {
   return withRegistries(sides, async (theirs, ours) => {
     const staying = namesOf(stayingHere(topics, plan))
-    const isPartial = topics.some(({ state }) => state === 'copying')
+    // A team that uses the source may have withdrawn a version of a shared subject.
+    const isPartial =
+      topics.some((one) => one.state !== 'returning' && isServedBySource(one)) ||
+      (await hiddenTopics(sides.source, ['*'])).length > 0
     const schemas = await planImport(ours, theirs, {
       roleOf: rolesAt(isPartial ? 'partBack' : 'back', topics, plan),
       isIncremental: true,
       reservesId: 'never',
+      where: 'in the source',
     })
     if (schemas.changes.length > 0) {
       const advice =

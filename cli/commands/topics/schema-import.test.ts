@@ -7,7 +7,7 @@ import {
   UNAVAILABLE,
 } from '../../../libraries/schemas/rest-types.ts'
 import { startCluster, type TestCluster } from '../../../testing/start-cluster.ts'
-import { expectModeChanges, modeOf, planImport } from './schema-import.ts'
+import { expectModeChanges, modeOf, planImport, setImportMode } from './schema-import.ts'
 
 const fixed = (name: string) => ({ schema: JSON.stringify({ type: 'fixed', name, size: 1 }) })
 
@@ -208,13 +208,53 @@ describe('cli/commands/topics/schema-import', () => {
     await target.call('DELETE', '/subjects/x.part')
     const references = [{ name: 'X0', subject: 'x.part', version: 1 }]
     await source.register('x.whole', { schema: '["X0"]', references })
-    await (await plan('add')).apply(false)
+    const adding = await plan('add')
+    assert.match(adding.changes.join(), /^restore version 1 of subject x.part .*,import .* x.whole/)
+    await adding.apply(false)
     assert.deepEqual(await target.versions('x.part'), [1])
     await source.call('DELETE', '/subjects/x.old/versions/2')
     assert.match((await plan('add')).leftOut.join(), /deletion of version 2 of subject x.old/)
     await source.call('DELETE', '/subjects/x.old/versions/2?permanent=true')
     assert.match((await plan('follow')).leftOut.join(), /deletion of version 2 of subject x.old/)
   })
+
+  it('lists a followed subject that the source lacks, until it is deleted', async () => {
+    const [source, target] = [new RestClient(from), new RestClient(to)]
+    const isListed = async (role: 'add' | 'follow') => {
+      const roleOf = (name?: string) => (name === 'gone' ? role : 'skip')
+      const { leftOut } = await planImport(source, target, { roleOf, isIncremental: true })
+      return leftOut.includes('the deletion of subject gone, which the source lacks')
+    }
+    await target.register('gone', fixed('Part'))
+    assert.deepEqual([await isListed('follow'), await isListed('add')], [true, false])
+    await target.call('DELETE', '/subjects/gone')
+    assert.equal(await isListed('follow'), false)
+  })
+
+  for (const [id, role, deletions] of [
+    [10_000, 'add', ['']],
+    [11_000, 'skip', ['']],
+    [12_000, 'skip', ['', '?permanent=true']],
+  ] as const) {
+    it(`omits the references of a conflicting version (${role}${deletions.at(-1)})`, async () => {
+      const [source, target] = [new RestClient(from), new RestClient(to)]
+      const [part, whole] = [`Part${id}`, `Whole${id}`]
+      for (const client of [source, target]) {
+        await setImportMode(client, true)
+        await client.call('POST', `/subjects/${part}/versions`, { id, ...fixed(part) })
+        await setImportMode(client, false)
+      }
+      for (const query of deletions) await target.call('DELETE', `/subjects/${part}${query}`)
+      const references = [{ name: part, subject: part, version: 1 }]
+      await source.register(whole, { schema: `["${part}"]`, references })
+      await target.register(`Other${id}`, fixed(`Other${id}`))
+      const { changes, leftOut } = await planImport(source, target, {
+        roleOf: (name) => (name === whole ? 'offer' : name === part ? role : 'skip'),
+      })
+      assert.deepEqual(changes, [])
+      assert.match(leftOut.join(), /Whole.*another schema here/)
+    })
+  }
 
   it('finds out beforehand that a registry has no import mode', async () => {
     const modeless = new RestClient(() => Promise.reject(new RegistryError(405, 'Not Allowed')))

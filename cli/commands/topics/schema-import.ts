@@ -38,6 +38,7 @@ const PLACEHOLDER = {
 
 /** A request that changes the target, with the resource to name if it fails. */
 interface Step {
+  readonly verb?: 'import' | 'restore'
   readonly what: string
   readonly method: string
   readonly path: string
@@ -67,6 +68,8 @@ export interface ImportOptions {
   readonly isIncremental?: boolean
   /** When to reserve the source's highest ID. A schema is `unreadable` if deleted or denied. */
   readonly reservesId?: 'never' | 'deleted' | 'unreadable'
+  /** Where the target registry is, for messages. */
+  readonly where?: 'here' | 'in the source'
 }
 
 /** One ID or version number belongs to different schemas, or a reference is deleted. */
@@ -74,6 +77,8 @@ class Conflict extends UserError {}
 
 const nameOf = ({ subject, version }: Omit<Reference, 'name'>) =>
   `version ${version} of subject ${subject}`
+
+const actionOf = ({ verb = 'import', what }: Step) => `${verb} ${what}`
 
 const hasStatus = (error: unknown, statuses: readonly number[]): error is RegistryError =>
   error instanceof RegistryError && statuses.includes(error.status)
@@ -132,6 +137,9 @@ class Planner {
   readonly versions = new Set<VersionBody>()
   /** The versions that are not soft-deleted, by subject. */
   readonly live = new Map<string, number[]>()
+  readonly where: string
+  /** The versions without a conflict, in the same order, and whether the target has each one. */
+  readonly #accepted = new Map<VersionBody, boolean>()
   readonly #conflicting = new Set<string>()
   readonly #restored = new Set<string>()
   readonly #all: VersionBody[] = []
@@ -144,6 +152,7 @@ class Planner {
     this.#source = source
     this.#target = target
     this.#options = options
+    this.where = options.where ?? 'here'
   }
 
   #role(subject?: string) {
@@ -165,25 +174,27 @@ class Planner {
         await this.#read({ subject, version })
       if (existing.has(subject) && !kept.has(subject)) await this.#listWithdrawn(subject)
     }
+    const known = new Set([...allSubjects, ...kept, PLACEHOLDER.subject])
+    for (const subject of (await this.#target.subjects()).filter((one) => !known.has(one)))
+      this.leftOut.push(`the deletion of subject ${subject}, which the source lacks`)
     // With the highest ID first, a failed import leaves none that a new schema could get.
     const highest = this.#all.reduce((a, b) => (b.id > a.id ? b : a), this.#all[0]!)
     for (const version of highest ? [highest, ...this.#all] : []) this.#order(version)
     await this.#reserveIds(Math.max(highest?.id ?? 0, theirs?.highestId ?? 0), existing)
-    for (const one of [...this.versions].toReversed()) {
-      if (this.#isLive(one) && (await this.#isWanted(one)))
-        for (const used of [one, ...(one.references ?? [])]) this.#restored.add(nameOf(used))
-    }
-    const deletions: VersionBody[] = []
     for (const version of this.versions) {
       const what = nameOf(version)
       await this.#checking(what, () =>
-        this.#planVersion(version, deletions).catch((error: unknown) => {
+        this.#checkVersion(version).catch((error: unknown) => {
           if (!(error instanceof Conflict) || this.#role(version.subject).isRequired) throw error
           this.#conflicting.add(what)
           this.leftOut.push(`${what}, whose topic cannot move, because ${error.message}`)
         }),
       )
     }
+    this.#followReferences()
+    const deletions: VersionBody[] = []
+    for (const [version, exists] of this.#accepted)
+      await this.#checking(nameOf(version), () => this.#planVersion(version, exists, deletions))
     await this.#planDeletions(deletions.toReversed(), kept.size > 0)
     const configured = allSubjects.filter((subject) => !kept.has(subject))
     if (kept.size > 0)
@@ -199,10 +210,21 @@ class Planner {
     await this.#planModes(configured)
   }
 
-  /** Whether the version, and so its references, must be live in the target. */
-  async #isWanted(one: VersionBody): Promise<boolean> {
-    if (this.#role(one.subject).restores || this.#restored.has(nameOf(one))) return true
-    return (await this.#target.version(one.subject, one.version)) === undefined
+  /** Finds the versions that must be live in the target, and drops unused skipped ones. */
+  #followReferences(): void {
+    const used = new Set<string>()
+    for (const [one, exists] of [...this.#accepted].toReversed()) {
+      const { adds, restores } = this.#role(one.subject)
+      if (!adds && !used.has(nameOf(one))) {
+        this.#accepted.delete(one)
+        continue
+      }
+      const isWanted = restores || !exists || this.#restored.has(nameOf(one))
+      for (const name of [one, ...(one.references ?? [])].map(nameOf)) {
+        used.add(name)
+        if (isWanted && this.#isLive(one)) this.#restored.add(name)
+      }
+    }
   }
 
   /** A version that only the target has was deleted permanently, or was registered there. */
@@ -294,13 +316,12 @@ class Planner {
     return this.live.get(subject)?.includes(version) === true
   }
 
-  async #planVersion(given: VersionBody, deletions: VersionBody[]): Promise<void> {
-    const { subject, version, id, schema, schemaType, references, metadata, follows } = given
+  async #checkVersion(given: VersionBody): Promise<void> {
+    const { subject, version, id, references } = given
     const target = this.#target
     subjectIn(subject)
     const wanted = submissionIn(given)
-    const isLive = this.#isLive(given)
-    const deleted = isLive && references?.find((one) => !this.#isLive(one))
+    const deleted = this.#isLive(given) && references?.find((one) => !this.#isLive(one))
     if (deleted) throw new Conflict(`it refers to ${nameOf(deleted)}, which is deleted`)
     const missing = references?.map(nameOf).find((one) => this.#conflicting.has(one))
     if (missing) throw new Conflict(`it refers to ${missing}, which has a conflicting ID`)
@@ -312,15 +333,22 @@ class Planner {
     const hasOtherMetadata =
       stored && JSON.stringify(submissionIn(stored).metadata) !== JSON.stringify(wanted.metadata)
     if ((storedHash ?? hash) !== hash || hasOtherMetadata) {
-      throw new Conflict(`its ID ${id} has been given to another schema here`)
+      throw new Conflict(`its ID ${id} has been given to another schema ${this.where}`)
     }
     const existing = await target.version(subject, version)
     if (existing && existing.id !== id)
-      throw new Conflict(`it has ID ${id} there, and ID ${existing.id} here`)
-    const wasLive = existing !== undefined && (await target.versions(subject)).includes(version)
+      throw new Conflict(`it has ID ${id}, but ID ${existing.id} ${this.where}`)
+    this.#accepted.set(given, existing !== undefined)
+  }
+
+  async #planVersion(given: VersionBody, exists: boolean, deletions: VersionBody[]): Promise<void> {
+    const { subject, version, id, schema, schemaType, references, metadata, follows } = given
+    const target = this.#target
+    const isLive = this.#isLive(given)
+    const wasLive = exists && (await target.versions(subject)).includes(version)
     const [what, path] = [`${nameOf(given)} (ID ${id})`, `${subjectPath(subject)}/versions`]
-    const isAdded = existing === undefined || (isLive && !wasLive)
-    if (existing && !this.#role(subject).overwrites && !this.#restored.has(nameOf(given))) {
+    const isAdded = !exists || (isLive && !wasLive)
+    if (exists && !this.#role(subject).overwrites && !this.#restored.has(nameOf(given))) {
       if (isAdded) this.leftOut.push(`the restoration of ${what}, which was soft-deleted`)
       else if (wasLive && !isLive) this.leftOut.push(`the deletion of ${what}`)
       return
@@ -328,8 +356,9 @@ class Planner {
     if (isAdded) {
       const mode = (await modeOf(target, subject)) ?? 'IMPORT'
       if (mode !== 'IMPORT' && mode !== (await modeOf(target)))
-        throw new UserError(`the subject has the mode ${mode} here`)
+        throw new UserError(`the subject has the mode ${mode} ${this.where}`)
       this.steps.push({
+        verb: exists ? 'restore' : 'import',
         what,
         method: 'POST',
         path,
@@ -368,7 +397,7 @@ class Planner {
     const { compatibilityLevel: compatibility, ...others } = config
     // The target reports a subject's settings together with the global ones, which may change.
     const isFrozen = subject !== undefined && (await modeOf(this.#target, subject)) === 'READONLY'
-    if (isFrozen && !isSet) throw new UserError('the subject has the mode READONLY here')
+    if (isFrozen && !isSet) throw new UserError(`the subject has the mode READONLY ${this.where}`)
     if (!isFrozen)
       this.steps.push({
         what,
@@ -450,19 +479,19 @@ export async function planImport(
     )
   }
   return {
-    changes: [...new Set(steps.flatMap((step) => (step.isRedundant ? [] : `import ${step.what}`)))],
+    changes: [...new Set(steps.filter((step) => !step.isRedundant).map(actionOf))],
     leftOut: planner.leftOut,
     additions: steps.flatMap(({ method, what }) => (method === 'POST' ? what : [])),
     async apply(staysInImportMode) {
       const isUnchanged = options.isIncremental && steps.every((step) => step.isRedundant)
-      await perform(target, isUnchanged ? [] : steps, staysInImportMode)
+      if (isUnchanged || steps.length === 0) await setImportMode(target, staysInImportMode)
+      else await perform(target, planner, staysInImportMode)
       return `imported ${versions.size} versions of ${live.size} subjects`
     },
   }
 }
 
-async function perform(target: RestClient, steps: readonly Step[], staysInImportMode: boolean) {
-  if (steps.length === 0) return setImportMode(target, staysInImportMode)
+async function perform(target: RestClient, { steps, where }: Planner, staysInImportMode: boolean) {
   const mode = await modeOf(target)
   await setMode(target, 'IMPORT')
   let isInterrupted = false
@@ -471,14 +500,16 @@ async function perform(target: RestClient, steps: readonly Step[], staysInImport
   }
   process.once('SIGINT', interrupt).once('SIGTERM', interrupt)
   try {
-    for (const { what, method, path, body } of steps) {
+    for (const step of steps) {
       if (isInterrupted)
-        throw new UserError(`interrupted before ${what}; ${ADVICE}`, EXIT.interrupted)
+        throw new UserError(`interrupted before ${step.what}; ${ADVICE}`, EXIT.interrupted)
       try {
-        await target.call(method, path, body)
+        await target.call(step.method, step.path, step.body)
       } catch (cause) {
         const { message, exitCode } = userErrorOf(cause) as UserError
-        throw new UserError(`failed to import ${what}: ${message}; ${ADVICE}`, exitCode, { cause })
+        throw new UserError(`failed to ${actionOf(step)}: ${message}; ${ADVICE}`, exitCode, {
+          cause,
+        })
       }
     }
   } finally {
@@ -486,7 +517,7 @@ async function perform(target: RestClient, steps: readonly Step[], staysInImport
     const usual = staysInImportMode ? 'IMPORT' : 'READWRITE'
     await setMode(target, mode?.startsWith('READONLY') ? mode : usual).catch((error: unknown) => {
       printStatus(
-        `the registry is still in import mode (${messageOf(error)}); run the command again`,
+        `the registry ${where} remains in import mode (${messageOf(error)}); run the command again`,
       )
       process.exitCode = 1
     })
