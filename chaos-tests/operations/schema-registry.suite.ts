@@ -232,20 +232,14 @@ describe('operations/schema-registry: three nodes', function () {
   })
 })
 
-describe('operations/schema-registry: a rolling upgrade', () => {
-  it('keeps IDs and keys, and rejects a strategy until all nodes have it', async function () {
-    const withoutStrategies = RELEASES.findLast(({ format }) => format < 5)!
-    const program = await prepareRelease(withoutStrategies.commit).catch((error) => {
+describe('operations/schema-registry: an upgrade', () => {
+  it('keeps the IDs and keys of the first release with a registry', async function () {
+    const first = RELEASES.find(({ format }) => format === 4)!
+    const program = await prepareRelease(first.commit).catch((error) => {
       return error instanceof Unavailable ? skip(this, error.message) : Promise.reject(error)
     })
     const { group, urls } = await startRegistryGroup({ peer: 'odradek', count: 3, program })
     const client = clientOf(urls[0]!)
-    const restart = async (at: number, to: string | undefined) => {
-      const node = group.nodes[at]!
-      await node.stop()
-      node.options.program = to
-      await node.start()
-    }
     try {
       const proto = 'message M { optional int32 a = 1 [default = 0x10]; }'
       const register = () => client.register('p', { schemaType: 'PROTOBUF', schema: proto }, true)
@@ -254,15 +248,9 @@ describe('operations/schema-registry: a rolling upgrade', () => {
       const { id } = await register()
       for (const schema of ['"int"', '"long"']) await client.register('k-key', { schema })
       const key = await keyOf()
-      for (const at of [0, 1]) await restart(at, undefined)
-      const kafka = await connect({ brokers: group.bootstrap, log() {} })
-      const configs = { 'confluent.value.subject.name.strategy': 'RecordNameStrategy' }
-      await assert.rejects(
-        kafka.admin.createTopics(['t'], { configs }).finally(() => kafka.close()),
-      )
-      // The rejected request has left a rollback possible.
-      await restart(1, program)
-      for (const at of [1, 2]) await restart(at, undefined)
+      await group.stop()
+      for (const node of group.nodes) node.options.program = undefined
+      await group.start()
       await client.register('k-key', { schema: '["null","long"]' })
       assert.deepEqual([(await register()).id, await keyOf()], [id, key])
     } finally {

@@ -98,8 +98,8 @@ describe('chaos-tests/upgrade: stream state', function () {
         const lookups = (await resultsOf(name)).filter((one) => one.includes('lookup'))
         return lookups.length >= (round + 1) * ROUND_RECORDS
       }
-      await until('the round is processed', isDone, { timeoutMs: 60_000 }).finally(() =>
-        running.close(),
+      await until('the round is processed', isDone, { timeoutMs: 60_000, intervalMs: 250 }).finally(
+        () => running.close(),
       )
     }
     return resultsOf(name)
