@@ -3,14 +3,16 @@
  * the working tree, in a directory named after the hash of the lock file. A missing toolchain is
  * expected: the clients that need it are skipped with the reason.
  */
+
 import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { availableParallelism, homedir, tmpdir } from 'node:os'
+import { availableParallelism, tmpdir } from 'node:os'
 import { basename, delimiter, dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { lockFile } from '../../base/real/lock.ts'
+import { TOOL_CACHE } from '../../base/testing/tool-cache.ts'
 
 /** Drivers in other languages are read from the repository, because they are not in `dist`. */
 const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
@@ -84,9 +86,8 @@ async function cached(
 ): Promise<string> {
   const hash = createHash('sha256').update(process.version)
   for (const file of keyFiles) hash.update(readFileSync(join(COMPAT_SOURCES, file)))
-  const root = process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache')
   const key = `${name}-${hash.digest('hex').slice(0, 16)}`
-  const directory = join(root, 'odradek-interop', key)
+  const directory = join(TOOL_CACHE, key)
   const made = inPreparation.get(directory) ?? makeOnce(directory, make)
   inPreparation.set(directory, made)
   await made

@@ -16,6 +16,7 @@ import { availableParallelism, loadavg, tmpdir } from 'node:os'
 import { join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { checkedArgs, whole } from '../../base/testing/flags.ts'
+import { TOOL_CACHE } from '../../base/testing/tool-cache.ts'
 import { cpuTimeMs } from './cpu-time.ts'
 import { filesBelow, ROOT } from './files.ts'
 import { EMPTY_SUMMARY, printSummary, type Summary } from './reporter.ts'
@@ -196,6 +197,7 @@ async function main(): Promise<void> {
   // Keep stream applications from storing test state in the user's home directory.
   const cache = mkdtempSync(join(tmpdir(), 'odradek-cache-'))
   process.env['XDG_CACHE_HOME'] = cache
+  process.env['TOOL_CACHE'] = TOOL_CACHE
   // Tests of real processes, which mostly wait, sort first (chaos-tests, cli), and CPU-bound tests
   // sort last. Workers take files from both ends, so that the two kinds run side by side.
   const workers = Array.from({ length: Math.min(Number(values.jobs), length) }, (_, worker) =>
