@@ -37,6 +37,7 @@ const CORRUPTION_EVENTS = [
   'log.open_failed',
   'log.range_repaired',
   'log.snapshot_corrupt',
+  'log.snapshot_incomplete',
   'log.topic_id_corrupt',
   'log.torn_write',
   'log.truncated',

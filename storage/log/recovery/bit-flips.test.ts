@@ -195,7 +195,8 @@ class Bench {
   reports(): string[] {
     const { probe } = this.store
     const lines = this.logger.lines.filter(({ level, fields }) => {
-      return level === 'warn' || level === 'error' || fields['event'] === 'log.torn_write'
+      const isTorn = /^log\.(torn_write|snapshot_incomplete)$/.test(String(fields['event']))
+      return level === 'warn' || level === 'error' || isTorn
     })
     const counters = [
       probe.corruptReads,

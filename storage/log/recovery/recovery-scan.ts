@@ -6,7 +6,7 @@
 
 import { assert } from '../../../base/assert.ts'
 import { leaderEpochAt, maxTimestampAt } from '../../../base/wire/batch/batch-layout.ts'
-import { replayBatch } from '../producers/producer-state.ts'
+import { Producers, replayBatch } from '../producers/producer-state.ts'
 import { resync } from '../segment/resync.ts'
 import { type ScanEnd, scanSegment, type VisitBatch } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
@@ -74,7 +74,10 @@ export async function recoverTail(
     continueAtRecoveryPoint(state, recoveryPoint, end)
   }
   for (const offset of listing.snapshots) {
-    if (offset > state.logEndOffset) await removeIfThere(state, snapshotPath(state, offset))
+    // The next checkpoint would fsync a torn snapshot, whereas it rebuilds a missing one.
+    const isTorn = () => offset >= recoveryPoint && !loadSnapshot(state, offset, new Producers())
+    if (offset > state.logEndOffset || (isKnown && isTorn()))
+      await removeIfThere(state, snapshotPath(state, offset))
   }
   const mustRewrite = options.hasFailedSync === true || hasFailedSync(state)
   if (mustRewrite) await rewriteFrom(state, start.segment, start.position)

@@ -34,7 +34,7 @@ export function loadSnapshot(
   offset: number,
   producers: Producers = state.producers,
 ): boolean {
-  const { disk } = state.deps
+  const { disk, logger } = state.deps
   const path = snapshotPath(state, offset)
   const bytes = readOrGarbage(disk, path)
   producers.clear()
@@ -45,11 +45,15 @@ export function loadSnapshot(
   if (isIntact && isEarlier) return true
   producers.clear()
   state.deps.probe.rebuiltSnapshots++
-  state.deps.logger.warn('Producer snapshot is corrupt; falling back to an older one', {
-    event: 'log.snapshot_corrupt',
-    ...state.fields(),
-    offset,
-  })
+  const fields = { ...state.fields(), offset }
+  // Only these snapshots have certainly been fsynced, so a power loss may have torn any other.
+  if (offset < state.savedRecoveryPoint && state.segmentAt(offset).baseOffset === offset) {
+    const message = 'Producer snapshot is corrupt; falling back to an older one'
+    logger.warn(message, { event: 'log.snapshot_corrupt', ...fields })
+  } else {
+    const message = 'Producer snapshot is incomplete; falling back to an older one'
+    logger.info(message, { event: 'log.snapshot_incomplete', ...fields })
+  }
   return false
 }
 

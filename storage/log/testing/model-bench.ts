@@ -4,11 +4,11 @@
  */
 import type { Clock } from '../../../base/clock.ts'
 import { StorageError } from '../../../base/errors.ts'
-import { SILENT } from '../../../base/logger.ts'
 import { SimClock } from '../../../base/sim/clock.ts'
 import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
+import { UNDAMAGED } from '../../../base/testing/corruption-events.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from '../config.ts'
 import { LogShared } from '../files/shared-resources.ts'
 import { AppendOutcome, PartitionLog } from '../partition-log.ts'
@@ -110,7 +110,7 @@ export class ModelBench {
       deps: {
         disk: this.disk,
         clock: this.clock,
-        logger: SILENT,
+        logger: UNDAMAGED,
         probe: this.probe,
         maybe: () => false,
         shared: this.shared,

@@ -7,11 +7,11 @@
  */
 import assert from 'node:assert/strict'
 import { StorageError } from '../../../base/errors.ts'
-import { SILENT } from '../../../base/logger.ts'
 import { SIM_EPOCH_MS, SimClock } from '../../../base/sim/clock.ts'
 import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
+import { UNDAMAGED } from '../../../base/testing/corruption-events.ts'
 import { decodeBatches, encodeBatch } from '../../../base/wire/batch/records.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from '../config.ts'
 import { AppendOutcome, type PartitionLog, ReadPlan } from '../partition-log.ts'
@@ -287,7 +287,7 @@ export class StoreModel {
     const random = this.#random.split(`life ${life}`)
     const checkpoints = this.#random.split(`journal ${life}`)
     const maybe = (name: string) => name === 'log.journal' && checkpoints.chance(0.1)
-    const deps = { disk: this.#disk, clock, random, logger: SILENT, maybe }
+    const deps = { disk: this.#disk, clock, random, logger: UNDAMAGED, maybe }
     const times = { checkpointMs: 60, maintenanceMs: 150, cleaning: { intervalMs: 100 } }
     const journal = { isEnabled: this.#random.chance(0.8), runId: 'run', lastRunOf: () => 'run' }
     const recentBytes = this.#holds.pick([1000, 4000, 100_000])
