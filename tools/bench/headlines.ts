@@ -13,9 +13,9 @@ const ROWS = [
   ['100 partitions and 2 groups', 'delivery-pipeline', 'records/s'],
   ['The same with TLS, SCRAM and Java clients', 'delivery-secured', 'records/s'],
   ['Producers alone, at any latency (5 MB segments)', 'keyed-max-100p', 'records/s'],
-  ['Reading a backlog (5 MB segments)', 'keyed-consume-100p', 'records/s'],
+  ['Reading a cached backlog (5 MB segments)', 'keyed-consume-100p', 'records/s'],
   ['Broker cores at 100 records/s', 'delivery-quiet', 'cores'],
-  ['Peak MB per node', 'keyed-max-100p', 'peak MB'],
+  ['Peak MB per node, at any rate', 'keyed-max-100p', 'peak MB'],
 ] as const
 
 export const HEADLINE_BENCHMARKS: ReadonlySet<string> = new Set(ROWS.map(([, name]) => name))
