@@ -12,7 +12,7 @@ import { basename, delimiter, dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { lockFile } from '../../base/real/lock.ts'
-import { TOOL_CACHE } from '../../base/testing/tool-cache.ts'
+import { TOOL_CACHE } from './tool-cache.ts'
 
 /** Drivers in other languages are read from the repository, because they are not in `dist`. */
 const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
