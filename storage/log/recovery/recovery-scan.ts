@@ -32,7 +32,7 @@ import {
 } from '../state/segment-files.ts'
 import { placeholder } from './missing-segments.ts'
 import { partOf, saveSalvage } from './salvage.ts'
-import { isTornWrite } from './torn-write.ts'
+import { isTornWrite, isUnflaggedGap } from './torn-write.ts'
 
 interface TailStart {
   readonly segment: Segment
@@ -267,6 +267,7 @@ class Tail {
 
   #isTorn(segment: Segment, end: ScanEnd, isLast: boolean): boolean {
     if (!this.#isKnown || end.offset < this.#recoveryPoint) return false
+    if (this.#state.mayHaveGaps && isUnflaggedGap(segment, end)) return true
     // A log without checkpoints is not a replica and cannot be repaired, so always truncate it.
     return this.#state.shared.checkpoints === undefined || isTornWrite(segment, end, isLast)
   }

@@ -43,6 +43,18 @@ export function isTornWrite(segment: Segment, end: ScanEnd, isLastSegment: boole
   return hasUnwrittenSector(bytes.subarray(0, length), end)
 }
 
+/**
+ * Whether a scan stopped at a gap whose flag a power loss has undone, so that no later record was
+ * acknowledged. A batch whose base offset is corrupt would overlap the next one instead.
+ */
+export function isUnflaggedGap(segment: Segment, { position, offset }: ScanEnd): boolean {
+  const batch = segment.hasGaps ? undefined : segment.batchAt(position)
+  if (batch === undefined || batch.baseOffset <= offset) return false
+  const end = position + batch.sizeBytes
+  const next = end === segment.writtenBytes ? segment.next : segment.batchAt(end)
+  return next !== undefined && next.baseOffset > batch.lastOffset
+}
+
 function hasUnreadableBlock(segment: Segment, position: number, length: number): boolean {
   if (segment.unreadableTo <= position) return false
   let isUnreadable = false

@@ -322,7 +322,9 @@ export class Housekeeping {
     const offset = state.logEndOffset
     if (offset === 0 || state.snapshotOffset === offset) return
     // Replace an existing snapshot atomically: it may be the only record of some producers.
-    if (state.deps.disk.exists(snapshotPath(state, offset))) await this.#saveProducers()
+    // One at a segment's base offset must be durable, and no later checkpoint would fsync it.
+    if (active.isEmpty || state.deps.disk.exists(snapshotPath(state, offset)))
+      await this.#saveProducers()
     else writeSnapshot(state, offset)
   }
 
