@@ -128,7 +128,8 @@ export async function playModel(seed: number): Promise<Program> {
   const picked = random.pick(MODES)
   const times = random.split('times')
   const expected = expectedOf(random, seed, partitions, true, (sane, program, { isJudged }) => {
-    return times.chance(0.5) ? withWrongTimes(sane, program, times, picked, isJudged) : sane
+    if (!times.chance(0.5)) return sane
+    return withWrongTimes(sane, program, times, picked !== 'live', isJudged)
   })
   const { program, input } = expected
   // The rows of a table with `time` take effect before they are written, unless they are a backlog.

@@ -12,17 +12,15 @@ const FOLLOWERS = 5
 
 /**
  * In live traffic, all outliers are ahead of the wall clock and follow another record, because the
- * records that would expose any other may arrive after the library has stopped waiting. A skewed
- * run waits until every time is past, so it has outliers only where a few records expose those.
+ * records that would expose any other may arrive after the library has stopped waiting.
  */
 export function withWrongTimes(
   input: readonly InputRecord[],
   program: Program,
   random: SimRandom,
-  mode: string,
+  mayWait: boolean,
   isJudged: (topic: string) => boolean,
 ): InputRecord[] {
-  const mayWait = mode !== 'live'
   const gapAtMs = random.chance(0.4) ? random.between(100, 160) : Infinity
   const partitions = new Map<string, InputRecord[]>()
   for (const one of input) {
@@ -49,7 +47,7 @@ export function withWrongTimes(
       // In the interpreter, a time that any topic accepts would close the windows of all topics.
       const isPast = mayWait && random.chance(0.5) && isJudged(one.topic)
       const aheadMs = AHEAD_MS + (isPast ? 0 : START_MS)
-      const isExposed = mode === 'skewed' ? isJudged(one.topic) : mayWait || at > 0
+      const isExposed = mayWait || at > 0
       const length = at === aheadAt && isExposed ? random.pick([1, 1, 2, 3]) : 0
       const ahead = Array.from({ length }, (_, index) => copy(aheadMs + index))
       const mayStraggle = at === firstAfterGap && at < lastAhead && mayWait && mayBeLate

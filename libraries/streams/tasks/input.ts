@@ -486,17 +486,18 @@ export class Input implements TopicPartition {
 
   /** Returns the time to which a record moves the clock, or undefined while it needs witnesses. */
   #judge(clockMs: ProgressMs, jump: Witness, isEndKnown: boolean, witnessAt: WitnessAt) {
-    const { hasOutliers, isJudged, needsLastingLead, jumpMs } = this.plan
-    if (!hasOutliers) return jump.timeMs
+    const { hasOutliers, isJudged, isUnordered, needsLastingLead, jumpMs } = this.plan
+    if (!hasOutliers || (isUnordered && !this.isFuture(jump.timeMs))) return jump.timeMs
     const isAtEnd = isEndKnown && this.fetches.isAtEnd(this.readTo)
-    if (!isJudged && !this.isFuture(jump.timeMs)) {
-      if (this.plan.isUnordered || jump.timeMs <= clockMs + jumpMs) return jump.timeMs
+    const { arrivedMs } = jump
+    const clock = this.#clock
+    // A future time stays suspect even if the wall clock passes it while its record waits.
+    if (!isJudged && !(this.#hasWallClock && clock.wasFuture(jump.timeMs, arrivedMs))) {
+      if (jump.timeMs <= clockMs + jumpMs) return jump.timeMs
       const hasRun = hasRunBefore(jump.timeMs - jumpMs, witnessAt)
       if (hasRun === undefined && !isAtEnd) return undefined
       if (hasRun !== true) return jump.timeMs
     }
-    const { arrivedMs } = jump
-    const clock = this.#clock
     const { timeMs, isFinal } = judge(clockMs, jump.timeMs, jumpMs, witnessAt)
     if (!isFinal && !isAtEnd) return undefined
     if (!clock.isSudden(clockMs, timeMs, arrivedMs)) return timeMs

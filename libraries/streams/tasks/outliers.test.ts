@@ -122,6 +122,24 @@ describe('a record that is ahead of its partition', () => {
     })
   }
 
+  it('is an outlier even if its time passes while it waits for a strict table', async () => {
+    const prices = topic('prices', { key: string, value: json<number>() })
+    const shop = app('shop', (t) => {
+      t.stream(events)
+        .lookup(t.table('prices', prices, { strict: true, quiet: '5m' }), (_, price) => price)
+        .to(out)
+    })
+    const d = driver(shop, { partitions: 1, startMs: NOW_MS })
+    await d.send(prices, 'a', 1)
+    await d.advance('1s')
+    for (const aheadMs of [0, MINUTE, 0, 0])
+      await d.send(events, 'a', 1, { timestampMs: NOW_MS + SECOND + aheadMs })
+    await d.advance('2m')
+    await d.send(prices, 'a', 100, { timestampMs: NOW_MS + 30 * SECOND })
+    await d.advance('10m')
+    assert.equal(sumOf(d), 4)
+  })
+
   it('sees the row of its time if the records that follow were only delayed', async () => {
     const prices = topic('prices', { key: string, value: json<number>() })
     const idle = app('shop', (t) => t.stream(dead).filter(() => false))

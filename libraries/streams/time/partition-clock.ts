@@ -134,7 +134,8 @@ export class PartitionClock {
     return Math.round(arrivedMs - this.#punctualLagMs)
   }
 
-  #isFuture(timeMs: number, arrivedMs: WallMs): boolean {
+  /** Whether a time was clearly ahead of the wall clock when its record arrived. */
+  wasFuture(timeMs: number, arrivedMs: WallMs): boolean {
     return timeMs > this.punctualMsAt(arrivedMs) + JUMP_MS
   }
 
@@ -146,7 +147,7 @@ export class PartitionClock {
   }
 
   isLeap(clockMs: ProgressMs, timeMs: number, arrivedMs: WallMs): boolean {
-    return this.isSudden(clockMs, timeMs, arrivedMs) && this.#isFuture(timeMs, arrivedMs)
+    return this.isSudden(clockMs, timeMs, arrivedMs) && this.wasFuture(timeMs, arrivedMs)
   }
 
   /**
@@ -163,7 +164,7 @@ export class PartitionClock {
       if (witness === undefined) return undefined
       const { timeMs, arrivedMs } = witness
       sizeBytes += witness.sizeBytes
-      if (this.#isFuture(timeMs, arrivedMs)) {
+      if (this.wasFuture(timeMs, arrivedMs)) {
         if (arrivedMs - sinceMs >= LASTING_MS || timeMs - firstMs >= leadMs) return true
       } else if (timeMs >= 0 && timeMs < leap.timeMs - this.#jumpMs) returning++
       if (returning === RETURNS) return false
