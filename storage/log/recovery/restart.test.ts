@@ -18,6 +18,8 @@ const PIECE_BYTES = 1_048_576
 class Bench {
   readonly scheduler = new Scheduler()
   readonly disk: SimDisk
+  readonly logger = new SimLogger()
+  config = DEFAULT_LOG_CONFIG
   store!: LogStore
   #process = 0
 
@@ -32,16 +34,25 @@ class Bench {
     const life = { run: (act: () => void) => (process === this.#process ? act() : undefined) }
     const clock = new SimClock(scheduler, life)
     const random = new SimRandom(2)
-    const deps = { disk, clock, random, logger: new SimLogger(), maybe: () => false }
+    const deps = { disk, clock, random, logger: this.logger, maybe: () => false }
     this.store = await scheduler.complete(LogStore.open({ directories: ['/data'], deps }))
-    await scheduler.complete(this.store.openLogs(() => DEFAULT_LOG_CONFIG))
+    await scheduler.complete(this.store.openLogs(() => this.config))
     this.store.startMaintenance((log) => log.syncedOffset)
   }
 
-  async append(count: number): Promise<void> {
+  static async withLog(config = DEFAULT_LOG_CONFIG): Promise<Bench> {
+    const bench = new Bench()
+    bench.config = config
+    await bench.open()
+    const options = { topic: 't', partition: 0, topicId: 'AAAAAAAAAAAAAAAAAAAAAQ', config }
+    await bench.scheduler.complete(bench.store.create(options))
+    return bench
+  }
+
+  async append(count: number, bytes = BATCH_BYTES): Promise<void> {
     const log = this.store.get('t', 0)!
     const nowMs = Math.floor(SIM_EPOCH_MS + this.scheduler.nowMs)
-    const record = { timestampMs: nowMs, key: null, value: Buffer.alloc(BATCH_BYTES, 'v') }
+    const record = { timestampMs: nowMs, key: Buffer.from('k'), value: Buffer.alloc(bytes, 'v') }
     const context = { leaderEpoch: 0, nowMs, origin: 'client' as const, allowsZstd: true }
     const outcome = new AppendOutcome()
     for (let i = 0; i < count; i++) {
@@ -49,6 +60,7 @@ class Bench {
       log.append(batch, 0, batch.length, context, outcome)
       assert.equal(outcome.error, 0)
     }
+    log.write()
     await this.scheduler.complete(log.sync())
   }
 
@@ -69,11 +81,7 @@ describe('log/recovery/restart', () => {
   let bench: Bench
 
   beforeEach(async () => {
-    bench = new Bench()
-    await bench.open()
-    const topicId = 'AAAAAAAAAAAAAAAAAAAAAQ'
-    const options = { topic: 't', partition: 0, topicId, config: DEFAULT_LOG_CONFIG }
-    await bench.scheduler.complete(bench.store.create(options))
+    bench = await Bench.withLog()
     await bench.append(BATCHES)
     await bench.scheduler.runFor(2 * CHECKPOINT_MS)
   })
@@ -141,5 +149,38 @@ describe('log/recovery/restart', () => {
     const reads = await bench.restart()
     assert.equal(bench.store.get('t', 0)!.logEndOffset, 2 * BATCHES)
     assert.ok(reads * PIECE_BYTES < 1.5 * BATCHES * BATCH_BYTES, `${reads} reads`)
+  })
+})
+
+describe('log/recovery/restart after corruption', () => {
+  it('takes no misdirected write in a compacted log for a torn one', async () => {
+    const path = '/data/t-0/00000000000000000000.log'
+    for (let seed = 1; seed <= 30; seed++) {
+      const random = new SimRandom(seed)
+      const bench = await Bench.withLog({ ...DEFAULT_LOG_CONFIG, isCompacted: true })
+      await bench.append(BATCHES, 441)
+      bench.disk.killProcess()
+      const bytes = Buffer.from(bench.disk.peek(path))
+      const size = bytes.length / BATCHES
+      assert.equal(size, 512, 'a device misdirects whole sectors')
+      const [to, count] = [random.below(10), 1 + random.below(8)]
+      const from = to + 1 + random.below(20)
+      bench.disk.corrupt(path, to * size, bytes.subarray(from * size, (from + count) * size))
+      await bench.open()
+      assert.equal(bench.store.get('t', 0)!.logEndOffset, BATCHES, `seed ${seed}`)
+      assert.ok(bench.store.probe.corruptSegments > 0, `seed ${seed}`)
+      await bench.scheduler.complete(bench.store.close())
+    }
+  })
+
+  it('warns of a corrupt snapshot of a log that retention has emptied', async () => {
+    const bench = await Bench.withLog({ ...DEFAULT_LOG_CONFIG, retentionMs: 1000 })
+    await bench.append(5, 100)
+    await bench.scheduler.runFor(600_000)
+    bench.disk.killProcess()
+    bench.disk.flip('/data/t-0/00000000000000000005.snapshot', 3)
+    await bench.open()
+    assert.ok(bench.logger.lines.some(({ fields }) => fields['event'] === 'log.snapshot_corrupt'))
+    await bench.scheduler.complete(bench.store.close())
   })
 })

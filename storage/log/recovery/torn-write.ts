@@ -45,14 +45,17 @@ export function isTornWrite(segment: Segment, end: ScanEnd, isLastSegment: boole
 
 /**
  * Whether a scan stopped at a gap whose flag a power loss has undone, so that no later record was
- * acknowledged. A batch whose base offset is corrupt would overlap the next one instead.
+ * acknowledged. After corrupt base offsets or a misdirected write, a later batch goes back instead.
  */
 export function isUnflaggedGap(segment: Segment, { position, offset }: ScanEnd): boolean {
-  const batch = segment.hasGaps ? undefined : segment.batchAt(position)
-  if (batch === undefined || batch.baseOffset <= offset) return false
-  const end = position + batch.sizeBytes
-  const next = end === segment.writtenBytes ? segment.next : segment.batchAt(end)
-  return next !== undefined && next.baseOffset > batch.lastOffset
+  let batch = segment.hasGaps ? undefined : resync(segment, position, 0)
+  if (batch?.position !== position || batch.baseOffset <= offset) return false
+  for (;;) {
+    const next = resync(segment, batch.position + batch.sizeBytes, 0)
+    if (next === undefined) return true
+    if (next.baseOffset <= batch.lastOffset) return false
+    batch = next
+  }
 }
 
 function hasUnreadableBlock(segment: Segment, position: number, length: number): boolean {
