@@ -269,6 +269,8 @@ function roleTests(): void {
       /no stored topology/,
     )
     await runApp('admin', 'till')
+    const kept = (await nodes.admin('streams describe till')).match(/\S+(?= +keeps)/g)
+    assert.deepEqual(kept, ['till-__topology-changelog', 'till-counts-changelog'])
     await nodes.admin('streams reset till --yes')
     const left = (await root.admin.listTopics()).filter((name) => name.startsWith('till-'))
     assert.deepEqual(left, ['till-prices-changelog'])
@@ -435,6 +437,13 @@ function resetTests(): void {
     await nodes.admin('streams reset m --yes')
     const left = (await root.admin.listTopics()).filter((name) => name.startsWith('m-'))
     assert.deepEqual(left, ['m-eu-counts-changelog'])
+  })
+
+  it('lists no group as an application because of a topic GROUP-changelog', async () => {
+    await root.admin.createTopics(['receipts-changelog'])
+    await nodes.admin('group reset receipts --topic clicks --to beginning --yes')
+    assert.match(await nodes.admin('group list'), /receipts/)
+    assert.doesNotMatch(await nodes.admin('streams list'), /receipts/)
   })
 
   it('resets an application that has never run', async () => {

@@ -31,7 +31,21 @@ export async function likelyTopics(cluster: Cluster, groups: readonly string[]) 
     .flatMap(({ name }) => (name.endsWith(TOPOLOGY) ? name.slice(0, -TOPOLOGY.length) : []))
     .concat(groups)
     .sort((a, b) => b.length - a.length)
-  return topics.map((one) => ({ ...one, app: apps.find((app) => one.name.startsWith(`${app}-`)) }))
+  return topics.map((one) => {
+    const stem = one.name.replace(INTERNAL, '')
+    return { ...one, app: apps.find((app) => stem.startsWith(`${app}-`)) }
+  })
+}
+
+/** Returns the application's likely topics, less the changelogs that a readable topology lacks. */
+export async function topicsOf(cluster: Cluster, app: string, groups: readonly string[]) {
+  const topics = (await likelyTopics(cluster, groups)).filter((one) => one.app === app)
+  if (!topics.some(({ name }) => name === app + TOPOLOGY)) return topics
+  const stored = await readTopology(cluster, app + TOPOLOGY).catch(() => undefined)
+  if (stored?.topology === undefined) return topics
+  const own = Object.keys(stored.topology).map((name) => `${app}-${name}-changelog`)
+  own.push(app + TOPOLOGY)
+  return topics.filter(({ name }) => !name.endsWith('-changelog') || own.includes(name))
 }
 
 /**

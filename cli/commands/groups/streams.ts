@@ -13,7 +13,7 @@ import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../
 import { ask } from '../../confirm.ts'
 import { type Format, print, printRows, printStatus } from '../../output.ts'
 import { removeTopics } from '../topics/remove-topics.ts'
-import { likelyTopics, provenTopics } from './streams-topics.ts'
+import { likelyTopics, provenTopics, topicsOf } from './streams-topics.ts'
 
 interface Found {
   readonly state: string
@@ -83,9 +83,8 @@ async function list(cluster: Cluster, format: Format): Promise<void> {
 
 async function describe(cluster: Cluster, app: string, format: Format): Promise<void> {
   const { state, processes } = await find(cluster, app)
-  const topics = (await likelyTopics(cluster, await allGroups(cluster))).flatMap(
-    ({ app: owner, name, partitions }) => (owner === app ? { name, partitions } : []),
-  )
+  const own = await topicsOf(cluster, app, await allGroups(cluster))
+  const topics = own.map(({ name, partitions }) => ({ name, partitions }))
   const reads = await lagOf(cluster, app)
   if (format === 'json' || format === 'ndjson') {
     print(JSON.stringify({ app, state, processes, topics, reads }, null, 2))
