@@ -166,7 +166,7 @@ export const METADATA_BUGS: readonly Bug[] = [
     name: 'any candidate may start a term while the leader is alive',
     file: 'raft/election.js',
     mutation: never,
-    faults: ['isolate-one-way', 'cut-one-way', 'cut'],
+    test: 'raft/election.test.js',
   },
   {
     id: 'one-vote-wins',
