@@ -96,6 +96,7 @@ async function find(
       const without = (await original.run(plan)).violations[0]?.checker
       if (without === undefined) return { seed, checker }
       process.stderr.write(`${bug.name}: seed ${seed} fails without it too: ${without}\n`)
+      process.exitCode = 1
     }
     return undefined
   } finally {
@@ -213,4 +214,4 @@ async function main(): Promise<number> {
   return missed
 }
 
-process.exitCode = (await main()) === 0 ? 0 : 1
+if ((await main()) > 0) process.exitCode = 1

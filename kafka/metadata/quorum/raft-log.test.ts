@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
-import { SILENT } from '../../../base/logger.ts'
 import { SimClock } from '../../../base/sim/clock.ts'
 import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
+import { UNDAMAGED } from '../../../base/testing/corruption-events.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import { LogProbe } from '../../../storage/log/probe.ts'
 import { entryOf, RaftLog } from './raft-log.ts'
@@ -27,7 +27,7 @@ class Bench {
     return RaftLog.open({
       disk: this.disk,
       clock: this.#clock,
-      logger: SILENT,
+      logger: UNDAMAGED,
       probe: new LogProbe(),
       maybe: () => this.#random.chance(rareChance),
       directory: DIRECTORY,

@@ -137,10 +137,9 @@ export class RaftLog implements RaftStorage {
         topic: METADATA_TOPIC,
         partition: 0,
         config: METADATA_LOG_CONFIG,
-        // This log is small and critical, so all of it is verified at each start. A bad batch that
-        // is followed by intact ones is reported as corruption. It is not treated as a torn write,
-        // which would truncate everything after it.
+        // This log is small and critical, so all of it is verified at each start.
         recoveryPoint: -1,
+        durableOffset: quorumState.logEnd,
         logStartOffset: 0,
         isCleanShutdown: false,
         isContinuous: true,

@@ -62,7 +62,8 @@ export async function recoverTail(
   // Mutation test: corruption-erases-epochs
   if (isKnown) state.epochs.truncateFromEnd(recoveryPoint)
   const { savedOffset } = start
-  const tail = new Tail(state, { recoveryPoint, isKnown, replayFrom, savedOffset })
+  const tornFrom = isKnown ? recoveryPoint : (options.durableOffset ?? Number.POSITIVE_INFINITY)
+  const tail = new Tail(state, { recoveryPoint, isKnown, tornFrom, replayFrom, savedOffset })
   const end = await tail.scan(start)
   // The epochs of lost records are needed to recognize another replica's copy of them.
   state.epochs.truncateFromEnd(Math.max(end, recoveryPoint))
@@ -171,6 +172,8 @@ function continueIndex(
 interface TailOptions {
   readonly recoveryPoint: number
   readonly isKnown: boolean
+  /** A power loss can have torn only the batches from this offset on. */
+  readonly tornFrom: number
   /** The producer state already includes the batches below this offset. */
   readonly replayFrom: number
   /** The aborted transaction index already includes the markers below this offset. */
@@ -181,6 +184,7 @@ class Tail {
   readonly #state: LogState
   readonly #recoveryPoint: number
   readonly #isKnown: boolean
+  readonly #tornFrom: number
   readonly #replayFrom: number
   readonly #savedOffset: number
   #segment: Segment
@@ -193,6 +197,7 @@ class Tail {
     this.#state = state
     this.#recoveryPoint = options.recoveryPoint
     this.#isKnown = options.isKnown
+    this.#tornFrom = options.tornFrom
     this.#replayFrom = options.replayFrom
     this.#savedOffset = options.savedOffset
     this.#segment = state.active
@@ -217,7 +222,7 @@ class Tail {
         await saveSnapshot(this.#state, offset)
         continue
       }
-      if (offset >= this.#recoveryPoint && this.#isKnown) {
+      if (offset >= this.#tornFrom) {
         await this.#truncate(segment, end.position, offset)
         return offset
       }
@@ -266,7 +271,7 @@ class Tail {
   }
 
   #isTorn(segment: Segment, end: ScanEnd, isLast: boolean): boolean {
-    if (!this.#isKnown || end.offset < this.#recoveryPoint) return false
+    if (end.offset < this.#tornFrom) return false
     if (this.#state.mayHaveGaps && isUnflaggedGap(segment, end)) return true
     // A log without checkpoints is not a replica and cannot be repaired, so always truncate it.
     return this.#state.shared.checkpoints === undefined || isTornWrite(segment, end, isLast)

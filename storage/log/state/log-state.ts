@@ -69,6 +69,8 @@ export interface LogOptions {
    * The log is never compacted, so an offset gap is corruption whatever its auxiliary files say.
    */
   readonly isContinuous?: boolean
+  /** For a log without a recovery point: no record from this offset on was acknowledged. */
+  readonly durableOffset?: number
   /** An fsync may have failed in an earlier attempt to open the log, so the tail is rewritten. */
   readonly hasFailedSync?: boolean
   /** Recovery may drop the end of the log from this offset on, although it cannot read it. */

@@ -47,7 +47,8 @@ export function loadSnapshot(
   state.deps.probe.rebuiltSnapshots++
   const fields = { ...state.fields(), offset }
   // Only these snapshots have certainly been fsynced, so a power loss may have torn any other.
-  const isSynced = offset < state.savedRecoveryPoint || offset === state.first.baseOffset
+  const { first, savedRecoveryPoint: point } = state
+  const isSynced = offset === first.baseOffset ? offset <= point : offset < point
   if (isSynced && state.segmentAt(offset).baseOffset === offset) {
     const message = 'Producer snapshot is corrupt; falling back to an older one'
     logger.warn(message, { event: 'log.snapshot_corrupt', ...fields })
