@@ -250,7 +250,7 @@ class Tail {
       const end = await scanSegment(segment, from, this.#visit)
       this.#state.deps.probe.recoveredBytes += end.position - from.position
       if (!end.isCorrupt) return end
-      const isTorn = this.#isTorn(segment, end, isLast)
+      const isTorn = this.#isTorn(segment, end, from.position === position)
       const next = isTorn ? undefined : resync(segment, end.position + 1, end.offset)
       if (next === undefined && (isTorn || (isLast && !this.#isKnown))) {
         await this.#truncate(segment, end.position, end.offset)
@@ -270,9 +270,11 @@ class Tail {
     }
   }
 
-  #isTorn(segment: Segment, end: ScanEnd, isLast: boolean): boolean {
+  #isTorn(segment: Segment, end: ScanEnd, isFirstStop: boolean): boolean {
     if (end.offset < this.#tornFrom) return false
-    if (this.#state.mayHaveGaps && isUnflaggedGap(segment, end)) return true
+    // This check reads the rest of the segment, so repeating it would take quadratic time.
+    if (isFirstStop && this.#state.mayHaveGaps && isUnflaggedGap(segment, end)) return true
+    const isLast = segment.next === undefined
     // A log without checkpoints is not a replica and cannot be repaired, so always truncate it.
     return this.#state.shared.checkpoints === undefined || isTornWrite(segment, end, isLast)
   }
