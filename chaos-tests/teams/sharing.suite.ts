@@ -440,7 +440,8 @@ function resetTests(): void {
   })
 
   it('lists no group as an application because of a topic GROUP-changelog', async () => {
-    await root.admin.createTopics(['receipts-changelog'])
+    await root.admin.createTopics(['receipts-changelog', 'receipts-eu-changelog'])
+    await nodes.admin('group reset receipts-eu --topic clicks --to beginning --yes')
     await nodes.admin('group reset receipts --topic clicks --to beginning --yes')
     assert.match(await nodes.admin('group list'), /receipts/)
     assert.doesNotMatch(await nodes.admin('streams list'), /receipts/)

@@ -24,6 +24,7 @@ export async function likelyTopics(cluster: Cluster, groups: readonly string[]) 
       name: name ?? '',
       topicId,
       partitions: partitions.length,
+      isOnline: [...partitions].every(({ leaderId }) => leaderId >= 0),
     }))
     .filter(({ name }) => INTERNAL.test(name))
     .sort((a, b) => (a.name < b.name ? -1 : 1))
@@ -32,15 +33,15 @@ export async function likelyTopics(cluster: Cluster, groups: readonly string[]) 
     .concat(groups)
     .sort((a, b) => b.length - a.length)
   return topics.map((one) => {
-    const stem = one.name.replace(INTERNAL, '')
-    return { ...one, app: apps.find((app) => stem.startsWith(`${app}-`)) }
+    const app = apps.find((app) => one.name.startsWith(`${app}-`))
+    return { ...one, app: app === one.name.replace(INTERNAL, '') ? undefined : app }
   })
 }
 
 /** Returns the application's likely topics, less the changelogs that a readable topology lacks. */
 export async function topicsOf(cluster: Cluster, app: string, groups: readonly string[]) {
   const topics = (await likelyTopics(cluster, groups)).filter((one) => one.app === app)
-  if (!topics.some(({ name }) => name === app + TOPOLOGY)) return topics
+  if (!topics.some(({ name, isOnline }) => name === app + TOPOLOGY && isOnline)) return topics
   const stored = await readTopology(cluster, app + TOPOLOGY).catch(() => undefined)
   if (stored?.topology === undefined) return topics
   const own = Object.keys(stored.topology).map((name) => `${app}-${name}-changelog`)
