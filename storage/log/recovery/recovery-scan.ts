@@ -250,7 +250,7 @@ class Tail {
       const end = await scanSegment(segment, from, this.#visit)
       this.#state.deps.probe.recoveredBytes += end.position - from.position
       if (!end.isCorrupt) return end
-      const isTorn = this.#isTorn(segment, end, from.position === position)
+      const isTorn = await this.#isTorn(segment, end, from.position === position)
       const next = isTorn ? undefined : resync(segment, end.position + 1, end.offset)
       if (next === undefined && (isTorn || (isLast && !this.#isKnown))) {
         await this.#truncate(segment, end.position, end.offset)
@@ -270,13 +270,13 @@ class Tail {
     }
   }
 
-  #isTorn(segment: Segment, end: ScanEnd, isFirstStop: boolean): boolean {
+  async #isTorn(segment: Segment, end: ScanEnd, isFirstStop: boolean): Promise<boolean> {
     if (end.offset < this.#tornFrom) return false
     // This check reads the rest of the segment, so repeating it would take quadratic time.
-    if (isFirstStop && this.#state.mayHaveGaps && isUnflaggedGap(segment, end)) return true
-    const isLast = segment.next === undefined
+    const mayLackFlag = isFirstStop && this.#state.mayHaveGaps && !segment.hasGaps
+    if (mayLackFlag && (await isUnflaggedGap(segment, end))) return true
     // A log without checkpoints is not a replica and cannot be repaired, so always truncate it.
-    return this.#state.shared.checkpoints === undefined || isTornWrite(segment, end, isLast)
+    return this.#state.shared.checkpoints === undefined || isTornWrite(segment, end)
   }
 
   readonly #visit: VisitBatch = (buffer, at, end, position, baseOffset, lastOffset) => {

@@ -11,6 +11,7 @@ import { LogStore } from '../store/store.ts'
 
 const BATCH_BYTES = 500_000
 const BATCHES = 40
+const SEGMENT = '/data/t-0/00000000000000000000.log'
 const CHECKPOINT_MS = 5000
 /** The size of each read during recovery, equal to `CHUNK_BYTES` in scan.ts. */
 const PIECE_BYTES = 1_048_576
@@ -62,6 +63,22 @@ class Bench {
     }
     log.write()
     await this.scheduler.complete(log.sync())
+  }
+
+  /** A killed follower of a compacted log, whose records have survived without `.sums`. */
+  static async withUnflagged(offsets: number[], bytes: number): Promise<Bench> {
+    const bench = await Bench.withLog({ ...DEFAULT_LOG_CONFIG, isCompacted: true })
+    const log = bench.store.get('t', 0)!
+    const record = { timestampMs: 1, key: Buffer.from('k'), value: Buffer.alloc(bytes, 'v') }
+    for (const baseOffset of offsets) {
+      const batch = encodeBatch([record], { baseOffset, leaderEpoch: 0 })
+      log.appendAsFollower(batch, 0, batch.length)
+    }
+    log.write()
+    await bench.scheduler.complete(log.sync())
+    bench.disk.killProcess()
+    bench.disk.replace(SEGMENT.replace('.log', '.sums'), undefined)
+    return bench
   }
 
   /** Restarts the store and returns the number of reads, less those that check the last epoch. */
@@ -182,5 +199,32 @@ describe('log/recovery/restart after corruption', () => {
     await bench.open()
     assert.ok(bench.logger.lines.some(({ fields }) => fields['event'] === 'log.snapshot_corrupt'))
     await bench.scheduler.complete(bench.store.close())
+  })
+})
+
+describe('log/recovery/restart: a gap without its flag', () => {
+  it('is torn, wherever a lost sector ends in a later header', async () => {
+    const offsets = Array.from({ length: 70 }, (_, index) => (index < 2 ? index : 2 * index))
+    for (let lost = 0; lost <= 64; lost++) {
+      // Batches of 511 bytes start one byte earlier in each sector.
+      const bench = await Bench.withUnflagged(offsets, 440)
+      assert.equal(bench.disk.sizeOf(SEGMENT), 70 * 511)
+      if (lost > 1) bench.disk.corrupt(SEGMENT, lost * 511, Buffer.alloc(lost))
+      await bench.open()
+      assert.equal(bench.store.probe.corruptSegments, 0, `${lost} bytes`)
+      assert.equal(bench.store.get('t', 0)!.logEndOffset, 2, `${lost} bytes`)
+      await bench.scheduler.complete(bench.store.close())
+    }
+  })
+
+  it('is corrupt if a flipped bit has changed a base offset', async () => {
+    for (let bit = 0; bit < 64; bit++) {
+      const bench = await Bench.withUnflagged([...Array(10).keys()], 441)
+      bench.disk.flip(SEGMENT, (bit % 9) * 512 + (bit >> 3), bit & 7)
+      await bench.open()
+      assert.equal(bench.store.get('t', 0)!.logEndOffset, 10, `bit ${bit}`)
+      assert.ok(bench.store.probe.corruptSegments > 0)
+      await bench.scheduler.complete(bench.store.close())
+    }
   })
 })

@@ -16,7 +16,7 @@ import {
 } from '../../../base/wire/batch/batch-layout.ts'
 import { readAround } from '../files/unreadable.ts'
 import { resync } from '../segment/resync.ts'
-import type { ScanEnd } from '../segment/scan.ts'
+import { type ScanEnd, scanSegment } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
 
 const SECTOR_BYTES = 512
@@ -27,7 +27,7 @@ const BAD_BYTES_MAX = 64 * 1024 * 1024
 /**
  * Whether the invalid bytes at which a scan stopped (`end`) are a torn write. Throws StorageError.
  */
-export function isTornWrite(segment: Segment, end: ScanEnd, isLastSegment: boolean): boolean {
+export function isTornWrite(segment: Segment, end: ScanEnd): boolean {
   const next = resync(segment, end.position + 1, end.offset)
   const length = (next?.position ?? segment.writtenBytes) - end.position
   if (length < RECORDS_AT || length > BAD_BYTES_MAX) return true
@@ -35,7 +35,7 @@ export function isTornWrite(segment: Segment, end: ScanEnd, isLastSegment: boole
   segment.file.read(bytes, 0, next === undefined ? length : bytes.length, end.position)
   // A corrupt epoch before this position makes all later batches look wrong.
   if (next !== undefined && leaderEpochAt(bytes, length) < end.epoch) return true
-  if (next === undefined && isLastSegment) return true
+  if (next === undefined && segment.next === undefined) return true
   if (bytes.subarray(0, RECORDS_AT).equals(ZEROS.subarray(0, RECORDS_AT))) return true
   if (hasUnreadableBlock(segment, end.position, length)) return false
   if (next === undefined && batchSizeAt(bytes, 0) !== length) return true
@@ -45,17 +45,14 @@ export function isTornWrite(segment: Segment, end: ScanEnd, isLastSegment: boole
 
 /**
  * Whether a scan stopped at a gap whose flag a power loss has undone, so that no later record was
- * acknowledged. After corrupt base offsets or a misdirected write, a later batch goes back instead.
+ * acknowledged. Then the rest of the segment is valid with that flag, up to a torn write. After a
+ * corrupt base offset or a misdirected write, the offsets return into the gap instead.
  */
-export function isUnflaggedGap(segment: Segment, { position, offset }: ScanEnd): boolean {
-  let batch = segment.hasGaps ? undefined : resync(segment, position, 0)
-  if (batch?.position !== position || batch.baseOffset <= offset) return false
-  for (;;) {
-    const next = resync(segment, batch.position + batch.sizeBytes, 0)
-    if (next === undefined) return true
-    if (next.baseOffset <= batch.lastOffset) return false
-    batch = next
-  }
+export async function isUnflaggedGap(segment: Segment, end: ScanEnd): Promise<boolean> {
+  const stop = await scanSegment(segment, { ...end, allowsGaps: true }, () => undefined)
+  if (stop.position === end.position) return false
+  const next = resync(segment, stop.position, end.offset)
+  return (next === undefined || next.baseOffset >= stop.offset) && isTornWrite(segment, stop)
 }
 
 function hasUnreadableBlock(segment: Segment, position: number, length: number): boolean {
