@@ -1,5 +1,6 @@
 /** Lets a contract test wait, by running events in simulation or by polling in real time. */
 import type { Scheduler } from '../sim/scheduler.ts'
+import { freePort } from './free-ports.ts'
 
 /** The timeout in virtual time. */
 const LIMIT_MS = 5000
@@ -13,6 +14,8 @@ export interface Driver {
   until(condition: () => boolean): Promise<void>
   /** Lets pending events run. */
   pause(): Promise<void>
+  /** Returns a port to listen on that no other test takes after the listener has closed. */
+  freePort(): Promise<number>
 }
 
 export function simDriver(scheduler: Scheduler): Driver {
@@ -20,6 +23,7 @@ export function simDriver(scheduler: Scheduler): Driver {
     complete: (promise) => scheduler.complete(promise),
     until: (condition) => scheduler.runUntil(condition, LIMIT_MS),
     pause: () => scheduler.runFor(POLL_AGAIN_MS),
+    freePort: async () => 0, // A simulated network is not shared with other tests.
   }
 }
 
@@ -34,4 +38,5 @@ export const realDriver: Driver = {
     }
   },
   pause: () => new Promise((resolve) => setTimeout(resolve, POLL_AGAIN_MS)),
+  freePort,
 }

@@ -220,8 +220,8 @@ function listenTests(deps: () => NetworkUnderTest): void {
   }
 
   it('rejects a port that is in use with a one-line error', async () => {
-    const { network, host, complete } = deps()
-    const listener = await complete(network.listen({ host, port: 0 }, refuse))
+    const { network, host, complete, freePort } = deps()
+    const listener = await complete(network.listen({ host, port: await freePort() }, refuse))
     const { port } = listener
     await assert.rejects(complete(network.listen({ host, port }, refuse)), (error: unknown) => {
       assert.ok(error instanceof UserError)
@@ -237,8 +237,8 @@ function listenTests(deps: () => NetworkUnderTest): void {
   })
 
   it('rejects a connection that nobody accepts', async () => {
-    const { network, host, complete } = deps()
-    const listener = await complete(network.listen({ host, port: 0 }, refuse))
+    const { network, host, complete, freePort } = deps()
+    const listener = await complete(network.listen({ host, port: await freePort() }, refuse))
     const { port } = listener
     await complete(listener.close())
     await assert.rejects(

@@ -77,7 +77,8 @@ export function rpcSuite(name: string, start: () => RpcUnderTest): void {
     beforeEach(async () => {
       parts = start()
       const service = new Service()
-      const server = await parts.complete(parts.rpc.serve({ host: parts.host, port: 0 }, service))
+      const port = await parts.freePort()
+      const server = await parts.complete(parts.rpc.serve({ host: parts.host, port }, service))
       setup = { service, server, peer: parts.rpc.peer({ host: parts.host, port: server.port }) }
     })
     afterEach(async () => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { freePort } from '../../base/testing/free-ports.ts'
 import { loadSettings } from '../../kafka/config/load.ts'
 import { expectFree, expectNodes, expectShared, fileOf, planNodes } from './dev-node.ts'
 
@@ -56,8 +56,8 @@ describe('cli/dev/dev-node', () => {
 
   it('rejects an HTTP port that another process uses', async () => {
     const other = createServer((_, response) => response.end('ready'))
-    await new Promise<void>((resolve) => other.listen(0, '127.0.0.1', resolve))
-    const httpPort = (other.address() as AddressInfo).port
+    const httpPort = await freePort()
+    await new Promise<void>((resolve) => other.listen(httpPort, '127.0.0.1', resolve))
     await assert.rejects(expectFree([{ httpPort }]), new RegExp(`:${httpPort} is in use`))
     other.closeAllConnections()
     await new Promise((resolve) => other.close(resolve))

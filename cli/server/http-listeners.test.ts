@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { SILENT } from '../../base/logger.ts'
-import { closedAddress } from '../../base/testing/closed-address.ts'
+import { freePort } from '../../base/testing/free-ports.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { monitoringScope } from '../../http/server/exposure.ts'
 import { loadSettings } from '../../kafka/config/load.ts'
@@ -8,7 +8,6 @@ import { listenForHttp, monitoringAddresses } from './http-listeners.ts'
 
 const settingsOf = (flags: Record<string, string>) =>
   loadSettings({ flags: { 'node.id': '1', ...flags } })
-const freePort = async () => (await closedAddress()).split(':')[1]
 const statusOf = async (url: string, method = 'GET') => {
   const response = await fetch(url, { method, headers: { connection: 'close' } })
   await response.arrayBuffer()

@@ -1,12 +1,12 @@
 /** Real nodes in this process, each with its HTTP server, for tests of the cluster-wide API. */
 import { mkdtempSync, rmSync } from 'node:fs'
-import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type Logger, SILENT } from '../../base/logger.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { PrometheusMetrics } from '../../base/real/exposition.ts'
 import { realWorld } from '../../base/real/world.ts'
+import { freePorts } from '../../base/testing/free-ports.ts'
 import type { World } from '../../base/world.ts'
 import { nodeSettings } from '../../kafka/config/testing/node-settings.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
@@ -36,16 +36,6 @@ export interface ApiCluster {
   stop(): Promise<void>
 }
 
-function freePort(): Promise<number> {
-  const server = createServer()
-  return new Promise((resolve) => {
-    server.listen(0, '127.0.0.1', () => {
-      const { port } = server.address() as AddressInfo
-      server.close(() => resolve(port))
-    })
-  })
-}
-
 export async function startApiCluster(
   count: number,
   settings: Readonly<Record<string, string>> = {},
@@ -54,7 +44,8 @@ export async function startApiCluster(
   const log: Record<string, unknown>[] = []
   const keep = (_message: string, fields = {}) => void log.push(fields)
   const logger: Logger = { ...SILENT, info: keep, warn: keep, error: keep, child: () => logger }
-  const ports = await Promise.all(Array.from({ length: count }, freePort))
+  const ports = await freePorts(count)
+  const kafkaPorts = await freePorts(count)
   const voters = ports.slice(0, VOTERS_MAX).map((port, at) => `${at + 1}@127.0.0.1:${port}`)
   const worldOf = (metrics: PrometheusMetrics) =>
     realWorld({ logger, metrics, rpc: new GrpcRpc({ clock: realClock }) })
@@ -63,7 +54,7 @@ export async function startApiCluster(
       startNode(worldOf, {
         'node.id': String(at + 1),
         'process.roles': at < VOTERS_MAX ? 'broker,controller' : 'broker',
-        listeners: `PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:${port}`,
+        listeners: `PLAINTEXT://127.0.0.1:${kafkaPorts[at]},CONTROLLER://127.0.0.1:${port}`,
         'controller.quorum.voters': voters.join(),
         'log.dirs': join(directory, String(at + 1)),
         'flush.policy': 'none',

@@ -5,6 +5,7 @@ import type { Connection } from '../../base/network.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { SimLogger } from '../../base/sim/logger.ts'
+import { freePort } from '../../base/testing/free-ports.ts'
 import { Turn } from '../../base/turn.ts'
 import { produce as produceApi } from '../api/00-produce.ts'
 import { fetch as fetchApi } from '../api/01-fetch.ts'
@@ -104,7 +105,7 @@ describe('kafka/server/listener', () => {
       { data } as unknown as Broker,
       { poisonsBuffers: true, drainMs: 200 },
     )
-    port = (await server.listen('PLAINTEXT', '127.0.0.1', 0)).port
+    port = (await server.listen('PLAINTEXT', '127.0.0.1', await freePort())).port
   })
   afterEach(() => server.close())
 

@@ -43,7 +43,7 @@ class Scene {
 
   async replace(
     index: number,
-    { id, life, port }: { id: number; life: number; port: number },
+    { id, life, port }: { id: number; life: number; port?: number },
   ): Promise<StageNode> {
     const node = new StageNode(this.stage, id, { life })
     this.#replaced.push(this.nodes[index]!)
@@ -176,7 +176,7 @@ function linkTests(scene: () => Scene): void {
     const { stage } = scene()
     const [first, , third] = scene().nodes
     const moved = await scene()
-      .replace(1, { id: 2, life: 1, port: 0 })
+      .replace(1, { id: 2, life: 1 })
       .catch(() => undefined)
     if (moved === undefined) return // The simulation runs one process per machine.
     const addresses = new Map([

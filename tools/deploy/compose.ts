@@ -4,13 +4,14 @@
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { freePorts } from '../../base/testing/free-ports.ts'
 import { docker, tryDocker } from './engine.ts'
 import { inTemporary } from './files.ts'
 import type { ScrapeLogin } from './prometheus.ts'
 import { type Report, Skip } from './report.ts'
 import { rollingRestart } from './rolling.ts'
 import { checkSecured, makeSecrets } from './secured.ts'
-import { eventually, find, freePorts, isOk, must, ROOT } from './tools.ts'
+import { eventually, find, isOk, must, ROOT } from './tools.ts'
 import { checkWatched } from './watch.ts'
 
 const FILE = 'deploy/compose/compose.yaml'

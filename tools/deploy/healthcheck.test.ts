@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { SILENT } from '../../base/logger.ts'
+import { freePort } from '../../base/testing/free-ports.ts'
 import type { Readiness } from '../../http/api/node.ts'
 import type { Api } from '../../http/server/router.ts'
 import { HttpServer } from '../../http/server/server.ts'
@@ -11,7 +12,7 @@ import { ROOT } from './tools.ts'
 describe('deploy/docker/healthcheck', () => {
   it('passes for a node that is starting or has out-of-sync replicas', async () => {
     const admin = new HttpServer(SILENT, [])
-    await admin.listen('127.0.0.1', 0)
+    await admin.listen('127.0.0.1', await freePort())
     const check = async () => {
       const env = { ...process.env, ODRADEK_HTTP_ADDRESS: `:${admin.port}` }
       const child = spawn(process.execPath, [`${ROOT}/deploy/docker/healthcheck.js`], { env })

@@ -2,9 +2,10 @@
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { freePorts } from '../../base/testing/free-ports.ts'
 import { docker, tryDocker } from './engine.ts'
 import type { Report } from './report.ts'
-import { eventually, freePorts, isOk, must, ROOT, run } from './tools.ts'
+import { eventually, isOk, must, ROOT, run } from './tools.ts'
 
 const READY_MS = 60_000
 const USER_ID = '10001'

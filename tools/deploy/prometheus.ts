@@ -6,8 +6,9 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { freePorts } from '../../base/testing/free-ports.ts'
 import { DASHBOARDS } from '../dashboards/dashboards.ts'
-import { eventually, freePorts, isOk, need, ROOT } from './tools.ts'
+import { eventually, isOk, need, ROOT } from './tools.ts'
 
 const START_MS = 30_000
 const ASK_MS = 10_000

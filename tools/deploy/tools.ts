@@ -106,20 +106,6 @@ export async function eventually<T>(
 
 export const pause = (delayMs: number) => new Promise((resolve) => setTimeout(resolve, delayMs))
 
-/** Returns ports that are free at the time of the call. */
-export async function freePorts(count: number): Promise<number[]> {
-  const servers = await Promise.all(
-    Array.from({ length: count }, async () => {
-      const server = createServer()
-      await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
-      return server
-    }),
-  )
-  const ports = servers.map((server) => (server.address() as { port: number }).port)
-  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))))
-  return ports
-}
-
 /** Checks that a URL returns 200. This avoids `fetch`, which does not keep the process alive. */
 export function isOk(url: string): Promise<true | undefined> {
   return new Promise((resolve) => {

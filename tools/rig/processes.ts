@@ -7,11 +7,14 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, existsSync, mkdirSync, mkdtempSync, openSync, readFileSync } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
-import { createServer, connect as openSocket, type Server } from 'node:net'
+import { connect as openSocket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { reportsCorruption } from '../../base/testing/corruption-events.ts'
+import { freePorts } from '../../base/testing/free-ports.ts'
+
+export { freePorts }
 
 export type Peer = 'odradek' | 'kafka'
 
@@ -63,46 +66,6 @@ process.on('exit', () => {
 
 export const sleep = (delayMs: number): Promise<void> =>
   new Promise((resolve) => setTimeout(resolve, delayMs))
-
-/**
- * Ports are chosen below the ephemeral range, because an outgoing connection could take a port in
- * that range at any time. TEST_PORTS=FIRST-LAST narrows the range on a shared machine.
- */
-const PORT_RANGE = process.env['TEST_PORTS']?.split('-').map(Number) ?? []
-const [PORT_MIN = 10_000, PORT_MAX = 32_000] = PORT_RANGE
-const PORT_ATTEMPTS_MAX = 100
-
-/** Returns distinct ports that were free a moment ago. */
-export async function freePorts(count: number): Promise<number[]> {
-  const servers: Server[] = []
-  while (servers.length < count) servers.push(await listenAnywhere())
-  const ports = servers.map((server) => {
-    const address = server.address()
-    if (address === null || typeof address === 'string') throw new Error('no TCP port is bound')
-    return address.port
-  })
-  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))))
-  return ports
-}
-
-/** A port that was handed out may still be unbound, because its server is not running. */
-const handedOut = new Set<number>()
-
-async function listenAnywhere(): Promise<Server> {
-  if (handedOut.size > (PORT_MAX - PORT_MIN) / 2) handedOut.clear()
-  for (let attempt = 0; attempt < PORT_ATTEMPTS_MAX; attempt++) {
-    const port = PORT_MIN + Math.floor(Math.random() * (PORT_MAX - PORT_MIN))
-    if (handedOut.has(port)) continue
-    handedOut.add(port)
-    const server = createServer()
-    const isListening = await new Promise<boolean>((resolve) => {
-      server.once('error', () => resolve(false))
-      server.listen(port, '127.0.0.1', () => resolve(true))
-    })
-    if (isListening) return server
-  }
-  throw new Error('no port is free')
-}
 
 export function temporaryDirectory(name: string): string {
   return mkdtempSync(join(tmpdir(), `odradek-${name}-`))

@@ -5,6 +5,7 @@ import { type AddressInfo, createServer, type Server } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { freePort } from '../../../base/testing/free-ports.ts'
 import { PROGRAM } from '../../../node/version.ts'
 import { settingsOf } from './doctor.ts'
 import {
@@ -21,10 +22,11 @@ import {
 const MAIN = fileURLToPath(PROGRAM)
 const NOW_MS = Date.parse('2026-11-25T12:00:00Z')
 
-function listening(): Promise<Server> {
+async function listening(): Promise<Server> {
+  const port = await freePort()
   return new Promise((resolve) => {
     const server = createServer((socket) => socket.destroy())
-    server.listen(0, '127.0.0.1', () => resolve(server))
+    server.listen(port, '127.0.0.1', () => resolve(server))
   })
 }
 
@@ -95,9 +97,7 @@ describe('cli/commands/support/doctor', () => {
   it('finds advertised listeners that clients cannot reach', async () => {
     const server = await listening()
     const open = { host: '127.0.0.1', port: portOf(server) }
-    const gone = await listening()
-    const refused = { host: '127.0.0.1', port: portOf(gone) }
-    await closed(gone)
+    const refused = { host: '127.0.0.1', port: await freePort() }
     const findings = await advertisedFindings(
       [
         { nodeId: 1, ...open },

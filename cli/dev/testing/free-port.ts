@@ -1,31 +1,27 @@
 /** Finds ports for tests that start `odradek dev`. */
 import { randomInt } from 'node:crypto'
-import { createServer } from 'node:net'
+import { tryReservePort } from '../../../base/testing/free-ports.ts'
 import { planNodes } from '../dev-node.ts'
 
 const DEV_PORTS = { from: 20_000, to: 31_000 }
 const DEV_PORT_ATTEMPTS = 100
+const REGISTRY_PORT_OFFSET = 2
+
+const portOf = (address: string) => Number(address.split(':')[1])
 
 /**
- * Returns a base port for `count` nodes of `odradek dev`, all of whose ports are free. The range
- * avoids the default ports and the ephemeral ones, which the system could assign in the meantime.
+ * Returns a base port for `count` nodes of `odradek dev`, all of whose ports are reserved. The
+ * range avoids the default ports and the ephemeral ones, which the system can assign at any time.
  */
 export async function freeDevPort(count: number): Promise<number> {
   for (let attempt = 0; attempt < DEV_PORT_ATTEMPTS; attempt++) {
     const first = randomInt(DEV_PORTS.from, DEV_PORTS.to)
     const plans = planNodes('', count, first)
-    const addresses = plans.flatMap(({ kafka, cluster }) => [kafka, cluster])
-    const ports = addresses.map((address) => Number(address.split(':')[1]))
-    const areFree = await Promise.all([...ports, ...plans.map((one) => one.httpPort)].map(isFree))
+    const ports = plans.flatMap(({ kafka, cluster, httpPort }) => {
+      return [portOf(kafka), portOf(cluster), portOf(kafka) + REGISTRY_PORT_OFFSET, httpPort]
+    })
+    const areFree = await Promise.all(ports.map(tryReservePort))
     if (!areFree.includes(false)) return first
   }
   throw new Error('no free ports for nodes were found')
-}
-
-function isFree(port: number): Promise<boolean> {
-  const server = createServer()
-  return new Promise((resolve) => {
-    server.once('error', () => resolve(false))
-    server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)))
-  })
 }

@@ -5,6 +5,7 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { freePort } from '../../../base/testing/free-ports.ts'
 import { until } from '../../../base/testing/until.ts'
 
 export type ProxyKind = 'nginx' | 'haproxy'
@@ -44,10 +45,7 @@ const haproxyConfig = (port: number, target: string) => `
 `
 
 export async function startProxy(kind: ProxyKind, nodeUrl: string): Promise<RunningProxy> {
-  const probe = createServer()
-  await once(probe.listen(0, '127.0.0.1'), 'listening')
-  const { port } = probe.address() as AddressInfo
-  await once(probe.close(), 'close')
+  const port = await freePort()
   const folder = mkdtempSync(join(tmpdir(), 'odradek-proxy-'))
   const file = join(folder, 'proxy.conf')
   const isNginx = kind === 'nginx'
@@ -80,7 +78,7 @@ export async function startRelay(nodeUrl: string): Promise<RunningProxy> {
     sockets.push(...[client, node].map((socket) => socket.on('error', () => {})))
     client.pipe(node).pipe(client)
   })
-  await once(server.listen(0, '127.0.0.1'), 'listening')
+  await once(server.listen(await freePort(), '127.0.0.1'), 'listening')
   return {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/`,
     async stop() {

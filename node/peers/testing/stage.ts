@@ -131,8 +131,8 @@ export class StageNode {
     return { host: this.stage.host(this.id), port: this.server.port }
   }
 
-  async serve(port = 0): Promise<void> {
-    const where = { host: this.stage.host(this.id), port }
+  async serve(port?: number): Promise<void> {
+    const where = { host: this.stage.host(this.id), port: port ?? (await this.stage.freePort()) }
     this.server = await this.stage.complete(this.place.rpc.serve(where, this.service))
   }
 
