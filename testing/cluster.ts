@@ -16,6 +16,7 @@ import { UserError } from '../base/errors.ts'
 import type { ObjectStore, StoreLocation } from '../base/object-store.ts'
 import { realClock } from '../base/real/clock.ts'
 import { RealDisk } from '../base/real/disk.ts'
+import { HeldPorts } from '../base/real/held-ports.ts'
 import { realNetwork } from '../base/real/network.ts'
 import { openObjectStore as openRealStore } from '../base/real/object-stores.ts'
 import { realRandom } from '../base/real/random.ts'
@@ -121,6 +122,7 @@ function isNew(directory: string | undefined): boolean {
 export class TestCluster {
   readonly nodes: readonly TestNode[]
   readonly #world: SimWorld
+  readonly #heldPorts = new HeldPorts()
   readonly #pump: Pump
   readonly #isOnDisk: boolean
 
@@ -146,7 +148,8 @@ export class TestCluster {
     const registry = options.schemaRegistry ? listener : undefined
     this.nodes = names.map((name, at) => {
       const deps = { id: at + 1, name, world: this.#world, pump: this.#pump, settings }
-      return new TestNode({ ...deps, registry, folder: directory && `${directory}/${name}` })
+      const folder = directory && `${directory}/${name}`
+      return new TestNode({ ...deps, registry, folder, heldPorts: this.#heldPorts })
     })
   }
 
@@ -195,6 +198,7 @@ export class TestCluster {
   /** Stops all nodes. Data held in memory is lost. Safe to call more than once. */
   async stop(): Promise<void> {
     for (const node of this.nodes) await node.kill()
+    this.#heldPorts.releaseAll()
     await this.#pump.close()
   }
 
@@ -208,6 +212,7 @@ interface TestNodeDeps {
   readonly name: string
   readonly world: SimWorld
   readonly pump: Pump
+  readonly heldPorts: HeldPorts
   readonly settings: Readonly<Record<string, string>>
   /** The directory for the node's disk; undefined for an in-memory disk. */
   readonly folder: string | undefined
@@ -269,13 +274,16 @@ export class TestNode {
     this.#folderDisk = undefined
     await disk?.end()
     await this.#bridge.close()
+    this.#deps.heldPorts.hold(this.#bridge.port)
     await this.#registry?.close()
+    this.#deps.heldPorts.hold(this.#registry?.port ?? 0)
     this.#deps.pump.wake()
   }
 
   /** Restarts a killed node from its disk. Resolves when it serves clients. */
   async start(): Promise<void> {
     assert(!this.isRunning, 'the node is already running')
+    this.#deps.heldPorts.release(this.#bridge.port)
     await this.#bridge.open()
     const serves = this.boot()
     this.#deps.pump.wake()
@@ -296,10 +304,12 @@ export class TestNode {
       })
     await resume()
     node.schemas.follow()
+    const port = this.#registry?.port ?? 0
+    this.#deps.heldPorts.release(port)
     this.#registry = await listen({
       settings: node.settings,
       logger,
-      port: this.#registry?.port ?? 0,
+      port,
       run: (work) => resume().then(() => work(node, resume)),
     })
   }
