@@ -440,11 +440,19 @@ function resetTests(): void {
   })
 
   it('lists no group as an application because of a topic GROUP-changelog', async () => {
-    await root.admin.createTopics(['receipts-changelog', 'receipts-eu-changelog'])
-    await nodes.admin('group reset receipts-eu --topic clicks --to beginning --yes')
+    await root.admin.createTopics(['receipts-changelog'])
     await nodes.admin('group reset receipts --topic clicks --to beginning --yes')
     assert.match(await nodes.admin('group list'), /receipts/)
     assert.doesNotMatch(await nodes.admin('streams list'), /receipts/)
+  })
+
+  it('rejects a reset without a topology although a group is named like the store', async () => {
+    await root.admin.createTopics(['ks-sums-changelog'])
+    await nodes.admin('produce ks-sums-changelog x')
+    for (const group of ['ks', 'ks-sums']) {
+      await nodes.admin(`group reset ${group} --topic clicks --to beginning --yes`)
+    }
+    await assert.rejects(nodes.admin('streams reset ks --yes'), /no stored topology/)
   })
 
   it('resets an application that has never run', async () => {

@@ -33,16 +33,20 @@ export async function likelyTopics(cluster: Cluster, groups: readonly string[]) 
     .concat(groups)
     .sort((a, b) => b.length - a.length)
   return topics.map((one) => {
-    const app = apps.find((app) => one.name.startsWith(`${app}-`))
-    return { ...one, app: app === one.name.replace(INTERNAL, '') ? undefined : app }
+    const stem = one.name.replace(INTERNAL, '')
+    return { ...one, app: apps.find((app) => stem.startsWith(`${app}-`)) }
   })
 }
 
 /** Returns the application's likely topics, less the changelogs that a readable topology lacks. */
 export async function topicsOf(cluster: Cluster, app: string, groups: readonly string[]) {
   const topics = (await likelyTopics(cluster, groups)).filter((one) => one.app === app)
-  if (!topics.some(({ name, isOnline }) => name === app + TOPOLOGY && isOnline)) return topics
-  const stored = await readTopology(cluster, app + TOPOLOGY).catch(() => undefined)
+  const topic = topics.find(({ name }) => name === app + TOPOLOGY)
+  if (topic === undefined) return topics
+  const stored = topic.isOnline
+    ? await readTopology(cluster, topic.name).catch(() => {})
+    : undefined
+  if (!stored) printStatus(`warning: cannot read ${topic.name}, so topics are matched by name`)
   if (stored?.topology === undefined) return topics
   const own = Object.keys(stored.topology).map((name) => `${app}-${name}-changelog`)
   own.push(app + TOPOLOGY)
