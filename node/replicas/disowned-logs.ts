@@ -57,7 +57,7 @@ export interface Departure {
   readonly endOffset: number
   /** All records below this offset are known to be committed. */
   readonly committedEnd: number
-  /** The epoch of the leader that took over, if it was in sync; -1 if unknown. */
+  /** The epoch of the leader that took over, if both replicas were in sync; otherwise -1. */
   readonly successorEpoch: number
 }
 

@@ -764,7 +764,9 @@ export class Partitions implements DataPort {
     // happened. With several, an unclean election among them might no longer be visible.
     const isClean =
       next?.partitionEpoch === partitionEpoch + 1 && next.leaderRecoveryState === RECOVERED
-    const successorEpoch = isClean ? next.leaderEpoch : -1
+    // Outside the ISR, this log may have records that the leader has lost without noticing.
+    const isInSync = partition.isr.includes(this.#deps.nodeId)
+    const successorEpoch = isClean && isInSync ? next.leaderEpoch : -1
     const committedEnd = watermark.sure
     if (leader === undefined) {
       return { endOffset: log.logEndOffset, committedEnd, successorEpoch }

@@ -54,3 +54,29 @@ describe('chaos-tests/sim: a recent copy', () => {
     })
   }
 })
+
+describe('chaos-tests/sim: a recent copy that cannot reach the complete replica', () => {
+  for (const replicas of [[RESTORED], [RESTORED, LAGGING]]) {
+    it(`leaves the missing records in quarantine after a reassignment to ${replicas}`, async () => {
+      await Operated.play(`${replicas}`, async (all) => {
+        const { links } = all.cluster.sim
+        const { host } = all.node(RESTORED)
+        await all.make('orders', [RESTORED, COMPLETE, LAGGING], 2)
+        await all.write('orders', 5)
+        const copy = host.copy(DATA_DIRECTORY)
+        all.kill(LAGGING)
+        await all.write('orders', 5)
+        all.kill(COMPLETE, RESTORED)
+        await all.until('there is no leader', () => all.partition('orders')?.leader === -1)
+        host.replace(DATA_DIRECTORY, copy)
+        links.cut(`n${RESTORED}`, `n${COMPLETE}`)
+        await all.start(RESTORED, LAGGING)
+        await all.start(COMPLETE)
+        await all.moved('orders', replicas)
+        await all.write('orders', 1)
+        links.healAll()
+        await all.until('it is quarantined', () => all.logs(COMPLETE).includes('orders-0-stray'))
+      })
+    })
+  }
+})
