@@ -93,6 +93,12 @@ export const PARTS: readonly Part[] = [
     ],
   },
   {
+    // Beside other suites, its nodes would get far less than their twentieth of a core.
+    name: 'starved',
+    description: 'Nodes that get very little CPU time',
+    suites: /^chaos-tests\/operations\/starved/,
+  },
+  {
     name: 'operations',
     description: 'Operating procedures on real clusters',
     suites: /^chaos-tests\/(operations|teams|upgrade)\//,
