@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { CorruptionError } from '../../../base/errors.ts'
+import { SILENT } from '../../../base/logger.ts'
 import { SimClock } from '../../../base/sim/clock.ts'
 import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
@@ -22,12 +24,12 @@ class Bench {
     this.disk.makeDirectory(DIRECTORY)
   }
 
-  async open(rareChance = 0.3): Promise<RaftLog> {
+  async open(rareChance = 0.3, logger = UNDAMAGED): Promise<RaftLog> {
     await this.disk.syncDirectory('')
     return RaftLog.open({
       disk: this.disk,
       clock: this.#clock,
-      logger: UNDAMAGED,
+      logger,
       probe: new LogProbe(),
       maybe: () => this.#random.chance(rareChance),
       directory: DIRECTORY,
@@ -57,6 +59,22 @@ describe('kafka/metadata/quorum/raft-log', () => {
     bench.disk.fault = (operation) => (operation === 'open' ? 'EMFILE' : undefined)
     for (const entry of entries.reverse()) {
       assert.deepEqual(log.read(entry.baseOffset, endOffset, 1), [entry])
+    }
+  })
+
+  it('reports a lost segment although the torn .sums before it allows gaps', async () => {
+    for (let seed = 0; seed < 10; seed++) {
+      const bench = new Bench(seed)
+      const { disk } = bench
+      const log = await bench.open()
+      for (let i = 0; i < 10; i++) bench.append(log)
+      await log.sync()
+      disk.killProcess()
+      const paths = disk.list(log.log.directory).map(({ name }) => `${log.log.directory}/${name}`)
+      const [first, lost] = paths.filter((path) => path.endsWith('.log')).map((p) => p.slice(0, -4))
+      for (const path of paths) if (path.startsWith(lost!)) disk.replace(path, undefined)
+      disk.shorten(`${first}.sums`, 0)
+      await assert.rejects(bench.open(0, SILENT), CorruptionError, `seed ${seed}`)
     }
   })
 
