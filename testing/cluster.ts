@@ -197,8 +197,8 @@ export class TestCluster {
 
   /** Stops all nodes. Data held in memory is lost. Safe to call more than once. */
   async stop(): Promise<void> {
+    this.#heldPorts.close()
     for (const node of this.nodes) await node.kill()
-    this.#heldPorts.releaseAll()
     await this.#pump.close()
   }
 

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { realNetwork } from '../base/real/network.ts'
 import { skip } from '../base/testing/skip.ts'
 import { startCluster } from './start-cluster.ts'
@@ -34,5 +35,16 @@ describe('testing: the ports of a killed node', function () {
     } finally {
       await cluster.stop()
     }
+  })
+
+  it('are not held once the cluster has stopped', async () => {
+    const cluster = await startCluster({ nodes: 1 })
+    let sockets = 0
+    const count = () => sockets++
+    subscribe('net.client.socket', count)
+    await cluster.stop()
+    await cluster.nodes[0]!.kill()
+    unsubscribe('net.client.socket', count)
+    assert.equal(sockets, 0)
   })
 })

@@ -9,9 +9,10 @@ const HOST = '127.0.0.1'
 
 export class HeldPorts {
   readonly #sockets = new Map<number, Socket>()
+  #canHold = process.platform === 'linux'
 
   hold(port: number): void {
-    if (process.platform !== 'linux' || port === 0 || this.#sockets.has(port)) return
+    if (!this.#canHold || port === 0 || this.#sockets.has(port)) return
     const socket = connect({ host: HOST, port, localAddress: HOST, localPort: port })
     socket.on('error', () => {}) // If the port is taken, the next listen reports it.
     this.#sockets.set(port, socket.unref())
@@ -22,7 +23,8 @@ export class HeldPorts {
     this.#sockets.delete(port)
   }
 
-  releaseAll(): void {
+  close(): void {
+    this.#canHold = false
     for (const port of this.#sockets.keys()) this.release(port)
   }
 }

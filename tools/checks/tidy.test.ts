@@ -26,6 +26,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['base/testing/test-run.ts', 'process.env', 'reads the options of the test runner'],
   ['base/testing/free-ports.ts', 'node:dgram node:events node:net', 'reserves real ports'],
   ['base/testing/free-ports.test.ts', 'node:child_process node:events node:net', 'two processes'],
+  ['testing/killed-ports.suite.ts', 'node:diagnostics_channel', 'counts real sockets'],
   ['base/testing/until.ts', 'setTimeout performance', 'polls real processes'],
   ['base/testing/clock-suite.ts', 'Date', 'the reference for the clock under test'],
   ['base/wire/batch/compression.ts', 'node:zlib', 'codecs: synchronous and pure'],
