@@ -53,7 +53,7 @@ export interface DisownedLogsDeps {
 
 /** The state of a replica's log when the replica was removed from this node. */
 export interface Departure {
-  /** No record at or after this offset was acknowledged. */
+  /** No record at or after this offset was committed. */
   readonly endOffset: number
   /** All records below this offset are known to be committed. */
   readonly committedEnd: number

@@ -771,7 +771,7 @@ export class Partitions implements DataPort {
     if (leader === undefined) {
       return { endOffset: log.logEndOffset, committedEnd, successorEpoch }
     }
-    // A leader acknowledges nothing above its high watermark, but earlier leaders may have.
+    // A leader commits nothing above its high watermark, but earlier leaders may have.
     const endOffset = Math.max(highWatermark, leader.startOffset)
     return { endOffset, committedEnd, successorEpoch }
   }
