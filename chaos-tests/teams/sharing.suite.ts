@@ -455,6 +455,15 @@ function resetTests(): void {
     await assert.rejects(nodes.admin('streams reset ks --yes'), /no stored topology/)
   })
 
+  it('warns a user who may describe an application but not read its topology', async () => {
+    await using _ = await addUser('onlooker', 'describe topic shop-eu-*', 'describe group shop-eu')
+    const { code, output } = await nodes.run('onlooker', 'streams describe shop-eu')
+    assert.equal(code, 0, output)
+    assert.match(output, /warning: cannot read shop-eu-__topology-changelog/)
+    assert.match(output, /shop-eu-counts-changelog/)
+    assert.doesNotMatch(await nodes.admin('streams describe shop-eu'), /warning/)
+  })
+
   it('resets an application that has never run', async () => {
     await root.admin.createTopics(['fresh-__topology-changelog', 'fresh-counts-changelog'])
     await nodes.admin('streams reset fresh --yes')

@@ -203,7 +203,7 @@ describe('log/recovery/restart after corruption', () => {
 })
 
 describe('log/recovery/restart: a gap without its flag', () => {
-  it('is torn, wherever a lost sector ends in a later header', async () => {
+  it('is torn if a lost sector ends in a later header with a one-byte offset', async () => {
     const offsets = Array.from({ length: 70 }, (_, index) => (index < 2 ? index : 2 * index))
     for (let lost = 0; lost <= 64; lost++) {
       // Batches of 511 bytes start one byte earlier in each sector.
@@ -215,6 +215,19 @@ describe('log/recovery/restart: a gap without its flag', () => {
       assert.equal(bench.store.get('t', 0)!.logEndOffset, 2, `${lost} bytes`)
       await bench.scheduler.complete(bench.store.close())
     }
+  })
+
+  it('takes a linear number of reads if many gaps precede a corrupt batch', async () => {
+    const reads = []
+    for (const length of [20, 80]) {
+      const offsets = Array.from({ length }, (_, index) => 2 * index)
+      const bench = await Bench.withUnflagged(offsets, BATCH_BYTES)
+      bench.disk.flip(SEGMENT, bench.disk.sizeOf(SEGMENT)! - 1.5 * BATCH_BYTES, 0)
+      reads.push(await bench.restart())
+      assert.ok(bench.store.probe.corruptSegments > 0)
+      await bench.scheduler.complete(bench.store.close())
+    }
+    assert.ok(reads[1]! < 5 * reads[0]!, `${reads.join(' and ')} reads`)
   })
 
   it('is corrupt if a flipped bit has changed a base offset', async () => {
