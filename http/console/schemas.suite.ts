@@ -1,6 +1,7 @@
 /** Uses the console's schema pages in Chromium, and produces a record with a schema. */
 import assert from 'node:assert/strict'
 import { skip } from '../../base/testing/skip.ts'
+import { until } from '../../base/testing/until.ts'
 import { CHROMIUM, launch, Tab } from './testing/browser.ts'
 import { DevCluster } from './testing/dev-cluster.ts'
 
@@ -44,15 +45,14 @@ describe('console: schemas', () => {
       await tab.page.getByRole('link', { name: 'deliveries', exact: true }).click()
       await tab.press('Produce')
       await tab.sees(/Produce a value of/)
-      assert.match(
-        await tab.page.getByRole('textbox', { name: 'Value' }).inputValue(),
-        /"day": "1970-01-01"/,
-      )
+      const value = tab.page.getByRole('textbox', { name: 'Value' })
+      await until('the template is filled in', async () => (await value.inputValue()) !== '')
+      assert.match(await value.inputValue(), /"day": "1970-01-01"/)
       await tab.assertAccessible()
-      await tab.page.getByRole('textbox', { name: 'Value' }).fill('{"day":"2026-02-30"}')
+      await value.fill('{"day":"2026-02-30"}')
       tab.expect(/status of 400/)
       await tab.sees(/day must be a date/)
-      await tab.page.getByRole('textbox', { name: 'Value' }).fill('{"day":"2026-01-31"}')
+      await value.fill('{"day":"2026-01-31"}')
       await tab.sees(/Produce a value of/)
       await tab.press('Produce')
       await tab.seesRow('"day"', '2026-01-31', 'note')

@@ -18,7 +18,8 @@ interface Chain {
 
 async function printedJson<T>(command: string, words: string[]): Promise<T> {
   const { code, stdout, stderr } = await run(command, words)
-  assert.deepEqual([code, stderr], [0, ''], `seed ${SEED}: ${stderr}`)
+  const withoutProgress = stderr.replace(/^reading \S+: \d+% of .*\n/gm, '')
+  assert.deepEqual([code, withoutProgress], [0, ''], `seed ${SEED}: ${stderr}`)
   return JSON.parse(stdout)
 }
 
