@@ -110,6 +110,7 @@ function isCaught(copy: string, bug: Bug, test: string): boolean {
   const passes = () => {
     const options = [
       '--no-config',
+      '--bail',
       '--require',
       'dist/tools/test/leak-check.js',
       '--require',
