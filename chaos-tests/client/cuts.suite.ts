@@ -7,13 +7,13 @@ import { execFileSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { rmSync } from 'node:fs'
+import { freePorts } from '../../base/testing/free-ports.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { connect, string, topic } from '../../libraries/client/client.ts'
 import { queue } from '../../libraries/queue/queue.ts'
 import { app } from '../../libraries/streams/app.ts'
 import { Link } from '../../tools/rig/link.ts'
 import {
-  freePorts,
   type Peer,
   type ServerProcess,
   sleep,

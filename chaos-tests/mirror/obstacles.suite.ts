@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import type { Operation, Resource } from '../../base/security/acls.ts'
 import { makeAuthority, makeCertificate } from '../../base/security/certificate-maker.ts'
 import { SimRandom } from '../../base/sim/random.ts'
+import { freePorts } from '../../base/testing/free-ports.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { localStoreSettings } from '../../kafka/config/object-store.ts'
@@ -18,7 +19,6 @@ import { growTopic } from '../../libraries/client/admin/topics.ts'
 import { setPassword } from '../../libraries/client/admin/users.ts'
 import { linesOf } from '../../tools/rig/nodes.ts'
 import {
-  freePorts,
   type ServerProcess,
   sleep,
   startServer,

@@ -7,6 +7,7 @@ import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Acl } from '../../base/security/acls.ts'
 import { SimRandom } from '../../base/sim/random.ts'
+import { freePorts } from '../../base/testing/free-ports.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { AclSet, describeAcl } from '../../cli/mirror/acl-set.ts'
@@ -16,12 +17,7 @@ import { listTopics } from '../../libraries/client/admin/topics.ts'
 import { httpTransport } from '../../libraries/schemas/http-transport.ts'
 import { RestClient } from '../../libraries/schemas/rest-client.ts'
 import { linesOf } from '../../tools/rig/nodes.ts'
-import {
-  freePorts,
-  type ServerProcess,
-  startServer,
-  temporaryDirectory,
-} from '../../tools/rig/processes.ts'
+import { type ServerProcess, startServer, temporaryDirectory } from '../../tools/rig/processes.ts'
 import { type RegistryGroup, startRegistryGroup } from '../../tools/rig/registry-group.ts'
 import { ServerGroup } from '../../tools/rig/server-group.ts'
 import { prepareKafkaLibs, Unavailable } from '../../tools/rig/toolchains.ts'

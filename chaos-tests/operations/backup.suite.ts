@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { freePorts } from '../../base/testing/free-ports.ts'
 import { until } from '../../base/testing/until.ts'
 import { localStoreSettings } from '../../kafka/config/object-store.ts'
 import {
@@ -18,7 +19,7 @@ import {
 } from '../../libraries/client/client.ts'
 import { queue } from '../../libraries/queue/queue.ts'
 import { app } from '../../libraries/streams/app.ts'
-import { freePorts, sleep, temporaryDirectory } from '../../tools/rig/processes.ts'
+import { sleep, temporaryDirectory } from '../../tools/rig/processes.ts'
 import {
   CREDENTIAL_VARIABLES,
   findWeed,

@@ -6,10 +6,11 @@ import { createServer, type Server } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { UserError } from '../../base/errors.ts'
+import { freePorts } from '../../base/testing/free-ports.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { loadSettings } from '../../kafka/config/load.ts'
 import { failedStart, linesOf, propertiesOf, runMain } from '../../tools/rig/nodes.ts'
-import { freePorts, startServer } from '../../tools/rig/processes.ts'
+import { startServer } from '../../tools/rig/processes.ts'
 import { canMount, mountTmpfs, unmount } from './mounts.ts'
 
 const ONE_LINE = /^odradek: [^\n]+\n$/

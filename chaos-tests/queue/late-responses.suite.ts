@@ -1,9 +1,10 @@
 /** Delays a leader's response to a worker's fetch until the partition has another leader. */
 import assert from 'node:assert/strict'
+import { freePorts } from '../../base/testing/free-ports.ts'
 import { electLeaders } from '../../base/wire/messages/43-elect-leaders.ts'
 import { alterPartitionReassignments } from '../../base/wire/messages/45-alter-partition-reassignments.ts'
 import { Link } from '../../tools/rig/link.ts'
-import { freePorts, sleep } from '../../tools/rig/processes.ts'
+import { sleep } from '../../tools/rig/processes.ts'
 import { ServerGroup } from '../../tools/rig/server-group.ts'
 import { numbered, QUICK_SETTINGS, QueueFixture } from './queue-fixture.ts'
 

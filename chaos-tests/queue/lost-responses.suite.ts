@@ -1,8 +1,9 @@
 /** Delays and drops the responses to a worker's fetches, through a proxy in front of one node. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { freePorts } from '../../base/testing/free-ports.ts'
 import { Link } from '../../tools/rig/link.ts'
-import { freePorts, type ServerProcess, sleep, startServer } from '../../tools/rig/processes.ts'
+import { type ServerProcess, sleep, startServer } from '../../tools/rig/processes.ts'
 import { numbered, QUICK_SETTINGS, QueueFixture } from './queue-fixture.ts'
 
 const block = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
+import { freePorts } from '../../base/testing/free-ports.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { produce } from '../../base/wire/messages/00-produce.ts'
@@ -27,7 +28,6 @@ import {
   tumbling,
 } from '../../libraries/streams/app.ts'
 import {
-  freePorts,
   prepareServer,
   type ServerProcess,
   sleep,

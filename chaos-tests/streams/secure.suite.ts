@@ -6,10 +6,11 @@ import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
+import { freePorts } from '../../base/testing/free-ports.ts'
 import { accessOf, clusterOf } from '../../libraries/client/options/access.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { app, type Login, type StartOptions, string, topic } from '../../libraries/streams/app.ts'
-import { freePorts, temporaryDirectory } from '../../tools/rig/processes.ts'
+import { temporaryDirectory } from '../../tools/rig/processes.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
 

@@ -6,8 +6,9 @@ import { once } from 'node:events'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { freePorts } from '../../base/testing/free-ports.ts'
 import { connect } from '../../libraries/client/client.ts'
-import { freePorts, temporaryDirectory } from '../../tools/rig/processes.ts'
+import { temporaryDirectory } from '../../tools/rig/processes.ts'
 import { runCommand } from '../operations/command.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))

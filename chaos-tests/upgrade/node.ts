@@ -3,8 +3,9 @@ import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
+import { freePorts } from '../../base/testing/free-ports.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
-import { freePorts, prepareServer, type ServerProcess } from '../../tools/rig/processes.ts'
+import { prepareServer, type ServerProcess } from '../../tools/rig/processes.ts'
 import { settingsFor } from './contents.ts'
 
 export interface FixtureNode {

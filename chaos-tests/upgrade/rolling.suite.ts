@@ -2,10 +2,11 @@
 
 import assert from 'node:assert/strict'
 import { readFileSync, rmSync } from 'node:fs'
+import { freePorts } from '../../base/testing/free-ports.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { connect, json, string, topic } from '../../libraries/client/client.ts'
-import { freePorts, sleep, temporaryDirectory } from '../../tools/rig/processes.ts'
+import { sleep, temporaryDirectory } from '../../tools/rig/processes.ts'
 import { ServerGroup, waitUntilInSync } from '../../tools/rig/server-group.ts'
 import { prepareRelease, Unavailable } from '../../tools/rig/toolchains.ts'
 import { runCommand } from '../operations/command.ts'

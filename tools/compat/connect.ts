@@ -9,6 +9,7 @@ import assert from 'node:assert/strict'
 import { appendFile, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Kafka } from 'kafkajs'
+import { freePorts } from '../../base/testing/free-ports.ts'
 import {
   clientOf,
   JavaProgram,
@@ -17,7 +18,6 @@ import {
   readCommitted,
   textOf,
 } from '../rig/java-program.ts'
-import { freePorts } from '../rig/processes.ts'
 import { check, driverSettings, REPLICAS, waitFor } from './driver.ts'
 
 const LINES = 3000

@@ -13,7 +13,8 @@ import { Kafka, logLevel, type SASLOptions } from 'kafkajs'
 import { realClock } from '../../base/real/clock.ts'
 import { realRandom } from '../../base/real/random.ts'
 import { makeAuthority, makeCertificate } from '../../base/security/certificate-maker.ts'
-import { freePorts, type ServerProcess, sleep, startServer } from '../rig/processes.ts'
+import { freePorts } from '../../base/testing/free-ports.ts'
+import { type ServerProcess, sleep, startServer } from '../rig/processes.ts'
 import {
   COMPAT_SOURCES,
   prepareConfluentJs,

@@ -6,6 +6,7 @@
  *   node dist/tools/compat/mirror-maker.js KAFKA_LIBS
  */
 import kafkajs, { type Admin } from 'kafkajs'
+import { freePorts } from '../../base/testing/free-ports.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import {
   clientOf,
@@ -14,7 +15,7 @@ import {
   readCommitted,
   textOf,
 } from '../rig/java-program.ts'
-import { freePorts, startServer } from '../rig/processes.ts'
+import { startServer } from '../rig/processes.ts'
 import { check, driverSettings, REPLICAS, waitFor } from './driver.ts'
 
 /** One Kafka cluster is both the source and the final target, under two aliases. */

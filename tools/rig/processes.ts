@@ -14,8 +14,6 @@ import { fileURLToPath } from 'node:url'
 import { reportsCorruption } from '../../base/testing/corruption-events.ts'
 import { freePorts } from '../../base/testing/free-ports.ts'
 
-export { freePorts }
-
 export type Peer = 'odradek' | 'kafka'
 
 export interface Ports {

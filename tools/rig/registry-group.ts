@@ -1,5 +1,6 @@
 /** A cluster of server processes that serve the schema registry. */
-import { freePorts, type ServerProcess } from './processes.ts'
+import { freePorts } from '../../base/testing/free-ports.ts'
+import type { ServerProcess } from './processes.ts'
 import { type GroupOptions, ServerGroup } from './server-group.ts'
 
 export interface RegistryGroup {

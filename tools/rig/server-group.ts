@@ -2,10 +2,12 @@
  * A cluster of server processes, each with its own ports and directory. Every node is both a broker
  * and a controller.
  */
+
+import { freePorts } from '../../base/testing/free-ports.ts'
 import { until } from '../../base/testing/until.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { LinkMesh } from './link-mesh.ts'
-import { freePorts, type ServerOptions, ServerProcess, temporaryDirectory } from './processes.ts'
+import { type ServerOptions, ServerProcess, temporaryDirectory } from './processes.ts'
 
 export interface GroupOptions extends Omit<ServerOptions, 'directory' | 'ports'> {
   readonly count: number

@@ -9,18 +9,13 @@ import { spawn } from 'node:child_process'
 import { on, once } from 'node:events'
 import { Agent, get } from 'node:http'
 import { createConnection, type Socket } from 'node:net'
+import { freePorts } from '../../../base/testing/free-ports.ts'
 import { until } from '../../../base/testing/until.ts'
 import { connect } from '../../../libraries/client/client.ts'
 import { httpTransport } from '../../../libraries/schemas/http-transport.ts'
 import { RestClient } from '../../../libraries/schemas/rest-client.ts'
 import { produceError, produceFrame } from '../../rig/frames.ts'
-import {
-  freePorts,
-  type ServerOptions,
-  type ServerProcess,
-  sleep,
-  startServer,
-} from '../../rig/processes.ts'
+import { type ServerOptions, type ServerProcess, sleep, startServer } from '../../rig/processes.ts'
 import { startRegistryGroup } from '../../rig/registry-group.ts'
 import { makeTopic } from '../../rig/wire.ts'
 import type { LoadJob } from '../clients/load-job.ts'

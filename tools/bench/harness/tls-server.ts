@@ -3,8 +3,9 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { freePorts } from '../../../base/testing/free-ports.ts'
 import { prepareSecurity } from '../../../cli/dev/dev-security.ts'
-import { freePorts, prepareServer, type ServerOptions } from '../../rig/processes.ts'
+import { prepareServer, type ServerOptions } from '../../rig/processes.ts'
 import { ServerGroup } from '../../rig/server-group.ts'
 
 export interface Secured {

@@ -1,5 +1,6 @@
 /** Starts the nodes for a client's own suite, with the ports and settings that it expects. */
-import { freePorts, type Peer, type Ports, ServerProcess } from '../../rig/processes.ts'
+import { freePorts } from '../../../base/testing/free-ports.ts'
+import { type Peer, type Ports, ServerProcess } from '../../rig/processes.ts'
 import type { Suite } from './suite.ts'
 
 export interface NodesOptions {
