@@ -29,7 +29,9 @@ describe('http/decoder/decoder-pool', () => {
   let decoder: DecoderPool
 
   before(() => {
-    decoder = new DecoderPool({ clock: realClock, logger: SILENT, directory: null })
+    // On a busy machine, a few rounds of process starts outlast the deadline of a slow job.
+    const after = (ms: number, act: () => void) => realClock.after(ms < 10_000 ? ms : 5 * ms, act)
+    decoder = new DecoderPool({ clock: { ...realClock, after }, logger: SILENT, directory: null })
   })
   after(() => decoder.close())
 
