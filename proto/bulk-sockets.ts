@@ -71,7 +71,7 @@ export class BulkClient {
       },
     }
     const { host, port } = address
-    const lookup = realNames.forSocket
+    const lookup = realNames.forPeerSocket
     const target = { host, port, lookup, autoSelectFamily: true, noDelay: true }
     const socket = connect(certificates === undefined ? { ...target, onread } : target, () => {
       hasConnected = true

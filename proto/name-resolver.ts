@@ -49,7 +49,7 @@ class NameResolver implements experimental.Resolver {
       this.#told = told
       this.#listener(result, {}, null, '')
     }
-    realNames.lookup(host).then(
+    realNames.lookupPeer(host).then(
       (found) => {
         const endpoints = found.map(({ address }) => ({ addresses: [{ host: address, port }] }))
         answer(experimental.statusOrFromValue(endpoints))

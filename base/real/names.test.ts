@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { SimClock } from '../sim/clock.ts'
+import { Scheduler } from '../sim/scheduler.ts'
 import {
   type Directory,
   type LookupAddress,
@@ -28,6 +30,18 @@ class Slow implements Directory {
 const unasked: Directory = { lookup: () => assert.fail('the system has answered') }
 const mute: Directory = { lookup: () => Promise.reject(new Error('ETIMEOUT')) }
 
+/** Returns resolvers that hang until the test lets them respond, on virtual time. */
+function stage() {
+  const [scheduler, system, server] = [new Scheduler(), new Slow(), new Slow()]
+  const names = new Names(system, server, new SimClock(scheduler))
+  const learn = (addresses: LookupAddress[]) => {
+    const found = names.lookup('a')
+    system.answer(addresses)
+    return found
+  }
+  return { scheduler, system, server, names, learn }
+}
+
 describe('base/real/names', () => {
   it('resolves localhost, and passes IP addresses through', async () => {
     const names = new Names()
@@ -48,24 +62,52 @@ describe('base/real/names', () => {
     assert.deepEqual(system.questions, ['a'])
   })
 
-  it('queries a DNS server when the system resolver is slow', async () => {
-    const system = new Slow()
-    const names = new Names(system, { lookup: async () => SECOND })
-    assert.deepEqual(await names.lookup('a'), SECOND)
-    system.fail('EAI_AGAIN')
+  it('queries a DNS server, once at a time, while the system resolver is slow', async () => {
+    const { scheduler, system, server, names } = stage()
+    const first = names.lookup('a')
+    await scheduler.runFor(1000)
+    server.fail('ETIMEOUT')
+    await scheduler.runFor(1000)
+    const all = Promise.all([first, names.lookup('a'), names.lookup('a')])
+    server.answer(SECOND)
+    assert.deepEqual(await all, [SECOND, SECOND, SECOND])
+    assert.deepEqual([system.questions.length, server.questions.length], [1, 2])
   })
 
-  it('falls back on the last known addresses when no resolver responds', async () => {
-    const system = new Slow()
-    const names = new Names(system, mute)
-    const first = names.lookup('a')
+  it('gives a client the present address, or the known one if no resolver responds', async () => {
+    const { scheduler, system, server, names, learn } = stage()
+    await learn(FIRST)
+    assert.deepEqual(await learn(SECOND), SECOND)
+    assert.deepEqual(await scheduler.complete(names.lookup('a'), 900), SECOND)
+    assert.deepEqual(await names.lookup('a'), SECOND)
+    system.fail('EAI_AGAIN')
+    server.fail('ETIMEOUT')
+    await scheduler.runFor(1)
+    assert.deepEqual(await scheduler.complete(names.lookup('a'), 900), SECOND)
+  })
+
+  it('never delays the known address of a peer, and follows its changes', async () => {
+    const { scheduler, system, names, learn } = stage()
+    await learn(FIRST)
+    assert.deepEqual(await names.lookupPeer('a'), FIRST)
+    system.answer(SECOND)
+    await scheduler.runFor(1)
+    assert.deepEqual(await names.lookupPeer('a'), SECOND)
+    system.fail('ENOTFOUND')
+    await scheduler.runFor(1)
+    const gone = names.lookupPeer('a')
+    system.fail('ENOTFOUND')
+    await assert.rejects(gone, { code: 'ENOTFOUND' })
+  })
+
+  it("fails a new peer's slow lookup in time, and keeps its result", async () => {
+    const { scheduler, system, names } = stage()
+    const ofClient = names.lookup('a')
+    await assert.rejects(scheduler.complete(names.lookupPeer('a'), 900), { code: 'EAI_AGAIN' })
+    await scheduler.runFor(5000)
     system.answer(FIRST)
-    await first
-    assert.deepEqual(await names.lookup('a'), FIRST)
-    system.fail('EAI_AGAIN')
-    const again = names.lookup('a')
-    system.fail('EAI_AGAIN')
-    assert.deepEqual(await again, FIRST)
+    assert.deepEqual(await ofClient, FIRST)
+    assert.deepEqual(await names.lookupPeer('a'), FIRST)
   })
 
   it('applies the system search list when it queries a DNS server', async () => {

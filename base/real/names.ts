@@ -5,16 +5,20 @@
  * server can take ten seconds to respond for a stopped container, and the lookup occupies one of
  * the few threads that file I/O also needs. So only one system lookup per name is in flight at a
  * time. If it is slow, a DNS server is also queried directly, without a thread, in case the host is
- * back. If that fails, the last known addresses are used.
+ * back. Until either responds, the last known addresses are used.
  */
 import { promises as dns, type LookupAddress } from 'node:dns'
 import { readFileSync } from 'node:fs'
 import { isIP, type LookupFunction } from 'node:net'
+import type { Clock } from '../clock.ts'
+import { realClock } from './clock.ts'
 
 export type { LookupAddress } from 'node:dns'
 
 /** A hosts file or a nearby DNS server responds within this time. */
 const WAIT_LIMIT_MS = 250
+/** Less than the second after which a link to a peer gives up an attempt. */
+const OVERDUE_MS = 600
 const SERVER_TIMEOUT_MS = 1000
 
 export interface Directory {
@@ -22,61 +26,127 @@ export interface Directory {
   lookup(host: string): Promise<LookupAddress[]>
 }
 
+/** A system lookup in flight, which all callers share. */
+interface Query {
+  /** Settles with the first addresses that either resolver finds, or with the system's error. */
+  readonly result: Promise<LookupAddress[]>
+  /** Like `result`, but rejects with EAI_AGAIN once the lookup is overdue. */
+  readonly timely: Promise<LookupAddress[]>
+  /** Queries a DNS server again, if the lookup is slow and the previous query has ended. */
+  retry(): void
+}
+
 export class Names implements Directory {
   readonly #system: Directory
   readonly #server: Directory
-  readonly #asked = new Map<string, Promise<LookupAddress[]>>()
+  readonly #clock: Clock
+  readonly #queries = new Map<string, Query>()
   readonly #known = new Map<string, LookupAddress[]>()
 
-  constructor(system: Directory = systemDirectory, server: Directory = nameServer) {
+  constructor(
+    system: Directory = systemDirectory,
+    server: Directory = nameServer,
+    clock: Clock = realClock,
+  ) {
     this.#system = system
     this.#server = server
+    this.#clock = clock
   }
 
   /**
-   * Resolves with all addresses of a host, best first. Rejects with the system resolver's error.
+   * Resolves with all addresses of a host, best first. The name may point to another service by
+   * now, so the known addresses are used only once the lookup is overdue or has failed. Without
+   * any, this waits for the system resolver, and rejects with its error.
    */
-  lookup(host: string): Promise<LookupAddress[]> {
+  async lookup(host: string): Promise<LookupAddress[]> {
     const family = isIP(host)
-    if (family !== 0) return Promise.resolve([{ address: host, family }])
-    return new Promise((resolve, reject) => {
-      const answered = (addresses: LookupAddress[]) => {
-        clearTimeout(timer)
-        this.#known.set(host, addresses)
-        resolve(addresses)
-      }
-      let other: Promise<void> | undefined
-      const askOther = () => {
-        other ??= this.#server.lookup(host).then(answered, () => {
-          const known = this.#known.get(host)
-          if (known !== undefined) resolve(known)
-        })
-        return other
-      }
-      const timer = setTimeout(askOther, WAIT_LIMIT_MS)
-      this.#askSystem(host).then(answered, (error: NodeJS.ErrnoException) => {
-        clearTimeout(timer)
-        if (error.code === 'ENOTFOUND') reject(error)
-        else void askOther().then(() => reject(error)) // no effect if already resolved
-      })
-    })
+    if (family !== 0) return [{ address: host, family }]
+    const { timely, result } = this.#query(host)
+    await timely.catch(() => {})
+    return this.#known.get(host) ?? result
   }
 
-  /** A `lookup` function for Node sockets that request all addresses. */
-  readonly forSocket: LookupFunction = (host, _options, done) => {
-    this.lookup(host).then(
+  /**
+   * Resolves the name of a peer, whose link checks whom it has reached and soon tries again. Known
+   * addresses are returned immediately, and an overdue lookup of a new name rejects with EAI_AGAIN.
+   * Either way, the lookup continues for the next attempt.
+   */
+  async lookupPeer(host: string): Promise<LookupAddress[]> {
+    if (isIP(host) !== 0) return this.lookup(host)
+    const { timely } = this.#query(host)
+    return this.#known.get(host) ?? timely
+  }
+
+  readonly forSocket: LookupFunction = socketLookup((host) => this.lookup(host))
+  readonly forPeerSocket: LookupFunction = socketLookup((host) => this.lookupPeer(host))
+
+  #query(host: string): Query {
+    const query = this.#queries.get(host) ?? this.#start(host)
+    this.#queries.set(host, query)
+    query.retry()
+    return query
+  }
+
+  #start(host: string): Query {
+    const [result, overdue] = [deferred<LookupAddress[]>(), deferred<never>()]
+    const found = (addresses: LookupAddress[]) => {
+      this.#known.set(host, addresses)
+      result.resolve(addresses)
+    }
+    let isSlow = false
+    let direct: Promise<void> | undefined
+    const askServer = () => {
+      isSlow = true
+      direct ??= this.#server
+        .lookup(host)
+        .then(found, () => {})
+        .finally(() => (direct = undefined))
+      return direct
+    }
+    const slowTimer = this.#clock.after(WAIT_LIMIT_MS, () => void askServer())
+    const overdueTimer = this.#clock.after(OVERDUE_MS, () => {
+      overdue.reject(Object.assign(new Error(`lookup EAI_AGAIN ${host}`), { code: 'EAI_AGAIN' }))
+    })
+    const end = () => {
+      slowTimer.cancel()
+      overdueTimer.cancel()
+      this.#queries.delete(host)
+    }
+    this.#system.lookup(host).then(
+      (addresses) => {
+        end()
+        found(addresses)
+      },
+      async (error: NodeJS.ErrnoException) => {
+        if (error.code === 'ENOTFOUND') this.#known.delete(host)
+        else await askServer()
+        end()
+        result.reject(error)
+      },
+    )
+    const timely = Promise.race([result.promise, overdue.promise])
+    timely.catch(() => {})
+    return { result: result.promise, timely, retry: () => void (isSlow && askServer()) }
+  }
+}
+
+/** Node 20 lacks `Promise.withResolvers`. */
+function deferred<T>() {
+  let resolve!: (value: T) => void
+  let reject!: (error: Error) => void
+  const promise = new Promise<T>((...settle) => {
+    ;[resolve, reject] = settle
+  })
+  return { promise, resolve, reject }
+}
+
+/** Returns a `lookup` function for Node sockets that request all addresses. */
+function socketLookup(lookup: Directory['lookup']): LookupFunction {
+  return (host, _options, done) => {
+    lookup(host).then(
       (addresses) => done(null, addresses),
       (error: NodeJS.ErrnoException) => done(error, []),
     )
-  }
-
-  #askSystem(host: string): Promise<LookupAddress[]> {
-    let response = this.#asked.get(host)
-    if (response === undefined) {
-      response = this.#system.lookup(host).finally(() => this.#asked.delete(host))
-      this.#asked.set(host, response)
-    }
-    return response
   }
 }
 

@@ -7,6 +7,7 @@ import { hostPort } from '../../../base/address.ts'
 import { UserError } from '../../../base/errors.ts'
 import { SILENT } from '../../../base/logger.ts'
 import { realClock } from '../../../base/real/clock.ts'
+import { realNames } from '../../../base/real/names.ts'
 import { type Rpc, RpcError } from '../../../base/rpc.ts'
 import type { Settings } from '../../../kafka/config/settings.ts'
 import type { Stored } from '../../../kafka/metadata/identity/metadata-location.ts'
@@ -107,6 +108,8 @@ async function statusAt(rpc: Rpc, address: PeerAddress, node: StoppedNode) {
     clusterId: () => clusterId,
   }
   const request = statusRequest.encode({ hello: helloOf(self, ANY_NODE) })
+  // A call does not wait for a slow lookup, which must not hide a running node.
+  await realNames.lookup(address.host).catch(() => {})
   const peer = rpc.peer(address)
   try {
     return statusResponse.decode(await peer.call(CLUSTER_STATUS, request, TIMEOUT_MS))
