@@ -5,13 +5,25 @@
  * 'load ends'. If a node stays slow, an entry named 'slow by' gives its delay, and most writes must
  * then be much quicker than that.
  */
-import { entriesOf, type History, type Violation } from './history.ts'
+import { entriesOf, type History, type Send, type Violation } from './history.ts'
 import { indexPartitions } from './log-index.ts'
 
 /** A write that takes this share of a slow node's delay has waited for that node. */
 const SLOWED_SHARE = 0.45
 /** A write may be slow for other reasons, such as a stale leader in the client. */
 const SLOWED_WRITES_MAX = 3
+
+/** Returns the writes that must succeed. */
+export function writesAfterHealing(history: History): Send[] {
+  const faults = entriesOf(history, 'fault')
+  const healed = faults.find(({ name }) => name === 'healed')
+  const loadEnd = faults.find(({ name }) => name === 'load ends')
+  if (healed === undefined || loadEnd === undefined) return []
+  const deadlineMs = healed.atMs + healed.forMs
+  return entriesOf(history, 'send').filter(
+    ({ startMs, acks }) => acks === -1 && startMs > deadlineMs && startMs < loadEnd.atMs,
+  )
+}
 
 export function unavailability(history: History): Violation[] {
   const faults = entriesOf(history, 'fault')
@@ -20,11 +32,9 @@ export function unavailability(history: History): Violation[] {
   if (healed === undefined || loadEnd === undefined) return []
   const slow = faults.find(({ name }) => name === 'slow by')
   const violations: Violation[] = []
-  const deadlineMs = healed.atMs + healed.forMs
+  const due = new Set(writesAfterHealing(history))
   for (const { name, sends, final } of indexPartitions(history).values()) {
-    const late = sends.filter(
-      ({ startMs, acks }) => acks === -1 && startMs > deadlineMs && startMs < loadEnd.atMs,
-    )
+    const late = sends.filter((send) => due.has(send))
     const failed = late.find(({ outcome, endMs }) => {
       return outcome !== 'ok' && endMs !== undefined
     })

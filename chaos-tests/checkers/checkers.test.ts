@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { CHECKERS, checkAll } from './all.ts'
 import { doubleOwners, groupExpiry, staleCommits } from './groups.ts'
+import { checkedGuarantees } from './guarantees.ts'
 import {
   type Entry,
   type Poll,
@@ -14,6 +15,7 @@ import {
 } from './history.ts'
 import { FINAL_SESSION } from './log-index.ts'
 import { metadataOrder } from './metadata.ts'
+import { NO_WRITES } from './writes.ts'
 
 let clockMs = 0
 const tick = () => ++clockMs
@@ -417,6 +419,9 @@ describe('chaos-tests/checkers', () => {
         found.some(({ checker }) => checker === name),
         `found ${found.map(({ checker }) => checker).join(', ') || 'nothing'}`,
       )
+      const evidence = { history: [], violations: [{ checker: name, message: '' }], observed: {} }
+      const row = checkedGuarantees(evidence, NO_WRITES).find(({ violations }) => violations > 0)
+      assert.ok(row?.unit, `${name} belongs to no guarantee in guarantees.ts`)
     })
   }
 

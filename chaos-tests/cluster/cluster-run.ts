@@ -12,6 +12,7 @@ import { lookUpCoordinator } from '../../libraries/client/coordinator.ts'
 import type { ClientKind } from '../../tools/rig/link-mesh.ts'
 import { type ServerProcess, sleep } from '../../tools/rig/processes.ts'
 import { type ServerGroup, waitUntilInSync } from '../../tools/rig/server-group.ts'
+import { entriesOf } from '../checkers/history.ts'
 import { readEverything } from '../sim/observers/final-state.ts'
 import { Recorder } from '../sim/observers/recorder.ts'
 import { ClientContext } from '../sim/workloads/client-context.ts'
@@ -96,20 +97,24 @@ export class ClusterRun {
   async play(): Promise<void> {
     const { minutes, faults, count } = this.#options
     const deck = new Deck(faults, this.#random)
-    const untilMs = performance.now() + minutes * 60_000
     await this.#createTopics()
     this.#startWorkload()
     const watching = this.#watch()
     try {
+      await this.#waitForSync()
+      await this.#waitForWorkload()
+      const untilMs = performance.now() + minutes * 60_000
       while (performance.now() < untilMs && this.schedule.length < count) {
-        await this.#waitForSync()
         await sleep(BETWEEN_MIN_MS + this.#random.below(BETWEEN_MAX_MS - BETWEEN_MIN_MS))
         await this.#inflict(deck.draw())
+        await this.#waitForSync()
+        await this.#waitForWrites()
       }
-      await this.#waitForSync()
       await this.#stopWorkload()
     } finally {
       this.#isOver = true
+      const atMs = this.recorder.nowMs
+      this.recorder.add({ op: 'fault', name: 'load ends', target: 'all', atMs, forMs: 0 })
       for (const { context } of this.#actors) context.isOver = true
       await watching
     }
@@ -134,7 +139,7 @@ export class ClusterRun {
     try {
       await fault.inflict(this.#stage(entry, names))
     } finally {
-      if (entry.forMs === 0) entry.forMs = Math.round(recorder.nowMs - entry.atMs)
+      if (entry.forMs === 0) entry.forMs = Math.ceil(recorder.nowMs - entry.atMs)
       const target = names.join(', ') || 'all'
       Object.assign(entry, { target })
       const { name, atMs, forMs } = entry
@@ -154,6 +159,7 @@ export class ClusterRun {
         const target = this.#random.pick(this.#options.targets)
         const node = await this.#find(target)
         names.push(`${target} (node ${nodes.indexOf(node) + 1})`)
+        entry.atMs = this.recorder.nowMs
         return node
       },
       begins: () => {
@@ -205,6 +211,35 @@ export class ClusterRun {
     await waitUntilInSync(this.#observer, null, SYNC_TIMEOUT_MS)
     const last = this.schedule.at(-1)
     if (last !== undefined) last.wholeAfterMs ??= Math.round(performance.now() - beganMs)
+  }
+
+  /** Waits until every producer has written, and every group and reader has read. */
+  async #waitForWorkload(): Promise<void> {
+    const { entries } = this.recorder
+    await this.#waitForWrites()
+    await waitFor('the workload did not start', () => {
+      const isOk = ({ outcome }: { outcome: string }) => outcome === 'ok'
+      const active = new Set([
+        ...entriesOf(entries, 'send')
+          .filter(isOk)
+          .map(({ client }) => client),
+        ...entriesOf(entries, 'poll').map(({ client }) => client),
+        ...entriesOf(entries, 'commit')
+          .filter(isOk)
+          .map(({ group }) => group),
+      ])
+      // A member may have no partitions, so its group stands for it.
+      const clients = this.#actors.map(({ context }) => context.name)
+      const expected = [...clients.filter((name) => !name.startsWith('member')), ...this.#groups()]
+      return expected.filter((name) => !active.has(name))
+    })
+  }
+
+  /** Waits until every partition acknowledges a write, so that no gap spans two faults. */
+  async #waitForWrites(): Promise<void> {
+    const silent = new Set(Array.from({ length: PARTITIONS }, (_, at) => `${TOPIC}-${at}`))
+    this.recorder.onAcknowledged = ({ topic, partition }) => silent.delete(`${topic}-${partition}`)
+    await waitFor('no write was acknowledged', () => [...silent])
   }
 
   async #createTopics(): Promise<void> {
@@ -315,9 +350,11 @@ export class ClusterRun {
         if (quorum !== undefined && quorum.leader > 0) {
           this.#recordLeader('raft', quorum.epoch, quorum.leader)
         }
-        const { topics } = await cluster.metadata([TOPIC])
-        for (const { partitionIndex, leaderEpoch, leaderId } of topics[0]?.partitions ?? []) {
-          if (leaderId > 0) this.#recordLeader(`${TOPIC}-${partitionIndex}`, leaderEpoch, leaderId)
+        const { topics } = await cluster.metadata([TOPIC, STRANGER_TOPIC], { timeoutMs: POLL_MS })
+        for (const { name, partitions } of topics) {
+          for (const { partitionIndex, leaderEpoch, leaderId } of partitions) {
+            if (leaderId > 0) this.#recordLeader(`${name}-${partitionIndex}`, leaderEpoch, leaderId)
+          }
         }
       } catch {
         // No node is responding at the moment.
@@ -345,6 +382,17 @@ const memberOf = (group: string): MemberSpec => ({
   commitChance: 0.5,
   leaveChance: 0.002,
 })
+
+/** Polls until `missing` returns no name. */
+async function waitFor(message: string, missing: () => readonly string[]): Promise<void> {
+  const untilMs = performance.now() + SYNC_TIMEOUT_MS
+  for (let names = missing(); names.length > 0; names = missing()) {
+    if (performance.now() > untilMs) {
+      throw new Error(`${message} within ${SYNC_TIMEOUT_MS} ms: ${names.join(', ')}`)
+    }
+    await sleep(POLL_MS)
+  }
+}
 
 async function within(work: Promise<unknown>, limitMs: number, message: string): Promise<void> {
   let timer: NodeJS.Timeout | undefined

@@ -208,6 +208,7 @@ const TIER_0: readonly ClusterFault[] = [
   },
   {
     name: 'kill-all',
+    isOutage: true,
     about: 'kill -9 of all nodes at the same time',
     inflict: async ({ nodes }) => {
       await Promise.all(nodes.map((node) => node.kill()))
@@ -255,6 +256,7 @@ const TIER_0: readonly ClusterFault[] = [
   },
   {
     name: 'pause-all',
+    isOutage: true,
     about: 'SIGSTOP of all nodes for 0.3 to 5 s',
     inflict: async (stage) => {
       for (const node of stage.nodes) node.signal('SIGSTOP')
@@ -312,6 +314,7 @@ const TIER_0: readonly ClusterFault[] = [
   },
   {
     name: 'cut-clients',
+    isOutage: true,
     about: 'network partition between one node and all clients',
     inflict: clientsFault(CUT),
   },

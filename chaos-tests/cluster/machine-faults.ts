@@ -81,6 +81,7 @@ export const TIER_1: readonly ClusterFault[] = [
   },
   {
     name: 'power-loss-all',
+    isOutage: true,
     about: 'power loss on all nodes at the same time',
     needs: 'mounts',
     inflict: (stage) => powerLoss(stage, stage.nodes),

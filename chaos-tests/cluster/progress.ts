@@ -1,8 +1,15 @@
-/**
- * Checks that throughput holds up while a node is down or slow. Compares the acknowledged records
- * per second before and during the fault, excluding the failover itself.
- */
+/** Checks that writes continue, and that throughput holds up, while a node is down or slow. */
+import {
+  endOfLoad,
+  type Gap,
+  gapsOf,
+  lengthOf,
+  overlapOf,
+  writesByPartition,
+} from '../checkers/gaps.ts'
 import { entriesOf, type History, type Violation } from '../checkers/history.ts'
+import { faultsOf } from '../report/faults.ts'
+import { duration, instant } from '../report/format.ts'
 
 /**
  * The faults that last long enough for this, with the time that the failover may take and the share
@@ -19,6 +26,40 @@ export const LASTING_FAULTS = {
 /** Length of the baseline period before the fault. */
 const BEFORE_MS = 15_000
 
+/**
+ * The longest gap of the whole cluster during a tolerable fault. It is shorter than the longest
+ * pause or network partition, so a cluster that only waits for the fault to end fails.
+ */
+const CLUSTER_GAP_MAX_MS = 4500
+/** The longest gap of one partition at any time, not counting faults that cannot be tolerated. */
+const PARTITION_GAP_MAX_MS = 10_000
+
+/** Finds gaps that no fault excuses. Only idempotent writes count, which leaves out KafkaJS. */
+export function stalls(history: History, isTolerable: (fault: string) => boolean): Violation[] {
+  const sends = entriesOf(history, 'send').filter(({ isIdempotent }) => isIdempotent)
+  const endMs = endOfLoad(history)
+  const { faults } = faultsOf(history)
+  const outages = faults.filter(({ name }) => !isTolerable(name))
+  const violations: Violation[] = []
+  const report = (subject: string, gap: Gap) => {
+    const during = faults.filter((fault) => overlapOf(fault, gap) > 0)
+    const causes = during.map(({ name, target }) => `${name} of ${target}`).join(', ') || 'no fault'
+    const when = `for ${duration(lengthOf(gap))} from ${instant(gap.fromMs)}, during ${causes}`
+    violations.push({ checker: 'no-progress', message: `${subject} acknowledged nothing ${when}` })
+  }
+  for (const gap of gapsOf(sends, endMs)) {
+    const stalled = faults.filter((fault) => overlapOf(fault, gap) > CLUSTER_GAP_MAX_MS)
+    if (stalled.some(({ name }) => isTolerable(name))) report('the cluster', gap)
+  }
+  for (const [name, writes] of writesByPartition(sends)) {
+    for (const gap of gapsOf(writes, endMs)) {
+      const excusedMs = outages.reduce((sum, outage) => sum + overlapOf(outage, gap), 0)
+      if (lengthOf(gap) - excusedMs > PARTITION_GAP_MAX_MS) report(name, gap)
+    }
+  }
+  return violations
+}
+
 export interface Progress {
   /** A human-readable result. */
   readonly summary: string
@@ -27,7 +68,7 @@ export interface Progress {
 
 /**
  * Compares the throughput before and during the lasting faults in the history, averaged over all
- * faults of a kind. The summary is empty if there was none.
+ * faults of a kind and excluding the failover. The summary is empty if there was none.
  */
 export function lagging(history: History): Progress {
   const sends = entriesOf(history, 'send').filter(({ outcome }) => outcome === 'ok')

@@ -16,16 +16,20 @@ import { checkedArgs, exitWithUsage, POSITIVE, whole } from '../../base/testing/
 import type { ServerProcess } from '../../tools/rig/processes.ts'
 import { ServerGroup } from '../../tools/rig/server-group.ts'
 import { checkAll } from '../checkers/all.ts'
+import { endOfLoad, gapsOf, lengthOf, longestOf, writesByPartition } from '../checkers/gaps.ts'
 import { groupExpiry } from '../checkers/groups.ts'
+import type { Evidence } from '../checkers/guarantees.ts'
 import { entriesOf, serialize, type Violation } from '../checkers/history.ts'
-import { reportPage } from '../sim/runner/report.ts'
+import { counted, duration } from '../report/format.ts'
+import { reportPage } from '../report/page.ts'
+import { summarize, summaryText } from '../report/summary.ts'
 import { ClusterRun, TARGETS } from './cluster-run.ts'
 import { CLUSTER_FAULTS, rulesFileOf, TIER_0_NAMES } from './faults.ts'
 import { ABILITIES, type Ability, cleanUp, faketimeLibrary, LoopDisk, whyNot } from './machine.ts'
 import { clockFileOf } from './machine-faults.ts'
 import { runInParallel } from './parallel-runs.ts'
 import { ABOUT_PRESETS, PRESETS, runsOf } from './presets.ts'
-import { LASTING_FAULTS, lagging } from './progress.ts'
+import { LASTING_FAULTS, lagging, stalls } from './progress.ts'
 import type { ClusterFault } from './stage.ts'
 
 const DISK_MEGABYTES = 768
@@ -178,10 +182,32 @@ function commit(): string {
 interface Outcome {
   readonly run: ClusterRun
   readonly group: ServerGroup
-  readonly violations: readonly Violation[]
+  readonly evidence: Evidence
 }
 
-function writeReport(flags: Flags, { run, group, violations }: Outcome): void {
+/** Runs the checkers, also on the history of a run that ended early with `failures`. */
+function check(flags: Flags, run: ClusterRun, failures: readonly Violation[]): Evidence {
+  const { schedule, recorder } = run
+  const expiry = groupExpiry(Number(RETENTION['offsets.retention.check.interval.ms']))
+  const history = [expiry, ...recorder.entries]
+  const isTolerable = (name: string) =>
+    flags.nodes >= 3 && !flags.faults.some((fault) => fault.name === name && fault.isOutage)
+  const violations = [...failures, ...checkAll(history), ...stalls(history, isTolerable)]
+  const { summary: throughput, violations: late } = lagging(history)
+  if (throughput !== '') print(throughput)
+  // The throughput ratio is only meaningful when no other kind of fault was injected.
+  const isLasting = flags.faults.every(({ name }) => name in LASTING_FAULTS)
+  if (isLasting) violations.push(...late)
+  const observed = {
+    run: schedule.length,
+    progress: isLasting ? schedule.length : 0,
+    'no-progress': schedule.filter(({ name }) => isTolerable(name)).length,
+  }
+  return { history, violations, observed }
+}
+
+function writeReport(flags: Flags, { run, group, evidence }: Outcome): void {
+  const { violations } = evidence
   const { folder, seed } = flags
   const { entries } = run.recorder
   mkdirSync(folder, { recursive: true })
@@ -196,14 +222,20 @@ function writeReport(flags: Flags, { run, group, violations }: Outcome): void {
   }
   writeFileSync(join(folder, 'run.json'), `${JSON.stringify(report, null, 2)}\n`)
   writeFileSync(join(folder, 'history.jsonl'), serialize(entries))
-  const title = `Real nodes, seed ${seed}, commit ${report.commit}`
-  writeFileSync(
-    join(folder, 'report.html'),
-    reportPage({ title, history: entries, violations: violations.slice(0, SHOWN) }),
-  )
+  const lines = violations.map(({ checker, message }) => `${checker}: ${message}\n`)
+  writeFileSync(join(folder, 'violations.txt'), lines.join(''))
+  const title = `${counted(flags.nodes, 'real node')}, seed ${seed}, commit ${report.commit}`
+  const command = commandOf(flags)
+  writeFileSync(join(folder, 'report.html'), reportPage({ ...evidence, title, command }))
   for (const [at, node] of group.nodes.entries()) {
     if (existsSync(node.logFile)) copyFileSync(node.logFile, join(folder, `node-${at + 1}.log`))
   }
+}
+
+/** Returns the command that repeats this one run, even if it is part of a preset. */
+function commandOf({ words, seed }: Flags): string {
+  const own = words.join(' ').replaceAll(/ ?--(preset|parallel|only|seed|out)[ =]\S+/g, '')
+  return `npm run chaos:cluster -- ${`${own} --seed ${seed}`.trim()}`
 }
 
 function recordsOf(run: ClusterRun): { batches: number; records: number } {
@@ -212,16 +244,14 @@ function recordsOf(run: ClusterRun): { batches: number; records: number } {
   return { batches: sends.length, records }
 }
 
-function summary(run: ClusterRun): string {
-  const { batches, records } = recordsOf(run)
-  const counts = new Map<string, number>()
-  for (const { name } of run.schedule) counts.set(name, (counts.get(name) ?? 0) + 1)
-  const faults = [...counts].map(([name, count]) => `${count} x ${name}`).join(', ')
-  const recoveryMs = run.schedule.map(({ wholeAfterMs }) => wholeAfterMs ?? 0)
-  const longest = Math.max(0, ...recoveryMs)
+function recoveryLines({ recorder: { entries }, schedule }: ClusterRun): string {
+  const endMs = endOfLoad(entries)
+  const partitions = [...writesByPartition(entries).values()]
+  const gap = longestOf(partitions.flatMap((writes) => gapsOf(writes, endMs)))
+  const syncMs = Math.max(0, ...schedule.map(({ wholeAfterMs }) => wholeAfterMs ?? Infinity))
   return (
-    `${faults}; ${records} records acknowledged in ${batches} batches; ` +
-    `all replicas back in sync within ${longest} ms`
+    `Longest gap in the acknowledgements of a partition: ${gap ? duration(lengthOf(gap)) : 'none'}\n` +
+    `Longest time from the end of a fault to full ISRs: ${syncMs < Infinity ? duration(syncMs) : 'unknown'}`
   )
 }
 
@@ -249,7 +279,7 @@ async function play(flags: Flags): Promise<Played> {
   })
   const names = flags.faults.map(({ name }) => name).join(', ')
   print(`seed ${flags.seed}, ${flags.nodes} nodes, up to ${flags.minutes} min, faults: ${names}`)
-  const violations: Violation[] = []
+  const failures: Violation[] = []
   let heartbeat: NodeJS.Timeout | undefined
   try {
     const disks = makeDisks(group, flags)
@@ -262,23 +292,20 @@ async function play(flags: Flags): Promise<Played> {
     const run: ClusterRun = new ClusterRun(group, { ...flags, disks, onProgress })
     try {
       await run.play()
-      print('checking the history')
-      const expiry = groupExpiry(Number(RETENTION['offsets.retention.check.interval.ms']))
-      violations.push(...checkAll([expiry, ...run.recorder.entries]))
       if (run.schedule.length === 0) {
         const message = 'no fault was injected; raise --minutes, or check --nodes and --targets'
-        violations.push({ checker: 'run', message })
+        failures.push({ checker: 'run', message })
       }
-      const { summary: throughput, violations: late } = lagging(run.recorder.entries)
-      if (throughput !== '') print(throughput)
-      // The throughput ratio is only meaningful when no other kind of fault was injected.
-      if (flags.faults.every(({ name }) => name in LASTING_FAULTS)) violations.push(...late)
     } catch (error) {
-      const message = stackOf(error)
-      violations.push({ checker: 'run', message })
+      failures.push({ checker: 'run', message: stackOf(error) })
     }
-    print(summary(run))
-    writeReport(flags, { run, group, violations })
+    clearInterval(heartbeat)
+    print('checking the history')
+    const evidence = check(flags, run, failures)
+    const { violations } = evidence
+    print(summaryText(summarize(evidence)))
+    print(recoveryLines(run))
+    writeReport(flags, { run, group, evidence })
     await run.close()
     for (const { checker, message } of violations.slice(0, SHOWN)) {
       print(`FAIL seed ${flags.seed} ${checker}: ${message}`)

@@ -28,6 +28,8 @@ export interface ClusterFault {
   readonly about: string
   /** The capability that a tier 1 fault requires of the machine. */
   readonly needs?: Ability
+  /** True if writes may stop during the fault, however many nodes the cluster has. */
+  readonly isOutage?: boolean
   readonly inflict: (stage: Stage) => Promise<void>
 }
 

@@ -1,6 +1,7 @@
 /*
  * The entry point of `npm run chaos`, which runs a simulated cluster under faults. See USAGE.
  *
+ * It prints a line for each seed, and then the faults and the guarantees of all seeds together.
  * Each failure prints one line with the seed, the commit and the violated guarantee, and writes a
  * directory with the plan, history and logs. `--seed S` runs one seed twice, compares the trace
  * hashes, shrinks the plan if it fails, and writes the directory even if it passes.
@@ -12,13 +13,17 @@ import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { reduceCompilerWork } from '../../base/testing/compiler-flags.ts'
 import { checkedArgs, NOT_NEGATIVE, POSITIVE, whole } from '../../base/testing/flags.ts'
+import type { Evidence } from '../checkers/guarantees.ts'
 import { serialize } from '../checkers/history.ts'
+import { counted, duration, number } from '../report/format.ts'
+import { reportPage } from '../report/page.ts'
+import { combine, type Summary, summarize, summaryText, totalOf } from '../report/summary.ts'
+import { withoutLost } from './faults/disaster.ts'
 import { ACT_NAMES, type ActName } from './faults/operator-actions.ts'
 import { missedIn, reachedIn } from './observers/coverage-goals.ts'
 import { loadBuild } from './runner/builds.ts'
 import { PACE_NAMES, paceNamed } from './runner/paces.ts'
 import { FAULT_NAMES, type Plan } from './runner/plan.ts'
-import { reportPage } from './runner/report.ts'
 import { describePlan, planOfSeed } from './runner/run-seed.ts'
 import { shrink } from './runner/shrink.ts'
 import { type RunResult, runPlan as runWhole } from './runner/sim-run.ts'
@@ -26,8 +31,6 @@ import { SimThread } from './runner/threads.ts'
 
 const HOUR_MS = 3_600_000
 const DEFAULT_SEEDS = 20
-/** The time between two progress lines. */
-const PROGRESS_MS = 5000
 
 const USAGE = `Usage: npm run chaos -- [OPTION]...
 
@@ -56,7 +59,7 @@ Checks and output:
   --shrink N            Spend at most N runs on shrinking a failing plan (default: 200)
   --parallel N          Run N seeds concurrently (default: the number of cores)
   --out DIR             Write plans, logs and reports to DIR (default: dist/chaos)
-  --verbose             Print each seed, and the faults and code paths that were not exercised
+  --verbose             Print each plan, the speed, and the faults and code paths not exercised
   --help                Print this help
 
 Faults:
@@ -193,6 +196,24 @@ function commit(): string {
   }
 }
 
+function evidenceOf({ plan, history, violations, observed }: RunResult): Evidence {
+  return { history: withoutLost(history, plan.topics), violations, observed }
+}
+
+function seedLine({ plan, virtualMs, violations }: RunResult, { faults, writes }: Summary): string {
+  const column = (count: number, width: number, noun: string) =>
+    `${number(count).padStart(width)} ${noun}${count === 1 ? ' ' : 's'}`
+  return [
+    `seed ${String(plan.seed).padEnd(4)}`,
+    violations.length === 0 ? 'passed' : 'FAILED',
+    column(plan.nodes, 1, 'node'),
+    column(plan.actors.length, 2, 'client'),
+    duration(virtualMs).padStart(7),
+    column(totalOf(faults), 3, 'fault'),
+    `${column(writes.acknowledged, 7, 'record')} acknowledged`,
+  ].join('  ')
+}
+
 /** Writes a run's plan, history, logs and report to a directory, and returns its path. */
 function saveRun(result: RunResult): string {
   const { plan, violations, traceHash } = result
@@ -207,9 +228,14 @@ function saveRun(result: RunResult): string {
     join(folder, 'violations.txt'),
     violations.map(({ checker, message }) => `${checker}: ${message}\n`).join(''),
   )
-  const title = `seed ${plan.seed}: ${describePlan(plan)}`
-  const { history } = result
-  writeFileSync(join(folder, 'report.html'), reportPage({ title, history, violations }))
+  const beside = values.beside === undefined ? '' : ` --beside ${values.beside}`
+  const page = reportPage({
+    ...evidenceOf(result),
+    recorded: result.history,
+    title: `${counted(plan.nodes, 'simulated node')}, seed ${plan.seed}, commit ${run.commit}`,
+    command: `npm run chaos -- --plan ${join(folder, 'plan.json')}${beside}`,
+  })
+  writeFileSync(join(folder, 'report.html'), page)
   return folder
 }
 
@@ -220,7 +246,7 @@ function report(result: RunResult): void {
   const summary = first?.message.split('\n')[0]?.slice(0, 200)
   print(
     `FAIL seed ${plan.seed} commit ${commit()} ${first?.checker}: ${summary} [violations: ` +
-      `${violations.length}, details in ${folder}]`,
+      `${violations.length}, see ${join(folder, 'report.html')}]`,
   )
 }
 
@@ -231,6 +257,11 @@ function describeNondeterminism({ plan, traceHash }: RunResult, again: RunResult
   )
 }
 
+/** Ranks runs by their rate of records. Fewer than three nodes have no failover to show. */
+function busyness({ plan, acknowledged, virtualMs }: RunResult): number {
+  return plan.nodes < 3 ? 0 : acknowledged / virtualMs
+}
+
 /** Accumulates the results of a series of seeds. */
 class Tally {
   readonly reached = new Set<string>()
@@ -238,12 +269,16 @@ class Tally {
   seeds = 0
   virtualMs = 0
   #events = 0
-  #acknowledged = 0
+  summary: Summary | undefined
+  /** The run whose report is written as an example. */
+  busiest: RunResult | undefined
   readonly #startedMs = cpuMs()
 
-  add(result: RunResult): void {
+  add(result: RunResult, summary: Summary): void {
     this.seeds++
-    this.#acknowledged += result.acknowledged
+    this.summary = this.summary === undefined ? summary : combine(this.summary, summary)
+    if (this.busiest === undefined || busyness(result) > busyness(this.busiest))
+      this.busiest = result
     this.addTime(result)
     for (const name of reachedIn(result)) this.reached.add(name)
     if (result.violations.length > 0) this.failedSeeds.add(result.plan.seed)
@@ -258,16 +293,11 @@ class Tally {
     this.#events += eventCount
   }
 
-  line(): string {
+  speed(): string {
     const realMs = cpuMs() - this.#startedMs
     const ratio = (this.virtualMs / realMs).toFixed(0)
     const cost = ((realMs * 1000) / this.#events).toFixed(1)
-    return (
-      `${this.seeds} seeds, ${this.failures} failures, ` +
-      `${(this.virtualMs / HOUR_MS).toFixed(2)} virtual hours, ` +
-      `${this.#acknowledged} records acknowledged, ${ratio} x real time on one core, ` +
-      `${cost} us per event`
-    )
+    return `Speed: ${ratio} x real time on one core, ${cost} us per event`
   }
 }
 
@@ -309,7 +339,6 @@ async function runSeeds(): Promise<number> {
   const count = Number.isFinite(seeds) || Number.isFinite(hours) ? seeds : DEFAULT_SEEDS
   const tally = new Tally()
   let begun = 0
-  let lastProgressMs = performance.now()
   process.stderr.write(`Simulating from seed ${from}\n`)
   const isOver = () =>
     begun >= count ||
@@ -319,7 +348,9 @@ async function runSeeds(): Promise<number> {
     while (!isOver()) {
       const result = await runPlan(planOf(from + begun++), play)
       const { plan, traceHash, violations } = result
-      tally.add(result)
+      const summary = summarize(evidenceOf(result))
+      tally.add(result, summary)
+      print(seedLine(result, summary))
       if (values.verbose) print(`seed ${plan.seed} ${traceHash} ${describePlan(plan)}`)
       if (violations.length > 0) report(result)
       if (values.twice) {
@@ -330,12 +361,15 @@ async function runSeeds(): Promise<number> {
           print(describeNondeterminism(result, again))
         }
       }
-      if (performance.now() - lastProgressMs < PROGRESS_MS) continue
-      print(tally.line())
-      lastProgressMs = performance.now()
     }
   })
-  print(tally.line())
+  print(summaryText(tally.summary!))
+  print(`Simulated time: ${duration(tally.virtualMs)}`)
+  if (values.verbose) print(tally.speed())
+  if (tally.failures === 0) {
+    const page = join(saveRun(tally.busiest!), 'report.html')
+    print(`Report of one seed: ${page} (--seed S writes another)`)
+  }
   const missed = missedIn(tally.reached)
   if (missed.length > 0 && (values.coverage || values.verbose)) {
     print(`Faults and code paths that no seed exercised: ${missed.join(', ')}`)
@@ -362,9 +396,10 @@ async function runOne(plan: Plan): Promise<number> {
     `seed ${plan.seed} ${result.traceHash} ${describePlan(plan)}, ${result.acknowledged} records ` +
       `acknowledged, ${result.eventCount} events, ${ratio.toFixed(0)} x real time on one core`,
   )
+  print(summaryText(summarize(evidenceOf(result))))
   if (!isSame) print(describeNondeterminism(result, again))
   if (result.violations.length > 0) report(result)
-  else print(`The history and logs are in ${saveRun(result)}`)
+  else print(`Report, next to the history and logs: ${join(saveRun(result), 'report.html')}`)
   for (const { checker, message } of result.violations.slice(0, 10)) print(`${checker}: ${message}`)
   if (result.violations.length > 0 && Number(values.shrink) > 0) await shrinkFailure(result)
   const isPassed = isSame && result.violations.length === 0

@@ -129,6 +129,7 @@ export class StoreRun {
       try {
         for (const one of await sim.complete(this.#restore(twin, id), RESTORE_LIMIT_MS)) {
           const backup = { id, startMs, cutMs: this.watch.cutMs(id) }
+          this.#cluster.countCheck('wrong-restore')
           violations.push(...wrongRestore(this.#recorder.entries, backup, one))
         }
       } catch (error) {

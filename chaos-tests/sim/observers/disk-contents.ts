@@ -117,6 +117,7 @@ export function undurableAck(
   },
   wanted: number,
 ): Violation | undefined {
+  cluster.countCheck('ack-not-durable')
   const holders = cluster.nodes.filter((node) => isDurable(node, ack, ack.from, ack.to))
   if (holders.length >= wanted) return undefined
   const on = holders.map(({ name }) => name).join(', ') || 'no disk'

@@ -159,6 +159,7 @@ export class InSync {
     const shown = this.#watermarksOf(one)[one.index]
     const { logEndOffset: endOffset } = one
     if (one.state === 'failed') return
+    if (shown !== undefined) this.#cluster.countCheck('in-sync-behind')
     const isBehind = shown !== undefined && endOffset < shown.highWatermark
     if (this.#isExcused(node, one, partition, isBehind) || !isBehind) return
     const sign = `${one.topicId}/${one.index} ${node} ${endOffset}`

@@ -47,7 +47,9 @@ export class IntegrityWatch {
         .map(({ epoch, startOffset }) => `${epoch}@${Math.max(startOffset, fromOffset)}`)
         .join(' '),
     )
-    if (fromOffset >= toOffset || own === expected) return
+    if (fromOffset >= toOffset) return
+    this.#cluster.countCheck('integrity')
+    if (own === expected) return
     const place = `${topic}-${index} at ${this.#cluster.nowMs} ms`
     this.#differences.push(`${place}: node ${id} has the epochs ${own}, its leader ${expected}`)
   }

@@ -24,6 +24,7 @@ export class StoreWatch {
   constructor(cluster: SimCluster, retentionMs: number) {
     this.#bucket = cluster.sim.bucket(STORE)
     this.#bucket.onDelete = (key) => {
+      cluster.countCheck('deleted-object')
       const isSummary = key.startsWith(`backups/${this.#namespace}/`)
       const reason = isSummary && retentionMs < 0 ? 'its retention' : this.#userOf(key)
       if (reason === undefined) return

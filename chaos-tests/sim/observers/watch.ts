@@ -45,6 +45,7 @@ export class Watch {
     this.integrity = new IntegrityWatch(cluster)
     this.#memory = new MemoryWatch(cluster, recorder)
     cluster.onStarted = ({ id }, running) => {
+      cluster.countCheck('crash')
       this.inSync.follow(running)
       const { quorum } = running
       quorum.onLeadership((leads, epoch) => {

@@ -138,6 +138,7 @@ const SETTLED_US = 50_000
 export class SimCluster {
   readonly sim: SimWorld
   readonly nodes: readonly SimNode[]
+  readonly observed: Record<string, number> = {}
   readonly crashes: Crash[] = []
   readonly leaks: Leak[] = []
   /** Network latency when no fault is active. */
@@ -349,9 +350,15 @@ export class SimCluster {
     this.sim.scheduler.after(graceMs * 1000, 'grace', end)
   }
 
+  /** Counts one check for violations with this code, so that the report can show it. */
+  countCheck(code: string): void {
+    this.observed[code] = (this.observed[code] ?? 0) + 1
+  }
+
   /** Records any timers, connections, streams or files that a stopped node still holds. */
   #checkForLeaks(node: SimNode, boots: number): void {
     if (node.boots !== boots || !node.host.isRunning) return
+    this.countCheck('leak')
     const holdings = node.host.holdings()
     if (holdings.length > 0) this.leaks.push({ node: node.id, atMs: this.nowMs, holdings })
   }

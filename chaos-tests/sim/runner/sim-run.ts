@@ -9,6 +9,7 @@ import { hashText, SimRandom } from '../../../base/sim/random.ts'
 import type { SimHost } from '../../../base/sim/world.ts'
 import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import { checkAll } from '../../checkers/all.ts'
+import type { Observed } from '../../checkers/guarantees.ts'
 import {
   type Entry,
   type Fault,
@@ -74,6 +75,7 @@ const FINALE_LIMIT_MS = 60_000
 
 export interface RunResult {
   readonly plan: Plan
+  readonly observed: Observed
   readonly violations: readonly Violation[]
   readonly history: readonly Entry[]
   readonly traceHash: string
@@ -213,6 +215,7 @@ class SimRun {
       plan: this.#plan,
       violations: [...this.#violations, ...checkAll(withoutLost(history, this.#plan.topics))],
       history,
+      observed: this.#cluster.observed,
       traceHash: sim.traceHash(),
       virtualMs: this.#cluster.nowMs,
       eventCount: sim.scheduler.eventCount,

@@ -3,7 +3,7 @@
  * named in the violation's message. If there are none, they are the operations on the partition and
  * offsets named in the message.
  */
-import type { Entry, History, Violation } from '../../checkers/history.ts'
+import type { Entry, History, Violation } from '../checkers/history.ts'
 
 const SHOWN_MAX = 40
 /** Number of records to show on each side of a matching record. */

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { Poll, Send } from '../../checkers/history.ts'
+import type { Poll, Send } from '../checkers/history.ts'
 import { relatedOperations } from './related-operations.ts'
 
 const send = (values: readonly string[], offset: number): Send => ({
@@ -33,7 +33,7 @@ const poll: Poll = {
 const history = [send(['p:0', 'p:1'], 0), send(['p:2'], 2), send(['p:3'], 3), poll]
 const of = (message: string) => relatedOperations(history, { checker: 'lost-write', message })
 
-describe('chaos-tests/sim/runner/related-operations', () => {
+describe('chaos-tests/report/related-operations', () => {
   it('returns the send and poll of a value named in the message, with neighbouring records', () => {
     const [first, second, ...more] = of('t-0: p:2 was acknowledged at 2 (1 to 2 ms) and is gone')
     assert.deepEqual(first, history[1])
