@@ -61,6 +61,13 @@ const DEAF = 'deaf'
 /** Matches the faults that end processes. */
 const ENDING = /^(kill|power-loss|restart|rolling-restart|upgrade|wipe|unreadable-ends)/
 
+/** The faults that ignore their target node, and what they affect instead. */
+const UNTARGETED = [
+  [/^(kill-all|power-loss-all|rolling-restart|unreadable-ends)$/, 'all'],
+  [/^(split|bandwidth|slow-links|jitter|loss)$/, 'the network'],
+  [/^(client-crash|client-pause|half-open|slow-reader)$/, 'a client'],
+] as const
+
 export class Faults {
   readonly #cluster: SimCluster
   readonly #clients: ClientMachines
@@ -88,10 +95,11 @@ export class Faults {
     const isWorkedOn = this.#cluster.nodes.some(({ isInRepair }) => isInRepair)
     if (isWorkedOn && ENDING.test(step.name)) return 'no node (skipped during a repair)'
     const undo = this.#apply(step, node)
-    if (undo === undefined) return node.name
+    const target = UNTARGETED.find(([names]) => names.test(step.name))?.[1] ?? node.name
+    if (undo === undefined) return target
     this.#active.add(undo)
     this.#cluster.sim.scheduler.after(step.forMs * 1000, 'fault ends', () => this.#undo(undo))
-    return node.name
+    return target
   }
 
   /** Registers an undo function that only `healAll` runs. */
