@@ -249,9 +249,10 @@ function recoveryLines({ recorder: { entries }, schedule }: ClusterRun): string 
   const partitions = [...writesByPartition(entries).values()]
   const gap = longestOf(partitions.flatMap((writes) => gapsOf(writes, endMs)))
   const syncMs = Math.max(0, ...schedule.map(({ wholeAfterMs }) => wholeAfterMs ?? Infinity))
+  const syncTime = syncMs < Infinity ? duration(syncMs) : 'unknown'
   return (
-    `Longest gap in the acknowledgements of a partition: ${gap ? duration(lengthOf(gap)) : 'none'}\n` +
-    `Longest time from the end of a fault to full ISRs: ${syncMs < Infinity ? duration(syncMs) : 'unknown'}`
+    `Longest gap in the writes of a partition: ${gap ? duration(lengthOf(gap)) : 'none'}\n` +
+    `Longest time from the end of a fault to full ISRs: ${syncTime}`
   )
 }
 

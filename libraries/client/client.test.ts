@@ -162,7 +162,7 @@ function consumeTests(): void {
 }
 
 function failureTests(): void {
-  it('doubles a backoff of 100 ms, and dead-letters the record after its last attempt', async () => {
+  it('doubles a backoff of 100 ms, and dead-letters after the last attempt', async () => {
     append('aa')
     await consume({ attempts: 4, deadLetter: 'dlq' }, failAt(0))
     await run(2000)
@@ -184,7 +184,7 @@ function failureTests(): void {
     assert.deepEqual(seen, [0, 0])
   })
 
-  it('stops at a failed record without a dead-letter topic, and commits those before it', async () => {
+  it('stops at a failure without a dead-letter topic, and commits up to it', async () => {
     append('abc')
     const { done } = await consume({}, failAt(1))
     await assert.rejects(complete(done), ProcessingError)
@@ -208,7 +208,7 @@ function failureTests(): void {
     assert.deepEqual([broker.values('dlq'), broker.committed], [['1'], 3])
   })
 
-  it('aborts an attempt at its timeout, and waits closeTimeout for it before the retry', async () => {
+  it('aborts an attempt at its timeout, and waits closeTimeout before the retry', async () => {
     const signals: AbortSignal[] = []
     append('a')
     await consume(

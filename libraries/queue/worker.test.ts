@@ -82,7 +82,7 @@ function outcomeTests(): void {
   })
 
   for (const attempts of [1, 2, undefined, 25]) {
-    it(`dead-letters a job at exactly the last of ${attempts ?? 'the default 5'} attempts`, async () => {
+    it(`dead-letters a job at the last of ${attempts ?? 'the default 5'} attempts`, async () => {
       const earlier = Array.from({ length: (attempts ?? 5) - 1 }, (_, at) => at + 1)
       add(...earlier, earlier.length + 1)
       await work(attempts === undefined ? {} : { attempts }, fail)
@@ -216,7 +216,7 @@ function lockTests(): void {
 }
 
 function stopTests(): void {
-  it('waits closeTimeout for its jobs, then aborts and releases them without an attempt', async () => {
+  it('waits closeTimeout for its jobs, then aborts and postpones them', async () => {
     add(1, 1, 1)
     await work({ concurrency: 2 }, (job) => broker.sleep(job === 0 ? 1100 : 1300))
     await complete(worker.close())
