@@ -64,6 +64,8 @@ interface Node {
 class Nodes {
   readonly scheduler = new Scheduler()
   readonly nodes = new Map<number, Node>()
+  /** The number of timers and turns that the drivers have requested. */
+  wakeups = 0
   readonly fatal: unknown[] = []
   /** Returns true for messages that should be dropped. */
   isLost: (message: Message) => boolean = () => false
@@ -90,8 +92,14 @@ class Nodes {
       clock: {
         nowMs: () => clock.nowMs(),
         monotonicMs: () => clock.monotonicMs() + this.#spentMs,
-        after: (delayMs, run) => clock.after(delayMs, run),
-        soon: (run) => clock.soon(run),
+        after: (delayMs, run) => {
+          this.wakeups++
+          return clock.after(delayMs, run)
+        },
+        soon: (run) => {
+          this.wakeups++
+          clock.soon(run)
+        },
       },
       random: this.#random.split(`${id}`),
       logger: SILENT,
@@ -497,4 +505,128 @@ describe('raft/driver', () => {
     await nodes.scheduler.complete(nodes.propose(leader, 'a'))
     await nodes.stop()
   })
+
+  it('ignores every event once it has stopped', async () => {
+    const nodes = new Nodes([1, 2, 3])
+    const { leaderId } = (await nodes.start()).driver.status
+    await nodes.scheduler.runFor(200)
+    for (const { driver, leaders, storage } of nodes.nodes.values()) {
+      driver.peerIsUp()
+      void driver.stop()
+      const observe = () => [
+        driver.status,
+        leaders.length,
+        storage.startOffset,
+        driver.probe.messagesSent,
+      ]
+      const before = observe()
+      await nodes.scheduler.runFor(5000)
+      const { wakeups } = nodes
+      driver.start()
+      driver.peerIsUp(leaderId)
+      driver.peerIsDead(leaderId)
+      driver.dropBefore(1)
+      await driver.stop()
+      await assert.rejects(driver.readIndex(100), NotLeading)
+      await assert.rejects(driver.whenApplied(0, 100), NotLeading)
+      await assert.rejects(
+        driver.propose(1, () => Buffer.from('a')),
+        NotLeading,
+      )
+      await assert.rejects(driver.changeVoters([memberOf(1)]), NotLeading)
+      assert.deepEqual(observe(), before)
+      assert.equal(nodes.wakeups, wakeups)
+    }
+  })
+
+  it('ignores the result of an fsync that ends after a stop', async () => {
+    for (const failure of [undefined, new StorageError('EIO', 'log', 'sync')]) {
+      const nodes = new Nodes([1])
+      const leader = await nodes.start()
+      const { commit } = leader.driver.status
+      const rejected = assert.rejects(nodes.propose(leader, 'a'), NotLeading)
+      await nodes.scheduler.runUntil(() => leader.storage.underWay > 0, 10)
+      leader.storage.failure = failure
+      await nodes.stop()
+      await rejected
+      assert.deepEqual([leader.driver.status.commit, nodes.fatal], [commit, []])
+    }
+  })
+
+  it('resolves a proposal or a wait only once its own offset is applied', async () => {
+    const nodes = new Nodes([1])
+    const leader = await nodes.start()
+    const { driver } = leader
+    await driver.whenApplied(driver.status.applied, 0)
+    const checks: Promise<void>[] = []
+    for (const text of 'abcde') {
+      const check = () => assert.ok(leader.applied.includes(text), text)
+      checks.push(nodes.propose(leader, text).then(check))
+      checks.push(driver.whenApplied(driver.status.endOffset, 100).then(check))
+      await nodes.scheduler.runFor(0.6)
+    }
+    await nodes.scheduler.complete(Promise.all(checks))
+    await nodes.stop()
+  })
+
+  it('handles a burst of proposals in one turn, without a new timer', async () => {
+    const nodes = new Nodes([1])
+    const leader = await nodes.start()
+    const { wakeups } = nodes
+    await nodes.scheduler.complete(Promise.all([...'abc'].map((one) => nodes.propose(leader, one))))
+    assert.equal(nodes.wakeups - wakeups, 1)
+    await nodes.stop()
+  })
+
+  it('survives repeated messages, and measures each round trip once', async () => {
+    const nodes = new Nodes([1, 2, 3])
+    const history: Message[] = []
+    nodes.isLost = (message) => history.push(message) < 0
+    const leader = await nodes.start()
+    const follower = [...nodes.nodes.values()].find((node) => node !== leader)!
+    await nodes.scheduler.complete(follower.driver.readIndex(1000))
+    await nodes.scheduler.runFor(10)
+    const measured = () =>
+      [...leader.driver.probe.roundTrips.values()].map(({ counts }) => [...counts])
+    const before = measured()
+    for (const message of history.filter(({ type }) => type !== 'read'))
+      nodes.get(message.to).driver.receive(message)
+    await nodes.scheduler.complete(nodes.propose(leader, 'a'))
+    assert.deepEqual([nodes.fatal, measured(), follower.driver.replicas()], [[], before, []])
+    await nodes.stop()
+  })
+
+  it('drops only whole entries from the start of the log', async () => {
+    const nodes = new Nodes([1])
+    const { driver, storage } = await nodes.start()
+    await nodes.scheduler.complete(driver.propose(3, () => Buffer.from('abc')))
+    storage.takeSnapshot(4, driver.membershipAt(4), Buffer.from('state'))
+    const drops: number[] = []
+    const drop = storage.dropBefore.bind(storage)
+    storage.dropBefore = (offset) => {
+      drops.push(offset)
+      drop(offset)
+    }
+    for (const offset of [2, 3, 0, 4, 2]) driver.dropBefore(offset)
+    assert.deepEqual([drops, driver.status.startOffset], [[1, 4], 4])
+    await nodes.stop()
+  })
+
+  for (const operation of ['append', 'receive'] as const) {
+    it(`does not take an I/O error in ${operation} for a full disk`, async () => {
+      const nodes = new Nodes([1])
+      const { driver, storage } = await nodes.start()
+      storage.takeSnapshot(1, driver.membershipAt(1), Buffer.from('state'))
+      if (operation === 'receive') driver.dropBefore(1)
+      const learner = nodes.add(2, [1])
+      const failure = new StorageError('EIO', 'log', 'write')
+      learner.storage[operation] = () => {
+        throw failure
+      }
+      learner.driver.start()
+      await nodes.scheduler.runFor(500)
+      assert.deepEqual(nodes.fatal, [failure])
+      await nodes.stop()
+    })
+  }
 })

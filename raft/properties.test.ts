@@ -1,6 +1,6 @@
 /**
  * Property tests with random schedules. The checker's invariants must hold after every step,
- * despite lost, duplicated and delayed messages, crashes, and wiped or full disks. Once the faults
+ * despite lost, duplicated, delayed and stale messages, crashes, and full disks. Once the faults
  * are healed, all members must converge and make progress.
  */
 import assert from 'node:assert/strict'
@@ -11,11 +11,14 @@ import { Group, memberOf } from './testing/group.ts'
 type Act =
   | { readonly kind: 'deliver'; readonly at: number }
   | { readonly kind: 'lose'; readonly at: number }
-  | { readonly kind: 'double'; readonly at: number }
+  | { readonly kind: 'double' | 'repeat'; readonly at: number }
   | { readonly kind: 'flush'; readonly count: number }
   | { readonly kind: 'elapse'; readonly ms: number }
   | { readonly kind: 'propose' | 'restart' | 'stop' | 'hold' | 'store'; readonly id: number }
-  | { readonly kind: 'read' | 'snapshot' | 'full' | 'room' | 'dead'; readonly id: number }
+  | {
+      readonly kind: 'read' | 'snapshot' | 'full' | 'room' | 'dead' | 'campaign'
+      readonly id: number
+    }
   | { readonly kind: 'transfer' | 'cut'; readonly id: number; readonly other: number }
   | { readonly kind: 'heal' }
   | { readonly kind: 'change'; readonly id: number; readonly voters: number }
@@ -28,6 +31,7 @@ const at = fc.nat(200)
 const act: fc.Arbitrary<Act> = fc.oneof(
   { weight: 12, arbitrary: fc.record({ kind: fc.constant('deliver' as const), at }) },
   { weight: 10, arbitrary: fc.record({ kind: fc.constant('flush' as const), count: fc.nat(20) }) },
+  { weight: 4, arbitrary: fc.record({ kind: fc.constant('repeat' as const), at }) },
   { weight: 2, arbitrary: fc.record({ kind: fc.constantFrom('lose', 'double'), at }) },
   {
     weight: 6,
@@ -53,6 +57,7 @@ const act: fc.Arbitrary<Act> = fc.oneof(
         'full',
         'room',
         'dead',
+        'campaign',
       ),
       id: anId,
     }),
@@ -80,6 +85,8 @@ const act: fc.Arbitrary<Act> = fc.oneof(
 class Run {
   readonly group: Group
   #proposed = 0
+  /** For each read, the end of the entries that were committed before it began. */
+  readonly #readFloors: number[] = []
 
   constructor(isBootstrap: boolean) {
     const timing = { snapshotPartBytes: 4, messageBytes: 4, windowMessages: 3, cacheBytes: 20 }
@@ -94,30 +101,38 @@ class Run {
       for (let count = one.count; count > 0 && group.network.length > 0; count--) {
         group.step(group.network.shift()!)
       }
-    } else if (one.kind === 'deliver' || one.kind === 'lose' || one.kind === 'double') {
+    } else if ('at' in one) {
       this.#message(one.kind, one.at)
     } else if (one.kind === 'restart') group.restart(one.id)
     else if (group.members.has(one.id)) this.#member(one)
     // The trace is only for debugging.
     group.trace.length = 0
+    for (const { id, core, reads } of group.members.values()) {
+      group.checker.checkElection(id, core)
+      for (const { context, offset } of reads.splice(0)) {
+        assert.ok(offset === -1 || offset >= this.#readFloors[context]!, `read on ${id} is stale`)
+      }
+    }
   }
 
-  #message(kind: 'deliver' | 'lose' | 'double', where: number): void {
-    const { network } = this.group
+  #message(kind: 'deliver' | 'lose' | 'double' | 'repeat', where: number): void {
+    const network = kind === 'repeat' ? this.group.history : this.group.network
     if (network.length === 0) return
     const at = where % network.length
-    const message = kind === 'double' ? network[at]! : network.splice(at, 1)[0]!
+    const message =
+      kind === 'double' || kind === 'repeat' ? network[at]! : network.splice(at, 1)[0]!
     if (kind !== 'lose') this.group.step(message)
   }
 
-  #member(
-    one: Exclude<Act, { kind: 'heal' | 'elapse' | 'flush' | 'deliver' | 'lose' | 'double' }>,
-  ) {
+  #member(one: Extract<Act, { id: number }>) {
     const { group } = this
     const { id } = one
     switch (one.kind) {
       case 'propose':
         group.propose(id, `${++this.#proposed}`)
+        break
+      case 'campaign':
+        group.campaign(id)
         break
       case 'stop':
         group.stop(id)
@@ -129,7 +144,9 @@ class Run {
         group.act(id, (member) => member.store())
         break
       case 'read':
-        group.act(id, ({ core }) => core.readIndex(1))
+        group.act(id, ({ core }) =>
+          core.readIndex(this.#readFloors.push(group.checker.committedEnd) - 1),
+        )
         break
       case 'snapshot':
         this.#snapshot(id)

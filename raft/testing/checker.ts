@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import type { RaftCore } from '../core.ts'
 import { type Entry, endOf } from '../messages.ts'
+import type { Vote } from '../storage.ts'
 
 interface Known {
   readonly text: string
@@ -23,6 +24,25 @@ export class Checker {
   readonly #commits = new Map<RaftCore, number>()
   readonly #terms = new Map<RaftCore, number>()
   readonly #checkedEnds = new Map<RaftCore, { term: number; end: number }>()
+  /** The node that each member has durably voted for, by term and member. */
+  readonly #votes = new Map<string, number>()
+
+  get committedEnd(): number {
+    return this.#committedEnd
+  }
+
+  voteSaved(id: number, { term, voted }: Vote): void {
+    if (voted !== undefined) this.#votes.set(`${term}/${id}`, voted.nodeId)
+  }
+
+  /** Asserts that a majority of each voter set has voted for a leader in the leader's own term. */
+  checkElection(id: number, { leader, state: { term } }: RaftCore): void {
+    if (leader === undefined) return
+    for (const voters of [leader.electorate.voters, leader.electorate.outgoing]) {
+      const votes = voters.filter(({ nodeId }) => this.#votes.get(`${term}/${nodeId}`) === id)
+      assert.ok(voters.length === 0 || 2 * votes.length > voters.length, `${id} won term ${term}`)
+    }
+  }
 
   /** Called after every event on a member. */
   check(id: number, core: RaftCore, entries: readonly Entry[]): void {

@@ -67,7 +67,7 @@ class TestMember {
         member: { nodeId: id, directoryId: options.directoryId },
         voters: options.voters,
         mustBeListed: options.mustBeListed,
-        hadRecords: false,
+        hadRecords: options.hadRecords,
         random: new ChosenRandom(options.patience),
         codec: TEXT_CODEC,
         storage,
@@ -143,6 +143,7 @@ class TestMember {
 
   #save(vote: Vote): void {
     this.storage.vote = vote
+    this.#group.checker.voteSaved(this.id, vote)
     this.core.voteSaved(vote)
   }
 
@@ -205,6 +206,7 @@ export interface MemberOptions {
   readonly directoryId: string
   readonly voters: readonly Member[]
   readonly mustBeListed: boolean
+  readonly hadRecords: boolean
   /** The fixed value of the random jitter that is added to timeouts, in milliseconds. */
   readonly patience: number
   readonly timing: Partial<RaftTiming>
@@ -218,6 +220,7 @@ export interface GroupOptions {
   readonly logs?: Readonly<Record<number, readonly number[]>>
   /** If true, the configured voters have no directory IDs, as at the first start of a cluster. */
   readonly isBootstrap?: boolean
+  readonly hadRecords?: boolean
 }
 
 export class Group {
@@ -225,6 +228,8 @@ export class Group {
   readonly members = new Map<number, TestMember>()
   /** The messages in flight, oldest first. */
   network: Message[] = []
+  /** Every message that was ever sent. */
+  readonly history: Message[] = []
   nowMs = 0
   /** Messages and changes of role, as text. */
   readonly trace: string[] = []
@@ -262,6 +267,7 @@ export class Group {
         return { nodeId, directoryId: isBootstrap === true ? '' : directoryOf(nodeId) }
       }),
       mustBeListed: this.#mute.has(id),
+      hadRecords: this.#options.hadRecords ?? false,
       patience: 100 * (id - 1),
       timing: timing ?? {},
     })
@@ -292,6 +298,7 @@ export class Group {
 
   sent(message: Message): void {
     this.network.push(message)
+    this.history.push(message)
   }
 
   cut(one: number, other: number): void {
@@ -375,6 +382,13 @@ export class Group {
     if (isDelivering) this.deliver()
   }
 
+  /** Delivers one message, and returns the messages that the recipient sends because of it. */
+  responsesTo(message: Message): Message[] {
+    const before = this.history.length
+    this.step(message)
+    return this.history.slice(before)
+  }
+
   /** Drops messages that are in flight. */
   drop(isLost: (message: Message) => boolean = () => true): void {
     this.network = this.network.filter((message) => !isLost(message))
@@ -398,12 +412,17 @@ export class Group {
 
   /** Elects a member immediately by sending it a timeout-now message. */
   elect(id: number): TestMember {
-    const { term } = this.get(id).core.state
-    const body = { from: 0, directoryId: 'test', to: id, term } as const
-    this.act(id, ({ core }) => core.step({ ...body, type: 'timeout-now' }))
+    this.campaign(id)
     this.deliver()
     assert.equal(this.get(id).core.role, 'leader', `${id} leads`)
     return this.get(id)
+  }
+
+  /** Makes a member a candidate of the next term, and leaves its vote requests in flight. */
+  campaign(id: number): void {
+    const { term } = this.get(id).core.state
+    const body = { from: 0, directoryId: 'test', to: id, term } as const
+    this.act(id, ({ core }) => core.step({ ...body, type: 'timeout-now' }))
   }
 
   propose(id: number, text: string): string | undefined {
