@@ -8,6 +8,7 @@ import { decodeBatches, encodeBatch } from '../../../base/wire/batch/records.ts'
 import { DEFAULT_LOG_CONFIG } from '../config.ts'
 import type { PartitionLog } from '../partition-log.ts'
 import { LogStore } from '../store/store.ts'
+import { LogFixture, pathOf, TINY } from './testing/log-fixture.ts'
 
 const ROOT = 'data'
 const CONFIG = { ...DEFAULT_LOG_CONFIG, segmentBytes: 1000, retentionMs: -1 }
@@ -149,5 +150,56 @@ describe('storage/log/write/quarantine', () => {
     const copy = await bench.complete(log.upkeep.copyToQuarantine(0, () => true))
     assert.ok(copy!.directory.length - `${ROOT}/`.length <= 255)
     await bench.complete(bench.store.close())
+  })
+
+  it('writes nothing more, and reports no copy, whenever it is cancelled', async () => {
+    const fixture = await LogFixture.of('ab', TINY)
+    // The last step only makes the name of the finished copy durable.
+    const startMs = fixture.world.scheduler.nowMs
+    await fixture.done(fixture.log.upkeep.copyToQuarantine(0, () => true))
+    const steps = fixture.world.scheduler.nowMs - startMs - 1
+    for (let step = 0.5; step < steps; step++) {
+      let isWanted = true
+      const copy = fixture.log.upkeep.copyToQuarantine(0, () => isWanted)
+      await fixture.world.runFor(step)
+      isWanted = false
+      const operations = fixture.heal()
+      assert.equal(await fixture.log.upkeep.copyToQuarantine(0, () => true), undefined)
+      assert.equal(await fixture.done(copy), undefined)
+      assert.deepEqual(
+        operations.filter((one) => !one.startsWith('remove')),
+        [],
+      )
+    }
+  })
+
+  it('accepts a short or unreadable segment only if the copy may be incomplete', async () => {
+    for (const isShort of [true, false]) {
+      const fixture = await LogFixture.of('abc')
+      if (isShort) fixture.disk.shorten(pathOf(0), 100)
+      else fixture.disk.breakSectors(pathOf(0), 0, 4096)
+      const copy = (isLossy: boolean) =>
+        fixture.done(fixture.log.upkeep.copyToQuarantine(0, () => true, isLossy))
+      await assert.rejects(copy(false), { code: 'EIO' })
+      assert.ok(await copy(true))
+    }
+  })
+
+  it('leaves free space for other logs, and fsyncs a segment once', async () => {
+    const fixture = await LogFixture.of('')
+    await fixture.commit('a'.repeat(300_000))
+    const copy = () => fixture.done(fixture.log.upkeep.copyToQuarantine(0, () => true))
+    const operations = fixture.heal()
+    await copy()
+    assert.equal(operations.filter((one) => /^sync .*log$/.test(one)).length, 1)
+    fixture.disk.quotaBytes = 2_000_000
+    await assert.rejects(copy(), { code: 'ENOSPC' })
+  })
+
+  it('keeps retention away from the records that it copies', async () => {
+    const fixture = await LogFixture.of('abc', { ...TINY, retentionMs: 1 })
+    const copy = fixture.log.upkeep.copyToQuarantine(0, () => true)
+    await fixture.done(Promise.all([copy, fixture.maintain(1000)]))
+    assert.equal(fixture.read(), 'abc')
   })
 })

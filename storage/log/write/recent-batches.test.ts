@@ -10,6 +10,7 @@ import { decodeBatches, encodeBatch } from '../../../base/wire/batch/records.ts'
 import { DEFAULT_LOG_CONFIG } from '../config.ts'
 import { AppendOutcome, type PartitionLog, ReadPlan } from '../partition-log.ts'
 import { LogStore } from '../store/store.ts'
+import { LogFixture } from './testing/log-fixture.ts'
 
 const segmentOf = (partition: number) => `/data/t-${partition}/${'0'.repeat(20)}.log`
 const valuesIn = (bytes: Buffer, length = bytes.length) =>
@@ -153,6 +154,31 @@ describe('storage/log/write/recent-batches', () => {
     }
     fixture.disk.killProcess()
     await fixture.restart()
+  })
+
+  it('serves whole batches from memory for as long as the ring has them', async () => {
+    const fixture = await LogFixture.of('', {}, { recentBytes: 2048 })
+    const { recent } = fixture.log
+    const record = { timestampMs: 1, key: null, value: Buffer.from('a') }
+    const batch = encodeBatch([record, record])
+    recent.onCommitted(0)
+    for (let end = 2; end <= 80; end += 2) {
+      fixture.append(batch)
+      fixture.log.write()
+      assert.equal(recent.bytesFrom(end - 2, end, 0), batch.length)
+      assert.deepEqual(
+        [recent.bytesFrom(end - 2, end - 1, 999), recent.bytesFrom(end - 2, 0, 999)],
+        [0, 0],
+      )
+      for (let offset = 0; offset <= end; offset++) {
+        const target = Buffer.alloc(recent.bytesFrom(offset, end, 0))
+        if (target.length === 0) continue
+        assert.equal(recent.copy(offset, target.length, target, 0), offset + 2)
+        assert.equal(Number(target.readBigInt64BE()), offset)
+      }
+    }
+    recent.onCommitted(80)
+    assert.equal(recent.bytesFrom(78, 80, 0), 0)
   })
 
   it('writes the segments when appends pause, and within seconds if they do not', async () => {

@@ -1,0 +1,73 @@
+import assert from 'node:assert/strict'
+import { StorageError } from '../../../base/errors.ts'
+import { JOURNAL_FILES } from './generation.ts'
+import { MANIFEST_FILES } from './manifest.ts'
+import { JournalFixture, segmentPath } from './testing/journal-fixture.ts'
+
+const JOURNAL = `data/${JOURNAL_FILES[0]}`
+
+describe('storage/log/journal: commits', () => {
+  it('grows its file only when little of it is left', async () => {
+    const fixture = await JournalFixture.start()
+    const sizeBytes = fixture.disk.sizeOf(JOURNAL)
+    await fixture.commit('a')
+    assert.equal(fixture.disk.sizeOf(JOURNAL), sizeBytes)
+    await fixture.commit('a'.repeat(sizeBytes / 2))
+    assert.ok(fixture.disk.sizeOf(JOURNAL) > sizeBytes)
+  })
+
+  it('commits if the file cannot grow for lack of space, but not after an I/O error', async () => {
+    for (const code of ['ENOSPC', 'EIO'] as const) {
+      const fixture = await JournalFixture.start()
+      let writes = 0
+      fixture.disk.fault = (operation) => (operation === 'write' && ++writes > 1 ? code : undefined)
+      assert.equal(await fixture.commit('a'.repeat(20_000)), code === 'ENOSPC')
+    }
+  })
+
+  it('limits the size of a frame', async () => {
+    const fixture = await JournalFixture.start()
+    const entries = [fixture.append('a'.repeat(4 << 20)), fixture.append('b')]
+    assert.equal(fixture.journal.waitingLogs, 1)
+    await fixture.world.complete(Promise.all(entries))
+  })
+
+  it('commits nothing once recovery could not find it', async () => {
+    for (const names of [JOURNAL_FILES.slice(0, 1), MANIFEST_FILES]) {
+      const fixture = await JournalFixture.start()
+      for (const name of names) fixture.disk.replace(`data/${name}`, undefined)
+      assert.equal(await fixture.commit('a'), false)
+    }
+  })
+
+  it('backs off after a failure, and warns once', async () => {
+    const fixture = await JournalFixture.start()
+    fixture.fail('sync', '.journal', 'EIO')
+    for (let second = 0; second < 8; second++) {
+      assert.equal(await fixture.commit('a'), false)
+      await fixture.world.runFor(1000)
+    }
+    assert.deepEqual([fixture.probe.journalErrors, fixture.events('journal.failed')], [2, 1])
+  })
+
+  it('keeps its entries at a shutdown if a segment cannot be fsynced', async () => {
+    for (const code of ['ENOSPC', 'EIO'] as const) {
+      const fixture = await JournalFixture.start()
+      await fixture.commit('a')
+      fixture.log.syncJournaled = () => Promise.reject(new StorageError(code, 't-0', 'sync'))
+      assert.equal(await fixture.world.complete(fixture.journal.close()), false)
+      await fixture.recover()
+      assert.equal(String(fixture.disk.peek(segmentPath())), 'a')
+    }
+  })
+
+  it('does not report a programming error as a disk failure', async () => {
+    const fixture = await JournalFixture.start()
+    fixture.disk.fault = () => {
+      throw new TypeError('bug')
+    }
+    await assert.rejects(fixture.world.complete(fixture.journal.close()), TypeError)
+    await assert.rejects(fixture.recover(), TypeError)
+    assert.equal(fixture.events('journal.unreadable'), 0)
+  })
+})

@@ -1,0 +1,139 @@
+import assert from 'node:assert/strict'
+import { TRUNCATION_MARKER } from '../files/names.ts'
+import { BLOCK_BYTES } from '../files/unreadable.ts'
+import { JOURNAL_FILES } from './generation.ts'
+import { MANIFEST_FILES } from './manifest.ts'
+import { JournalFixture, segmentPath } from './testing/journal-fixture.ts'
+
+const JOURNAL = `data/${JOURNAL_FILES[0]}`
+const MARKER = `data/t-0/${TRUNCATION_MARKER}`
+
+type Entries = [text: string, position: number, baseOffset?: number][]
+
+async function journalOf(
+  segments: Record<number, string>,
+  entries: Entries,
+): Promise<JournalFixture> {
+  const fixture = await JournalFixture.start()
+  for (const [base, text] of Object.entries(segments)) await fixture.putSegment(text, Number(base))
+  for (const entry of entries) assert.ok(await fixture.commit(...entry))
+  return fixture
+}
+
+const prepare = ({ world, journal }: JournalFixture) => world.complete(journal.prepare('t-0'))
+
+describe('storage/log/journal/replay', () => {
+  it('never overwrites a segment with a corrupt entry', async () => {
+    const fixture = await journalOf({ 0: 'intact' }, [['intact', 0]])
+    const { disk } = fixture
+    disk.flip(JOURNAL, disk.peek(JOURNAL).indexOf('intact'))
+    await fixture.recover()
+    assert.deepEqual([String(disk.peek(segmentPath())), disk.exists(MARKER)], ['intact', true])
+  })
+
+  it('does not bring back a segment that retention has deleted', async () => {
+    const fixture = await journalOf({ 5: '' }, [
+      ['old', 0],
+      ['new', 0, 5],
+      ['lost', 0, 9],
+    ])
+    await fixture.recover()
+    assert.deepEqual(
+      [0, 5, 9].map((base) => fixture.disk.exists(segmentPath(base))),
+      [false, true, true],
+    )
+  })
+
+  it('keeps a journal that the device cannot read at all', async () => {
+    for (const names of [JOURNAL_FILES.slice(0, 1), MANIFEST_FILES]) {
+      const fixture = await journalOf({}, [['abc', 0]])
+      const { disk, world } = fixture
+      for (const name of names) disk.breakSectors(`data/${name}`, 0, 1 << 20)
+      await assert.rejects(fixture.recover(), { code: 'EIO' })
+      assert.equal(await world.complete(fixture.journal.close()), false)
+      for (const name of names) disk.restoreSectors(`data/${name}`)
+      await fixture.recover()
+      assert.equal(String(disk.peek(segmentPath())), 'abc')
+    }
+  })
+
+  it('quarantines the entries of an outdated journal only if the log lacks them', async () => {
+    for (const [stored, count] of [
+      ['abc', 0],
+      ['abd', 1],
+      ['ab', 1],
+    ] as const) {
+      const fixture = await journalOf({ 0: stored }, [['abc', 0]])
+      fixture.lastRun = 'another run'
+      await fixture.recover()
+      assert.equal(fixture.events('journal.records_quarantined'), count)
+      assert.equal(String(fixture.disk.peek(segmentPath())), stored)
+    }
+  })
+
+  it('keeps the entries while their segment rejects writes', async () => {
+    for (const code of ['EIO', 'EMFILE'] as const) {
+      const fixture = await journalOf({ 0: 'ab' }, [['cd', 2]])
+      fixture.fail('write', 't-0/', code)
+      await fixture.recover()
+      await assert.rejects(prepare(fixture), { code })
+      fixture.fail('write', 't-0/')
+      await prepare(fixture)
+      assert.equal(String(fixture.disk.peek(segmentPath())), 'abcd')
+    }
+  })
+
+  const onFullDisk: [string, Record<number, string>, Entries, tail?: string][] = [
+    [
+      'continue the last segment',
+      { 0: 'ab' },
+      [
+        ['abc', 0],
+        ['de', 3],
+      ],
+      'cde',
+    ],
+    [
+      'begin in an earlier segment',
+      { 0: 'earlier', 5: 'a' },
+      [
+        ['lier', 3],
+        ['abc', 0, 5],
+      ],
+      'bc',
+    ],
+    ['leave a gap', { 0: 'ab' }, [['de', 3]]],
+    ['have no segment', {}, [['ab', 0]]],
+    [
+      'continue in a missing segment',
+      { 0: 'ab' },
+      [
+        ['c', 2],
+        ['d', 0, 5],
+      ],
+    ],
+  ]
+  for (const [name, segments, entries, tail] of onFullDisk) {
+    it(`${tail ? 'serves' : 'waits with'} entries that ${name} on a full disk`, async () => {
+      const fixture = await journalOf(segments, entries)
+      const { disk } = fixture
+      disk.quotaBytes = 0
+      disk.fault = (operation, path) =>
+        operation === 'open' && !disk.exists(path) && path.endsWith('.log') ? 'ENOSPC' : undefined
+      await fixture.recover()
+      if (tail === undefined) await assert.rejects(prepare(fixture), { code: 'ENOSPC' })
+      else assert.equal(String((await prepare(fixture))?.bytes), tail)
+    })
+  }
+
+  it('does not open a log on a full disk if an entry is in an unreadable block', async () => {
+    const fixture = await journalOf({ 0: 'abc', 5: '' }, [
+      ['b', 1],
+      ['d', 0, 5],
+    ])
+    fixture.disk.breakSectors(segmentPath(), 0, BLOCK_BYTES)
+    fixture.disk.quotaBytes = 0
+    await fixture.recover()
+    await assert.rejects(prepare(fixture), { code: 'ENOSPC' })
+  })
+})

@@ -1,0 +1,128 @@
+import assert from 'node:assert/strict'
+import { LogFixture, pathOf } from './testing/log-fixture.ts'
+
+const JOURNAL_SYNC = 'sync data/.journal-0'
+const syncsOf = (operations: string[]): string[] =>
+  operations.filter((one) => one.startsWith('sync'))
+
+describe('storage/log/write/syncer', () => {
+  /** Each change adds to what the next sync has to make durable. */
+  const changes: [string, (fixture: LogFixture) => unknown, RegExp][] = [
+    ['a small batch', (fixture) => fixture.append('b'), /^sync data\/.journal-0$/],
+    ['a large batch', (fixture) => fixture.append('b'.repeat(40_000)), /^sync \S+0.log$/],
+    ['nothing', () => {}, /^$/],
+    ['a gap', (fixture) => fixture.follow('b', 5), /\.sums/],
+    [
+      'a gap whose flag has a durable name',
+      async (fixture) => {
+        fixture.follow('b', 5)
+        fixture.log.write()
+        fixture.fail('open', 'EMFILE', '.sums')
+        void fixture.log.sync()
+        await fixture.world.runFor(10)
+        fixture.follow('c', 6)
+      },
+      /\.sums/,
+    ],
+    [
+      'removed tombstones',
+      (fixture) => {
+        fixture.log.tombstones.adopt(1)
+        fixture.append('b')
+      },
+      /tombstones-from/,
+    ],
+    ['removed tombstones alone', ({ log }) => log.tombstones.adopt(1), /tombstones-from/],
+    [
+      'an epoch that begins in a gap',
+      async (fixture) => {
+        fixture.follow('b', 3)
+        await fixture.commit()
+        const batch = fixture.batch('c', { baseOffset: 9, leaderEpoch: 3 })
+        const history = { liveFrom: 0, epochStarts: [{ epoch: 3, startOffset: 6 }] }
+        fixture.log.appendAsFollower(batch, 0, batch.length, history)
+      },
+      /leader-epoch-checkpoint/,
+    ],
+    [
+      'a new segment',
+      async (fixture) => {
+        await fixture.done(fixture.maintain(2000))
+        fixture.append('b')
+      },
+      /syncDirectory/,
+    ],
+    [
+      'the end of a closed segment',
+      async (fixture) => {
+        fixture.append('b')
+        await fixture.done(fixture.maintain(2000))
+        await fixture.checkpoint()
+        fixture.append('c')
+      },
+      /0\.log/,
+    ],
+  ]
+  for (const [name, change, expected] of changes) {
+    it(`fsyncs what is needed for ${name}`, async () => {
+      const fixture = await LogFixture.of(
+        'a',
+        { isCompacted: true, segmentMs: 1000 },
+        { hasJournal: true },
+      )
+      await change(fixture)
+      const operations = fixture.heal()
+      const { syncs } = fixture.probe
+      await fixture.commit()
+      assert.match(syncsOf(operations).join(), expected)
+      assert.equal(fixture.probe.syncs > syncs, operations.length > 0)
+      assert.equal(fixture.log.syncedOffset, fixture.log.logEndOffset)
+    })
+  }
+
+  it('holds records in memory only if they will be acknowledged after an fsync', async () => {
+    for (const flush of ['group', 'none'] as const) {
+      const fixture = await LogFixture.of('a', {}, { hasJournal: true })
+      const { log, disk } = fixture
+      await fixture.commit('b')
+      log.updateConfig({ ...log.config, flush })
+      const operations = fixture.heal()
+      log.write(true)
+      fixture.append('c')
+      log.write(true)
+      await fixture.done(log.sync())
+      assert.equal(disk.sizeOf(pathOf(0)) < log.sizeBytes(), flush === 'group')
+      assert.equal(operations.includes(JOURNAL_SYNC), flush === 'group')
+      // No more records may be held by now, but a turn without any has nothing to write.
+      fixture.host.freeze()
+      await fixture.world.runFor(1000)
+      log.write(true)
+      assert.equal(disk.sizeOf(pathOf(0)) < log.sizeBytes(), flush === 'group')
+    }
+  })
+
+  it('does not journal bytes that have vanished from the segment', async () => {
+    const fixture = await LogFixture.of('a', {}, { hasJournal: true })
+    fixture.append('b')
+    fixture.log.write()
+    fixture.disk.shorten(pathOf(0), fixture.log.sizeBytes() - 1)
+    await assert.rejects(fixture.done(fixture.log.sync()), { code: 'EIO' })
+  })
+
+  it('fsyncs without a request only after flush.messages records or flush.ms', async () => {
+    const fixture = await LogFixture.of('a', { flush: 'interval', flushMs: 1000, flushMessages: 3 })
+    const { log, world } = fixture
+    const syncedAfter = async (values: string, waitMs: number): Promise<number> => {
+      for (const value of values) fixture.append(value)
+      log.write()
+      await world.runFor(waitMs)
+      await fixture.done(fixture.maintain())
+      return log.syncedOffset
+    }
+    assert.equal(await syncedAfter('', 900), 1)
+    assert.equal(await syncedAfter('b', 900), 1)
+    assert.equal(await syncedAfter('', 100), 2)
+    assert.equal(await syncedAfter('cd', 10), 2)
+    assert.equal(await syncedAfter('e', 10), 5)
+  })
+})
