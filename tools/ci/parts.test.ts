@@ -15,6 +15,7 @@ const OTHER_SCRIPTS: Readonly<Record<string, string>> = {
   'docs:write': 'changes the manual',
   release: 'writes a release',
   bench: 'measures, and has no threshold',
+  mutate: 'lists mutants for a maintainer to judge',
   clean: 'deletes the build',
   prepare: 'builds',
 }
