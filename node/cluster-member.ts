@@ -26,6 +26,7 @@ import { openOverrides } from '../kafka/metadata/security/secrets.ts'
 import type { NewUser } from '../kafka/metadata/security/users.ts'
 import {
   CLUSTER_ENDS,
+  CLUSTER_HANDOVER,
   CLUSTER_METADATA,
   CLUSTER_RANGE,
   REPLICATION_FETCH,
@@ -40,6 +41,7 @@ import type { SelfIdentity } from './peers/hello.ts'
 import { Mesh } from './peers/mesh.ts'
 import { MetadataFiles } from './peers/metadata-files.ts'
 import type { BrokerSession } from './peers/session.ts'
+import { HandoverCalls } from './replicas/handover-calls.ts'
 import { LogEnds, NO_LOG } from './replicas/log-ends.ts'
 import type { Partitions } from './replicas/partitions.ts'
 import { RangeReads } from './replicas/range-reads.ts'
@@ -156,6 +158,7 @@ export class ClusterMember {
       silentFor: () => this.mesh.peers.silentFor(),
       runningAs: (id) => (id === self.nodeId ? self.incarnationId : this.mesh.peers.runningAs(id)),
       askLogEnds: (id, places) => this.logEnds.ask(id, places),
+      announceHandovers: this.#serveHandovers().announce,
       internalReplicas: (topic) => internalReplicasOf(settings, topic),
       maybe: world.maybe,
     })
@@ -263,6 +266,17 @@ export class ClusterMember {
     })
     this.mesh.server.routeCall(CLUSTER_RANGE, reads.answer)
     return reads
+  }
+
+  #serveHandovers(): HandoverCalls {
+    const calls = new HandoverCalls({
+      self: this.self,
+      clock: this.#deps.world.clock,
+      peer: (id) => this.mesh.peer(id),
+      replica: (topicId, index) => this.#partitions?.findById(topicId, index),
+    })
+    this.mesh.server.routeCall(CLUSTER_HANDOVER, calls.answer)
+    return calls
   }
 
   /** Starts serving replication streams and log end queries. */

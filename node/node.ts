@@ -196,6 +196,7 @@ export class Node {
         controller: client,
         directories: deps.marks,
         tier,
+        isDedicated: settings.clientListeners.length === 0,
         askLogEnds: (id, questions) => member.logEnds.ask(id, questions),
         readRange: (id, range) => member.rangeReads.read(id, range),
         throttleRate: () => current().number('leader.replication.throttled.rate'),

@@ -6,6 +6,8 @@ import type {
   FirstFrame,
   ForwardRequest,
   ForwardResponse,
+  HandoverRequest,
+  HandoverResponse,
   LagRequest,
   LagResponse,
   LogEndsRequest,
@@ -60,6 +62,8 @@ export const lagRequest = codec<LagRequest>('LagRequest')
 export const lagResponse = codec<LagResponse>('LagResponse')
 export const ownersRequest = codec<OwnersRequest>('OwnersRequest')
 export const ownersResponse = codec<OwnersResponse>('OwnersResponse')
+export const handoverRequest = codec<HandoverRequest>('HandoverRequest')
+export const handoverResponse = codec<HandoverResponse>('HandoverResponse')
 export const logEndsRequest = codec<LogEndsRequest>('LogEndsRequest')
 export const logEndsResponse = codec<LogEndsResponse>('LogEndsResponse')
 export const readRangeRequest = codec<ReadRangeRequest>('ReadRangeRequest')

@@ -10,6 +10,7 @@ export const CLUSTER_STATUS = 'cluster/status'
 export const CLUSTER_THROUGHPUT = 'cluster/throughput'
 export const CLUSTER_LAG = 'cluster/lag'
 export const CLUSTER_ENDS = 'cluster/ends'
+export const CLUSTER_HANDOVER = 'cluster/handover'
 export const CLUSTER_OWNERS = 'cluster/owners'
 export const CLUSTER_RANGE = 'cluster/range'
 export const CLUSTER_METADATA = 'cluster/metadata'
@@ -38,6 +39,7 @@ export const METHODS: readonly RpcMethod[] = [
   { name: CLUSTER_THROUGHPUT, isStream: false },
   { name: CLUSTER_LAG, isStream: false },
   { name: CLUSTER_ENDS, isStream: false },
+  { name: CLUSTER_HANDOVER, isStream: false },
   { name: CLUSTER_RANGE, isStream: false },
   { name: CLUSTER_METADATA, isStream: false },
   { name: CLUSTER_RELAY, isStream: false },

@@ -20,6 +20,7 @@ import { WatermarkHold } from './leader/former-leaders.ts'
 import { Handover } from './leader/handover.ts'
 import { Leader, type Led } from './leader/leader.ts'
 import { Lease } from './leader/lease.ts'
+import { Successors } from './leader/successors.ts'
 import { ReplicaReads } from './reads.ts'
 import { copyRange, noCopy } from './repair/range-copy.ts'
 import { Remedies } from './repair/remedies.ts'
@@ -69,6 +70,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
   readonly lease: Lease
   /** Holds back the high watermark while a former leader may still be serving consumers. */
   readonly hold: WatermarkHold
+  readonly successors: Successors
   minInsyncReplicas: number
   /** The replica is in the queue for `flush` at the end of this turn. */
   queued = false
@@ -93,8 +95,9 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     /** The checkpointed high watermark, or 0 if there is none. */
     highWatermark: number
     minInsyncReplicas: number
-    /** The hold of the replica that this one continues, after a move to another log directory. */
+    /** The state of the replica that this one continues, after a move to another directory. */
     hold?: WatermarkHold | undefined
+    successors?: Successors | undefined
     deps: PartitionDeps
   }) {
     this.topic = options.topic
@@ -123,6 +126,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     this.lease = new Lease(this, deps)
     this.end = new LogEnd(this, deps)
     this.hold = options.hold ?? new WatermarkHold(deps.nodeId, deps)
+    this.successors = options.successors ?? new Successors(deps)
     this.deletions = new Deletions(this, { clock: deps.clock, onWaiting, wakeReaders })
     this.following = new FollowerRole(this, handover, this.deletions)
     const parts = { following: this.following, handover, warnings: new StorageWarnings(this, deps) }

@@ -2,16 +2,19 @@
 import type { WatermarkHold } from './leader/former-leaders.ts'
 import type { Leader } from './leader/leader.ts'
 import type { Lease } from './leader/lease.ts'
+import type { Successors } from './leader/successors.ts'
 import type { Replica } from './role.ts'
 import type { ReplicaTier } from './tier.ts'
 
 export interface ServingReplica extends Replica {
   readonly leader: Leader | undefined
   readonly highWatermark: number
+  readonly logEndOffset: number
   readonly minIsr: number
   readonly position: number
   readonly lease: Lease
   readonly hold: WatermarkHold
+  readonly successors: Successors
   readonly tier: ReplicaTier
   wake(): void
   onProgress(): void

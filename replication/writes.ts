@@ -3,8 +3,8 @@
  * until they can be acknowledged (Kafka's purgatory).
  *
  * Invariants: an acks=all response is sent after the high watermark has passed its records, and an
- * acks=1 response after they are in the page cache. A replica whose storage has failed accepts no
- * more writes.
+ * acks=1 response after they are in the page cache and on any announced successor. A replica whose
+ * storage has failed accepts no more writes.
  */
 import { StorageError } from '../base/errors.ts'
 import {
@@ -200,7 +200,7 @@ export class ReplicaWrites {
 
   /**
    * Completes an acks=1 request at the end of this event loop iteration, once its records are in
-   * the page cache.
+   * the page cache. During a planned handover, the request also waits for the successor.
    */
   awaitWrite(lastOffset: number, waiter: AckWaiter, slot: number): void {
     this.#written.add(lastOffset, Number.POSITIVE_INFINITY, waiter, slot)
@@ -230,7 +230,14 @@ export class ReplicaWrites {
       this.#replicated.failFrom(this.#replica.log.logEndOffset, KAFKA_STORAGE_ERROR)
       this.#parts.following.link?.onSetBack()
     }
-    if (this.#written.size > 0) this.#written.release(this.#replica.log.writtenOffset)
+    this.#releaseWritten()
+  }
+
+  #releaseWritten(): void {
+    if (this.#written.size === 0) return
+    const { log, leader, successors } = this.#replica
+    this.#written.release(successors.limit(log.writtenOffset, leader, this.#replica))
+    if (this.#written.size > 0) this.#parts.onWaiting()
   }
 
   /** Asks the controller, once per epoch, to move leadership to a replica that may have space. */
@@ -254,10 +261,11 @@ export class ReplicaWrites {
     return this.#replica.log.producers.get(producerId)?.lastMarkerOffset ?? -1
   }
 
-  /** Completes the acks=all requests whose outcome is known. */
+  /** Completes the requests whose outcome is known. */
   release(leader: Leader): void {
     const { highWatermark, minIsr } = this.#replica
     if (this.#replicated.size > 0) this.#replicated.release(highWatermark)
+    this.#releaseWritten()
     const isUnderMin = leader.isr.committed.length < minIsr
     // The records may still be replicated later, but that cannot be guaranteed.
     if (isUnderMin && !leader.isUnderMin) this.#replicated.failAll(NOT_ENOUGH_REPLICAS_AFTER_APPEND)
@@ -266,6 +274,8 @@ export class ReplicaWrites {
 
   /** Times out delayed requests. Returns true if some still wait. */
   expire(monotonicMs: number): boolean {
+    // The announcement of a successor may have lapsed.
+    if (this.#written.size > 0) this.#replica.wake()
     const before = this.#replicated.size
     this.#replicated.expire(monotonicMs, REQUEST_TIMED_OUT)
     this.#deps.probe.producesExpired += before - this.#replicated.size

@@ -73,6 +73,8 @@ export interface LeadershipListener {
 
 export interface PartitionsDeps {
   readonly nodeId: number
+  /** Whether this node is a controller that serves no clients. */
+  readonly isDedicated?: boolean
   readonly store: LogStore
   readonly clock: Clock
   readonly turn: Turn
@@ -203,7 +205,8 @@ export class Partitions implements DataPort {
       isServing: (nodeId) => this.#image.brokers.get(nodeId)?.isFenced === false,
       rackOf: (nodeId) => this.#rackOf(nodeId),
       isEligible: (nodeId) => isEligible(this.#image, nodeId),
-      isDemoted: (nodeId) => demotedNodes(this.#image).has(nodeId),
+      // A dedicated controller lets a demoted broker into the ISR, so that the broker can lead.
+      isDemoted: (nodeId) => deps.isDedicated !== true && demotedNodes(this.#image).has(nodeId),
       onFailure: (partition) => this.#onFailure(partition),
       onImpairment: (partition, reason) => this.#reportFailure(partition, reason),
       onLeaderLacks: (partition) => this.#objections.object(partition),
@@ -424,6 +427,10 @@ export class Partitions implements DataPort {
     return this.#byName.get(name)
   }
 
+  findById(topicId: string, index: number): Partition | undefined {
+    return this.#byId.get(topicId)?.partitions[index]
+  }
+
   topicById(id: string): TopicPort | undefined {
     return this.#byId.get(id)
   }
@@ -640,6 +647,7 @@ export class Partitions implements DataPort {
     }
     const partition = new Partition({
       hold: before?.hold,
+      successors: before?.successors,
       topic: hosted.name,
       topicId: hosted.id,
       index,

@@ -418,3 +418,20 @@ export interface LogEnd {
 }
 
 export type LogState = 'NONE' | 'UNREADABLE' | 'STORED' | 'LEADING' | 'MISSING'
+
+export interface HandoverRequest {
+  readonly hello: Hello | null
+  readonly partitions: readonly PartitionHandover[]
+}
+
+export interface PartitionHandover {
+  readonly topicId: string
+  readonly partition: number
+  readonly leaderEpoch: number
+  readonly successorId: number
+}
+
+export interface HandoverResponse {
+  readonly hello: Hello | null
+  readonly isReplicated: readonly boolean[]
+}

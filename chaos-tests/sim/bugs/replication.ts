@@ -216,4 +216,18 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     mutation: rewrite('@.size === 0', 'true'),
     test: 'replication/leader/recent.test.js',
   },
+  {
+    id: 'hand-over-before-replicated',
+    name: 'a planned handover does not wait for the records that were acknowledged with acks=1',
+    file: 'replication/leader/successors.js',
+    mutation: value('true'),
+    test: 'chaos-tests/sim/scenarios/handovers.test.js',
+  },
+  {
+    id: 'ack-during-handover',
+    name: 'a leader that is handing over acknowledges records that its successor lacks',
+    file: 'replication/leader/successors.js',
+    mutation: always,
+    test: 'chaos-tests/sim/scenarios/handovers.test.js',
+  },
 ]

@@ -26,6 +26,18 @@ describe('chaos-tests/sim: dedicated controller', () => {
       assert.equal(after.nodes.find(({ node }) => node === 3)?.status, 'unreachable')
     }))
 
+  it('leads a partition only while no broker can', () =>
+    play(async (all) => {
+      await all.make('t', [3, 1])
+      assert.equal(all.partition('t')!.leader, 1)
+      const values = await all.write('t', 1)
+      all.kill(1)
+      await all.until('node 3 leads', () => all.partition('t')?.leader === 3)
+      await all.start(1)
+      await all.until('node 1 leads', () => all.partition('t')?.leader === 1, 2000)
+      assert.deepEqual(await all.read('t'), values)
+    }))
+
   it('gets replicas only if there are too few brokers, and then the last ones', () =>
     play(async (all) => {
       const topics = [1, 2, 3].map((replicationFactor) => {

@@ -215,6 +215,7 @@ describe('kafka/metadata/brokers/broker-sessions', () => {
     fixture.broker(2).wantsShutdown = true
     const result = await fixture.beat(2)
     assert.equal(result.shouldShutDown, false, 'the others have to know first')
+    await fixture.scheduler.runUntil(() => fixture.partition('a').leader !== 2, 20)
     assert.deepEqual(leadership(fixture, 'a', 0), { leader: 3, leaderEpoch: 1, isr: [1, 3] })
     assert.deepEqual(leadership(fixture, 'a', 1), { leader: 1, leaderEpoch: 0, isr: [1, 3] })
     assert.equal(fixture.image.brokers.get(2)!.isFenced, false, 'clients still reach it')
@@ -233,6 +234,7 @@ describe('kafka/metadata/brokers/broker-sessions', () => {
     const leave = (currentMetadataOffset: number) =>
       fixture.beat(2, { wantShutDown: true, currentMetadataOffset })
     await leave(offset)
+    await fixture.settle()
     assert.equal(leadership(fixture, 'a').leader, 3)
     for (let turn = 0; turn < 10; turn++) {
       await fixture.scheduler.runFor(100)

@@ -25,7 +25,7 @@ import { demotedNodes } from '../image/demoted-nodes.ts'
 import { type BrokerImage, isActive, type MetadataImage } from '../image/image.ts'
 import { ClusterRules } from '../partitions/cluster-rules.ts'
 import { offlineRecords } from '../partitions/failed-replicas.ts'
-import { isNeeded, nextRepairs } from '../partitions/leadership.ts'
+import { isNeeded, nextRepairs, urgentRepairs } from '../partitions/leadership.ts'
 import { NotLeaderError } from '../quorum/quorum.ts'
 import { decideRegistration, unregistrationRecords } from './broker-registrations.ts'
 import {
@@ -264,7 +264,9 @@ export class BrokerSessions {
       this.#isUnsettled = false
       const count = await this.#deps.decisions.add((view) => {
         const limit = this.#deps.maybe?.('controller.repairs') === true ? 1 : undefined
-        const records = nextRepairs(new ClusterRules(view.image, view.settings), limit)
+        const rules = new ClusterRules(view.image, view.settings)
+        const urgent = urgentRepairs(rules, limit)
+        const records = urgent.length > 0 ? urgent : nextRepairs(rules, limit)
         return { records, result: records.length }
       }, true)
       if (count > 0) this.#isUnsettled = true

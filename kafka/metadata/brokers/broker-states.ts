@@ -2,6 +2,7 @@
  * State transitions of a registered broker: fenced, unfenced and controlled shutdown (KIP-631).
  * They are triggered by heartbeats, session timeouts and evidence that a process has exited. Each
  * transition includes as many of the resulting leader and ISR changes as fit in the batch.
+ * Planned handovers follow in a later batch, so that no heartbeat or failover waits for them.
  */
 
 import { NONE, STALE_BROKER_EPOCH } from '../../../base/wire/errors.ts'
@@ -14,7 +15,7 @@ import { replay } from '../image/apply.ts'
 import { type BrokerImage, isActive, type MetadataImage } from '../image/image.ts'
 import type { MetadataRecord, RecordOf } from '../image/records.ts'
 import { ClusterRules } from '../partitions/cluster-rules.ts'
-import { nextRepairs } from '../partitions/leadership.ts'
+import { nextRepairs, urgentRepairs } from '../partitions/leadership.ts'
 import type { DiskGeneration } from '../partitions/replica-apis.ts'
 
 /** The state transition for a broker that sent a heartbeat. */
@@ -88,7 +89,7 @@ export const STALE: BrokerHeartbeatResponse = {
 
 /** Returns the record for a transition and the partition changes that result from it. */
 export function stepRecords(view: View, broker: BrokerImage, step: Step): MetadataRecord[] {
-  return step === 'stay' ? [] : withRepairs(view, [stepRecord(broker, step)])
+  return step === 'stay' ? [] : withRepairs(view, [stepRecord(broker, step)], urgentRepairs)
 }
 
 /**
@@ -99,15 +100,20 @@ export function fenceRecords(view: View, brokers: readonly BrokerImage[]): Metad
   return withRepairs(
     view,
     brokers.map((broker) => stepRecord(broker, 'fence')),
+    urgentRepairs,
   )
 }
 
 /** Adds the first batch of the leader and ISR changes that result from the records. */
-export function withRepairs(view: View, records: MetadataRecord[]): MetadataRecord[] {
+export function withRepairs(
+  view: View,
+  records: MetadataRecord[],
+  repairs: typeof nextRepairs = nextRepairs,
+): MetadataRecord[] {
   if (records.length === 0) return records
   const { image, nextOffset } = view
   const after = replay(image, records, nextOffset, Math.max(image.epoch, 0)).image
-  for (const record of nextRepairs(new ClusterRules(after, view.settings))) records.push(record)
+  for (const record of repairs(new ClusterRules(after, view.settings))) records.push(record)
   return records
 }
 

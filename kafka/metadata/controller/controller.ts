@@ -76,6 +76,7 @@ import { BALANCE_MAX, balanceRecords, decideElectLeaders } from '../partitions/e
 import { decideFailedReplica } from '../partitions/failed-replicas.ts'
 import { decideAlterPartition } from '../partitions/isr-changes.ts'
 import { decideObjection, decideYield } from '../partitions/leader-objections.ts'
+import { type AnnounceHandovers, PlannedHandovers } from '../partitions/planned-handovers.ts'
 import { findFavorites } from '../partitions/readable-ends.ts'
 import {
   absentNodes,
@@ -165,6 +166,8 @@ export interface ControllerDeps {
   readonly maybe?: (name: string) => boolean
   /** Asks a node for the log end offsets of its replicas after a forced quorum recovery. */
   readonly askLogEnds?: AskLogEnds
+  /** Announces successors to a leader. If undefined, planned handovers do not wait. */
+  readonly announceHandovers?: AnnounceHandovers
   readonly internalReplicas?: PlanningContext['internalReplicas']
 }
 
@@ -210,11 +213,12 @@ export class Controller implements ControllerPort {
   #errorLoggedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(deps: ControllerDeps) {
-    const { quorum, clock, logger, vault } = deps
+    const { quorum, clock, logger, vault, announceHandovers: announce } = deps
     this.#deps = deps
     this.#audit = new Audit(clock, logger)
     this.elections = new ElectionCounts(logger)
     this.mutationQuotas = new MutationQuotas(clock, deps.settings())
+    const handovers = announce && new PlannedHandovers({ clock, logger, announce })
     this.#decisions = new Decisions({
       nodeId: deps.nodeId,
       quorum,
@@ -222,6 +226,7 @@ export class Controller implements ControllerPort {
       ...(vault && {
         seal: (record: MetadataRecord) => sealIfReady(record, quorum.image, vault()),
       }),
+      postponement: () => handovers?.postponement(),
       onCommitted: (records, before) => this.elections.committed(records, before),
     })
     this.#sessions = new BrokerSessions({

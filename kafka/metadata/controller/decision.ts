@@ -35,7 +35,15 @@ export interface Decision<T> {
   readonly result: T
 }
 
+/**
+ * Returns undefined if a decision's records may be proposed now. Otherwise they are discarded, and
+ * the decision runs again when the returned promise resolves.
+ */
+export type Postponement = (records: readonly MetadataRecord[]) => Promise<void> | undefined
+
 interface Waiting {
+  readonly isUrgent: boolean
+  readonly postpone: Postponement | undefined
   decide(view: View): Decision<unknown>
   resolve(result: unknown): void
   reject(error: unknown): void
@@ -47,6 +55,8 @@ export interface DecisionDeps {
   settings(): Settings
   /** Transforms each record before it is proposed, so that secrets are encrypted in one place. */
   seal?(record: MetadataRecord): MetadataRecord
+  /** Called once for each decision. */
+  postponement?(): Postponement | undefined
   /** Called once a batch is committed and applied. `before` is the image it was based on. */
   onCommitted?(records: readonly MetadataRecord[], before: MetadataImage): void
 }
@@ -92,11 +102,15 @@ export class Decisions {
       )
     }
     return new Promise<T>((resolve, reject) => {
-      const waiting: Waiting = { decide, resolve: resolve as Waiting['resolve'], reject }
-      if (isUrgent) this.#waiting.unshift(waiting)
-      else this.#waiting.push(waiting)
-      if (!this.#isRunning) void this.#run()
+      const postpone = this.#deps.postponement?.()
+      this.#enqueue({ isUrgent, postpone, decide, resolve: resolve as Waiting['resolve'], reject })
     })
+  }
+
+  #enqueue(waiting: Waiting): void {
+    if (waiting.isUrgent) this.#waiting.unshift(waiting)
+    else this.#waiting.push(waiting)
+    if (!this.#isRunning) void this.#run()
   }
 
   async #run(): Promise<void> {
@@ -133,6 +147,11 @@ export class Decisions {
       try {
         const view = { image, nextOffset: first + records.length, settings }
         const decision = waiting.decide(view)
+        const postponed = waiting.postpone?.(decision.records)
+        if (postponed !== undefined) {
+          postponed.then(() => this.#enqueue(waiting), waiting.reject)
+          continue
+        }
         const sealed = this.#sealed(decision.records)
         const level = levelFor(image, sealed)
         const decided = level === undefined ? sealed : [...sealed, level]

@@ -13,6 +13,7 @@ import {
   type PartitionImage,
   RESOURCE,
 } from '../image/image.ts'
+import { dedicatedNodes } from '../placement/cluster-layout.ts'
 import type { PartitionRules } from './partition-change.ts'
 
 /** Directory ID of a replica whose disk failed (KIP-858). The next registration clears it. */
@@ -40,6 +41,7 @@ export class ClusterRules {
   readonly image: MetadataImage
   readonly #settings: Settings
   readonly #active = new Map<number, boolean>()
+  readonly #dedicated: ReadonlySet<number>
   readonly #shared: PartitionRules
   readonly #withOverrides = new Map<string, PartitionRules>()
 
@@ -49,6 +51,7 @@ export class ClusterRules {
       overridesOf(image, RESOURCE.broker, ''),
       overridesOf(image, RESOURCE.broker, String(settings.nodeId)),
     )
+    this.#dedicated = dedicatedNodes(image, settings)
     this.#shared = this.#rules(new Map())
   }
 
@@ -88,6 +91,7 @@ export class ClusterRules {
       isServing: (partition, id) =>
         image.brokers.get(id)?.isFenced === false && isHere(partition, id),
       isDemoted: (id) => demoted.has(id),
+      isDedicated: (id) => this.#dedicated.has(id),
       directoryOf: (id) => directoryOn(image.brokers.get(id)),
       isElrEnabled: (image.features.get(ELR_FEATURE) ?? 0) >= 1,
       minInsyncReplicas: Number(this.#text('min.insync.replicas', overrides)),

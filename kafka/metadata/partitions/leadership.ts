@@ -7,7 +7,12 @@
 import type { PartitionImage } from '../image/image.ts'
 import { type MetadataRecord, NO_LEADER } from '../image/records.ts'
 import type { ClusterRules } from './cluster-rules.ts'
-import { changePartition, type PartitionRules, requiredIsr } from './partition-change.ts'
+import {
+  changePartition,
+  type PartitionRules,
+  plannedHandoverOf,
+  requiredIsr,
+} from './partition-change.ts'
 
 /**
  * The limit on partition changes per batch. It is small because each node applies a batch in a
@@ -29,10 +34,23 @@ function* repairs(rules: ClusterRules): Generator<MetadataRecord> {
 
 /** Returns at most `limit` repair records. */
 export function nextRepairs(rules: ClusterRules, limit = CHANGES_PER_BATCH): MetadataRecord[] {
+  return take(repairs(rules), limit, () => true)
+}
+
+/** Like `nextRepairs`, without planned handovers, which would postpone the whole batch. */
+export function urgentRepairs(rules: ClusterRules, limit = CHANGES_PER_BATCH): MetadataRecord[] {
+  return take(repairs(rules), limit, (record) => plannedHandoverOf(record) === undefined)
+}
+
+function take(
+  all: Iterable<MetadataRecord>,
+  limit: number,
+  isWanted: (record: MetadataRecord) => boolean,
+): MetadataRecord[] {
   const records: MetadataRecord[] = []
   if (limit <= 0) return records
-  for (const record of repairs(rules)) {
-    records.push(record)
+  for (const record of all) {
+    if (isWanted(record)) records.push(record)
     if (records.length >= limit) break
   }
   return records
@@ -45,7 +63,7 @@ function isHealthy(partition: PartitionImage, rules: PartitionRules): boolean {
     return partition.addingReplicas.length === 0 && partition.removingReplicas.length === 0
   }
   if (leader === NO_LEADER || !isr.every((id) => rules.isActive(partition, id))) return false
-  if (isr.some((id) => rules.isDemoted(id))) return false
+  if (rules.isDedicated(leader) || isr.some((id) => rules.isDemoted(id))) return false
   if (partition.addingReplicas.length > 0 || partition.removingReplicas.length > 0) return false
   const minIsr = requiredIsr(rules.minInsyncReplicas, partition)
   const hasNoElr = eligibleLeaderReplicas.length === 0 && lastKnownElr.length === 0

@@ -35,6 +35,7 @@ const after = (before: PartitionImage, target: PartitionTarget, more: Rules = {}
     isActive: (_partition, id) => active.includes(id),
     isServing: (_partition, id) => active.includes(id) || leaving.includes(id),
     isDemoted: () => false,
+    isDedicated: () => false,
     directoryOf: (id) => `d${id}`,
     isElrEnabled: true,
     minInsyncReplicas: 2,

@@ -10,7 +10,9 @@
  * - An inactive replica leaves the ISR, unless it is the partition's only replica, or it is in
  *   controlled shutdown and producers would be rejected without it.
  * - A demoted replica leaves the ISR if enough active replicas remain, and leads only if no other
- *   active member of the ISR can.
+ *   active broker in the ISR can.
+ * - A dedicated controller, which clients cannot reach, leads only if no broker with the same claim
+ *   can, not even a demoted one.
  * - A replica that leaves the ISR while the ISR is, or falls, below `min.insync.replicas` joins the
  *   ELR (KIP-966), because it has every record acknowledged with acks=all.
  * - Leaders are elected from the ISR, then the ELR, then the last known ELR. Any other replica
@@ -28,7 +30,12 @@
 import { assert } from '../../../base/assert.ts'
 import { replicationFactorOf } from '../../../base/wire/replication-factor.ts'
 import type { PartitionImage } from '../image/image.ts'
-import { NO_LEADER, partitionChangeRecord, type RecordOf } from '../image/records.ts'
+import {
+  type MetadataRecord,
+  NO_LEADER,
+  partitionChangeRecord,
+  type RecordOf,
+} from '../image/records.ts'
 
 export const RECOVERED = 0
 export const RECOVERING = 1
@@ -53,6 +60,8 @@ export interface PartitionRules {
   isServing(partition: PartitionImage, brokerId: number): boolean
   /** Returns true if the broker is demoted because it is slow. */
   isDemoted(brokerId: number): boolean
+  /** Returns true if the node is a controller that serves no clients. */
+  isDedicated(brokerId: number): boolean
   /** Returns the directory ID for a new replica on the broker. */
   directoryOf(brokerId: number): string
   readonly isElrEnabled: boolean
@@ -150,9 +159,32 @@ export function changePartition(
 ): Change | undefined {
   const change = new PartitionChange(before, target, rules)
   const record = change.record(topicId)
-  if (record !== undefined && change.isDurableResort) durableResorts.add(record)
+  if (record === undefined) return undefined
+  if (change.isDurableResort) durableResorts.add(record)
+  if (change.isPlannedHandover) {
+    const { index: partition, leader: leaderId, leaderEpoch } = before
+    const nodes = { leaderId, successorId: record.leader, isDemoted: rules.isDemoted(leaderId) }
+    plannedHandovers.set(record, { topicId, partition, leaderEpoch, ...nodes })
+  }
   return record
 }
+
+/** The replacement of a leader that is still serving, and whose log is intact. */
+export interface PlannedHandover {
+  readonly topicId: string
+  readonly partition: number
+  readonly leaderEpoch: number
+  readonly leaderId: number
+  readonly successorId: number
+  /** Whether the leader is demoted. */
+  readonly isDemoted: boolean
+}
+
+const plannedHandovers = new WeakMap<MetadataRecord, PlannedHandover>()
+
+/** Returns the handover that a record from `changePartition` makes, unless it is a failover. */
+export const plannedHandoverOf = (record: MetadataRecord): PlannedHandover | undefined =>
+  plannedHandovers.get(record)
 
 /** The metadata format has no field for this, so only the deciding controller knows it. */
 const durableResorts = new WeakSet<Change>()
@@ -269,6 +301,14 @@ class PartitionChange {
     )
   }
 
+  get isPlannedHandover(): boolean {
+    const { leader } = this.#before
+    if (leader === NO_LEADER || this.#leader === NO_LEADER || this.#leader === leader) return false
+    // A leader that yields to a longer log leaves the ISR, and accepts no writes meanwhile.
+    const isInSync = this.#target.isr?.includes(leader) ?? true
+    return isInSync && this.#isServing(leader) && !this.#isUnfit(leader)
+  }
+
   #isUnfit(id: number): boolean {
     return this.#uncertain.has(id) || this.#suspect.has(id) || this.#lost.has(id)
   }
@@ -347,11 +387,13 @@ class PartitionChange {
     else if (this.#rules.isElrEnabled) this.#isr = []
   }
 
-  /** Keeps as many demoted members as acks=all needs, and the leader before any other. */
+  /** Keeps as many demoted members as acks=all and the leadership need, the leader first. */
   #withoutDemoted(active: readonly number[]): readonly number[] {
     const isLeader = (id: number) => Number(id === this.#before.leader)
+    const fittest = this.#fittest(active)
+    const leading = fittest.find(isLeader) ?? fittest[0]
     const leaving = active
-      .filter((id) => this.#rules.isDemoted(id))
+      .filter((id) => this.#rules.isDemoted(id) && id !== leading)
       .sort((a, b) => isLeader(a) - isLeader(b))
       .slice(0, active.length - Math.max(1, this.#minIsr()))
     return active.filter((id) => !leaving.includes(id))
@@ -445,9 +487,7 @@ class PartitionChange {
   #cleanLeader(): number | undefined {
     const { leader } = this.#before
     const inSync = this.#replicas.filter((id) => this.#isr.includes(id))
-    const able = inSync.filter((id) => this.#isActive(id))
-    const quick = able.filter((id) => !this.#rules.isDemoted(id))
-    const active = quick.length > 0 ? quick : able
+    const active = this.#fittest(inSync.filter((id) => this.#isActive(id)))
     const [first] = this.#replicas
     if (this.#target.election === 'preferred' && active.includes(first!)) return first
     if (this.#target.election === 'staying' && this.#removing.includes(leader)) {
@@ -458,7 +498,16 @@ class PartitionChange {
       if (active.includes(leader) || this.#isSole()) return leader
       if (active.length === 0 && this.#isServing(leader)) return leader
     }
-    return active[0] ?? this.#replicas.find((id) => this.#elr.includes(id) && this.#isActive(id))
+    const eligible = this.#replicas.filter((id) => this.#elr.includes(id) && this.#isActive(id))
+    return active[0] ?? this.#fittest(eligible)[0]
+  }
+
+  /** Prefers brokers to dedicated controllers, and then nodes that are not demoted. */
+  #fittest(ids: readonly number[]): readonly number[] {
+    const brokers = ids.filter((id) => !this.#rules.isDedicated(id))
+    const reachable = brokers.length > 0 ? brokers : ids
+    const quick = reachable.filter((id) => !this.#rules.isDemoted(id))
+    return quick.length > 0 ? quick : reachable
   }
 
   /**
@@ -480,7 +529,7 @@ class PartitionChange {
     const known = (favorite === undefined ? this.#lastKnown : [favorite]).find(isActive)
     if (known !== undefined) return known
     const candidates = this.#replicas.filter(isActive)
-    const settled = candidates.find((id) => !this.#adding.includes(id))
+    const [settled] = this.#fittest(candidates.filter((id) => !this.#adding.includes(id)))
     // Mutation test: adding-replica-leads
     if (settled !== undefined || this.#target.election !== 'unclean') return settled
     return candidates[0] ?? this.#emptyLeader()

@@ -55,6 +55,12 @@ export function isDedicated({ endpoints }: BrokerImage, settings: Settings): boo
   return endpoints.length > 0 && endpoints.every(({ name }) => controllerListeners.includes(name))
 }
 
+export function dedicatedNodes({ brokers }: MetadataImage, settings: Settings): Set<number> {
+  return new Set(
+    [...brokers.values()].filter((one) => isDedicated(one, settings)).map(({ id }) => id),
+  )
+}
+
 /** Returns true if all of the broker's directories are closed to new replicas (KIP-1066). */
 function isCordoned({ logDirs, cordonedLogDirs }: BrokerImage): boolean {
   return logDirs.length > 0 && logDirs.every((directory) => cordonedLogDirs.includes(directory))

@@ -12,6 +12,7 @@ import { isActive, leaderOf, type MetadataImage, type PartitionImage } from '../
 import { ClusterRules } from '../partitions/cluster-rules.ts'
 import { changePartition, type PartitionTarget } from '../partitions/partition-change.ts'
 import { cancellation, validateAssignment } from '../partitions/reassignments.ts'
+import { dedicatedNodes } from '../placement/cluster-layout.ts'
 import { MOVES_MAX } from './planning.ts'
 import {
   isReassigning,
@@ -31,14 +32,20 @@ export const COPIES_PER_NODE_MAX = 5
 const CHANGES_PER_STEP_MAX = 20
 
 /** The result is the number of queued moves, or an error message. */
-export function decideStart({ image }: View, change: RebalanceChange): Decision<number | string> {
+export function decideStart(
+  { image, settings }: View,
+  change: RebalanceChange,
+): Decision<number | string> {
   const rejected = (message: string) => ({ records: [], result: message })
   if (change.throttleBytesPerSecond < 1) return rejected('The throttle must be positive.')
   if (change.moves.length > MOVES_MAX) return rejected(`A plan can have ${MOVES_MAX} moves.`)
   // Moves that have started stay throttled, and still end with the election of their leader.
   const started = unfinishedMoves(image).filter(({ state }) => state !== 'queued')
   const moves = new Map(started.map(({ move }) => [moveKey(move.topicId, move.index), move]))
-  for (const { topic: name, partition: index, from, to } of change.moves) {
+  const dedicated = dedicatedNodes(image, settings)
+  for (const { topic: name, partition: index, from, to: given } of change.moves) {
+    // A move ends when its first replica leads, which a dedicated controller would never do.
+    const to = [...given].sort((a, b) => Number(dedicated.has(a)) - Number(dedicated.has(b)))
     const topic = image.topics.get(name)
     const partition = topic?.partitions[index]
     if (topic === undefined || partition === undefined) continue

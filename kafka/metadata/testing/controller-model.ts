@@ -36,6 +36,7 @@ import { isNeeded, nextRepairs } from '../partitions/leadership.ts'
 import {
   changedPartition,
   changePartition,
+  plannedHandoverOf,
   RECOVERED,
   UNCOMPARED,
 } from '../partitions/partition-change.ts'
@@ -398,6 +399,9 @@ export class ControllerModel {
     const next = nextStep(this.image, broker, heartbeat, progress)
     if (next !== step) return
     this.#write(stepRecords(this.#view, broker, next))
+    const left = nextRepairs(new ClusterRules(this.image, this.#settings))
+    assert(left.every(plannedHandoverOf), 'a transition leaves only planned handovers')
+    this.#write(left)
     if (next === 'leave') machine.isUp = false
   }
 

@@ -161,7 +161,8 @@ export function decideCreateTopics(
     const topicId = newUuid(random)
     records.push({ type: 'TopicRecord', name, topicId })
     for (const record of plan.configs) records.push(record)
-    for (const record of partitionRecords(topicId, 0, plan.assignments, image)) records.push(record)
+    for (const record of partitionRecords(topicId, 0, plan.assignments, context))
+      records.push(record)
     topics.push({
       name,
       topicId: request.validateOnly ? ZERO_UUID : topicId,
@@ -309,7 +310,7 @@ export function decideCreatePartitions(
       ? DUPLICATE_NAME
       : awaitsPromotion(view.image.topics.get(growth.name))
         ? FOLLOWS_SOURCE
-        : grow({ image: view.image, random, layout, partitionsLeft }, growth)
+        : grow({ ...view, random, layout, partitionsLeft }, growth)
     const rejection = 'error' in grown ? grown : mutations.change(grown.length)
     if (rejection !== undefined) {
       const { error: errorCode, message: errorMessage } = rejection
@@ -332,11 +333,14 @@ const FOLLOWS_SOURCE = {
 /** Adds partitions to one topic, also if it is being mirrored. */
 export function growTopic({ image, settings }: View, random: Random, growth: Growth) {
   const layout = lazyLayout(image, settings)
-  return grow({ image, random, layout, partitionsLeft: PARTITIONS_PER_REQUEST_MAX }, growth)
+  return grow(
+    { image, settings, random, layout, partitionsLeft: PARTITIONS_PER_REQUEST_MAX },
+    growth,
+  )
 }
 
 function grow(
-  context: Pick<PlanContext, 'image' | 'random' | 'layout' | 'partitionsLeft'>,
+  context: Pick<PlanContext, 'image' | 'settings' | 'random' | 'layout' | 'partitionsLeft'>,
   growth: Growth,
 ): MetadataRecord[] | Refused {
   const { image, random, layout, partitionsLeft } = context
@@ -372,7 +376,7 @@ function grow(
   const replicationFactor = existing[0]!.length
   if (growth.assignments === null) {
     const placed = placeOn(layout(), { count: added, replicationFactor, existing, random })
-    return 'error' in placed ? placed : partitionRecords(topic.id, length, placed, image)
+    return 'error' in placed ? placed : partitionRecords(topic.id, length, placed, context)
   }
   const given = [...growth.assignments].map(({ brokerIds }) => [...brokerIds])
   if (given.length !== added) {
@@ -382,5 +386,5 @@ function grow(
     return { error: INVALID_REPLICA_ASSIGNMENT, message }
   }
   const rejected = checkAssignments(given, replicationFactor, length, image)
-  return rejected ?? partitionRecords(topic.id, length, given, image)
+  return rejected ?? partitionRecords(topic.id, length, given, context)
 }

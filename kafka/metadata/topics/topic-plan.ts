@@ -14,9 +14,11 @@ import { isInternalTopic } from '../../../base/wire/topic-names.ts'
 import { checkInternalTopic, checkNewTopicConfigs, type Refused } from '../../config/alter.ts'
 import { type DescribedSetting, describeTopic } from '../../config/describe.ts'
 import type { Settings } from '../../config/settings.ts'
+import type { View } from '../controller/decision.ts'
 import { isActive, type MetadataImage, RESOURCE } from '../image/image.ts'
 import { type MetadataRecord, NO_LEADER } from '../image/records.ts'
 import { directoryOn } from '../partitions/cluster-rules.ts'
+import { dedicatedNodes } from '../placement/cluster-layout.ts'
 import type { Layout } from '../placement/layout.ts'
 import { type PlacementRequest, placePartitions } from '../placement/planner.ts'
 import { checkCollision, checkTopicName, type LowerCaseNames } from './topic-names.ts'
@@ -205,8 +207,9 @@ export function partitionRecords(
   topicId: string,
   first: number,
   assignments: Assignments,
-  image: MetadataImage,
+  { image, settings }: Pick<View, 'image' | 'settings'>,
 ): MetadataRecord[] {
+  const dedicated = dedicatedNodes(image, settings)
   return assignments.map((replicas, at) => {
     const isr = replicas.filter((id) => isActive(image, id))
     return {
@@ -217,7 +220,7 @@ export function partitionRecords(
       isr,
       removingReplicas: [],
       addingReplicas: [],
-      leader: isr[0] ?? NO_LEADER,
+      leader: isr.find((id) => !dedicated.has(id)) ?? isr[0] ?? NO_LEADER,
       leaderRecoveryState: 0,
       leaderEpoch: 0,
       partitionEpoch: 0,
