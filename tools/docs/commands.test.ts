@@ -32,9 +32,12 @@ function codeOf(page: string): string[] {
   return code.map((line) => line.replace(/ #.*/, '').replace(/;.*/, ''))
 }
 
+let program: ReturnType<typeof makeProgram> | undefined
+
 /** Returns what is wrong with the arguments of an `odradek` command, or undefined. */
 async function wrongWith(words: readonly string[]): Promise<string | undefined> {
-  let command = await makeProgram()
+  program ??= makeProgram()
+  let command = await program
   for (const word of words) {
     const next = command.commands.find((one) => one.name() === word)
     if (next === undefined) break
