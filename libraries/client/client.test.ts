@@ -191,9 +191,9 @@ function failureTests(): void {
     assert.deepEqual([seen, broker.committed, broker.isMember], [[0, 1], 1, false])
   })
 
-  it('dead-letters a record that cannot be decoded, without calling the handler', async () => {
+  it('dead-letters a record that cannot be decoded, without any attempt', async () => {
     broker.log('in').push({ timestampMs: 0, key: null, value: Buffer.from('{') })
-    await consume({ deadLetter: 'dlq' })
+    await consume({ deadLetter: 'dlq', attempts: 3 })
     assert.deepEqual([seen, broker.values('dlq')], [[], ['{']])
   })
 
