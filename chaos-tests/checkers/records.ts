@@ -66,7 +66,7 @@ export const lostWrites = checkerOf('lost-write', function* (index) {
     if (!isAcknowledgedByAll(send) || send.offset === undefined) continue
     for (const [i, value] of send.values.entries()) {
       const offset = send.offset + i
-      if (offset < fromOffset || offset >= toOffset || index.finalAt.has(offset)) continue
+      if (offset < fromOffset || offset >= toOffset || index.finalAt.get(offset) === value) continue
       yield `${value} was acknowledged at ${offset} (${at(send)}) but is missing`
     }
   }

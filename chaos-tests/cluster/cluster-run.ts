@@ -111,10 +111,13 @@ export class ClusterRun {
         await this.#waitForWrites()
       }
       await this.#stopWorkload()
-    } finally {
-      this.#isOver = true
+    } catch (error) {
+      // The writes that are still in flight have waited until now.
       const atMs = this.recorder.nowMs
       this.recorder.add({ op: 'fault', name: 'load ends', target: 'all', atMs, forMs: 0 })
+      throw error
+    } finally {
+      this.#isOver = true
       for (const { context } of this.#actors) context.isOver = true
       await watching
     }
@@ -213,20 +216,17 @@ export class ClusterRun {
     if (last !== undefined) last.wholeAfterMs ??= Math.round(performance.now() - beganMs)
   }
 
-  /** Waits until every producer has written, and every group and reader has read. */
+  /** Waits until every producer has written, the reader has read, and every group has formed. */
   async #waitForWorkload(): Promise<void> {
     const { entries } = this.recorder
     await this.#waitForWrites()
     await waitFor('the workload did not start', () => {
-      const isOk = ({ outcome }: { outcome: string }) => outcome === 'ok'
       const active = new Set([
         ...entriesOf(entries, 'send')
-          .filter(isOk)
+          .filter(({ outcome }) => outcome === 'ok')
           .map(({ client }) => client),
         ...entriesOf(entries, 'poll').map(({ client }) => client),
-        ...entriesOf(entries, 'commit')
-          .filter(isOk)
-          .map(({ group }) => group),
+        ...entriesOf(entries, 'assign').map(({ group }) => group),
       ])
       // A member may have no partitions, so its group stands for it.
       const clients = this.#actors.map(({ context }) => context.name)

@@ -10,9 +10,7 @@ const stalled = (...history: Entry[]) =>
 
 describe('chaos-tests/cluster/progress', () => {
   it('fails a cluster that only waits for a tolerable fault to end', () => {
-    assert.deepEqual(stalled(faultAt('pause', 0, 5000), sendAt(1, 9), sendAt(10, 5050)), [
-      'cluster',
-    ])
+    assert.deepEqual(stalled(faultAt('cut', 0, 5000), sendAt(1, 9), sendAt(10, 5050)), ['cluster'])
     assert.deepEqual(stalled(faultAt('pause', 0, 5000), sendAt(10, 1500)), [])
   })
 
@@ -20,9 +18,19 @@ describe('chaos-tests/cluster/progress', () => {
     const other = Array.from({ length: 40 }, (_, at) =>
       sendAt(at * 1000, at * 1000 + 5, { partition: 1 }),
     )
-    const history = [faultAt('kill', 0, 40_000), ...other]
+    const history = [faultAt('cut', 0, 40_000), ...other]
     assert.deepEqual(stalled(...history, sendAt(0, 30_000)), ['t-0'])
     assert.deepEqual(stalled(...history, sendAt(0, 5), sendAt(6, undefined)), ['t-0'])
+  })
+
+  it('fails a partition that waits for its silent leader to return', () => {
+    const sends = [sendAt(10, 5050), sendAt(10, 2000, { partition: 1 })]
+    assert.deepEqual(stalled(faultAt('pause', 0, 5000), ...sends), ['t-0'])
+    assert.deepEqual(stalled(faultAt('bandwidth', 0, 5000), ...sends), [])
+  })
+
+  it('allows for a slow start before the first fault', () => {
+    assert.deepEqual(stalled(sendAt(0, 20_000), faultAt('kill', 21_000, 1000)), [])
   })
 
   it('excuses an outage only for as long as it lasts', () => {

@@ -30,8 +30,10 @@ const BEFORE_MS = 15_000
  * The longest gap of the whole cluster during a tolerable fault. It is shorter than the longest
  * pause or network partition, so a cluster that only waits for the fault to end fails.
  */
-const CLUSTER_GAP_MAX_MS = 4500
-/** The longest gap of one partition at any time, not counting faults that cannot be tolerated. */
+const FAULT_GAP_MAX_MS = 4500
+/** These faults silence a node completely, so that limit applies to each partition's failover. */
+const FAILOVERS = ['kill', 'absence', 'restart', 'pause', 'freeze', 'isolate']
+/** The longest gap of one partition, not counting faults that cannot be tolerated. */
 const PARTITION_GAP_MAX_MS = 10_000
 
 /** Finds gaps that no fault excuses. Only idempotent writes count, which leaves out KafkaJS. */
@@ -47,14 +49,18 @@ export function stalls(history: History, isTolerable: (fault: string) => boolean
     const when = `for ${duration(lengthOf(gap))} from ${instant(gap.fromMs)}, during ${causes}`
     violations.push({ checker: 'no-progress', message: `${subject} acknowledged nothing ${when}` })
   }
+  const stalledBy = (gap: Gap) =>
+    faults.filter((fault) => overlapOf(fault, gap) > FAULT_GAP_MAX_MS && isTolerable(fault.name))
   for (const gap of gapsOf(sends, endMs)) {
-    const stalled = faults.filter((fault) => overlapOf(fault, gap) > CLUSTER_GAP_MAX_MS)
-    if (stalled.some(({ name }) => isTolerable(name))) report('the cluster', gap)
+    if (stalledBy(gap).length > 0) report('the cluster', gap)
   }
   for (const [name, writes] of writesByPartition(sends)) {
     for (const gap of gapsOf(writes, endMs)) {
+      // The start of the workload has a limit of its own, in cluster-run.ts.
+      if (gap.toMs < (faults[0]?.fromMs ?? 0)) continue
       const excusedMs = outages.reduce((sum, outage) => sum + overlapOf(outage, gap), 0)
-      if (lengthOf(gap) - excusedMs > PARTITION_GAP_MAX_MS) report(name, gap)
+      const isStuck = stalledBy(gap).some((fault) => FAILOVERS.includes(fault.name))
+      if (isStuck || lengthOf(gap) - excusedMs > PARTITION_GAP_MAX_MS) report(name, gap)
     }
   }
   return violations

@@ -26,7 +26,7 @@ import { byStatus } from './summary.ts'
 import { timelineSvg } from './timeline.ts'
 
 /** The number of violations that are shown for each guarantee. */
-const SHOWN_MAX = 4
+const SHOWN_MAX = 2
 
 export interface ReportOptions extends Evidence {
   /** Names the cluster, the seed and the commit. */
@@ -123,9 +123,9 @@ function violationList({ history, violations }: Evidence): string {
       const details = escaped(lines.join('\n')) || 'No related operation was found.'
       return `<details><summary>${summary}</summary><pre>${details}</pre></details>`
     })
-    const more = own.length - items.length
-    if (more > 0) items.push(`<p>${number(more)} more in <code>violations.txt</code></p>`)
-    return `<h3 class="violated">Violated: ${escaped(text)}</h3>${items.join('\n')}`
+    const more =
+      own.length > SHOWN_MAX ? ' <small class="muted">more in violations.txt</small>' : ''
+    return `<h3 class="violated">Violated: ${escaped(text)}${more}</h3>${items.join('\n')}`
   })
   return sections.join('\n')
 }

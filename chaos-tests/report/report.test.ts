@@ -51,6 +51,7 @@ describe('chaos-tests/report', () => {
       reads.map((read) => summaryOf(read).writes.lost),
       [2, 1, 2],
     )
+    for (const read of reads) assert.equal(statusOf(summaryOf(read).guarantees[0]!), 'violated')
     const { writes } = summaryOf({ op: 'trim', ...PLACE, offset: 2, outcome: 'ok' }, reads[2]!)
     assert.deepEqual([writes.lost, writes.verified], [0, 1])
   })

@@ -21,7 +21,7 @@ summary { cursor: pointer; overflow-wrap: anywhere; padding: 2px 0 }
 .counts .violated { background: #fff0f0; border-color: #d1242f }
 .held { color: #1a7f37 }
 .violated { color: #d1242f; font-weight: 600 }
-.muted { color: #6b7785 }
+.muted { color: #6b7785; font-weight: 400 }
 .scroll { overflow-x: auto }
 table { border-collapse: collapse; width: 100%; font-variant-numeric: tabular-nums }
 th, td { text-align: left; padding: 4px 16px 4px 0; border-bottom: 1px solid #e8ebee }
