@@ -1,10 +1,11 @@
 /** Checks the assignment in each generation while instances join and leave at random. */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../base/sim/random.ts'
+import { shortOrLong } from '../../base/testing/test-run.ts'
 import type { Assigned } from '../client/assignor.ts'
 import { processIdOf, TaskAssignor } from './task-assignor.ts'
 
-const SEEDS = 50
+const SEEDS = shortOrLong(20, 50)
 const STEPS = 12
 /** One generation revokes tasks, the next assigns them, and the third changes nothing. */
 const ROUNDS_MAX = 3

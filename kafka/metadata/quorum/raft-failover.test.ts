@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { shortOrLong } from '../../../base/testing/test-run.ts'
 import { LogProbe } from '../../../storage/log/probe.ts'
 import { VOTER_ID } from '../identity/voter-identity.ts'
 import { topicById } from '../image/image.ts'
@@ -47,7 +48,7 @@ const LOG_HEAD = 70
 describe('metadata/raft-quorum: failover', () => {
   it('replaces a killed leader in the first election', async () => {
     const gaps: number[] = []
-    for (let seed = 0; seed < 20; seed++) {
+    for (let seed = 0; seed < shortOrLong(6, 20); seed++) {
       const cluster = await agreed(seed)
       const { world } = cluster
       const { id } = await cluster.leads()
@@ -64,7 +65,7 @@ describe('metadata/raft-quorum: failover', () => {
 
   it('a silent leader is replaced in about an election timeout', async () => {
     const gaps: number[] = []
-    for (let seed = 0; seed < 20; seed++) {
+    for (let seed = 0; seed < shortOrLong(6, 20); seed++) {
       const cluster = await agreed(seed)
       const { world } = cluster
       const { id } = await cluster.leads()

@@ -1,6 +1,7 @@
 /** Compares joins and grouped tables with brute-force computations, across crashes. */
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
+import { shortOrLong } from '../../../../base/testing/test-run.ts'
 import { app, json, string, topic } from '../../app.ts'
 import { driver } from '../../testing/driver.ts'
 
@@ -180,6 +181,6 @@ describe('grouped tables and foreign-key joins', () => {
       assert.deepEqual(await rowsOf(d.stores.inner.entries()), joinedRows(matched))
       assert.deepEqual(await rowsOf(d.stores.outer.entries()), joinedRows(living))
     })
-    await fc.assert(property, RUNS)
+    await fc.assert(property, { ...RUNS, numRuns: shortOrLong(15, RUNS.numRuns) })
   })
 })
