@@ -57,12 +57,13 @@ export const bootstrapOption = () =>
 export function withSharedOptions(
   command: Command,
   formats = 'text, wide, json, yaml or ndjson',
+  timeout = '15000',
 ): Command {
   return command
     .addOption(bootstrapOption())
     .addOption(commandConfigOption())
     .option('-o, --output <format>', `Output format: ${formats}`, 'text')
-    .option('--timeout <ms>', 'Request timeout, in milliseconds or such as 30s', '15000')
+    .option('--timeout <ms>', 'Request timeout, in milliseconds or such as 30s', timeout)
 }
 
 type Work<T> = (cluster: Cluster, format: Format) => Promise<T>

@@ -1,6 +1,6 @@
 /**
  * Produces numbered records at a steady rate with `odradek/client`, reads them back, and counts
- * losses and duplicates. The demo, the probe of `odradek dev` and the deployment checks use it.
+ * losses and duplicates. `demo`, `dev`, `cluster verify` and the deployment checks use it.
  */
 import { realRandom } from '../../base/real/random.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'

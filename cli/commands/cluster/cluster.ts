@@ -23,6 +23,7 @@ import { addVoterCommands } from '../placement/voter.ts'
 import { addClaimStoreCommand } from './claim-store.ts'
 import { addFeatureCommands } from './features.ts'
 import { addRecoverCommand } from './recover.ts'
+import { addVerifyCommand } from './verify.ts'
 
 const WATCH_MS = 1000
 const NO_LEADER = 'the metadata quorum has no leader'
@@ -49,6 +50,7 @@ export function addClusterCommands(program: Command): void {
       .command('quorum')
       .description('Show the leader (the controller), voters and observers of the metadata quorum'),
   ).action((options: SharedOptions) => withCluster(options, quorum))
+  addVerifyCommand(group)
   addRebalanceCommand(group)
   addFeatureCommands(group)
   addVoterCommands(group)

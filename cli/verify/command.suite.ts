@@ -1,0 +1,125 @@
+/** Runs `odradek cluster verify` as a process, against clusters with and without faults. */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { text } from 'node:stream/consumers'
+import { fileURLToPath } from 'node:url'
+import { realRandom } from '../../base/real/random.ts'
+import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
+import { adminOf } from '../../libraries/client/admin/admin.ts'
+import type { Cluster } from '../../libraries/client/cluster.ts'
+import { type ConsumedRecord, Fetcher } from '../../libraries/client/fetcher.ts'
+import { Producer } from '../../libraries/client/producer.ts'
+import { PROGRAM } from '../../node/version.ts'
+import { startCluster, type TestCluster } from '../../testing/cluster.ts'
+import { EXIT, withCluster } from '../client/session.ts'
+import { PREFIX, type Report } from './report.ts'
+
+function withClient<T>({ bootstrap }: TestCluster, work: (client: Cluster) => Promise<T>) {
+  return withCluster({ bootstrap, output: 'text', timeout: '30000' }, work)
+}
+
+/** With `meanwhile`, the command keeps going until that has finished, and is then interrupted. */
+async function verify(nodes: TestCluster, meanwhile?: (client: Cluster) => Promise<void>) {
+  const words = `cluster verify -b ${nodes.bootstrap} -o json --timeout 20s${meanwhile ? ' --for 5m' : ''}`
+  const child = spawn(process.execPath, [fileURLToPath(PROGRAM), ...words.split(' ')])
+  const ended = Promise.all([text(child.stdout), once(child, 'exit')])
+  if (meanwhile !== undefined) {
+    await Promise.race([once(child.stderr, 'data'), ended])
+    await withClient(nodes, meanwhile).finally(() => child.kill('SIGINT'))
+  }
+  const [output] = await ended
+  return { exitCode: child.exitCode, ...(JSON.parse(output) as Report) }
+}
+
+/** Waits for the next numbered record in the first partition of the command's topic. */
+async function nextRecord(client: Cluster): Promise<ConsumedRecord> {
+  const [topic] = await adminOf(client, realRandom).listTopics()
+  const fetcher = new Fetcher(client, { startAt: 'latest' })
+  await fetcher.assign([{ topic: topic!, partition: 0 }])
+  for (;;) {
+    const record = (await fetcher.poll()).find(({ headers }) => headers.length > 0)
+    if (record !== undefined) return record
+  }
+}
+
+describe('cli/verify: the command', () => {
+  it('uses each node, survives a kill, cleans up, and then names the dead node', async () => {
+    await using nodes = await startCluster({ nodes: 3 })
+    const first = await verify(nodes, async (client) => {
+      await nextRecord(client)
+      await nodes.nodes[1]!.kill()
+      await nextRecord(client)
+    })
+    assert.deepEqual([first.exitCode, first.problems], [EXIT.ok, []])
+    assert.deepEqual(
+      first.nodes.map(({ coordinators }) => coordinators),
+      [1, 2, 3].map((id) => ({ commit: id, transaction: id })),
+    )
+    assert.ok(first.traffic!.acknowledged > 0 && first.traffic!.longestPausesMs.write > 0)
+    const second = await verify(nodes)
+    assert.equal(second.exitCode, EXIT.unhealthy)
+    assert.deepEqual(
+      second.problems.map(({ node, step }) => [node, step]),
+      [[2, 'connect']],
+    )
+    await withClient(nodes, async (client) => {
+      const admin = adminOf(client, realRandom)
+      assert.deepEqual([await admin.listTopics(), await admin.listGroups()], [[], []])
+    })
+  })
+
+  it('fails if records disappear or appear twice', async () => {
+    await using nodes = await startCluster({ nodes: 1 })
+    const { exitCode, traffic } = await verify(nodes, async (client) => {
+      const { topic, offset } = await nextRecord(client)
+      const { value, headers } = await nextRecord(client)
+      const topics = [{ name: topic, partitions: [{ partitionIndex: 0, offset: offset + 1 }] }]
+      await client.request(undefined, deleteRecords, { topics, timeoutMs: 20_000 })
+      await new Producer(client).send(topic, [{ value, headers }])
+    })
+    assert.equal(exitCode, EXIT.unhealthy)
+    assert.ok(traffic!.lost > 0)
+    assert.equal(traffic!.duplicated, 1)
+  })
+
+  it('names each missing permission, and needs no other', async () => {
+    const settings = {
+      'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+      'allow.everyone.if.no.acl.found': 'true',
+    }
+    const needs = [
+      ['create', 'topic'],
+      ['write', 'topic'],
+      ['read', 'topic'],
+      ['delete', 'topic'],
+      ['read', 'group'],
+      ['delete', 'group'],
+      ['write', 'transactionalId'],
+    ] as const
+    const principal = 'User:ANONYMOUS'
+    const acls = needs.map(([operation, resource]) => {
+      return { principal, operation, resource, name: PREFIX, pattern: 'prefixed' } as const
+    })
+    await using nodes = await startCluster({ nodes: 1, settings })
+    await withClient(nodes, async (client) => {
+      const admin = adminOf(client, realRandom)
+      await admin.createAcls([
+        ...acls,
+        { principal, operation: 'alter', resource: 'cluster', name: 'kafka-cluster' },
+      ])
+      assert.equal((await verify(nodes)).exitCode, EXIT.ok)
+      for (const acl of acls) {
+        const denial = [{ ...acl, permission: 'deny' } as const]
+        await admin.createAcls(denial)
+        const { exitCode, verdict, problems } = await verify(nodes)
+        assert.deepEqual([exitCode, verdict], [EXIT.denied, 'denied'])
+        assert.match(
+          problems[0]!.message,
+          new RegExp(`${acl.operation} on ${acl.resource.slice(0, 5)}`, 'i'),
+        )
+        await admin.deleteAcls(denial)
+      }
+    })
+  })
+})
