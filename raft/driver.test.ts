@@ -7,7 +7,7 @@ import { Scheduler } from '../base/sim/scheduler.ts'
 import { NotLeading, ProposalRejected, RaftDriver, WaitTimeout } from './driver.ts'
 import type { Message } from './messages.ts'
 import type { RaftTiming } from './options.ts'
-import type { Snapshot } from './storage.ts'
+import { type Snapshot, StorageFull } from './storage.ts'
 import { memberOf } from './testing/group.ts'
 import { MemoryStorage, TEXT_CODEC } from './testing/memory-storage.ts'
 
@@ -629,4 +629,74 @@ describe('raft/driver', () => {
       await nodes.stop()
     })
   }
+
+  it('rejects exactly the proposals that a full disk has not written', async () => {
+    for (const count of [0, 1]) {
+      const nodes = new Nodes([1])
+      const leader = await nodes.start()
+      const { storage } = leader
+      const append = storage.append.bind(storage)
+      storage.append = (entries) => {
+        append(entries.slice(0, count))
+        throw new StorageFull(storage.endOffset)
+      }
+      const results = await nodes.scheduler.complete(
+        Promise.allSettled([...'ab'].map((text) => nodes.propose(leader, text))),
+      )
+      assert.deepEqual(
+        results.map(({ status }) => status === 'fulfilled'),
+        [count === 1, false],
+      )
+      assert.deepEqual([leader.applied.length, nodes.fatal], [count, []])
+      await nodes.stop()
+    }
+  })
+
+  it('announces a lost quorum, and then waits for a slow truncation', async () => {
+    const nodes = new Nodes([1, 2, 3])
+    const old = await nodes.start()
+    const { driver, storage } = old
+    const { leaderId, term } = driver.status
+    nodes.isLost = ({ from, to }) => from === leaderId || to === leaderId
+    await nodes.scheduler.complete(assert.rejects(nodes.propose(old, 'a'), NotLeading))
+    assert.deepEqual(old.leaderships, [`leads ${term}`, `led ${term}`])
+    await nodes.leader()
+    storage.takeSnapshot(1, driver.membershipAt(1), Buffer.from('state'))
+    storage.syncMs = 2500
+    nodes.isLost = () => false
+    await nodes.scheduler.runUntil(() => storage.underWay > 0, 1000)
+    const { status } = driver
+    for (let i = 0; i < 20; i++) {
+      await nodes.scheduler.runFor(100)
+      driver.peerIsUp()
+      driver.dropBefore(1)
+    }
+    assert.deepEqual([driver.status, nodes.fatal], [status, []])
+    await nodes.stop()
+  })
+
+  it('confirms a change of voters only once it is committed, even without itself', async () => {
+    const nodes = new Nodes([1, 2, 3])
+    const { driver } = await nodes.start()
+    const { leaderId, endOffset } = driver.status
+    await nodes.scheduler.complete(
+      driver.changeVoters([1, 2, 3].filter((id) => id !== leaderId).map(memberOf)),
+    )
+    assert.equal(driver.status.commit, endOffset + 2)
+    await nodes.stop()
+  })
+
+  it('gives up a transfer to a silent voter, and keeps leading', async () => {
+    const nodes = new Nodes([1, 2, 3])
+    const leader = await nodes.start()
+    nodes.isLost = ({ type }) => type === 'timeout-now'
+    await nodes.scheduler.complete(
+      assert.rejects(leader.driver.transferLeadership(-1), WaitTimeout),
+      2000,
+    )
+    nodes.isLost = () => false
+    await nodes.scheduler.complete(leader.driver.transferLeadership(-1))
+    assert.deepEqual(nodes.fatal, [])
+    await nodes.stop()
+  })
 })

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { SimRandom } from '../base/sim/random.ts'
+import { SEED, shortOrLong } from '../base/testing/test-run.ts'
 import { EntryLog } from './entries.ts'
 import type { Entry } from './messages.ts'
 import { memberOf } from './testing/group.ts'
@@ -210,5 +212,39 @@ describe('raft/entries', () => {
     assert.deepEqual([log.writtenEnd, log.durableEnd, log.commit], [4, 4, 0])
     assert.deepEqual(textOf(log.slice(0, 2, 100)), ['1.0', '2.1'])
     assert.equal(log.boundaryAt(2), 2)
+  })
+
+  it('agrees with an array on entries, terms and voters after any history', () => {
+    const random = new SimRandom(SEED)
+    const storage = new MemoryStorage()
+    const log = logOf(storage, 20)
+    const model: Entry[] = []
+    const votersAt = (end: number) => {
+      const last = model.findLast((one, at) => at < end && one.kind === 'membership')
+      return last === undefined ? BOOTSTRAP : TEXT_CODEC.decodeMembership(last.data)
+    }
+    for (let step = 0, term = 1; step < shortOrLong(300, 3000); step++) {
+      const action = random.below(8)
+      if (action < 5) {
+        const at = action === 0 ? random.between(log.commit, model.length) : model.length
+        if (action < 2) term++
+        model.length = at
+        model.push(random.chance(0.3) ? voters(at, term, [step]) : entry(at, term))
+        log.accept(model.slice(log.commit))
+      } else if (action < 7) {
+        if (log.truncation !== undefined) storage.truncateNow(log.truncation)
+        log.truncation = undefined
+        storage.append(log.unwritten())
+        log.writtenEnd = log.endOffset
+        log.durableTo(log.endOffset)
+        log.commitTo(random.between(log.commit, log.endOffset))
+        if (log.hasToApply) log.appliedTo(log.commit)
+      } else log.dropBefore(random.between(log.startOffset, log.applied))
+      for (let at = log.startOffset; at < model.length; at++) {
+        assert.equal(log.slice(at, at + 1, 1)[0], model[at])
+        assert.equal(log.termAt(at + 1), model[at]!.term)
+        assert.equal(log.membershipAt(at).voters[0]!.nodeId, votersAt(at).voters[0]!.nodeId)
+      }
+    }
   })
 })

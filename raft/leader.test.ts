@@ -153,4 +153,92 @@ describe('raft/leader', () => {
     group.deliver()
     assert.equal(core.role, 'candidate')
   })
+
+  it('is not elected by a voter that has lost its log', () => {
+    const group = ledGroup()
+    group.stop(1)
+    group.wipe(3)
+    group.start(3)
+    group.campaign(2)
+    group.deliver()
+    assert.equal(group.leaderOrNone(), undefined)
+  })
+
+  it('may have the node ID 0', () => {
+    assert.ok(new Group({ voters: [0, 1] }).elect(0).core.leader?.isEstablished)
+  })
+
+  it('gets no acknowledgement from a follower that knows it to be dead', () => {
+    const group = ledGroup()
+    group.get(2).hold()
+    group.propose(1, 'a')
+    group.deliver()
+    group.act(2, (member) => {
+      member.core.peerIsDead(1)
+      member.store()
+    })
+    assert.deepEqual(group.network, [])
+  })
+
+  it('keeps sending to a voter that is silent for longer than a learner may be', () => {
+    const group = ledGroup({ timing: { learnerTimeoutMs: 200 } })
+    group.isolate(3)
+    group.propose(1, 'a')
+    group.elapse(600)
+    group.heal()
+    group.elapse(300)
+    assert.deepEqual(group.get(3).applied, ['a'])
+  })
+
+  it('promotes no learner that is silent or has another directory', () => {
+    const group = ledGroup({ learners: [4] })
+    const voters = [...[1, 2, 3].map(memberOf), { nodeId: 4, directoryId: 'other' }]
+    assert.notEqual(
+      group.act(1, ({ core }) => core.changeVoters(voters)),
+      undefined,
+    )
+    group.stop(4)
+    group.elapse(1100)
+    assert.notEqual(change(group, [1, 2, 3, 4]), undefined)
+  })
+
+  it('rejects a change of voters until both entries of the previous one are committed', () => {
+    const group = ledGroup()
+    const { log } = group.get(1).core.state
+    change(group, [1, 2])
+    while (log.commit < log.endOffset) {
+      assert.notEqual(change(group, [1]), undefined)
+      group.step(group.network.shift()!)
+    }
+  })
+
+  it('has a read lease only with a committed entry and an acknowledged heartbeat', () => {
+    for (const lost of ['append', 'heartbeat']) {
+      const group = new Group({ voters: [1, 2, 3], timing: { leaseReads: true } })
+      group.campaign(1)
+      while (group.network.length > 0) {
+        group.step(group.network.shift()!)
+        group.drop(({ type }) => type === lost)
+      }
+      group.act(1, ({ core }) => core.readIndex(1))
+      assert.deepEqual([group.leader().id, group.get(1).reads], [1, []])
+    }
+  })
+
+  it('limits the proposals that are still uncommitted after a commit', () => {
+    const group = ledGroup({ timing: { uncommittedMax: 2 } })
+    for (const text of 'ab') group.propose(1, text)
+    while (group.get(1).applied.length === 0) group.step(group.network.shift()!)
+    assert.deepEqual([group.propose(1, 'c'), group.propose(1, 'd')], [undefined, 'too-many'])
+  })
+
+  it('sends a snapshot to a follower that diverges exactly at the start of its log', () => {
+    const group = new Group({ voters: [1, 2, 3], logs: { 1: [1, 3], 2: [1, 3], 3: [1, 2, 2, 2] } })
+    group.isolate(3)
+    group.elect(1)
+    group.act(1, (member) => member.snapshot(1))
+    group.heal()
+    group.elapse(600)
+    assert.deepEqual(group.get(3).applied, ['snapshot 3'])
+  })
 })

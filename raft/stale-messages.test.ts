@@ -1,6 +1,7 @@
 /** The network may deliver any message again at any later time. */
 import assert from 'node:assert/strict'
 import type { Message, MessageType } from './messages.ts'
+import { isSameSnapshot } from './sender.ts'
 import { Group } from './testing/group.ts'
 
 function sent<T extends MessageType>(group: Group, type: T): Extract<Message, { type: T }>[] {
@@ -129,5 +130,59 @@ describe('raft: stale messages', () => {
       group.deliver()
       assert.equal(reads.length, at + 1)
     }
+  })
+
+  it('a restarted member does not vote again in the term of its last entry', () => {
+    const group = new Group({ voters: [1, 2, 3] })
+    group.elect(1)
+    group.restart(3)
+    const request = {
+      ...sent(group, 'vote')[1]!,
+      from: 2,
+      directoryId: 'dir-2',
+      lastTerm: 1,
+      endOffset: 1,
+    }
+    group.step(request)
+    assert.equal(sent(group, 'vote-response').at(-1)?.refusal, 'voted')
+  })
+
+  it('a report that the leader is dead does not apply to its next term', () => {
+    const group = new Group({ voters: [1, 2, 3] })
+    group.elect(1)
+    group.act(2, ({ core }) => core.peerIsDead(1))
+    group.restart(1)
+    group.elect(1)
+    assert.equal(group.get(2).core.state.leaderId, 1)
+  })
+
+  it('a snapshot is not installed if a delayed append has just committed the same entries', () => {
+    for (const isChunkStored of [false, true]) {
+      const group = new Group({ voters: [1, 2, 3] })
+      group.elect(1)
+      const { entries } = group.get(2).storage
+      leaveBehind(group)
+      group.elapse(150, false)
+      while (group.network[0]!.type !== 'snapshot') group.step(group.network.shift()!)
+      const chunk = sent(group, 'snapshot').at(-1)!
+      const append = {
+        ...sent(group, 'append').find(({ to }) => to === 3)!,
+        prevEnd: 1,
+        prevTerm: 1,
+        entries: entries.slice(1),
+      }
+      group.step(append)
+      group.act(3, ({ core }) => {
+        core.step(chunk)
+        if (isChunkStored) core.received(core.ready().incoming!, chunk.snapshot.sizeBytes)
+        core.step({ ...append, commit: chunk.snapshot.endOffset })
+      })
+      assert.deepEqual(group.get(3).applied, ['one', 'two', 'three'])
+    }
+  })
+
+  it('a snapshot differs from an earlier one if any field does', () => {
+    const id = { endOffset: 1, term: 1, sizeBytes: 1, checksum: 1 }
+    for (const key of Object.keys(id)) assert.equal(isSameSnapshot({ ...id, [key]: 2 }, id), false)
   })
 })

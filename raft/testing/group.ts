@@ -421,7 +421,7 @@ export class Group {
   /** Makes a member a candidate of the next term, and leaves its vote requests in flight. */
   campaign(id: number): void {
     const { term } = this.get(id).core.state
-    const body = { from: 0, directoryId: 'test', to: id, term } as const
+    const body = { from: id + 1, directoryId: 'test', to: id, term } as const
     this.act(id, ({ core }) => core.step({ ...body, type: 'timeout-now' }))
   }
 
