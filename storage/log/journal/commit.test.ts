@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { delay } from '../../../base/clock.ts'
 import { StorageError } from '../../../base/errors.ts'
 import { JOURNAL_FILES } from './generation.ts'
 import { MANIFEST_FILES } from './manifest.ts'
@@ -54,7 +55,7 @@ describe('storage/log/journal: commits', () => {
     for (const code of ['ENOSPC', 'EIO'] as const) {
       const fixture = await JournalFixture.start()
       await fixture.commit('a')
-      fixture.log.syncJournaled = () => Promise.reject(new StorageError(code, 't-0', 'sync'))
+      fixture.log.syncJournaled = () => Promise.reject(new StorageError(code, 't-0', 'write'))
       assert.equal(await fixture.world.complete(fixture.journal.close()), false)
       await fixture.recover()
       assert.equal(String(fixture.disk.peek(segmentPath())), 'a')
@@ -69,5 +70,49 @@ describe('storage/log/journal: commits', () => {
     await assert.rejects(fixture.world.complete(fixture.journal.close()), TypeError)
     await assert.rejects(fixture.recover(), TypeError)
     assert.equal(fixture.events('journal.unreadable'), 0)
+  })
+
+  it('makes new space durable before a frame relies on it', async () => {
+    const fixture = await JournalFixture.start()
+    const { disk } = fixture
+    assert.equal(await fixture.commit('a'.repeat(disk.sizeOf(JOURNAL))), false)
+    assert.equal(disk.durableContent(JOURNAL).length, disk.sizeOf(JOURNAL))
+  })
+
+  it('creates no generation while it is disabled, stopped or unreadable', async () => {
+    for (const state of ['disabled', 'stopped', 'unreadable']) {
+      const fixture = await JournalFixture.start()
+      fixture.isEnabled = state !== 'disabled'
+      if (state === 'unreadable') fixture.disk.fault = () => 'EMFILE'
+      await Promise.allSettled([fixture.recover()])
+      fixture.disk.fault = () => undefined
+      if (state === 'stopped') await fixture.journal.stop()
+      const { writeCount } = fixture.disk
+      await fixture.commit('a')
+      await fixture.world.runFor(100)
+      assert.equal(fixture.disk.writeCount, writeCount, state)
+    }
+  })
+
+  it('does not replay a released entry that was added during a checkpoint', async () => {
+    for (const waitMs of [0, 1000]) {
+      const fixture = await JournalFixture.start()
+      const { journal, world } = fixture
+      const slow = fixture.newLog('slow-0')
+      slow.syncJournaled = () => delay(fixture.host.world.clock, 500)
+      await fixture.commit('a', 0, 0, slow)
+      await world.runFor(30_000)
+      journal.maintain()
+      await world.runFor(100)
+      assert.ok(await fixture.commit('released'))
+      await world.runFor(waitMs)
+      await world.complete(journal.release('t-0'))
+      await world.runFor(1000)
+      // The manifest is written once more.
+      await fixture.commit('b', 1, 0, slow)
+      await world.complete(journal.release('slow-0'))
+      await fixture.recover()
+      assert.equal(fixture.disk.exists(segmentPath()), false)
+    }
   })
 })

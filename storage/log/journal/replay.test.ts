@@ -136,4 +136,41 @@ describe('storage/log/journal/replay', () => {
     await fixture.recover()
     await assert.rejects(prepare(fixture), { code: 'ENOSPC' })
   })
+
+  it('replays a journal if the last run of the node is not known', async () => {
+    const fixture = await journalOf({}, [['abc', 0]])
+    fixture.lastRun = undefined
+    await fixture.recover()
+    assert.equal(String(fixture.disk.peek(segmentPath())), 'abc')
+  })
+
+  it('keeps the entries of a missing log until they are quarantined', async () => {
+    const fixture = await JournalFixture.start()
+    await fixture.commit('abc', 0, 0, fixture.newLog('missing-0'))
+    fixture.fail('makeDirectory', 'stray', 'EIO')
+    await fixture.recover()
+    fixture.fail('makeDirectory', 'stray')
+    await fixture.recover()
+    assert.equal(fixture.events('journal.records_quarantined'), 1)
+  })
+
+  it('replaces an unreadable block only if it has all of its bytes', async () => {
+    for (const [text, position] of [
+      ['ab', 0],
+      ['bc', 1],
+      ['abc', 0],
+    ] as const) {
+      const fixture = await journalOf({ 0: 'abc' }, [[text, position]])
+      const { disk } = fixture
+      disk.breakSectors(segmentPath(), 0, BLOCK_BYTES)
+      // Some file systems read the last block even if a write covers all of it.
+      disk.fault = (operation, path) =>
+        operation === 'write' && path === segmentPath() && disk.sizeOf(path) > 0 ? 'EIO' : undefined
+      await fixture.recover()
+      assert.deepEqual(
+        [String(disk.peek(segmentPath())), disk.exists(MARKER)],
+        ['abc', text !== 'abc'],
+      )
+    }
+  })
 })

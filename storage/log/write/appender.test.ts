@@ -8,6 +8,8 @@ import {
   LEADER_EPOCH_AT,
   MAGIC_AT,
 } from '../../../base/wire/batch/batch-layout.ts'
+import { placeholderBatch } from '../../../base/wire/batch/empty-batch.ts'
+import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import {
   CORRUPT_MESSAGE,
   INVALID_PRODUCER_EPOCH,
@@ -39,8 +41,8 @@ describe('storage/log/write/appender', () => {
       fixture.append(fixture.batch('b').fill(0, CRC_AT, ATTRIBUTES_AT)).error,
       CORRUPT_MESSAGE,
     )
-    assert.equal(fixture.append('b', { leaderEpoch: 0 }).error, KAFKA_STORAGE_ERROR)
     assert.equal(fixture.log.logEndOffset, 1)
+    assert.equal(fixture.append('b', { leaderEpoch: 0 }).error, KAFKA_STORAGE_ERROR)
   })
 
   it('appends the batches of an idempotent producer once and in order', async () => {
@@ -192,4 +194,57 @@ describe('storage/log/write/appender', () => {
       assert.equal(fixture.log.upkeep.activeBaseOffset, 1)
     })
   }
+
+  it('accepts a fetched batch that compaction has emptied', async () => {
+    const { log } = await LogFixture.of('')
+    const batch = placeholderBatch(1, { baseOffset: 0, leaderEpoch: 1 })
+    log.appendAsFollower(batch, 0, batch.length)
+    assert.equal(log.logEndOffset, 1)
+  })
+
+  it('remembers exactly the fetched producers that the leader still knows', async () => {
+    const fixture = await LogFixture.of('')
+    fixture.shared.producersExpiredToMs = () => fixture.nowMs - 1
+    const record = { timestampMs: 1, key: null, value: null }
+    const batches = Buffer.concat(
+      [0, 1].map((id) =>
+        encodeBatch([record], {
+          baseOffset: id,
+          producerId: id,
+          producerEpoch: 0,
+          baseSequence: 0,
+        }),
+      ),
+    )
+    fixture.log.appendAsFollower(batches, 0, batches.length, { liveFrom: 1, epochStarts: [] })
+    fixture.log.upkeep.expireProducers()
+    assert.deepEqual(
+      [0, 1].map((id) => fixture.log.producers.has(id)),
+      [false, true],
+    )
+  })
+
+  it('writes batches of any size with a ring of any size', async () => {
+    for (const recentBytes of [2048, 1 << 21]) {
+      const fixture = await LogFixture.of('', {}, { recentBytes })
+      const batch = fixture.batch('a'.repeat(30_000))
+      for (let turn = 0; turn < 2; turn++) {
+        for (let i = 0; i < (recentBytes > 2048 ? 40 : 1); i++)
+          fixture.append(Buffer.from(batch), { isAwaited: true })
+        fixture.log.write()
+      }
+      assert.equal(fixture.disk.sizeOf(pathOf(0)), fixture.log.logEndOffset * batch.length)
+    }
+  })
+
+  it('accepts no append until it has rebuilt its producers after a failed write', async () => {
+    const fixture = await LogFixture.of('a')
+    const batch = fixture.batch('b', { ...PRODUCER, baseSequence: 0 })
+    fixture.append(batch)
+    fixture.fail('write', 'ENOSPC')
+    assert.throws(() => fixture.log.write())
+    fixture.fail('read', 'EMFILE')
+    await fixture.done(fixture.log.upkeep.settled())
+    assert.equal(fixture.append(batch).error, KAFKA_STORAGE_ERROR)
+  })
 })

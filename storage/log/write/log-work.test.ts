@@ -1,5 +1,6 @@
 /** Runs each operation of a log in each of its states, and interrupts it at each step. */
 import assert from 'node:assert/strict'
+import { AssertionFailed } from '../../../base/assert.ts'
 import { StorageError } from '../../../base/errors.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { SEED, shortOrLong } from '../../../base/testing/test-run.ts'
@@ -83,7 +84,12 @@ describe('storage/log/write/log-work', () => {
     fixture.heal()
     await fixture.done(Promise.all(queued))
     assert.equal(fixture.append('e').error, KAFKA_STORAGE_ERROR)
+    await fixture.world.runFor(100_000)
+    await fixture.done(fixture.maintain())
     await assertInert(fixture)
+    await assert.rejects(fixture.done(log.sync()), { code: 'EIO' })
+    assert.throws(() => fixture.append('e'), AssertionFailed)
+    await log.close()
   })
 
   it('reports a failure once, and again when it closes', async () => {
@@ -111,6 +117,7 @@ describe('storage/log/write/log-work', () => {
     log.write()
     log.abandon()
     assert.throws(() => log.compaction.startCleaned(0), StorageError)
+    assert.throws(() => fixture.append('e'), AssertionFailed)
     await assertInert(fixture)
     log.advanceLogStart(1)
     await fixture.done(log.upkeep.saveLogStart())
@@ -185,5 +192,81 @@ describe('storage/log/write/log-work', () => {
     await assert.rejects(fixture.done(finish()), StorageError)
     await fixture.restart()
     assert.equal(fixture.read(), 'abc')
+  })
+
+  it('does not keep maintenance waiting for a truncation', async () => {
+    const fixture = await LogFixture.of('ab')
+    void fixture.log.truncateTo(1)
+    await fixture.world.runFor(0.5)
+    await fixture.done(fixture.maintain())
+    assert.ok(fixture.log.isEndChanging)
+  })
+
+  it('cleans up after a failed write once, however many appends it rejects', async () => {
+    const fixture = await LogFixture.of('a')
+    let attempts = 0
+    fixture.disk.fault = (operation) => {
+      if (operation === 'truncate') attempts++
+      return operation === 'write' || operation === 'truncate' ? 'ENOSPC' : undefined
+    }
+    for (const value of 'bcd') fixture.append(value.repeat(40_000))
+    await fixture.done(fixture.log.upkeep.settled())
+    assert.equal(attempts, 1)
+  })
+
+  it('finishes an interrupted compaction at startup, even on a full disk', async () => {
+    for (const code of [undefined, 'ENOSPC', 'EIO'] as const) {
+      const fixture = await LogFixture.of('abcd', COMPACTED)
+      const { disk, host, world } = fixture
+      void fixture.compact(2)()
+      await world.runUntil(() => disk.exists(pathOf(0, '.log.swap')), 100)
+      host.kill()
+      if (code !== undefined) disk.replace(pathOf(0, '.sums.swap'), undefined)
+      const restart = fixture.restart()
+      disk.fault = (operation, path) => {
+        if (operation !== 'write' || !path.endsWith('.sums')) return undefined
+        fixture.heal()
+        return code
+      }
+      if (code === 'EIO') await assert.rejects(restart, { code })
+      else assert.equal(await restart.then(() => fixture.read()), 'bcd')
+    }
+  })
+
+  it('keeps the old indexes if a crash has left only the new indexes complete', async () => {
+    const fixture = await LogFixture.of('abc', COMPACTED)
+    const sums = fixture.disk.peek(pathOf(0, '.sums'))
+    fixture.fail('rename', 'EIO', '.log.cleaned')
+    await assert.rejects(fixture.done(fixture.compact(2)()))
+    await fixture.restart()
+    assert.deepEqual([fixture.read(), fixture.disk.peek(pathOf(0, '.sums'))], ['abc', sums])
+  })
+
+  it('is settled only once its fsyncs and copies have ended', async () => {
+    for (const isCopy of [false, true]) {
+      const fixture = await LogFixture.of('a')
+      const { log, world } = fixture
+      fixture.append('b')
+      log.write()
+      void (isCopy ? log.upkeep.copyToQuarantine(0, () => true) : log.sync())
+      await world.runFor(0.5)
+      await fixture.done(log.upkeep.settled())
+      assert.equal(world.scheduler.nextAtMs, Number.POSITIVE_INFINITY)
+    }
+  })
+
+  it('replaces a removed file, but not while a batch is unwritten', async () => {
+    const fixture = await LogFixture.of('a')
+    const { log, disk } = fixture
+    fixture.append('b')
+    disk.replace(pathOf(0), undefined)
+    log.upkeep.checkFiles()
+    for (const expected of [0, 1]) {
+      const { replacedSegments } = await fixture.done(log.repair.run({ donors: [], skippable: [] }))
+      assert.deepEqual([replacedSegments, log.writtenOffset], [expected, 1 + expected])
+      log.write()
+    }
+    await fixture.restart()
+    assert.equal(fixture.read(), 'ab')
   })
 })

@@ -39,6 +39,40 @@ describe('storage/log/write: retention', () => {
     assert.equal(fixture.read(), 'cd')
   })
 
+  it('remembers a producer whose records have all expired, also after a truncation', async () => {
+    const fixture = await LogFixture.of('', EXPIRING)
+    await fixture.commit(fixture.batch('a', { producerId: 1, producerEpoch: 0, baseSequence: 0 }))
+    await fixture.checkpoint()
+    await fixture.done(fixture.maintain(2000))
+    await fixture.commit('b')
+    await fixture.done(fixture.log.truncateTo(1))
+    await fixture.restart()
+    assert.deepEqual([fixture.read(), fixture.log.producers.has(1)], ['', true])
+  })
+
+  it('does not report a start offset as durable if a truncation may have lowered it', async () => {
+    for (const isTruncated of [true, false]) {
+      const fixture = await LogFixture.of('abc')
+      const { log, shared } = fixture
+      if (!isTruncated) shared.checkpoints!.saveStart = async () => false
+      log.advanceLogStart(1)
+      const saving = log.upkeep.saveLogStart()
+      if (isTruncated) void log.truncateTo(2)
+      await fixture.done(saving)
+      assert.equal(log.savedLogStart, 0)
+    }
+  })
+
+  it('renames no more files once the log is abandoned or closing', async () => {
+    for (const end of ['abandon', 'close'] as const) {
+      const fixture = await LogFixture.of('abc', EXPIRING)
+      const maintenance = fixture.maintain(2000)
+      await fixture.world.runUntil(() => fixture.files(/deleted/).length > 0, 100)
+      await fixture.done(Promise.all([maintenance, fixture.log[end]()]))
+      assert.equal(fixture.files(/log$/).length, 2)
+    }
+  })
+
   it('keeps the records that a hold, a backup or the tier still needs', async () => {
     const hold = { offset: 1, firmOffset: 1, bytesMax: 0, onHeld() {} }
     const tier = { retentionMs: 1000, retentionBytes: -1, isCopyDisabled: false }
@@ -203,5 +237,23 @@ describe('storage/log/write: checkpoints', () => {
     fixture.log.integrity.suspectRange({ fromOffset: 1, toOffset: 2 })
     await fixture.done(fixture.log.repair.run({ donors: [], skippable: [] }))
     assert.throws(() => fixture.log.abortedRanges(0, 1), CorruptionError)
+  })
+
+  it('stops saving indexes when a truncation is waiting', async () => {
+    const fixture = await LogFixture.of('', TINY)
+    await fixture.commit('a', 'b', 'c')
+    const checkpoint = fixture.log.upkeep.checkpoint()
+    await fixture.world.runFor(0.5)
+    void fixture.log.truncateTo(2)
+    await fixture.done(checkpoint)
+    assert.equal(fixture.log.upkeep.recoveryPoint, 0)
+  })
+
+  it('does not wait for the lock if it has nothing to save', async () => {
+    const fixture = await LogFixture.of('ab')
+    void fixture.log.truncateTo(1)
+    await fixture.world.runFor(0.5)
+    await fixture.done(fixture.log.upkeep.checkpoint())
+    assert.ok(fixture.log.isEndChanging)
   })
 })

@@ -181,6 +181,18 @@ describe('storage/log/write/recent-batches', () => {
     assert.equal(recent.bytesFrom(78, 80, 0), 0)
   })
 
+  it('writes a batch before the ring overwrites it, and a large batch only once', async () => {
+    const small = await LogFixture.of('', {}, { recentBytes: 2048 })
+    const values = Array.from({ length: 60 }, (_, i) => `${i},`)
+    await small.commit(...values)
+    assert.equal(small.read(), values.join(''))
+    const large = await LogFixture.of('', {}, { recentBytes: 1 << 20 })
+    large.append('a'.repeat(40_000), { isAwaited: true })
+    assert.equal(large.log.recent.bytesFrom(0, 1, 0), large.log.sizeBytes())
+    await large.commit('b')
+    assert.equal(large.probe.writtenBytes, large.log.sizeBytes())
+  })
+
   it('writes the segments when appends pause, and within seconds if they do not', async () => {
     const fixture = await new Fixture(2, 2).start()
     await fixture.write([0])

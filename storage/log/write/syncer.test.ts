@@ -1,4 +1,7 @@
 import assert from 'node:assert/strict'
+import { SimClock } from '../../../base/sim/clock.ts'
+import { SimWorld } from '../../../base/sim/world.ts'
+import { FlushSchedule } from '../files/flush-schedule.ts'
 import { LogFixture, pathOf } from './testing/log-fixture.ts'
 
 const JOURNAL_SYNC = 'sync data/.journal-0'
@@ -90,8 +93,8 @@ describe('storage/log/write/syncer', () => {
       log.write(true)
       fixture.append('c')
       log.write(true)
-      await fixture.done(log.sync())
       assert.equal(disk.sizeOf(pathOf(0)) < log.sizeBytes(), flush === 'group')
+      await fixture.done(log.sync())
       assert.equal(operations.includes(JOURNAL_SYNC), flush === 'group')
       // No more records may be held by now, but a turn without any has nothing to write.
       fixture.host.freeze()
@@ -124,5 +127,94 @@ describe('storage/log/write/syncer', () => {
     assert.equal(await syncedAfter('', 100), 2)
     assert.equal(await syncedAfter('cd', 10), 2)
     assert.equal(await syncedAfter('e', 10), 5)
+  })
+
+  it('schedules an fsync only for unsynced records that no owner syncs', async () => {
+    for (const flush of ['group', 'none'] as const) {
+      const beside = new SimWorld(1)
+      const flushes = new FlushSchedule(new SimClock(beside.scheduler))
+      const fixture = await LogFixture.of('', { flush }, { beside, flushes })
+      assert.equal(flushes.size, 0)
+      fixture.append('a')
+      fixture.log.write()
+      assert.equal(flushes.size, Number(flush === 'none'))
+    }
+  })
+
+  it('does not fsync a log without unsynced records during maintenance', async () => {
+    const fixture = await LogFixture.of('a', { segmentMs: 1000 })
+    await fixture.world.runFor(100_000)
+    const operations = fixture.heal()
+    for (let pass = 0; pass < 2; pass++) await fixture.done(fixture.maintain())
+    assert.deepEqual([fixture.log.segmentCount(), syncsOf(operations)], [2, []])
+  })
+
+  it('leaves the entries of a failed log in the journal, if it has any', async () => {
+    for (const hasEntries of [true, false]) {
+      const fixture = await LogFixture.of('a', {}, { hasJournal: true })
+      await fixture.commit('b')
+      if (!hasEntries) await fixture.commit('c'.repeat(40_000))
+      fixture.fail('sync', 'EIO')
+      await assert.rejects(fixture.commit('d'.repeat(40_000)))
+      fixture.heal()
+      assert.equal(await fixture.done(fixture.journal.close()), !hasEntries)
+    }
+  })
+
+  it('tells the journal whether its held records have reached the file', async () => {
+    const fixture = await LogFixture.of('a', {}, { hasJournal: true })
+    await fixture.commit('b')
+    fixture.append('c')
+    fixture.log.write(true)
+    await fixture.done(fixture.log.sync())
+    // After the restart, only the journal has the record, and the disk is still full.
+    for (const isRestarted of [false, true]) {
+      fixture.disk.quotaBytes = 0
+      if (isRestarted) await fixture.restart()
+      assert.throws(() => fixture.log.upkeep.storeHeld(), { code: 'ENOSPC' })
+      assert.equal(fixture.read(), 'abc')
+    }
+    fixture.disk.quotaBytes = 1e9
+    fixture.log.upkeep.storeHeld()
+    assert.equal(fixture.disk.sizeOf(pathOf(0)), fixture.log.sizeBytes())
+  })
+
+  it('does not take a programming error for a disk failure', async () => {
+    const fixture = await LogFixture.of('a', {}, { hasJournal: true })
+    fixture.append('b')
+    fixture.log.write()
+    for (const run of [() => fixture.commit(), () => fixture.commit('c'.repeat(40_000))]) {
+      fixture.disk.fault = () => {
+        fixture.heal()
+        throw new TypeError('bug')
+      }
+      await assert.rejects(run(), TypeError)
+    }
+  })
+
+  it('holds nothing that will be acknowledged without an fsync', async () => {
+    const fixture = await LogFixture.of('a', {}, { hasJournal: true })
+    await fixture.commit('b')
+    fixture.append('c')
+    fixture.log.write()
+    await fixture.restart()
+    assert.equal(fixture.read(), 'abc')
+  })
+
+  it('runs syncs one at a time, and none through the journal after a failure', async () => {
+    const fixture = await LogFixture.of('a', {}, { hasJournal: true })
+    const { log } = fixture
+    const sync = (value: string): Promise<number> => {
+      fixture.append(value)
+      log.write()
+      return log.sync()
+    }
+    assert.deepEqual(await fixture.done(Promise.all([sync('b'), sync('c')])), [2, 3])
+    fixture.append('d')
+    log.write()
+    fixture.fail('write', 'EIO')
+    assert.throws(() => sync('e'))
+    fixture.heal()
+    await assert.rejects(fixture.done(log.sync()), { code: 'EIO' })
   })
 })

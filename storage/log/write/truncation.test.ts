@@ -57,4 +57,13 @@ describe('storage/log/write/truncation', () => {
       [0, 0, 3],
     )
   })
+
+  it('does not make a segment without gaps accept one', async () => {
+    const fixture = await LogFixture.of('abc')
+    await fixture.done(fixture.log.truncateTo(1))
+    await fixture.commit('d')
+    fixture.disk.flip(pathOf(0), fixture.log.sizeBytes() / 2 + 7, 3)
+    await fixture.restart()
+    assert.ok(fixture.log.logEndOffset <= 2)
+  })
 })

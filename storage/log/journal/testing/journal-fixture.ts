@@ -19,7 +19,8 @@ export class JournalFixture {
   /** The names of the logs that were told to write their held records. */
   readonly stored: string[] = []
   readonly log = this.newLog('t-0')
-  lastRun = 'run'
+  lastRun: string | undefined = 'run'
+  isEnabled = true
   journal!: Journal
   gate!: FullDiskGate
 
@@ -39,7 +40,7 @@ export class JournalFixture {
     const world = this.host.boot()
     this.gate = new FullDiskGate(world, 'data', { giveUp: () => false })
     const deps = { ...world, probe: this.probe, gate: this.gate, logsMax: 10 }
-    const options = { isEnabled: true, runId: 'run', lastRunOf: () => this.lastRun }
+    const options = { isEnabled: this.isEnabled, runId: 'run', lastRunOf: () => this.lastRun }
     this.journal = new Journal('data', deps, options)
     return this.world.complete(this.journal.recover(['t-0'], false))
   }

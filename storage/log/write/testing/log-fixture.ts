@@ -1,8 +1,8 @@
 /** One log on a simulated machine, with the checkpoints that its store would keep. */
 import assert from 'node:assert/strict'
 import type { StorageCode } from '../../../../base/errors.ts'
-import type { DiskOperation } from '../../../../base/sim/disk.ts'
-import { SimWorld } from '../../../../base/sim/world.ts'
+import type { DiskOperation, SimDisk } from '../../../../base/sim/disk.ts'
+import { type SimHost, SimWorld } from '../../../../base/sim/world.ts'
 import {
   type BatchOptions,
   decodeBatches,
@@ -24,19 +24,30 @@ export function pathOf(baseOffset: number, suffix = '.log'): string {
   return `${DIRECTORY}/${segmentName(baseOffset)}${suffix}`
 }
 
+export interface LogFixtureOptions extends SharedOptions {
+  readonly hasJournal?: boolean
+  /** Shares the time of another fixture's world. */
+  readonly beside?: SimWorld
+}
+
 export class LogFixture {
-  readonly world = new SimWorld(1)
-  readonly host = this.world.host('node')
-  readonly disk = this.host.disk
+  readonly world: SimWorld
+  readonly host: SimHost
+  readonly disk: SimDisk
   readonly probe = new LogProbe()
   readonly #config: LogConfig
-  readonly #options: SharedOptions & { readonly hasJournal?: boolean }
+  readonly #options: LogFixtureOptions
   log!: PartitionLog
   shared!: LogShared
+  /** Exists only with `hasJournal`. */
+  journal!: Journal
   recoveryPoint = 0
   savedStart = 0
 
-  private constructor(config: Partial<LogConfig>, options: SharedOptions) {
+  private constructor(config: Partial<LogConfig>, options: LogFixtureOptions) {
+    this.world = new SimWorld(1, { beside: options.beside })
+    this.host = this.world.host('node')
+    this.disk = this.host.disk
     this.#config = { ...DEFAULT_LOG_CONFIG, ...config }
     this.#options = options
     this.disk.latencyUs = () => 1000
@@ -46,7 +57,7 @@ export class LogFixture {
   static async of(
     values: string,
     config: Partial<LogConfig> = {},
-    options: SharedOptions & { readonly hasJournal?: boolean } = {},
+    options: LogFixtureOptions = {},
   ): Promise<LogFixture> {
     const fixture = new LogFixture(config, options)
     fixture.disk.makeDirectory('data')
@@ -92,7 +103,7 @@ export class LogFixture {
         },
       },
     })
-    const deps = { ...world, probe, shared: this.shared }
+    const journaled = this.#options.hasJournal === true ? await this.#journal() : undefined
     this.log = await this.done(
       PartitionLog.open({
         directory: DIRECTORY,
@@ -102,7 +113,8 @@ export class LogFixture {
         recoveryPoint: this.recoveryPoint,
         logStartOffset: this.savedStart,
         isCleanShutdown: false,
-        deps: this.#options.hasJournal === true ? { ...deps, ...(await this.#journal()) } : deps,
+        unreplayed: journaled && (await this.done(this.journal.prepare('t-0'))),
+        deps: { ...world, ...journaled, probe, shared: this.shared },
       }),
     )
   }
@@ -113,6 +125,7 @@ export class LogFixture {
     const options = { isEnabled: true, runId: 'run', lastRunOf: () => 'run' }
     const journal = new Journal('data', { ...world, probe: this.probe, gate, logsMax: 1 }, options)
     await this.done(journal.recover(['t-0'], false))
+    this.journal = journal
     return { journal, gate }
   }
 
