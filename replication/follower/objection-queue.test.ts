@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { SILENT } from '../../base/logger.ts'
 import { SimWorld } from '../../base/sim/world.ts'
 import {
   ELECTION_NOT_NEEDED,
@@ -15,13 +14,13 @@ const follower = { topicId: 'topic-1', index: 2, leaderEpoch: 3 }
 
 function start() {
   const world = new SimWorld(1)
-  const { clock } = world.host('n1').world
+  const { clock, logger } = world.host('n1').world
   const requests: ObjectionRequest[] = []
   const state = { isRegistered: true, errorCode: (): number => ELECTION_NOT_NEEDED, inFlightMax: 0 }
   let inFlight = 0
   const objections = new ObjectionQueue({
     clock,
-    logger: SILENT,
+    logger,
     send: async (objection) => {
       requests.push(objection)
       state.inFlightMax = Math.max(state.inFlightMax, ++inFlight)
@@ -86,5 +85,15 @@ describe('replication/follower/objection queue', () => {
     assert.deepEqual(new Set(await world.complete(Promise.all(outcomes))), new Set([true]))
     assert.deepEqual([requests.length, state.inFlightMax], [1000, 64])
     objections.close()
+  })
+
+  it('warns only about objections that remain undecided', async () => {
+    const { world, objections, state } = start()
+    for (const warnings of [0, 1]) {
+      void objections.object(follower)
+      await world.runFor(1000)
+      assert.equal(world.host('n1').logLines.length, warnings)
+      state.errorCode = () => ELIGIBLE_LEADERS_NOT_AVAILABLE
+    }
   })
 })
