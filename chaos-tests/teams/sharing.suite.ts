@@ -291,7 +291,7 @@ async function passRetention(name: string): Promise<void> {
 /** An administrator creates these topics, without any setting for queues. */
 function preparedTopicTests(): void {
   for (const setup of ['default', 'second', 'advised', 'foreign']) {
-    it(`keeps the jobs of the ${setup} group, or warns`, async () => {
+    it(`keeps the jobs of the ${setup} group`, async () => {
       const name = `prepared-${setup}`
       const group = setup === 'default' ? name : `${name}-workers`
       await root.admin.createTopics([name, `${name}-clock`])
@@ -316,11 +316,11 @@ function preparedTopicTests(): void {
       await worker.close()
       await jobs.add('unfinished')
       await passRetention(name)
-      assert.equal((await owned.counts({ group })).waiting, setup === 'foreign' ? 0 : 1)
+      assert.equal((await owned.counts({ group })).waiting, 1)
       assert.equal(/retention may delete/.test(warnings.join()), setup === 'foreign')
       warnings.length = 0
       await work()
-      assert.equal(/retention may delete/.test(warnings.join()), setup === 'foreign')
+      assert.doesNotMatch(warnings.join(), /retention may delete/)
     })
   }
 

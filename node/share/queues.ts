@@ -58,7 +58,7 @@ import {
   TICK_IDS_LEVEL,
 } from '../../kafka/metadata/image/features.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
-import { groupsByQueue, isDenied } from '../../kafka/metadata/image/queues.ts'
+import { groupsByQueue, isClaimOfReader, isDenied } from '../../kafka/metadata/image/queues.ts'
 import type { QueuesPort } from '../../kafka/share-ports.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { RetentionHold } from '../../storage/log/retention.ts'
@@ -289,7 +289,10 @@ export class Queues implements QueuesPort {
     }
   }
 
-  /** Sets `queue.enable`, unless an administrator has set it to false or the client may not. */
+  /**
+   * Sets `queue.enable`, unless an administrator has set it to false. If the client may not, this
+   * records in the timer group that the topic has jobs.
+   */
   async #declare(
     { topic, log }: Partition,
     permissions: ClientPermissions,
@@ -304,10 +307,13 @@ export class Queues implements QueuesPort {
     if (overridesOf(partitions.image, RESOURCE.topic, topic).has(ENABLE)) {
       return { errorCode: POLICY_VIOLATION, message: `Topic ${topic} has ${ENABLE}=false.` }
     }
-    // A group's valid claim stands for the consent of the topic's owner.
-    const isAllowed = this.#keepsJobs(topic) || mayConfigureTopic(permissions, topic)
-    if (!isAllowed && !needsTimers) return notAQueue(topic)
-    if (!isAllowed && this.#hasTimers(topic)) return undefined
+    // A valid claim stands for the consent of the topic's owner, and so do a reader and a writer.
+    const isAllowed =
+      this.#keepsJobs(topic) ||
+      this.#groupsOf(topic).some((group) => isClaimOfReader(partitions.image, group, topic)) ||
+      mayConfigureTopic(permissions, topic)
+    const outcome = isAllowed || needsTimers ? undefined : notAQueue(topic)
+    if (!isAllowed && this.#hasTimers(topic)) return outcome
     const [resourceType, resourceName, name, value] = isAllowed
       ? [RESOURCE.topic, topic, ENABLE, 'true']
       : [RESOURCE.group, timerGroupOf(topic), SHARE_TOPICS, topic]
@@ -320,7 +326,7 @@ export class Queues implements QueuesPort {
       ...outcomeOf(response),
     })
     const { errorCode = REQUEST_TIMED_OUT, errorMessage } = response ?? {}
-    if (errorCode === NONE) return undefined
+    if (errorCode === NONE) return outcome
     const reason = errorMessage ?? errorName(errorCode)
     const message = `Cannot set ${name} for topic ${topic}: ${reason}`
     return { errorCode, message }

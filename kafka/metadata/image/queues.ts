@@ -6,8 +6,8 @@
  * as denied if its author may not change the topic. The marks are a config resource of a type that
  * no client can name, which a release that does not know the type keeps and ignores.
  */
-import { SHARE_TOPICS, shareTopicsOf } from '../../../base/wire/queue/share-topics.ts'
-import { isQueue } from '../../config/topic-log-config.ts'
+import { SHARE_TOPICS, shareTopicsOf, timerGroupOf } from '../../../base/wire/queue/share-topics.ts'
+import { isQueue, QUEUE_ENABLE } from '../../config/topic-log-config.ts'
 import { type MetadataImage, overridesOf, parseConfigKey, RESOURCE } from './image.ts'
 
 /** The config resource type. */
@@ -28,11 +28,32 @@ export function claimsOf(group: string, settings: ReadonlyMap<string, string | n
   return claims
 }
 
-/** The claim of a reader takes effect once the topic's owner makes it a queue. */
+/**
+ * The claim of a reader takes effect once the topic's owner makes it a queue. If the owner has not
+ * decided, it also takes effect once a writer has added a job, whichever of the two came first.
+ */
 export function isDenied(image: MetadataImage, group: string, claim: Claim): boolean {
-  const mark = overridesOf(image, DENIED_CLAIMS, group).get(claim)
+  const mark = markOf(image, group, claim)
   if (mark !== 'reader') return mark !== undefined
-  return !isQueue(overridesOf(image, RESOURCE.topic, claim.split(' ')[1]!))
+  const topic = claim.split(' ')[1]!
+  const overrides = overridesOf(image, RESOURCE.topic, topic)
+  return !(overrides.has(QUEUE_ENABLE) ? isQueue(overrides) : hasWriter(image, topic))
+}
+
+/** Whether a reader has asked retention to keep the topic's jobs for this group. */
+export function isClaimOfReader(image: MetadataImage, group: string, topic: string): boolean {
+  return markOf(image, group, `retention ${topic}`) === 'reader'
+}
+
+function markOf(image: MetadataImage, group: string, claim: Claim): string | undefined {
+  return overridesOf(image, DENIED_CLAIMS, group).get(claim)
+}
+
+/** An entry that a reader has put into the timer group has a mark, unlike that of a broker. */
+function hasWriter(image: MetadataImage, topic: string): boolean {
+  const [group, claim] = [timerGroupOf(topic), `retention ${topic}` as const]
+  const claims = claimsOf(group, overridesOf(image, RESOURCE.group, group))
+  return claims.has(claim) && markOf(image, group, claim) === undefined
 }
 
 /** Returns the groups that name each topic in `share.topics`. */

@@ -82,6 +82,23 @@ describe('kafka/metadata/security/queue-claims', () => {
     assert.equal(isDenied(claim(disable(claim(EMPTY_IMAGE))), 't', 'retention t'), false)
   })
 
+  it("joins a reader's claim and a writer's job in either order, unless the owner objects", () => {
+    for (const claimant of ['describe', 'write', 'read']) {
+      // A broker records the job, with the permissions of an owner.
+      for (const recorder of ['describe', 'read', 'create']) {
+        const claim = (image: MetadataImage) => set(image, 'group', 'g', CLAIMS, claimant)
+        const add = (image: MetadataImage) =>
+          set(image, 'group', '__timers.t', { 'share.topics': 't' }, recorder)
+        const isQueue = claimant === 'read' && recorder === 'create'
+        for (const image of [claim(add(EMPTY_IMAGE)), add(claim(EMPTY_IMAGE))]) {
+          assert.deepEqual(effectsOf(image), [isQueue, isQueue])
+          const disabled = set(image, 'topic', 't', { 'queue.enable': 'false' })
+          assert.deepEqual(effectsOf(disabled), [false, false])
+        }
+      }
+    }
+  })
+
   it("does not take a topic for an application's by its name alone", () => {
     const image = set(EMPTY_IMAGE, 'topic', 'app-sums-changelog', {
       'message.timestamp.type': 'CreateTime',

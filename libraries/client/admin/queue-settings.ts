@@ -3,7 +3,7 @@
  * own, unless it has other queues or the value needs an entry in `share.topics`.
  */
 
-import { GROUP_ID_NOT_FOUND } from '../../../base/wire/errors.ts'
+import { GROUP_AUTHORIZATION_FAILED, GROUP_ID_NOT_FOUND } from '../../../base/wire/errors.ts'
 import { describeConfigs } from '../../../base/wire/messages/32-describe-configs.ts'
 import {
   SHARE_TOPICS,
@@ -47,15 +47,23 @@ export async function readQueueSettings(
   return new Map([...values, ...topicOverridesOf(configs.get(SHARE_TOPICS)?.value, queue)])
 }
 
-/** Adds the queue to `share.topics`. Returns false if it was there. */
+/**
+ * Adds the queue to `share.topics`. Returns false if it was there. It is appended even then, so
+ * that this user takes over the entry of one without Read, who may have paused the queue.
+ */
 export async function declareQueue(
   requests: AdminRequests,
   { queue, group }: QueueGroup,
   current: QueueSettings,
 ): Promise<boolean> {
-  if (isDeclared(queue, current)) return false
-  await alterConfigs(requests, { group }, { [SHARE_TOPICS]: { list: 'append', item: queue } })
-  return true
+  const isNew = !isDeclared(queue, current)
+  try {
+    await alterConfigs(requests, { group }, { [SHARE_TOPICS]: { list: 'append', item: queue } })
+  } catch (error) {
+    // Only the first worker needs AlterConfigs.
+    if (isNew || !hasCode(error, [GROUP_AUTHORIZATION_FAILED])) throw error
+  }
+  return isNew
 }
 
 function isDeclared(queue: string, settings: QueueSettings): boolean {
