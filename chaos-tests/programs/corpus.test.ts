@@ -1,6 +1,7 @@
 /** Checks the recordings. `run.ts` runs the programs. */
 import assert from 'node:assert/strict'
-import { caseNames, digestOf, recordingOf } from './corpus.ts'
+import { PREVIOUS_RELEASE } from '../upgrade/releases.ts'
+import { caseNames, digestOf, indexLineOf, indexLines, recordingOf } from './corpus.ts'
 
 describe('chaos-tests/programs/corpus', () => {
   it('has only cases that are unchanged since they were recorded on a release', () => {
@@ -11,5 +12,14 @@ describe('chaos-tests/programs/corpus', () => {
       assert.equal(digestOf(name, output), digest, `${name} was edited; add a new case instead`)
       if (correction) assert.ok(correction.reason, `The correction of ${name} needs a reason`)
     }
+  })
+
+  it('still has every case that was recorded', () => {
+    assert.deepEqual(caseNames().map(indexLineOf).sort(), indexLines().sort())
+  })
+
+  it('has the names of the previous release', () => {
+    const { name } = PREVIOUS_RELEASE
+    assert.equal(recordingOf(`long/names-${name}`)?.release, name)
   })
 })

@@ -1,13 +1,15 @@
 /** The cases of the corpus of released programs, and their recordings. See README.md. */
 import { createHash } from 'node:crypto'
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { appendFileSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 export const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 export const CORPUS = join(ROOT, 'chaos-tests/programs')
 const PARTS = ['quick', 'long']
 const RECORDING = 'recorded.json'
+/** Lists every case that was ever recorded, so that a deletion is noticed. */
+const INDEX = join(CORPUS, 'recorded.txt')
 
 export interface Recording {
   readonly release: string
@@ -50,4 +52,14 @@ export function record(name: string, release: string, output: readonly string[])
   const recording: Recording = { release, digest: digestOf(name, output), output }
   const text = `${JSON.stringify(recording, undefined, 2)}\n`
   writeFileSync(join(CORPUS, name, RECORDING), text, { flag: 'wx' })
+  appendFileSync(INDEX, `${indexLineOf(name)}\n`)
+}
+
+/** The line omits the part, because a case may move to the other one. */
+export function indexLineOf(name: string): string {
+  return `${basename(name)} ${recordingOf(name)?.digest}`
+}
+
+export function indexLines(): string[] {
+  return readFileSync(INDEX, 'utf8').trimEnd().split('\n')
 }

@@ -19,6 +19,7 @@ export const RELEASES: readonly Release[] = [
   { name: '0.1.0', commit: 'bcc1b6d', format: 3 },
   { name: '0.2.0', commit: 'eecc54d1', format: 4 },
   { name: '0.3.0', commit: '78910fac', format: 5 },
+  { name: '0.4.0', commit: 'c546c799', format: 5 },
 ]
 
 export const PREVIOUS_RELEASE: Release = RELEASES.at(-1)!

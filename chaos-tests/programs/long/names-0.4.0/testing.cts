@@ -1,0 +1,6 @@
+export type {
+  TestCluster,
+  TestClusterOptions,
+  TestNode,
+  startCluster,
+} from 'odradek/testing'
