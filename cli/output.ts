@@ -35,7 +35,7 @@ export const escaped = (text: string, kept = ''): string =>
     kept.includes(one) ? one : `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`,
   )
 
-const lineOf = (text: string): string => `${escaped(text, '\n\t')}\n`
+export const lineOf = (text: string): string => `${escaped(text, '\n\t')}\n`
 
 export function print(line: string): void {
   process.stdout.write(lineOf(line))

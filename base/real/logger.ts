@@ -1,10 +1,9 @@
 /** Writes JSON log lines to stderr. This is the only module that imports pino. */
-import { type DestinationStream, destination, pino, stdSerializers, stdTimeFunctions } from 'pino'
+import { pino, stdSerializers, stdTimeFunctions } from 'pino'
 import type { LogFields, Logger } from '../logger.ts'
+import { standardLogOutput } from './log-output.ts'
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'silent'
-
-const STANDARD_ERROR = 2
 
 export interface RealLoggerOptions {
   readonly level: LogLevel
@@ -60,13 +59,19 @@ class RealLogger implements Logger {
 }
 
 export function realLogger(options: RealLoggerOptions): Logger {
-  // Write synchronously, so that a fatal error is logged before the process exits.
-  const stream: DestinationStream = options.destination ?? destination(STANDARD_ERROR)
   const settings = {
     level: options.level,
     timestamp: stdTimeFunctions.isoTime,
     formatters: { bindings: () => ({}), level: (label: string) => ({ level: label }) },
     serializers: { error: stdSerializers.err, cause: stdSerializers.err },
   }
-  return new RealLogger(pino(settings, stream))
+  if (options.destination !== undefined) return new RealLogger(pino(settings, options.destination))
+  const output = standardLogOutput()
+  const logger = new RealLogger(pino(settings, output))
+  output.onDropped = (lines) =>
+    logger.error('Dropped log lines that standard error did not accept', {
+      event: 'log.lines_dropped',
+      lines,
+    })
+  return logger
 }

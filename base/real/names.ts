@@ -7,7 +7,7 @@
  * time. If it is slow, a DNS server is also queried directly, without a thread, in case the host is
  * back. Until either responds, the last known addresses are used.
  */
-import { promises as dns, type LookupAddress } from 'node:dns'
+import callbackDns, { promises as dns, type LookupAddress } from 'node:dns'
 import { readFileSync } from 'node:fs'
 import { isIP, type LookupFunction } from 'node:net'
 import type { Clock } from '../clock.ts'
@@ -28,6 +28,7 @@ export interface Directory {
 
 /** A system lookup in flight, which all callers share. */
 interface Query {
+  readonly startMs: number
   /** Settles with the first addresses that either resolver finds, or with the system's error. */
   readonly result: Promise<LookupAddress[]>
   /** Like `result`, but rejects with EAI_AGAIN once the lookup is overdue. */
@@ -80,6 +81,16 @@ export class Names implements Directory {
   readonly forSocket: LookupFunction = socketLookup((host) => this.lookup(host))
   readonly forPeerSocket: LookupFunction = socketLookup((host) => this.lookupPeer(host))
 
+  get isIdle(): boolean {
+    return this.#queries.size === 0
+  }
+
+  /** Whether an overdue lookup occupies a thread of the pool. */
+  get isHung(): boolean {
+    const nowMs = this.#clock.monotonicMs()
+    return [...this.#queries.values()].some(({ startMs }) => nowMs - startMs > OVERDUE_MS)
+  }
+
   #query(host: string): Query {
     const query = this.#queries.get(host) ?? this.#start(host)
     this.#queries.set(host, query)
@@ -126,7 +137,8 @@ export class Names implements Directory {
     )
     const timely = Promise.race([result.promise, overdue.promise])
     timely.catch(() => {})
-    return { result: result.promise, timely, retry: () => void (isSlow && askServer()) }
+    const retry = () => void (isSlow && askServer())
+    return { startMs: this.#clock.monotonicMs(), result: result.promise, timely, retry }
   }
 }
 
@@ -219,3 +231,15 @@ function systemConfiguration(): string {
 const nameServer = new SearchingDirectory(askServer, systemConfiguration)
 
 export const realNames = new Names()
+
+/**
+ * Makes `realNames` the default of all sockets, because `fetch` has no option for that. Otherwise
+ * each of its attempts would queue another system lookup, in front of those of all other names.
+ * Only a program that owns its process may call this.
+ */
+export function useNamesByDefault(): void {
+  const system = callbackDns.lookup as LookupFunction
+  const lookup: LookupFunction = (host, options, done) =>
+    (options?.all && !options.family ? realNames.forSocket : system)(host, options, done)
+  Object.assign(callbackDns, { lookup })
+}

@@ -6,7 +6,7 @@
 
 import type { JSONWebKeySet } from 'jose'
 import type { Clock } from '../clock.ts'
-import { messageOf } from '../errors.ts'
+import { isError, messageOf } from '../errors.ts'
 
 export interface IssuerKeysOptions {
   readonly issuer: string
@@ -32,6 +32,8 @@ export class KeysUnavailable extends Error {
 const FETCH_MS = 5000
 /** The minimum interval between fetches while there are usable keys, unless `refreshMs` is less. */
 const COOLDOWN_MS = 30_000
+/** For this long after a timeout, the issuer is presumed to hang still. */
+const OUTAGE_MS = 2 * COOLDOWN_MS
 /** How long stale keys remain usable while the issuer is unreachable. */
 const STALE_KEYS_MS = 86_400_000
 const LOOPBACK = /^(localhost|127\.\d+\.\d+\.\d+|\[::1\])$/
@@ -59,6 +61,8 @@ export class IssuerKeys {
   #fetching: Promise<JSONWebKeySet> | undefined
   #fetchedAtMs = NEVER
   #failedAtMs = NEVER
+  /** Whether the failure at `#failedAtMs` was a timeout. */
+  #hasTimedOut = false
   /** When the issuer first returned an empty key set, if it has returned no keys since. */
   #emptySinceMs: number | undefined
 
@@ -73,6 +77,11 @@ export class IssuerKeys {
     const isDue = this.#since(this.#fetchedAtMs) > this.#options.refreshMs
     const hasJustFailed = this.#isCoolingDown(this.#failedAtMs)
     if (cached !== undefined && (!isDue || hasJustFailed)) return cached
+    // While an outage lasts, clients do not wait for each further attempt to time out.
+    if (cached !== undefined && this.#hasTimedOut && this.#since(this.#failedAtMs) < OUTAGE_MS) {
+      this.#refresh().catch(() => {})
+      return cached
+    }
     try {
       return await this.#refresh()
     } catch (error) {
@@ -120,6 +129,7 @@ export class IssuerKeys {
     this.#fetching ??= this.#fetchKeys()
       .catch((error: unknown) => {
         this.#failedAtMs = this.#deps.clock.monotonicMs()
+        this.#hasTimedOut = isError(error) && error.name === 'TimeoutError'
         this.#discoveredUrl = undefined
         const reason = messageOf(error)
         const message = `failed to fetch the keys of the token issuer: ${reason}`

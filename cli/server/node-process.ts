@@ -8,7 +8,9 @@ import { realClock } from '../../base/real/clock.ts'
 import { CutList, CutRpc } from '../../base/real/cut-rpc.ts'
 import { hasHungOperations } from '../../base/real/directory-store.ts'
 import { PrometheusMetrics } from '../../base/real/exposition.ts'
+import { standardLogOutput } from '../../base/real/log-output.ts'
 import { type LogLevel, realLogger } from '../../base/real/logger.ts'
+import { realNames, useNamesByDefault } from '../../base/real/names.ts'
 import { realWorld } from '../../base/real/world.ts'
 import { clusterApi } from '../../http/cluster-api.ts'
 import { readinessOf } from '../../http/readiness.ts'
@@ -19,7 +21,7 @@ import type { Settings } from '../../kafka/config/settings.ts'
 import { HANG_MS } from '../../kafka/metadata/brokers/slowness.ts'
 import { Node } from '../../node/node.ts'
 import { openFilesFinding, systemText } from '../commands/support/doctor-checks.ts'
-import { printStatus } from '../output.ts'
+import { lineOf } from '../output.ts'
 import { watchForBlocking } from './block-watch.ts'
 import { devChannel } from './dev-channel.ts'
 import { listenForHttp, listenForRegistry, warnOfAnonymousAccess } from './http-listeners.ts'
@@ -48,12 +50,13 @@ const READY_POLL_MS = 10
  */
 const BLOCKED_MS = 1200
 const CLUSTER_POLL_MS = 1000
-/** An operation of a directory store that is merely slow gets this long to end. */
+/** At a shutdown, a store, a lookup or a log reader that is merely slow gets this long. */
 const HUNG_WAIT_MS = 2000
 
 /** Runs one node in this process until it is stopped. Throws UserError if startup fails. */
 export async function runNode(options: NodeProcessOptions): Promise<void> {
   expectNodeJs(process.versions)
+  useNamesByDefault()
   const signals = new StartupSignals()
   const { file, profile } = options
   const settings = settingsOfLaunch(options)
@@ -193,7 +196,7 @@ class StartupSignals {
   #mayExit = false
   readonly #handle = () => {
     this.#isReceived = true
-    if (this.#mayExit) process.exit(0)
+    if (this.#mayExit) exitNow(0)
   }
 
   constructor() {
@@ -210,14 +213,30 @@ class StartupSignals {
   }
 }
 
-/**
- * `process.exit` waits for the thread pool, and so for a file of a directory store that hangs. A
- * signal does not wait, and service managers take an end by SIGTERM for a clean stop.
- */
+/** Prints a line in order with the log, and without waiting for its reader. */
+function printStatus(line: string): void {
+  standardLogOutput().write(lineOf(line))
+}
+
 async function exit(code: number): Promise<void> {
-  for (let leftMs = HUNG_WAIT_MS; leftMs > 0 && hasHungOperations(); leftMs -= 10) await sleep(10)
-  if (hasHungOperations()) {
-    printStatus('odradek: ending by a signal, because a file of the object store does not respond')
+  const isBusy = () => hasHungOperations() || !realNames.isIdle || !standardLogOutput().isEmpty
+  for (let leftMs = HUNG_WAIT_MS; leftMs > 0 && isBusy(); leftMs -= 10) await sleep(10)
+  exitNow(code)
+}
+
+/**
+ * `process.exit` waits for the thread pool, and so for any operation that hangs there. A signal
+ * does not wait, and service managers take an end by SIGTERM for a clean stop.
+ */
+function exitNow(code: number): void {
+  const output = standardLogOutput()
+  const hung =
+    (hasHungOperations() && 'a file of the object store') ||
+    (realNames.isHung && 'DNS') ||
+    (output.isHung && 'standard error')
+  if (hung) {
+    printStatus(`odradek: ending by a signal, because ${hung} does not respond`)
+    output.flush()
     process.removeAllListeners('SIGTERM').kill(process.pid, code === 0 ? 'SIGTERM' : 'SIGKILL')
   }
   process.exit(code)

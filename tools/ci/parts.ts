@@ -105,6 +105,12 @@ export const PARTS: readonly Part[] = [
     commands: ['node dist/chaos-tests/operations/large-restart.js --gigabytes 1 --restarts 1'],
   },
   {
+    name: 'hangs',
+    description: 'Real nodes whose DNS server, log reader or other services stop responding',
+    suites: /^chaos-tests\/hangs\//,
+    needsTools: true,
+  },
+  {
     name: 'soak',
     description: 'Memory, descriptors and timers level off while clients and topics come and go',
     suites: /^chaos-tests\/aged\/soak/,

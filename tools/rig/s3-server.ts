@@ -120,6 +120,8 @@ export class S3Proxy {
   /** The file with the proxy's self-signed certificate, if it uses TLS. */
   readonly certificateFile: string
   delayMs = 0
+  /** A request that arrives while this is set never gets a response. */
+  isHung = false
   /**
    * Every Nth request gets status 503 or loses its connection. 0 means none. Concurrent requests
    * could make all retries of one request fail by chance, so none fails three times in a row.
@@ -178,6 +180,7 @@ export class S3Proxy {
   }
 
   async #forward(request: http.IncomingMessage, response: http.ServerResponse): Promise<void> {
+    if (this.isHung) return
     const failure = this.#failureOf(request)
     if (this.delayMs > 0) await sleep(this.delayMs)
     if (failure === 'busy')
