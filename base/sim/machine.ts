@@ -70,6 +70,18 @@ export class Machine {
 
 const LOOPBACK_US = 20
 
+/** What each kind of firewall rule does to open connections, and to attempts to connect. */
+export const FIREWALL_RULES = {
+  drop: { open: 'stalled', attempt: 'stalled' },
+  'tcp reset': { open: 'reset', attempt: 'refused' },
+  'port unreachable': { open: 'stalled', attempt: 'refused' },
+  'host unreachable': { open: 'stalled', attempt: 'unavailable' },
+  'drop new': { open: 'kept', attempt: 'stalled' },
+} as const
+
+export type FirewallRule = keyof typeof FIREWALL_RULES
+export type Blocking = (typeof FIREWALL_RULES)[FirewallRule]
+
 export class Links {
   /** The one-way latency in microseconds. */
   latencyUs: (random: SimRandom, from: string, to: string) => number = typicalLatencyUs
@@ -79,6 +91,7 @@ export class Links {
   bytesPerSecond = 0
   readonly random: SimRandom
   readonly #cut = new Set<string>()
+  readonly #blocked = new Map<string, Blocking>()
   readonly #onSilence: (() => void)[] = []
 
   constructor(random: SimRandom) {
@@ -103,6 +116,21 @@ export class Links {
 
   healAll(): void {
     this.#cut.clear()
+    this.#blocked.clear()
+  }
+
+  /** Blocks the RPC connections that `from` opens to `to`, but not those that `to` opens. */
+  block(from: string, to: string, rule: FirewallRule): void {
+    this.#blocked.set(key(from, to), FIREWALL_RULES[rule])
+    this.silence()
+  }
+
+  unblock(from: string, to: string): void {
+    this.#blocked.delete(key(from, to))
+  }
+
+  blocking(from: string, to: string): Blocking | undefined {
+    return this.#blocked.size > 0 ? this.#blocked.get(key(from, to)) : undefined
   }
 
   isCut(from: string, to: string): boolean {
@@ -136,6 +164,8 @@ export interface WireOptions {
   /** How long the wire may stall before the sender gives up. */
   readonly giveUpUs: number
   onGiveUp(): void
+  /** Whether a firewall holds back the packets of this connection. */
+  isBlocked?(): boolean
 }
 
 /**
@@ -166,6 +196,7 @@ export class Wire {
   }
 
   get isStalled(): boolean {
+    if (this.#options.isBlocked?.() === true) return true
     return !this.#to.isPowered || this.#links.isCut(this.#from.name, this.#to.name)
   }
 

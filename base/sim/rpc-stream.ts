@@ -1,6 +1,13 @@
 /** One end of a simulated stream of messages between nodes. */
 import { RpcError, type RpcStream, type RpcStreamHandler } from '../rpc.ts'
-import { type Links, type Machine, type ProcessEnd, type SimProcess, Wire } from './machine.ts'
+import {
+  type Blocking,
+  type Links,
+  type Machine,
+  type ProcessEnd,
+  type SimProcess,
+  Wire,
+} from './machine.ts'
 import type { Scheduler } from './scheduler.ts'
 
 const WINDOW_BYTES = 1024 * 1024
@@ -16,11 +23,15 @@ export interface StreamDeps {
   readonly ends: Set<StreamEnd>
 }
 
+/** Returns what the firewall now does to a connection. */
+export type Verdict = () => Blocking['open' | 'attempt']
+
 export class StreamEnd implements RpcStream {
   readonly remote: string
   readonly #deps: StreamDeps
   readonly #process: SimProcess
   readonly #to: Machine
+  readonly #verdict: Verdict
   readonly #wire: Wire
   readonly #owner: Set<StreamEnd>
   readonly #forget: () => void
@@ -35,18 +46,24 @@ export class StreamEnd implements RpcStream {
   constructor(
     deps: StreamDeps,
     process: SimProcess,
-    to: { readonly machine: Machine; readonly remote: string },
+    to: { readonly machine: Machine; readonly remote: string; readonly verdict: Verdict },
     owner: Set<StreamEnd>,
   ) {
     this.#deps = deps
     this.#process = process
     this.#to = to.machine
     this.remote = to.remote
+    this.#verdict = to.verdict
     this.#owner = owner
     this.#wire = new Wire(
       deps,
       { from: process.machine, to: to.machine },
-      { label: 'rpc', giveUpUs: SILENCE_US, onGiveUp: () => this.close(this.#unavailable()) },
+      {
+        label: 'rpc',
+        giveUpUs: SILENCE_US,
+        onGiveUp: () => this.close(this.#unavailable()),
+        isBlocked: () => to.verdict() === 'stalled',
+      },
     )
     this.#forget = process.atEnd((how) => this.#processEnded(how))
     deps.ends.add(this)
@@ -133,6 +150,10 @@ export class StreamEnd implements RpcStream {
       this.end()
       this.close(undefined)
     })
+  }
+
+  breakIfReset(): void {
+    if (this.#verdict() === 'reset') this.close(this.#unavailable())
   }
 
   breakIfSilent(): void {

@@ -14,7 +14,7 @@ import {
 } from '../rpc.ts'
 import { type Links, Machine, type SimProcess, Wire } from './machine.ts'
 import type { Fabric } from './network.ts'
-import { SILENCE_US, type StreamDeps, StreamEnd } from './rpc-stream.ts'
+import { SILENCE_US, type StreamDeps, StreamEnd, type Verdict } from './rpc-stream.ts'
 import type { Scheduler } from './scheduler.ts'
 
 interface Serving {
@@ -41,6 +41,7 @@ export class RpcFabric implements StreamDeps {
     this.scheduler = fabric.scheduler
     this.links = fabric.links
     this.links.onSilence(() => {
+      for (const end of [...this.ends]) end.breakIfReset()
       this.scheduler.after(SILENCE_US, 'rpc silence', () => {
         for (const end of [...this.ends]) end.breakIfSilent()
       })
@@ -105,6 +106,7 @@ class SimRpcPeer implements RpcPeer {
   readonly #address: Address
   readonly #remote: string
   readonly #ends = new Set<StreamEnd>()
+  #hasConnected = false
 
   constructor(fabric: RpcFabric, process: SimProcess, address: Address) {
     this.#fabric = fabric
@@ -115,14 +117,14 @@ class SimRpcPeer implements RpcPeer {
 
   stream(method: string, handler: RpcStreamHandler): RpcStream {
     const machine = this.#machine()
-    const to = { machine, remote: this.#remote }
+    const to = { machine, remote: this.#remote, verdict: this.#verdict }
     const client = new StreamEnd(this.#fabric, this.#process, to, this.#ends)
     client.attach(handler)
     client.transmit(() => {
-      const serving = this.#serving(machine)
-      if (serving === undefined) return client.close(new RpcError('refused', this.#remote))
+      const serving = this.#connect(machine)
+      if (serving instanceof RpcError) return client.close(serving)
       const from = this.#process.machine
-      const back = { machine: from, remote: `${from.name}:${this.#fabric.freePort()}` }
+      const back = { ...to, machine: from, remote: `${from.name}:${this.#fabric.freePort()}` }
       const server = new StreamEnd(this.#fabric, serving.process, back, serving.ends)
       client.join(server)
       server.join(client)
@@ -153,7 +155,8 @@ class SimRpcPeer implements RpcPeer {
       const fail = (error: RpcError) => settle(() => reject(error))
       const wire = (from: Machine, to: Machine) => {
         const onGiveUp = () => fail(new RpcError('unavailable', this.#remote))
-        const options = { label: 'rpc call', giveUpUs: SILENCE_US, onGiveUp }
+        const isBlocked = () => this.#verdict() === 'stalled'
+        const options = { label: 'rpc call', giveUpUs: SILENCE_US, onGiveUp, isBlocked }
         return new Wire(this.#fabric, { from, to }, options)
       }
       const timeout = this.#fabric.scheduler.after(timeoutMs * 1000, 'rpc timeout', () => {
@@ -164,9 +167,9 @@ class SimRpcPeer implements RpcPeer {
       if (this.#fabric.links.drawLoss()) return
       wire(own, machine).send(() => {
         const back = wire(machine, own)
-        const serving = this.#serving(machine)
-        if (serving === undefined) {
-          back.send(() => fail(new RpcError('refused', this.#remote)))
+        const serving = this.#connect(machine)
+        if (serving instanceof RpcError) {
+          back.send(() => fail(serving))
           return
         }
         const forget = serving.process.atEnd((how) => {
@@ -199,8 +202,18 @@ class SimRpcPeer implements RpcPeer {
     return this.#fabric.machineOf(this.#address.host, this.#process.machine)
   }
 
-  #serving(machine: Machine): Serving | undefined {
-    return this.#fabric.serving.get(`${machine.name}:${this.#address.port}`)
+  readonly #verdict: Verdict = () => {
+    const blocking = this.#fabric.links.blocking(this.#process.machine.name, this.#address.host)
+    return blocking?.[this.#hasConnected ? 'open' : 'attempt'] ?? 'kept'
+  }
+
+  #connect(machine: Machine): Serving | RpcError {
+    const verdict = this.#verdict()
+    if (verdict === 'unavailable') return new RpcError(verdict, `${this.#remote}: EHOSTUNREACH`)
+    const serving = this.#fabric.serving.get(`${machine.name}:${this.#address.port}`)
+    if (serving === undefined || verdict !== 'kept') return new RpcError('refused', this.#remote)
+    this.#hasConnected = true
+    return serving
   }
 }
 
