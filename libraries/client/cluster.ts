@@ -338,6 +338,12 @@ export class Cluster {
     this.#nodes.passOver()
   }
 
+  /** Looks for the controller through another node, because this one may be cut off from it. */
+  suspectController(): void {
+    this.#nodes.missed(this.#controllerId)
+    this.#controllerId = -1
+  }
+
   /** Records the address of a node that a response named. */
   learnNode(node: { readonly nodeId: number; readonly host: string; readonly port: number }): void {
     this.#nodes.learn(node)

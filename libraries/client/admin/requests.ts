@@ -3,13 +3,17 @@
  * implements it for the HTTP API, so that each operation is written once.
  */
 import type { ApiSchema } from '../../../base/wire/api-schema.ts'
-import { UNKNOWN_SERVER_ERROR, UNKNOWN_TOPIC_OR_PARTITION } from '../../../base/wire/errors.ts'
+import {
+  REQUEST_TIMED_OUT,
+  UNKNOWN_SERVER_ERROR,
+  UNKNOWN_TOPIC_OR_PARTITION,
+} from '../../../base/wire/errors.ts'
 import type { Infer, Struct, Written } from '../../../base/wire/schema.ts'
 import type { Cluster } from '../cluster.ts'
 import type { BrokerConnection } from '../connection.ts'
 import { ofAttempt } from '../consume/attempt.ts'
 import { CoordinatorLink, GROUP_KEY, TRANSACTION_KEY } from '../coordinator.ts'
-import { ClientError, check, KafkaError } from '../errors.ts'
+import { ClientError, check, hasCode, KafkaError } from '../errors.ts'
 import { isTransient, persist } from '../retry.ts'
 import { within } from '../within.ts'
 
@@ -159,7 +163,11 @@ export function remoteRequests(cluster: Cluster): AdminRequests {
       const again = async () => {
         // The controller may have changed, and with it the node that forwards requests to it.
         if (isStale) await cluster.metadata([])
-        return attempt()
+        return attempt().catch((error: unknown) => {
+          const isSilent = error instanceof ClientError && error.code === 'timeout'
+          if (isSilent || hasCode(error, [REQUEST_TIMED_OUT])) cluster.suspectController()
+          throw error
+        })
       }
       const call = persist(cluster, cluster.clock.monotonicMs() + timeoutMs, again, () => {
         isStale = true
