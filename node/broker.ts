@@ -8,6 +8,7 @@ import type { Broker, DataPort } from '../kafka/broker.ts'
 import type { Settings } from '../kafka/config/settings.ts'
 import type {
   AuthorizerPort,
+  ControllerContact,
   ControllerPort,
   GroupsPort,
   TransactionsPort,
@@ -66,6 +67,7 @@ export class NodeBroker implements Broker {
     health: HealthMonitor
     clock: Clock
     hasJustStarted(): boolean
+    contact(): ControllerContact
     authorizer: AuthorizerPort | undefined
     users: NodeUsers
     telemetry: TelemetryPort | undefined

@@ -155,6 +155,7 @@ export class ClusterMember {
       vault,
       ignoresCase: deps.ignoresCase,
       ownDelays: () => this.meter.delays(),
+      links: () => this.mesh.peers.reports.graph,
       silentFor: () => this.mesh.peers.silentFor(),
       runningAs: (id) => (id === self.nodeId ? self.incarnationId : this.mesh.peers.runningAs(id)),
       askLogEnds: (id, places) => this.logEnds.ask(id, places),

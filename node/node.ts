@@ -75,11 +75,7 @@ import { ClusterMember, type Endpoint } from './cluster-member.ts'
 import { Coordinators } from './coordination/coordinators.ts'
 import { autoCreation } from './coordination/internal-topics.ts'
 import { ProducerIds } from './coordination/producer-ids.ts'
-import {
-  REGISTRY_SERVICE,
-  schemaRegistryOf,
-  withValidation,
-} from './coordination/schema-registry.ts'
+import { schemaRegistryOf, serveRegistry, withValidation } from './coordination/schema-registry.ts'
 import { type DescriptorBudget, descriptorBudget } from './descriptor-budget.ts'
 import { HealthMonitor } from './health/monitor.ts'
 import { MIRROR_SERVICE, NodeMirror } from './mirror/node-mirror.ts'
@@ -277,6 +273,7 @@ export class Node {
       telemetry: this.#telemetry,
       health: this.health,
       clock,
+      contact: () => member.mesh.contact(),
       hasJustStarted: () => clock.monotonicMs() < this.#justStartedUntilMs,
       nodeId,
       clusterId: identity.clusterId,
@@ -310,7 +307,7 @@ export class Node {
       server: this.server,
       peer: (id) => member.mesh.peer(id),
     })
-    this.relay.serve(REGISTRY_SERVICE, (_user, request) => this.schemas.serve(request))
+    serveRegistry(this.relay, this.schemas, member.quorum)
     this.relay.serve(BACKUP_SERVICE, (_user, request) => this.backups.serve(request))
     this.relay.serve(MIRROR_SERVICE, (_user, request) => this.mirror.serve(request))
   }

@@ -10,6 +10,7 @@ import type {
   HandoverResponse,
   LagRequest,
   LagResponse,
+  LinkReport,
   LogEndsRequest,
   LogEndsResponse,
   MetadataFilesRequest,
@@ -47,6 +48,7 @@ export interface MessageCodec<T> {
 }
 
 export const firstFrame = codec<FirstFrame>('FirstFrame')
+export const linkReport = codec<LinkReport>('LinkReport')
 export const raftFrame = codec<RaftFrame>('RaftFrame')
 export const sessionRequest = codec<SessionRequest>('SessionRequest')
 export const sessionResponse = codec<SessionResponse>('SessionResponse')

@@ -177,6 +177,24 @@ tests:
       - expr: count(ALERTS{alertname="MirrorStalled", alertstate="firing"}) > bool 0
         eval_time: 200s
         exp_samples: []
+  - name: LinkDown fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_link_down{job="odradek",instance="n1",from="1",to="2",cause="dns"}'
+        values: '1+0x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="LinkDown", alertstate="firing", from="1", to="2", cause="dns"}) > bool 0
+        eval_time: 100s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: LinkDown stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_link_down{job="odradek",instance="n1",from="1",to="2",cause="dns"}'
+        values: '1+0x3 stale'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="LinkDown", alertstate="firing"}) > bool 0
+        eval_time: 100s
+        exp_samples: []
   - name: SlowNode fires
     interval: 10s
     input_series:

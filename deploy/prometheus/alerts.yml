@@ -106,6 +106,14 @@ groups:
           summary: 'The metadata log of {{ $labels.resource }} does not advance, as seen by {{ $labels.instance }}.'
           description: 'Topic changes and leader elections do not take effect there.'
           runbook_url: docs/operate/runbooks.md#metadatalogstalled
+      - alert: LinkDown
+        expr: 'max by (cluster, from, to, cause) (max_over_time(odradek_link_down[30s]))'
+        for: 90s
+        labels: {severity: warning}
+        annotations:
+          summary: 'Node {{ $labels.from }} cannot connect to node {{ $labels.to }} ({{ $labels.cause }}).'
+          description: 'Both are running. The cluster works without one of them, and tolerates one failure less.'
+          runbook_url: docs/operate/runbooks.md#linkdown
       - alert: SlowNode
         expr: 'max by (cluster, broker, cause) (odradek_node_demoted)'
         for: 1m

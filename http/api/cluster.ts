@@ -39,7 +39,7 @@ const NODE = {
   ),
   slowCause: nullable(
     oneOf(['disk', 'link', 'cpu']),
-    'Set while the node is demoted because it is slow.',
+    'Set while the node is demoted. `link` stands for a slow or a failed link.',
   ),
   isController: bool(),
   isVoter: bool(),

@@ -28,6 +28,7 @@ import { defineApi, type HandlerContext } from './define.ts'
 import {
   type Liveness,
   livenessOf,
+  noteIfOutdated,
   reportedController,
   reportedLeader,
   reportedOfflineReplicas,
@@ -48,6 +49,7 @@ export const metadata = defineApi(schema, {
     await context.broker.cluster.waitForLiveBroker(context.listener)
     // Creation takes time, so read brokers and leaders afterwards, from one consistent state.
     const created = await createMissing(context, request)
+    noteIfOutdated(context)
     const liveness = livenessOf(context.broker.cluster, context.listener)
     const topics = topicResults(context, request, created, liveness)
     const hasNoAnswer = asked?.some((topic) => isRefused(context, topic))

@@ -12,6 +12,7 @@ import {
   findCoordinator as schema,
 } from '../../base/wire/messages/10-find-coordinator.ts'
 import { defineApi, type HandlerContext } from './define.ts'
+import { noteIfOutdated } from './leaders.ts'
 
 /** Indexed by key type. */
 const KINDS: readonly {
@@ -35,6 +36,7 @@ export const findCoordinator = defineApi(schema, {
     ],
   },
   async handle(context, request) {
+    noteIfOutdated(context)
     const isSingle = context.apiVersion < 4
     const coordinatorKeys = isSingle ? [request.key] : request.coordinatorKeys
     const response = await find(context, { ...request, coordinatorKeys })

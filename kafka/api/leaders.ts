@@ -1,6 +1,7 @@
 /** Reports leaders, replicas and the controller to a client, as seen from its listener. */
 import { LEADER_NOT_AVAILABLE, LISTENER_NOT_FOUND, NONE } from '../../base/wire/errors.ts'
 import type { ClusterPort, PartitionDescription } from '../control.ts'
+import type { HandlerContext } from './define.ts'
 
 /** A snapshot of a listener's brokers: maps each node ID to whether it is alive (not fenced). */
 export type Liveness = ReadonlyMap<number, boolean>
@@ -13,14 +14,22 @@ export function livenessOf(cluster: ClusterPort, listener: string): Liveness {
  * Returns a reachable broker to report as the controller: the one that the cluster names, or else
  * this one, or else any live one, or -1 if there is none. A broker is reported even while there is
  * no controller, because some clients (KafkaJS) give up on -1, whereas the broker waits for the
- * next controller.
+ * next controller. A node that is cut off reports another one.
  */
 export function reportedController(cluster: ClusterPort, alive: Liveness): number {
+  if (cluster.contact?.() === 'cut-off') {
+    for (const [nodeId, isAlive] of alive) if (isAlive && nodeId !== cluster.nodeId) return nodeId
+  }
   if (alive.get(cluster.controllerId) === true) return cluster.controllerId
   // A controller that has just died is not fenced yet, and librdkafka would keep waiting for it.
   if (alive.get(cluster.nodeId) === true) return cluster.nodeId
   for (const [nodeId, isAlive] of alive) if (isAlive) return nodeId
   return -1
+}
+
+/** Called for each response that depends on this node's contact with the controller. */
+export function noteIfOutdated({ broker, connection }: HandlerContext): void {
+  if ((broker.cluster.contact?.() ?? 'current') !== 'current') connection?.noteOutdated?.()
 }
 
 /** Returns the replicas that are offline or on nodes that this client cannot reach. */

@@ -9,6 +9,11 @@ export interface RequestConnection {
   /** Stops reading, and closes the connection once the pending responses are sent. */
   closeAfterLateRequest(): void
   /**
+   * Reports a request that another node could have served better, because this one has no
+   * controller. A client that keeps sending them is disconnected, which makes it try another node.
+   */
+  noteOutdated?(): void
+  /**
    * Calls `listener` with false when the connection starts to drain, and with true when it has
    * closed. Returns a function that removes the listener.
    */

@@ -35,6 +35,8 @@ const STRATEGY_SETTINGS = {
 export interface RegistryDeps extends WriterDeps {
   /** The node that leads the topic's partition, or -1. */
   leader(): number
+  /** Whether this node is cut off from the cluster, so that a client should try another one. */
+  isCutOff?(): boolean
   /** Passes a request to `serve` on that node. Resolves to undefined if it does not respond. */
   call(nodeId: number, request: Buffer, timeoutMs: number): Promise<Buffer | undefined>
   /** Resolves to true once this node has the current metadata, and to false if it cannot tell. */
@@ -171,6 +173,7 @@ export class SchemaRegistry {
 
   async #mayRetry(untilMs: number): Promise<boolean> {
     await this.#pause(RETRY_MS)
+    if (this.#deps.isCutOff?.() === true) return false
     return this.#phase !== 'closed' && this.clock.monotonicMs() < untilMs
   }
 

@@ -14,6 +14,7 @@ import { startBackupJob } from '../api/1002-start-backup-job.ts'
 import { describeMirror } from '../api/1003-describe-mirror.ts'
 import { alterMirror } from '../api/1004-alter-mirror.ts'
 import type { Api, FetchQuota, HandlerContext, RequestConnection } from '../api/define.ts'
+import { noteIfOutdated } from '../api/leaders.ts'
 import type { Reauthentication } from '../api/reauthentication.ts'
 import { registry } from '../api/registry.ts'
 import { checkNameWork } from '../api/request-limits.ts'
@@ -128,6 +129,7 @@ export class SlowRequests {
       if (onResponse !== undefined) response.then(onResponse, () => {})
       return response.catch((error: unknown) => {
         if (!(error instanceof Unavailable) || api.errorResponse === undefined) throw error
+        noteIfOutdated(context)
         const { errorCode, message } = error
         const failure = { errorCode: api.unavailableCode ?? errorCode, message }
         return api.errorResponse(context, allowed, failure)

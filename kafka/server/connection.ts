@@ -41,6 +41,9 @@ import { Ticket } from './ticket.ts'
 const STALL_MS_SHORT = 3000
 /** Must be at least the socket's write buffer limit, so that `onDrain` is sure to follow. */
 const CONGESTED_BYTES = 128 * 1024
+/** A command may look at a node without a controller, but a client that asks this much is stuck. */
+const OUTDATED_COUNT = 3
+const OUTDATED_FOR_MS = 1000
 
 /** Coordinators keep this handle, so it must not retain a closed connection and its buffers. */
 class ConnectionHandle implements RequestConnection {
@@ -56,6 +59,10 @@ class ConnectionHandle implements RequestConnection {
 
   closeAfterLateRequest(): void {
     this.target?.closeAfterLateRequest()
+  }
+
+  noteOutdated(): void {
+    this.target?.noteOutdated()
   }
 
   watch(listener: (isClosed: boolean) => void): () => void {
@@ -101,6 +108,7 @@ export class KafkaConnection
   /** Set while the client is throttled. The socket is not read until the timer fires. */
   #throttle: Timer | undefined
   #throttledUntilMs = 0
+  #outdated: { readonly sinceMs: number; count: number } | undefined
   #softwareRow: string | undefined
   readonly remote: string
   software: { readonly name: string; readonly version: string } | undefined = undefined
@@ -407,6 +415,16 @@ export class KafkaConnection
 
   closeAfterLateRequest(): void {
     this.#drainReason = 'late_request'
+    this.drain()
+  }
+
+  /** See `RequestConnection.noteOutdated`. */
+  noteOutdated(): void {
+    const nowMs = this.#deps.clock.monotonicMs()
+    this.#outdated ??= { sinceMs: nowMs, count: 0 }
+    if (++this.#outdated.count < OUTDATED_COUNT || nowMs - this.#outdated.sinceMs < OUTDATED_FOR_MS)
+      return
+    this.#drainReason = 'no_controller'
     this.drain()
   }
 

@@ -10,6 +10,7 @@ export type CloseReason =
   | 'idle'
   | 'stalled' // the client stopped reading, or stopped mid-frame
   | 'late_request' // a transactional producer may have abandoned the connection
+  | 'no_controller' // the client kept asking a node that has no controller
   | 'produce_error' // the only way to report an error with acks=0
   | 'failed' // a handler failed
   | 'denied' // authentication failed

@@ -10,7 +10,13 @@ import type {
   DescribeLogDirsResponse,
 } from '../../base/wire/messages/35-describe-log-dirs.ts'
 import type { RequestContext } from '../../kafka/api/define.ts'
-import type { BrokerDescription, ClusterPort, Features, NodeHealth } from '../../kafka/control.ts'
+import type {
+  BrokerDescription,
+  ClusterPort,
+  ControllerContact,
+  Features,
+  NodeHealth,
+} from '../../kafka/control.ts'
 import { KRAFT_FEATURE, SUPPORTED_FEATURES } from '../../kafka/metadata/image/features.ts'
 import type { MetadataQuorum } from '../../kafka/metadata/quorum/quorum.ts'
 import { historyOf } from '../../kafka/metadata/quorum/rival-recoveries.ts'
@@ -32,6 +38,7 @@ interface ReplicaRow {
 export class NodeCluster implements ClusterPort {
   readonly clusterId: string
   readonly nodeId: number
+  readonly contact: () => ControllerContact
   readonly #quorum: MetadataQuorum
   readonly #partitions: Partitions
   readonly #store: LogStore
@@ -50,9 +57,11 @@ export class NodeCluster implements ClusterPort {
     health: HealthMonitor
     clock: Clock
     hasJustStarted(): boolean
+    contact(): ControllerContact
   }) {
     this.clusterId = deps.clusterId
     this.nodeId = deps.nodeId
+    this.contact = deps.contact
     this.#quorum = deps.quorum
     this.#partitions = deps.partitions
     this.#store = deps.store

@@ -1,11 +1,17 @@
 /** Connects the schema registry to the rest of a node. */
 import type { Logger } from '../../base/logger.ts'
+import { RpcError } from '../../base/rpc.ts'
 import type { Turn } from '../../base/turn.ts'
 import { errorName, INVALID_CONFIG, NONE, UNSUPPORTED_VERSION } from '../../base/wire/errors.ts'
 import type { World } from '../../base/world.ts'
 import { ANONYMOUS } from '../../kafka/client-permissions.ts'
 import type { TopicValues } from '../../kafka/config/topic-log-config.ts'
-import { leaderOf, overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
+import {
+  leaderOf,
+  type MetadataImage,
+  overridesOf,
+  RESOURCE,
+} from '../../kafka/metadata/image/image.ts'
 import { REGISTRY_TOPIC } from '../../kafka/registry/records.ts'
 import { SchemaRegistry } from '../../kafka/registry/registry.ts'
 import { schemaFilter } from '../../kafka/registry/validation.ts'
@@ -15,7 +21,11 @@ import type { ClusterMember } from '../cluster-member.ts'
 import type { Relay } from '../relay/relay.ts'
 
 /** Calls to this service carry no user, because the calling node has authorized the request. */
-export const REGISTRY_SERVICE = 'schema-registry'
+const REGISTRY_SERVICE = 'schema-registry'
+/** Passes a call on to the registry's leader, for a node that cannot connect to it. */
+const DETOUR_SERVICE = 'schema-registry-detour'
+/** Longer than any caller waits. */
+const DETOUR_TIMEOUT_MS = 60_000
 const NO_USER = { principal: ANONYMOUS, host: '' }
 
 export function schemaRegistryOf(deps: {
@@ -40,12 +50,13 @@ export function schemaRegistryOf(deps: {
     topicId: () => topic()?.id,
     topicSetting: (of, setting) =>
       overridesOf(member.quorum.image, RESOURCE.topic, of).get(setting),
-    leader: () => {
-      const partition = topic()?.partitions[0]
-      return partition === undefined ? -1 : leaderOf(member.quorum.image, partition)
+    leader: () => leaderIn(member.quorum.image),
+    isCutOff: () => member.mesh.contact() === 'cut-off',
+    call: (leaderId, body, timeoutMs) => {
+      const nodeId = member.mesh.peers.reports.detourTo(leaderId) ?? leaderId
+      const service = nodeId === leaderId ? REGISTRY_SERVICE : DETOUR_SERVICE
+      return deps.relay().call({ nodeId, user: NO_USER, service, body, timeoutMs })
     },
-    call: (nodeId, body, timeoutMs) =>
-      deps.relay().call({ nodeId, user: NO_USER, service: REGISTRY_SERVICE, body, timeoutMs }),
     createTopic: async () => {
       const errorCode = await topics.create(undefined, [name]).then(
         (errorCodes) => errorCodes.get(name) ?? NONE,
@@ -58,6 +69,26 @@ export function schemaRegistryOf(deps: {
         return 'all nodes must be upgraded first'
       return errorCode === NONE ? undefined : `${name} was not created (${errorName(errorCode)})`
     },
+  })
+}
+
+function leaderIn(image: MetadataImage): number {
+  const partition = image.topics.get(REGISTRY_TOPIC.name)?.partitions[0]
+  return partition === undefined ? -1 : leaderOf(image, partition)
+}
+
+/** Serves the calls that the registries of all nodes make to the leader. */
+export function serveRegistry(
+  relay: Relay,
+  registry: SchemaRegistry,
+  quorum: ClusterMember['quorum'],
+): void {
+  relay.serve(REGISTRY_SERVICE, (_user, request) => registry.serve(request))
+  relay.serve(DETOUR_SERVICE, async (user, body) => {
+    const call = { user, body, service: REGISTRY_SERVICE, timeoutMs: DETOUR_TIMEOUT_MS }
+    const response = await relay.call({ ...call, nodeId: leaderIn(quorum.image) })
+    if (response !== undefined) return response
+    throw new RpcError('unavailable', 'the leader of the schema registry did not respond')
   })
 }
 

@@ -1,4 +1,4 @@
-/** Puts each failed node before the findings that its failure explains. */
+/** Puts failed links first, and each failed node before the findings that its failure explains. */
 
 import { groupBy } from '../../base/group-by.ts'
 import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
@@ -12,6 +12,7 @@ export interface CauseFacts {
 }
 
 const isFailedNode = ({ kind }: Finding) => kind === 'node-down' || kind === 'node-unreachable'
+const isFailedLink = ({ kind }: Finding) => kind === 'link-down'
 
 /** Takes findings that are sorted by severity, and otherwise keeps their order. */
 export function groupedByCause(findings: readonly Finding[], facts: CauseFacts): Finding[] {
@@ -31,7 +32,8 @@ export function groupedByCause(findings: readonly Finding[], facts: CauseFacts):
     const severity = own[0]?.severity === 'critical' ? 'critical' : cause.severity
     return [{ ...cause, severity, consequences }, ...own]
   })
-  return [...explained, ...(effects.get(undefined) ?? [])]
+  const rest = effects.get(undefined) ?? []
+  return [...rest.filter(isFailedLink), ...explained, ...rest.filter((one) => !isFailedLink(one))]
 }
 
 function causeOf(finding: Finding, failed: readonly number[], { image, voters }: CauseFacts) {

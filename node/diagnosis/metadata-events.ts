@@ -135,7 +135,9 @@ function causeOf({ before, after }: MetadataChange, node: number): string {
   if (broker.incarnationId !== old.incarnationId) return because('restarted')
   if (broker.isInControlledShutdown || old.isInControlledShutdown) return because('is stopping')
   if (broker.isFenced) return because('is down')
-  return demotedNodes(after).has(node) ? because('is slow') : ''
+  const demotion = demotedNodes(after).get(node)
+  if (demotion === undefined) return ''
+  return because(demotion.failure === undefined ? 'is slow' : 'has a failed link')
 }
 
 function* topicEvents(

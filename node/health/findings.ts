@@ -22,7 +22,7 @@ export interface Finding {
   readonly kind: string
   readonly severity: Severity
   readonly title: string
-  /** A partition (`orders-0`), a group, a directory or a node (`node-2`). */
+  /** A partition (`orders-0`), a group, a directory, a node (`node-2`) or a link. */
   readonly resource: string
   readonly subject: Subject
   readonly evidence: string
@@ -44,6 +44,8 @@ const TITLES = {
   'disk-full': (_, node) => `The disk of node ${node} is full`,
   'file-descriptors-exhausted': (_, node) => `Node ${node} has run out of file descriptors`,
   'metadata-log-stalled': (resource) => `The metadata log of ${resource} is stalled`,
+  'link-down': (resource) =>
+    resource.replace(/node-(\d+)-to-(\d+)/, 'The link from node $1 to node $2 has failed'),
   'slow-node': (resource) => `${resource.replace('node-', 'Node ')} has been demoted`,
   'corrupt-records': (resource, node) => `${resource} has corrupt records on node ${node}`,
   'replica-offline': (resource, node) => `The replica of ${resource} on node ${node} is offline`,
@@ -103,10 +105,11 @@ export interface HealthReport {
 /** Keeps responses and metric series small when a failed disk affects thousands of partitions. */
 export const LISTED_PER_KIND_MAX = 20
 
-/** A partition, a node, or a directory or object. Seeing a partition needs its topic's ACL. */
+/** A partition, node, link, directory or object. Seeing a partition needs its topic's ACL. */
 export type Affected =
   | { readonly topic: string; readonly index: number }
   | { readonly node: number }
+  | { readonly from: number; readonly to: number }
   | { readonly path: string }
 
 /** A suspicious state. It becomes a finding once it has lasted for `graceMs` without progress. */
@@ -156,6 +159,7 @@ export class Symptoms {
 
 function nameOf(resource: Affected): string {
   if ('topic' in resource) return `${resource.topic}-${resource.index}`
+  if ('from' in resource) return `node-${resource.from}-to-${resource.to}`
   return 'node' in resource ? `node-${resource.node}` : resource.path
 }
 
@@ -169,7 +173,7 @@ function findingOf(symptom: Symptom, node: number, durationMs: number): HealthFi
     action,
     offsets,
     durationMs,
-    severity: kind === 'slow-node' ? 'warning' : 'critical',
+    severity: kind === 'slow-node' || kind === 'link-down' ? 'warning' : 'critical',
     title: TITLES[kind](nameOf(resource), node),
     resource: nameOf(resource),
     subject: isPartition

@@ -23,6 +23,7 @@ import {
   Symptoms,
   type Warning,
 } from './findings.ts'
+import { describeFailure, linkSymptoms, type ReportedLink, reportedLinks } from './links.ts'
 import { LostRecords } from './lost-records.ts'
 import { mirrorSymptoms, mirrorWarnings } from './mirror.ts'
 import { OpenTransactions } from './open-transactions.ts'
@@ -147,6 +148,11 @@ export class HealthMonitor {
     return reportedDemotions(this.#deps.member.quorum.image, this.#deps.settings)
   }
 
+  failedLinks(): ReportedLink[] {
+    const { settings, member } = this.#deps
+    return reportedLinks(settings.nodeId, member.quorum.image, member.mesh.peers.reports)
+  }
+
   report(): HealthReport {
     const { clock, settings } = this.#deps
     const nowMs = clock.monotonicMs()
@@ -159,7 +165,8 @@ export class HealthMonitor {
     const { settings, store, partitions, coordinators, member } = this.#deps
     const { nodeId } = settings
     yield* this.#shortages.symptoms()
-    yield* metadataSymptoms(nodeId, member.quorum)
+    yield* metadataSymptoms(nodeId, member)
+    yield* linkSymptoms(this.failedLinks(), member.quorum.image)
     yield* slowNodeSymptoms(this.demotions())
     yield* replicaSymptoms({ nodeId, store, partitions, coordinators })
     const open = [...partitions.all()].filter(({ tier }) => !tier.rejectsClients)
@@ -169,7 +176,7 @@ export class HealthMonitor {
   }
 }
 
-function* metadataSymptoms(nodeId: number, quorum: RaftQuorum): Generator<Symptom> {
+function* metadataSymptoms(nodeId: number, { quorum, mesh }: ClusterMember): Generator<Symptom> {
   const { leaderId, highWatermark, nextOffset } = quorum
   const stalled = { kind: 'metadata-log-stalled', position: highWatermark } as const
   const own = { ...stalled, resource: { node: nodeId }, graceMs: STALL_MS }
@@ -177,9 +184,11 @@ function* metadataSymptoms(nodeId: number, quorum: RaftQuorum): Generator<Sympto
     yield {
       ...own,
       explain: () => ({
-        evidence:
+        evidence: [
           'The node does not know of an active controller; ' +
-          `its metadata ends at offset ${highWatermark}.`,
+            `its metadata ends at offset ${highWatermark}.`,
+          ...mesh.peers.reports.ownFailures().map(describeFailure),
+        ].join(' '),
         action: 'Start a majority of the voters, and check that this node can reach them.',
       }),
     }

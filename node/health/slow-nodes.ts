@@ -15,7 +15,9 @@ const WINDOW_MS = 10_000
 
 /** A slow node may not respond, so the first broker that is well reports all demotions. */
 export function reportedDemotions(image: MetadataImage, settings: Settings): Demotions {
-  const demoted = demotedNodes(image)
+  const demoted = new Map(
+    [...demotedNodes(image)].filter(([, { failure }]) => failure === undefined),
+  )
   if (demoted.size === 0) return demoted
   const well = placementNodes(image, settings, []).find(({ state }) => state === 'available')
   return well === undefined || well.id === settings.nodeId ? demoted : new Map()

@@ -36,6 +36,18 @@ export const HEALTH_FAMILIES: readonly Family[] = [
     },
   },
   {
+    name: 'odradek_link_down',
+    type: 'gauge',
+    help:
+      '1 for each link-down finding, by the IDs of the connecting node (from) and the other one ' +
+      '(to), and by cause: timeout, refused, no-route, reset, dns, tls or rejected.',
+    collect({ node }, emit) {
+      for (const { from, to, cause } of node.health.failedLinks()) {
+        emit({ from: String(from), to: String(to), cause }, 1)
+      }
+    },
+  },
+  {
     name: 'odradek_health_warnings',
     type: 'gauge',
     help: 'Number of health warnings, by kind. Only the controller counts those about placement.',

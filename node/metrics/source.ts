@@ -91,6 +91,7 @@ export interface ScrapedNode {
     report(): HealthReport
     warnings(): readonly Warning[]
     demotions(): ReadonlyMap<number, { readonly cause: string }>
+    failedLinks(): readonly { readonly from: number; readonly to: number; readonly cause: string }[]
     readonly tier?: { readonly diskSecondsLeft: number | undefined }
   }
   readonly backups?: { readonly ageMs: number | undefined; readonly intervalMs: number | undefined }

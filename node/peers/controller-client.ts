@@ -12,7 +12,7 @@
 import { type Clock, delay } from '../../base/clock.ts'
 import { type StorageCode, StorageError } from '../../base/errors.ts'
 import { RpcError } from '../../base/rpc.ts'
-import { NONE } from '../../base/wire/errors.ts'
+import { NONE, NOT_CONTROLLER } from '../../base/wire/errors.ts'
 import type { Infer, Struct, Written } from '../../base/wire/schema.ts'
 import { listPartitionReassignments } from '../../kafka/api/46-list-partition-reassignments.ts'
 import { describeQuorum } from '../../kafka/api/55-describe-quorum.ts'
@@ -37,6 +37,8 @@ const BROKER_TIMEOUT_MS = 5000
 /** Timeout of one attempt, after which the request is sent to the current leader again. */
 const RESPOND_WITHIN_MS = 5000
 const RETRY_BACKOFF_MS = 20
+/** How long a client's request waits on a node that is cut off, before it is sent elsewhere. */
+const CUT_OFF_WAIT_MS = 2000
 
 /** Read-only requests, which leave no change to propagate to other nodes. */
 const READS: ReadonlySet<number> = new Set([listPartitionReassignments.key, describeQuorum.key])
@@ -48,6 +50,8 @@ export interface ControllerClientDeps {
   readonly quorum: Pick<MetadataQuorum, 'image' | 'leaderId' | 'whenApplied'>
   /** The local controller, used while this node leads. */
   readonly controller: ControllerPort
+  /** See `ControllerContact`. */
+  isCutOff?(): boolean
   /** Resolves when the other nodes have applied the metadata up to `offset`, or on a timeout. */
   readonly whenPropagated?: (offset: number) => Promise<void>
 }
@@ -60,6 +64,8 @@ export class ForwardFailure extends Error {
 interface Job {
   readonly name: string
   readonly deadlineMs: number
+  /** The deadline while this node is cut off. */
+  readonly cutOffDeadlineMs: number
   /** Whether an earlier attempt may have succeeded. */
   isRetry: boolean
   /** Encodes the request lazily, only if it is forwarded. */
@@ -76,8 +82,8 @@ export class ControllerClient implements ControllerPort {
 
   /**
    * Rejects with NotLeaderError if no controller responds in time, StorageError if the metadata log
-   * is full or has failed, Unavailable if the controller may not write the change, and
-   * ForwardFailure if it rejects the request.
+   * is full or has failed, Unavailable if the controller may not write the change or this node is
+   * cut off from it, and ForwardFailure if it rejects the request.
    */
   async ask<Q extends Struct, S extends Struct>(
     api: Api<Q, S>,
@@ -90,6 +96,7 @@ export class ControllerClient implements ControllerPort {
     const job: Job = {
       name: api.name,
       deadlineMs: clock.monotonicMs() + timeoutOf(api, request),
+      cutOffDeadlineMs: clock.monotonicMs() + (caller === undefined ? Infinity : CUT_OFF_WAIT_MS),
       isRetry: false,
       message() {
         message ??= messageOf(api, request, caller)
@@ -137,6 +144,9 @@ export class ControllerClient implements ControllerPort {
       }
       if (clock.monotonicMs() + RETRY_BACKOFF_MS >= job.deadlineMs) {
         throw new NotLeaderError(`No controller responded to ${job.name} in time: ${reason}`)
+      }
+      if (clock.monotonicMs() >= job.cutOffDeadlineMs && this.#deps.isCutOff?.() === true) {
+        throw new Unavailable(NOT_CONTROLLER, `Node ${self.nodeId} cannot reach a controller`)
       }
       if (!this.#isClosed) await delay(clock, RETRY_BACKOFF_MS)
     }

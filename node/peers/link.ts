@@ -1,12 +1,12 @@
 /**
- * The connection to one other node, with failure detection. An idle stream, the pulse, shows that
+ * The connection to one other node, with failure detection. One stream, the pulse, shows that
  * the node is alive. When the pulse breaks, the link reconnects immediately on a new channel, to
  * bypass the transport's backoff.
  *
- * A refused connection proves that the process has died, and so does a response from a newer
- * incarnation. A timeout proves nothing. If connections are refused while the node keeps sending,
- * its address is wrong. The link then tries the address that the calling process has registered, as
- * after a replacement. If that fails too, this is logged, and the node is treated as dead.
+ * A response from a newer incarnation proves that the process has died. So does a refused
+ * connection, once no node is in contact with the process; until then, a firewall or a wrong
+ * address explains it. A timeout proves nothing. If an unknown process calls, the link also tries
+ * the address that this process has registered, as after a replacement.
  */
 
 import { assert } from '../../base/assert.ts'
@@ -19,6 +19,7 @@ import {
   type RpcStream,
   type RpcStreamHandler,
 } from '../../base/rpc.ts'
+import type { LinkCause } from '../../kafka/metadata/brokers/connectivity.ts'
 import { CLUSTER_PULSE } from '../../proto/methods.ts'
 import { openWithHandshake } from './handshake.ts'
 import type { RemoteNode, SelfIdentity } from './hello.ts'
@@ -50,10 +51,11 @@ export interface LinkEvents {
   onDead(link: PeerLink, incarnationId: string | undefined, isFirstReport: boolean): void
   /** Two live processes have this node ID: the one at its address, and the caller `callerId`. */
   onDuplicate(link: PeerLink, callerId: string): void
-  /** One side rejected the other, or connection attempts have been timing out for a while. */
+  /** One side rejected the other, or connection attempts have been failing for a while. */
   onFailing(link: PeerLink, error: RpcError): void
-  /** The node is alive, but nothing listens at its configured address. */
-  onWrongAddress(link: PeerLink): void
+  onReport(remote: RemoteNode, report: Buffer): void
+  /** See `LinkReports.isRunning`. */
+  isRunning(nodeId: number): boolean
 }
 
 /** Timeout for the response to our hello. */
@@ -72,8 +74,22 @@ const OFTEN_MS = 500
 const WAIT_LIMIT_MS = 3000
 /** Death notifications repeat at this interval, for listeners that ignored the earlier ones. */
 const DEAD_AGAIN_AFTER_MS = 1000
-/** A process's last messages may still be read this long after its death is detected. */
-const LATE_MESSAGE_MS = 200
+/** A node that cannot be called counts as running for this long after each of its messages. */
+const SENDING_FOR_MS = 1000
+
+/** gRPC passes on the error of a connection only as text. */
+const CAUSES: readonly (readonly [RegExp, LinkCause])[] = [
+  [/cannot resolve /, 'dns'],
+  [/ (TLS|certificate)\b/, 'tls'],
+  [/EHOSTUNREACH|ENETUNREACH/, 'no-route'],
+  [/ closed\b/, 'reset'],
+]
+
+function causeOf(error: RpcError | undefined): LinkCause {
+  if (error?.code === 'refused') return 'refused'
+  const known = CAUSES.find(([pattern]) => pattern.test(error?.message ?? ''))
+  return known?.[1] ?? (error?.code === 'denied' ? 'rejected' : 'timeout')
+}
 
 /** Replication uses separate connections, so that heartbeats never queue behind records. */
 type Lane = 'control' | 'bulk'
@@ -90,10 +106,8 @@ export class PeerLink {
   /** The process that responded last. */
   remote: RemoteNode | undefined
   isUp = false
-  /** Whether the last connection attempt was refused. */
-  isRefusing = false
-  /** Whether it was refused although the node was alive, which indicates a wrong address. */
-  hasWrongAddress = false
+  /** Whether the last connection attempt proved that the process has died. */
+  isDead = false
   /** The total size of the messages on the streams that this node has opened. */
   receivedBytes = 0
   readonly #deps: LinkDeps
@@ -105,7 +119,10 @@ export class PeerLink {
   #detour: { readonly address: PeerAddress; readonly error: RpcError | undefined } | undefined
   #timer: Timer | undefined
   #attempts = 0
+  /** Why the last attempt failed, if one has since the link was up. */
+  #cause: LinkCause | undefined
   readonly #extension = new Backoff(HELLO_WITHIN_MS, HELLO_EXTENSION_MS_MAX)
+  #attemptAtMs = 0
   #upAtMs = 0
   #downAtMs = 0
   /** Arrival times of the last two messages. */
@@ -130,6 +147,30 @@ export class PeerLink {
     return this.#pulse !== undefined
   }
 
+  /**
+   * Why the node cannot be called. A host that accepts the first attempt to reconnect has a paused
+   * process, which is no failure of the link.
+   */
+  get failure(): LinkCause | undefined {
+    if (this.isUp) return undefined
+    return this.#cause ?? (this.#isReached ? undefined : 'timeout')
+  }
+
+  /** Whether a recent message arrived after the link went down. */
+  get isStillSending(): boolean {
+    const sinceMs = this.#deps.clock.monotonicMs() - SENDING_FOR_MS
+    return this.#heardAtMs > Math.max(this.#downAtMs, sinceMs)
+  }
+
+  get #isReached(): boolean {
+    return this.#channels.get('control')?.isReached === true
+  }
+
+  /** Sends a report on the pulse, if the link is up. */
+  report(report: Buffer): void {
+    if (this.isUp) this.#pulse?.send(report)
+  }
+
   stream(method: string, handler: RpcStreamHandler): RpcStream {
     if (!this.isOpen) return this.#unreachable(handler)
     const { self } = this.#deps
@@ -152,10 +193,21 @@ export class PeerLink {
     this.#connect()
   }
 
-  /**
-   * Records that a message arrived from the node. The idle stream that detects failures (the pulse)
-   * carries no messages, so the other streams must call this.
-   */
+  /** Like `reconnectNow`, but also replaces an attempt whose packets have been lost. */
+  restartAttempt(): void {
+    const isOld = this.#deps.clock.monotonicMs() - this.#attemptAtMs > BRIEF_MS
+    if (this.isUp || this.#isReached || !isOld) return
+    this.#pulse = undefined
+    this.#dropChannels()
+    this.reconnectNow()
+  }
+
+  /** Repeats a refused attempt, because another refusal may now prove a death. */
+  recheckRefusal(): void {
+    if (this.#cause === 'refused' && !this.isDead) this.reconnectNow()
+  }
+
+  /** Records that a message arrived from the node, on a stream that either side has opened. */
   heard(): void {
     this.#heardBeforeMs = this.#heardAtMs
     this.#heardAtMs = this.#deps.clock.monotonicMs()
@@ -227,12 +279,15 @@ export class PeerLink {
       !this.#isClosed && this.#pulse === undefined,
       'only one connection attempt may be in progress',
     )
+    this.#attemptAtMs = this.#deps.clock.monotonicMs()
     this.#timer = this.#deps.clock.after(HELLO_WITHIN_MS, () => this.#onHelloLate())
     const pulse = openWithHandshake(this.#channel(CLUSTER_PULSE), CLUSTER_PULSE, {
       self: this.#deps.self,
       toNodeId: this.nodeId,
       handler: {
-        onMessage() {},
+        onMessage: (report) => {
+          if (this.#pulse === pulse) this.#events.onReport(this.remote!, report)
+        },
         onDrain() {},
         onClose: (error) => {
           if (this.#pulse === pulse) this.#onDisconnected(error)
@@ -251,7 +306,7 @@ export class PeerLink {
    */
   #onHelloLate(): void {
     const cancel = () => this.#pulse?.cancel()
-    if (this.#channel(CLUSTER_PULSE).isReached !== true) cancel()
+    if (!this.#isReached) cancel()
     else this.#timer = this.#deps.clock.after(this.#extension.next(), cancel)
   }
 
@@ -264,8 +319,8 @@ export class PeerLink {
     this.isUp = true
     this.heard()
     this.#upAtMs = this.#heardAtMs
-    this.isRefusing = false
-    this.hasWrongAddress = false
+    this.isDead = false
+    this.#cause = undefined
     if (before !== undefined && before.incarnationId !== remote.incarnationId) {
       this.#events.onDead(this, before.incarnationId, !this.#isDeathReported)
     }
@@ -311,30 +366,21 @@ export class PeerLink {
 
   #failed(error: RpcError | undefined): void {
     const { clock } = this.#deps
-    this.isRefusing = error?.code === 'refused'
+    this.#cause = causeOf(error)
+    this.isDead = this.#cause === 'refused' && !this.#events.isRunning(this.nodeId)
     const isDenied = error?.code === 'denied'
     const step = Math.min(this.#attempts++, RETRY_AFTER_MS.length - 1)
     const retryAfterMs = isDenied ? RETRY_DENIED_AFTER_MS : RETRY_AFTER_MS[step]!
     this.#timer = clock.after(retryAfterMs, () => this.#connect())
     const nowMs = clock.monotonicMs()
-    const isFailing = isDenied || (!this.isRefusing && nowMs - this.#downAtMs > WAIT_LIMIT_MS)
+    const isFailing = isDenied || (!this.isDead && nowMs - this.#downAtMs > WAIT_LIMIT_MS)
     if (isFailing && error !== undefined) this.#events.onFailing(this, error)
-    if (!this.isRefusing) return
-    // A node with a wrong address is reported as dead too. Other nodes cannot call it, so it cannot
-    // act as a leader.
-    this.hasWrongAddress = this.#isDeathReported && this.#isStillSending(nowMs)
-    if (this.hasWrongAddress) this.#events.onWrongAddress(this)
+    if (!this.isDead) return
     if (this.#isDeathReported && nowMs - this.#deathReportedAtMs < DEAD_AGAIN_AFTER_MS) return
     const isFirstReport = !this.#isDeathReported
     this.#isDeathReported = true
     this.#deathReportedAtMs = nowMs
     this.#events.onDead(this, undefined, isFirstReport)
-  }
-
-  /** Whether a recent message arrived after the node was declared dead. */
-  #isStillSending(nowMs: number): boolean {
-    const isAfterDeath = this.#heardAtMs - this.#deathReportedAtMs > LATE_MESSAGE_MS
-    return isAfterDeath && nowMs - this.#heardAtMs < DEAD_AGAIN_AFTER_MS
   }
 
   #channel(method: string): RpcPeer {

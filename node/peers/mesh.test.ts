@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { SEED } from '../../base/testing/test-run.ts'
+import { demotedNodes } from '../../kafka/metadata/image/demoted-nodes.ts'
 import { statusRequest, statusResponse } from '../../proto/codecs.ts'
 import { CLUSTER_STATUS } from '../../proto/methods.ts'
 import { helloOf } from './hello.ts'
@@ -167,7 +168,7 @@ describe('node/peers/mesh', () => {
     await world.runUntil(() => cluster.isFenced(4), 200)
   })
 
-  it('keeps a node with an unreachable port fenced, and both sides log why', async () => {
+  it('demotes a node with an unreachable port, and logs why', async () => {
     const { world } = cluster
     const lines = (id: number, text: string) =>
       world.host(`node-${id}`).logLines.filter(({ fields }) => fields['event'] === text)
@@ -175,15 +176,17 @@ describe('node/peers/mesh', () => {
     const lost = await world.complete(ControlNode.register(world, 4, 9999))
     await world.runFor(10_000)
     assert.equal(cluster.leader, leader)
-    assert.equal(cluster.isFenced(4), true)
+    const demotion = () => demotedNodes(leader.quorum.image).get(4)
+    assert.deepEqual(
+      [demotion()?.failure?.cause, demotion()?.failure?.address],
+      ['refused', 'node-4:9093'],
+    )
     assert.ok(lines(leader.id, 'controller.broker_fenced').length <= 1)
     assert.ok(lines(leader.id, 'controller.broker_state_changed').length <= 4)
     const [controllerWarning] = lines(leader.id, 'peer.unreachable')
-    assert.match(`${controllerWarning?.fields['reason']}`, /node 4 .* node-4:9093/)
-    const [brokerWarning] = lines(4, 'broker.kept_fenced')
-    assert.match(`${brokerWarning?.fields['reason']}`, /node-4:9093/)
+    assert.match(`${controllerWarning?.fields['reason']}`, /node-4:9093/)
     await world.complete(lost.mesh.listen('node-4', 9093))
-    await world.runUntil(() => !cluster.isFenced(4), 5000)
+    await world.runUntil(() => demotion() === undefined, 5000)
   })
 
   it('reports its state', async () => {
@@ -231,7 +234,8 @@ describe('node/peers/mesh with an unreachable voter', () => {
       const isWell = () => {
         const image = nodes.get(2)?.quorum.image
         const fenced = [1, 2, 3].map((id) => image?.brokers.get(id)?.isFenced)
-        return String(fenced) === 'true,false,false'
+        const isLeftOut = image && demotedNodes(image).has(1) && nodes.get(2)!.quorum.leaderId > 1
+        return isLeftOut === true && String(fenced) === 'false,false,false'
       }
       await world.runUntil(isWell, 30_000)
       const leader = [...nodes.values()].find(({ id, quorum }) => quorum.leaderId === id)

@@ -9,6 +9,7 @@ import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Rpc, RpcPeer, RpcServer } from '../../base/rpc.ts'
 import type { VoterAddress } from '../../kafka/config/listeners.ts'
+import type { ControllerContact } from '../../kafka/control.ts'
 import type { Controller } from '../../kafka/metadata/controller/controller.ts'
 import { demotedNodes } from '../../kafka/metadata/image/demoted-nodes.ts'
 import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
@@ -34,7 +35,7 @@ import { echo } from './delay-meter.ts'
 import { ForwardService } from './forward-service.ts'
 import type { SelfIdentity } from './hello.ts'
 import type { PeerAddress } from './link.ts'
-import { Peers, unreachableAddressMessage } from './peers.ts'
+import { Peers } from './peers.ts'
 import { whenPropagated } from './propagation.ts'
 import { PeerRaftTransport } from './raft-transport.ts'
 import { PeerServer } from './server.ts'
@@ -56,6 +57,8 @@ export interface MeshDeps {
 
 /** Caps how long a status request may wait for this node to apply an offset. */
 const STATUS_WAIT_MAX_MS = 1000
+/** Longer than it takes to elect a controller, or to move it to a better connected node. */
+const CUT_OFF_AFTER_MS = 3500
 
 /** The part of RaftQuorum that the mesh uses. */
 export interface MeshQuorum
@@ -138,6 +141,7 @@ export class Mesh {
       logger,
       self,
       heardFrom: (remote) => this.peers.heardFrom(remote),
+      acceptPulse: (remote, stream) => this.peers.reports.accept(remote, stream),
       rejectionReason: (remote) => this.peers.rejectionReason(remote),
     })
     this.peers.onDuplicate((incarnationId) => this.server.endStreamsOf(incarnationId))
@@ -166,6 +170,17 @@ export class Mesh {
     return this.#client
   }
 
+  contact(): ControllerContact {
+    const quorum = this.#membership?.quorum
+    const silentMs = this.#session?.unansweredForMs ?? 0
+    if (quorum === undefined || silentMs < CUT_OFF_AFTER_MS) return 'current'
+    const { leaderId, voters } = quorum
+    // A controller that is merely slow is as slow for every other node.
+    if (leaderId === this.#deps.self.nodeId || this.peers.isUp(leaderId)) return 'current'
+    const dead = voters.filter(({ nodeId }) => this.peers.isDead(nodeId))
+    return 2 * dead.length < voters.length ? 'cut-off' : 'no-quorum'
+  }
+
   /** Connects to the voters. Must be called before the quorum starts. */
   join(membership: Membership): void {
     assert(this.#membership === undefined, 'join() must be called only once')
@@ -180,6 +195,7 @@ export class Mesh {
       peers,
       quorum,
       controller,
+      isCutOff: () => this.contact() === 'cut-off',
       whenPropagated: (offset) => whenPropagated({ self, peers }, offset),
     })
     const forwards = new ForwardService({ logger, self, quorum, controller })
@@ -190,13 +206,6 @@ export class Mesh {
       metadataOffset: () => quorum.nextOffset - 1,
       isDemoted: (nodeId) => demotedNodes(quorum.image).has(nodeId),
       time: this.time,
-      reasonToFence: (nodeId) => {
-        this.peers.heard(nodeId, false)
-        const address = this.peers.deadAddress(nodeId)
-        return address === undefined || this.peers.isCutOff
-          ? undefined
-          : unreachableAddressMessage(address)
-      },
     })
     this.server.routeCall(CLUSTER_FORWARD, forwards.answer)
     this.server.routeCall(
@@ -205,10 +214,12 @@ export class Mesh {
     )
     this.server.routeStream(CLUSTER_SESSION, (remote, stream) => sessions.accept(remote, stream))
     this.#cleanups = [
-      this.peers.onUp(({ nodeId }) => quorum.peerIsUp(nodeId)),
+      this.peers.onUp(({ nodeId }) => {
+        this.transport.connect(nodeId)
+        quorum.peerIsUp(nodeId)
+      }),
       this.peers.onDead((nodeId, incarnationId) => {
         if (!this.transport.hasNewerLeaderProcess(nodeId, incarnationId)) quorum.peerIsDead(nodeId)
-        if (incarnationId === undefined && this.peers.isCutOff) return
         if (isRegisteredAs(quorum.image, nodeId, incarnationId)) controller.nodeIsDead(nodeId)
       }),
       quorum.onApplied((image, { changedBrokers }) => {

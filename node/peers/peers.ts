@@ -2,7 +2,6 @@
  * Tracks the liveness of all other nodes. There is always a link to each node, even an idle one, so
  * that every node notices a death immediately.
  */
-import { hostPort } from '../../base/address.ts'
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
@@ -21,6 +20,7 @@ import {
   type PeerAddress,
   PeerLink,
 } from './link.ts'
+import { LinkReports } from './link-reports.ts'
 import { RpcProbe } from './rpc-probe.ts'
 import { DUPLICATE_ID, REJECTED, ThrottledWarnings, UNREACHABLE } from './throttled-warnings.ts'
 
@@ -63,6 +63,7 @@ interface Rejection {
 
 export class Peers {
   readonly probe = new RpcProbe()
+  readonly reports: LinkReports
   /** Set during shutdown, when losing other nodes (as after Ctrl-C) needs no warning. */
   isLeaving = false
   /** Whether the node is already fenced, which most likely means that it was stopped. */
@@ -86,6 +87,11 @@ export class Peers {
     this.#deps = deps
     this.#warnings = new ThrottledWarnings(deps)
     this.#duplicateWarnings = new ThrottledWarnings(deps)
+    this.reports = new LinkReports({
+      nodeId: deps.self.nodeId,
+      clock: deps.clock,
+      links: this.#links,
+    })
     this.#events = this.#listen()
   }
 
@@ -102,6 +108,7 @@ export class Peers {
       if (id === this.#deps.self.nodeId || this.#links.has(id)) continue
       this.#links.set(id, new PeerLink(this.#deps, { id, host, port }, this.#events))
     }
+    this.reports.onChange()
   }
 
   /**
@@ -138,30 +145,19 @@ export class Peers {
   }
 
   isDead(nodeId: number): boolean {
-    return this.#links.get(nodeId)?.isRefusing === true
-  }
-
-  /**
-   * Whether several nodes are alive but this node can call none of them. The fault is then more
-   * likely in this node's outbound connectivity than in all of their addresses.
-   */
-  get isCutOff(): boolean {
-    const links = [...this.#links.values()]
-    return links.length > 1 && links.every(({ hasWrongAddress }) => hasWrongAddress)
-  }
-
-  /** Returns the node's address if nothing listens there. */
-  deadAddress(nodeId: number): string | undefined {
-    const link = this.#links.get(nodeId)
-    return link?.isRefusing === true ? hostPort(link.address) : undefined
+    return this.#links.get(nodeId)?.isDead === true
   }
 
   /** Sorted by node ID. */
   states(): PeerState[] {
     return [...this.#links.values()]
-      .map(({ nodeId, address, isUp, isRefusing, remote }) => {
-        return { nodeId, address, isUp, isDead: isRefusing, remote }
-      })
+      .map(({ nodeId, address, isUp, isDead, remote }) => ({
+        nodeId,
+        address,
+        isUp,
+        isDead,
+        remote,
+      }))
       .sort((a, b) => a.nodeId - b.nodeId)
   }
 
@@ -246,6 +242,7 @@ export class Peers {
 
   close(): void {
     this.#isClosed = true
+    this.reports.close()
     for (const link of this.#links.values()) link.close()
     this.#links.clear()
   }
@@ -310,6 +307,7 @@ export class Peers {
     const { logger, self } = this.#deps
     return {
       onUp: (link, remote) => {
+        this.reports.onUp(link)
         this.#warnings.forget(link.nodeId)
         if (this.#rejection?.by === link.nodeId) this.#rejection = undefined
         logger.info('Connected to a node', {
@@ -326,6 +324,7 @@ export class Peers {
         for (const run of [...this.#upListeners]) run(remote)
       },
       onDown: (link, error) => {
+        this.reports.onChange()
         const isOrdinary = error === undefined || error.code === 'cancelled'
         const reason = isOrdinary ? 'the remote node closed the connection' : error.message
         logger.info('Lost the connection to a node', {
@@ -351,11 +350,8 @@ export class Peers {
         for (const run of [...this.#deathListeners]) run(link.nodeId, incarnationId)
       },
       onDuplicate: (link, callerId) => this.#onDuplicate(link, callerId),
-      onWrongAddress: ({ nodeId, address }) => {
-        const target = hostPort(address)
-        const reason = `node ${nodeId} is running, but ${unreachableAddressMessage(target)}`
-        this.#warnings.warn(nodeId, { ...UNREACHABLE, reason, address: target })
-      },
+      onReport: (remote, report) => this.reports.onMessage(remote, report),
+      isRunning: (nodeId) => this.reports.isRunning(nodeId),
       onFailing: (link, { code, message }) => {
         // 'cancelled' means that this side timed out.
         const reason =
@@ -378,14 +374,6 @@ export class Peers {
 function add<T>(listeners: Set<T>, listener: T): () => void {
   listeners.add(listener)
   return () => listeners.delete(listener)
-}
-
-/** The error message for a node that is alive but unreachable at its address. */
-export function unreachableAddressMessage(target: string): string {
-  return (
-    `connections to its address ${target} are refused: correct the address in ` +
-    'controller.quorum.voters or in its listeners, or open the port'
-  )
 }
 
 function unknownNode(nodeId: number): RpcError {

@@ -3,6 +3,7 @@ import { METADATA_CHANGE_BYTES_MAX, RAFT_QUEUE_BYTES_MAX } from '../../base/size
 import { raftFrame } from '../../proto/codecs.ts'
 import { RAFT_EXCHANGE } from '../../proto/methods.ts'
 import type { Message } from '../../raft/messages.ts'
+import { toProto } from './raft-codec.ts'
 import { PeerRaftTransport } from './raft-transport.ts'
 import { realStage, type Stage, StageNode, simStage, startNodes } from './testing/stage.ts'
 
@@ -79,6 +80,21 @@ for (const [name, start] of [
 }
 
 function transportTests(stage: () => Stage, members: () => Member[]): void {
+  it('drops a frame that a later one has overtaken', async () => {
+    const [one, two] = members()
+    const stream = one!.node.peers
+      .peer(2)
+      .stream(RAFT_EXCHANGE, { onMessage() {}, onDrain() {}, onClose() {} })
+    for (const sequence of [2, 1, 3]) {
+      stream.send(raftFrame.encode({ sequence, messages: [toProto(read(1, 2, sequence))] }))
+    }
+    await stage().until(() => two!.arrived.length >= 2)
+    assert.deepEqual(
+      two!.arrived.map(({ message }) => message),
+      [read(1, 2, 2), read(1, 2, 3)],
+    )
+  })
+
   it('carries messages in order, both ways', async () => {
     const [one, two] = members()
     for (let i = 0; i < 100; i++) {

@@ -1,7 +1,8 @@
 /**
  * The transport for Raft messages. Messages to one node are batched into frames. Each node sends on
- * the stream that it opened, and replies to an unknown node on that node's inbound stream. Messages
- * that cannot be sent are dropped, since Raft retries.
+ * the stream that it opened or, while its link is down, on the one that the other node opened. Raft
+ * therefore works if either node can connect. Messages that cannot be sent are dropped, since Raft
+ * retries.
  */
 
 import type { Logger } from '../../base/logger.ts'
@@ -22,7 +23,7 @@ const LEADERS_ONLY: ReadonlySet<MessageType> = new Set(['append', 'heartbeat', '
 
 export interface RaftTransportDeps {
   readonly logger: Logger
-  readonly peers: Pick<Peers, 'peer' | 'isOpen' | 'heard'>
+  readonly peers: Pick<Peers, 'peer' | 'isOpen' | 'isUp' | 'runningAs' | 'heard'>
   /** This node's cluster ID. */
   readonly clusterId: () => string | undefined
   /** See `historyOf`. */
@@ -36,6 +37,9 @@ export class PeerRaftTransport implements RaftTransport {
   droppedCount = 0
   readonly #deps: RaftTransportDeps
   readonly #outboxes = new Map<number, Outbox>()
+  /** The newest frame from each node. */
+  readonly #newest = new Map<number, { incarnationId: string; sequence: number }>()
+  #sequence = 0
   /**
    * The process that last sent a message as the quorum leader. `incarnationId` is '' if the message
    * arrived on a stream that this node opened, where the sender's process is not tracked.
@@ -59,6 +63,11 @@ export class PeerRaftTransport implements RaftTransport {
 
   flush(): void {
     for (const [nodeId, outbox] of this.#outboxes) this.#flushOutbox(nodeId, outbox)
+  }
+
+  /** Opens the stream to a node in advance, in case that node cannot open one in return. */
+  connect(nodeId: number): void {
+    this.#streamTo(nodeId, this.#outbox(nodeId))
   }
 
   /** Accepts a stream that another node has opened. */
@@ -118,21 +127,23 @@ export class PeerRaftTransport implements RaftTransport {
       const messages = takeFrame(outbox)
       const clusterId = this.#deps.clusterId() ?? ''
       const frame = {
+        sequence: ++this.#sequence,
         clusterId,
         history: this.#deps.history?.() ?? '',
         messages: messages.map(toProto),
       }
       const isOpen = stream.send(raftFrame.encode(frame))
-      // Apply backpressure only to outbound streams. An inbound stream carries only small messages,
-      // which the stream can buffer itself.
+      // Apply backpressure only to outbound streams. On an inbound stream, Raft's own flow
+      // control bounds what is buffered.
       if (!isOpen && stream === outbox.outbound) outbox.isBlocked = true
     }
   }
 
   #streamTo(nodeId: number, outbox: Outbox): RpcStream | undefined {
-    if (outbox.outbound !== undefined) return outbox.outbound
-    if (!this.#deps.peers.isOpen(nodeId)) return outbox.inbound
-    const stream = this.#deps.peers.peer(nodeId).stream(RAFT_EXCHANGE, {
+    const { peers } = this.#deps
+    if (outbox.inbound !== undefined && !peers.isUp(nodeId)) return outbox.inbound
+    if (outbox.outbound !== undefined || !peers.isOpen(nodeId)) return outbox.outbound
+    const stream = peers.peer(nodeId).stream(RAFT_EXCHANGE, {
       onMessage: (bytes) => this.#arrived({ nodeId, incarnationId: '' }, bytes, stream),
       onDrain: () => {
         outbox.isBlocked = false
@@ -152,7 +163,8 @@ export class PeerRaftTransport implements RaftTransport {
     const { nodeId, incarnationId } = from
     try {
       let leads = false
-      const { clusterId, history, messages } = raftFrame.decode(bytes)
+      const { clusterId, history, messages, sequence } = raftFrame.decode(bytes)
+      if (this.#isOvertaken(from, sequence)) return
       for (const encoded of messages) {
         const message = fromProto(encoded)
         leads ||= LEADERS_ONLY.has(message.type)
@@ -169,6 +181,19 @@ export class PeerRaftTransport implements RaftTransport {
       })
       stream.cancel()
     }
+  }
+
+  /**
+   * A frame can be overtaken when its sender changes streams. The leader would take an old
+   * heartbeat response for a loss of entries.
+   */
+  #isOvertaken(from: Sender, sequence: number): boolean {
+    const incarnationId = from.incarnationId || this.#deps.peers.runningAs(from.nodeId)
+    if (incarnationId === undefined) return false
+    const newest = this.#newest.get(from.nodeId)
+    if (newest?.incarnationId === incarnationId && sequence < newest.sequence) return true
+    this.#newest.set(from.nodeId, { incarnationId, sequence })
+    return false
   }
 
   #deliver(nodeId: number, message: Message, clusterId: string, history: string): void {

@@ -26,6 +26,8 @@ export interface PeerServerDeps {
   readonly self: SelfIdentity
   /** Called when an accepted node has opened a stream. */
   heardFrom(remote: RemoteNode): void
+  /** Handles the reports on a pulse. Without it, they are ignored. */
+  readonly acceptPulse?: StreamRoute
   /** Returns a reason to reject a node even though its hello is valid. */
   rejectionReason?(remote: RemoteNode): string | undefined
   /** Maximum number of open streams in total, including those that have not sent a hello yet. */
@@ -52,7 +54,7 @@ export class PeerServer implements RpcService {
   constructor(deps: PeerServerDeps) {
     this.#deps = deps
     this.#warnings = new ThrottledWarnings(deps)
-    this.routeStream(CLUSTER_PULSE, () => SILENT_HANDLER)
+    this.routeStream(CLUSTER_PULSE, deps.acceptPulse ?? (() => SILENT_HANDLER))
   }
 
   routeStream(method: string, route: StreamRoute): void {

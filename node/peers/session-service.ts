@@ -30,11 +30,6 @@ export interface SessionServiceDeps {
   metadataOffset(): number
   isDemoted?(nodeId: number): boolean
   readonly time: ClusterTime
-  /**
-   * Called for each heartbeat. Returns a reason to keep the broker fenced if other nodes cannot
-   * connect to it, and so could not replicate the partitions that it would lead.
-   */
-  reasonToFence(nodeId: number): string | undefined
 }
 
 export class SessionService {
@@ -64,9 +59,7 @@ export class SessionService {
     let answer: HeartbeatResult
     this.#deps.time.onBrokerTime(remote.nodeId, heartbeat.wallClockMs)
     try {
-      const reasonToFence = this.#deps.reasonToFence(remote.nodeId)
-      const wantsFence = heartbeat.wantsFence || reasonToFence !== undefined
-      const request = heartbeatRequest(remote.nodeId, { ...heartbeat, wantsFence })
+      const request = heartbeatRequest(remote.nodeId, heartbeat)
       const { loopProgress, delays } = heartbeat
       const measured = delays?.loop ? { ...delays, loop: delays.loop } : undefined
       const response = await this.#deps.controller.heartbeat(request, loopProgress, measured)
@@ -80,11 +73,9 @@ export class SessionService {
         throw new NotLeaderError('could not confirm that this node is still the controller')
       }
       const clusterTimeMs = this.#deps.time.timeForResponse()
-      const fencedBecause = heartbeat.wantsFence ? '' : (reasonToFence ?? '')
       answer = {
         ...heartbeatResponseOf(sequence, response, metadataOffset),
         clusterTimeMs,
-        fencedBecause,
         isDemoted: this.#deps.isDemoted?.(remote.nodeId) ?? false,
       }
     } catch (error) {
@@ -162,6 +153,5 @@ export function heartbeatResponseOf(
     isDemoted: false,
     metadataOffset,
     clusterTimeMs,
-    fencedBecause: '',
   }
 }

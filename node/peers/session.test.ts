@@ -73,7 +73,6 @@ class Seat {
       isConfirmed,
       metadataOffset,
       time: this.time,
-      reasonToFence: () => undefined,
     })
     node.service.routeCall(CLUSTER_FORWARD, forwards.answer)
     node.service.routeStream(CLUSTER_SESSION, (remote, stream) => sessions.accept(remote, stream))

@@ -38,7 +38,6 @@ import type { SelfIdentity } from './hello.ts'
 import { Lease } from './lease.ts'
 import type { Peers } from './peers.ts'
 import { delaysMessage, heartbeatRequest, heartbeatResponseOf } from './session-service.ts'
-import { ThrottledWarnings } from './throttled-warnings.ts'
 
 export interface BrokerSessionDeps {
   readonly clock: Clock
@@ -104,14 +103,19 @@ export class BrokerSession {
   #timer: Timer | undefined
   /** When the next heartbeat is due. */
   #dueMs = Number.POSITIVE_INFINITY
+  /** When the first heartbeat since the last successful response was due. */
+  #unansweredSinceMs: number | undefined
   #connection: Connection | undefined
-  readonly #fenceWarnings: ThrottledWarnings
 
   constructor(deps: BrokerSessionDeps) {
     this.#deps = deps
-    this.#fenceWarnings = new ThrottledWarnings(deps)
     const appliedOffset = () => deps.quorum.image.offset
     this.lease = new Lease(deps.clock, deps.sessionTimeoutMs ?? SESSION_TIMEOUT_MS, appliedOffset)
+  }
+
+  get unansweredForMs(): number {
+    const nowMs = this.#deps.clock.monotonicMs()
+    return nowMs - (this.#unansweredSinceMs ?? nowMs)
   }
 
   /**
@@ -227,6 +231,7 @@ export class BrokerSession {
     if (this.#isClosed) return
     const { clock, quorum, self } = this.#deps
     this.#logPause(clock.monotonicMs() - this.#dueMs)
+    this.#unansweredSinceMs ??= clock.monotonicMs()
     const { leaderId } = quorum
     let isSent = false
     if (!this.#isRegistering && this.brokerEpoch >= 0) {
@@ -362,6 +367,7 @@ export class BrokerSession {
       return
     }
     if (errorCode !== NONE) return
+    this.#unansweredSinceMs = undefined
     this.isDemoted = answer.isDemoted
     if (!isOwn) this.#deps.time.onControllerTime(answer.clusterTimeMs)
     if (isFenced) this.lease.end()
@@ -376,18 +382,8 @@ export class BrokerSession {
       else logger.info('This broker is unfenced', { event: 'broker.unfenced' })
       this.#deps.onFencing?.(isFenced)
     }
-    this.#logFenceReason(answer.fencedBecause)
     if (this.#wantsShutdown && shouldShutDown) this.#mayShutDown = true
     this.#changed()
-  }
-
-  #logFenceReason(reason: string): void {
-    if (reason === '') return
-    this.#fenceWarnings.warn('', {
-      event: 'broker.kept_fenced',
-      message: 'The controller is keeping this broker fenced',
-      reason,
-    })
   }
 
   async #registerAgain(): Promise<void> {

@@ -28,6 +28,7 @@ export interface RaftFrame {
   readonly messages: readonly RaftMessage[]
   readonly clusterId: string
   readonly history: string
+  readonly sequence: number
 }
 
 export interface RaftMessage {
@@ -143,6 +144,20 @@ export interface RaftReadResponse {
   readonly offset: number
 }
 
+export interface LinkReport {
+  readonly hello: Hello | null
+  readonly sequence: number
+  readonly nodeIds: readonly number[]
+  readonly failures: readonly FailedLink[]
+}
+
+export interface FailedLink {
+  readonly from: number
+  readonly to: number
+  readonly cause: string
+  readonly address: string
+}
+
 export interface SessionRequest {
   readonly hello: Hello | null
   readonly heartbeat: Heartbeat | null
@@ -190,7 +205,6 @@ export interface HeartbeatResult {
   readonly shouldShutDown: boolean
   readonly metadataOffset: number
   readonly clusterTimeMs: number
-  readonly fencedBecause: string
   readonly isDemoted: boolean
 }
 

@@ -19,11 +19,11 @@ import { type Feed, RemoteReplica } from './remote-replica.ts'
 const PROPOSE_AGAIN_MS = 200
 
 /**
- * How long a follower may stay disconnected before it is removed from the ISR. This handles a
- * broken link to a follower whose controller session is still alive. It is longer than a reconnect
- * takes, and much shorter than replica.lag.time.max.ms.
+ * How long a follower may stay disconnected before it is removed from the ISR. A failed link
+ * normally demotes a node sooner, and the leader may be that node (decision 42). This limit applies
+ * where the controller cannot do so, for example while it runs an earlier release.
  */
-const DISCONNECTED_MAX_MS = 1500
+const DISCONNECTED_MAX_MS = 5000
 /**
  * Disconnected followers are removed early only if the ISR keeps at least this many members: the
  * leader and one follower.
@@ -38,7 +38,7 @@ export interface LeaderDeps {
   readonly lagMaxMs: () => number
   /** Whether the node may join an ISR: it is registered, not fenced and not shutting down. */
   isEligible(nodeId: number): boolean
-  /** Whether the controller has demoted the node because it is slow. */
+  /** Whether the controller has demoted the node. */
   isDemoted?(nodeId: number): boolean
   /** The node's rack, if consumers may be sent to it. */
   rackOf?(nodeId: number): string | undefined

@@ -43,6 +43,11 @@ export const PARTS: readonly Part[] = [
     ],
   },
   {
+    name: 'sim-links',
+    description: 'Every kind of client, in every graph of failed links between three nodes',
+    suites: /^chaos-tests\/sim\/scenarios\/link-graphs/,
+  },
+  {
     name: 'sim-suites',
     description: "The simulation's stored plans, coverage goals and scenarios",
     suites: /^chaos-tests\/sim\//,
@@ -79,6 +84,12 @@ export const PARTS: readonly Part[] = [
     suites: /^chaos-tests\/cluster\//,
     needsTools: true,
     commands: ['npm run chaos:cluster -- --preset short --parallel 2 --seed 81001'],
+  },
+  {
+    name: 'firewalls',
+    description: 'Every kind of client, on real nodes with one or two blocked directions',
+    needsTools: true,
+    commands: ['node dist/chaos-tests/firewalls/run.js'],
   },
   {
     name: 'durability',

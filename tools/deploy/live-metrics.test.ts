@@ -35,6 +35,8 @@ const OF_FINDINGS = 'odradek_health_finding_seconds gauge'
 const OF_OUTAGES = 'odradek_store_outage_disk_seconds gauge'
 /** Exported only while a node is demoted. */
 const OF_DEMOTIONS = 'odradek_node_demoted gauge'
+/** Exported only while a link is down; see chaos-tests/firewalls/run.ts. */
+const OF_LINKS = 'odradek_link_down gauge'
 /** Exported only while a mirror copies; see chaos-tests/mirror/mirror.test.ts. */
 const OF_MIRRORS = 'odradek_mirror_'
 const TOO_LARGE_BYTES = 2_000_000
@@ -168,7 +170,8 @@ describe('tools/deploy/live-metrics', () => {
     assert.ok(wanted.length > 100)
     const lasting = wanted.filter(
       (family) =>
-        ![OF_FINDINGS, OF_OUTAGES, OF_DEMOTIONS].includes(family) && !family.startsWith(OF_MIRRORS),
+        ![OF_FINDINGS, OF_OUTAGES, OF_DEMOTIONS, OF_LINKS].includes(family) &&
+        !family.startsWith(OF_MIRRORS),
     )
     const missing = () => lasting.filter((family) => !families.has(family))
     await eventually('all families', LIMIT_MS, async () => {

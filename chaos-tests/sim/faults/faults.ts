@@ -11,6 +11,7 @@ import { KAFKA_PORT, type SimCluster, type SimNode } from '../runner/cluster.ts'
 import { DESTRUCTIVE_FAULTS, type FaultName, type FaultStep, type Target } from '../runner/plan.ts'
 import { fetchWithoutReading } from '../workloads/stalled-clients.ts'
 import { breakSector, corruptStore, cutFile, flipBits, makeStale, misdirect } from './corruption.ts'
+import { blockAround } from './link-graphs.ts'
 import { type CapturedFrames, replay } from './replays.ts'
 import { SLOWNESSES, slowDown, starve } from './slowness.ts'
 import { breakEnds } from './unreadable-ends.ts'
@@ -292,6 +293,7 @@ const ACTIONS: Readonly<Record<FaultName, Action>> = {
     const right = rest.filter((name) => !left.includes(name))
     return cut(cluster, left, right, 'both')
   },
+  firewall: ({ cluster, node, random }) => blockAround(cluster, node, random),
   clog: ({ cluster, node, step }) => {
     // Hold back all traffic to the node, and deliver it in a burst when the link clears.
     const freeUs = cluster.sim.scheduler.nowUs + Math.min(step.forMs, CLOG_MAX_MS) * 1000

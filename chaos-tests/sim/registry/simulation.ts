@@ -49,6 +49,28 @@ function ignoreFailure(error: unknown): 'failed' {
   return 'failed'
 }
 
+/** Calls the REST API of a node. A node that dies never responds. */
+export function registryClient(
+  all: Operated,
+  nodeId: number,
+  pause: (delayMs: number) => Promise<void>,
+): RestClient {
+  return new RestClient((request) => {
+    const node = all.node(nodeId).running
+    const silence = () => Promise.reject(new RegistryError(UNAVAILABLE, 'no response'))
+    if (node === undefined) return silence()
+    const session = {
+      registry: node.schemas,
+      permissions: node.server.permissionsOf({ principal: ANONYMOUS, host: '' }),
+      analyzer: async (job: Parameters<typeof analyze>[0]) => analyze(job),
+      clusterId: '',
+      version: '',
+    }
+    const timeout = pause(REQUEST_TIMEOUT_MS).then(silence)
+    return Promise.race([serveRest(session, request), timeout])
+  })
+}
+
 class RegistryRun {
   readonly violations: string[] = []
   readonly acknowledged = new Map<number, Acknowledged>()
@@ -92,22 +114,8 @@ class RegistryRun {
     return this.#all.partition(REGISTRY_TOPIC.name)
   }
 
-  /** Calls the REST API of a node. A node that dies never responds. */
   #clientOf(nodeId = this.#random.pick(NODE_IDS)): RestClient {
-    return new RestClient((request) => {
-      const node = this.#all.node(nodeId).running
-      const silence = () => Promise.reject(new RegistryError(UNAVAILABLE, 'no response'))
-      if (node === undefined) return silence()
-      const session = {
-        registry: node.schemas,
-        permissions: node.server.permissionsOf({ principal: ANONYMOUS, host: '' }),
-        analyzer: async (job: Parameters<typeof analyze>[0]) => analyze(job),
-        clusterId: '',
-        version: '',
-      }
-      const timeout = this.#pause(REQUEST_TIMEOUT_MS).then(silence)
-      return Promise.race([serveRest(session, request), timeout])
-    })
+    return registryClient(this.#all, nodeId, this.#pause)
   }
 
   async #write(): Promise<void> {

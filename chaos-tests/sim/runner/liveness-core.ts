@@ -1,15 +1,16 @@
 /**
  * Tests liveness under permanent faults. A connected core of healthy nodes must keep serving while
- * the other nodes stay down, suspended, partitioned or slow.
+ * the other nodes stay down, suspended, partitioned, half connected or slow.
  */
 
 import type { SimRandom } from '../../../base/sim/random.ts'
+import { blockAround } from '../faults/link-graphs.ts'
 import { SLOWNESSES, slowDown } from '../faults/slowness.ts'
 import type { SimCluster, SimNode } from './cluster.ts'
 
 const WAYS = ['down', 'stopped', 'cut off', ...SLOWNESSES] as const
 
-export type Way = (typeof WAYS)[number]
+export type Way = (typeof WAYS)[number] | 'half connected'
 
 export interface Broken {
   readonly node: SimNode
@@ -39,6 +40,7 @@ export function pickBroken(cluster: SimCluster, random: SimRandom, minIsr: numbe
     if (!serves || remain(voters) * 2 <= voters.length) continue
     broken.push({ node, way: random.pick(WAYS) })
   }
+  if (random.chance(0.4)) return broken.map(({ node }) => ({ node, way: 'half connected' }))
   return broken
 }
 
@@ -62,6 +64,8 @@ export function breakOff(cluster: SimCluster, { node, way }: Broken, clients: re
         for (const other of others) links.heal(name, other)
       }
     }
+    case 'half connected':
+      return blockAround(cluster, node, cluster.sim.random.split(`${way} ${name}`))
     default:
       return slowDown(cluster, node, way)
   }

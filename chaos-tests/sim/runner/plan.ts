@@ -49,6 +49,7 @@ export const FAULT_NAMES = [
   'isolate-one-way',
   'split',
   'bridge',
+  'firewall',
   'clog',
   'bandwidth',
   'slow-links',
@@ -156,6 +157,7 @@ const ALL_DISKS: FaultName = 'unreadable-ends'
 const NEEDS_SEVERAL_NODES: ReadonlySet<FaultName> = new Set<FaultName>([
   ...DESTRUCTIVE_FAULTS,
   'bridge',
+  'firewall',
   'cut',
   'cut-one-way',
   'isolate',

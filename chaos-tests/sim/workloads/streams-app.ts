@@ -55,6 +55,7 @@ export class Shop {
   readonly running = new Map<string, Run>()
   readonly #all: Operated
   readonly #client: Cluster
+  readonly #sendEveryMs: number
   #started = 0
   #sent = 0
   #isOver = false
@@ -62,7 +63,8 @@ export class Shop {
   #isAllSent = false
   #work: Promise<unknown> = Promise.resolve()
 
-  constructor(all: Operated) {
+  constructor(all: Operated, sendEveryMs = SEND_EVERY_MS) {
+    this.#sendEveryMs = sendEveryMs
     this.#all = all
     this.#client = all.connect()
   }
@@ -147,13 +149,17 @@ export class Shop {
       const records = KEYS.map((key) => ({ key: Buffer.from(key), value }))
       await producer.send('numbers', records)
       this.#sent++
-      await this.#client.pause(SEND_EVERY_MS)
+      await this.#client.pause(this.#sendEveryMs)
     }
     this.#isAllSent = true
   }
 
   async #read(): Promise<void> {
-    const options = { startAt: 'earliest', isolation: 'committed', maxWaitMs: 10 } as const
+    const options = {
+      startAt: 'earliest',
+      isolation: 'committed',
+      maxWaitMs: this.#sendEveryMs / 4,
+    } as const
     const consumer = new Fetcher(this.#client, { ...options, retryTimeoutMs: WAIT_LIMIT_MS })
     await consumer.assign(KEYS.map((_, partition) => ({ topic: 'totals', partition })))
     while (!this.#isAllSent || this.seen.length < this.#sent * KEYS.length) {

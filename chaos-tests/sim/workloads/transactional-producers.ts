@@ -30,6 +30,8 @@ export interface TransactorSpec {
   readonly abortChance: number
   /** Probability that another producer takes over in the middle of a transaction. */
   readonly successionChance: number
+  /** Disables the random delay of EndTxn requests. */
+  readonly isPunctual?: boolean
   readonly pauseMs: number
   readonly timeoutMs: number
   readonly deliveryTimeoutMs: number
@@ -42,7 +44,7 @@ const LAST_MS = 20_000
 
 export async function runTransactor(context: ClientContext, spec: TransactorSpec): Promise<void> {
   const network = new LateEnds(context.world, context.random.split('late ends'))
-  const cluster = context.connect(spec.timeoutMs, network)
+  const cluster = context.connect(spec.timeoutMs, spec.isPunctual === true ? undefined : network)
   const transactor = new Transactor(context, spec, cluster)
   const isPublic = context.random.split('api').chance(0.5)
   if (await transactor.makeTopics()) {

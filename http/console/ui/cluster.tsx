@@ -24,7 +24,7 @@ const NODE_STATES: Readonly<Record<NodeSummary['state'], readonly [Tone, string]
   down: ['bad', 'Down'],
 }
 
-const SLOW_CAUSES = { disk: 'Slow disk', link: 'Slow network', cpu: 'Slow CPU' } as const
+const SLOW_CAUSES = { disk: 'Slow disk', link: 'Network fault', cpu: 'Slow CPU' } as const
 
 export function NodeBadges({ node }: { node: NodeSummary }) {
   const [tone, label] = NODE_STATES[node.state]

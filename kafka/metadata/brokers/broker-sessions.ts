@@ -50,8 +50,10 @@ export interface BrokerSessionsDeps {
   image(): MetadataImage
   /** Returns the incarnation ID of the process running at the node's address, if known. */
   runningAs?(nodeId: number): string | undefined
-  /** See `SlowNodes.commonStallMs`. */
+  /** See `Demoter.commonStallMs`. */
   commonStallMs(): number
+  /** See `Demoter.majorityDespite`. */
+  majorityDespite(silentIds: readonly number[]): readonly number[]
   /** Called when a step fails for any reason other than loss of leadership. */
   onError(error: unknown): void
   /** Fault injection hook for simulations; see `World`. */
@@ -64,6 +66,8 @@ const POLL_AGAIN_MS = 10
  * An unresponsive broker is fenced within this many session timeouts, unless writes are stalled.
  */
 const CONFIRM_SESSIONS = 3
+/** A controller outside the connected majority hands over within this many session timeouts. */
+const HANDOVER_SESSIONS = 5
 
 /**
  * Records the metadata offset from which no partition needs a broker that is in controlled
@@ -279,7 +283,25 @@ export class BrokerSessions {
       const isOwn = broker.id === this.#deps.nodeId && broker.epoch === this.#ownEpoch
       return !broker.isFenced && (!isOwn || this.#liveness.isKnownDead(broker))
     })
-    this.#fence(this.#liveness.expired(unfenced, this.#nowMs()))
+    const expired = this.#liveness.expired(unfenced, this.#nowMs())
+    if (expired.length === 0) return
+    const spared = this.#spared(unfenced)
+    this.#fence(expired.filter((id) => !spared.includes(id)))
+  }
+
+  /**
+   * Returns the silent brokers that belong to the connected majority, in which case this node does
+   * not. Fencing them would shrink the ISRs to a node from which they cannot fetch.
+   */
+  #spared(brokers: readonly BrokerImage[]): number[] {
+    const silent = brokers.flatMap((broker) => {
+      const { id, incarnationId } = broker
+      const isReplaced = (this.#deps.runningAs?.(id) ?? incarnationId) !== incarnationId
+      if (isReplaced || this.#liveness.isKnownDead(broker)) return []
+      const sessions = this.#liveness.silentSessions(broker, this.#nowMs())
+      return sessions > 0.5 && sessions < HANDOVER_SESSIONS ? id : []
+    })
+    return this.#deps.majorityDespite(silent).filter((id) => silent.includes(id))
   }
 
   #fence(all: readonly number[], knownReason?: string): void {

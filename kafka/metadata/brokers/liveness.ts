@@ -148,6 +148,12 @@ export class Liveness {
     return contact?.epoch === epoch && nowMs - contact.heardAtMs < this.#sessionTimeoutMs
   }
 
+  /** Returns the time since the last heartbeat, in session timeouts. */
+  silentSessions({ id }: LivenessBroker, nowMs: number): number {
+    const heardAtMs = this.#contacts.get(id)?.heardAtMs ?? Number.NEGATIVE_INFINITY
+    return (nowMs - heardAtMs) / this.#sessionTimeoutMs
+  }
+
   /** Extends all sessions after this node was paused, since heartbeats may still be unread. */
   extendSessions(pauseMs: number): void {
     assert(pauseMs >= 0, 'a pause must not be negative')

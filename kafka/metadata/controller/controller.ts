@@ -68,7 +68,8 @@ import { pass } from '../../gate.ts'
 import { Unavailable } from '../../unavailable.ts'
 import { BrokerSessions } from '../brokers/broker-sessions.ts'
 import { decideDiskGeneration } from '../brokers/broker-states.ts'
-import { SlowNodes } from '../brokers/slow-nodes.ts'
+import type { LinkGraph } from '../brokers/connectivity.ts'
+import { Demoter } from '../brokers/demoter.ts'
 import type { NodeDelays } from '../brokers/slowness.ts'
 import type { MetadataRecord } from '../image/records.ts'
 import { ElectionCounts } from '../partitions/election-counts.ts'
@@ -160,6 +161,8 @@ export interface ControllerDeps {
   runningAs?(nodeId: number): string | undefined
   /** Returns the delays that this node has measured. */
   ownDelays?(): NodeDelays | undefined
+  /** Returns what this node knows about the links between all nodes. */
+  links?(): LinkGraph
   /** True if this node's file system is case-insensitive. */
   readonly ignoresCase?: boolean
   /** Fault injection hook for simulations; see `World`. */
@@ -182,6 +185,7 @@ const ERROR_LOG_INTERVAL_MS = 10_000
 const REENCRYPT_INTERVAL_MS = 1000
 const REENCRYPT_BATCH_SIZE = 200
 
+const NO_LINKS: LinkGraph = { running: [], failures: [], lasting: [] }
 const NOBODY: ReadonlyMap<number, number> = new Map()
 
 interface Handler {
@@ -196,7 +200,7 @@ export class Controller implements ControllerPort {
   readonly #deps: ControllerDeps
   readonly #decisions: Decisions
   readonly #sessions: BrokerSessions
-  readonly #slowNodes: SlowNodes
+  readonly #demoter: Demoter
   readonly #recovered: RecoveredPartitions
   readonly #rebalancer: Rebalancer
   readonly #audit: Audit
@@ -237,12 +241,13 @@ export class Controller implements ControllerPort {
       sessionTimeoutMs: deps.settings().number('broker.session.timeout.ms'),
       image: () => quorum.image,
       settings: () => deps.settings(),
-      commonStallMs: () => this.#slowNodes.commonStallMs,
+      commonStallMs: () => this.#demoter.commonStallMs,
+      majorityDespite: (silentIds) => this.#demoter.majorityDespite(silentIds),
       onError: (error) => this.#onError(error),
       ...(deps.maybe && { maybe: deps.maybe }),
       ...(deps.runningAs && { runningAs: (id: number) => deps.runningAs!(id) }),
     })
-    this.#slowNodes = new SlowNodes({
+    this.#demoter = new Demoter({
       nodeId: deps.nodeId,
       clock,
       logger,
@@ -250,6 +255,7 @@ export class Controller implements ControllerPort {
       decisions: this.#decisions,
       sessions: this.#sessions,
       settings: () => deps.settings(),
+      links: () => deps.links?.() ?? NO_LINKS,
       ownDelays: () => deps.ownDelays?.(),
     })
     this.#recovered = new RecoveredPartitions({
@@ -579,8 +585,7 @@ export class Controller implements ControllerPort {
     loopProgress: number,
     delays?: NodeDelays,
   ): Promise<BrokerHeartbeatResponse> {
-    if (delays !== undefined)
-      this.#slowNodes.onReport(request.brokerId, request.brokerEpoch, delays)
+    if (delays !== undefined) this.#demoter.onReport(request.brokerId, request.brokerEpoch, delays)
     return this.#sessions.heartbeat(request, loopProgress)
   }
 
@@ -594,7 +599,7 @@ export class Controller implements ControllerPort {
     void this.#createFirstUsers()
     this.#checkedAtMs = clock.monotonicMs()
     this.#balancedAtMs = this.#checkedAtMs
-    this.#slowNodes.begin()
+    this.#demoter.begin()
     this.#sessions.begin(this.#deps.silentFor?.() ?? NOBODY)
     this.#recovered.begin()
     this.#schedule()
@@ -649,7 +654,7 @@ export class Controller implements ControllerPort {
     // Bootstrap the cluster again if the first attempt failed, for example on a full disk.
     if (this.#deps.quorum.image.clusterId === undefined) this.#bootstrap()
     this.#sessions.check()
-    this.#slowNodes.check().catch((error: unknown) => this.#onError(error))
+    this.#demoter.check().catch((error: unknown) => this.#onError(error))
     this.#recovered.check().catch((error: unknown) => this.#onError(error))
     this.#rebalancer.check().catch((error: unknown) => this.#onError(error))
     this.#balance(nowMs)

@@ -1,7 +1,9 @@
 /**
- * The nodes that the controller has demoted because they are slow. A demoted node leads a partition
- * only if no other in-sync replica can, and is in an ISR only if `min.insync.replicas` needs it.
+ * The nodes that the controller has demoted, because they are slow or outside the connected
+ * majority. A demoted node leads a partition only if no other in-sync replica can, and is in an ISR
+ * only if `min.insync.replicas` needs it.
  */
+import type { LinkFailure } from '../brokers/connectivity.ts'
 import { stateRecords, storedState } from './cluster-state.ts'
 import type { MetadataImage } from './image.ts'
 import type { MetadataRecord } from './records.ts'
@@ -18,6 +20,8 @@ export interface Demotion {
   readonly delayMs: number
   /** The same delay on the other nodes. */
   readonly peerMs: number
+  /** Set if the link is down rather than slow. The fields above then describe a link that hangs. */
+  readonly failure?: LinkFailure
   /** How long the node must be well before it returns. */
   readonly probationMs: number
 }

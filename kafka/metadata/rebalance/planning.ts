@@ -99,7 +99,7 @@ function obstacleOf(
   const down = nodes.find(({ state }) => state === 'down')?.id
   if (down !== undefined && demotedNodes(image).has(down)) {
     return (
-      `node ${down} is demoted because it is slow, so the result would not be even; see ` +
+      `node ${down} is demoted, so the result would not be even; see ` +
       `\`odradek cluster health\`, or run \`odradek node remove ${down}\``
     )
   }

@@ -3,6 +3,7 @@
 import { groupBy } from '../../../base/group-by.ts'
 import { counted } from '../../../base/units.ts'
 import { isUnderReplicated } from '../../../base/wire/replication-factor.ts'
+import { demotedNodes } from '../../../kafka/metadata/image/demoted-nodes.ts'
 import {
   leaderOf,
   type MetadataImage,
@@ -59,12 +60,16 @@ export function availabilityFindings(facts: AvailabilityFacts): Finding[] {
       runbook: 'operate/runbooks.md#offlinepartitions',
     })
   }
+  const demoted = [...demotedNodes(image).keys()].map((id) => `node ${id}`).join(' and ')
   for (const same of groupBy(underReplicated, ({ causeNode }) => causeNode).values()) {
     findings.push({
       ...partitionsOf(same, 'under-replicated'),
       severity: 'warning',
       evidence: 'Some replicas are not in the ISR, so fewer further failures can be tolerated.',
-      action: 'Start the nodes that are down. If none is, check the disks of the lagging replicas.',
+      action:
+        demoted === ''
+          ? 'Start the nodes that are down. If none is, check the disks of the lagging replicas.'
+          : `Repair the cause of the demotion of ${demoted}, and start any nodes that are down.`,
       runbook: 'operate/runbooks.md#underreplicated',
     })
   }

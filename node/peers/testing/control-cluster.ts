@@ -71,6 +71,7 @@ export class ControlNode {
       random,
       logger,
       settings: () => settings,
+      links: () => mesh.peers.reports.graph,
       silentFor: () => mesh.peers.silentFor(),
     })
     mesh.join({ quorum, controller: this.controller, state: () => 'running' })

@@ -114,6 +114,7 @@ export class StageNode {
       logger,
       self: this.self,
       heardFrom: (remote) => this.peers.heardFrom(remote),
+      acceptPulse: (remote, stream) => this.peers.reports.accept(remote, stream),
       rejectionReason: (remote) => this.peers.rejectionReason(remote),
     })
     this.peers.onDuplicate((incarnationId) => this.service.endStreamsOf(incarnationId))

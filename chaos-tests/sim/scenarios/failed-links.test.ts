@@ -1,0 +1,214 @@
+/**
+ * Tests the rules for links that fail between running nodes. link-graphs.suite.ts tries all graphs.
+ */
+import assert from 'node:assert/strict'
+import { variants } from '../../../base/testing/test-run.ts'
+import { NOT_CONTROLLER } from '../../../base/wire/errors.ts'
+import { metadata } from '../../../base/wire/messages/03-metadata.ts'
+import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
+import { healthOf } from '../../../cli/commands/cluster/cluster.ts'
+import { demotedNodes } from '../../../kafka/metadata/image/demoted-nodes.ts'
+import { REGISTRY_TOPIC } from '../../../kafka/registry/records.ts'
+import { block as blockAll, type Direction } from '../faults/link-graphs.ts'
+import { slowDown } from '../faults/slowness.ts'
+import { registryClient } from '../registry/simulation.ts'
+import { isRestored } from './every-client.ts'
+import { Operated } from './operated-cluster.ts'
+
+const IDS = [1, 2, 3]
+const SETTINGS = { 'leader.imbalance.check.interval.seconds': '1' }
+
+const demoted = (all: Operated) => [...demotedNodes(all.image!).keys()]
+const leaderEpochs = (all: Operated) => IDS.map((id) => all.partition(`led-${id}`)!.leaderEpoch)
+
+function block(all: Operated, text: string, rule: Parameters<typeof blockAll>[2] = 'drop') {
+  const blocked = text.split(' ').map((one): Direction => [Number(one[0]), Number(one[2])])
+  return blockAll(all.cluster, blocked, rule)
+}
+
+async function expectWrites(all: Operated): Promise<void> {
+  const beganMs = all.cluster.nowMs
+  for (const id of IDS) await all.write(`led-${id}`, 1)
+  assert.ok(all.cluster.nowMs - beganMs < 500, 'writes are quick')
+}
+
+/** Node 1 is the controller, and each node leads a topic. */
+function scenario(name: string, play: (all: Operated) => Promise<void>, minInSync = 2): void {
+  const run = async (all: Operated) => {
+    if (all.cluster.controller()?.id === 1) await all.giveControl(2)
+    await all.giveControl(1)
+    for (const id of IDS)
+      await all.make(`led-${id}`, [id, ...IDS.filter((one) => one !== id)], minInSync)
+    await play(all)
+  }
+  it(name, () => Operated.play(name, run, { nodes: 3, settingsOf: () => SETTINGS }))
+}
+
+describe('chaos-tests/sim/scenarios/failed-links', () => {
+  for (const [blocked, rule, cause] of variants([
+    ['2>3', 'drop', /time out/],
+    ['1>2', 'tcp reset', /are refused/],
+    ['3>1 3>2', 'host unreachable', /no route/],
+  ])) {
+    scenario(`names the link and its cause on an idle cluster: ${rule} ${blocked}`, async (all) => {
+      block(all, blocked, rule)
+      await all.runFor(4000)
+      const { findings } = await all.withClient(healthOf)
+      assert.deepEqual(
+        findings.map(({ kind, resource }) => `${kind} ${resource}`),
+        blocked.split(' ').map((one) => `link-down node-${one.replace('>', '-to-')}`),
+      )
+      for (const { evidence } of findings) assert.match(evidence, cause)
+    })
+  }
+
+  for (const blocked of variants(['2>3 3>2', '1>3', '3>1', '1>3 2>3', '1>3 3>1'])) {
+    scenario(`serves single replicas and the registry on every node: ${blocked}`, async (all) => {
+      const client = all.connect()
+      const register = (id: number) => {
+        const registry = registryClient(all, id, (delayMs) => client.pause(delayMs))
+        return all.ask(registry.register(`s${all.cluster.nowMs}`, { schema: '"int"' }))
+      }
+      for (const id of IDS) await all.make(`only-${id}`, [id])
+      await register(1)
+      await all.moved(REGISTRY_TOPIC.name, IDS)
+      await all.until('node 1 leads the registry', () => isRestored(all))
+      block(all, blocked, 'port unreachable')
+      await all.runFor(5000)
+      assert.deepEqual(demoted(all), [3])
+      for (const id of IDS) {
+        assert.deepEqual(await all.write(`only-${id}`, 1), await all.read(`only-${id}`))
+        await register(id)
+      }
+    })
+  }
+
+  for (const rule of variants(['tcp reset', 'drop'])) {
+    scenario(
+      `does not shrink the ISRs to a controller that no node can call: ${rule}`,
+      async (all) => {
+        block(all, '2>1', rule)
+        await all.runFor(300)
+        block(all, '3>1', rule)
+        await all.runFor(6000)
+        assert.equal(all.lines(1).filter((line) => /broker_disconnected/.test(line)).length, 1)
+        assert.notEqual(all.cluster.controller()?.id, 1)
+        for (const id of IDS) assert.deepEqual(all.partition(`led-${id}`)!.isr.toSorted(), [2, 3])
+      },
+      1,
+    )
+  }
+
+  scenario(
+    'does not take a refusal for a death while a third node hears the process',
+    async (all) => {
+      block(all, '1>3 3>1', 'tcp reset')
+      await all.runFor(800)
+      assert.equal(all.image!.brokers.get(3)!.isFenced, false, 'it still holds its lease')
+      all.kill(3)
+      await all.until('it is fenced', () => all.image!.brokers.get(3)!.isFenced, 100)
+    },
+  )
+
+  for (const [blocked, downMs, upMs] of variants([
+    ['1>3 3>1', 3000, 3000],
+    ['3>1', 2000, 1000],
+    ['2>3', 3000, 15_000],
+    ['2>3 3>2', 1600, 1000],
+  ])) {
+    scenario(`keeps its leaders while ${blocked} flaps, down for ${downMs} ms`, async (all) => {
+      const flap = async (count: number) => {
+        for (let i = 0; i < count; i++) {
+          const repair = block(all, blocked)
+          await all.runFor(downMs)
+          repair()
+          await all.runFor(upMs)
+        }
+      }
+      const epochs = () => [...leaderEpochs(all), all.image!.epoch]
+      await flap(6)
+      const before = epochs()
+      await flap(9)
+      assert.deepEqual([epochs(), demoted(all)], [before, [3]])
+      await all.until('leadership has returned', () => isRestored(all), 25_000)
+    })
+  }
+
+  scenario(
+    'reinstates a node on probation when the link between the other two fails',
+    async (all) => {
+      const repair = block(all, '2>3')
+      await all.until('node 3 is demoted', () => demoted(all).includes(3))
+      repair()
+      block(all, '1>2 2>1')
+      await all.runFor(6000)
+      assert.deepEqual(demoted(all), [2])
+      await expectWrites(all)
+    },
+  )
+
+  scenario('uses a slow node when the link between the other two fails', async (all) => {
+    await all.runFor(2000)
+    slowDown(all.cluster, all.node(3), 'slow link')
+    await all.until('node 3 is demoted', () => demoted(all).includes(3))
+    block(all, '1>2')
+    await all.runFor(6000)
+    assert.deepEqual(demoted(all), [2])
+    await all.write('led-2', 1)
+  })
+
+  scenario('admits a restarted node soon after its address begins to work', async (all) => {
+    const repair = block(all, '1>3 2>3', 'drop new')
+    all.restart(3)
+    await all.runFor(5000)
+    assert.deepEqual(demoted(all), [3])
+    await expectWrites(all)
+    repair()
+    await all.until('it is in sync', () => isRestored(all), 5000)
+  })
+
+  scenario('demotes no node for having been paused, isolated or restarted', async (all) => {
+    for (const id of variants([3, 2, 1])) {
+      const { host } = all.node(id)
+      host.freeze()
+      await all.runFor(2000)
+      host.thaw()
+      await all.runFor(1000)
+      const around = IDS.flatMap((other) => (other === id ? [] : `${id}>${other} ${other}>${id}`))
+      const repair = block(all, around.join(' '))
+      await all.runFor(3000)
+      repair()
+      await all.runFor(3000)
+      all.restart(id)
+      await all.runFor(2000)
+    }
+    assert.deepEqual(
+      IDS.flatMap((id) => all.lines(id)).filter((line) => /broker_disconnected/.test(line)),
+      [],
+    )
+  })
+
+  scenario('sends the clients of an isolated node to the others', async (all) => {
+    const client = all.connect()
+    await all.ask(client.metadata([]))
+    const connection = await all.ask(client.node(1))
+    block(all, '1>2 1>3 2>1 3>1')
+    await all.runFor(2500)
+    const topic = {
+      name: 't',
+      numPartitions: 1,
+      replicationFactor: 1,
+      assignments: [],
+      configs: [],
+    }
+    const request = { topics: [topic], timeoutMs: 30_000, validateOnly: false }
+    const { topics } = await all.ask(connection.request(createTopics, request, 5000))
+    assert.equal(topics[0]!.errorCode, NOT_CONTROLLER)
+    for (let i = 0; i < 2; i++) {
+      await all.runFor(600)
+      const response = await all.ask(connection.request(metadata, { topics: [] }, 1000))
+      assert.equal(response.controllerId, 2)
+    }
+    await all.until('the connection is closed', () => !connection.isOpen, 100)
+  })
+})
