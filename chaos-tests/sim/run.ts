@@ -393,8 +393,8 @@ async function runOne(plan: Plan): Promise<number> {
   const again = await runPlan(plan)
   const isSame = result.traceHash === again.traceHash
   print(
-    `seed ${plan.seed} ${result.traceHash} ${describePlan(plan)}, ${result.acknowledged} records ` +
-      `acknowledged, ${result.eventCount} events, ${ratio.toFixed(0)} x real time on one core`,
+    `seed ${plan.seed} ${result.traceHash} ${describePlan(plan)}, ${result.eventCount} events, ` +
+      `${ratio.toFixed(0)} x real time on one core`,
   )
   print(summaryText(summarize(evidenceOf(result))))
   if (!isSame) print(describeNondeterminism(result, again))
