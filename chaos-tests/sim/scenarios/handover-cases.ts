@@ -11,8 +11,9 @@ import { Operated } from './operated-cluster.ts'
 
 export const TOPIC = 't'
 const CLIENT_LINK_US = 1000
+const FAR_US = 30_000
 /** Each pair of nodes gets one of these, so metadata may overtake records or trail them. */
-const NODE_LINKS_US = [200, 200, 5000, 30_000]
+const NODE_LINKS_US = [200, 200, 5000, FAR_US]
 
 /** A producer that sends each record as soon as the previous one is acknowledged. */
 export class Writer {
@@ -123,11 +124,16 @@ export function playHandover(name: string, seed: number): Promise<void> {
     { length: 25 },
     () => NODE_LINKS_US[random.below(NODE_LINKS_US.length)]!,
   )
+  const linkOf = (a: number, b: number) => 5 * Math.min(a, b) + Math.max(a, b)
+  const successorUs = seed % 2 === 0 ? FAR_US : linksUs[linkOf(cast[0], cast[1])]!
+  // Under constant writes, a replica that is farther than the whole ISR never reaches the high
+  // watermark, so the new replica is as far as the first follower.
+  for (const id of [cast[1], cast[3]]) linksUs[linkOf(cast[0], id)] = successorUs
   const intervalSeconds = name.startsWith('automatic') ? '1' : '300'
   const settingsOf = () => ({ 'leader.imbalance.check.interval.seconds': intervalSeconds })
   const scenario = async (all: Operated) => {
     await all.make(TOPIC, cast.slice(0, 3), 1 + random.below(2))
-    setLatencies(all, (a, b) => linksUs[5 * a + b]!)
+    setLatencies(all, (a, b) => linksUs[linkOf(a, b)]!)
     const writer = new Writer(all)
     await all.until('records are acknowledged', () => writer.acknowledged.length > 10)
     await all.runFor(random.below(50))

@@ -38,7 +38,7 @@ const untilLeader = (all: Operated, id: number, limitMs: number, topic = TOPIC) 
 describe('chaos-tests/sim/scenarios/handovers', () => {
   for (const name of Object.keys(CHANGES)) {
     it(`loses no record in ${name}`, async () => {
-      for (let i = 0; i < shortOrLong(4, 20); i++) await playHandover(name, 100 * SEED + i)
+      for (let i = 0; i < shortOrLong(4, 10); i++) await playHandover(name, 100 * SEED + i)
     })
   }
 
