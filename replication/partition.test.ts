@@ -1,6 +1,7 @@
 /** What a replica responds in each of its states. */
 import assert from 'node:assert/strict'
 import { StorageError } from '../base/errors.ts'
+import { SimWorld } from '../base/sim/world.ts'
 import {
   FENCED_LEADER_EPOCH,
   KAFKA_STORAGE_ERROR,
@@ -10,6 +11,8 @@ import {
   UNKNOWN_LEADER_EPOCH,
 } from '../base/wire/errors.ts'
 import { AppendOutcome, ReadPlan } from '../storage/log/partition-log.ts'
+import { WatermarkHold } from './leader/former-leaders.ts'
+import type { Partition } from './partition.ts'
 import { TOPIC_ID } from './testing/cluster.ts'
 import { batchOf, send } from './testing/records.ts'
 import { EPOCH, logOf, ReplicaFixture } from './testing/replica-fixture.ts'
@@ -177,22 +180,21 @@ describe('replication/partition', () => {
     for (let i = 0; i < 2; i++)
       void partition.deletions.deleted(1, 9000).then((error) => errors.push(error))
     await fixture.run(3000)
+    void partition.deletions.deleted(1, 9000).then((error) => errors.push(error))
+    await fixture.run()
     assert.deepEqual([errors, operations.filter((one) => one.startsWith('write')).length], [[], 1])
     await fixture.run(2000)
     partition.expire(deps.clock.monotonicMs())
     await fixture.run()
-    assert.deepEqual(errors, [0, 0])
+    assert.deepEqual(errors, [0, 0, 0])
   })
 
-  it('waits for the leader of a skipped epoch, but not for one that it already knew', async () => {
-    const { partition } = await ReplicaFixture.leading(
-      '',
-      {},
-      { leaseMs: () => 1000, isServing: () => true },
-    )
+  it('waits for the leader of a skipped epoch, but not for one that it already knew', () => {
+    const { clock } = new SimWorld(1).host('node').world
+    const hold = new WatermarkHold(1, { clock, leaseMs: () => 1000, isServing: () => true })
     for (const epoch of [EPOCH, EPOCH + 1]) {
-      partition.hold.passOver(1, epoch, EPOCH)
-      assert.equal(partition.hold.check(), epoch > EPOCH)
+      hold.passOver(0, epoch, EPOCH)
+      assert.equal(hold.check(), epoch > EPOCH)
     }
   })
 
@@ -230,5 +232,83 @@ describe('replication/partition', () => {
     send(fixture.partition, ['b'])
     fixture.injectBug()
     assert.throws(() => writes.write(), TypeError)
+  })
+
+  it('counts a record as replicated only below the high watermark', async () => {
+    const { partition } = await ReplicaFixture.leading('a1 b1', {}, { highWatermark: 1 })
+    assert.deepEqual(
+      [0, 1].map((offset) => partition.writes.isReplicated(offset)),
+      [true, false],
+    )
+  })
+
+  it('serves without a lease only what no other leader could contradict', async () => {
+    const options = { leaseUntilMs: () => -10_000 }
+    const alone = await ReplicaFixture.leading('a1', { isr: [0] }, options)
+    assert.equal(alone.partition.reads.checkReader(-1), 0)
+    alone.subscribe(1, 1)
+    assert.equal(alone.partition.reads.checkReader(-1), NOT_LEADER)
+
+    const fixture = await ReplicaFixture.leading('a1', { isr: [0, 1] }, options)
+    const { partition } = fixture
+    fixture.subscribe(2, 0)
+    assert.equal(partition.writes.appendError(-1), NOT_LEADER)
+    fixture.subscribe(1, 1)
+    const sent = send(partition, ['b'], 10_000)
+    partition.expire(0)
+    assert.equal(sent.ack, undefined)
+    partition.minInsyncReplicas = 3
+    assert.equal(partition.writes.appendError(-1), NOT_ENOUGH_REPLICAS)
+  })
+
+  it('serves no consumer as a follower while records that were read may be replaced', async () => {
+    const changes: ((partition: Partition) => void)[] = [
+      ({ end }) => end.repair(() => new Promise(() => {})),
+      ({ watermark }) => watermark.cut(0),
+      ({ following }) => following.link!.onSetBack(),
+    ]
+    for (const change of changes) {
+      const fixture = await ReplicaFixture.following('a1', { highWatermark: 1 })
+      const { partition } = fixture
+      fixture.leaders[0]!.write((writer) => writer.watermark(1, 1, 0))
+      assert.equal(partition.reads.checkReader(-1, true), 0)
+      change(partition)
+      assert.equal(partition.reads.checkReader(-1, true), NOT_LEADER)
+    }
+    const unsubscribed = new ReplicaFixture(await logOf('a1')).lead({ leaderId: 1 })
+    assert.equal(unsubscribed.partition.reads.checkReader(-1, true), NOT_LEADER)
+  })
+
+  it('tells where each epoch ends, including epochs without records', async () => {
+    for (const [words, expected] of [
+      ['a0 b2', '-1:-1 0:1 0:1 2:2 5:2 -1:-1'],
+      ['a0', '-1:-1 0:1 0:1 0:1 5:1 -1:-1'],
+      ['', '-1:-1 0:0 1:0 2:0 5:0 -1:-1'],
+    ] as const) {
+      const { reads } = (await ReplicaFixture.leading(words)).partition
+      const ends = [-1, 0, 1, 2, EPOCH, EPOCH + 1].map((epoch) => reads.endOffsetForEpoch(epoch))
+      assert.equal(ends.map(({ epoch, endOffset }) => `${epoch}:${endOffset}`).join(' '), expected)
+    }
+  })
+
+  it('verifies an intact range without sending it', async () => {
+    const fixture = await ReplicaFixture.leading('a1')
+    const { state, records } = await fixture.done(
+      fixture.partition.copyRange({ ...RANGE, isVerifyOnly: true }),
+    )
+    assert.deepEqual([state, records.length], ['INTACT', 0])
+  })
+
+  it('does not lead after a truncation if it was closed, or another one is running', async () => {
+    for (const isClosed of [true, false]) {
+      const fixture = await ReplicaFixture.following('a1 b1')
+      const { partition } = fixture
+      const cut = partition.end.cut(1)
+      fixture.lead({ leaderEpoch: EPOCH + 1 })
+      if (isClosed) partition.close()
+      else partition.end.repair(() => new Promise(() => {}))
+      await fixture.done(cut)
+      assert.equal(partition.isLeader, false)
+    }
   })
 })

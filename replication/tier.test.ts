@@ -11,6 +11,7 @@ import { tierDirectory } from '../storage/tier/format.ts'
 import { StoredLog } from '../storage/tier/stored-log.ts'
 import { uploadObject } from '../storage/tier/upload.ts'
 import { TOPIC, TOPIC_ID } from './testing/cluster.ts'
+import { send } from './testing/records.ts'
 import { batchAt, EPOCH, logOf, ReplicaFixture } from './testing/replica-fixture.ts'
 
 const [MAX_TIMESTAMP, LATEST_TIERED, EARLIEST_PENDING_UPLOAD] = [-3, -5, -6]
@@ -199,6 +200,7 @@ describe('replication/tier', () => {
 
   it('rejects clients while its pointer is older than a forced recovery', async () => {
     const { tier, reads, writes } = (await leaderFrom(0)).partition
+    assert.equal(writes.appendError(1), 0)
     tier.update(tier.pointer, 'recovery')
     assert.deepEqual(
       [writes.appendError(1), reads.checkReader(-1)],
@@ -214,5 +216,24 @@ describe('replication/tier', () => {
     fixture.deps.tier!.cache.gets.run = () => Promise.reject(new TypeError('bug'))
     bucket.outage = undefined
     await assert.rejects(list(fixture, SIM_EPOCH_MS), TypeError)
+  })
+
+  it('fails a read of records that neither the tier nor the log can serve', async () => {
+    const fixture = await leaderFrom(3)
+    const plan = new ReadPlan()
+    for (const offset of [2, 0]) {
+      fixture.partition.reads.locate(offset, 4, plan)
+      assert.equal(plan.error, KAFKA_STORAGE_ERROR)
+      fixture.deps.tier = undefined
+    }
+  })
+
+  it('finds the largest timestamp in the tier if no local record is newer', async () => {
+    const fixture = await tiered('a1 b1')
+    fixture.log.advanceLogStart(2)
+    await fixture.lead({ isr: [0] }).run()
+    assert.equal(await list(fixture, MAX_TIMESTAMP), 1)
+    send(fixture.partition, ['with an older timestamp'])
+    assert.equal(await list(fixture, MAX_TIMESTAMP), 1)
   })
 })

@@ -1,6 +1,7 @@
 /** The follower's end of a replication stream, message by message. */
 import assert from 'node:assert/strict'
-import { NOT_LEADER_OR_FOLLOWER } from '../../base/wire/errors.ts'
+import { placeholderBatch } from '../../base/wire/batch/empty-batch.ts'
+import { NOT_LEADER_OR_FOLLOWER, OFFSET_OUT_OF_RANGE } from '../../base/wire/errors.ts'
 import { DATA_HEADER_BYTES, FORMAT, writeDataHeader } from '../stream/messages.ts'
 import { batchAt, EPOCH, logOf, ReplicaFixture } from '../testing/replica-fixture.ts'
 
@@ -71,6 +72,8 @@ describe('replication/follower/fetcher', () => {
     for (const records of [
       batchAt(1, `b${EPOCH + 1}`),
       endless,
+      placeholderBatch(1, { baseOffset: 1, leaderEpoch: EPOCH + 1 }),
+      Buffer.concat([placeholderBatch(1, { baseOffset: 1, leaderEpoch: 1 }), batchAt(2, 'b9')]),
       batchAt(0, 'ab1').subarray(0, 40),
       batchAt(0, 'a1'),
     ]) {
@@ -146,5 +149,71 @@ describe('replication/follower/fetcher', () => {
     for (let i = 0; i < 2; i++) fixture.partition.following.link!.onProgress()
     await fixture.run()
     assert.deepEqual(fixture.leaders[0]!.take('onPosition'), [[1, 1, 0]])
+  })
+
+  it('subscribes only in the last of several epochs of one turn', async () => {
+    const fixture = new ReplicaFixture(await logOf('a1'))
+    await fixture
+      .lead({ leaderId: 1 })
+      .lead({ leaderId: 1, leaderEpoch: EPOCH + 1 })
+      .run()
+    const subscriptions = fixture.leaders.flatMap((leader) => leader.take('onSubscribe'))
+    assert.deepEqual(
+      subscriptions.map(([{ leaderEpoch }]) => leaderEpoch),
+      [EPOCH + 1],
+    )
+  })
+
+  it('does not follow once it has failed or is no longer a replica', async () => {
+    for (const replicas of [[0, 1], [1]]) {
+      const fixture = await ReplicaFixture.following('a1')
+      if (replicas.includes(0)) fixture.partition.onStorageFailed(new Error('disk'))
+      fixture.lead({ leaderId: 1, replicas })
+      assert.deepEqual(
+        fixture.leaders.map(({ isOpen }) => isOpen),
+        [false],
+      )
+    }
+  })
+
+  it('sends credit while its disk stalls, and no broker epoch while it has none', async () => {
+    const fixture = await ReplicaFixture.following('a1', { sizeDivisor: 1024 })
+    fixture.storage.disk.hang()
+    fixture.brokerEpoch = -1
+    fixture.leaders[0]!.handler.onMessage(dataOf(LARGE))
+    await fixture.run()
+    assert.deepEqual(fixture.leaders[0]!.take('onCredit'), [[dataOf(LARGE).length]])
+  })
+
+  it('follows a deletion of all records', async () => {
+    const fixture = await ReplicaFixture.following('a1')
+    fixture.leaders[0]!.write((writer) => writer.watermark(1, 1, 1))
+    await fixture.run()
+    assert.deepEqual(fixture.leaders[0]!.take('onPosition'), [[1, 1, 1]])
+  })
+
+  it("keeps a log that ends exactly where the leader's starts", async () => {
+    const fixture = await ReplicaFixture.following('a1')
+    fixture.leaders[0]!.write((writer) => writer.ended(1, OFFSET_OUT_OF_RANGE, 1, 1))
+    await fixture.run()
+    assert.equal(fixture.storage.read(), 'a')
+  })
+
+  it("fetches from the start of a leader's batch that its log ends in", async () => {
+    for (const logStartOffset of [0, 1]) {
+      const fixture = await ReplicaFixture.following('a1 b1')
+      fixture.log.advanceLogStart(logStartOffset)
+      fixture.leaders[0]!.handler.onMessage(dataOf(batchAt(0, 'abc1')))
+      await fixture.run()
+      assert.equal(fixture.leaders[0]!.take('onSubscribe')[1]![0].fetchOffset, 0)
+    }
+  })
+
+  it("warns only if its records contradict one of the leader's epochs", async () => {
+    const fixture = await ReplicaFixture.following('a1 b1')
+    for (const offset of [0, 1]) {
+      fixture.leaders[0]!.write((writer) => writer.epoch(1, 1 + offset, offset))
+      assert.equal(fixture.events('replica.history_differs'), offset)
+    }
   })
 })

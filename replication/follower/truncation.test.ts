@@ -219,4 +219,37 @@ describe('replication/follower/truncation', () => {
     const operations = fixture.storage.heal()
     assert.deepEqual([await fixture.done(cut(fixture)), operations], [false, []])
   })
+
+  it('keeps the committed part of a compacted log, and does not object', async () => {
+    const storage = await logOf(LOG, { isCompacted: true })
+    const fixture = new ReplicaFixture(storage, { highWatermark: 1 }).lead({ leaderId: 1 })
+    await fixture.done(cut(fixture))
+    assert.deepEqual([storage.read(), fixture.reports], ['a', []])
+  })
+
+  it('keeps the segments before an unreadable one', async () => {
+    const storage = await logOf('a1 b1 c1 d1', { segmentBytes: 150 })
+    const fixture = new ReplicaFixture(storage).lead({ leaderId: 1 })
+    storage.disk.breakSectors(pathOf(2), 0, 4096)
+    await fixture.done(fixture.partition.end.cut(3))
+    assert.equal(storage.read(), 'ab')
+  })
+
+  it('drops nothing from a log that is no longer in doubt', async () => {
+    const fixture = await committed()
+    assert.equal(await fixture.done(refetch(fixture)), false)
+  })
+
+  it('accepts an incomplete copy only after six failures to read its own log', async () => {
+    const storage = await logOf(LOG, TINY)
+    const fixture = new ReplicaFixture(storage, { highWatermark: 3 }).lead({ leaderId: 1 })
+    storage.disk.breakSectors(pathOf(2), 0, 4096)
+    for (let attempt = 0; attempt <= 8; attempt++) {
+      storage.heal()
+      if (attempt === 0) storage.fail('makeDirectory', 'EIO')
+      if (attempt === 1) storage.fail('read', 'EMFILE', pathOf(2))
+      assert.equal(await fixture.done(cut(fixture)), attempt === 8, `attempt ${attempt}`)
+      await fixture.run(5000)
+    }
+  })
 })

@@ -5,6 +5,7 @@ import {
   NOT_ENOUGH_REPLICAS,
   NOT_LEADER_OR_FOLLOWER,
   OFFSET_OUT_OF_RANGE,
+  REQUEST_TIMED_OUT,
 } from '../../base/wire/errors.ts'
 import { LEADER_EPOCHS } from '../../storage/log/files/checkpoints.ts'
 import { DIRECTORY, pathOf, TINY } from '../../storage/log/write/testing/log-fixture.ts'
@@ -118,6 +119,40 @@ describe('replication/leader: the ISR', () => {
       followers.map((follower) => follower.take('onData').length),
       [1, 2],
     )
+  })
+
+  it('admits a demoted follower that acks=all needs, and backs off between attempts', async () => {
+    const fixture = await ReplicaFixture.leading(
+      '',
+      { isr: [0] },
+      { minInsyncReplicas: 2, isDemoted: () => true },
+    )
+    fixture.subscribe(1, 0)
+    fixture.proposals[0]!.respond({
+      error: REQUEST_TIMED_OUT,
+      leaderEpoch: -1,
+      partitionEpoch: -1,
+      isr: [],
+    })
+    for (const count of [1, 2]) {
+      await fixture.run(150)
+      watch(fixture)
+      assert.equal(fixture.proposals.length, count)
+    }
+  })
+
+  it('keeps a follower that is always one batch behind, or briefly disconnected', async () => {
+    const fixture = await ReplicaFixture.leading('a1', {}, { lagMaxMs: () => 250 })
+    const followers = [1, 2].map((nodeId) => fixture.subscribe(nodeId, 0))
+    for (let position = 1; position < 6; position++) {
+      send(fixture.partition, ['b'])
+      await fixture.run(100)
+      watch(fixture)
+      for (const follower of followers) follower.write((writer) => writer.position(1, position, 0))
+    }
+    followers[0]!.handler.onClose(undefined)
+    watch(fixture)
+    assert.deepEqual(proposed(fixture), [])
   })
 
   it('logs only the changes that removed a follower', () => {

@@ -145,21 +145,6 @@ describe('replication/leader/service', () => {
     }
   })
 
-  it('sends each record once if more are written during a disk read', async () => {
-    const fixture = new ReplicaFixture(await logOf('a1 b1', TINY)).lead()
-    chill(fixture)
-    const follower = fixture.subscribe(1, 0)
-    await fixture.run(0.5)
-    fixture.storage.world.maybes.ask = () => false
-    send(fixture.partition, ['b'])
-    await fixture.run()
-    const bytes = follower
-      .take('onData')
-      .reduce((sum, [, , , , start, end]) => sum + end - start, 0)
-    assert.deepEqual([bytes, follower.take('onEnded')], [fixture.log.sizeBytes(), []])
-    assert.deepEqual([fixture.storage.probe.corruptSegments, fixture.log.integrity.doubts], [0, []])
-  })
-
   it('does not block on the disk to find old records for a follower that catches up', async () => {
     const fixture = new ReplicaFixture(await logOf('a1 b1', TINY)).lead({ isr: [0] })
     chill(fixture)
@@ -206,7 +191,7 @@ describe('replication/leader/service', () => {
   it('sends queued records once when their follower joins the ISR', async () => {
     const [fixture, follower] = await backlogs([[10]], [0], 1)
     await fixture.lead({ isr: [0, 1] }).run()
-    assert.deepEqual(handlesOf(follower), [1])
+    assert.deepEqual([handlesOf(follower), follower.take('onEnded')], [[1], []])
   })
 
   it('reads a large backlog in long turns and large pieces while producers are quiet', async () => {
@@ -245,5 +230,39 @@ describe('replication/leader/service', () => {
     assert.equal(throttle.waitMs(), 100)
     await fixture.run(200)
     assert.equal(throttle.waitMs(), 0)
+  })
+
+  it('serves a follower whose certificate has its ID, and respects backpressure', async () => {
+    const fixture = await ReplicaFixture.leading('a1')
+    const follower = fixture.accept(1)
+    follower.isFull = true
+    follower.write((writer) => {
+      writer.hello(1, 1, 1)
+      writer.subscribe(fixture.subscription(0))
+    })
+    await fixture.run()
+    send(fixture.partition, ['b'])
+    await fixture.run()
+    assert.equal(follower.sizes.length, 1)
+    follower.handler.onDrain()
+    await fixture.run()
+    assert.equal(follower.sizes.length, 2)
+  })
+
+  it('sends nothing more of a partition while a disk read for it is in flight', async () => {
+    const fixture = new ReplicaFixture(await logOf('a1 b1', TINY)).lead()
+    chill(fixture)
+    fixture.storage.disk.latencyUs = (operation) => (operation === 'read' ? 100_000 : 100)
+    const follower = fixture.subscribe(1, 0)
+    await fixture.run(1)
+    fixture.storage.world.maybes.ask = () => false
+    send(fixture.partition, ['c'])
+    await fixture.run()
+    assert.deepEqual(handlesOf(follower), [])
+    await fixture.run(300)
+    const bytes = follower
+      .take('onData')
+      .reduce((sum, [, , , , start, end]) => sum + end - start, 0)
+    assert.equal(bytes, fixture.log.sizeBytes())
   })
 })

@@ -28,7 +28,7 @@ describe('replication/repair/range-repair', () => {
   it('warns and hands over once while a full disk blocks the repair', async () => {
     const fixture = await withHole()
     fixture.storage.fail('write', 'ENOSPC')
-    await fixture.lead().run(500)
+    await fixture.lead({ isr: [0, 1] }).run(500)
     assert.deepEqual([fixture.events('replica.repair_failed'), fixture.reports], [1, ['damaged']])
   })
 

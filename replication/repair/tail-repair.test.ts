@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { type LogFixture, pathOf, TINY } from '../../storage/log/write/testing/log-fixture.ts'
-import { batchAt, logOf, ReplicaFixture, tornLogOf } from '../testing/replica-fixture.ts'
+import { batchAt, EPOCH, logOf, ReplicaFixture, tornLogOf } from '../testing/replica-fixture.ts'
 import { copyRange, noCopy } from './range-copy.ts'
 
 /** Returns a replica without a role. Nodes 1 and 2 have the given logs, or are down. */
@@ -29,7 +29,7 @@ describe('replication/repair/tail-repair', () => {
     ['an earlier epoch in the gap, and the batch after it', 'a1 (b2) c3', 'a1 b2 c3', '', 'abc'],
     ['an earlier epoch in the gap, and nothing after it', 'a1 (b2) c3', 'a1 x1', '', 'a'],
     ['the epoch of the batch after the gap', 'a1 (b2) c2', 'a1 b2', '', 'abc'],
-    ['that epoch, but not the batch before the gap', 'a1 b1 (c2) d2', 'a1 (b1) c2', '', 'ab'],
+    ['that epoch, but not the batch before the gap', 'a0 b0 (c2) d2', 'a0 (b0) c2', '', 'ab'],
     ['another history', 'a1 (b1) c1', 'a1 x1 y2', '', 'a'],
     ['other batch boundaries', 'a1 (b1) cd1', 'a1 x2 y2 z2', '', 'a'],
     [
@@ -128,6 +128,7 @@ describe('replication/repair/tail-repair', () => {
     ['a1 b9', 'a1 b8', 1],
     ['a2 b9', 'a1 b1', 2],
     ['a1 b9 c9', 'a1 b3 c3', 9],
+    ['a5 b9', 'a5', 5],
     ['a8 b9', 'a8 b9', 9],
     ['a1 b2 (c2) d2', 'a1', 2],
   ]
@@ -155,5 +156,21 @@ describe('replication/repair/tail-repair', () => {
     await donors[0]!.commit()
     await fixture.lead({ leaderId: 1 }).run(200)
     assert.equal(fixture.storage.read(), 'a')
+  })
+
+  it('gives up on replicas that are down, but only once there is a leader', async () => {
+    const { fixture } = await withDonors('a1 (b1) c1')
+    await fixture.lead({ leaderId: -1 }).run(3000)
+    assert.equal(fixture.partition.state, 'truncating')
+    await fixture.lead({ leaderEpoch: EPOCH + 1 }).run(6000)
+    assert.equal(fixture.partition.leader?.startOffset, 1)
+  })
+
+  it('restores in leader epoch 0, from a replica whose tombstones start at the gap', async () => {
+    const { fixture, donors } = await withDonors('a0 (b0) c0', 'a0 b0', '')
+    donors[0]!.log.tombstones.adopt(1)
+    donors[0]!.log.advanceLogStart(1)
+    await fixture.lead({ leaderEpoch: 0 }).run(200)
+    assert.equal(fixture.storage.read(), 'abc')
   })
 })

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
-import { MessageBuffers } from './message-buffers.ts'
+import { logOf } from '../testing/replica-fixture.ts'
+import { MessageBuffers, RecentReads } from './message-buffers.ts'
 
 const KB = 1024
 
@@ -42,5 +43,15 @@ describe('replication/stream/message-buffers', () => {
       buffers.onProcessed(1)
       assert.notEqual(buffers.take(sizeBytes), buffer)
     }
+  })
+
+  it("offers one follower's read to another only if it fits in the message", async () => {
+    const { log } = await logOf('')
+    const reads = new RecentReads()
+    const buffer = Buffer.alloc(100_000)
+    const records = { offset: 0, nextOffset: 1, buffer, start: 0, end: buffer.length }
+    reads.note(log, records)
+    assert.equal(reads.find(log, 0, buffer.length - 1), undefined)
+    assert.equal(reads.find(log, 0, buffer.length), records)
   })
 })

@@ -74,6 +74,8 @@ export class Peer implements RpcStream {
   readonly remote = 'peer'
   handler!: RpcStreamHandler
   isOpen = true
+  /** While this is set, the stream signals backpressure. */
+  isFull = false
   /** The size of each message that the replica's node has sent. */
   readonly sizes: number[] = []
   #entries: { name: string | symbol; values: unknown[] }[] = []
@@ -90,7 +92,7 @@ export class Peer implements RpcStream {
         this.#entries.push({ name, values })
     this.#read(Buffer.from(message), new Proxy({} as Sink, { get }))
     this.sizes.push(message.length)
-    return true
+    return !this.isFull
   }
 
   end(): void {
