@@ -287,9 +287,9 @@ describe('storage/log/journal', () => {
     assert.equal(Array.from({ length: 40 }, (_, i) => i).filter((i) => !isDurable(i)).length, 12)
   })
 
-  it('opens a thousand replayed logs on a full disk', async () => {
-    const fixture = await Fixture.start(1000)
-    const all = Array.from({ length: 1000 }, (_, i) => i)
+  it('opens many replayed logs on a full disk', async () => {
+    const all = Array.from({ length: shortOrLong(100, 1000) }, (_, i) => i)
+    const fixture = await Fixture.start(all.length)
     // The journal grows while it is used, and declines frames until it is large enough.
     for (let i = 0; i < 4; i++) await fixture.write(all, 'a')
     assert.ok(fixture.store.probe.journalCommits > 0)

@@ -247,4 +247,12 @@ describe('storage/log/write/appender', () => {
     await fixture.done(fixture.log.upkeep.settled())
     assert.equal(fixture.append(batch).error, KAFKA_STORAGE_ERROR)
   })
+
+  it('does not take a segment for old because its first record has no timestamp', async () => {
+    const fixture = await LogFixture.of('')
+    await fixture.commit(encodeBatch([{ timestampMs: -1, key: null, value: null }]))
+    await fixture.commit('b')
+    await fixture.done(fixture.maintain())
+    assert.equal(fixture.log.segmentCount(), 1)
+  })
 })

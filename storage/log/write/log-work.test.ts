@@ -269,4 +269,18 @@ describe('storage/log/write/log-work', () => {
     await fixture.restart()
     assert.equal(fixture.read(), 'ab')
   })
+
+  it('does not clean up after a failed write once it is abandoned', async () => {
+    const fixture = await LogFixture.of('a')
+    fixture.append('b')
+    fixture.log.write()
+    void fixture.log.sync()
+    await fixture.world.runFor(0.5)
+    fixture.fail('write', 'ENOSPC')
+    fixture.append('c'.repeat(40_000))
+    fixture.log.abandon()
+    const operations = fixture.heal()
+    await fixture.done(fixture.log.upkeep.settled())
+    assert.deepEqual(operations, [])
+  })
 })

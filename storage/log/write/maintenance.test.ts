@@ -256,4 +256,21 @@ describe('storage/log/write: checkpoints', () => {
     await fixture.done(fixture.log.upkeep.checkpoint())
     assert.ok(fixture.log.isEndChanging)
   })
+
+  it('makes the snapshot at the start of an empty segment durable at a shutdown', async () => {
+    const fixture = await LogFixture.of('a')
+    await fixture.done(fixture.log.truncateFullyAndStartAt(5))
+    await fixture.done(fixture.log.close())
+    assert.ok(fixture.disk.durableContent(pathOf(5, '.snapshot')).length > 0)
+  })
+
+  it('does not overwrite a durable snapshot in place at a shutdown', async () => {
+    const fixture = await LogFixture.of('a', {}, { snapshotBytes: 1 })
+    await fixture.commit('b')
+    await fixture.checkpoint()
+    await fixture.done(fixture.log.truncateTo(1))
+    const operations = fixture.heal()
+    await fixture.done(fixture.log.close())
+    assert.ok(!operations.includes(`write ${pathOf(1, '.snapshot')}`))
+  })
 })

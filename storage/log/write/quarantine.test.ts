@@ -4,11 +4,12 @@ import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimLogger } from '../../../base/sim/logger.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
+import { shortOrLong } from '../../../base/testing/test-run.ts'
 import { decodeBatches, encodeBatch } from '../../../base/wire/batch/records.ts'
 import { DEFAULT_LOG_CONFIG } from '../config.ts'
 import type { PartitionLog } from '../partition-log.ts'
 import { LogStore } from '../store/store.ts'
-import { LogFixture, pathOf, TINY } from './testing/log-fixture.ts'
+import { DIRECTORY, LogFixture, pathOf, TINY } from './testing/log-fixture.ts'
 
 const ROOT = 'data'
 const CONFIG = { ...DEFAULT_LOG_CONFIG, segmentBytes: 1000, retentionMs: -1 }
@@ -95,7 +96,7 @@ describe('storage/log/write/quarantine', () => {
   })
 
   it('leaves a complete copy or none after a power loss, and startup ignores it', async () => {
-    for (let seed = 1; seed <= 40; seed++) {
+    for (let seed = 1; seed <= shortOrLong(12, 40); seed++) {
       const bench = new Bench(`power ${seed}`)
       await bench.open()
       const log = await bench.fill(40)
@@ -181,7 +182,9 @@ describe('storage/log/write/quarantine', () => {
       const copy = (isLossy: boolean) =>
         fixture.done(fixture.log.upkeep.copyToQuarantine(0, () => true, isLossy))
       await assert.rejects(copy(false), { code: 'EIO' })
-      assert.ok(await copy(true))
+      const { directory } = (await copy(true))!
+      const path = pathOf(0).replace(DIRECTORY, directory)
+      assert.equal(fixture.disk.durableContent(path).length, fixture.disk.sizeOf(pathOf(0)))
     }
   })
 
@@ -201,5 +204,12 @@ describe('storage/log/write/quarantine', () => {
     const copy = fixture.log.upkeep.copyToQuarantine(0, () => true)
     await fixture.done(Promise.all([copy, fixture.maintain(1000)]))
     assert.equal(fixture.read(), 'abc')
+  })
+
+  it('does not replace an earlier copy from the same millisecond', async () => {
+    const fixture = await LogFixture.of('a')
+    fixture.disk.latencyUs = () => 0
+    const copy = () => fixture.done(fixture.log.upkeep.copyToQuarantine(0, () => true))
+    assert.notEqual((await copy())?.directory, (await copy())?.directory)
   })
 })

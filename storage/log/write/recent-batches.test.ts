@@ -5,10 +5,10 @@ import { SimClock } from '../../../base/sim/clock.ts'
 import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
-import { shortOrLong } from '../../../base/testing/test-run.ts'
+import { SEED, shortOrLong } from '../../../base/testing/test-run.ts'
 import { decodeBatches, encodeBatch } from '../../../base/wire/batch/records.ts'
 import { DEFAULT_LOG_CONFIG } from '../config.ts'
-import { AppendOutcome, type PartitionLog, ReadPlan } from '../partition-log.ts'
+import { AppendOutcome, PartitionLog, ReadPlan } from '../partition-log.ts'
 import { LogStore } from '../store/store.ts'
 import { LogFixture } from './testing/log-fixture.ts'
 
@@ -191,6 +191,37 @@ describe('storage/log/write/recent-batches', () => {
     assert.equal(large.log.recent.bytesFrom(0, 1, 0), large.log.sizeBytes())
     await large.commit('b')
     assert.equal(large.probe.writtenBytes, large.log.sizeBytes())
+  })
+
+  it("keeps one log's batches while another log goes around the ring", async () => {
+    const fixture = await LogFixture.of('', {}, { recentBytes: 2048, hasJournal: true })
+    const { log, disk, host, probe, shared } = fixture
+    disk.makeDirectory('data/u-0')
+    const name = { directory: 'data/u-0', topic: 'u', partition: 0, config: log.config }
+    const other = PartitionLog.create({
+      ...name,
+      deps: { ...host.world, probe, shared },
+      async makeDurable() {},
+    })
+    const random = new SimRandom(SEED)
+    // Batches of 128 bytes end exactly at the end of the ring.
+    const valueAt = (offset: number): string => `${offset}`.padEnd(58)
+    assert.equal(fixture.batch(valueAt(0)).length, 128)
+    log.recent.onCommitted(0)
+    for (let step = 0; step < 150; step++) {
+      fixture.append(valueAt(step))
+      if (random.chance(0.3)) log.write(random.chance(0.5))
+      for (let i = random.pick([0, 0, 0, 6, 17]); i > 0; i--) {
+        const batch = fixture.batch(valueAt(-1), { baseOffset: other.logEndOffset })
+        other.appendAsFollower(batch, 0, batch.length)
+        other.write()
+      }
+      if (random.chance(0.3)) log.recent.onCommitted(await fixture.done(log.sync()))
+    }
+    await fixture.commit()
+    host.powerLoss()
+    await fixture.restart()
+    assert.equal(fixture.read(), Array.from({ length: 150 }, (_, i) => valueAt(i)).join(''))
   })
 
   it('writes the segments when appends pause, and within seconds if they do not', async () => {

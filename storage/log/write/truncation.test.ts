@@ -66,4 +66,12 @@ describe('storage/log/write/truncation', () => {
     await fixture.restart()
     assert.ok(fixture.log.logEndOffset <= 2)
   })
+
+  it('removes an unreadable range from its start', async () => {
+    const fixture = await LogFixture.of('abc')
+    fixture.disk.breakSectors(pathOf(0), 0, 4096)
+    await fixture.done(fixture.log.truncateTo(0))
+    await fixture.commit('d')
+    assert.equal(fixture.read(), 'd')
+  })
 })
