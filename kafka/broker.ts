@@ -62,6 +62,8 @@ export interface PartitionPort {
 }
 
 export interface PartitionWrites {
+  /** True if an append with acks=all would fail with NOT_LEADER_OR_FOLLOWER. */
+  readonly isReplaced?: boolean
   /**
    * Appends the single batch in source[start, end) as the leader, and writes the result or Kafka
    * error code to `outcome`. Keeps no reference to `source`.

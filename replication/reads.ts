@@ -226,7 +226,7 @@ export class ReplicaReads {
   #ownCommit(): Promise<void> | undefined {
     const { leader, minIsr, hold, log, highWatermark } = this.#replica
     const isAlone = leader?.isr.committed.length === 1 && minIsr === 1
-    if (!isAlone || hold.check() || log.logEndOffset <= highWatermark) return undefined
+    if (!isAlone || hold.isOn || log.logEndOffset <= highWatermark) return undefined
     return this.#parts.writes.committed(log.logEndOffset, OWN_SYNC_LIMIT_MS)
   }
 

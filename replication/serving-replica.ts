@@ -13,7 +13,7 @@ export interface ServingReplica extends Replica {
   readonly minIsr: number
   readonly position: number
   readonly lease: Lease
-  readonly hold: WatermarkHold
+  readonly hold: Pick<WatermarkHold, 'isOn' | 'mayBeRead'>
   readonly successors: Successors
   readonly tier: ReplicaTier
   wake(): void

@@ -72,6 +72,11 @@ export class ReplicaWrites {
     return acks !== -1 || this.#hasNoConnectedFollower ? NOT_LEADER_OR_FOLLOWER : 0
   }
 
+  /** Whether this replica is not the leader, or has probably been replaced without knowing. */
+  get isReplaced(): boolean {
+    return this.appendError(-1) === NOT_LEADER_OR_FOLLOWER
+  }
+
   #replicaError(acks: number): number {
     return this.#replica.tier.rejectsClients ? NOT_LEADER_OR_FOLLOWER : this.#leaderError(acks)
   }

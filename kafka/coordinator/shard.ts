@@ -186,15 +186,19 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     this.#deferred = []
   }
 
-  /** 0 if the shard is active, otherwise the error code for requests. */
+  /**
+   * 0 if the shard serves requests, otherwise their error code. A coordinator that has probably
+   * been replaced must not keep its clients from finding the new one.
+   */
   get errorCode(): number {
-    if (this.#phase === 'active') return NONE
+    if (this.#phase === 'active' && this.#log!.appendError() !== NOT_LEADER_OR_FOLLOWER) return NONE
     return this.#phase === 'loading' ? COORDINATOR_LOAD_IN_PROGRESS : NOT_COORDINATOR
   }
 
   /** Decides now and responds once the records are replicated, or immediately if there are none. */
   perform<T>(decide: (state: S) => Decision<T, R>, reject: (error: number) => T): Promise<T> | T {
-    if (this.#phase !== 'active') return reject(this.errorCode)
+    const { errorCode } = this
+    if (errorCode !== NONE) return reject(errorCode)
     const decision = decide(this.#state!)
     if (decision.records.length === 0) {
       return decision.isConfirmed === true
@@ -208,8 +212,9 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
 
   /** Like `perform`, for operations that respond by callback. Calls `reject` if not active. */
   change(decide: (state: S) => Change<R>, reject: (error: number) => void): void {
-    if (this.#phase === 'active') this.apply(decide(this.#state!))
-    else reject(this.errorCode)
+    const { errorCode } = this
+    if (errorCode === NONE) this.apply(decide(this.#state!))
+    else reject(errorCode)
   }
 
   /** Reads the state, and responds once everything that the read could see is replicated. */

@@ -147,7 +147,10 @@ export class WatermarkHold {
     return false
   }
 
-  /** Returns true while a former leader may still serve requests. */
+  /**
+   * Returns true while a former leader may still serve requests. A caller that ends the hold must
+   * advance the high watermark, so all others read `isOn`.
+   */
   check(): boolean {
     const predecessors = this.#predecessors
     if (predecessors === undefined) return false

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { AssertionFailed } from '../../../base/assert.ts'
 import { partitionOf } from '../../../base/wire/coordinator-partition.ts'
 import { TRANSACTIONS_TOPIC } from '../../../kafka/coordinator/transaction/records.ts'
+import { REGISTRY_TOPIC } from '../../../kafka/registry/records.ts'
 import { createTopic, writeConfigs } from '../../../libraries/client/admin/setup.ts'
 import { checkAll } from '../../checkers/all.ts'
 import type { Entry } from '../../checkers/history.ts'
@@ -71,6 +72,8 @@ export class EveryClient {
       if (all.cluster.controller()?.id !== 1) await all.giveControl(1)
       await clients.#start(ids)
       await clients.expectProgress(30_000)
+      // Three replicas would not survive the loss of two out of five nodes.
+      if (ids.length > 3) await all.moved(REGISTRY_TOPIC.name, ids)
       await scenario(all, clients)
       await clients.#finish()
       await all.until('every preferred leader leads a full ISR', () => isRestored(all))

@@ -3,20 +3,36 @@
  */
 import assert from 'node:assert/strict'
 import { variants } from '../../../base/testing/test-run.ts'
-import { NOT_CONTROLLER } from '../../../base/wire/errors.ts'
+import { encodeBatch } from '../../../base/wire/batch/records.ts'
+import {
+  NONE,
+  NOT_CONTROLLER,
+  NOT_COORDINATOR,
+  NOT_LEADER_OR_FOLLOWER,
+} from '../../../base/wire/errors.ts'
+import { produce } from '../../../base/wire/messages/00-produce.ts'
 import { metadata } from '../../../base/wire/messages/03-metadata.ts'
+import { findCoordinator } from '../../../base/wire/messages/10-find-coordinator.ts'
+import { heartbeat } from '../../../base/wire/messages/12-heartbeat.ts'
 import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import { healthOf } from '../../../cli/commands/cluster/cluster.ts'
 import { demotedNodes } from '../../../kafka/metadata/image/demoted-nodes.ts'
 import { REGISTRY_TOPIC } from '../../../kafka/registry/records.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { GROUP_KEY, TRANSACTION_KEY } from '../../../libraries/client/coordinator.ts'
 import { block as blockAll, type Direction } from '../faults/link-graphs.ts'
 import { slowDown } from '../faults/slowness.ts'
 import { registryClient } from '../registry/simulation.ts'
+import { SimQueue } from '../share/sim-queue.ts'
 import { isRestored } from './every-client.ts'
 import { Operated } from './operated-cluster.ts'
 
 const IDS = [1, 2, 3]
-const SETTINGS = { 'leader.imbalance.check.interval.seconds': '1' }
+const SETTINGS = {
+  'leader.imbalance.check.interval.seconds': '1',
+  'offsets.topic.num.partitions': '3',
+  'share.coordinator.state.topic.num.partitions': '1',
+}
 
 const demoted = (all: Operated) => [...demotedNodes(all.image!).keys()]
 const leaderEpochs = (all: Operated) => IDS.map((id) => all.partition(`led-${id}`)!.leaderEpoch)
@@ -30,6 +46,27 @@ async function expectWrites(all: Operated): Promise<void> {
   const beganMs = all.cluster.nowMs
   for (const id of IDS) await all.write(`led-${id}`, 1)
   assert.ok(all.cluster.nowMs - beganMs < 500, 'writes are quick')
+}
+
+/** Sends one record, in a transaction or else with acks=1, and returns the error code. */
+async function produceAt(
+  all: Operated,
+  client: Cluster,
+  nodeId: number,
+  name: string,
+  transactionalId: string | null = null,
+) {
+  const isTransactional = transactionalId !== null
+  const producer = isTransactional
+    ? { producerId: 1, producerEpoch: 0, baseSequence: 0, isTransactional }
+    : {}
+  const records = encodeBatch([{ timestampMs: 0, key: null, value: Buffer.from('x') }], producer)
+  const topicData = [
+    { name, topicId: all.image!.topics.get(name)!.id, partitionData: [{ index: 0, records }] },
+  ]
+  const body = { transactionalId, acks: isTransactional ? -1 : 1, timeoutMs: 3000, topicData }
+  const { responses } = await all.ask(client.request(nodeId, produce, body))
+  return responses[0]!.partitionResponses[0]!.errorCode
 }
 
 /** Node 1 is the controller, and each node leads a topic. */
@@ -187,6 +224,70 @@ describe('chaos-tests/sim/scenarios/failed-links', () => {
       [],
     )
   })
+
+  scenario('hands leadership to the node that has the acks=1 records', async (all) => {
+    await all.make('fast', [3, 2, 1], 2)
+    await all.write('fast', 1)
+    const client = all.connect()
+    await all.ask(client.metadata([]))
+    block(all, '2>3 3>2')
+    let acknowledged = 0
+    for (; (await produceAt(all, client, 3, 'fast')) === NONE; acknowledged++) await all.runFor(100)
+    await all.runFor(3000)
+    assert.ok(acknowledged > 10 && (await all.read('fast')).length > acknowledged)
+  })
+
+  for (const blocked of variants(['2>3 3>2', '1>3 2>3 3>1 3>2'])) {
+    scenario(
+      `redirects the transactions and groups of a former leader: ${blocked}`,
+      async (all) => {
+        const client = all.connect()
+        const find = async (key: string, keyType: number) => {
+          const request = { keyType, coordinatorKeys: [key] }
+          return (await all.ask(client.request(3, findCoordinator, request))).coordinators[0]!
+            .nodeId
+        }
+        const keyAt = async (nodeId: number, keyType: number) => {
+          for (let i = 0; ; i++) if ((await find(`k${i}`, keyType)) === nodeId) return `k${i}`
+        }
+        await all.ask(client.metadata([]))
+        const [groupId, transactionalId] = [
+          await keyAt(3, GROUP_KEY),
+          await keyAt(2, TRANSACTION_KEY),
+        ]
+        await all.runFor(500)
+        block(all, blocked)
+        await all.runFor(5000)
+        // After any other error, the Java client and librdkafka retry on the same node.
+        const beat = await all.ask(
+          client.request(3, heartbeat, { groupId, generationId: 1, memberId: 'm' }),
+        )
+        assert.deepEqual(
+          [
+            await produceAt(all, client, 3, 'led-3', transactionalId),
+            beat.errorCode,
+            (await find(groupId, GROUP_KEY)) === 3,
+          ],
+          [NOT_LEADER_OR_FOLLOWER, NOT_COORDINATOR, false],
+        )
+      },
+    )
+  }
+
+  scenario(
+    'acknowledges a waiting write although a share group asked about the hold',
+    async (all) => {
+      const queue = await SimQueue.open(all)
+      await all.moved(queue.name, [3, 2, 1])
+      await all.until('node 3 leads the queue', () => isRestored(all))
+      for (let i = 0; i < 4; i++) await queue.work({ group: `g${i}` }, () => {})
+      block(all, '3>2 1>3')
+      await all.until('the leader has changed', () => all.partition(queue.name)!.leader !== 3)
+      const beganMs = all.cluster.nowMs
+      await all.write(queue.name, 1)
+      assert.ok(all.cluster.nowMs - beganMs < 2000)
+    },
+  )
 
   scenario('sends the clients of an isolated node to the others', async (all) => {
     const client = all.connect()

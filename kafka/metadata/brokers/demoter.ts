@@ -284,7 +284,8 @@ export class Demoter {
     const { clock, links } = this.#deps
     const demotions = new Map<number, Demotion>()
     for (const nodeId of outside.filter((id) => image.brokers.has(id))) {
-      const failure = links().lasting.find((one) => involves(one, nodeId))!
+      const own = links().lasting.filter((one) => involves(one, nodeId))
+      const failure = own.find(({ to }) => to === nodeId) ?? own[0]!
       const where = String(failure.from === nodeId ? failure.to : failure.from)
       const hang = { nodeId, cause: 'link', where, delayMs: HANG_MS, peerMs: 0 } as const
       const probationMs = this.#isNewcomer(nodeId) ? NEWCOMER_PROBATION_MS : PROBATION_MS

@@ -91,6 +91,10 @@ export class ClusterRules {
       isServing: (partition, id) =>
         image.brokers.get(id)?.isFenced === false && isHere(partition, id),
       isDemoted: (id) => demoted.has(id),
+      hasBadLink: (id, otherId) => {
+        const { cause, where } = demoted.get(id) ?? {}
+        return cause === 'link' && where === String(otherId)
+      },
       isDedicated: (id) => this.#dedicated.has(id),
       directoryOf: (id) => directoryOn(image.brokers.get(id)),
       isElrEnabled: (image.features.get(ELR_FEATURE) ?? 0) >= 1,

@@ -58,8 +58,10 @@ export interface PartitionRules {
   isActive(partition: PartitionImage, brokerId: number): boolean
   /** Like `isActive`, but also true in controlled shutdown, when a leader may keep leading. */
   isServing(partition: PartitionImage, brokerId: number): boolean
-  /** Returns true if the broker is demoted because it is slow. */
+  /** Returns true if the broker is demoted. */
   isDemoted(brokerId: number): boolean
+  /** Returns true if the broker is demoted for a slow or failed link to the other one. */
+  hasBadLink?(brokerId: number, otherId: number): boolean
   /** Returns true if the node is a controller that serves no clients. */
   isDedicated(brokerId: number): boolean
   /** Returns the directory ID for a new replica on the broker. */
@@ -499,7 +501,9 @@ class PartitionChange {
       if (active.length === 0 && this.#isServing(leader)) return leader
     }
     const eligible = this.#replicas.filter((id) => this.#elr.includes(id) && this.#isActive(id))
-    return active[0] ?? this.#fittest(eligible)[0]
+    // The replica at the other end of a bad link lacks the leader's latest records.
+    const linked = active.find((id) => this.#rules.hasBadLink?.(leader, id) !== true)
+    return linked ?? active[0] ?? this.#fittest(eligible)[0]
   }
 
   /** Prefers brokers to dedicated controllers, and then nodes that are not demoted. */

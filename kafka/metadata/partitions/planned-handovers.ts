@@ -15,6 +15,8 @@ export const DEMOTED_WAIT_MS = 1000
 /** After a timeout, further batches between the same two nodes do not wait for this long. */
 const OVERDUE_FOR_MS = 3000
 const CALL_TIMEOUT_MS = 1000
+/** The last call needs time too, or successors that are ready would be reported as late. */
+const CALL_TIMEOUT_MS_MIN = 100
 const RETRY_BACKOFF_MS = 20
 
 /** Resolves with whether each handover may proceed, or undefined if the leader does not respond. */
@@ -53,7 +55,8 @@ export class PlannedHandovers {
         .filter((one) => !ready.has(keyOf(one)))
         .reduce((longest, one) => Math.max(longest, this.#remainingMs(one, startedMs)), 0)
       if (waitMs === 0) return undefined
-      return this.#announce(handovers, Math.min(waitMs, CALL_TIMEOUT_MS)).then((keys) => {
+      const timeoutMs = Math.min(Math.max(waitMs, CALL_TIMEOUT_MS_MIN), CALL_TIMEOUT_MS)
+      return this.#announce(handovers, timeoutMs).then((keys) => {
         ready = keys
       })
     }

@@ -11,6 +11,7 @@ import {
   CONCURRENT_TRANSACTIONS,
   NONE,
   NOT_ENOUGH_REPLICAS,
+  NOT_LEADER_OR_FOLLOWER,
   OUT_OF_ORDER_SEQUENCE_NUMBER,
 } from '../../../base/wire/errors.ts'
 import type { PartitionPort } from '../../broker.ts'
@@ -81,7 +82,9 @@ export class TransactionalAppends {
       const isOpen = partition.writes.isInTransaction(producerId, next.claim.producerEpoch)
       const before = isOpen ? undefined : this.#earlierRejection(partition, next)
       // A new batch must not proceed synchronously, because its response is still being written.
-      const error = isOpen ? NONE : await (before ?? this.#ask(partition, next.claim))
+      const verdict = isOpen ? NONE : await (before ?? this.#ask(partition, next.claim))
+      // After the coordinator's errors, a producer retries on the same node.
+      const error = partition.writes.isReplaced === true ? NOT_LEADER_OR_FOLLOWER : verdict
       queue.shift()
       const outcome = next.proceed(error)
       if (!isOpen && before === undefined) this.#note(partition, next, outcome)
@@ -118,6 +121,7 @@ export class TransactionalAppends {
 
   async #ask(partition: PartitionPort, claim: Admission): Promise<number> {
     for (let tries = 0; tries < TRIES_MAX; tries++) {
+      if (partition.writes.isReplaced === true) return NOT_LEADER_OR_FOLLOWER
       const marker = partition.writes.lastMarkerOffset(claim.producerId)
       const error = await this.#transactions.admit(claim)
       if (error !== NONE || partition.writes.lastMarkerOffset(claim.producerId) === marker)
