@@ -104,6 +104,8 @@ export class Nodes {
    * if authentication fails.
    */
   async any(exceptId?: number): Promise<BrokerConnection> {
+    // A node without a controller closes the connection to send its clients elsewhere.
+    if (this.#places.get(`${this.#lastAddress} `)?.connection?.isOpen === false) this.passOver()
     let last: unknown
     const candidates = this.#candidates(exceptId)
     const lastAt = candidates.length - 1
