@@ -281,9 +281,15 @@ export class Leader {
     )
   }
 
-  /** Whether acks=all needs another member, now or once the nodes that are shutting down stop. */
+  /**
+   * Whether acks=all needs another member, now or once the nodes that are shutting down stop. A
+   * demoted member that is not connected may be unable to reach this node, so it does not count.
+   */
   #needsDemoted(): boolean {
-    return this.isr.committed.filter((id) => this.#deps.isEligible(id)).length < this.#led.minIsr
+    const isCutOff = (id: number) =>
+      id !== this.#nodeId && this.#deps.isDemoted?.(id) === true && !this.remote(id)?.feed
+    const useful = this.isr.committed.filter((id) => this.#deps.isEligible(id) && !isCutOff(id))
+    return useful.length < this.#led.minIsr
   }
 
   #watchIfNeeded(): void {

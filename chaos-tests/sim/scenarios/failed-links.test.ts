@@ -194,6 +194,22 @@ describe('chaos-tests/sim/scenarios/failed-links', () => {
     await all.write('led-2', 1)
   })
 
+  it('keeps the demoted replica in the ISR that can reach the leader', () =>
+    Operated.play('two demoted', async (all) => {
+      if (all.cluster.controller()?.id !== 2) await all.giveControl(2)
+      const orders = variants([
+        [3, 4, 5],
+        [4, 5, 3],
+        [5, 4, 3],
+      ])
+      for (const order of orders) await all.make(order.join(''), order, 2)
+      block(all, '1>3 3>1 4>5 5>4')
+      await all.runFor(6000)
+      assert.deepEqual(demoted(all).sort(), [3, 5])
+      for (const order of orders)
+        assert.deepEqual(all.partition(order.join(''))!.isr.toSorted(), [3, 4])
+    }))
+
   scenario('admits a restarted node soon after its address begins to work', async (all) => {
     const repair = block(all, '1>3 2>3', 'drop new')
     all.restart(3)
@@ -311,5 +327,6 @@ describe('chaos-tests/sim/scenarios/failed-links', () => {
       assert.equal(response.controllerId, 2)
     }
     await all.until('the connection is closed', () => !connection.isOpen, 100)
+    assert.notEqual((await all.ask(client.any())).address, connection.address)
   })
 })
