@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import { healthOf } from '../../../cli/commands/cluster/cluster.ts'
+import { elect } from '../../../cli/commands/cluster/partition.ts'
 import { PEER_PORT } from '../runner/cluster.ts'
 import { Operated } from './operated-cluster.ts'
 
@@ -29,6 +30,7 @@ describe('chaos-tests/sim: dedicated controller', () => {
   it('leads a partition only while no broker can', () =>
     play(async (all) => {
       await all.make('t', [3, 1])
+      await all.withClient((client) => elect(client, [{ topic: 't', index: 0 }], {}))
       assert.equal(all.partition('t')!.leader, 1)
       const values = await all.write('t', 1)
       all.kill(1)

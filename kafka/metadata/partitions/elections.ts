@@ -154,6 +154,10 @@ class Election {
       record.leader >= 0 &&
       (this.#isUnclean || record.leader === (record.replicas ?? partition.replicas)[0])
     if (!hasWon) {
+      // A dedicated controller is passed over on purpose.
+      const isDedicated = this.#rules.of(topic.name).isDedicated(partition.replicas[0]!)
+      if (isDedicated && leaderOf(image, partition) !== NO_LEADER)
+        return rejected(ELECTION_NOT_NEEDED)
       return rejected(
         this.#isUnclean ? ELIGIBLE_LEADERS_NOT_AVAILABLE : PREFERRED_LEADER_NOT_AVAILABLE,
       )
