@@ -145,13 +145,15 @@ export interface NodeHealth {
 /** The cluster according to this node's current metadata. */
 /**
  * `cut-off`: this node has not reached a controller for longer than an election takes, but other
- * nodes may have one. `no-quorum`: the same, while too many voters appear dead for that.
+ * nodes may have one. `no-quorum`: the same, but no failed link can hide a controller.
  */
 export type ControllerContact = 'current' | 'cut-off' | 'no-quorum'
 
 export interface ClusterPort {
   /** Default: `current`. */
   contact?(): ControllerContact
+  /** Whether this node cannot connect to another one that may be running. */
+  isUnreachable?(nodeId: number): boolean
   readonly nodeId: number
   readonly clusterId: string
   /** A broker that forwards admin requests to the controller, or -1 if there is none. */

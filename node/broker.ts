@@ -68,6 +68,7 @@ export class NodeBroker implements Broker {
     clock: Clock
     hasJustStarted(): boolean
     contact(): ControllerContact
+    isUnreachable(nodeId: number): boolean
     authorizer: AuthorizerPort | undefined
     users: NodeUsers
     telemetry: TelemetryPort | undefined

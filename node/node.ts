@@ -274,6 +274,7 @@ export class Node {
       health: this.health,
       clock,
       contact: () => member.mesh.contact(),
+      isUnreachable: (id) => member.mesh.isUnreachable(id),
       hasJustStarted: () => clock.monotonicMs() < this.#justStartedUntilMs,
       nodeId,
       clusterId: identity.clusterId,

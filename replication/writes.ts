@@ -64,12 +64,10 @@ export class ReplicaWrites {
 
   /** The error code with which a client's append would be rejected now, or 0. */
   appendError(acks: number): number {
-    const error = this.#replicaError(acks)
-    if (error !== 0 || !this.#replica.lease.isLongExpired) return error
-    // Another node may be the leader by now. An acks=all write is still safe while an in-sync
-    // follower is connected, because a follower stops acknowledging records from this leader as
-    // soon as it learns of a newer epoch.
-    return acks !== -1 || this.#hasNoConnectedFollower ? NOT_LEADER_OR_FOLLOWER : 0
+    if (!this.#replica.lease.isLongExpired) return this.#replicaError(acks)
+    // Another node may be the leader by now. An acks=all write is still safe, because a follower
+    // stops acknowledging records from this leader as soon as it learns of a newer epoch.
+    return acks !== -1 || this.#isStranded ? NOT_LEADER_OR_FOLLOWER : this.#replicaError(acks)
   }
 
   /** Whether this replica is not the leader, or has probably been replaced without knowing. */
@@ -93,15 +91,10 @@ export class ReplicaWrites {
   }
 
   /**
-   * True if the ISR has followers but none of them is connected. False for a leader that is alone
-   * in its ISR, because the controller then elects no other replica.
+   * Without a controller to shrink the ISR, a write cannot commit while a member is disconnected.
    */
-  get #hasNoConnectedFollower(): boolean {
-    return (
-      this.#replica.leader !== undefined &&
-      this.#replica.isr.length > 1 &&
-      !this.#replica.leader.isFollowed
-    )
+  get #isStranded(): boolean {
+    return this.#replica.leader?.isFollowed === false
   }
 
   get waiting(): number {
@@ -286,7 +279,7 @@ export class ReplicaWrites {
     this.#deps.probe.producesExpired += before - this.#replicated.size
     // NOT_LEADER_OR_FOLLOWER makes clients refresh their metadata, whereas after REQUEST_TIMED_OUT
     // they would retry on this node.
-    if (this.#replica.lease.isLongExpired && this.#hasNoConnectedFollower) {
+    if (this.#replica.lease.isLongExpired && this.#isStranded) {
       this.#replicated.failTimed(NOT_LEADER_OR_FOLLOWER)
     }
     return this.#replicated.size > 0

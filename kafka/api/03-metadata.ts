@@ -49,7 +49,7 @@ export const metadata = defineApi(schema, {
     await context.broker.cluster.waitForLiveBroker(context.listener)
     // Creation takes time, so read brokers and leaders afterwards, from one consistent state.
     const created = await createMissing(context, request)
-    noteIfOutdated(context)
+    noteIfOutdated(context, true)
     const liveness = livenessOf(context.broker.cluster, context.listener)
     const topics = topicResults(context, request, created, liveness)
     const hasNoAnswer = asked?.some((topic) => isRefused(context, topic))

@@ -14,11 +14,13 @@ export function livenessOf(cluster: ClusterPort, listener: string): Liveness {
  * Returns a reachable broker to report as the controller: the one that the cluster names, or else
  * this one, or else any live one, or -1 if there is none. A broker is reported even while there is
  * no controller, because some clients (KafkaJS) give up on -1, whereas the broker waits for the
- * next controller. A node that is cut off reports another one.
+ * next controller. A node that is cut off reports another one, from beyond the cut if it can.
  */
 export function reportedController(cluster: ClusterPort, alive: Liveness): number {
   if (cluster.contact?.() === 'cut-off') {
-    for (const [nodeId, isAlive] of alive) if (isAlive && nodeId !== cluster.nodeId) return nodeId
+    const others = [...alive.keys()].filter((id) => alive.get(id) && id !== cluster.nodeId)
+    const other = others.find((id) => cluster.isUnreachable?.(id)) ?? others[0]
+    if (other !== undefined) return other
   }
   if (alive.get(cluster.controllerId) === true) return cluster.controllerId
   // A controller that has just died is not fenced yet, and librdkafka would keep waiting for it.
@@ -27,9 +29,13 @@ export function reportedController(cluster: ClusterPort, alive: Liveness): numbe
   return -1
 }
 
-/** Called for each response that depends on this node's contact with the controller. */
-export function noteIfOutdated({ broker, connection }: HandlerContext): void {
-  if ((broker.cluster.contact?.() ?? 'current') !== 'current') connection?.noteOutdated?.()
+/**
+ * Called for each response that depends on this node's contact with the controller. Commands need
+ * the metadata of a node that is cut off, but for any other purpose a client should leave it.
+ */
+export function noteIfOutdated({ broker, connection }: HandlerContext, isMetadata = false): void {
+  const contact = broker.cluster.contact?.() ?? 'current'
+  if (contact !== 'current') connection?.noteOutdated?.(contact === 'cut-off' && !isMetadata)
 }
 
 /** Returns the replicas that are offline or on nodes that this client cannot reach. */

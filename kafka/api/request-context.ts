@@ -10,9 +10,10 @@ export interface RequestConnection {
   closeAfterLateRequest(): void
   /**
    * Reports a request that another node could have served better, because this one has no
-   * controller. A client that keeps sending them is disconnected, which makes it try another node.
+   * controller. The client is disconnected if `isLast` is true or if it keeps sending them, which
+   * makes it try another node.
    */
-  noteOutdated?(): void
+  noteOutdated?(isLast: boolean): void
   /**
    * Calls `listener` with false when the connection starts to drain, and with true when it has
    * closed. Returns a function that removes the listener.

@@ -61,8 +61,8 @@ class ConnectionHandle implements RequestConnection {
     this.target?.closeAfterLateRequest()
   }
 
-  noteOutdated(): void {
-    this.target?.noteOutdated()
+  noteOutdated(isLast: boolean): void {
+    this.target?.noteOutdated(isLast)
   }
 
   watch(listener: (isClosed: boolean) => void): () => void {
@@ -419,11 +419,12 @@ export class KafkaConnection
   }
 
   /** See `RequestConnection.noteOutdated`. */
-  noteOutdated(): void {
+  noteOutdated(isLast: boolean): void {
     const nowMs = this.#deps.clock.monotonicMs()
     this.#outdated ??= { sinceMs: nowMs, count: 0 }
-    if (++this.#outdated.count < OUTDATED_COUNT || nowMs - this.#outdated.sinceMs < OUTDATED_FOR_MS)
-      return
+    const isStuck =
+      ++this.#outdated.count >= OUTDATED_COUNT && nowMs - this.#outdated.sinceMs >= OUTDATED_FOR_MS
+    if (!isLast && !isStuck) return
     this.#drainReason = 'no_controller'
     this.drain()
   }

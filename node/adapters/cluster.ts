@@ -39,6 +39,7 @@ export class NodeCluster implements ClusterPort {
   readonly clusterId: string
   readonly nodeId: number
   readonly contact: () => ControllerContact
+  readonly isUnreachable: (nodeId: number) => boolean
   readonly #quorum: MetadataQuorum
   readonly #partitions: Partitions
   readonly #store: LogStore
@@ -58,10 +59,12 @@ export class NodeCluster implements ClusterPort {
     clock: Clock
     hasJustStarted(): boolean
     contact(): ControllerContact
+    isUnreachable(nodeId: number): boolean
   }) {
     this.clusterId = deps.clusterId
     this.nodeId = deps.nodeId
     this.contact = deps.contact
+    this.isUnreachable = deps.isUnreachable
     this.#quorum = deps.quorum
     this.#partitions = deps.partitions
     this.#store = deps.store

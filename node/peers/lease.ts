@@ -116,6 +116,13 @@ export class Lease {
     this.#pending = waiting.slice(-PENDING_MAX)
   }
 
+  /** Lets the lease expire now. The next heartbeat response renews it. */
+  expire(): void {
+    const untilMs = Math.min(this.#term.untilMs, this.#clock.monotonicMs())
+    this.#pending = []
+    this.#term = { ...this.#term, untilMs }
+  }
+
   /** Ends the lease, because the broker was fenced or is registering again. */
   end(): void {
     this.#sent.clear()

@@ -178,7 +178,14 @@ export class Mesh {
     // A controller that is merely slow is as slow for every other node.
     if (leaderId === this.#deps.self.nodeId || this.peers.isUp(leaderId)) return 'current'
     const dead = voters.filter(({ nodeId }) => this.peers.isDead(nodeId))
-    return 2 * dead.length < voters.length ? 'cut-off' : 'no-quorum'
+    const isHidden = voters.some(({ nodeId }) => this.isUnreachable(nodeId))
+    return isHidden && 2 * dead.length < voters.length ? 'cut-off' : 'no-quorum'
+  }
+
+  /** Whether the link to a node fails, although the node may be running. */
+  isUnreachable(nodeId: number): boolean {
+    const { peers } = this
+    return !peers.isDead(nodeId) && peers.reports.ownFailures().some(({ to }) => to === nodeId)
   }
 
   /** Connects to the voters. Must be called before the quorum starts. */
@@ -219,6 +226,8 @@ export class Mesh {
         quorum.peerIsUp(nodeId)
       }),
       this.peers.onDead((nodeId, incarnationId) => {
+        // If a firewall makes all other nodes look dead, they take this one for dead and fence it.
+        if (peers.states().every(({ isDead }) => isDead)) this.#session?.lease.expire()
         if (!this.transport.hasNewerLeaderProcess(nodeId, incarnationId)) quorum.peerIsDead(nodeId)
         if (isRegisteredAs(quorum.image, nodeId, incarnationId)) controller.nodeIsDead(nodeId)
       }),

@@ -115,9 +115,9 @@ export class Leader {
     return undefined
   }
 
-  /** Whether any follower in the maximal ISR is connected. */
+  /** Whether every follower in the maximal ISR is connected. */
   get isFollowed(): boolean {
-    return this.#remotes.some(({ nodeId, feed }) => feed !== undefined && this.isr.counts(nodeId))
+    return this.#remotes.every(({ nodeId, feed }) => feed !== undefined || !this.isr.counts(nodeId))
   }
 
   /** Applies new replicas or a new ISR from the metadata image, within the same leader epoch. */

@@ -20,7 +20,7 @@ import { demotedNodes } from '../../../kafka/metadata/image/demoted-nodes.ts'
 import { REGISTRY_TOPIC } from '../../../kafka/registry/records.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { GROUP_KEY, TRANSACTION_KEY } from '../../../libraries/client/coordinator.ts'
-import { block as blockAll, type Direction } from '../faults/link-graphs.ts'
+import { block as blockAll, type Direction, directionsOf } from '../faults/link-graphs.ts'
 import { slowDown } from '../faults/slowness.ts'
 import { registryClient } from '../registry/simulation.ts'
 import { SimQueue } from '../share/sim-queue.ts'
@@ -305,6 +305,32 @@ describe('chaos-tests/sim/scenarios/failed-links', () => {
     },
   )
 
+  it('sends the clients of two nodes that are cut off together to the others', () => {
+    const ids = [1, 2, 3, 4, 5]
+    const play = async (all: Operated) => {
+      await all.make('t', ids, 2)
+      const client = all.connect()
+      await all.ask(client.metadata([]))
+      const across = directionsOf(ids).filter(([from, to]) => from < 3 !== to < 3)
+      blockAll(all.cluster, across, 'drop')
+      await all.runFor(5000)
+      assert.equal(await produceAt(all, client, 1, 't', 'id'), NOT_LEADER_OR_FOLLOWER)
+      const connection = await all.ask(client.node(1))
+      const named: number[] = []
+      for (; connection.isOpen && named.length < 5; await all.runFor(600)) {
+        named.push((await all.ask(connection.request(metadata, { topics: [] }, 1000))).controllerId)
+      }
+      assert.ok(named.length === 3 && named.every((id) => id > 2), `${named}`)
+    }
+    return Operated.play('two cut off', play, { voterIds: ids })
+  })
+
+  scenario('ends the lease of a node before the others take it for dead', async (all) => {
+    block(all, '1>3 2>3 3>1 3>2', 'tcp reset')
+    await all.until('it is fenced', () => all.image!.brokers.get(3)!.isFenced, 300)
+    assert.equal(all.node(3).running!.partitions.find('led-3', 0)!.lease.isHeld, false)
+  })
+
   scenario('sends the clients of an isolated node to the others', async (all) => {
     const client = all.connect()
     await all.ask(client.metadata([]))
@@ -321,11 +347,6 @@ describe('chaos-tests/sim/scenarios/failed-links', () => {
     const request = { topics: [topic], timeoutMs: 30_000, validateOnly: false }
     const { topics } = await all.ask(connection.request(createTopics, request, 5000))
     assert.equal(topics[0]!.errorCode, NOT_CONTROLLER)
-    for (let i = 0; i < 2; i++) {
-      await all.runFor(600)
-      const response = await all.ask(connection.request(metadata, { topics: [] }, 1000))
-      assert.equal(response.controllerId, 2)
-    }
     await all.until('the connection is closed', () => !connection.isOpen, 100)
     assert.notEqual((await all.ask(client.any())).address, connection.address)
   })

@@ -51,7 +51,11 @@ export interface FakeDeps {
 export function fakeBroker(parts: FakeDeps): Broker {
   return {
     data: only('data', parts.data),
-    cluster: only('cluster', { waitForLiveBroker: async () => {}, ...parts.cluster }),
+    cluster: only('cluster', {
+      waitForLiveBroker: async () => {},
+      contact: () => 'current' as const,
+      ...parts.cluster,
+    }),
     topics: only('topics', parts.topics),
     configs: only('configs', parts.configs),
     groups: only('groups', parts.groups),
