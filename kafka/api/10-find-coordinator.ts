@@ -36,10 +36,12 @@ export const findCoordinator = defineApi(schema, {
     ],
   },
   async handle(context, request) {
-    noteIfOutdated(context)
     const isSingle = context.apiVersion < 4
     const coordinatorKeys = isSingle ? [request.key] : request.coordinatorKeys
     const response = await find(context, { ...request, coordinatorKeys })
+    // KafkaJS asks the same broker again after any response, so a misleading one is withheld.
+    if (mayMislead(context, response)) context.connection?.abandon?.()
+    else noteIfOutdated(context)
     if (!isSingle) return response
     const { key: _, ...single } = response.coordinators![0]!
     // As in Kafka, the error message on success is 'NONE' before v4.
@@ -58,6 +60,17 @@ export const findCoordinator = defineApi(schema, {
     }
   },
 })
+
+/** A node that is cut off can vouch only for itself, and for the nodes beyond the cut. */
+function mayMislead(
+  { broker: { cluster } }: HandlerContext,
+  { coordinators = [] }: FindCoordinatorResponse,
+): boolean {
+  if (cluster.contact?.() !== 'cut-off') return false
+  return coordinators.some(
+    ({ nodeId }) => nodeId !== cluster.nodeId && !cluster.isUnreachable?.(nodeId),
+  )
+}
 
 /** Finding a coordinator requires Describe on the group or transactional ID. */
 async function find(

@@ -14,6 +14,8 @@ export interface RequestConnection {
    * makes it try another node.
    */
   noteOutdated?(isLast: boolean): void
+  /** Disconnects the client for the same reason, without sending the pending responses. */
+  abandon?(): void
   /**
    * Calls `listener` with false when the connection starts to drain, and with true when it has
    * closed. Returns a function that removes the listener.

@@ -65,6 +65,10 @@ class ConnectionHandle implements RequestConnection {
     this.target?.noteOutdated(isLast)
   }
 
+  abandon(): void {
+    this.target?.close('no_controller')
+  }
+
   watch(listener: (isClosed: boolean) => void): () => void {
     this.#listeners ??= new Set()
     this.#listeners.add(listener)

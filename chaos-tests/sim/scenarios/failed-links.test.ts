@@ -282,7 +282,10 @@ describe('chaos-tests/sim/scenarios/failed-links', () => {
           [
             await produceAt(all, client, 3, 'led-3', transactionalId),
             beat.errorCode,
-            (await find(groupId, GROUP_KEY)) === 3,
+            await find(groupId, GROUP_KEY).then(
+              (id) => [-1, 3].includes(id),
+              () => false,
+            ),
           ],
           [NOT_LEADER_OR_FOLLOWER, NOT_COORDINATOR, false],
         )
