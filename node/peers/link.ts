@@ -76,6 +76,8 @@ const WAIT_LIMIT_MS = 3000
 const DEAD_AGAIN_AFTER_MS = 1000
 /** A node that cannot be called counts as running for this long after each of its messages. */
 const SENDING_FOR_MS = 1000
+/** The time in which such a node learns of the failure and sends its report. */
+const FIRST_MESSAGE_MS = 400
 
 /** gRPC passes on the error of a connection only as text. */
 const CAUSES: readonly (readonly [RegExp, LinkCause])[] = [
@@ -156,10 +158,11 @@ export class PeerLink {
     return this.#cause ?? (this.#isReached ? undefined : 'timeout')
   }
 
-  /** Whether a recent message arrived after the link went down. */
+  /** Whether a recent message arrived after the link went down, or may still be on its way. */
   get isStillSending(): boolean {
-    const sinceMs = this.#deps.clock.monotonicMs() - SENDING_FOR_MS
-    return this.#heardAtMs > Math.max(this.#downAtMs, sinceMs)
+    const nowMs = this.#deps.clock.monotonicMs()
+    if (nowMs - this.#downAtMs < FIRST_MESSAGE_MS) return true
+    return this.#heardAtMs > Math.max(this.#downAtMs, nowMs - SENDING_FOR_MS)
   }
 
   get #isReached(): boolean {

@@ -328,6 +328,14 @@ describe('chaos-tests/sim/scenarios/failed-links', () => {
     return Operated.play('two cut off', play, { voterIds: ids })
   })
 
+  for (const blocked of variants(['1>2 1>3 3>1 3>2', '1>2 1>3 3>1 2>3'])) {
+    scenario(`takes no node for dead that has one connection left: ${blocked}`, async (all) => {
+      block(all, blocked, 'tcp reset')
+      await all.runFor(800)
+      assert.equal(all.image!.brokers.get(3)!.isFenced, false)
+    })
+  }
+
   scenario('ends the lease of a node before the others take it for dead', async (all) => {
     block(all, '1>3 2>3 3>1 3>2', 'tcp reset')
     await all.until('it is fenced', () => all.image!.brokers.get(3)!.isFenced, 300)
