@@ -1,6 +1,14 @@
 import assert from 'node:assert/strict'
 import type { Member, Membership } from './messages.ts'
-import { countVotes, isSameMember, isVoter, majority, reachedByQuorum, voterIds } from './quorum.ts'
+import {
+  countVotes,
+  isListed,
+  isSameMember,
+  isVoter,
+  majority,
+  reachedByQuorum,
+  voterIds,
+} from './quorum.ts'
 import { memberOf } from './testing/group.ts'
 
 const members = (...ids: number[]) => ids.map(memberOf)
@@ -113,5 +121,14 @@ describe('raft/quorum', () => {
   it('rejects a group without voters', () => {
     assert.throws(() => reachedByQuorum({ voters: [], outgoing: [] }, () => 1))
     assert.throws(() => countVotes({ voters: [], outgoing: [] }, () => true))
+  })
+
+  it('lists a member of either voter set, but only with its own node and directory ID', () => {
+    const membership = joint([1], [2])
+    const candidates = [...members(1, 2, 3), { ...memberOf(1), nodeId: 3 }]
+    assert.deepEqual(
+      candidates.map((member) => isListed(membership, member)),
+      [true, true, false, false],
+    )
   })
 })

@@ -179,4 +179,15 @@ describe('raft/snapshot', () => {
     group.propose(1, 'd')
     assert.throws(() => group.get(1).core.dropBefore(5))
   })
+
+  it('is not requested again if it proves corrupt after its sender has stopped leading', () => {
+    const group = away()
+    const snapshot = group.get(1).storage.snapshot!
+    group.start(3)
+    group.elect(2)
+    group.restart(3)
+    // Member 2 now leads, and member 3 knows no leader.
+    for (const id of [2, 3]) group.act(id, ({ core }) => core.installed(snapshot, false))
+    assert.deepEqual(group.network, [])
+  })
 })
