@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict'
 import { delay } from '../../../base/clock.ts'
 import { StorageError } from '../../../base/errors.ts'
+import { shortOrLong } from '../../../base/testing/test-run.ts'
 import { JOURNAL_FILES } from './generation.ts'
 import { MANIFEST_FILES } from './manifest.ts'
 import { JournalFixture, segmentPath } from './testing/journal-fixture.ts'
 
 const JOURNAL = `data/${JOURNAL_FILES[0]}`
+const itIfLong = shortOrLong<(title: string, test: () => Promise<void>) => void>(() => {}, it)
 
 describe('storage/log/journal: commits', () => {
   it('grows its file only when little of it is left', async () => {
@@ -114,5 +116,14 @@ describe('storage/log/journal: commits', () => {
       await fixture.recover()
       assert.equal(fixture.disk.exists(segmentPath()), false)
     }
+  })
+
+  itIfLong('starts a checkpoint at 32 MiB, and stops growing at 64 MiB if that fails', async () => {
+    const fixture = await JournalFixture.start()
+    const { disk } = fixture
+    const text = 'a'.repeat(1 << 20)
+    fixture.fail('open', JOURNAL_FILES[1], 'EMFILE')
+    for (let i = 0; i < 80; i++) await fixture.commit(text)
+    assert.deepEqual([fixture.events('journal.failed'), disk.sizeOf(JOURNAL)], [1, 64 << 20])
   })
 })

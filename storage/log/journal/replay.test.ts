@@ -173,4 +173,21 @@ describe('storage/log/journal/replay', () => {
       )
     }
   })
+
+  it('does not open a log whose earlier segment still lacks entries', async () => {
+    const fixture = await journalOf({ 0: 'ab' }, [
+      ['c'.repeat(1000), 2],
+      ['d', 0, 5],
+    ])
+    fixture.fail('write', segmentPath(), 'ENOSPC')
+    await fixture.recover()
+    await assert.rejects(prepare(fixture), { code: 'ENOSPC' })
+  })
+
+  it('quarantines an outdated entry of which the log lacks only trailing zeros', async () => {
+    const fixture = await journalOf({ 0: 'ab' }, [['ab\0', 0]])
+    fixture.lastRun = 'another run'
+    await fixture.recover()
+    assert.equal(fixture.events('journal.records_quarantined'), 1)
+  })
 })

@@ -283,4 +283,18 @@ describe('storage/log/write/log-work', () => {
     await fixture.done(fixture.log.upkeep.settled())
     assert.deepEqual(operations, [])
   })
+
+  it('repeats a write after space was released, but not after an I/O error', async () => {
+    for (const code of ['ENOSPC', 'EIO'] as const) {
+      const fixture = await LogFixture.of('a')
+      fixture.freeSpace = () => {
+        fixture.heal()
+        return true
+      }
+      fixture.fail('write', code)
+      await fixture.commit('b').catch(ignoreStorageError)
+      const { isFailed, syncedOffset } = fixture.log
+      assert.deepEqual([isFailed, syncedOffset], code === 'EIO' ? [true, 1] : [false, 2])
+    }
+  })
 })

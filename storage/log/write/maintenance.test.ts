@@ -139,6 +139,21 @@ describe('storage/log/write: retention', () => {
     }
   })
 
+  it('does not apply a queued removal to a newer file of the same name', async () => {
+    const fixture = await LogFixture.of('abcd', { ...EXPIRING, isCompacted: true })
+    const { disk, shared, world } = fixture
+    let resume = (): void => {}
+    void shared.delayedUnlinks.run(() => new Promise<void>((resolve) => (resume = resolve)))
+    assert.ok(await fixture.done(fixture.compact(2)()))
+    await world.runFor(200)
+    assert.ok(await fixture.done(fixture.compact(2)()))
+    resume()
+    for (const waitMs of [50, 200]) {
+      await world.runFor(waitMs)
+      assert.equal(disk.exists(pathOf(0, '.log.deleted')), waitMs === 50)
+    }
+  })
+
   it('removes replaced segments only after they have stopped serving reads', async () => {
     const fixture = await LogFixture.of('abc', { ...TINY, isCompacted: true, fileDeleteDelayMs: 0 })
     const finish = fixture.compact(2)
@@ -272,5 +287,32 @@ describe('storage/log/write: checkpoints', () => {
     const operations = fixture.heal()
     await fixture.done(fixture.log.close())
     assert.ok(!operations.includes(`write ${pathOf(1, '.snapshot')}`))
+  })
+
+  it('keeps the recovery point before an invalid index until it is rebuilt', async () => {
+    const fixture = await LogFixture.of('', TINY)
+    await fixture.commit('a', 'b', 'c')
+    fixture.segmentAt(1).indexes.needsRebuild = true
+    for (const expected of [1, 3]) {
+      await fixture.checkpoint()
+      assert.equal(fixture.recoveryPoint, expected)
+      await fixture.done(fixture.maintain())
+    }
+  })
+
+  it('rebuilds an invalid index only once its segment is closed and durable', async () => {
+    for (const values of ['', 'de']) {
+      const fixture = await LogFixture.of('abc', { segmentBytes: 150 })
+      const { log, probe, world } = fixture
+      for (const offset of [0, 2]) fixture.segmentAt(offset).indexes.needsRebuild = true
+      const maintenance = fixture.maintain()
+      await world.runFor(0.5)
+      for (const value of values) fixture.append(value)
+      log.write()
+      await fixture.done(maintenance)
+      assert.equal(probe.rebuiltIndexes, 1)
+      await fixture.done(fixture.maintain())
+      assert.equal(probe.rebuiltIndexes, values === '' ? 1 : 2)
+    }
   })
 })

@@ -55,6 +55,7 @@ describe('storage/log/write/syncer', () => {
       },
       /syncDirectory/,
     ],
+    ['a new segment alone', (fixture) => fixture.done(fixture.maintain(2000)), /syncDirectory/],
     [
       'the end of a closed segment',
       async (fixture) => {
@@ -216,5 +217,39 @@ describe('storage/log/write/syncer', () => {
     assert.throws(() => sync('e'))
     fixture.heal()
     await assert.rejects(fixture.done(log.sync()), { code: 'EIO' })
+  })
+
+  it('fsyncs in the background after 16 MiB, even with flush.policy=none', async () => {
+    const fixture = await LogFixture.of('', { flush: 'none' })
+    for (let count = 1; count <= 17; count++) {
+      fixture.append('a'.repeat(1_000_000))
+      fixture.log.write()
+      await fixture.world.runFor(20)
+      assert.equal(fixture.log.syncedOffset, count < 17 ? 0 : 17)
+    }
+  })
+
+  it('holds no further batch after the held ones could not be written', async () => {
+    const fixture = await LogFixture.of('a', {}, { hasJournal: true })
+    const { log } = fixture
+    await fixture.commit('b')
+    fixture.append('c')
+    log.write(true)
+    fixture.append('d')
+    fixture.fail('write', 'ENOSPC', '.log')
+    assert.throws(() => fixture.segmentAt(0).file.held?.store(), { code: 'ENOSPC' })
+    assert.throws(() => log.write(true), { code: 'ENOSPC' })
+    assert.equal(fixture.read(), 'abc')
+  })
+
+  it('holds no batch for a file that it cannot open', async () => {
+    const fixture = await LogFixture.of('a', {}, { hasJournal: true })
+    await fixture.commit('b')
+    await fixture.commit('c'.repeat(40_000))
+    fixture.append('d')
+    fixture.segmentAt(0).file.close()
+    fixture.fail('open', 'EMFILE')
+    assert.throws(() => fixture.log.write(true), { code: 'EMFILE' })
+    assert.equal(fixture.log.logEndOffset, 3)
   })
 })

@@ -13,7 +13,7 @@ import { LogShared, type SharedOptions } from '../../files/shared-resources.ts'
 import { Journal } from '../../journal/journal.ts'
 import { type AppendContext, AppendOutcome, PartitionLog, ReadPlan } from '../../partition-log.ts'
 import { LogProbe } from '../../probe.ts'
-import { segmentName } from '../../segment/segment.ts'
+import { Segment, segmentName } from '../../segment/segment.ts'
 import { FullDiskGate } from '../../shortage.ts'
 
 export const DIRECTORY = 'data/t-0'
@@ -43,6 +43,8 @@ export class LogFixture {
   journal!: Journal
   recoveryPoint = 0
   savedStart = 0
+  /** Called on a full disk. Returns true if the log's owner has released some space. */
+  freeSpace = (): boolean => false
 
   private constructor(config: Partial<LogConfig>, options: LogFixtureOptions) {
     this.world = new SimWorld(1, { beside: options.beside })
@@ -114,7 +116,13 @@ export class LogFixture {
         logStartOffset: this.savedStart,
         isCleanShutdown: false,
         unreplayed: journaled && (await this.done(this.journal.prepare('t-0'))),
-        deps: { ...world, ...journaled, probe, shared: this.shared },
+        deps: {
+          ...world,
+          ...journaled,
+          probe,
+          shared: this.shared,
+          freeSpace: () => this.freeSpace(),
+        },
       }),
     )
   }
@@ -197,6 +205,14 @@ export class LogFixture {
       for (const { value } of decodeBatches(target, 0, bytes)) values += value
     }
     return values
+  }
+
+  /** Returns the segment of a written record. */
+  segmentAt(offset: number): Segment {
+    const plan = new ReadPlan()
+    this.log.reader.locate(offset, this.log.writtenOffset, plan)
+    assert.ok(plan.segment instanceof Segment)
+    return plan.segment
   }
 
   files(pattern: RegExp): string[] {
