@@ -311,4 +311,19 @@ describe('replication/partition', () => {
       assert.equal(partition.isLeader, false)
     }
   })
+
+  it('serves no consumer after a truncation has removed the batch at the watermark', async () => {
+    const fixture = await ReplicaFixture.following('a1 bc1', { highWatermark: 2 })
+    const { reads, end } = fixture.partition
+    fixture.leaders[0]!.write((writer) => writer.watermark(1, 2, 0))
+    assert.equal(reads.checkReader(-1, true), 0)
+    await fixture.done(end.cut(2))
+    assert.equal(reads.checkReader(-1, true), NOT_LEADER)
+  })
+
+  it('admits no follower once its storage has failed', async () => {
+    const fixture = await ReplicaFixture.leading('a1')
+    fixture.partition.onStorageFailed(FAILURE)
+    assert.equal(fixture.partition.admit(1, fixture.subscription(1)).kind, 'refused')
+  })
 })

@@ -1,6 +1,6 @@
 /** The follower's end of a replication stream, message by message. */
 import assert from 'node:assert/strict'
-import { placeholderBatch } from '../../base/wire/batch/empty-batch.ts'
+import { emptyBatch, placeholderBatch } from '../../base/wire/batch/empty-batch.ts'
 import { NOT_LEADER_OR_FOLLOWER, OFFSET_OUT_OF_RANGE } from '../../base/wire/errors.ts'
 import { DATA_HEADER_BYTES, FORMAT, writeDataHeader } from '../stream/messages.ts'
 import { batchAt, EPOCH, logOf, ReplicaFixture } from '../testing/replica-fixture.ts'
@@ -215,5 +215,27 @@ describe('replication/follower/fetcher', () => {
       fixture.leaders[0]!.write((writer) => writer.epoch(1, 1 + offset, offset))
       assert.equal(fixture.events('replica.history_differs'), offset)
     }
+  })
+
+  it("empties a log that starts exactly at the leader's end", async () => {
+    const fixture = await ReplicaFixture.following('a1 b1')
+    fixture.log.advanceLogStart(1)
+    fixture.leaders[0]!.write((writer) => writer.ended(1, OFFSET_OUT_OF_RANGE, 0, 1))
+    await fixture.run()
+    assert.deepEqual([fixture.log.logEndOffset, fixture.reports], [1, []])
+  })
+
+  it('keeps its log if a fetched batch has a negative base offset', async () => {
+    const fixture = await ReplicaFixture.following('a1')
+    fixture.leaders[0]!.handler.onMessage(dataOf(batchAt(-1, 'xyz1')))
+    await fixture.run()
+    assert.deepEqual([fixture.storage.read(), fixture.partition.state], ['a', 'following'])
+  })
+
+  it('fetches from the start of a batch that compaction has emptied', async () => {
+    const fixture = await ReplicaFixture.following('a1 b1')
+    fixture.leaders[0]!.handler.onMessage(dataOf(emptyBatch(batchAt(1, 'bc1'), 0)))
+    await fixture.run()
+    assert.equal(fixture.log.logEndOffset, 1)
   })
 })

@@ -168,6 +168,7 @@ describe('replication/follower/truncation', () => {
         fixture.log.integrity.doubts.map((doubt) => doubt.kind),
         [kind === 'uncertain-end' ? 'unverified-end' : kind],
       )
+      assert.equal(fixture.partition.end.isUncertain, kind === 'uncertain-end')
     }
   })
 
@@ -251,5 +252,24 @@ describe('replication/follower/truncation', () => {
       assert.equal(await fixture.done(cut(fixture)), attempt === 8, `attempt ${attempt}`)
       await fixture.run(5000)
     }
+  })
+
+  it('drops an unreadable range that begins before the log start offset', async () => {
+    for (const isDiverged of [true, false]) {
+      const fixture = await ReplicaFixture.following(LOG)
+      const { log, partition, storage } = fixture
+      log.advanceLogStart(1)
+      storage.disk.breakSectors(pathOf(0), 0, 4096)
+      if (!isDiverged) log.integrity.report({ kind: 'unrepairable', fromOffset: 0 })
+      assert.ok(await fixture.done(isDiverged ? partition.end.cut(2) : refetch(fixture)))
+      assert.deepEqual([partition.state, log.sizeBytes()], ['following', 0])
+    }
+  })
+
+  it('copies the records after an unreadable hole at the first attempt', async () => {
+    const fixture = await DROPS['the records after a hole']!.prepare()
+    fixture.storage.disk.breakSectors(pathOf(1), 0, 4096)
+    assert.ok(await fixture.done(cut(fixture)))
+    assert.equal(fixture.events('replica.records_quarantined'), 1)
   })
 })

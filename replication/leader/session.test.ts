@@ -3,10 +3,13 @@ import { SILENT } from '../../base/logger.ts'
 import { SimClock } from '../../base/sim/clock.ts'
 import { Scheduler } from '../../base/sim/scheduler.ts'
 import { Turn } from '../../base/turn.ts'
+import { KAFKA_STORAGE_ERROR, NOT_LEADER_OR_FOLLOWER } from '../../base/wire/errors.ts'
+import { pathOf } from '../../storage/log/write/testing/log-fixture.ts'
 import { ReplicationProbe } from '../probe.ts'
 import { MessageWriter } from '../stream/messages.ts'
 import { TestCluster } from '../testing/cluster.ts'
 import { send } from '../testing/records.ts'
+import { ReplicaFixture } from '../testing/replica-fixture.ts'
 import { ReplicaService } from './service.ts'
 
 const TOPIC_ID = 'AAAAAAAAAAAAAAAAAAAAAQ'
@@ -91,5 +94,30 @@ describe('replication/leader/session', () => {
   it('rejects a position past the log end of a follower, even when parked', () => {
     assert.equal(refuses(FETCH_OFFSET), false)
     assert.equal(refuses(FETCH_OFFSET + 1), true)
+  })
+
+  it('ends only the subscription if a batch changes or fails between two reads', async () => {
+    for (const code of [undefined, 'EIO', 'EMFILE'] as const) {
+      const fixture = await ReplicaFixture.leading('a1 b1')
+      const { storage, log } = fixture
+      storage.follow('c'.repeat(300_000), log.logEndOffset)
+      await storage.commit()
+      // This length fits in the segment, but not in the message.
+      const length = Buffer.alloc(4)
+      length.writeInt32BE(290_000)
+      const file = storage.disk.open(pathOf(0), 'write')
+      const copy = log.reader.copy.bind(log.reader)
+      log.reader.copy = (...values) => {
+        if (code === undefined) file.write(length, 0, length.length, 8)
+        else storage.fail('read', code)
+        return copy(...values)
+      }
+      const follower = fixture.subscribe(1, 0)
+      await fixture.run()
+      assert.deepEqual(
+        [follower.isOpen, follower.take('onEnded').map(([, error]) => error)],
+        [true, [code === undefined ? NOT_LEADER_OR_FOLLOWER : KAFKA_STORAGE_ERROR]],
+      )
+    }
   })
 })

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { LEADER_EPOCH_AT } from '../../base/wire/batch/batch-layout.ts'
 import { type LogFixture, pathOf, TINY } from '../../storage/log/write/testing/log-fixture.ts'
 import { batchAt, EPOCH, logOf, ReplicaFixture, tornLogOf } from '../testing/replica-fixture.ts'
 import { copyRange, noCopy } from './range-copy.ts'
@@ -122,6 +123,7 @@ describe('replication/repair/tail-repair', () => {
   })
 
   const epochs: [own: string, other: string, epoch: number][] = [
+    ['a9', 'a3', 3],
     ['a1 b9', 'a1 b3', 3],
     ['a1 b9', 'a1 b5', 5],
     ['a1 b9', 'a1 x3', 1],
@@ -172,5 +174,40 @@ describe('replication/repair/tail-repair', () => {
     donors[0]!.log.advanceLogStart(1)
     await fixture.lead({ leaderEpoch: 0 }).run(200)
     assert.equal(fixture.storage.read(), 'abc')
+  })
+
+  it('does not wait for others if a salvaged batch has an impossibly low epoch', async () => {
+    for (const epoch of [0, 2]) {
+      const storage = await logOf([...'abcd'].map((value) => value + epoch).join(' '), TINY)
+      const batch = batchAt(3, 'd0')
+      batch.writeInt32BE(epoch - 1, LEADER_EPOCH_AT)
+      storage.disk.replace(pathOf(2), undefined)
+      await storage.done(storage.disk.replaceFile(pathOf(3), batch))
+      await storage.restart()
+      assert.equal(storage.log.repair.salvage.length, 1)
+      const { partition } = await new ReplicaFixture(storage).lead().run()
+      assert.deepEqual([storage.read(), partition.state], ['ab', 'leading'])
+    }
+  })
+
+  it('passes over a replica whose copy has an impossibly low epoch', async () => {
+    for (const own of ['a2 (b3) c3', 'a2 b9']) {
+      const { fixture } = await withDonors(own, 'a1 b1 c3', 'a2 b3 c3')
+      const { log, partition } = await fixture.lead({ leaderId: 1 }).run(200)
+      assert.deepEqual([log.epochForOffset(1), partition.state], [3, 'following'])
+    }
+  })
+
+  it('restores the first batch of a log from a replica that has no other', async () => {
+    const storage = await logOf('a1 b1', TINY)
+    storage.disk.shorten(pathOf(0), 0)
+    await storage.restart()
+    assert.equal(storage.log.logEndOffset, 0)
+    const { log } = await logOf('a1', {}, { beside: storage.world })
+    const fixture = new ReplicaFixture(storage, {
+      readRange: (_, { fromOffset, toOffset }) => copyRange(log, fromOffset, toOffset),
+    })
+    await fixture.lead().run(200)
+    assert.equal(storage.read(), 'ab')
   })
 })

@@ -41,6 +41,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
     'runs only in tests: lets promises settle',
   ],
   ['storage/log/testing/model-run.ts', '*', 'the entry point of a long run'],
+  ['replication/programming-errors.test.ts', 'process.on', 'observes unhandled rejections'],
   ['kafka/coordinator/share/queue/job-index.ts', 'node:crypto', 'a hash: pure'],
   ['kafka/coordinator/share/queue/cron.ts', 'Date', 'only converts a time that is passed in'],
   ['kafka/coordinator/share/queue/cron.test.ts', 'Date', 'the reference calendar'],
