@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { Entry } from '../checkers/history.ts'
 import { faultAt, sendAt } from '../checkers/testing/entries.ts'
-import { stalls } from './progress.ts'
+import { checkedFaultCount, stalls } from './progress.ts'
 
 const stalled = (...history: Entry[]) =>
   stalls([...history, faultAt('load ends', 40_000)], (name) => name !== 'pause-all').map(
@@ -27,6 +27,16 @@ describe('chaos-tests/cluster/progress', () => {
     const sends = [sendAt(10, 5050), sendAt(10, 2000, { partition: 1 })]
     assert.deepEqual(stalled(faultAt('pause', 0, 5000), ...sends), ['t-0'])
     assert.deepEqual(stalled(faultAt('bandwidth', 0, 5000), ...sends), [])
+  })
+
+  it('counts a fault as checked only if a stall throughout it would fail', () => {
+    for (const name of ['pause', 'pause-all']) {
+      for (const forMs of [1000, 4500, 4501, 9000]) {
+        const history = [faultAt(name, 0, forMs), sendAt(0, forMs)]
+        const count = checkedFaultCount(history, (one) => one !== 'pause-all')
+        assert.equal(count, Math.min(1, stalled(...history).length), `${name} for ${forMs} ms`)
+      }
+    }
   })
 
   it('allows for a slow start before the first fault', () => {

@@ -66,6 +66,15 @@ export function stalls(history: History, isTolerable: (fault: string) => boolean
   return violations
 }
 
+/** Counts the tolerable faults that lasted long enough for `stalls` to notice a stall. */
+export function checkedFaultCount(
+  history: History,
+  isTolerable: (fault: string) => boolean,
+): number {
+  const { faults } = faultsOf(history)
+  return faults.filter((one) => isTolerable(one.name) && lengthOf(one) > FAULT_GAP_MAX_MS).length
+}
+
 export interface Progress {
   /** A human-readable result. */
   readonly summary: string

@@ -29,7 +29,7 @@ import { ABILITIES, type Ability, cleanUp, faketimeLibrary, LoopDisk, whyNot } f
 import { clockFileOf } from './machine-faults.ts'
 import { runInParallel } from './parallel-runs.ts'
 import { ABOUT_PRESETS, PRESETS, runsOf } from './presets.ts'
-import { LASTING_FAULTS, lagging, stalls } from './progress.ts'
+import { checkedFaultCount, LASTING_FAULTS, lagging, stalls } from './progress.ts'
 import type { ClusterFault } from './stage.ts'
 
 const DISK_MEGABYTES = 768
@@ -201,7 +201,7 @@ function check(flags: Flags, run: ClusterRun, failures: readonly Violation[]): E
   const observed = {
     run: schedule.length,
     progress: isLasting ? schedule.length : 0,
-    'no-progress': schedule.filter(({ name }) => isTolerable(name)).length,
+    'no-progress': checkedFaultCount(history, isTolerable),
   }
   return { history, violations, observed }
 }

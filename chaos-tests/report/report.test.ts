@@ -79,6 +79,7 @@ describe('chaos-tests/report', () => {
     })
     const text = summaryText([one, other, one].reduce(combine))
     assert.match(text, /2 meteor/)
+    assert.match(text, /0 lost of 6 checked/)
     assert.match(text, /VIOLATED .*'new'/)
     assert.match(text, new RegExp(`held +${guaranteeOf('lost-write')} +6 records`))
     assert.match(text, new RegExp(`held +${guaranteeOf('leak')} +4 `))

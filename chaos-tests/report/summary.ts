@@ -67,9 +67,10 @@ export function summaryText({ writes, faults, actions, guarantees }: Summary): s
     const count = one.checked === 0 ? '' : `${number(one.checked).padStart(10)} ${one.unit}`
     return `  ${status.padEnd(15)}${one.text.padEnd(width)} ${count}`.trimEnd()
   })
+  const basis = ` of ${number(writes.verified)} checked`
   const counts = (
     ['attempted', 'acknowledged', 'rejected', 'indeterminate', 'lost', 'duplicated'] as const
-  ).map((name) => `${number(writes[name])} ${name}`)
+  ).map((name) => `${number(writes[name])} ${name}${name === 'lost' ? basis : ''}`)
   if (writes.unread > 0) counts.push(`${number(writes.unread)} not read back`)
   const sections = [
     kindLines('Faults injected', faults),
