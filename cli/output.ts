@@ -65,8 +65,8 @@ export function guardOutput(): void {
   }
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (isWriteAwaited) return
-    // The reader has closed the pipe, as `| head` does, so exit quietly.
-    if (error.code === 'EPIPE') process.exit(0)
+    // The reader has closed the pipe, as `| head` does, so exit quietly with the code so far.
+    if (error.code === 'EPIPE') process.exit()
     printStatus(`odradek: ${outputError(error).message}`)
     process.exit(1)
   })

@@ -15,14 +15,27 @@ import { startCluster, type TestCluster } from '../../testing/cluster.ts'
 import { EXIT, withCluster } from '../client/session.ts'
 import { PREFIX, type Report } from './report.ts'
 
+const REJECTS_TRANSACTIONS = { 'transaction.max.timeout.ms': 1 }
+
 function withClient<T>({ bootstrap }: TestCluster, work: (client: Cluster) => Promise<T>) {
   return withCluster({ bootstrap, output: 'text', timeout: '30000' }, work)
 }
 
+function start({ bootstrap }: TestCluster, options: string) {
+  const words = `cluster verify -b ${bootstrap} ${options}`.split(' ')
+  return spawn(process.execPath, [fileURLToPath(PROGRAM), ...words])
+}
+
+function assertCleanedUp(nodes: TestCluster): Promise<void> {
+  return withClient(nodes, async (client) => {
+    const admin = adminOf(client, realRandom)
+    assert.deepEqual([await admin.listTopics(), await admin.listGroups()], [[], []])
+  })
+}
+
 /** With `meanwhile`, the command keeps going until that has finished, and is then interrupted. */
 async function verify(nodes: TestCluster, meanwhile?: (client: Cluster) => Promise<void>) {
-  const words = `cluster verify -b ${nodes.bootstrap} -o json --timeout 20s${meanwhile ? ' --for 5m' : ''}`
-  const child = spawn(process.execPath, [fileURLToPath(PROGRAM), ...words.split(' ')])
+  const child = start(nodes, `-o json --timeout 20s${meanwhile ? ' --for 5m' : ''}`)
   const ended = Promise.all([text(child.stdout), once(child, 'exit')])
   if (meanwhile !== undefined) {
     await Promise.race([once(child.stderr, 'data'), ended])
@@ -63,10 +76,40 @@ describe('cli/verify: the command', () => {
       second.problems.map(({ node, step }) => [node, step]),
       [[2, 'connect']],
     )
-    await withClient(nodes, async (client) => {
-      const admin = adminOf(client, realRandom)
-      assert.deepEqual([await admin.listTopics(), await admin.listGroups()], [[], []])
+    await assertCleanedUp(nodes)
+  })
+
+  it('passes and cleans up if its first node goes silent without closing connections', async () => {
+    await using nodes = await startCluster({ nodes: 3 })
+    const child = start(nodes, '-o json --timeout 10s --for 3s')
+    child.stderr.once('data', () => nodes.nodes[0]!.pause())
+    const report = JSON.parse(await text(child.stdout)) as Report
+    assert.deepEqual([report.verdict, report.problems, report.leftovers], ['passed', [], []])
+  })
+
+  for (const signal of ['SIGINT', 'SIGHUP'] as const) {
+    it(`cleans up after a ${signal} that has also ended the reader of its output`, async () => {
+      await using nodes = await startCluster({ nodes: 1 })
+      const child = start(nodes, '--timeout 20s --for 5m')
+      await once(child.stderr, 'data')
+      child.stdout.destroy()
+      child.stderr.destroy()
+      child.kill(signal)
+      await once(child, 'exit')
+      await assertCleanedUp(nodes)
     })
+  }
+
+  it('keeps the exit code of a failure if the reader of its output has gone', async () => {
+    await using nodes = await startCluster({ nodes: 1, settings: REJECTS_TRANSACTIONS })
+    const child = start(nodes, '--timeout 20s')
+    child.stdout.destroy()
+    assert.deepEqual(await once(child, 'exit'), [EXIT.unhealthy, null])
+  })
+
+  it('reports that it has skipped --for after a failed step', async () => {
+    await using nodes = await startCluster({ nodes: 1, settings: REJECTS_TRANSACTIONS })
+    assert.match(await text(start(nodes, '--timeout 20s --for 5m').stderr), /--for was skipped/)
   })
 
   it('fails if records disappear or appear twice', async () => {

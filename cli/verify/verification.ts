@@ -76,6 +76,9 @@ export class Verification {
         await this.#exercise(reached)
       } finally {
         await Promise.all(this.#probes.map((probe) => probe.close()))
+        await this.#cluster.close()
+        // An idle connection to a machine that has since lost power would use up the timeout.
+        this.#cluster = new Cluster(deps, this.#cluster.options)
         await this.#cleanUp()
         await this.#cluster.close()
       }

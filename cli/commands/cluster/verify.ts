@@ -22,7 +22,7 @@ import { Verification } from '../../verify/verification.ts'
 
 /** The run remembers every record, so its duration is limited. */
 const DURATION_MS_MAX = 6 * 3_600_000
-const SIGNALS = ['SIGINT', 'SIGTERM'] as const
+const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
 const VERDICTS: Readonly<Record<Report['verdict'], readonly [exitCode: number, text: string]>> = {
   passed: [EXIT.ok, 'clients can write, read, commit and complete transactions'],
@@ -56,6 +56,8 @@ async function verify(options: SharedOptions & { readonly for?: string }): Promi
     end.abort()
   }
   for (const signal of SIGNALS) process.on(signal, interrupt)
+  // Ctrl-C also ends a reader such as `tee`. A lost status line must not prevent the cleanup.
+  process.stderr.on('error', () => {})
   await withCluster(options, async (cluster, format) => {
     const report = await new Verification(cluster, {
       name,
@@ -64,6 +66,8 @@ async function verify(options: SharedOptions & { readonly for?: string }): Promi
       onSoak: () => printStatus('all nodes have passed; you can now stop or kill one at a time'),
       onProgress: (traffic) => printStatus(trafficLine(traffic)),
     }).run()
+    if (durationMs > 0 && report.traffic === null)
+      printStatus('--for was skipped, because every node must pass first')
     if (format === 'text' || format === 'wide') printReport(report)
     else printResult(report, format, '')
     process.exitCode = VERDICTS[report.verdict][0]
