@@ -1,5 +1,5 @@
 /** The operations that verify one node. Each can be repeated, and retries until the timeout. */
-import { findCoordinator } from '../../base/wire/messages/10-find-coordinator.ts'
+import { findCoordinators } from '../../libraries/client/admin/nodes.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { CoordinatorLink, GROUP_KEY, TRANSACTION_KEY } from '../../libraries/client/coordinator.ts'
 import { ClientError, check } from '../../libraries/client/errors.ts'
@@ -47,11 +47,9 @@ export class NodeProbe {
   aim(step: 'commit' | 'transaction', otherIds: readonly number[]): Promise<number> {
     const keyType = step === 'commit' ? GROUP_KEY : TRANSACTION_KEY
     const prefix = `${this.#place.topic}-${this.nodeId}-`
-    const coordinatorKeys = Array.from({ length: CANDIDATE_COUNT }, (_, at) => `${prefix}${at}`)
+    const keys = Array.from({ length: CANDIDATE_COUNT }, (_, at) => `${prefix}${at}`)
     return this.#retried(async () => {
-      const body = { keyType, coordinatorKeys }
-      const { coordinators } = await this.#cluster.request(this.nodeId, findCoordinator, body)
-      for (const { errorCode, key } of coordinators) check(errorCode, `coordinator of ${key}`)
+      const coordinators = await findCoordinators(this.#cluster, this.nodeId, keyType, keys)
       const chosen =
         coordinators.find(({ nodeId }) => nodeId === this.nodeId) ??
         coordinators.find(({ nodeId }) => otherIds.includes(nodeId)) ??

@@ -1,4 +1,4 @@
-/** The result of `odradek cluster verify`. Its field names are an interface: they appear in JSON. */
+/** The result of `odradek cluster verify`. Its field names appear in JSON, so they are stable. */
 import {
   CLUSTER_AUTHORIZATION_FAILED,
   GROUP_AUTHORIZATION_FAILED,

@@ -9,9 +9,12 @@ import {
   NON_EMPTY_GROUP,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../base/wire/errors.ts'
-import { describeCluster } from '../../base/wire/messages/60-describe-cluster.ts'
 import { deleteGroup } from '../../libraries/client/admin/groups.ts'
-import { type ClusterDescription, describeNodes } from '../../libraries/client/admin/nodes.ts'
+import {
+  type ClusterDescription,
+  describeClusterOn,
+  describeNodes,
+} from '../../libraries/client/admin/nodes.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { createTopic, deleteTopic, untilLed } from '../../libraries/client/admin/topics.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
@@ -141,9 +144,7 @@ export class Verification {
         ? misdirected(error.message)
         : error
     })
-    const view = await connection
-      .request(describeCluster, { includeClusterAuthorizedOperations: false }, timeoutMs)
-      .finally(() => connection.close())
+    const view = await describeClusterOn(connection, timeoutMs).finally(() => connection.close())
     if (view.clusterId !== clusterId)
       throw misdirected(`${hostPort(broker)} belongs to another cluster`)
     if (view.controllerId < 0) throw unavailable('the node cannot reach a majority of the voters')

@@ -121,7 +121,7 @@ function trafficLine(traffic: TrafficReport): string {
   const { durationMs, acknowledged, lost, duplicated, longestPausesMs } = traffic
   const pauses = Object.entries(longestPausesMs).map(([step, ms]) => `${step} ${ms} ms`)
   return (
-    `after ${Math.round(durationMs / 1000)} s: ${acknowledged} records acknowledged, ${lost} lost, ` +
-    `${duplicated} duplicated; longest pause: ${pauses.join(', ')}`
+    `after ${Math.round(durationMs / 1000)} s: ${acknowledged} records acknowledged, ` +
+    `${lost} lost, ${duplicated} duplicated; longest pause: ${pauses.join(', ')}`
   )
 }

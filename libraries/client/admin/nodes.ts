@@ -1,12 +1,14 @@
 /** Describes the cluster's nodes, and changes which of them are registered and vote. */
 import { BROKER_ID_NOT_REGISTERED } from '../../../base/wire/errors.ts'
+import { findCoordinator } from '../../../base/wire/messages/10-find-coordinator.ts'
 import { describeCluster } from '../../../base/wire/messages/60-describe-cluster.ts'
 import { unregisterBroker } from '../../../base/wire/messages/64-unregister-broker.ts'
 import { addRaftVoter } from '../../../base/wire/messages/80-add-raft-voter.ts'
 import { removeRaftVoter } from '../../../base/wire/messages/81-remove-raft-voter.ts'
 import type { Infer } from '../../../base/wire/schema.ts'
 import type { Cluster } from '../cluster.ts'
-import { ClientError, hasCode } from '../errors.ts'
+import type { BrokerConnection } from '../connection.ts'
+import { ClientError, check, hasCode } from '../errors.ts'
 import { type AdminRequests, ask, succeeded } from './requests.ts'
 
 const BROKERS = 1
@@ -29,6 +31,28 @@ export async function describeNodes(requests: AdminRequests): Promise<ClusterDes
     includeUnlistedNodes: true,
   }
   return succeeded(await requests.send({ to: 'any', api: describeCluster, body }), 'cluster')
+}
+
+/** Describes the cluster as the node at the other end of the connection sees it. */
+export function describeClusterOn(
+  connection: BrokerConnection,
+  timeoutMs: number,
+): Promise<ClusterDescription> {
+  const body = { includeClusterAuthorizedOperations: false }
+  return connection.request(describeCluster, body, timeoutMs)
+}
+
+/** Asks one node for the coordinators of several groups or transactional IDs. */
+export async function findCoordinators(
+  cluster: Cluster,
+  nodeId: number,
+  keyType: number,
+  coordinatorKeys: string[],
+): Promise<Infer<typeof findCoordinator.response>['coordinators']> {
+  const body = { keyType, coordinatorKeys }
+  const { coordinators } = await cluster.request(nodeId, findCoordinator, body)
+  for (const { errorCode, key } of coordinators) check(errorCode, `coordinator of ${key}`)
+  return coordinators
 }
 
 /** Asks the node at an address for its health findings. Returns undefined if it is silent. */
