@@ -67,6 +67,20 @@ describe('replication/leader: a leader that may lack records', () => {
     assert.deepEqual(offers, [1, 2, 1, 2])
   })
 
+  it('repeats a rejected offer only to an awaited replica, and only for a time', async () => {
+    for (const awaitedId of [1, 2]) {
+      let offers = 0
+      const onYield = async () => ++offers < 0
+      const fixture = new ReplicaFixture(await logOf('a1'), { ...CRASHED, onYield })
+      fixture.lead({ isr: [0], eligible: [awaitedId] }).subscribe(1, 2, { lastEpoch: 1 })
+      await fixture.run(5000)
+      assert.equal(offers > 1, awaitedId === 1)
+      offers = 0
+      await fixture.run(1000)
+      assert.equal(offers, 0)
+    }
+  })
+
   it('does not take the rejection of an earlier offer for that of the present one', async () => {
     const responses: ((isDone: boolean) => void)[] = []
     const onYield = () => new Promise<boolean>((resolve) => responses.push(resolve))

@@ -240,4 +240,15 @@ describe('replication/leader: admission', () => {
       assert.deepEqual(ends, expected)
     }
   })
+
+  it('keeps replicating to a follower whose replaced subscription fails late', async () => {
+    const fixture = await ReplicaFixture.leading('a1', { isr: [0, 1] })
+    const leader = fixture.partition.leader!
+    fixture.subscribe(1, 1)
+    const remote = leader.remote(1)!
+    const replaced = remote.feed!
+    fixture.subscribe(1, 1)
+    leader.detach(remote, replaced, true)
+    assert.deepEqual([leader.isFollowed, remote.isFailed], [true, false])
+  })
 })

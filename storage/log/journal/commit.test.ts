@@ -64,6 +64,17 @@ describe('storage/log/journal: commits', () => {
     }
   })
 
+  it('removes files that the manifest still lists only if the disk is full', async () => {
+    for (const code of ['ENOSPC', 'EMFILE', 'EIO'] as const) {
+      const fixture = await JournalFixture.start()
+      await fixture.commit('a')
+      fixture.fail('write', 'data/', code)
+      const isClean = await fixture.world.complete(fixture.journal.close())
+      const isFull = code === 'ENOSPC'
+      assert.deepEqual([isClean, fixture.disk.exists(JOURNAL)], [isFull, !isFull], code)
+    }
+  })
+
   it('does not report a programming error as a disk failure', async () => {
     const fixture = await JournalFixture.start()
     fixture.disk.fault = () => {

@@ -83,6 +83,34 @@ describe('storage/log/journal/replay', () => {
     }
   })
 
+  it('takes neither a failed fsync nor a lack of file descriptors for a full disk', async () => {
+    for (const code of ['ENOSPC', 'EMFILE'] as const) {
+      const fixture = await journalOf({ 0: 'ab', 5: '' }, [
+        ['b', 1],
+        ['c', 0, 5],
+      ])
+      fixture.fail('open', segmentPath(), 'EMFILE')
+      await fixture.recover()
+      const failing = code === 'ENOSPC' ? 'sync' : 'open'
+      let attempts = 0
+      fixture.disk.fault = (operation, path) =>
+        operation === failing && path === segmentPath() && ++attempts === 1 ? code : undefined
+      await assert.rejects(prepare(fixture), { code })
+    }
+  })
+
+  it('does not open a replayed log until the disk has space for its release', async () => {
+    const fixture = await journalOf({ 0: 'ab' }, [['cd', 2]])
+    fixture.fail('write', 't-0/', 'EMFILE')
+    await fixture.recover()
+    fixture.disk.fault = (operation, path) =>
+      operation === 'write' && !path.includes('t-0/') ? 'ENOSPC' : undefined
+    await assert.rejects(prepare(fixture), { code: 'ENOSPC' })
+    fixture.disk.fault = () => undefined
+    assert.equal(await prepare(fixture), undefined)
+    assert.equal(String(fixture.disk.peek(segmentPath())), 'abcd')
+  })
+
   const onFullDisk: [string, Record<number, string>, Entries, tail?: string][] = [
     [
       'continue the last segment',

@@ -154,6 +154,18 @@ describe('storage/log/write: retention', () => {
     }
   })
 
+  it('does not replace a segment that a truncation in progress makes the active one', async () => {
+    const fixture = await LogFixture.of('abcde', { segmentBytes: 150, isCompacted: true })
+    let finish = async (): Promise<boolean> => true
+    fixture.shared.checkpoints!.lower = async () => {
+      finish = fixture.compact(2)
+    }
+    await fixture.done(fixture.log.truncateTo(3))
+    assert.equal(await fixture.done(finish()), false)
+    await fixture.commit('x')
+    assert.equal(fixture.read(), 'abcx')
+  })
+
   it('removes replaced segments only after they have stopped serving reads', async () => {
     const fixture = await LogFixture.of('abc', { ...TINY, isCompacted: true, fileDeleteDelayMs: 0 })
     const finish = fixture.compact(2)
