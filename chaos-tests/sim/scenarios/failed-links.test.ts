@@ -328,7 +328,7 @@ describe('chaos-tests/sim/scenarios/failed-links', () => {
     return Operated.play('two cut off', play, { voterIds: ids })
   })
 
-  for (const blocked of variants(['1>2 1>3 3>1 3>2', '1>2 1>3 3>1 2>3'])) {
+  for (const blocked of variants(['1>2 1>3 3>1 2>3', '1>2 1>3 3>1 3>2'])) {
     scenario(`takes no node for dead that has one connection left: ${blocked}`, async (all) => {
       block(all, blocked, 'tcp reset')
       await all.runFor(800)

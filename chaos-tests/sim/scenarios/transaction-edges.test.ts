@@ -51,11 +51,11 @@ function play(name: string, scenario: (all: Operated) => Promise<void>): Promise
 
 /**
  * Makes the node the topic's leader. Then waits so that, for an internal topic, the coordinator has
- * time to load its state.
+ * time to load its state, for which the lease of the removed leader may have to expire.
  */
 async function lead(all: Operated, topic: string, nodeId: number): Promise<void> {
   await all.moved(topic, [nodeId])
-  await all.cluster.sim.runFor(500)
+  await all.cluster.sim.runFor(1600)
 }
 
 /** A producer whose methods each send one request on a connection and return the error code. */

@@ -110,7 +110,7 @@ export class Fixture {
     const { clock, turn, network, logger, data } = this
     this.server = new KafkaServer(
       { clock, turn, network, logger, random: countingRandom() },
-      { data, ...broker } as unknown as Broker,
+      { data, cluster: {}, ...broker } as unknown as Broker,
       { poisonsBuffers: true, ...options },
       apis,
     )
