@@ -172,7 +172,7 @@ describe('replication of corrupt logs', () => {
     assert.equal(await acked(cluster, send(cluster.leaderOf()!, values(10, 1))), 0)
     assert.ok(cluster.world.scheduler.nowMs - beganMs < 100)
     assert.deepEqual([...cluster.leaderOf()!.isr].sort(), [0, 1])
-    assert.ok(cluster.node(2).failures[0]?.log.upkeep.failure instanceof StorageError)
+    assert.ok(cluster.node(2).failures[0]?.log.work.failure instanceof StorageError)
   })
 
   it('a follower with a full disk leaves the ISR, and rejoins with space', async () => {

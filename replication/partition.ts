@@ -112,7 +112,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
       Math.min(Math.max(options.highWatermark, logStartOffset), logEndOffset),
     )
     this.log.recent.onCommitted(this.highWatermark)
-    this.log.upkeep.watch(() => this.wake())
+    this.log.writer.watch(() => this.wake())
     const { deps } = options
     const handover = new Handover(this, deps, () => deps.onRole(this, this.leaderEpoch))
     const onWaiting = () => {
@@ -252,7 +252,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     if (isNewEpoch) this.following.forgetWatermark()
     const isIn = (isr: readonly number[]) => isr.includes(this.#deps.nodeId)
     if (isIn(next.isr) && !isIn(known.isr)) {
-      this.watermark.join(this.log.writtenOffset)
+      this.watermark.join(this.log.acceptedOffset)
       const isFollower = next.leaderId >= 0 && next.leaderId !== this.#deps.nodeId
       if (isFollower && known !== NOBODY) this.#handover.onJoined()
     }
@@ -412,7 +412,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
   /** The offset this replica can acknowledge: fsynced with `flush=group`, otherwise written. */
   get position(): number {
     // Mutation test: ack-before-fsync
-    return this.log.config.flush === 'group' ? this.log.syncedOffset : this.log.writtenOffset
+    return this.log.config.flush === 'group' ? this.log.syncedOffset : this.log.acceptedOffset
   }
 
   #advance(leader: Leader): void {

@@ -64,7 +64,7 @@ export class ReplicaReads {
     // A follower that is refetching lacks some records that consumers have already seen.
     const { isWhole, shown } = this.#replica.watermark
     const isHealthy =
-      this.#replica.state === 'following' && isWhole && shown <= this.#replica.log.writtenOffset
+      this.#replica.state === 'following' && isWhole && shown <= this.#replica.log.acceptedOffset
     // A follower also needs a current subscription and lease. Otherwise it could serve records that
     // the leader deleted while this node was disconnected.
     const hasLeaderContact =
@@ -121,8 +121,8 @@ export class ReplicaReads {
   }
 
   #tailLimit(fromOffset: number, upTo: number): number {
-    const { writtenOffset, integrity } = this.#replica.log
-    return Math.min(upTo, writtenOffset, integrity.readLimit(fromOffset))
+    const { acceptedOffset, integrity } = this.#replica.log
+    return Math.min(upTo, acceptedOffset, integrity.readLimit(fromOffset))
   }
 
   copy(plan: ReadPlan, upTo: number, target: Buffer, at: number, limitBytes: number): number {

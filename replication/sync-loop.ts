@@ -32,7 +32,7 @@ export class SyncLoop implements SyncListener {
     assert(!this.#hasFailed, 'a failed fsync is never retried')
     const { log } = this.#owner
     if (this.#isSyncing || log.config.flush !== 'group') return
-    if (log.syncedOffset >= log.writtenOffset) return
+    if (log.syncedOffset >= log.acceptedOffset) return
     this.#isSyncing = true
     log.startSync(this)
   }

@@ -39,7 +39,7 @@ export class ReplicaTier {
     this.#replica = replica
     this.#deps = deps
     this.#wakeReaders = wakeReaders
-    replica.log.upkeep.followTier(() => {
+    replica.log.retention.followTier(() => {
       // Without the store, local records are the only ones that can be read.
       if (deps.tier?.isReliable !== true) return 0
       // Mutation test: delete-before-upload
@@ -93,12 +93,12 @@ export class ReplicaTier {
   /** Applies the metadata. It must precede any change of role from the same image. */
   update(pointer: TierPointer | undefined, recoveryId: string, restore?: Restore): void {
     const restoring = restore?.stage === 'done' ? undefined : restore?.source
-    this.#replica.log.upkeep.retainedSinceMs = restoring ? Infinity : (restore?.restoredMs ?? 0)
+    this.#replica.log.retention.retainedSinceMs = restoring ? Infinity : (restore?.restoredMs ?? 0)
     if (pointer?.recoveryId !== this.#pointer?.recoveryId) this.close()
     this.#pointer = pointer
     this.#restoring = restoring
     this.#isMirroring = restoring !== undefined && restore!.mirrorId !== ''
-    if (restore?.hasGaps) this.#replica.log.upkeep.acceptGaps()
+    if (restore?.hasGaps) this.#replica.log.acceptGaps()
     this.#isOutdated = pointer !== undefined && pointer.recoveryId !== recoveryId
   }
 
@@ -167,7 +167,7 @@ export class ReplicaTier {
     if (offset >= log.logEndOffset) return true
     const fields = { topic, partition, offset, endOffset: log.logEndOffset }
     try {
-      const copy = await log.upkeep.copyToQuarantine(offset, isWanted)
+      const copy = await log.work.copyToQuarantine(offset, isWanted)
       if (copy === undefined) return false
       this.#deps.probe.quarantineCopies++
       this.#deps.logger.error('Truncating records that differ from the tier; a copy is kept', {

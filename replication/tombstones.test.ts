@@ -66,10 +66,10 @@ function valuesOf({ log }: Partition, wanted: string): (string | null)[] {
   const values: (string | null)[] = []
   const plan = new ReadPlan()
   const target = Buffer.alloc(1 << 20)
-  for (let offset = log.logStartOffset; offset < log.writtenOffset; offset = plan.nextOffset) {
-    log.reader.locate(offset, log.writtenOffset, plan)
+  for (let offset = log.logStartOffset; offset < log.acceptedOffset; offset = plan.nextOffset) {
+    log.reader.locate(offset, log.acceptedOffset, plan)
     assert.equal(plan.error, 0)
-    const length = log.reader.copy(plan, log.writtenOffset, target, 0, target.length)
+    const length = log.reader.copy(plan, log.acceptedOffset, target, 0, target.length)
     if (length === 0) break
     for (const { key, value } of decodeBatches(target, 0, length)) {
       if (String(key) === wanted) values.push(value === null ? null : String(value))

@@ -234,13 +234,13 @@ export class ReplicaWrites {
   #releaseWritten(): void {
     if (this.#written.size === 0) return
     const { log, leader, successors } = this.#replica
-    this.#written.release(successors.limit(log.writtenOffset, leader, this.#replica))
+    this.#written.release(successors.limit(log.acceptedOffset, leader, this.#replica))
     if (this.#written.size > 0) this.#parts.onWaiting()
   }
 
   /** Asks the controller, once per epoch, to move leadership to a replica that may have space. */
   #onFull(): void {
-    this.#parts.warnings.logShortage(this.#replica.log.upkeep.shortage)
+    this.#parts.warnings.logShortage(this.#replica.log.work.shortage)
     if (this.#replica.leader === undefined || this.#replica.isr.length < 2) return
     if (this.#fullInEpoch === this.#replica.leaderEpoch) return
     this.#fullInEpoch = this.#replica.leaderEpoch

@@ -263,7 +263,7 @@ describe('an aged log', function () {
     await bench.restart()
     const { log, clock, disk } = bench
     disk.flip(`${FIRST}.txnindex`, 20)
-    log.upkeep.noteHighWatermark(100)
+    log.retention.noteHighWatermark(100)
     const cleaner = new Cleaner({ clock, checkpoint })
     assert.equal((await bench.run(cleaner.clean(log, clock.nowMs()))).isComplete, false)
     await bench.scheduler.runFor(5000)
@@ -298,7 +298,7 @@ describe('an aged log', function () {
     const bench = await Bench.of({ ...SMALL, batches: 12_000, producers: 1, segmentBytes: 200_000 })
     await bench.restart()
     const { log, clock } = bench
-    log.upkeep.noteHighWatermark(12_000)
+    log.retention.noteHighWatermark(12_000)
     let droppedRecords = -1
     void new Cleaner({ clock, checkpoint }).clean(log, clock.nowMs()).then((result) => {
       droppedRecords = result.droppedRecords
@@ -309,7 +309,7 @@ describe('an aged log', function () {
       if (isKept) assert.equal(log.abortedRanges(offset - 1, offset).length, 1)
       await bench.scheduler.runFor(0.05)
     }
-    assert.equal(droppedRecords, Math.ceil(log.upkeep.activeBaseOffset / 2))
+    assert.equal(droppedRecords, Math.ceil(log.reader.activeBaseOffset / 2))
   })
 
   for (const [idleMs, kept] of [

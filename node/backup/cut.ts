@@ -2,7 +2,7 @@
  * One node's part in a backup. The controller takes all nodes through each step before the next:
  *
  * 1. `holdCommits` delays new commits, and waits for the markers of those that are decided. It also
- *    notes the start of each partition that this node leads, and holds its records from there on.
+ *    notes the start of each partition that this node leads, and pins its records from there on.
  * 2. `savePositions` notes the positions of the groups that this node coordinates.
  * 3. `saveEnds` notes the high watermark of each of those partitions.
  * 4. `copy` lets commits continue, uploads the records up to those ends, and stores a report.
@@ -23,7 +23,7 @@ import { TRANSACTIONS_TOPIC } from '../../kafka/coordinator/transaction/records.
 import type { Unavailable } from '../../kafka/unavailable.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { allOf, Slots } from '../../storage/log/concurrency.ts'
-import type { CopyHold } from '../../storage/log/partition-log.ts'
+import type { BackupPin } from '../../storage/log/partition-log.ts'
 import { canExtend, copyPartition } from '../../storage/tier/backup/copy.ts'
 import type { StoredRange } from '../../storage/tier/format.ts'
 import { uploadAgain } from '../../storage/tier/repair.ts'
@@ -77,7 +77,7 @@ interface Start {
   readonly tiering: Tiering
   readonly earliestOffset: number
   readonly tierAtCut: StoredRange | undefined
-  readonly hold: CopyHold
+  readonly pin: BackupPin
 }
 
 interface End extends Start {
@@ -126,7 +126,7 @@ export class Cut {
     const led = tier.rejectsClients ? undefined : this.#deps.tier.ledOf(partition)
     if (led === undefined) return
     const tierAtCut = tier.pointer?.range.manifest ? tier.pointer.range : undefined
-    const hold = log.upkeep.holdForCopy(Math.max(log.logStartOffset, tierAtCut?.endOffset ?? 0))
+    const pin = log.retention.pinForBackup(Math.max(log.logStartOffset, tierAtCut?.endOffset ?? 0))
     const key = partitionKey(topicId, index)
     this.#starts.push({
       key,
@@ -135,7 +135,7 @@ export class Cut {
       tiering: led.tiering,
       earliestOffset,
       tierAtCut,
-      hold,
+      pin,
     })
   }
 
@@ -143,7 +143,7 @@ export class Cut {
     this.#phase = 'closed'
     this.#timer.cancel()
     this.#releaseCommits()
-    for (const { hold } of this.#starts.splice(0)) hold.release()
+    for (const { pin } of this.#starts.splice(0)) pin.release()
   }
 
   async drainCommits(): Promise<void> {
@@ -300,7 +300,7 @@ export class Cut {
     } catch (error) {
       throw failed(`Cannot copy partition ${name}: ${failureOf(error).message}`)
     } finally {
-      end.hold.release()
+      end.pin.release()
     }
   }
 }

@@ -94,7 +94,7 @@ export class PartitionCoordinatorLog implements CoordinatorLog, AckWaiter {
 
   read(offset: number, limitBytes: number): Promise<Buffer> {
     const { log } = this.#partition
-    return readBatches(log, offset, limitBytes, log.writtenOffset)
+    return readBatches(log, offset, limitBytes, log.acceptedOffset)
   }
 
   deleteBefore(offset: number): void {
@@ -112,9 +112,9 @@ export class PartitionCoordinatorLog implements CoordinatorLog, AckWaiter {
 
 /** See `CoordinatorLog.isEmptyFrom`. */
 export function isEmptyFrom(log: PartitionLog, offset: number): boolean {
-  if (log.writtenOffset < log.logEndOffset) return false
+  if (log.acceptedOffset < log.logEndOffset) return false
   const plan = new ReadPlan()
-  log.reader.locate(offset, log.writtenOffset, plan)
+  log.reader.locate(offset, log.acceptedOffset, plan)
   return plan.error === 0 && plan.segment === undefined
 }
 

@@ -76,7 +76,7 @@ describe('node/coordination/coordinator-tables', () => {
       log: {
         logStartOffset: 0,
         logEndOffset: 1,
-        read: (offset, limitBytes) => readBatches(log, offset, limitBytes, log.writtenOffset),
+        read: (offset, limitBytes) => readBatches(log, offset, limitBytes, log.acceptedOffset),
         isEmptyFrom: (offset) => isEmptyFrom(log, offset),
       },
       clock,

@@ -95,7 +95,7 @@ export class ReplicaTableLog implements TableLog {
   bytesFrom(offset: number): number {
     if (this.#log.isClosed) return 0
     const plan = new ReadPlan()
-    this.#log.reader.locate(offset, this.#log.writtenOffset, plan)
+    this.#log.reader.locate(offset, this.#log.acceptedOffset, plan)
     return plan.availableBytes
   }
 

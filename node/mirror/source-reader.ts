@@ -257,10 +257,10 @@ export class SourceReader implements Subscriber {
     const { log } = term
     const offset = log.logEndOffset - 1
     if (lastOffsetAt(theirs, 0) !== offset) throw differs(offset)
-    if (log.writtenOffset <= offset) await term.committed(offset + 1)
+    if (log.acceptedOffset <= offset) await term.committed(offset + 1)
     checkCurrent(term)
     const plan = new ReadPlan()
-    log.reader.locate(offset, log.writtenOffset, plan)
+    log.reader.locate(offset, log.acceptedOffset, plan)
     const ours = Buffer.allocUnsafe(plan.firstBatchBytes)
     const isFound = plan.error === 0 && ours.length > 0
     if (!isFound || !(await log.reader.copyAsync(plan, offset + 1, ours, 0, ours.length))) {

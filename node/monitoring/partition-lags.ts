@@ -120,7 +120,7 @@ async function readNext(
     log.reader.locate(fromOffset, endOffset, plan)
     if (plan.error !== NONE) return 0
     if (plan.firstBatchBytes === 0) {
-      unread.skipTo(Math.min(endOffset, log.writtenOffset))
+      unread.skipTo(Math.min(endOffset, log.acceptedOffset))
       return 0
     }
     const buffer = Buffer.allocUnsafe(Math.max(plan.firstBatchBytes, SCAN_READ_BYTES))

@@ -323,7 +323,7 @@ export class DisownedLogs {
     const log = this.keptLog(topicId, partition)
     const isWanted = () => this.#isCurrent(kept) && !isClosed()
     const copy = hasPrefix
-      ? await log?.upkeep.copyToQuarantine(endOffset, isWanted).catch(ignoreStorageError)
+      ? await log?.work.copyToQuarantine(endOffset, isWanted).catch(ignoreStorageError)
       : undefined
     if (!isWanted()) return
     this.#kept.delete(keyOf(topicId, partition))

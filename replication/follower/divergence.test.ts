@@ -158,7 +158,7 @@ describe('replication of divergent logs', () => {
     assert.equal(follower.watermark.sure, 0, 'nothing may be compacted')
     cluster.controller.fence(0) // node 1 leads
     await cluster.world.runUntil(() => {
-      const isShort = follower.log.writtenOffset < 6
+      const isShort = follower.log.acceptedOffset < 6
       if (isShort) assert.notEqual(follower.reads.checkReader(-1, true), 0)
       return !isShort
     }, 5000)

@@ -55,8 +55,7 @@ export class FollowerRole {
     try {
       this.#replica.log.appendAsFollower(source, start, end, history)
     } finally {
-      if (this.#replica.log.isFailed)
-        this.#replica.onStorageFailed(this.#replica.log.upkeep.failure)
+      if (this.#replica.log.isFailed) this.#replica.onStorageFailed(this.#replica.log.work.failure)
       if (this.#replica.log.logEndOffset > before) this.#replica.wake()
     }
   }
@@ -76,7 +75,7 @@ export class FollowerRole {
 
   /** The leader's high watermark is past this log's end, so this replica is not in sync. */
   get isBehind(): boolean {
-    return this.#link !== undefined && this.#replica.log.writtenOffset < this.#leaderWatermark
+    return this.#link !== undefined && this.#replica.log.acceptedOffset < this.#leaderWatermark
   }
 
   /** Advances the high watermark, and returns true if consumers may read more. */
@@ -84,7 +83,7 @@ export class FollowerRole {
     const { state, log, watermark } = this.#replica
     // A truncation is about to remove records.
     if (state === 'truncating') return false
-    return watermark.raise(Math.min(this.#leaderWatermark, log.writtenOffset))
+    return watermark.raise(Math.min(this.#leaderWatermark, log.acceptedOffset))
   }
 
   /** Reports any progress to the leader. Called at the end of a turn. */

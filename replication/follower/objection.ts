@@ -109,7 +109,7 @@ export class Objection {
     const isIncomplete = isAtHole || this.#readFailures >= READ_FAILURES_MAX
     try {
       const isWanted = () => this.#stillFollows(leaderEpoch)
-      const copy = await log.upkeep.copyToQuarantine(from, isWanted, isIncomplete)
+      const copy = await log.work.copyToQuarantine(from, isWanted, isIncomplete)
       if (copy === undefined) return false
       this.#readFailures = 0
       log.integrity.settle('quarantine-blocked')

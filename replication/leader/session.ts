@@ -276,11 +276,11 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
         })
         this.#subscriptions.set(subscribe.handle, subscription)
         this.#sendTombstones(subscription)
-        const { producers, writtenOffset, mayHaveGaps } = partition!.log
+        const { producers, acceptedOffset, mayHaveGaps } = partition!.log
         // The follower may have derived its earlier epochs from a compacted log.
         this.#sendEpochs(subscription, mayHaveGaps ? 0 : subscribe.fetchOffset)
-        if (this.#revision >= 1 && subscribe.fetchOffset < writtenOffset) {
-          this.#writer.producers(subscribe.handle, producers.liveFrom(writtenOffset))
+        if (this.#revision >= 1 && subscribe.fetchOffset < acceptedOffset) {
+          this.#writer.producers(subscribe.handle, producers.liveFrom(acceptedOffset))
         }
         partition!.leader!.attach(admission.remote, subscription, subscribe, this.#brokerEpoch)
         subscription.onWritten()
@@ -539,14 +539,14 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   /** The number of bytes that can be sent from the in-memory tail. */
   #tailBytes({ partition, nextOffset }: Subscription, limitBytes: number): number {
     const { log } = partition
-    if (nextOffset < log.logStartOffset || nextOffset >= log.writtenOffset) return 0
-    return log.recent.bytesFrom(nextOffset, log.writtenOffset, limitBytes)
+    if (nextOffset < log.logStartOffset || nextOffset >= log.acceptedOffset) return 0
+    return log.recent.bytesFrom(nextOffset, log.acceptedOffset, limitBytes)
   }
 
   /** Returns false if there is nothing to send, or the records cannot be read. */
   #locate(subscription: Subscription): boolean {
     const { partition, plan, nextOffset } = subscription
-    const upTo = partition.log.writtenOffset
+    const upTo = partition.log.acceptedOffset
     if (nextOffset >= upTo) return false
     const { log } = partition
     this.#sendTombstones(subscription)
@@ -610,7 +610,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
       if (copied === 0)
         copied = partition.log.reader.copy(
           plan,
-          partition.log.writtenOffset,
+          partition.log.acceptedOffset,
           message,
           start,
           wantedBytes,
@@ -701,7 +701,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     )
     const message = this.#buffers.take(HEADER_BYTES + DATA_HEADER_BYTES + wantedBytes)
     const start = HEADER_BYTES + DATA_HEADER_BYTES
-    const upTo = partition.log.writtenOffset
+    const upTo = partition.log.acceptedOffset
     partition.log.reader.copyAsync(plan, upTo, message, start, wantedBytes).then(
       (copied) => this.#onRead(subscription, message, copied),
       (error: unknown) => {

@@ -84,7 +84,7 @@ export class Subscription implements Feed {
 
   onWritten(): void {
     if (this.isReading) return
-    if (this.nextOffset < this.partition.log.writtenOffset) this.#stream.queue(this)
+    if (this.nextOffset < this.partition.log.acceptedOffset) this.#stream.queue(this)
   }
 
   onWatermark(): void {

@@ -26,7 +26,7 @@ export async function copyRange(
   if (log.isClosed || log.isEndChanging) return noCopy('UNAVAILABLE')
   if (fromOffset < log.logStartOffset) return noCopy('DELETED', log.logStartOffset)
   if (fromOffset >= log.logEndOffset) return salvagedCopy(log, fromOffset, toOffset)
-  const upTo = Math.min(toOffset, log.writtenOffset)
+  const upTo = Math.min(toOffset, log.acceptedOffset)
   if (fromOffset >= upTo) return noCopy('ABSENT')
   const plan = new ReadPlan()
   plan.isFromDevice = isFromDevice

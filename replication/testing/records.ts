@@ -48,7 +48,7 @@ export function send(
 /** The values in [start, upTo), keyed by offset. */
 export function readAll(
   partition: Partition,
-  upTo = partition.log.writtenOffset,
+  upTo = partition.log.acceptedOffset,
 ): Map<number, string> {
   const values = new Map<number, string>()
   const plan = new ReadPlan()

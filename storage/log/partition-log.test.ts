@@ -88,7 +88,7 @@ class Bench {
   async checkpoint(): Promise<void> {
     await this.log.upkeep.checkpoint()
     this.recoveryPoint = this.log.upkeep.recoveryPoint
-    this.log.upkeep.recoveryPointSaved(this.recoveryPoint)
+    this.log.offsets.recoveryPointSaved(this.recoveryPoint)
   }
 
   /** Reads the log from an offset on. */
@@ -96,7 +96,7 @@ class Bench {
     const plan = new ReadPlan()
     const target = Buffer.alloc(1_000_000)
     const found: { offset: number; value: string }[] = []
-    for (let at = fromOffset; at < this.log.writtenOffset; at = plan.nextOffset) {
+    for (let at = fromOffset; at < this.log.acceptedOffset; at = plan.nextOffset) {
       this.log.reader.locate(at, EVERYTHING, plan)
       assert.equal(plan.error, 0)
       const length = this.log.reader.copy(plan, EVERYTHING, target, 0, target.length)
@@ -111,7 +111,7 @@ class Bench {
   compare(): void {
     const from = this.values.length === 0 ? 0 : this.random.below(this.values.length)
     const expected = this.values
-      .slice(from, this.log.writtenOffset)
+      .slice(from, this.log.acceptedOffset)
       .map((value, at) => ({ offset: from + at, value }))
     assert.deepEqual(this.read(from), expected)
     if (expected.length > 0) this.#readPromised(from)
@@ -123,7 +123,7 @@ class Bench {
   #readPromised(from: number): void {
     const { log, random } = this
     const plan = new ReadPlan()
-    const upTo = random.between(from + 1, log.writtenOffset)
+    const upTo = random.between(from + 1, log.acceptedOffset)
     log.reader.locate(from, upTo, plan)
     const bytes = log.reader.wholeBytes(plan, upTo, random.below(4000))
     if (bytes <= 0) return
@@ -156,9 +156,9 @@ async function step(bench: Bench): Promise<void> {
     log.write()
     bench.compare()
   } else if (choice < 93) {
-    const { writtenOffset } = log
+    const { acceptedOffset } = log
     bench.disk.killProcess()
-    await bench.reopen(writtenOffset)
+    await bench.reopen(acceptedOffset)
   } else if (choice < 97) {
     const { syncedOffset } = log
     bench.disk.powerLoss()
@@ -249,7 +249,7 @@ describe('storage/log/partition-log', () => {
     await new Promise((resolve) => setImmediate(resolve))
     assert.equal(bench.append(2), 0)
     bench.log.write()
-    assert.equal(bench.log.writtenOffset, 5)
+    assert.equal(bench.log.acceptedOffset, 5)
     bench.compare()
   })
 

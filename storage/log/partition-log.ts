@@ -35,7 +35,7 @@ export { ReadPlan } from './read/reader.ts'
 export type { FoundOffset } from './read/time-search.ts'
 export type { CorruptRange } from './segment/corrupt-ranges.ts'
 export type { EpochEnd, EpochStart } from './state/leader-epochs.ts'
-export type { CopyHold, LogDeps, LogOptions } from './state/log-state.ts'
+export type { BackupPin, LogDeps, LogOptions } from './state/log-state.ts'
 export { type AppendContext, AppendOutcome } from './write/append-outcome.ts'
 export type { LeaderHistory } from './write/appender.ts'
 export type { SyncListener } from './write/log-work.ts'
@@ -54,22 +54,18 @@ export type LogUpkeep = Pick<
   | 'logStartSaved'
   | 'isDirectoryDurable'
   | 'hasUnsavedEpochs'
-  | 'segmentFiles'
   | 'copyToQuarantine'
   | 'failure'
   | 'shortage'
-  | 'retries'
   | 'settled'
   | 'checkFiles'
   | 'roll'
   | 'followTier'
   | 'watch'
-  | 'storeHeld'
+  | 'storeDeferred'
   | 'expiredOffset'
-  | 'activeBaseOffset'
-  | 'holdForCopy'
+  | 'pinForBackup'
   | 'retainedSinceMs'
-  | 'acceptGaps'
 >
 
 export class PartitionLog implements CleanableLog {
@@ -91,6 +87,11 @@ export class PartitionLog implements CleanableLog {
   readonly tombstones: Pick<Tombstones, 'from' | 'adopt'>
   readonly integrity: Integrity
   readonly upkeep: LogUpkeep
+  readonly work: Pick<LogWork, 'failure' | 'shortage' | 'settled' | 'copyToQuarantine'>
+  readonly writer: Pick<LogWork, 'watch' | 'storeDeferred'>
+  readonly offsets: Pick<LogWork, 'recoveryPointSaved' | 'logStartSaved'>
+  readonly retention: LogUpkeep
+  readonly retries: LogState['retries']
   readonly recent: RecentReader
   readonly #state: LogState
   readonly #reader: LogReader
@@ -106,6 +107,8 @@ export class PartitionLog implements CleanableLog {
     this.tombstones = state.tombstones
     this.integrity = state.integrity
     this.upkeep = this.#work = new LogWork(state, this)
+    this.work = this.writer = this.offsets = this.retention = this.#work
+    this.retries = state.retries
     this.recent = this.#work.recent
   }
 
@@ -138,14 +141,14 @@ export class PartitionLog implements CleanableLog {
     return this.#state.logStartOffset
   }
 
-  /** The next offset to assign. It may be ahead of `writtenOffset`. */
+  /** The next offset to assign. It may be ahead of `acceptedOffset`. */
   get logEndOffset(): number {
     return this.#state.logEndOffset
   }
 
   /** All records below this offset can be read. See `write`. */
-  get writtenOffset(): number {
-    return this.#state.writtenOffset
+  get acceptedOffset(): number {
+    return this.#state.acceptedOffset
   }
 
   /** All records below this offset have been fsynced and survive a power loss. */
@@ -156,7 +159,7 @@ export class PartitionLog implements CleanableLog {
   /** Bytes written to the active segment but not fsynced yet. */
   get unsyncedBytes(): number {
     const { active } = this.#state
-    return active.writtenBytes - active.syncedBytes
+    return active.acceptedBytes - active.syncedBytes
   }
 
   /** A truncation or repair is in progress, so the log's checkpoints must not advance. */
@@ -202,6 +205,11 @@ export class PartitionLog implements CleanableLog {
   /** Whether the log is or was compacted, which makes offset gaps legitimate. */
   get mayHaveGaps(): boolean {
     return this.#state.mayHaveGaps
+  }
+
+  /** Declares that the records were compacted before they were copied into this log. */
+  acceptGaps(): void {
+    this.#state.wasCompacted = true
   }
 
   /**
@@ -254,12 +262,12 @@ export class PartitionLog implements CleanableLog {
   }
 
   /**
-   * Advances `writtenOffset` past the gathered batches, or removes them from the log and throws
-   * StorageError. Without `mayHold`, all records are then in the page cache, and survive a killed
+   * Advances `acceptedOffset` past the gathered batches, or removes them from the log and throws
+   * StorageError. Without `mayDefer`, all records are then in the page cache, and survive a killed
    * process. With it, they may stay in memory, and are safe only below `syncedOffset`.
    */
-  write(mayHold = false): void {
-    this.#work.write(mayHold)
+  write(mayDefer = false): void {
+    this.#work.write(mayDefer)
   }
 
   /**

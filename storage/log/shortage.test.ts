@@ -175,7 +175,7 @@ describe('storage/log/shortage', () => {
       await bench.wait(14_000)
       const shortage = bench.runOut('EMFILE', skipped)
       await bench.wait(10_000)
-      assert.equal(bench.log.upkeep.failure, undefined)
+      assert.equal(bench.log.work.failure, undefined)
       if (shortage.hasBegun) continue
       assert.ok(bench.log.compactions > 0)
       return

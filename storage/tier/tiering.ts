@@ -123,7 +123,7 @@ export class Tiering {
     let localOffset = 0
     // If the local log has every record, its segments show what has expired.
     if (range.manifest === '' || log.logStartOffset <= earliestOffset) {
-      const expired = nowMs === undefined ? 0 : log.upkeep.expiredOffset(nowMs, 'total')
+      const expired = nowMs === undefined ? 0 : log.retention.expiredOffset(nowMs, 'total')
       const released = Math.min(expired, heldOffset)
       localOffset = Math.min(Math.max(released, log.logStartOffset), this.term.highWatermark())
     }
@@ -146,7 +146,7 @@ export class Tiering {
     const totalBytes = range.sizeBytes + (isLimited ? localBytesFrom(log, range.endOffset) : 0)
     return ({ sizeBytes, maxTimestampMs }, goneBytes = 0) => {
       if (nowMs === undefined) return false
-      const ageMs = nowMs - Math.max(maxTimestampMs, log.upkeep.retainedSinceMs)
+      const ageMs = nowMs - Math.max(maxTimestampMs, log.retention.retainedSinceMs)
       return isExpired(log.config, ageMs, totalBytes - goneBytes - sizeBytes) !== undefined
     }
   }
@@ -190,8 +190,8 @@ export class Tiering {
     }
     // Kafka copies a segment once it is closed, and local retention may be waiting for the copy.
     const nowMs = expiryTimeMs()
-    const expired = nowMs === undefined ? 0 : log.upkeep.expiredOffset(nowMs, 'local')
-    return Math.max(expired, log.upkeep.activeBaseOffset) > endOffset
+    const expired = nowMs === undefined ? 0 : log.retention.expiredOffset(nowMs, 'local')
+    return Math.max(expired, log.reader.activeBaseOffset) > endOffset
   }
 
   /**

@@ -68,7 +68,7 @@ export function localBytesFrom(log: PartitionLog, offset: number): number {
 export function storedBytesFrom(log: PartitionLog, offset: number): number {
   const plan = new ReadPlan()
   plan.includesDeleted = true
-  log.reader.locate(offset, log.writtenOffset, plan)
+  log.reader.locate(offset, log.acceptedOffset, plan)
   return plan.availableBytes
 }
 

@@ -3,7 +3,7 @@ import { always, type Bug, never, omit, replaceWith, rewrite, value } from '../m
 import { BACKUP, CORRUPTION, DISKS, FAILOVER, POWER, TIER, TOMBSTONES } from './detectors.ts'
 
 const JOURNAL = 'storage/log/journal/journal.test.js'
-const HELD = 'storage/log/write/recent-batches.test.js'
+const DEFERRED = 'storage/log/write/recent-batches.test.js'
 
 export const STORAGE_BUGS: readonly Bug[] = [
   {
@@ -14,7 +14,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
     test: 'chaos-tests/sim/scenarios/store-ownership.test.js',
   },
   {
-    id: 'copy-without-hold',
+    id: 'copy-without-pin',
     name: 'segments are deleted before a backup has copied them',
     file: 'storage/log/write/housekeeping.js',
     mutation: value('[]'),
@@ -207,39 +207,39 @@ export const STORAGE_BUGS: readonly Bug[] = [
     faults: POWER,
   },
   {
-    id: 'overwrite-held-records',
+    id: 'overwrite-deferred-records',
     name: 'the ring buffer overwrites records that their segment lacks',
     file: 'storage/log/files/recent-memory.js',
     mutation: value('undefined'),
-    test: HELD,
+    test: DEFERRED,
   },
   {
-    id: 'fsync-without-held-records',
-    name: 'a segment is fsynced without the records that are held in memory',
+    id: 'fsync-without-deferred-records',
+    name: 'a segment is fsynced without the deferred records',
     file: 'storage/log/files/shared-resources.js',
     mutation: omit,
-    test: HELD,
+    test: DEFERRED,
   },
   {
-    id: 'hold-on-a-filling-disk',
-    name: 'records are held although the disk is nearly full',
-    file: 'storage/log/journal/held-logs.js',
+    id: 'defer-on-a-filling-disk',
+    name: 'records are deferred although the disk is nearly full',
+    file: 'storage/log/journal/deferred-writes.js',
     mutation: rewrite('@ === true ?', 'true ?'),
-    test: HELD,
+    test: DEFERRED,
   },
   {
     id: 'strand-unreplayed-records',
     name: 'a log stays offline if the disk is too full to replay its records',
     file: 'storage/log/journal/journal.js',
     mutation: always,
-    test: HELD,
+    test: DEFERRED,
   },
   {
-    id: 'strand-held-records',
-    name: 'the journal keeps its space although held records need it',
+    id: 'strand-deferred-records',
+    name: 'the journal keeps its space although deferred records need it',
     file: 'storage/log/journal/journal.js',
     mutation: always,
-    test: HELD,
+    test: DEFERRED,
   },
   {
     id: 'skip-checkpoint-fsync',

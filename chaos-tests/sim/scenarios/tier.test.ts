@@ -206,7 +206,7 @@ describe('chaos-tests/sim/scenarios/tier', () => {
       await tiered.untilOnlyTiered()
       await tiered.expectReadable(near)
       // Each replica applies retention by itself, so the leader may keep records for longer.
-      tiered.replica!.log.upkeep.followTier(() => 0)
+      tiered.replica!.log.retention.followTier(() => 0)
       await tiered.write(5)
       await all.until('the follower is empty', () => follower.logStartOffset === 10)
       assert.equal(tiered.replica!.logStartOffset, 5)

@@ -197,7 +197,7 @@ export class RaftLog implements RaftStorage {
   /** Makes operations that wait for disk space or file descriptors reject. */
   stopRetries(): void {
     this.retries.stop()
-    this.log.upkeep.retries.stop()
+    this.log.retries.stop()
   }
 
   async close(): Promise<void> {
@@ -284,7 +284,7 @@ export class RaftLog implements RaftStorage {
     }
     const last = entries.at(-1)
     assert(
-      last !== undefined && log.writtenOffset === last.baseOffset + last.count,
+      last !== undefined && log.acceptedOffset === last.baseOffset + last.count,
       'all data was written',
     )
   }
@@ -295,7 +295,7 @@ export class RaftLog implements RaftStorage {
     } catch (error) {
       if (!(error instanceof StorageError) || this.log.isFailed) throw error
     }
-    assert(this.log.writtenOffset === this.log.logEndOffset, 'no entry remains buffered')
+    assert(this.log.acceptedOffset === this.log.logEndOffset, 'no entry remains buffered')
   }
 
   /**

@@ -198,7 +198,7 @@ export class TableModel {
       log: {
         logStartOffset: log.logStartOffset,
         logEndOffset: log.logEndOffset,
-        read: (offset, limitBytes) => readBatches(log, offset, limitBytes, log.writtenOffset),
+        read: (offset, limitBytes) => readBatches(log, offset, limitBytes, log.acceptedOffset),
         isEmptyFrom: (offset) => isEmptyFrom(log, offset),
         ...(table && { table }),
       },

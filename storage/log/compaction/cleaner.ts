@@ -145,7 +145,7 @@ const GROUP_SEGMENTS_MAX = 64
  * Maximum extra time that a tombstone is kept for an offline replica. A replica that returns later
  * must replicate the log from the start (see tombstones.ts).
  */
-const HELD_MS_MAX = 30 * 86_400_000
+const REPLICA_WAIT_MS_MAX = 30 * 86_400_000
 
 export interface CleanerOptions {
   readonly clock: Clock
@@ -365,7 +365,7 @@ class Pass implements AbortedSource {
       endOffset: end,
       nowMs,
       // Mutation test: drop-tombstones-early
-      deletionsNowMs: this.#dropsTombstones ? nowMs : nowMs - HELD_MS_MAX,
+      deletionsNowMs: this.#dropsTombstones ? nowMs : nowMs - REPLICA_WAIT_MS_MAX,
       deleteRetentionMs: this.#log.config.deleteRetentionMs,
       tally: this.#tally,
     })
@@ -427,23 +427,23 @@ class Pass implements AbortedSource {
    */
   async #eachBatch(segment: CleanableSegment, visit: VisitBatch): Promise<void> {
     let filePosition = 0
-    let held = 0
+    let filled = 0
     this.#nextOffset = segment.baseOffset
-    while (filePosition + held < segment.sizeBytes) {
+    while (filePosition + filled < segment.sizeBytes) {
       if (this.#isStopped()) throw new LogChanged()
       this.checkLog()
-      const room = Math.min(this.#buffer.length - held, segment.sizeBytes - filePosition - held)
-      const read = await segment.readAsync(this.#buffer, held, room, filePosition + held)
+      const room = Math.min(this.#buffer.length - filled, segment.sizeBytes - filePosition - filled)
+      const read = await segment.readAsync(this.#buffer, filled, room, filePosition + filled)
       if (read === 0) throw this.#corruption(segment, 'its file has become shorter')
       this.#tally.readBytes += read
-      held += read
-      const used = await this.#visitHeld(segment, { filePosition, held }, visit)
+      filled += read
+      const used = await this.#visitBuffer(segment, { filePosition, filled }, visit)
       if (used < 0) return
-      this.#keepRest(used, held)
+      this.#keepRest(used, filled)
       filePosition += used
-      held -= used
+      filled -= used
     }
-    if (held > 0) throw this.#corruption(segment, 'its last batch is truncated')
+    if (filled > 0) throw this.#corruption(segment, 'its last batch is truncated')
   }
 
   /** Reports corruption, unless the segment was truncated or removed during the read. */
@@ -455,18 +455,18 @@ class Pass implements AbortedSource {
   }
 
   /**
-   * Visits the whole batches in buffer[0, held), which was read at `filePosition`. Returns their
+   * Visits the whole batches in buffer[0, filled), which was read at `filePosition`. Returns their
    * total size, or -1 if `visit` returned false.
    */
-  async #visitHeld(
+  async #visitBuffer(
     segment: CleanableSegment,
-    { filePosition, held }: { filePosition: number; held: number },
+    { filePosition, filled }: { filePosition: number; filled: number },
     visit: VisitBatch,
   ): Promise<number> {
     let at = 0
     try {
       for (;;) {
-        const size = verifyBatch(this.#buffer, at, held)
+        const size = verifyBatch(this.#buffer, at, filled)
         if (size === 0) return at
         if (this.#slices.isOver()) await this.#slices.rest()
         // Mutation test: compact-misplaced-batch
@@ -492,15 +492,15 @@ class Pass implements AbortedSource {
     return this.#log.cuts === this.#cuts && this.#log.compaction.closedSegments().includes(segment)
   }
 
-  /** Moves the partial batch in buffer[at, held) to the front, growing the buffer if needed. */
-  #keepRest(at: number, held: number): void {
-    const size = held - at >= LOG_OVERHEAD_BYTES ? batchSizeAt(this.#buffer, at) : RECORDS_AT
+  /** Moves the partial batch in buffer[at, filled) to the front, growing the buffer if needed. */
+  #keepRest(at: number, filled: number): void {
+    const size = filled - at >= LOG_OVERHEAD_BYTES ? batchSizeAt(this.#buffer, at) : RECORDS_AT
     if (size <= this.#buffer.length) {
-      this.#buffer.copyWithin(0, at, held)
+      this.#buffer.copyWithin(0, at, filled)
       return
     }
     const larger = Buffer.allocUnsafe(size)
-    this.#buffer.copy(larger, 0, at, held)
+    this.#buffer.copy(larger, 0, at, filled)
     this.#buffer = larger
   }
 }

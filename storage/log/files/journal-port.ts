@@ -6,8 +6,8 @@ export interface JournaledLog {
   readonly name: string
   /** Waits for the log's entries in flight, then fsyncs the segments that rely on the journal. */
   syncJournaled(): Promise<void>
-  /** Writes the records that the log holds in memory to their segment. Throws StorageError. */
-  storeHeld(): void
+  /** Writes the log's deferred records to their segment. Throws StorageError. */
+  storeDeferred(): void
 }
 
 /** New bytes of a segment. A log reuses this object, and has at most one entry in flight. */
@@ -31,12 +31,12 @@ export interface JournalPort {
   append(log: JournaledLog, entry: PendingEntry): boolean
   /**
    * Asks whether the log may defer the write of `bytes` more to its segment. If so, the journal
-   * keeps disk space for them until `endHold`, and calls `storeHeld` if the log does not write
-   * them.
+   * keeps disk space for them until `endDeferral`, and calls `storeDeferred` if the log does not
+   * write them.
    */
-  hold(log: JournaledLog, bytes: number): boolean
-  endHold(log: JournaledLog): void
-  /** Gives up the disk space that is kept for held records, and has them written. */
+  defer(log: JournaledLog, bytes: number): boolean
+  endDeferral(log: JournaledLog): void
+  /** Gives up the disk space that is kept for deferred records, and has them written. */
   onFull(): void
   /**
    * Makes recovery skip a log's entries. The log must have fsynced its segments, unless it is being

@@ -51,7 +51,7 @@ export class RecentMemory {
     if (!isCrowded && overwrittenTo <= this.#oldestAt) return undefined
     const oldest: RingUser | undefined = this.#queue.values().next().value
     this.#oldestAt = oldest?.queuedAt ?? this.#head
-    // Mutation test: overwrite-held-records
+    // Mutation test: overwrite-deferred-records
     return isCrowded || overwrittenTo > this.#oldestAt ? oldest : undefined
   }
 

@@ -32,7 +32,7 @@ export const WRITE_BYTES_MAX = 262_144
 const RECENT_BYTES = 1_048_576
 
 /** The end of a file whose write has been deferred. See `RecentBatches`. */
-export interface HeldBytes {
+export interface DeferredBytes {
   /** The file has the bytes below this position. */
   readonly storedBytes: number
   copyBytes(target: Uint8Array, start: number, length: number, position: number): number
@@ -56,7 +56,7 @@ export class LogFile {
   pins = 0
   isClosing = false
   open: DiskFile | undefined = undefined
-  held: HeldBytes | undefined = undefined
+  deferred: DeferredBytes | undefined = undefined
   readonly #cache: FileCache
   readonly #owner: FileOwner
 
@@ -70,14 +70,14 @@ export class LogFile {
     return this.#owner.path
   }
 
-  /** Returns the open file, after writing any held bytes to it. Throws StorageError. */
+  /** Returns the open file, after writing any deferred bytes to it. Throws StorageError. */
   use(): DiskFile {
-    // Mutation test: fsync-without-held-records
-    this.held?.store()
+    // Mutation test: fsync-without-deferred-records
+    this.deferred?.store()
     return this.opened()
   }
 
-  /** Returns the open file, which may lack held bytes. Throws StorageError. */
+  /** Returns the open file, which may lack deferred bytes. Throws StorageError. */
   opened(): DiskFile {
     this.isRecent = true
     return this.open ?? this.#cache.openFile(this)
@@ -96,23 +96,23 @@ export class LogFile {
     if (this.pins === 0 && this.isClosing) this.close()
   }
 
-  /** Like `DiskFile.read`, but see `onUnreadable` and `held`. */
+  /** Like `DiskFile.read`, but see `onUnreadable` and `deferred`. */
   read(target: Uint8Array, start: number, length: number, position: number): number {
     const stored = this.#storedPart(length, position)
     const count = stored === 0 ? 0 : this.#read(target, start, stored, position)
-    return count < stored ? count : count + this.#copyHeld(target, start, length, position)
+    return count < stored ? count : count + this.#copyDeferred(target, start, length, position)
   }
 
-  /** Returns how many bytes of the range are not held. */
+  /** Returns how many bytes of the range are not deferred. */
   #storedPart(length: number, position: number): number {
-    if (this.held === undefined) return length
-    return Math.max(0, Math.min(length, this.held.storedBytes - position))
+    if (this.deferred === undefined) return length
+    return Math.max(0, Math.min(length, this.deferred.storedBytes - position))
   }
 
-  #copyHeld(target: Uint8Array, start: number, length: number, position: number): number {
+  #copyDeferred(target: Uint8Array, start: number, length: number, position: number): number {
     const stored = this.#storedPart(length, position)
     if (stored === length) return 0
-    return this.held!.copyBytes(target, start + stored, length - stored, position + stored)
+    return this.deferred!.copyBytes(target, start + stored, length - stored, position + stored)
   }
 
   #read(target: Uint8Array, start: number, length: number, position: number): number {
@@ -126,7 +126,7 @@ export class LogFile {
     }
   }
 
-  /** Like `DiskFile.readAsync`, but see `onUnreadable` and `held`. */
+  /** Like `DiskFile.readAsync`, but see `onUnreadable` and `deferred`. */
   async readAsync(
     target: Uint8Array,
     start: number,
@@ -134,9 +134,9 @@ export class LogFile {
     position: number,
   ): Promise<number> {
     const stored = this.#storedPart(length, position)
-    const heldCount = this.#copyHeld(target, start, length, position)
+    const deferredCount = this.#copyDeferred(target, start, length, position)
     const count = stored === 0 ? 0 : await this.#readAsync(target, start, stored, position)
-    return count < stored ? count : count + heldCount
+    return count < stored ? count : count + deferredCount
   }
 
   async #readAsync(

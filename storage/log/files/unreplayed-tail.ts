@@ -3,7 +3,7 @@
  * opens all the same, serves these records from memory, and rejects appends until the replay has
  * succeeded.
  */
-import type { HeldBytes, LogFile } from './shared-resources.ts'
+import type { DeferredBytes, LogFile } from './shared-resources.ts'
 
 export interface UnreplayedTail {
   /** The log's last segment, whose file ends where `bytes` begin. */
@@ -15,8 +15,8 @@ export interface UnreplayedTail {
 }
 
 /** Makes the reads of `file` include the tail. */
-export function holdTail(file: LogFile, { position, bytes }: UnreplayedTail): void {
-  const held: HeldBytes = {
+export function attachTail(file: LogFile, { position, bytes }: UnreplayedTail): void {
+  const deferred: DeferredBytes = {
     storedBytes: position,
     copyBytes(target, start, length, from) {
       const at = Math.min(from - position, bytes.length)
@@ -24,8 +24,8 @@ export function holdTail(file: LogFile, { position, bytes }: UnreplayedTail): vo
     },
     store() {
       file.opened().write(bytes, 0, bytes.length, position)
-      file.held = undefined
+      file.deferred = undefined
     },
   }
-  file.held = held
+  file.deferred = deferred
 }

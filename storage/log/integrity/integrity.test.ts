@@ -6,7 +6,7 @@ import { Integrity } from './integrity.ts'
 function fixture() {
   const log = {
     logStartOffset: 0,
-    writtenOffset: 100,
+    acceptedOffset: 100,
     removals: 0,
     segmentsFrom: () => [],
     async removeTruncationMarker() {

@@ -23,7 +23,7 @@ type LogDoubtKind = LogDoubt['kind']
 
 export interface DoubtedLog {
   readonly logStartOffset: number
-  readonly writtenOffset: number
+  readonly acceptedOffset: number
   segmentsFrom(offset: number): Segment[]
   removeTruncationMarker(): Promise<void>
 }
@@ -61,7 +61,7 @@ export class Integrity {
       const holes = this.#holesOf(segment).map((hole) => ({ kind: 'hole' as const, ...hole }))
       const { isSuspect } = this.#damaged!.get(segment)!
       if (!isSuspect && holes.length > 0) return holes
-      const toOffset = segment.next?.baseOffset ?? this.#log.writtenOffset
+      const toOffset = segment.next?.baseOffset ?? this.#log.acceptedOffset
       const kind = isSuspect ? 'suspect' : 'unsound-file'
       return [{ kind, fromOffset: segment.baseOffset, toOffset }, ...holes]
     })
@@ -169,7 +169,7 @@ export class Integrity {
   /** Has the segments that overlap the range verified, without any sign of a fault. */
   suspectRange({ fromOffset, toOffset }: CorruptRange): void {
     for (const segment of this.#log.segmentsFrom(fromOffset)) {
-      const endOffset = segment.next?.baseOffset ?? this.#log.writtenOffset
+      const endOffset = segment.next?.baseOffset ?? this.#log.acceptedOffset
       if (segment.baseOffset < toOffset && endOffset > fromOffset) this.suspect(segment)
     }
   }

@@ -4,7 +4,7 @@
  * Invariants:
  * - A frame only overwrites space that is already allocated and durable. Its fsync then needs no
  *   change to the file system's metadata, and a power loss cannot shorten the file.
- * - A frame leaves enough allocated space after it for the records that logs hold in memory. On a
+ * - A frame leaves enough allocated space after it for the deferred records of all logs. On a
  *   full disk, giving that space up lets those records reach their segments, even after a crash.
  */
 import type { Disk, DiskFile } from '../../../base/disk.ts'
@@ -22,7 +22,7 @@ export const CHECKPOINT_BYTES = 33_554_432
 const FILE_BYTES_MAX = 2 * CHECKPOINT_BYTES
 const GROWTH_BYTES_MIN = 32_768
 const GROWTH_BYTES_MAX = 1_048_576
-/** The file grows to keep this multiple of the held bytes free. Logs stop holding at twice. */
+/** The file keeps this multiple of the deferred bytes free. Logs stop deferring at twice. */
 const SPARE_TIMES = 2.5
 /**
  * The file is filled in small writes. Large writes would make the kernel cache it in large pages,
@@ -49,7 +49,7 @@ export class Generation {
   }
 
   /**
-   * Makes an empty generation with space for `heldBytes` durable, reusing any existing file.
+   * Makes an empty generation with space for `deferredBytes` durable, reusing any existing file.
    * Rejects with StorageError.
    */
   static async create(
@@ -57,12 +57,12 @@ export class Generation {
     directory: string,
     number: number,
     salt: Buffer,
-    heldBytes: number,
+    deferredBytes: number,
   ): Promise<Generation> {
     const file = disk.open(journalPath(directory, number), 'write')
     const generation = new Generation(number, salt, file)
     try {
-      const leastBytes = GROWTH_BYTES_MIN + SPARE_TIMES * heldBytes
+      const leastBytes = GROWTH_BYTES_MIN + SPARE_TIMES * deferredBytes
       if (file.size() < leastBytes) generation.#fill(0, leastBytes)
       const marker = Buffer.alloc(SECTOR_BYTES)
       writeEndMarker(marker, 0, salt, 0, 0)
@@ -82,16 +82,16 @@ export class Generation {
    * synchronously, so the caller may reuse its buffer immediately. After a StorageError the
    * generation must not be written again.
    */
-  async commit(frame: FrameBuilder, heldBytes: number, mayGrow: boolean): Promise<boolean> {
+  async commit(frame: FrameBuilder, deferredBytes: number, mayGrow: boolean): Promise<boolean> {
     const { frameBytes } = frame
-    const fits = frameBytes + heldBytes <= this.#spareBytes
+    const fits = frameBytes + deferredBytes <= this.#spareBytes
     if (fits) {
       const length = frame.seal(this.#file, this.salt, this.usedBytes, this.#sequence++)
       this.#file.write(frame.buffer, 0, length, this.usedBytes)
       this.usedBytes += frameBytes
     }
     const allocatedBytes = mayGrow
-      ? this.#grow(2 * frameBytes + SPARE_TIMES * heldBytes)
+      ? this.#grow(2 * frameBytes + SPARE_TIMES * deferredBytes)
       : this.#allocatedBytes
     // Mutation test: skip-journal-fsync
     if (fits || allocatedBytes > this.#allocatedBytes) await this.#file.sync()
@@ -103,9 +103,9 @@ export class Generation {
     return this.#allocatedBytes - this.usedBytes - SECTOR_BYTES
   }
 
-  /** Whether logs may hold this many bytes, with space left for the next frames. */
-  covers(heldBytes: number): boolean {
-    return 2 * heldBytes <= this.#spareBytes
+  /** Whether logs may defer this many bytes, with space left for the next frames. */
+  covers(deferredBytes: number): boolean {
+    return 2 * deferredBytes <= this.#spareBytes
   }
 
   /** Extends the file if it has little more than `neededBytes` free, and returns its new size. */

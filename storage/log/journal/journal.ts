@@ -26,6 +26,7 @@ import { BLOCK_BYTES } from '../files/unreadable.ts'
 import type { UnreplayedTail } from '../files/unreplayed-tail.ts'
 import type { LogProbe } from '../probe.ts'
 import { type FullDiskGate, ignoreStorageError, withRecoverySpace } from '../shortage.ts'
+import { DeferredWrites } from './deferred-writes.ts'
 import {
   type Entry,
   FrameBuilder,
@@ -35,7 +36,6 @@ import {
   type Writer,
 } from './frames.ts'
 import { CHECKPOINT_BYTES, Generation, JOURNAL_FILES, journalPath } from './generation.ts'
-import { HeldLogs } from './held-logs.ts'
 import { MANIFEST_FILES, type Manifest, writeManifest } from './manifest.ts'
 import { quarantineEntries } from './orphans.ts'
 import {
@@ -98,7 +98,7 @@ export class Journal implements JournalPort {
   readonly #deps: JournalDeps
   readonly #options: JournalOptions | undefined
   readonly #frame = new FrameBuilder()
-  readonly #held: HeldLogs
+  readonly #deferred: DeferredWrites
   #next: Commit | undefined = undefined
   /** Settles when no commit is scheduled or in flight. */
   #committing: Promise<void> | undefined = undefined
@@ -143,7 +143,7 @@ export class Journal implements JournalPort {
     this.#directory = directory
     this.#deps = deps
     this.#options = options
-    this.#held = new HeldLogs(deps, directory)
+    this.#deferred = new DeferredWrites(deps, directory)
   }
 
   append(log: JournaledLog, entry: PendingEntry): boolean {
@@ -164,20 +164,21 @@ export class Journal implements JournalPort {
     return true
   }
 
-  hold(log: JournaledLog, bytes: number): boolean {
-    if (!this.#held.hasSpace || this.#isClosed || this.#deps.gate.isFull) return false
-    if (this.#current?.covers(this.#held.neededBytes + bytes + BLOCK_BYTES) !== true) return false
-    this.#held.add(log, bytes)
+  defer(log: JournaledLog, bytes: number): boolean {
+    if (!this.#deferred.hasSpace || this.#isClosed || this.#deps.gate.isFull) return false
+    if (this.#current?.covers(this.#deferred.neededBytes + bytes + BLOCK_BYTES) !== true)
+      return false
+    this.#deferred.add(log, bytes)
     return true
   }
 
-  endHold(log: JournaledLog): void {
-    this.#held.remove(log)
+  endDeferral(log: JournaledLog): void {
+    this.#deferred.remove(log)
   }
 
   onFull(): void {
-    // Mutation test: strand-held-records
-    if (this.#held.neededBytes === 0 || this.#spaceGivenUp !== undefined) return
+    // Mutation test: strand-deferred-records
+    if (this.#deferred.neededBytes === 0 || this.#spaceGivenUp !== undefined) return
     if (this.#current === undefined && this.#deps.clock.monotonicMs() < this.#trimAtMs) return
     this.#spaceGivenUp = this.#deps.gate
       .keepClosed(() => this.#giveUpSpace())
@@ -186,7 +187,7 @@ export class Journal implements JournalPort {
       })
   }
 
-  /** Ends the current generation, frees the unused space of both files, and writes held records. */
+  /** Ends the current generation, frees the files' unused space, and writes deferred records. */
   async #giveUpSpace(): Promise<void> {
     const { disk, clock } = this.#deps
     await this.#checkpoint
@@ -200,7 +201,7 @@ export class Journal implements JournalPort {
     await trimJournal(disk, this.#directory, { usedBytes: new Map(usedBytes) }).catch(
       ignoreStorageError,
     )
-    this.#held.store(0)
+    this.#deferred.store(0)
   }
 
   #addWriter(log: JournaledLog): LogWriter | undefined {
@@ -230,7 +231,7 @@ export class Journal implements JournalPort {
     const { gate, probe, maybe } = this.#deps
     const generation = this.#current
     const { frameBytes } = this.#frame
-    const committing = generation?.commit(this.#frame, this.#held.neededBytes, !gate.isFull)
+    const committing = generation?.commit(this.#frame, this.#deferred.neededBytes, !gate.isFull)
     this.#frame.reset()
     if (generation === undefined) return false
     for (const writer of writers) writer.generation = generation.number
@@ -245,7 +246,7 @@ export class Journal implements JournalPort {
       this.#onError('Failed to write the journal; logs are fsynced individually', error)
       return false
     }
-    if (!this.#isClosed) this.#held.measure()
+    if (!this.#isClosed) this.#deferred.measure()
     probe.journalCommits++
     probe.journalBytes += frameBytes
     if (generation.usedBytes >= CHECKPOINT_BYTES || maybe('log.journal')) this.#startCheckpoint()
@@ -376,7 +377,7 @@ export class Journal implements JournalPort {
       this.#hasManifest = true
     }
     const salt = random.bytes(SALT_BYTES)
-    const { neededBytes } = this.#held
+    const { neededBytes } = this.#deferred
     const number = this.#nextGeneration
     const next = await Generation.create(disk, this.#directory, number, salt, neededBytes)
     this.#generations.push(next)
@@ -557,8 +558,8 @@ export class Journal implements JournalPort {
 
   /**
    * Finishes any pending replay of a log and releases its entries. This must succeed before the log
-   * is opened. If the disk is too full for that, returns the records that the log has to hold
-   * instead. Rejects with StorageError.
+   * is opened. If the disk is too full for that, returns the records that the log has to serve
+   * from memory. Rejects with StorageError.
    */
   async prepare(name: string): Promise<UnreplayedTail | undefined> {
     try {
@@ -579,7 +580,7 @@ export class Journal implements JournalPort {
 
   async #replayAndRelease(name: string): Promise<void> {
     await this.#replay(name)
-    this.#writers.get(name)?.log.storeHeld()
+    this.#writers.get(name)?.log.storeDeferred()
     await this.release(name)
   }
 
@@ -597,7 +598,7 @@ export class Journal implements JournalPort {
    */
   async close(): Promise<boolean> {
     await this.stop()
-    this.#held.stop()
+    this.#deferred.stop()
     await this.#committing
     await this.#manifest.current?.catch(ignoreStorageError)
     this.#current = undefined

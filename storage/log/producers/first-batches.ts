@@ -14,7 +14,7 @@ const IN_FLIGHT_MAX = 5
 
 export class FirstBatches {
   /** The sequences that were turned away, by producer ID. */
-  #held: Map<number, Set<number>> | undefined = undefined
+  #rejected: Map<number, Set<number>> | undefined = undefined
   #newUntilMs = Number.NEGATIVE_INFINITY
 
   /** Called for each batch of a producer that the log does not know. */
@@ -24,13 +24,13 @@ export class FirstBatches {
     nowMs: number,
   ): boolean {
     if (isLogEmpty) this.#newUntilMs = nowMs + NEW_MS
-    if (nowMs >= this.#newUntilMs) this.#held = undefined
+    if (nowMs >= this.#newUntilMs) this.#rejected = undefined
     if (nowMs >= this.#newUntilMs || baseSequence <= 0) return false
-    this.#held ??= new Map()
-    const held = this.#held.get(producerId) ?? new Set()
-    if (held.has(baseSequence) || held.size >= IN_FLIGHT_MAX) return false
-    if (this.#held.size >= PRODUCERS_MAX) return false
-    this.#held.set(producerId, held.add(baseSequence))
+    this.#rejected ??= new Map()
+    const sequences = this.#rejected.get(producerId) ?? new Set()
+    if (sequences.has(baseSequence) || sequences.size >= IN_FLIGHT_MAX) return false
+    if (this.#rejected.size >= PRODUCERS_MAX) return false
+    this.#rejected.set(producerId, sequences.add(baseSequence))
     return true
   }
 }

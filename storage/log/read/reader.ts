@@ -119,6 +119,23 @@ export class LogReader {
     return Math.min(this.#state.first.baseOffset, this.#state.logStartOffset)
   }
 
+  /** All segments before this offset are closed. */
+  get activeBaseOffset(): number {
+    return this.#state.active.baseOffset
+  }
+
+  /**
+   * The segment files in offset order, each with the size of its completely written batches. A file
+   * that replaces another under the same name has a different `identity`.
+   */
+  segmentFiles(): { name: string; sizeBytes: number; identity: object }[] {
+    return this.#state.segmentsFrom().map((segment) => ({
+      name: segment.file.path.slice(this.#state.directory.length + 1),
+      sizeBytes: segment.storedBytes,
+      identity: segment,
+    }))
+  }
+
   /**
    * Finds the batch that contains `fromOffset`, or the next one. Sets `plan.error` to
    * OFFSET_OUT_OF_RANGE outside [logStartOffset, logEndOffset], CORRUPT_MESSAGE in a corrupt range,
@@ -133,7 +150,7 @@ export class LogReader {
       plan.error = OFFSET_OUT_OF_RANGE
       return
     }
-    const limit = Math.min(upTo, state.writtenOffset)
+    const limit = Math.min(upTo, state.acceptedOffset)
     if (fromOffset >= limit) return
     const intactLimit = Math.min(limit, state.integrity.readLimit(fromOffset))
     try {
@@ -153,7 +170,7 @@ export class LogReader {
    */
   prefetch(offset: number, withAborts = false): Promise<void> | undefined {
     const state = this.#state
-    if (offset < state.logStartOffset || offset >= state.writtenOffset) return undefined
+    if (offset < state.logStartOffset || offset >= state.acceptedOffset) return undefined
     if (offset === this.#prefetchedOffset) return undefined
     const segment = state.segmentAt(offset)
     if (segment.isEmpty || this.#hintFor(offset)?.segment === segment) return undefined
@@ -200,14 +217,14 @@ export class LogReader {
     }
     // Compaction may have removed the rest of the segment.
     while (found.outcome === 'beyond' && segment.next !== undefined) {
-      const { hasGaps, nextOffset, writtenBytes } = segment
+      const { hasGaps, nextOffset, acceptedBytes } = segment
       if (nextOffset >= limit && hasGaps) return
       if (!hasGaps && nextOffset > fromOffset) {
         plan.error = CORRUPT_MESSAGE
         this.#reportCorruption(
           plan,
           segment,
-          writtenBytes,
+          acceptedBytes,
           'the segment ends before its last offset',
         )
         return
@@ -237,7 +254,7 @@ export class LogReader {
     for (let i = 0; i < HINTS; i++) {
       const hint = hints[i]
       if (hint === undefined || hint.offset !== offset) continue
-      if (hint.segment.state !== 'gone' && hint.position < hint.segment.writtenBytes) return hint
+      if (hint.segment.state !== 'gone' && hint.position < hint.segment.acceptedBytes) return hint
       hints[i] = undefined
     }
     return undefined
@@ -267,16 +284,16 @@ export class LogReader {
   #estimate(segment: Segment, position: number, fromOffset: number, limit: number): number {
     const last = this.#state.segmentAt(limit - 1)
     const start = last === segment ? fromOffset : last.baseOffset
-    const end = Math.min(last.nextOffset, this.#state.writtenOffset)
+    const end = Math.min(last.nextOffset, this.#state.acceptedOffset)
     const before = Math.max(0, last.logPosition - segment.logPosition - position)
-    const bytes = last.writtenBytes - (last === segment ? position : 0)
+    const bytes = last.acceptedBytes - (last === segment ? position : 0)
     return before + (limit < end ? Math.floor((bytes * (limit - start)) / (end - start)) : bytes)
   }
 
   /** Whether the records at `offset`, which is at `position` in the segment, may not be cached. */
   #isCold(segment: Segment, position: number, offset: number): boolean {
     const { active, recentOffset, shared } = this.#state
-    const behind = active.logPosition + active.writtenBytes - segment.logPosition - position
+    const behind = active.logPosition + active.acceptedBytes - segment.logPosition - position
     return behind > (offset < recentOffset ? COLD_OLD_BYTES : COLD_BYTES) / shared.sizeDivisor
   }
 
@@ -396,7 +413,7 @@ export class LogReader {
   /** Reports a file that was truncated or removed externally, unless the log is being truncated. */
   #onShortFile(segment: Segment, plan: ReadPlan): void {
     if (
-      plan.nextOffset >= this.#state.writtenOffset ||
+      plan.nextOffset >= this.#state.acceptedOffset ||
       segment.nextOffset > this.#state.logEndOffset
     )
       return
@@ -415,7 +432,7 @@ export class LogReader {
 
   /** Advances the plan to the next segment if it has reached the end of a closed one. */
   #moveOn(segment: Segment, plan: ReadPlan, upTo: number): boolean {
-    if (plan.position < segment.writtenBytes) return false
+    if (plan.position < segment.acceptedBytes) return false
     const { next } = segment
     if (next === undefined || plan.nextOffset >= upTo) return false
     // The next `locate` reports the records that are missing here.
@@ -437,10 +454,10 @@ export class LogReader {
     length: number,
     isFirst: boolean,
   ): number {
-    const { deps, writtenOffset, integrity, epochs } = this.#state
+    const { deps, acceptedOffset, integrity, epochs } = this.#state
     const { probe } = deps
     const intactLimit = integrity.readLimit(plan.nextOffset)
-    const limit = Math.min(upTo, writtenOffset, intactLimit)
+    const limit = Math.min(upTo, acceptedOffset, intactLimit)
     let at = start
     let position = plan.position
     let expected = plan.nextOffset
@@ -455,7 +472,7 @@ export class LogReader {
       const isWhole = size >= RECORDS_AT && at + size <= start + length
       // If the batch fits in the segment, the read merely ended inside it. Any other incomplete
       // batch has a corrupt length.
-      if (!isWhole && size >= RECORDS_AT && position + size <= segment.writtenBytes) break
+      if (!isWhole && size >= RECORDS_AT && position + size <= segment.acceptedBytes) break
       let fault: string | undefined
       if (!isWhole) fault = 'a batch has an invalid length'
       else if (!segment.isPlausible(target, at, position)) fault = 'a batch header is invalid'
@@ -556,5 +573,5 @@ function isCrcValid(source: Buffer, at: number, size: number): boolean {
 
 function wantedBytes(segment: Segment | undefined, plan: ReadPlan, limitBytes: number): number {
   if (segment === undefined) return 0
-  return Math.min(limitBytes, segment.writtenBytes - plan.position)
+  return Math.min(limitBytes, segment.acceptedBytes - plan.position)
 }

@@ -40,7 +40,7 @@ export async function searchTime(
   timestampMs: number,
   upTo: number,
 ): Promise<FoundOffset | undefined> {
-  const limit = Math.min(upTo, state.writtenOffset)
+  const limit = Math.min(upTo, state.acceptedOffset)
   const least = state.logStartOffset
   for (const segment of state.segmentsFrom(least)) {
     if (segment.baseOffset >= limit) return undefined
@@ -105,7 +105,7 @@ export async function searchMaxTimestamp(
   state: LogState,
   upTo: number,
 ): Promise<FoundOffset | undefined> {
-  const limit = Math.min(upTo, state.writtenOffset)
+  const limit = Math.min(upTo, state.acceptedOffset)
   const least = state.logStartOffset
   const segments = state
     .segmentsFrom(least)

@@ -226,7 +226,7 @@ async function template(isClean: boolean): Promise<{ files: Files; before: Map<s
   bench.store.startMaintenance((log) => log.syncedOffset)
   await bench.store.checkpoint()
   const compacted = bench.log('compacted')
-  compacted.upkeep.noteHighWatermark(compacted.syncedOffset)
+  compacted.retention.noteHighWatermark(compacted.syncedOffset)
   const cleaner = new Cleaner({ clock: bench.clock, checkpoint: bench.store })
   assert.ok((await cleaner.clean(compacted, FIRST_MS)).droppedRecords > 0)
   await bench.store.checkpoint()

@@ -38,8 +38,8 @@ export async function findMissingSegments(
       continue
     }
     const { nextOffset } = segment
-    if (sums.logBytes > segment.writtenBytes) state.integrity.suspect(segment)
-    const isComplete = sums.logBytes === segment.writtenBytes
+    if (sums.logBytes > segment.acceptedBytes) state.integrity.suspect(segment)
+    const isComplete = sums.logBytes === segment.acceptedBytes
     if (isComplete) segment.indexes.load(sums)
     segment.indexes.shrink()
     if (!isComplete || sums.nextOffset <= segment.baseOffset) continue

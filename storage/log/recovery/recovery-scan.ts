@@ -136,7 +136,7 @@ async function restoreProducers(
 /** Whether the saved indexes and checksums of a closed segment are complete and valid. */
 async function isComplete(segment: Segment): Promise<boolean> {
   const sums = await loadSaved(segment)
-  return sums?.logBytes === segment.writtenBytes && sums.nextOffset === segment.nextOffset
+  return sums?.logBytes === segment.acceptedBytes && sums.nextOffset === segment.nextOffset
 }
 
 function resetIndexes(segment: Segment): void {
@@ -399,8 +399,8 @@ async function syncAll(state: LogState, first: Segment): Promise<void> {
     if (!state.deps.disk.exists(segment.file.path)) continue
     if (segment.hasGaps) await makeGapsDurable(state, segment)
     // The replay has fsynced the part of a segment that precedes its unreplayed tail.
-    if (segment.file.held === undefined) await segment.file.sync()
-    segment.syncedBytes = segment.writtenBytes
+    if (segment.file.deferred === undefined) await segment.file.sync()
+    segment.syncedBytes = segment.acceptedBytes
   }
   await state.syncNames()
 }

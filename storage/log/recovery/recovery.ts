@@ -14,7 +14,7 @@ import { LEADER_EPOCHS, readChecked } from '../files/checkpoints.ts'
 import { TRUNCATION_MARKER } from '../files/names.ts'
 import { LogShared } from '../files/shared-resources.ts'
 import { readOrGarbage } from '../files/unreadable.ts'
-import { holdTail } from '../files/unreplayed-tail.ts'
+import { attachTail } from '../files/unreplayed-tail.ts'
 import type { CorruptRange } from '../segment/corrupt-ranges.ts'
 import type { IndexFile } from '../segment/index-file.ts'
 import { hasFailedSync, markFailedSync } from '../state/failed-sync.ts'
@@ -100,7 +100,7 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
     state.isDirectoryDirty = true
     if (!state.isUntouched) await state.syncNames()
   }
-  state.writtenOffset = state.logEndOffset
+  state.acceptedOffset = state.logEndOffset
   if (state.logStartOffset > state.logEndOffset) await restartAtLogStart(state)
   await rebuildMissing(state, listing)
   for (const start of savedStarts) {
@@ -198,7 +198,7 @@ async function createSegments(
     const segment = state.newSegment(baseOffset)
     segment.createdMs = clock.nowMs()
     const tail = options.unreplayed?.baseOffset === baseOffset ? options.unreplayed : undefined
-    if (tail !== undefined) holdTail(segment.file, tail)
+    if (tail !== undefined) attachTail(segment.file, tail)
     segment.setDurableSize(disk.sizeOf(segment.file.path) + (tail?.bytes.length ?? 0))
     state.replaceSegments([], segment)
     if (segment.previous === undefined) continue
@@ -251,12 +251,12 @@ function openClean(state: LogState, listing: Listing, options: LogOptions): bool
   const { active } = state
   const { clock, disk } = state.deps
   let endOffset = active.baseOffset
-  if (active.writtenBytes === 0) {
+  if (active.acceptedBytes === 0) {
     active.startEmpty(clock.nowMs())
   } else {
     const { indexes } = active
     const sums = indexes.storedSums()
-    if (sums?.logBytes !== active.writtenBytes) return false
+    if (sums?.logBytes !== active.acceptedBytes) return false
     indexes.load(sums)
     // A clean shutdown does not fsync the indexes, so a power loss may have shortened them.
     const isShort = ({ path, savedBytes }: IndexFile) =>
@@ -339,7 +339,7 @@ function epochBefore(state: LogState, recoveryPoint: number): number {
   if (segment.state === 'missing' || segment.isEmpty) return -1
   const { file } = segment
   const wasOpen = file.open !== undefined
-  let position = Math.max(0, segment.boundaryBefore(segment.writtenBytes - 1, offset + 1))
+  let position = Math.max(0, segment.boundaryBefore(segment.acceptedBytes - 1, offset + 1))
   let batch = segment.batchAt(position)
   while (batch !== undefined && batch.lastOffset < offset) {
     position += batch.sizeBytes
@@ -368,7 +368,7 @@ async function restartAtLogStart(state: LogState): Promise<void> {
   state.producers.clear()
   state.epochs.clear()
   state.logEndOffset = state.logStartOffset
-  state.writtenOffset = state.logStartOffset
+  state.acceptedOffset = state.logStartOffset
   state.syncedOffset = state.logStartOffset
 }
 

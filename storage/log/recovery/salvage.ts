@@ -71,7 +71,7 @@ export function partOf(
 }
 
 function sizeOf(sources: readonly SalvageSource[]): number {
-  return sources.reduce((sum, { segment, position }) => sum + segment.writtenBytes - position, 0)
+  return sources.reduce((sum, { segment, position }) => sum + segment.acceptedBytes - position, 0)
 }
 
 /** Returns the number of bytes copied. The file is created only if there are any. */

@@ -29,7 +29,7 @@ const BAD_BYTES_MAX = 64 * 1024 * 1024
  */
 export function isTornWrite(segment: Segment, end: ScanEnd): boolean {
   const next = resync(segment, end.position + 1, end.offset)
-  const length = (next?.position ?? segment.writtenBytes) - end.position
+  const length = (next?.position ?? segment.acceptedBytes) - end.position
   if (length < RECORDS_AT || length > BAD_BYTES_MAX) return true
   const bytes = Buffer.alloc(length + RECORDS_AT)
   segment.file.read(bytes, 0, next === undefined ? length : bytes.length, end.position)

@@ -91,7 +91,7 @@ function indexedBatches(
   for (let i = first; i < index.count && index.positionAt(i) < hole.toPosition; i++) {
     const lastOffset = segment.baseOffset + index.offsetAt(i)
     if (lastOffset < span.fromOffset || lastOffset >= span.nextOffset) continue
-    const end = i + 1 < index.count ? index.positionAt(i + 1) : segment.writtenBytes
+    const end = i + 1 < index.count ? index.positionAt(i + 1) : segment.acceptedBytes
     const batch = byLastOffset.get(lastOffset)
     if (batch?.length !== end - index.positionAt(i)) return undefined
     kept.push(batch)
@@ -116,8 +116,8 @@ function recognizedBatches(
   if (sizeBytes === 0 || sizeBytes > COMPARED_BYTES_MAX) return undefined
   if (span.nextOffset < hole.toOffset) return undefined
   // The hole may also have held batches that were truncated from the end of the file.
-  const isAtEnd = hole.toPosition === segment.writtenBytes
-  if (isAtEnd && segment.indexes.storedSums()?.logBytes !== segment.writtenBytes) return undefined
+  const isAtEnd = hole.toPosition === segment.acceptedBytes
+  if (isAtEnd && segment.indexes.storedSums()?.logBytes !== segment.acceptedBytes) return undefined
   // An uncompacted copy with exactly the size of the hole must be what the hole held.
   const copyBytes = batches.reduce((sum, { length }) => sum + length, 0)
   const isWholeHole = span.fromOffset <= hole.fromOffset

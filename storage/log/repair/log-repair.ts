@@ -170,7 +170,7 @@ export class LogRepair {
    */
   unreadableFrom(offset: number): number {
     const state = this.#state
-    if (offset <= state.logStartOffset || offset >= state.writtenOffset) return offset
+    if (offset <= state.logStartOffset || offset >= state.acceptedOffset) return offset
     const segment = state.segmentAt(offset)
     const { outcome, position, endBefore } = segment.find(offset)
     return outcome === 'damaged' && segment.unreadableTo > position ? endBefore : offset
@@ -208,7 +208,7 @@ export class LogRepair {
     if (segment.state === 'active' && segment.verification !== undefined)
       await this.#work.roll(segment)
     if (segment.state === 'active' || this.#work.isClosed) return undefined
-    if (segment.syncedBytes < segment.writtenBytes) await this.#work.sync()
+    if (segment.syncedBytes < segment.acceptedBytes) await this.#work.sync()
     return this.#verified(segment)
   }
 

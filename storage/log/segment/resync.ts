@@ -19,7 +19,7 @@ const CHUNK_BYTES = 65_536
 
 export interface Bounds {
   readonly file: Pick<LogFile, 'read'>
-  readonly writtenBytes: number
+  readonly acceptedBytes: number
   readonly nextOffset: number
 }
 
@@ -34,8 +34,8 @@ export interface IntactBatch {
 export function resync(bounds: Bounds, from: number, leastOffset: number): IntactBatch | undefined {
   const chunk = Buffer.allocUnsafe(CHUNK_BYTES)
   let start = from
-  while (start + RECORDS_AT <= bounds.writtenBytes) {
-    const wanted = Math.min(CHUNK_BYTES, bounds.writtenBytes - start)
+  while (start + RECORDS_AT <= bounds.acceptedBytes) {
+    const wanted = Math.min(CHUNK_BYTES, bounds.acceptedBytes - start)
     const length = bounds.file.read(chunk, 0, wanted, start)
     if (length < RECORDS_AT) return undefined
     const last = length - RECORDS_AT
@@ -58,7 +58,7 @@ function intactAt(
   leastOffset: number,
 ): IntactBatch | undefined {
   const sizeBytes = batchSizeAt(chunk, at)
-  if (sizeBytes < RECORDS_AT || position + sizeBytes > bounds.writtenBytes) return undefined
+  if (sizeBytes < RECORDS_AT || position + sizeBytes > bounds.acceptedBytes) return undefined
   const baseOffset = baseOffsetAt(chunk, at)
   const lastOffset = baseOffset + lastOffsetDeltaAt(chunk, at)
   if (baseOffset < leastOffset || lastOffset < baseOffset) return undefined

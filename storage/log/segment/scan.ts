@@ -62,7 +62,7 @@ export async function scanSegment(
   start: ScanStart,
   visit: VisitBatch,
 ): Promise<ScanEnd> {
-  const total = segment.writtenBytes
+  const total = segment.acceptedBytes
   const lastMax = Math.min(segment.nextOffset - 1, segment.baseOffset + RELATIVE_OFFSET_MAX)
   let { position, offset, epoch } = start
   const chunkBytes = start.pieceBytes ?? start.firstBytes ?? CHUNK_BYTES
@@ -140,7 +140,7 @@ export async function scanIntact(
       continue
     }
     const next = resync(segment, end.position + 1, end.offset)
-    damagedBytes += (next?.position ?? segment.writtenBytes) - end.position
+    damagedBytes += (next?.position ?? segment.acceptedBytes) - end.position
     if (next === undefined) return damagedBytes
     from = { position: next.position, offset: next.baseOffset }
   }

@@ -52,7 +52,7 @@ const SUMS_OF_NOTHING: Sums = {
 interface Indexed {
   readonly baseOffset: number
   readonly stem: string
-  readonly writtenBytes: number
+  readonly acceptedBytes: number
   readonly nextOffset: number
   hasGaps: boolean
 }
@@ -168,7 +168,7 @@ export class SegmentIndexes implements IndexOwner {
 
   /** Whether the indexes were saved or loaded at the segment's present size. */
   get coverFile(): boolean {
-    return this.#savedBytes === this.#segment.writtenBytes
+    return this.#savedBytes === this.#segment.acceptedBytes
   }
 
   /** Empties the offset and time indexes. */
@@ -276,7 +276,7 @@ export class SegmentIndexes implements IndexOwner {
     if (this.coverFile && this.files.every(({ unsavedCount }) => unsavedCount === 0)) return
     this.saveEntries()
     this.#writeSums(this.currentSums())
-    this.#savedBytes = this.#segment.writtenBytes
+    this.#savedBytes = this.#segment.acceptedBytes
   }
 
   /** Sets the gaps flag in the `.sums` file, keeping its other fields. Does not fsync. */
@@ -304,10 +304,10 @@ export class SegmentIndexes implements IndexOwner {
 
   /** The contents of the `.sums` file for the saved entries. */
   currentSums(): Sums {
-    const { writtenBytes, nextOffset, hasGaps } = this.#segment
+    const { acceptedBytes, nextOffset, hasGaps } = this.#segment
     const { offsets, times, aborted } = this
     return {
-      logBytes: writtenBytes,
+      logBytes: acceptedBytes,
       nextOffset,
       maxTimestampMs: this.maxTimestampMs,
       maxTimestampOffset: this.maxTimestampOffset,
@@ -342,7 +342,7 @@ export class SegmentIndexes implements IndexOwner {
   /** The contents of the `.sums` file, if the segment has all the bytes that it covers. */
   usableSums(): Sums | undefined {
     const sums = this.storedSums()
-    return sums !== undefined && sums.logBytes <= this.#segment.writtenBytes ? sums : undefined
+    return sums !== undefined && sums.logBytes <= this.#segment.acceptedBytes ? sums : undefined
   }
 
   /**

@@ -2,7 +2,7 @@
  * One log segment: its `.log` file, its indexes, and the lookup of batches by offset. A "gap" is a
  * range of offsets that compaction has removed. A "hole" is a range that is corrupt or lost.
  *
- * Invariants: `writtenBytes` is at a batch boundary. The indexes cover exactly those bytes, plus
+ * Invariants: `acceptedBytes` is at a batch boundary. The indexes cover exactly those bytes, plus
  * the buffered batches of the active segment. A batch header is used only if it follows the
  * previous batch, and no part of a batch is served before its CRC has been verified.
  */
@@ -111,8 +111,8 @@ export class Segment implements FileOwner {
   logPosition = 0
   /** The bytes of all batches, including those that are buffered but not yet written. */
   sizeBytes = 0
-  /** The bytes that can be read: written to the page cache, or held (see `RecentBatches`). */
-  writtenBytes = 0
+  /** The bytes that can be read: written to the page cache, or deferred (see `RecentBatches`). */
+  acceptedBytes = 0
   syncedBytes = 0
   /** Some of the synced bytes are durable only in the journal. */
   isJournaled = false
@@ -181,7 +181,7 @@ export class Segment implements FileOwner {
   checkFile(): void {
     const { log } = this.#deps
     const { open } = this.file
-    if (open === undefined || this.writtenBytes === 0 || log.swappedOut.includes(this)) return
+    if (open === undefined || this.acceptedBytes === 0 || log.swappedOut.includes(this)) return
     if (!log.integrity.isUnsound(this) && !open.isAtPath(this.storedBytes)) {
       log.integrity.suspect(this, true)
     }
@@ -196,9 +196,9 @@ export class Segment implements FileOwner {
     )
   }
 
-  /** The part of `writtenBytes` that the file has. */
+  /** The part of `acceptedBytes` that the file has. */
   get storedBytes(): number {
-    return this.file.held?.storedBytes ?? this.writtenBytes
+    return this.file.deferred?.storedBytes ?? this.acceptedBytes
   }
 
   get state(): SegmentState {
@@ -220,10 +220,10 @@ export class Segment implements FileOwner {
   }
 
   check(): void {
-    const { sizeBytes, writtenBytes, state } = this
-    assert(this.syncedBytes <= writtenBytes && writtenBytes <= sizeBytes, 'sizes are in order')
+    const { sizeBytes, acceptedBytes, state } = this
+    assert(this.syncedBytes <= acceptedBytes && acceptedBytes <= sizeBytes, 'sizes are in order')
     assert(this.nextOffset >= this.baseOffset, 'a segment does not end before it starts')
-    if (state === 'sealed') assert(writtenBytes === sizeBytes, 'a closed segment is written')
+    if (state === 'sealed') assert(acceptedBytes === sizeBytes, 'a closed segment is written')
     if (state === 'missing') assert(sizeBytes === 0, 'a missing segment has no bytes')
   }
 
@@ -236,7 +236,7 @@ export class Segment implements FileOwner {
 
   /** Sets the size of a segment whose file has been found, recovered or installed. */
   setDurableSize(bytes: number): void {
-    this.sizeBytes = this.writtenBytes = this.syncedBytes = bytes
+    this.sizeBytes = this.acceptedBytes = this.syncedBytes = bytes
   }
 
   /** The known corrupt or missing ranges, in order. */
@@ -251,10 +251,10 @@ export class Segment implements FileOwner {
   /** Max timestamp of the first batch, used for time-based rolling, or -1 if there is none. */
   get firstTimestampMs(): number {
     if (this.indexes.firstTimestampMs === undefined) {
-      if (this.writtenBytes < RECORDS_AT) return -1
+      if (this.acceptedBytes < RECORDS_AT) return -1
       const { window } = this.#deps.shared
       window.reset(this.file)
-      const at = window.headerAt(0, this.writtenBytes)
+      const at = window.headerAt(0, this.acceptedBytes)
       this.indexes.firstTimestampMs = at < 0 ? -1 : maxTimestampAt(window.buffer, at)
     }
     return this.indexes.firstTimestampMs
@@ -282,7 +282,7 @@ export class Segment implements FileOwner {
 
   /** Saves the indexes of a closing segment, ending the time index with the largest timestamp. */
   saveSealed(): void {
-    assert(this.sizeBytes === this.writtenBytes, 'indexes are saved for what is written')
+    assert(this.sizeBytes === this.acceptedBytes, 'indexes are saved for what is written')
     this.load()
     this.indexes.save()
   }
@@ -290,7 +290,7 @@ export class Segment implements FileOwner {
   /** Updates the segment after its indexes were rewound and its file was truncated. */
   shorten(position: number, endOffset: number): void {
     const { indexes } = this
-    this.writtenBytes = this.sizeBytes = position
+    this.acceptedBytes = this.sizeBytes = position
     this.syncedBytes = Math.min(this.syncedBytes, position)
     this.unreadableTo = Math.min(this.unreadableTo, position)
     this.nextOffset = endOffset
@@ -304,8 +304,8 @@ export class Segment implements FileOwner {
     const { indexes } = this
     const { window } = this.#deps.shared
     window.reset(this.file)
-    for (let position = this.writtenBytes - indexes.bytesSinceEntry; ; ) {
-      const at = window.headerAt(position, this.writtenBytes)
+    for (let position = this.acceptedBytes - indexes.bytesSinceEntry; ; ) {
+      const at = window.headerAt(position, this.acceptedBytes)
       if (at < 0 || !this.isPlausible(window.buffer, at, position)) return
       if (maxTimestampAt(window.buffer, at) > indexes.maxTimestampMs) {
         indexes.maxTimestampMs = maxTimestampAt(window.buffer, at)
@@ -319,7 +319,7 @@ export class Segment implements FileOwner {
   load(): void {
     if (this.indexes.isLoaded) return
     const sums = this.indexes.storedSums()
-    if (sums?.logBytes === this.writtenBytes) this.indexes.load(sums)
+    if (sums?.logBytes === this.acceptedBytes) this.indexes.load(sums)
     else {
       this.hasGaps = sums === undefined ? this.#deps.log.mayHaveGaps : sums.gaps === 1
       Array.from(this.#indexHeaders())
@@ -364,7 +364,7 @@ export class Segment implements FileOwner {
     const { rebuilds } = indexes
     const rebuilt = new SegmentIndexes(this, this.#deps)
     const found = new Found()
-    for (let position = 0, stepEnd = 0, offset = this.baseOffset; position < this.writtenBytes; ) {
+    for (let position = 0, stepEnd = 0, offset = this.baseOffset; position < this.acceptedBytes; ) {
       if (position >= stepEnd) {
         yield position
         if (this.#state === 'gone' || this.indexes !== indexes || indexes.rebuilds > rebuilds)
@@ -396,8 +396,8 @@ export class Segment implements FileOwner {
    */
   find(offset: number, found = new Found()): Found {
     this.load()
-    if (this.writtenBytes < RECORDS_AT) {
-      this.walk(this.writtenBytes, this.baseOffset, offset, found)
+    if (this.acceptedBytes < RECORDS_AT) {
+      this.walk(this.acceptedBytes, this.baseOffset, offset, found)
       return found
     }
     const start = this.startOf(offset)
@@ -430,7 +430,7 @@ export class Segment implements FileOwner {
       if (start !== undefined) return start
     } catch (error) {
       // The index only saves time, so an open segment stays readable without a descriptor for it.
-      if (!isShortage(error) || this.writtenBytes > WALK_BYTES_MAX) throw error
+      if (!isShortage(error) || this.acceptedBytes > WALK_BYTES_MAX) throw error
     }
     this.#deps.shared.window.reset(this.file)
     return { position: 0, offset: this.baseOffset }
@@ -442,7 +442,7 @@ export class Segment implements FileOwner {
     let entry = offset <= this.baseOffset ? -1 : index.floor(offset - 1 - this.baseOffset)
     for (let step = 1; entry >= 0; entry -= step, step *= 2) {
       const position = index.positionAt(entry)
-      if (position >= this.writtenBytes && position < this.sizeBytes) continue // not written yet
+      if (position >= this.acceptedBytes && position < this.sizeBytes) continue // not written yet
       const start = this.#confirm(entry)
       if (start !== undefined) return start
       this.#deps.probe.distrustedIndexEntries++
@@ -467,7 +467,7 @@ export class Segment implements FileOwner {
   batchAt(position: number): BatchHeader | undefined {
     const { window } = this.#deps.shared
     window.reset(this.file)
-    const at = window.headerAt(position, this.writtenBytes)
+    const at = window.headerAt(position, this.acceptedBytes)
     if (at < 0 || !this.isPlausible(window.buffer, at, position)) return undefined
     const baseOffset = baseOffsetAt(window.buffer, at)
     return {
@@ -486,10 +486,10 @@ export class Segment implements FileOwner {
     let position = start
     let expected = startOffset
     found.outcome = 'beyond'
-    found.position = this.writtenBytes
+    found.position = this.acceptedBytes
     found.endBefore = startOffset
-    while (position < this.writtenBytes) {
-      const at = window.headerAt(position, this.writtenBytes)
+    while (position < this.acceptedBytes) {
+      const at = window.headerAt(position, this.acceptedBytes)
       if (at < 0 || !this.continues(window.buffer, at, position, expected)) {
         const next = resync(this, position + 1, expected)
         const nextOffset = next?.baseOffset ?? this.nextOffset
@@ -524,7 +524,7 @@ export class Segment implements FileOwner {
   /** Whether the header could belong to a batch of this segment. Does not verify the CRC. */
   isPlausible(source: Uint8Array, at: number, position: number): boolean {
     const size = batchSizeAt(source, at)
-    if (size < RECORDS_AT || position + size > this.writtenBytes) return false
+    if (size < RECORDS_AT || position + size > this.acceptedBytes) return false
     if (source[at + MAGIC_AT] !== MAGIC) return false
     const delta = lastOffsetDeltaAt(source, at)
     const base = baseOffsetAt(source, at)
@@ -541,7 +541,7 @@ export class Segment implements FileOwner {
 
   /** The last batch boundary that the index knows at or before `position` and below `upTo`. */
   boundaryBefore(position: number, upTo: number): number {
-    if (position >= this.writtenBytes && this.nextOffset <= upTo) return this.writtenBytes
+    if (position >= this.acceptedBytes && this.nextOffset <= upTo) return this.acceptedBytes
     this.load()
     const index = this.indexes.offsets
     const lastOffset = upTo - 1 - this.baseOffset
@@ -584,9 +584,9 @@ export class Segment implements FileOwner {
     length: number,
     position: number,
   ): Promise<number> {
-    const room = Math.max(0, Math.min(length, this.writtenBytes - position))
+    const room = Math.max(0, Math.min(length, this.acceptedBytes - position))
     if (room === 0 || this.#state === 'gone') return 0
-    const isSmallTail = room <= SMALL_BYTES && room === this.writtenBytes - position
+    const isSmallTail = room <= SMALL_BYTES && room === this.acceptedBytes - position
     if (isSmallTail && this.#state === 'active')
       return this.file.read(target, targetStart, room, position)
     return await this.file.readAsync(target, targetStart, room, position)
@@ -594,8 +594,8 @@ export class Segment implements FileOwner {
 
   /** Reads past the page cache. The read is empty if the file is gone or a block is unreadable. */
   async readFromDevice(target: Uint8Array, position: number): Promise<number> {
-    const part = target.subarray(0, Math.max(0, this.writtenBytes - position))
-    if (position + part.length > this.storedBytes) this.file.held?.store()
+    const part = target.subarray(0, Math.max(0, this.acceptedBytes - position))
+    if (position + part.length > this.storedBytes) this.file.deferred?.store()
     const { disk, log } = this.#deps
     const count = await disk
       .readFromDevice(this.file.path, part, position)

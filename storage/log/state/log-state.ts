@@ -3,7 +3,7 @@
  * reading and compaction.
  *
  * Invariants: segments are in offset order and the last one is active; logStartOffset <=
- * syncedOffset, unless the log has just begun there; syncedOffset <= writtenOffset <= logEndOffset.
+ * syncedOffset, unless the log just began there; syncedOffset <= acceptedOffset <= logEndOffset.
  */
 
 import { assert } from '../../../base/assert.ts'
@@ -44,7 +44,7 @@ export interface LogDeps {
 }
 
 /** Keeps the segments from `offset` on for a backup, which raises the offset as it proceeds. */
-export interface CopyHold {
+export interface BackupPin {
   offset: number
   release(): void
 }
@@ -108,7 +108,7 @@ export class LogState {
   config: LogConfig
   logStartOffset = 0
   logEndOffset = 0
-  writtenOffset = 0
+  acceptedOffset = 0
   syncedOffset = 0
   /** This process wrote the records from this offset on within the last few minutes. */
   recentOffset = 0
@@ -129,7 +129,7 @@ export class LogState {
   /** Number of times that compacted segments have replaced others. */
   compactions = 0
   /** No compacted segment replaces another while there is a hold. Allocated lazily. */
-  copyHolds: Set<CopyHold> | undefined = undefined
+  backupPins: Set<BackupPin> | undefined = undefined
   /**
    * Retention takes no record to be older than this time, at which the log was restored. It is
    * infinite during a restore or a mirror's copy, which suspends all retention and compaction.
@@ -335,7 +335,7 @@ export class LogState {
   async finishReplay(): Promise<void> {
     if (this.unreplayed === undefined) return
     await this.unreplayed.replay()
-    this.unreplayed = this.active.file.held = undefined
+    this.unreplayed = this.active.file.deferred = undefined
   }
 
   /** If the removal fails, the next startup reports the truncation again. */
@@ -357,8 +357,8 @@ export class LogState {
   }
 
   checkOrder(): void {
-    assert(this.writtenOffset <= this.logEndOffset, 'written <= end')
-    assert(this.syncedOffset <= this.writtenOffset, 'synced <= written')
+    assert(this.acceptedOffset <= this.logEndOffset, 'written <= end')
+    assert(this.syncedOffset <= this.acceptedOffset, 'synced <= written')
     assert(this.logStartOffset <= this.logEndOffset, 'start <= end')
     assert(this.active.nextOffset === this.logEndOffset, 'the active segment ends the log')
     this.active.check()

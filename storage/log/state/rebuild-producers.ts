@@ -54,8 +54,8 @@ export async function producersAt(
  * state until the new one is complete; a partial one would expose open transactions.
  */
 export async function rebuildProducers(state: LogState): Promise<void> {
-  const rebuilt = await producersAt(state, state.writtenOffset)
-  state.producers.replaceWith(rebuilt, state.first.baseOffset, state.writtenOffset)
+  const rebuilt = await producersAt(state, state.acceptedOffset)
+  state.producers.replaceWith(rebuilt, state.first.baseOffset, state.acceptedOffset)
 }
 
 /**

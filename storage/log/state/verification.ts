@@ -32,23 +32,23 @@ export async function verifySegment(
   isFromDevice = false,
 ): Promise<Verification | undefined> {
   segment.load()
-  const { file, writtenBytes, cuts, hasGaps: allowsGaps } = segment
+  const { file, acceptedBytes, cuts, hasGaps: allowsGaps } = segment
   const isSealed = segment.state !== 'active'
-  const endOffset = isSealed ? segment.nextOffset : state.writtenOffset
+  const endOffset = isSealed ? segment.nextOffset : state.acceptedOffset
   // A truncation changes the log's segments and offsets first, and the files afterwards.
   const isCurrent = () =>
     segment.state !== 'gone' &&
     segment.cuts === cuts &&
     state.segmentAt(segment.baseOffset) === segment &&
     segment.nextOffset <= state.logEndOffset &&
-    state.writtenOffset >= endOffset
+    state.acceptedOffset >= endOffset
   if (!isCurrent()) return undefined
   const map = new StretchMap(segment.baseOffset)
-  let seenBytes = writtenBytes
-  while (map.position < writtenBytes) {
+  let seenBytes = acceptedBytes
+  while (map.position < acceptedBytes) {
     // A direct read blocks writes to its file, so a busy segment gets one only after it is closed.
-    const isBusy = segment.writtenBytes - seenBytes > READ_BYTES
-    seenBytes = segment.writtenBytes
+    const isBusy = segment.acceptedBytes - seenBytes > READ_BYTES
+    seenBytes = segment.acceptedBytes
     const start = map.position
     let isMisplaced = false
     const from = { position: start, offset: map.offset, epoch: -1, allowsGaps }
@@ -57,7 +57,7 @@ export async function verifySegment(
       { ...from, pieceBytes: READ_BYTES, isFromDevice: isFromDevice && !isBusy },
       (buffer, at, next, position, baseOffset, lastOffset) => {
         // Batches that were appended during the scan are not part of this result.
-        if (position >= writtenBytes || !isCurrent()) return true
+        if (position >= acceptedBytes || !isCurrent()) return true
         isMisplaced =
           segment.contradictsIndex(position, lastOffset) ||
           !acceptsEpoch(state, leaderEpochAt(buffer, at), baseOffset, lastOffset)
@@ -66,15 +66,15 @@ export async function verifySegment(
       },
     )
     if (!isCurrent()) return undefined
-    if ((isMisplaced || end.isCorrupt) && map.position < writtenBytes) {
-      const bounds = { file, writtenBytes, nextOffset: endOffset }
+    if ((isMisplaced || end.isCorrupt) && map.position < acceptedBytes) {
+      const bounds = { file, acceptedBytes, nextOffset: endOffset }
       const next = isFromDevice ? undefined : resync(bounds, map.position + 1, map.offset)
-      map.addHole(next?.position ?? writtenBytes, next?.baseOffset ?? endOffset)
+      map.addHole(next?.position ?? acceptedBytes, next?.baseOffset ?? endOffset)
     }
     if (rest !== undefined && !((await rest(map.position - start)) && isCurrent())) return undefined
   }
   if (state.swappedOut.includes(segment)) return undefined // Its `.sums` file has been renamed.
-  if (map.offset < endOffset && !mayEndEarly(state, segment)) map.addHole(writtenBytes, endOffset)
+  if (map.offset < endOffset && !mayEndEarly(state, segment)) map.addHole(acceptedBytes, endOffset)
   const stretches = map.finish(endOffset)
   for (const stretch of stretches) if (!stretch.isHole) state.epochs.reveal(stretch)
   return {
@@ -136,7 +136,7 @@ export async function examine(
 function mayEndEarly(state: LogState, segment: Segment): boolean {
   if (!segment.hasGaps || segment.state === 'missing') return false
   if (isEndUnproven(state, segment)) return false
-  return (segment.indexes.storedSums()?.logBytes ?? 0) <= segment.writtenBytes
+  return (segment.indexes.storedSums()?.logBytes ?? 0) <= segment.acceptedBytes
 }
 
 /**
@@ -153,7 +153,7 @@ function isEndUnproven(state: LogState, segment: Segment): boolean {
 /** True if the offset is in a hole at the segment's end that may just be a compaction gap. */
 export function isPossibleGap(state: LogState, segment: Segment, offset: number): boolean {
   const last = segment.holes.at(-1)
-  const isAtEnd = last?.fromPosition === segment.writtenBytes && offset >= last.fromOffset
+  const isAtEnd = last?.fromPosition === segment.acceptedBytes && offset >= last.fromOffset
   return isAtEnd && isEndUnproven(state, segment)
 }
 

@@ -129,9 +129,9 @@ export class Cleaning {
     const nowMs = this.#deps.expiryTimeMs()
     if (nowMs === undefined || !log.config.isCompacted || log.isFailed) return undefined
     // Mutation test: compact-mirror-copy
-    if (log.upkeep.retainedSinceMs === Number.POSITIVE_INFINITY) return undefined
+    if (log.retention.retainedSinceMs === Number.POSITIVE_INFINITY) return undefined
     if (this.#isSkipped(log)) return undefined
-    log.upkeep.noteHighWatermark(this.#deps.watermarkOf(log))
+    log.retention.noteHighWatermark(this.#deps.watermarkOf(log))
     try {
       return this.#cleaner.need(log, nowMs)
     } catch (error) {

@@ -96,7 +96,7 @@ export class FutureLog {
 
   /** A segment only grows, unless the log is truncated or the segment is replaced. */
   #segments(): SourceFile[] {
-    return this.#log.upkeep.segmentFiles().map(({ name, sizeBytes, identity }) => {
+    return this.#log.reader.segmentFiles().map(({ name, sizeBytes, identity }) => {
       if (!this.#segmentIds.has(identity)) this.#segmentIds.set(identity, this.#nextSegmentId++)
       return { name, sizeBytes, version: `${this.#log.cuts}/${this.#segmentIds.get(identity)}` }
     })

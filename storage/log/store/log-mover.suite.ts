@@ -73,7 +73,7 @@ class Bench {
     return this.scheduler.complete(promise)
   }
 
-  async append(count: number, mayHold = false): Promise<void> {
+  async append(count: number, mayDefer = false): Promise<void> {
     const { log } = this
     const nowMs = Math.floor(SIM_EPOCH_MS + this.scheduler.nowMs)
     const context = { leaderEpoch: 0, nowMs, origin: 'client' as const, allowsZstd: true }
@@ -83,7 +83,7 @@ class Bench {
       const outcome = new AppendOutcome()
       log.append(batch, 0, batch.length, context, outcome)
       assert.equal(outcome.error, 0)
-      log.write(mayHold)
+      log.write(mayDefer)
       await log.sync()
       this.acknowledged.push(value)
     }
@@ -104,7 +104,7 @@ class Bench {
 
   check(what: string): void {
     const { log, disk, acknowledged } = this
-    const files = log.upkeep
+    const files = log.reader
       .segmentFiles()
       .map(({ name }) => disk.readFile(`${log.directory}/${name}`))
     const values = [
@@ -128,19 +128,19 @@ class Bench {
 }
 
 describe('storage/log/store/log-mover', () => {
-  it('keeps a log open whose held records the full disk rejects, and moves it later', async () => {
+  it('keeps a log open whose deferred records the full disk rejects, then moves it', async () => {
     const bench = await Bench.filled(1)
-    const holdOne = async () => {
+    const deferOne = async () => {
       do await bench.append(1, true)
       while (
-        bench.log.upkeep.segmentFiles().reduce((n, one) => n + one.sizeBytes, 0) ===
+        bench.log.reader.segmentFiles().reduce((n, one) => n + one.sizeBytes, 0) ===
         bench.log.sizeBytes()
       )
       bench.disk.fault = (operation, path) =>
         operation === 'write' && path.startsWith(A) ? 'ENOSPC' : undefined
     }
     const { log } = bench
-    await assert.rejects(bench.run(bench.move(B, holdOne)), { code: 'ENOSPC' })
+    await assert.rejects(bench.run(bench.move(B, deferOne)), { code: 'ENOSPC' })
     assert.ok(bench.log === log && !log.isClosed)
     bench.disk.fault = () => undefined
     await bench.run(bench.move(B, async () => {}))

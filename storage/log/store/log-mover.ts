@@ -84,7 +84,7 @@ export class LogMover {
     const source = this.#parentOf(log.directory)
     const original = listedIn(source, log)
     // Records that are only in memory could not be read from a closed log, so it stays open.
-    log.upkeep.storeHeld()
+    log.writer.storeDeferred()
     let canReopen = false
     try {
       await this.#close(log, source)
@@ -113,7 +113,7 @@ export class LogMover {
       if (!(error instanceof StorageError) || log.isFailed) throw error
     }
     await source.journal.detach(nameOf(log))
-    if (log.isFailed) throw log.upkeep.failure
+    if (log.isFailed) throw log.work.failure
   }
 
   async #prepare(log: PartitionLog, future: FutureLog, highWatermark: number): Promise<void> {
@@ -150,7 +150,7 @@ export class LogMover {
       await source.withFreedSpace(async () => disk.rename(log.directory, away))
     } catch (error) {
       moved?.abandon()
-      await moved?.upkeep.settled()
+      await moved?.work.settled()
       if (disk.exists(path)) {
         await target.withFreedSpace(async () => disk.rename(path, future.directory))
         await target.withFreedSpace(() => target.syncNames())
@@ -175,7 +175,7 @@ export class LogMover {
     if (log.upkeep.isDirectoryDurable || to !== from)
       to.recoveryPoints.set(name, log.upkeep.recoveryPoint)
     if (log.logStartOffset > 0) to.logStarts.set(name, log.logStartOffset)
-    to.watermarks.set(name, Math.min(watermark, log.writtenOffset))
+    to.watermarks.set(name, Math.min(watermark, log.acceptedOffset))
     const cleanedTo = from.cleaned.get(name)
     if (cleanedTo !== undefined) to.cleaned.set(name, cleanedTo)
   }
@@ -196,7 +196,7 @@ function listedIn({ path }: LogDirectory, { topic, partition }: PartitionLog): L
 
 function checkEqual(original: PartitionLog, copy: PartitionLog): void {
   const isEqual =
-    copy.logStartOffset === original.logStartOffset && copy.logEndOffset === original.writtenOffset
+    copy.logStartOffset === original.logStartOffset && copy.logEndOffset === original.acceptedOffset
   if (isEqual && copy.integrity.doubts.length === 0) return
   const reason = 'the copy is corrupt or does not have the same offsets as the original'
   throw new StorageError('UNKNOWN', copy.directory, 'verify', { reason })

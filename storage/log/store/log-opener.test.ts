@@ -77,7 +77,7 @@ class Bench {
     const plan = new ReadPlan()
     const target = Buffer.alloc(100_000)
     const found: string[] = []
-    for (let at = 0; at < this.log.writtenOffset; at = plan.nextOffset) {
+    for (let at = 0; at < this.log.acceptedOffset; at = plan.nextOffset) {
       this.log.reader.locate(at, EVERYTHING, plan)
       assert.equal(plan.error, 0)
       const length = this.log.reader.copy(plan, EVERYTHING, target, 0, target.length)

@@ -113,7 +113,7 @@ class Bench {
     const plan = new ReadPlan()
     const target = Buffer.alloc(1_000_000)
     const found: [string, string][] = []
-    for (let at = log.logStartOffset; at < log.writtenOffset; at = plan.nextOffset) {
+    for (let at = log.logStartOffset; at < log.acceptedOffset; at = plan.nextOffset) {
       log.reader.locate(at, EVERYTHING, plan)
       assert.equal(plan.error, 0)
       if (plan.segment === undefined) break

@@ -608,7 +608,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     await this.#openings.giveUp(name)
     if (log === undefined) return
     await this.#cleaning?.leave(log)
-    await log.upkeep.settled()
+    await log.work.settled()
   }
 
   /** Starts background checkpoints, retention, compaction and, optionally, scrubbing. */
@@ -788,8 +788,8 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       const name = nameOf(log)
       // Skip logs that were removed, and values that were lowered, during the write.
       if (!this.#has(name, log)) continue
-      if (directory.recoveryPoints.get(name) === point) log.upkeep.recoveryPointSaved(point)
-      if ((directory.logStarts.get(name) ?? 0) >= start) log.upkeep.logStartSaved(start)
+      if (directory.recoveryPoints.get(name) === point) log.offsets.recoveryPointSaved(point)
+      if ((directory.logStarts.get(name) ?? 0) >= start) log.offsets.logStartSaved(start)
     }
   }
 
@@ -873,7 +873,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     this.#isClosed = true
     this.#timer?.cancel()
     this.#flushes.close()
-    for (const log of [...this.#logs.values(), ...this.#retired.values()]) log.upkeep.retries.stop()
+    for (const log of [...this.#logs.values(), ...this.#retired.values()]) log.retries.stop()
     await this.#cleaning?.stop()
     await this.#scrubber?.stop()
     const hadFailures = await this.#openings.close()

@@ -93,9 +93,9 @@ export class ModelAppends {
     this.#bench.log.append(source, start, source.length, context, this.#bench.outcome)
     assert.ok(this.#bench.outcome.error !== 56 || this.#bench.log.logEndOffset <= before)
     // A large batch is written immediately, together with everything before it.
-    this.#bench.model.writtenOffset = Math.max(
-      this.#bench.model.writtenOffset,
-      this.#bench.log.writtenOffset,
+    this.#bench.model.acceptedOffset = Math.max(
+      this.#bench.model.acceptedOffset,
+      this.#bench.log.acceptedOffset,
     )
   }
 
@@ -123,9 +123,9 @@ export class ModelAppends {
     this.#bench.note(
       `append ${batch.baseOffset}..${batch.lastOffset} e${batch.epoch} p${batch.producerId}`,
     )
-    this.#bench.model.writtenOffset = Math.max(
-      this.#bench.model.writtenOffset,
-      this.#bench.log.writtenOffset,
+    this.#bench.model.acceptedOffset = Math.max(
+      this.#bench.model.acceptedOffset,
+      this.#bench.log.acceptedOffset,
     )
     return batch
   }
@@ -213,9 +213,9 @@ export class ModelAppends {
     const batch = modelBatch(this.#bench.outcome.firstOffset, this.#bench.epoch, [], options)
     this.#bench.model.add(batch)
     this.#bench.note(`${marker} ${batch.baseOffset} p${producerId}`)
-    this.#bench.model.writtenOffset = Math.max(
-      this.#bench.model.writtenOffset,
-      this.#bench.log.writtenOffset,
+    this.#bench.model.acceptedOffset = Math.max(
+      this.#bench.model.acceptedOffset,
+      this.#bench.log.acceptedOffset,
     )
   }
 
@@ -285,17 +285,17 @@ export class ModelAppends {
     for (const batch of batches) this.#bench.model.add(batch)
     this.#ghosts = []
     this.#bench.note(`follow ${batches[0]!.baseOffset}..${offset - 1} e${this.#bench.epoch}`)
-    this.#bench.model.writtenOffset = Math.max(
-      this.#bench.model.writtenOffset,
-      this.#bench.log.writtenOffset,
+    this.#bench.model.acceptedOffset = Math.max(
+      this.#bench.model.acceptedOffset,
+      this.#bench.log.acceptedOffset,
     )
   }
 
   write(): void {
     try {
       this.#bench.log.write()
-      this.#bench.model.writtenOffset = this.#bench.log.writtenOffset
-      assert.equal(this.#bench.log.writtenOffset, this.#bench.model.endOffset)
+      this.#bench.model.acceptedOffset = this.#bench.log.acceptedOffset
+      assert.equal(this.#bench.log.acceptedOffset, this.#bench.model.endOffset)
     } catch (error) {
       if (!isRefusal(error)) throw error
       this.#shrink()

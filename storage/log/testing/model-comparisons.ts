@@ -48,10 +48,10 @@ export class ModelComparisons {
     const log = this.#bench.log
     assert.equal(log.logEndOffset, model.endOffset)
     assert.equal(log.logStartOffset, model.startOffset)
-    const span = log.writtenOffset - model.startOffset
+    const span = log.acceptedOffset - model.startOffset
     const from = model.startOffset + (span > 0 ? this.#bench.random.below(span + 1) : 0)
     const to = this.#bench.random.chance(0.7)
-      ? log.writtenOffset
+      ? log.acceptedOffset
       : model.baseOf(this.#between(from))
     const limit = this.#bench.random.pick([1, 200, 1000, 100_000])
     const tombstonesFrom = log.tombstones.from
@@ -63,14 +63,14 @@ export class ModelComparisons {
   }
 
   #between(from: number): number {
-    return this.#bench.random.between(from, Math.max(from, this.#bench.log.writtenOffset))
+    return this.#bench.random.between(from, Math.max(from, this.#bench.log.acceptedOffset))
   }
 
   async compareTimes(): Promise<void> {
     if (this.#bench.model.compactedTo > 0) return
     // Markers have timestamps too.
     if (this.#bench.model.batches.some(({ marker }) => marker !== undefined)) return
-    const to = this.#bench.log.writtenOffset
+    const to = this.#bench.log.acceptedOffset
     const records = this.#bench.model.records(this.#bench.model.startOffset, to)
     const timestampMs = this.#bench.nowMs - this.#bench.random.below(60_000)
     const expected = records.find((record) => record.timestampMs >= timestampMs)

@@ -129,7 +129,7 @@ export class ModelDriver {
     this.#hasEnded = false
     if (isPowerLoss) {
       this.#bench.disk.powerLoss()
-      this.#bench.model.writtenOffset = this.#bench.model.durableOffset
+      this.#bench.model.acceptedOffset = this.#bench.model.durableOffset
     } else this.#bench.disk.killProcess()
     this.#bench.log?.abandon()
     this.#bench.shared.files.forgetAll()
@@ -156,7 +156,7 @@ export class ModelDriver {
     }
     for (const batch of this.#appends.ghostsInLog()) model.add(batch)
     this.#appends.forgetGhosts()
-    const least = cut === undefined ? model.writtenOffset : Math.min(model.writtenOffset, cut)
+    const least = cut === undefined ? model.acceptedOffset : Math.min(model.acceptedOffset, cut)
     // A log that was truncated inside a gap ends after its last batch when it is reopened.
     const floor = Math.max(model.endOfBatches(least), Math.min(least, this.#bench.savedStart))
     const isLost = log.logEndOffset < Math.max(floor, 0)
@@ -174,7 +174,7 @@ export class ModelDriver {
     this.#truncatingTo = undefined // Reset only now, because the process may crash while reading.
     model.truncate(log.logEndOffset)
     model.startOffset = log.logStartOffset
-    model.writtenOffset = model.durableOffset = log.syncedOffset
+    model.acceptedOffset = model.durableOffset = log.syncedOffset
     assert.equal(log.syncedOffset, log.logEndOffset, 'an open log is durable')
     this.#bench.firstDirty = Math.min(this.#bench.firstDirty, model.endOffset)
     this.#appends.restoreSenders()
@@ -202,7 +202,7 @@ export class ModelDriver {
     if (this.#bench.log.isFailed) return
     const synced = await this.#bench.log.sync()
     assert.ok(synced >= this.#bench.model.durableOffset, 'syncs go forward')
-    assert.equal(synced, this.#bench.log.writtenOffset)
+    assert.equal(synced, this.#bench.log.acceptedOffset)
     this.#bench.model.durableOffset = synced
     this.#bench.note(`sync ${synced}`)
   }
@@ -210,7 +210,7 @@ export class ModelDriver {
   async #checkpoint(): Promise<void> {
     await this.#bench.log.upkeep.checkpoint()
     this.#bench.recoveryPoint = this.#bench.log.upkeep.recoveryPoint
-    this.#bench.log.upkeep.recoveryPointSaved(this.#bench.recoveryPoint)
+    this.#bench.log.offsets.recoveryPointSaved(this.#bench.recoveryPoint)
     this.#bench.savedStart = this.#bench.log.logStartOffset
     this.#bench.note(`checkpoint ${this.#bench.recoveryPoint} start ${this.#bench.savedStart}`)
     assert.ok(this.#bench.recoveryPoint <= this.#bench.model.durableOffset)
@@ -350,7 +350,7 @@ export class ModelDriver {
     if (this.#bench.log.isFailed) return
     this.#appends.write()
     await this.#bench.log.close()
-    this.#bench.model.durableOffset = this.#bench.model.writtenOffset = this.#bench.model.endOffset
+    this.#bench.model.durableOffset = this.#bench.model.acceptedOffset = this.#bench.model.endOffset
     this.#bench.recoveryPoint = this.#bench.model.endOffset
     this.#bench.savedStart = this.#bench.model.startOffset
     this.#bench.note('closed')
@@ -384,7 +384,7 @@ export class ModelDriver {
       this.#bench.disk.fault = fault
     }
     this.#appends.write()
-    assert.equal(this.#bench.log.upkeep.failure, undefined, 'a full disk passes')
+    assert.equal(this.#bench.log.work.failure, undefined, 'a full disk passes')
     await settle()
     await this.#sync()
     this.#comparisons.compare()
@@ -392,7 +392,7 @@ export class ModelDriver {
 
   async #failSync(): Promise<void> {
     this.#appends.write()
-    if (this.#bench.log.syncedOffset === this.#bench.log.writtenOffset) return
+    if (this.#bench.log.syncedOffset === this.#bench.log.acceptedOffset) return
     const { fault } = this.#bench.disk
     this.#bench.disk.fault = (operation) => (operation === 'sync' ? 'EIO' : fault(operation, ''))
     try {
@@ -410,7 +410,7 @@ export class ModelDriver {
     }
     this.#bench.note('sync failed')
     // The dirty pages may be lost, so only the records that were synced earlier must survive.
-    this.#bench.model.writtenOffset = this.#bench.model.durableOffset
+    this.#bench.model.acceptedOffset = this.#bench.model.durableOffset
     await this.#afterEnd(true)
   }
 }

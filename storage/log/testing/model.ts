@@ -32,7 +32,7 @@ export class Model {
   /** Everything below survives a power loss. */
   durableOffset = 0
   /** Everything below survives a process crash. */
-  writtenOffset = 0
+  acceptedOffset = 0
   /** Below this offset, compaction may have removed superseded records. */
   compactedTo = 0
   /** The records and markers that justified those removals are below this offset. */
@@ -52,7 +52,7 @@ export class Model {
     }
     this.endOffset = Math.min(this.endOffset, offset)
     this.durableOffset = Math.min(this.durableOffset, this.endOffset)
-    this.writtenOffset = Math.min(this.writtenOffset, this.endOffset)
+    this.acceptedOffset = Math.min(this.acceptedOffset, this.endOffset)
     this.compactedTo = Math.min(this.compactedTo, this.endOffset)
     this.outdatedBelow = Math.min(this.outdatedBelow, this.endOffset)
   }
@@ -69,7 +69,7 @@ export class Model {
 
   clear(offset: number): void {
     this.batches = []
-    this.startOffset = this.endOffset = this.durableOffset = this.writtenOffset = offset
+    this.startOffset = this.endOffset = this.durableOffset = this.acceptedOffset = offset
     this.compactedTo = this.outdatedBelow = 0
   }
 

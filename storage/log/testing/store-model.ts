@@ -75,7 +75,7 @@ class Expected {
 export class StoreModel {
   readonly trace: string[] = []
   readonly #random: SimRandom
-  readonly #holds: SimRandom
+  readonly #deferrals: SimRandom
   readonly #scheduler = new Scheduler()
   readonly #disk: SimDisk
   readonly #logs = new Map<Topic, Expected>()
@@ -88,7 +88,7 @@ export class StoreModel {
 
   constructor(seed: number) {
     this.#random = new SimRandom(seed)
-    this.#holds = new SimRandom(seed).split('holds')
+    this.#deferrals = new SimRandom(seed).split('holds')
     const scheduler = this.#scheduler
     this.#disk = new SimDisk({ random: this.#random.split('disk'), scheduler })
   }
@@ -163,9 +163,9 @@ export class StoreModel {
 
   /** Held records may be lost with the process, until they have been synced. */
   #write(log: PartitionLog, expected: Expected): void {
-    const mayHold = this.#holds.chance(0.8)
-    log.write(mayHold)
-    if (!mayHold) expected.writtenOffset = expected.endOffset
+    const mayDefer = this.#deferrals.chance(0.8)
+    log.write(mayDefer)
+    if (!mayDefer) expected.writtenOffset = expected.endOffset
   }
 
   #sync(topic: Topic): void {
@@ -175,12 +175,12 @@ export class StoreModel {
     this.#write(log, expected)
     if (log.config.flush !== 'group') return
     const life = this.#life
-    const { writtenOffset } = log
+    const { acceptedOffset } = log
     log.sync().then(
       (syncedOffset) => {
         const isSame = life === this.#life && this.#logs.get(topic) === expected
         if (!isSame || this.#busy.has(topic)) return
-        const durable = Math.min(syncedOffset, writtenOffset)
+        const durable = Math.min(syncedOffset, acceptedOffset)
         expected.durableOffset = Math.max(expected.durableOffset, durable)
       },
       (error: unknown) => {
@@ -290,7 +290,7 @@ export class StoreModel {
     const deps = { disk: this.#disk, clock, random, logger: UNDAMAGED, maybe }
     const times = { checkpointMs: 60, maintenanceMs: 150, cleaning: { intervalMs: 100 } }
     const journal = { isEnabled: this.#random.chance(0.8), runId: 'run', lastRunOf: () => 'run' }
-    const recentBytes = this.#holds.pick([1000, 4000, 100_000])
+    const recentBytes = this.#deferrals.pick([1000, 4000, 100_000])
     const options = { directories: [ROOT], deps, journal, recentBytes, ...times }
     this.#store = await this.#scheduler.complete(LogStore.open(options))
     await this.#scheduler.complete(this.#store.openLogs((topic) => CONFIGS[topic as Topic]))

@@ -100,7 +100,7 @@ describe('storage/log/write/appender', () => {
       assert.throws(() => fixture.log.write(), { code: 'ENOSPC' })
       fixture.heal()
       assert.equal(fixture.append('d').error, KAFKA_STORAGE_ERROR)
-      await fixture.done(checkpoint.then(() => fixture.log.upkeep.settled()))
+      await fixture.done(checkpoint.then(() => fixture.log.work.settled()))
       assert.equal(fixture.log.producers.has(0), false)
       assert.equal(fixture.disk.sizeOf(pathOf(0)), fixture.log.sizeBytes())
     }
@@ -191,7 +191,7 @@ describe('storage/log/write/appender', () => {
       const fixture = await LogFixture.of('a', config)
       await arrange(fixture)
       await fixture.commit('b')
-      assert.equal(fixture.log.upkeep.activeBaseOffset, 1)
+      assert.equal(fixture.log.reader.activeBaseOffset, 1)
     })
   }
 
@@ -244,7 +244,7 @@ describe('storage/log/write/appender', () => {
     fixture.fail('write', 'ENOSPC')
     assert.throws(() => fixture.log.write())
     fixture.fail('read', 'EMFILE')
-    await fixture.done(fixture.log.upkeep.settled())
+    await fixture.done(fixture.log.work.settled())
     assert.equal(fixture.append(batch).error, KAFKA_STORAGE_ERROR)
   })
 

@@ -1,6 +1,6 @@
 /**
  * The write path of one log. Batches are validated and assigned offsets. Small batches are then
- * collected ("gathered") in memory, and written or held once per event loop turn (see
+ * collected ("gathered") in memory, and written or deferred once per event loop turn (see
  * `RecentBatches`). Large batches are written immediately.
  *
  * Invariants: a leader assigns offsets without gaps. The remains of a failed write are removed from
@@ -355,7 +355,7 @@ export class Appender {
     const isDirect = size >= DIRECT_BYTES || !fits
     const isKept = fits && (!isDirect || this.#isAwaited)
     if (isDirect || this.#gathered + size > WRITE_BYTES_MAX) this.write()
-    else if (recent.unwrittenBytes + size > WRITE_BYTES_MAX) this.#storeHeld()
+    else if (recent.unwrittenBytes + size > WRITE_BYTES_MAX) this.#storeDeferred()
     if (isKept) this.#makeRoom(size)
     const position = active.sizeBytes
     if (isDirect) {
@@ -363,7 +363,7 @@ export class Appender {
       writeInt32(source, at + LEADER_EPOCH_AT, leaderEpoch)
       this.#writeFile(() => active.file.use().write(source, at, at + size, position))
       active.file.isDirty = true
-      active.writtenBytes += size
+      active.acceptedBytes += size
       state.deps.probe.writes++
       state.deps.probe.writtenBytes += size
     } else {
@@ -376,7 +376,7 @@ export class Appender {
     active.indexes.note(position, size, lastOffset, maxTimestampMs, state.config.indexIntervalBytes)
     state.epochs.assign(leaderEpoch, firstOffset)
     state.logEndOffset = active.nextOffset = lastOffset + 1
-    if (isDirect) state.writtenOffset = state.logEndOffset
+    if (isDirect) state.acceptedOffset = state.logEndOffset
   }
 
   /** Writes the logs whose batches are in the way of `size` more bytes. Throws StorageError. */
@@ -397,17 +397,17 @@ export class Appender {
     mark.hasProducers = false
   }
 
-  /** The size of the batches that were appended since the last `write` or `hold`. */
+  /** The size of the batches that were appended since the last `write` or `defer`. */
   get gatheredBytes(): number {
     return this.#gathered
   }
 
   /**
-   * Writes the held and the gathered batches to the page cache. On StorageError the gathered ones
-   * are removed from the log.
+   * Writes the deferred and the gathered batches to the page cache. On StorageError the gathered
+   * ones are removed from the log.
    */
   write(): void {
-    this.#storeHeld()
+    this.#storeDeferred()
     if (this.#gathered === 0) return
     try {
       this.#writeFile(this.#storeGathered)
@@ -420,7 +420,7 @@ export class Appender {
 
   readonly #storeGathered = (): void => this.#recent.storeGathered(this.#state.active.file)
 
-  #storeHeld(): void {
+  #storeDeferred(): void {
     try {
       this.#recent.store()
     } catch (error) {
@@ -429,16 +429,16 @@ export class Appender {
     }
   }
 
-  /** Whether `hold` may be called. An open file cannot run into a shortage of descriptors later. */
-  get canHold(): boolean {
+  /** Whether `defer` may be called. An open file cannot run out of descriptors later. */
+  get canDefer(): boolean {
     const isOpen = this.#state.active.file.open !== undefined
     return isOpen && this.#gathered < DIRECT_BYTES && !this.#recent.isStranded
   }
 
   /** Makes the gathered batches a part of the log for good, but defers their write. */
-  hold(): void {
+  defer(): void {
     const { file } = this.#state.active
-    this.#recent.hold(file)
+    this.#recent.defer(file)
     file.isDirty = true
     this.#acceptGathered()
   }
@@ -446,15 +446,15 @@ export class Appender {
   #acceptGathered(): void {
     const state = this.#state
     const { active } = state
-    active.writtenBytes += this.#gathered
+    active.acceptedBytes += this.#gathered
     this.#gathered = 0
-    state.writtenOffset = state.logEndOffset
-    assert(active.writtenBytes === active.sizeBytes, 'all gathered batches are accepted')
+    state.acceptedOffset = state.logEndOffset
+    assert(active.acceptedBytes === active.sizeBytes, 'all gathered batches are accepted')
   }
 
   #writeFile(write: () => void): void {
     const { active } = this.#state
-    if (active.writtenBytes === 0 && active.file.open === undefined) {
+    if (active.acceptedBytes === 0 && active.file.open === undefined) {
       this.#withFreedSpace(() => makeFile(this.#state, active))
     }
     try {
@@ -483,15 +483,15 @@ export class Appender {
     const { active } = state
     const mark = this.#mark
     this.#gathered = 0
-    this.#recent.dropGathered(active.writtenBytes)
-    active.sizeBytes = active.writtenBytes
-    active.nextOffset = state.writtenOffset
-    active.indexes.dropUnwritten(state.writtenOffset)
+    this.#recent.dropGathered(active.acceptedBytes)
+    active.sizeBytes = active.acceptedBytes
+    active.nextOffset = state.acceptedOffset
+    active.indexes.dropUnwritten(state.acceptedOffset)
     active.indexes.maxTimestampMs = mark.maxTimestampMs
     active.indexes.maxTimestampOffset = mark.maxTimestampOffset
     active.indexes.bytesSinceEntry = mark.bytesSinceEntry
-    state.epochs.truncateFromEnd(state.writtenOffset)
-    state.logEndOffset = state.writtenOffset
+    state.epochs.truncateFromEnd(state.acceptedOffset)
+    state.logEndOffset = state.acceptedOffset
     if (mark.hasProducers) this.areProducersWrong = true
   }
 
@@ -513,8 +513,8 @@ export class Appender {
     await state.finishReplay()
     this.#recent.store()
     if (this.isTorn) {
-      await active.file.sync(active.writtenBytes)
-      active.syncedBytes = active.writtenBytes
+      await active.file.sync(active.acceptedBytes)
+      active.syncedBytes = active.acceptedBytes
       this.isTorn = false
     }
     if (this.areProducersWrong) {
@@ -548,9 +548,9 @@ export class Appender {
     const { active } = this.#state
     const wasIdle = Math.abs(nowMs - this.#appendedMs) >= IDLE_MS
     this.#appendedMs = nowMs
-    if (active.writtenBytes === 0) return false
-    if (wasIdle) active.file.read(LAST_BYTE, 0, 1, active.writtenBytes - 1)
-    return active.unreadableTo >= active.writtenBytes
+    if (active.acceptedBytes === 0) return false
+    if (wasIdle) active.file.read(LAST_BYTE, 0, 1, active.acceptedBytes - 1)
+    return active.unreadableTo >= active.acceptedBytes
   }
 
   /** Closes the active segment and starts a new one at the log end offset. Throws StorageError. */
@@ -562,7 +562,7 @@ export class Appender {
     if (this.needsRepair) throw new StorageError('ENOSPC', state.directory, 'roll')
     const old = state.active
     assert(!old.isEmpty, 'an empty segment does not roll')
-    assert(state.writtenOffset === state.logEndOffset, 'a snapshot covers only written records')
+    assert(state.acceptedOffset === state.logEndOffset, 'a snapshot covers only written records')
     // The snapshot is optional: without it, recovery replays more of the log.
     if (!state.deps.maybe('log.snapshot')) writeSnapshot(state, state.logEndOffset)
     // A failure before the new file exists leaves the old segment active and no stray file.

@@ -11,7 +11,7 @@ export function cleanableSegments(state: LogState, work: LogWork): CleanableSegm
     cleanableLimit() {
       // Wait for the repair, because compaction would make lost records look like a normal gap.
       if (state.integrity.needsRepair) return state.logStartOffset
-      if (state.copyHolds?.size) return state.logStartOffset
+      if (state.backupPins?.size) return state.logStartOffset
       const stable = state.lastStableOffset(work.highWatermark)
       // Stay below the recovery point, because recovery expects no gaps in the range it scans.
       return Math.min(stable, state.active.baseOffset, state.savedRecoveryPoint)

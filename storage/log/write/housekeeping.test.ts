@@ -61,7 +61,7 @@ class SlowBench {
   /** Runs a checkpoint and reports the saved recovery point, as the store does. */
   async checkpoint(): Promise<void> {
     await this.scheduler.complete(this.log.upkeep.checkpoint())
-    this.log.upkeep.recoveryPointSaved(this.log.upkeep.recoveryPoint)
+    this.log.offsets.recoveryPointSaved(this.log.upkeep.recoveryPoint)
   }
 
   /** Returns the virtual milliseconds until the promise resolves. */
@@ -115,7 +115,7 @@ describe('storage/log/write/housekeeping', () => {
     await bench.checkpoint()
     const { log, clock } = bench
     log.advanceLogStart(log.syncedOffset)
-    await bench.expectQuickSyncs(log.upkeep.maintain(clock.nowMs(), log.writtenOffset))
+    await bench.expectQuickSyncs(log.upkeep.maintain(clock.nowMs(), log.acceptedOffset))
     assert.equal(log.compaction.closedSegments()[0]!.baseOffset, SEGMENTS - 1)
   })
 
@@ -135,12 +135,12 @@ describe('storage/log/write/housekeeping', () => {
     await bench.checkpoint()
     const { log, clock, scheduler } = bench
     log.advanceLogStart(log.syncedOffset - 2)
-    const first = log.upkeep.maintain(clock.nowMs(), log.writtenOffset)
+    const first = log.upkeep.maintain(clock.nowMs(), log.acceptedOffset)
     await scheduler.runFor(1)
     const tookMs = await bench.timeOf(() => log.truncateTo(log.logEndOffset - 1))
     assert.ok(tookMs < 40 * SYNC_MS, `${tookMs} ms`)
     await scheduler.complete(first)
-    const second = log.upkeep.maintain(clock.nowMs(), log.writtenOffset)
+    const second = log.upkeep.maintain(clock.nowMs(), log.acceptedOffset)
     await scheduler.runFor(1)
     const closedMs = await bench.timeOf(() => log.close())
     assert.ok(closedMs < 40 * SYNC_MS, `${closedMs} ms`)

@@ -150,9 +150,9 @@ export class Housekeeping {
   #expired(nowMs: number, highWatermark: number, hold?: RetentionHold): DeletionReason[] {
     const { config, logStartOffset, savedRecoveryPoint, tieredOffset } = this.#state
     // Keep the segments at or above the recovery point (see `dropNeverSynced` in recovery.ts).
-    const { copyHolds = [], deps } = this.#state
-    // Mutation test: copy-without-hold
-    const held = deps.gate?.isFull === true ? [] : [...copyHolds].map(({ offset }) => offset)
+    const { backupPins = [], deps } = this.#state
+    // Mutation test: copy-without-pin
+    const held = deps.gate?.isFull === true ? [] : [...backupPins].map(({ offset }) => offset)
     const limit = Math.min(highWatermark, savedRecoveryPoint, ...held)
     const timeOf = this.#timeOf(config.tier === undefined ? 'total' : 'local')
     const limits = { nowMs, highWatermark: limit, logStartOffset, timeOf }
@@ -169,7 +169,7 @@ export class Housekeeping {
    * those of a tiered topic's local log, or those of the whole partition.
    */
   expiredOffset(nowMs: number, limits: 'local' | 'total'): number {
-    const { config, logStartOffset, writtenOffset: highWatermark } = this.#state
+    const { config, logStartOffset, acceptedOffset: highWatermark } = this.#state
     const segments = this.#state.segmentsFrom()
     const timeOf = this.#timeOf(limits)
     const applied = limits === 'local' ? { ...config, ...config.tier } : config
@@ -265,7 +265,7 @@ export class Housekeeping {
     }
     const { active } = state
     if (state.unsavedExpirations >= EXPIRATIONS_MAX) state.snapshotOffset = -1
-    const isSaved = active.isEmpty || active.writtenBytes !== active.sizeBytes
+    const isSaved = active.isEmpty || active.acceptedBytes !== active.sizeBytes
     if (isSaved || (active.indexes.coverFile && state.snapshotOffset === state.logEndOffset)) return
     // After a failed write, the producer state includes batches that are not in the log.
     if (this.#appender().needsRepair) return
@@ -288,7 +288,7 @@ export class Housekeeping {
     const offset = state.logEndOffset
     if (state.snapshotOffset === offset) return
     const bytes = encodeSnapshot(state.producers)
-    assert(state.writtenOffset === offset, 'a snapshot covers only written records')
+    assert(state.acceptedOffset === offset, 'a snapshot covers only written records')
     await state.deps.disk.replaceFile(snapshotPath(state, offset), bytes)
     state.snapshotOffset = offset
     state.unsavedExpirations = 0
@@ -373,9 +373,9 @@ export class Housekeeping {
  * because a rebuild may change the `hasGaps` flag that the syncer relies on.
  */
 function isRebuildable(segment: Segment): boolean {
-  const { indexes, state, syncedBytes, writtenBytes } = segment
+  const { indexes, state, syncedBytes, acceptedBytes } = segment
   return (
-    indexes.needsRebuild && state !== 'active' && state !== 'gone' && syncedBytes >= writtenBytes
+    indexes.needsRebuild && state !== 'active' && state !== 'gone' && syncedBytes >= acceptedBytes
   )
 }
 

@@ -32,7 +32,7 @@ async function assertInert(fixture: LogFixture): Promise<void> {
     () => log.truncateTo(1),
     () => fixture.maintain(YEAR_MS),
     () => log.upkeep.checkpoint(),
-    () => log.upkeep.copyToQuarantine(0, () => true),
+    () => log.work.copyToQuarantine(0, () => true),
     () => log.close(),
   ]) {
     await fixture.done<unknown>(run()).catch(ignoreStorageError)
@@ -165,14 +165,14 @@ describe('storage/log/write/log-work', () => {
       return fixture.maintain()
     },
     'a backup': ({ log }) => {
-      log.upkeep.holdForCopy(0)
+      log.retention.pinForBackup(0)
       assert.equal(log.compaction.cleanableLimit(), 0)
     },
     corruption: ({ log }) => {
       log.compaction.reportCorrupt(log.compaction.closedSegments()[2]!)
       assert.equal(log.compaction.cleanableLimit(), 0)
     },
-    'a quarantine copy': ({ log }) => void log.upkeep.copyToQuarantine(0, () => true),
+    'a quarantine copy': ({ log }) => void log.work.copyToQuarantine(0, () => true),
     'the deletion of the log': ({ log }) => log.abandon(),
   }
   for (const [name, arrange] of Object.entries(obstacles)) {
@@ -210,7 +210,7 @@ describe('storage/log/write/log-work', () => {
       return operation === 'write' || operation === 'truncate' ? 'ENOSPC' : undefined
     }
     for (const value of 'bcd') fixture.append(value.repeat(40_000))
-    await fixture.done(fixture.log.upkeep.settled())
+    await fixture.done(fixture.log.work.settled())
     assert.equal(attempts, 1)
   })
 
@@ -248,9 +248,9 @@ describe('storage/log/write/log-work', () => {
       const { log, world } = fixture
       fixture.append('b')
       log.write()
-      void (isCopy ? log.upkeep.copyToQuarantine(0, () => true) : log.sync())
+      void (isCopy ? log.work.copyToQuarantine(0, () => true) : log.sync())
       await world.runFor(0.5)
-      await fixture.done(log.upkeep.settled())
+      await fixture.done(log.work.settled())
       assert.equal(world.scheduler.nextAtMs, Number.POSITIVE_INFINITY)
     }
   })
@@ -263,7 +263,7 @@ describe('storage/log/write/log-work', () => {
     log.upkeep.checkFiles()
     for (const expected of [0, 1]) {
       const { replacedSegments } = await fixture.done(log.repair.run({ donors: [], skippable: [] }))
-      assert.deepEqual([replacedSegments, log.writtenOffset], [expected, 1 + expected])
+      assert.deepEqual([replacedSegments, log.acceptedOffset], [expected, 1 + expected])
       log.write()
     }
     await fixture.restart()
@@ -280,7 +280,7 @@ describe('storage/log/write/log-work', () => {
     fixture.append('c'.repeat(40_000))
     fixture.log.abandon()
     const operations = fixture.heal()
-    await fixture.done(fixture.log.upkeep.settled())
+    await fixture.done(fixture.log.work.settled())
     assert.deepEqual(operations, [])
   })
 

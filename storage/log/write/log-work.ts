@@ -17,10 +17,9 @@ import type { JournaledLog } from '../files/journal-port.ts'
 import type { AbortedEntry } from '../producers/transaction-index.ts'
 import type { RetentionHold } from '../retention.ts'
 import type { Segment } from '../segment/segment.ts'
-import type { ShortageRetries } from '../shortage.ts'
 import { ignoreStorageError } from '../shortage.ts'
 import { markFailedSync } from '../state/failed-sync.ts'
-import type { CopyHold, LogState } from '../state/log-state.ts'
+import type { BackupPin, LogState } from '../state/log-state.ts'
 import { Appender } from './appender.ts'
 import { Housekeeping } from './housekeeping.ts'
 import { copyToQuarantine, type QuarantineCopy } from './quarantine.ts'
@@ -79,10 +78,10 @@ export class LogWork {
     this.#log = log
     const name = state.directory.slice(state.directory.lastIndexOf('/') + 1)
     const syncJournaled = () => this.#syncLock.run(() => this.#syncJournaled())
-    this.#journaled = { name, syncJournaled, storeHeld: () => this.storeHeld() }
+    this.#journaled = { name, syncJournaled, storeDeferred: () => this.storeDeferred() }
     this.recent = new RecentBatches(state, {
       evict: () => void this.#evict(),
-      onStored: () => state.deps.journal?.endHold(this.#journaled),
+      onStored: () => state.deps.journal?.endDeferral(this.#journaled),
     })
     this.#syncer = new Syncer(state, log, this.#journaled, this.recent)
     const isAwaited = () => this.#isEndChanging || this.#life !== 'open'
@@ -131,11 +130,6 @@ export class LogWork {
     return segment.next === undefined ? point : Math.min(point, segment.baseOffset)
   }
 
-  /** Repeats steps that lack disk space or file descriptors, until the log is closed. */
-  get retries(): ShortageRetries {
-    return this.#state.retries
-  }
-
   /** Whether the log's directory and its topic ID would survive a power loss. */
   get isDirectoryDurable(): boolean {
     return this.#state.makeDurable === undefined
@@ -178,7 +172,7 @@ export class LogWork {
 
   /** Records the high watermark, which is the upper limit for retention and compaction. */
   noteHighWatermark(highWatermark: number): void {
-    this.highWatermark = Math.min(highWatermark, this.#state.writtenOffset)
+    this.highWatermark = Math.min(highWatermark, this.#state.acceptedOffset)
   }
 
   /** See `LogState.tieredOffset`. */
@@ -189,16 +183,6 @@ export class LogWork {
   /** See `Housekeeping.expiredOffset`. Throws StorageError. */
   expiredOffset(nowMs: number, limits: 'local' | 'total'): number {
     return this.#housekeeping.expiredOffset(nowMs, limits)
-  }
-
-  /** All segments before this offset are closed. */
-  get activeBaseOffset(): number {
-    return this.#state.active.baseOffset
-  }
-
-  /** Declares that the records were compacted before they were copied into this log. */
-  acceptGaps(): void {
-    this.#state.wasCompacted = true
   }
 
   /** See `LogState.retainedSinceMs`. */
@@ -214,29 +198,17 @@ export class LogWork {
    * Pauses compaction, and keeps the segments from `offset` on until a backup has copied them.
    * DeleteRecords still takes effect for clients. A full disk overrides the hold on the segments.
    */
-  holdForCopy(offset: number): CopyHold {
+  pinForBackup(offset: number): BackupPin {
     const state = this.#state
-    const hold: CopyHold = { offset, release: () => void state.copyHolds?.delete(hold) }
-    state.copyHolds ??= new Set()
-    state.copyHolds.add(hold)
+    const hold: BackupPin = { offset, release: () => void state.backupPins?.delete(hold) }
+    state.backupPins ??= new Set()
+    state.backupPins.add(hold)
     return hold
   }
 
   /** Removes the state of expired producers. */
   expireProducers(): void {
     if (this.#isUsable) this.#state.expireProducers()
-  }
-
-  /**
-   * The segment files in offset order, each with the size of its completely written batches. A file
-   * that replaces another under the same name has a different `identity`.
-   */
-  segmentFiles(): { name: string; sizeBytes: number; identity: object }[] {
-    return this.#state.segmentsFrom().map((segment) => ({
-      name: segment.file.path.slice(this.#state.directory.length + 1),
-      sizeBytes: segment.storedBytes,
-      identity: segment,
-    }))
   }
 
   /** Returns the appender, or undefined while the log rejects appends. */
@@ -260,7 +232,7 @@ export class LogWork {
   }
 
   /** See `PartitionLog.write`. */
-  write(mayHold = false): void {
+  write(mayDefer = false): void {
     if (this.#pendingError !== undefined) {
       const error = this.#pendingError
       this.#pendingError = undefined
@@ -269,7 +241,7 @@ export class LogWork {
     const appender = this.#appender
     if (appender === undefined || this.#failure !== undefined) return
     try {
-      if (!mayHold || !this.#hold(appender)) appender.write()
+      if (!mayDefer || !this.#defer(appender)) appender.write()
     } catch (error) {
       this.onWriteError(error)
       throw error
@@ -279,25 +251,25 @@ export class LogWork {
   }
 
   /** Returns false if the log has to write its batches now. */
-  #hold(appender: Appender): boolean {
+  #defer(appender: Appender): boolean {
     const { config, deps } = this.#state
     const { gatheredBytes } = appender
     if (config.flush !== 'group' || deps.journal === undefined) return false
     if (gatheredBytes === 0) return true
-    if (!appender.canHold || !deps.journal.hold(this.#journaled, gatheredBytes)) return false
-    appender.hold()
+    if (!appender.canDefer || !deps.journal.defer(this.#journaled, gatheredBytes)) return false
+    appender.defer()
     return true
   }
 
-  /** See `JournaledLog.storeHeld`. It also serves a log that has closed or failed since. */
-  storeHeld(): void {
-    if (this.recent.heldBytes === 0) {
-      this.#state.active.file.held?.store()
+  /** See `JournaledLog.storeDeferred`. It also serves a log that has closed or failed since. */
+  storeDeferred(): void {
+    if (this.recent.deferredBytes === 0) {
+      this.#state.active.file.deferred?.store()
       return
     }
     const error = this.#evict()
     if (this.#life === 'closed' && !this.#syncLock.isBusy) this.#state.release()
-    if (this.recent.heldBytes > 0) throw error
+    if (this.recent.deferredBytes > 0) throw error
   }
 
   /** Writes all batches without a call of `write`. Returns any error, which `write` throws too. */
@@ -348,7 +320,7 @@ export class LogWork {
   #fail(error: unknown): void {
     if (this.#failure !== undefined) return
     this.#failure = error
-    this.#state.deps.journal?.endHold(this.#journaled)
+    this.#state.deps.journal?.endDeferral(this.#journaled)
     if (this.#life === 'closed') return // Its directory was removed.
     this.#appender?.abandon()
     markFailedSync(this.#state)
@@ -557,7 +529,7 @@ export class LogWork {
       const appender = this.#writer()
       // Do not roll while batches are buffered. A roll would write them, and the log's owner would
       // not learn of a failed write.
-      const isQuiet = !appender.needsRepair && segment.sizeBytes === segment.writtenBytes
+      const isQuiet = !appender.needsRepair && segment.sizeBytes === segment.acceptedBytes
       if (segment !== this.#state.active || segment.isEmpty || !isQuiet) return
       appender.roll()
     })
@@ -647,8 +619,8 @@ export class LogWork {
         if (this.#isUsable) await this.#syncLock.run(() => this.#leaveJournal())
         // Compaction must wait for repairs, because it would make records lost to corruption look
         // like a normal compaction gap.
-        const { integrity, copyHolds } = this.#state
-        const mayReplace = isRepair || (!integrity.needsRepair && !copyHolds?.size)
+        const { integrity, backupPins } = this.#state
+        const mayReplace = isRepair || (!integrity.needsRepair && !backupPins?.size)
         // Mutation test: compact-truncated-log
         const isAsRead = this.#state.cuts === cuts && mayReplace
         const isFree = this.#isUsable && this.#copying === undefined
@@ -672,9 +644,9 @@ export class LogWork {
   updateConfig(): void {
     this.#appender?.updateRules()
     // Under another flush policy, records are acknowledged as soon as they count as written.
-    if (this.#state.config.flush !== 'group' && this.recent.heldBytes > 0) this.#evict()
+    if (this.#state.config.flush !== 'group' && this.recent.deferredBytes > 0) this.#evict()
     this.#syncer.schedule()
-    if (this.#state.syncedOffset < this.#state.writtenOffset) this.#wakeOwner?.()
+    if (this.#state.syncedOffset < this.#state.acceptedOffset) this.#wakeOwner?.()
   }
 
   /** See `PartitionLog.close`. */
@@ -704,12 +676,12 @@ export class LogWork {
     if (this.#failure !== undefined) throw this.#failure
   }
 
-  /** Held batches that cannot be written stay with their file, so the journal keeps its entries. */
+  /** Deferred batches that cannot be written stay with their file, and in the journal. */
   #release(): void {
     this.#appender?.abandon()
     this.#life = 'closed'
-    if (this.recent.heldBytes > 0) this.#evict()
-    this.#state.deps.journal?.endHold(this.#journaled)
+    if (this.recent.deferredBytes > 0) this.#evict()
+    this.#state.deps.journal?.endDeferral(this.#journaled)
     this.#state.retries.stop()
     this.#housekeeping.stop()
     this.#state.shared.flushes?.remove(this.#log)

@@ -24,7 +24,7 @@ describe('storage/log/write: retention', () => {
     await fixture.done(fixture.log.upkeep.saveLogStart())
     await fixture.done(fixture.maintain())
     assert.deepEqual(
-      [fixture.log.segmentCount(), fixture.log.upkeep.activeBaseOffset, fixture.savedStart],
+      [fixture.log.segmentCount(), fixture.log.reader.activeBaseOffset, fixture.savedStart],
       [2, 4, 3],
     )
   })
@@ -81,9 +81,9 @@ describe('storage/log/write: retention', () => {
         ...EXPIRING,
         ...(keeper === 'tier' && { tier }),
       })
-      const { upkeep } = fixture.log
-      if (keeper === 'backup') upkeep.holdForCopy(1)
-      upkeep.followTier(() => 1)
+      const { upkeep, retention } = fixture.log
+      if (keeper === 'backup') retention.pinForBackup(1)
+      retention.followTier(() => 1)
       await fixture.done(
         upkeep.maintain(fixture.nowMs + 2000, 3, keeper === 'hold' ? hold : undefined),
       )
@@ -121,7 +121,7 @@ describe('storage/log/write: retention', () => {
       await world.runUntil(() => fixture.files(/deleted/).length > 0, 100)
       await world.runFor(waitMs && waitMs + 1.5)
       log.abandon()
-      await fixture.done(log.upkeep.settled())
+      await fixture.done(log.work.settled())
       assert.deepEqual(fixture.host.holdings(), [])
       const operations = fixture.heal()
       await world.runFor(1000)

@@ -84,7 +84,7 @@ describe('storage/log/write/quarantine', () => {
     const log = await bench.fill(40)
     assert.ok(log.segmentCount() > 3)
     for (const offset of [0, 1, 17, 42, 79]) {
-      const copy = await bench.complete(log.upkeep.copyToQuarantine(offset, () => true))
+      const copy = await bench.complete(log.work.copyToQuarantine(offset, () => true))
       assert.equal(copy?.fromOffset, offset - (offset % 2))
       assert.match(copy.directory, /^data\/t-0\.[0-9a-f]{32}-stray$/)
       assert.deepEqual(bench.offsets(copy.directory), from(copy.fromOffset, 80))
@@ -101,7 +101,7 @@ describe('storage/log/write/quarantine', () => {
       await bench.open()
       const log = await bench.fill(40)
       let isDone = false
-      void log.upkeep
+      void log.work
         .copyToQuarantine(11, () => true)
         .then(() => {
           isDone = true
@@ -124,20 +124,20 @@ describe('storage/log/write/quarantine', () => {
     await bench.open()
     const log = await bench.fill(40)
     bench.disk.quotaBytes = 16 * 1024 * 1024
-    await assert.rejects(bench.complete(log.upkeep.copyToQuarantine(0, () => true)), {
+    await assert.rejects(bench.complete(log.work.copyToQuarantine(0, () => true)), {
       code: 'ENOSPC',
     })
     bench.disk.quotaBytes = 2 ** 40
     bench.disk.fault = (operation, path) => {
       return operation === 'write' && path.includes('-delete/0') ? 'ENOSPC' : undefined
     }
-    await assert.rejects(bench.complete(log.upkeep.copyToQuarantine(0, () => true)), {
+    await assert.rejects(bench.complete(log.work.copyToQuarantine(0, () => true)), {
       code: 'ENOSPC',
     })
     bench.disk.fault = () => undefined
     let looks = 0
-    assert.equal(await bench.complete(log.upkeep.copyToQuarantine(0, () => ++looks < 3)), undefined)
-    const copying = log.upkeep.copyToQuarantine(0, () => true)
+    assert.equal(await bench.complete(log.work.copyToQuarantine(0, () => ++looks < 3)), undefined)
+    const copying = log.work.copyToQuarantine(0, () => true)
     await bench.complete(bench.store.close())
     assert.equal(await copying, undefined, 'the log has closed')
     const folders = bench.disk.list(ROOT).filter(({ isDirectory }) => isDirectory)
@@ -148,7 +148,7 @@ describe('storage/log/write/quarantine', () => {
     const bench = new Bench(3)
     await bench.open()
     const log = await bench.fill(1, 't'.repeat(249))
-    const copy = await bench.complete(log.upkeep.copyToQuarantine(0, () => true))
+    const copy = await bench.complete(log.work.copyToQuarantine(0, () => true))
     assert.ok(copy!.directory.length - `${ROOT}/`.length <= 255)
     await bench.complete(bench.store.close())
   })
@@ -157,15 +157,15 @@ describe('storage/log/write/quarantine', () => {
     const fixture = await LogFixture.of('ab', TINY)
     // The last step only makes the name of the finished copy durable.
     const startMs = fixture.world.scheduler.nowMs
-    await fixture.done(fixture.log.upkeep.copyToQuarantine(0, () => true))
+    await fixture.done(fixture.log.work.copyToQuarantine(0, () => true))
     const steps = fixture.world.scheduler.nowMs - startMs - 1
     for (let step = 0.5; step < steps; step++) {
       let isWanted = true
-      const copy = fixture.log.upkeep.copyToQuarantine(0, () => isWanted)
+      const copy = fixture.log.work.copyToQuarantine(0, () => isWanted)
       await fixture.world.runFor(step)
       isWanted = false
       const operations = fixture.heal()
-      assert.equal(await fixture.log.upkeep.copyToQuarantine(0, () => true), undefined)
+      assert.equal(await fixture.log.work.copyToQuarantine(0, () => true), undefined)
       assert.equal(await fixture.done(copy), undefined)
       assert.deepEqual(
         operations.filter((one) => !one.startsWith('remove')),
@@ -180,7 +180,7 @@ describe('storage/log/write/quarantine', () => {
       if (isShort) fixture.disk.shorten(pathOf(0), 100)
       else fixture.disk.breakSectors(pathOf(0), 0, 4096)
       const copy = (isLossy: boolean) =>
-        fixture.done(fixture.log.upkeep.copyToQuarantine(0, () => true, isLossy))
+        fixture.done(fixture.log.work.copyToQuarantine(0, () => true, isLossy))
       await assert.rejects(copy(false), { code: 'EIO' })
       const { directory } = (await copy(true))!
       const path = pathOf(0).replace(DIRECTORY, directory)
@@ -191,7 +191,7 @@ describe('storage/log/write/quarantine', () => {
   it('leaves free space for other logs, and fsyncs a segment once', async () => {
     const fixture = await LogFixture.of('')
     await fixture.commit('a'.repeat(300_000))
-    const copy = () => fixture.done(fixture.log.upkeep.copyToQuarantine(0, () => true))
+    const copy = () => fixture.done(fixture.log.work.copyToQuarantine(0, () => true))
     const operations = fixture.heal()
     await copy()
     assert.equal(operations.filter((one) => /^sync .*log$/.test(one)).length, 1)
@@ -201,7 +201,7 @@ describe('storage/log/write/quarantine', () => {
 
   it('keeps retention away from the records that it copies', async () => {
     const fixture = await LogFixture.of('abc', { ...TINY, retentionMs: 1 })
-    const copy = fixture.log.upkeep.copyToQuarantine(0, () => true)
+    const copy = fixture.log.work.copyToQuarantine(0, () => true)
     await fixture.done(Promise.all([copy, fixture.maintain(1000)]))
     assert.equal(fixture.read(), 'abc')
   })
@@ -209,7 +209,7 @@ describe('storage/log/write/quarantine', () => {
   it('does not replace an earlier copy from the same millisecond', async () => {
     const fixture = await LogFixture.of('a')
     fixture.disk.latencyUs = () => 0
-    const copy = () => fixture.done(fixture.log.upkeep.copyToQuarantine(0, () => true))
+    const copy = () => fixture.done(fixture.log.work.copyToQuarantine(0, () => true))
     assert.notEqual((await copy())?.directory, (await copy())?.directory)
   })
 })

@@ -80,7 +80,7 @@ function partsFrom(state: LogState, offset: number): Part[] {
   const { position } = found
   const baseOffset = found.outcome === 'batch' ? found.baseOffset : found.endBefore
   const parts = state.segmentsFrom(offset).map((segment, i): Part => {
-    const { writtenBytes: endPosition } = segment
+    const { acceptedBytes: endPosition } = segment
     if (i === 0) return { segment, position, endPosition, baseOffset }
     return { segment, position: 0, endPosition, baseOffset: segment.baseOffset }
   })

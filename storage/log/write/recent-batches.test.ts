@@ -87,11 +87,11 @@ class Fixture {
   }
 
   /** Ends a turn for one log. Resolves when its records are durable. */
-  async commit(partition: number, mayHold = true) {
+  async commit(partition: number, mayDefer = true) {
     const log = this.log(partition)
     const life = this.#life
     try {
-      log.write(mayHold)
+      log.write(mayDefer)
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
     }
@@ -114,7 +114,7 @@ class Fixture {
     const log = this.log(partition)
     const plan = new ReadPlan()
     const target = Buffer.alloc(log.sizeBytes())
-    const upTo = log.writtenOffset
+    const upTo = log.acceptedOffset
     log.reader.locate(0, upTo, plan)
     assert.equal(plan.error, 0)
     const count = isAsync
@@ -250,7 +250,7 @@ describe('storage/log/write/recent-batches', () => {
     }
   })
 
-  it('writes held records when the flush policy stops waiting for an fsync', async () => {
+  it('writes deferred records when the flush policy stops waiting for an fsync', async () => {
     const fixture = await new Fixture(4, 1).start()
     await fixture.write([0])
     fixture.log(0).updateConfig({ ...DEFAULT_LOG_CONFIG, flush: 'none' })
@@ -294,7 +294,7 @@ describe('storage/log/write/recent-batches', () => {
     }
   })
 
-  it('keeps the journal at a stop while held records cannot be written', async () => {
+  it('keeps the journal at a stop while deferred records cannot be written', async () => {
     const fixture = await new Fixture(6, 3).start()
     await fixture.write(fixture.partitions, 1000)
     fixture.disk.fault = (operation, path) =>
@@ -308,7 +308,7 @@ describe('storage/log/write/recent-batches', () => {
   })
 
   for (const ending of ['stop', 'kill'] as const) {
-    it(`serves held records after a ${ending} on a disk that stays full`, async () => {
+    it(`serves deferred records after a ${ending} on a disk that stays full`, async () => {
       const fixture = await new Fixture(9, 4).start()
       const { disk, partitions, scheduler } = fixture
       const { quotaBytes } = disk
@@ -354,24 +354,24 @@ describe('storage/log/write/recent-batches', () => {
 
   const SEEDS = Number(process.env['SEEDS'] ?? shortOrLong(6, 25))
   it(`keeps every record in ${SEEDS} histories with full disks and crashes`, async () => {
-    let held = 0
+    let deferred = 0
     for (let seed = 0; seed < SEEDS; seed++) {
-      held += await runHistory(seed).catch((cause) => {
+      deferred += await runHistory(seed).catch((cause) => {
         throw new Error(`seed ${seed}: ${cause.message}`, { cause })
       })
     }
-    assert.ok(held > 10 * SEEDS, `records were held in only ${held} steps`)
+    assert.ok(deferred > 10 * SEEDS, `records were deferred in only ${deferred} steps`)
   }).timeout(120_000 + 1500 * SEEDS)
 })
 
-/** Returns the number of steps after which a log held records. */
+/** Returns the number of steps after which a log deferred records. */
 async function runHistory(seed: number): Promise<number> {
   const fixture = new Fixture(seed, 1 + (seed % 7))
   const { random, disk, scheduler, partitions } = fixture
   fixture.recentBytes = random.pick([4096, 30_000, 1 << 20])
   await fixture.start()
   const { quotaBytes } = disk
-  let held = 0
+  let deferred = 0
   for (let life = 0; life < 3; life++) {
     const fullAt = random.below(120)
     for (const partition of partitions) fixture.log(partition).recent.onCommitted(0)
@@ -385,7 +385,7 @@ async function runHistory(seed: number): Promise<number> {
       }
       for (const partition of new Set(chosen)) void fixture.commit(partition, random.chance(0.95))
       await scheduler.runFor(random.pick([0.1, 1, 5, 30]))
-      if (partitions.some((partition) => fixture.isHeld(partition))) held++
+      if (partitions.some((partition) => fixture.isHeld(partition))) deferred++
       await checkReads(fixture, random.pick(partitions))
     }
     if (disk.quotaBytes === 0 || random.chance(0.5)) disk.killProcess()
@@ -395,15 +395,15 @@ async function runHistory(seed: number): Promise<number> {
     disk.quotaBytes = quotaBytes
     await scheduler.runFor(1000)
   }
-  return held
+  return deferred
 }
 
 async function checkReads(fixture: Fixture, partition: number): Promise<void> {
   const { random } = fixture
   const values = fixture.values[partition]!
-  const { recent, writtenOffset } = fixture.log(partition)
-  const from = Math.max(0, writtenOffset - random.between(1, 20))
-  const bytes = recent.bytesFrom(from, writtenOffset, random.below(5000))
+  const { recent, acceptedOffset } = fixture.log(partition)
+  const from = Math.max(0, acceptedOffset - random.between(1, 20))
+  const bytes = recent.bytesFrom(from, acceptedOffset, random.below(5000))
   if (bytes > 0) {
     const target = Buffer.alloc(bytes)
     const nextOffset = recent.copy(from, bytes, target, 0)

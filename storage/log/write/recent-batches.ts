@@ -4,11 +4,11 @@
  * batches fall into three consecutive parts:
  *
  * - Stored batches are in the segment file too, and may be overwritten here at any time.
- * - Held batches are part of the log, but their write to the file is deferred, so that many share
+ * - Deferred batches are part of the log, but are written to the file later, so that many share
  *   one system call. The journal makes them durable. `LogFile` reads them from here.
  * - Gathered batches were appended in this turn. A failed write removes them from the log.
  *
- * Invariants: held batches are never dropped. If they cannot be written, they move to memory of
+ * Invariants: deferred batches are never dropped. If they cannot be written, they move to memory of
  * their own, and the log accepts no appends until they have been.
  */
 import { assert } from '../../../base/assert.ts'
@@ -19,7 +19,7 @@ import {
   writeInt64,
 } from '../../../base/wire/batch/batch-layout.ts'
 import { RecentMemory, type RingUser } from '../files/recent-memory.ts'
-import { type HeldBytes, type LogFile, WRITE_BYTES_MAX } from '../files/shared-resources.ts'
+import { type DeferredBytes, type LogFile, WRITE_BYTES_MAX } from '../files/shared-resources.ts'
 import type { LogState } from '../state/log-state.ts'
 
 /** Consumers read committed batches below this size from the file, once they are stored there. */
@@ -31,20 +31,20 @@ export type RecentReader = Pick<RecentBatches, 'bytesFrom' | 'copy' | 'onCommitt
 export interface RecentOwner {
   /** See `RingUser.evict`. */
   evict(): void
-  /** Called when the file has received all held batches. */
+  /** Called when the file has received all deferred batches. */
   onStored(): void
 }
 
-export class RecentBatches implements RingUser, HeldBytes {
+export class RecentBatches implements RingUser, DeferredBytes {
   queuedAt = 0
   /** The segment file has the bytes below this position. */
   storedBytes = 0
   readonly #state: LogState
   readonly #owner: RecentOwner
   #memory: RecentMemory
-  /** The file that the held batches belong to, while there are any. */
+  /** The file that the deferred batches belong to, while there are any. */
   #file: LogFile | undefined = undefined
-  #heldTo = 0
+  #deferredTo = 0
   /**
    * For each batch, the log end offset and the size of the segment before it was appended. Both
    * arrays have one more entry, for the end of the last batch.
@@ -62,16 +62,16 @@ export class RecentBatches implements RingUser, HeldBytes {
     this.#memory = state.shared.recent
   }
 
-  get heldBytes(): number {
-    return this.#file === undefined ? 0 : this.#heldTo - this.storedBytes
+  get deferredBytes(): number {
+    return this.#file === undefined ? 0 : this.#deferredTo - this.storedBytes
   }
 
-  /** The size of the held and the gathered batches. */
+  /** The size of the deferred and the gathered batches. */
   get unwrittenBytes(): number {
     return this.#sources.length === 0 ? 0 : this.#positions.at(-1)! - this.storedBytes
   }
 
-  /** A write of the held batches has failed. */
+  /** A write of the deferred batches has failed. */
   get isStranded(): boolean {
     return this.#memory !== this.#state.shared.recent
   }
@@ -132,31 +132,31 @@ export class RecentBatches implements RingUser, HeldBytes {
     for (const list of [this.#sources, this.#offsets, this.#positions]) list.splice(0, count)
   }
 
-  /** Turns the gathered batches into held ones. `file` must be open. */
-  hold(file: LogFile): void {
+  /** Turns the gathered batches into deferred ones. `file` must be open. */
+  defer(file: LogFile): void {
     this.#file = file
-    this.#heldTo = this.#positions.at(-1)!
-    file.held = this
+    this.#deferredTo = this.#positions.at(-1)!
+    file.deferred = this
   }
 
-  /** Writes the held batches to their file. Throws StorageError, and may be repeated. */
+  /** Writes the deferred batches to their file. Throws StorageError, and may be repeated. */
   store(): void {
     const file = this.#file
     if (file === undefined) return
     try {
-      this.#write(file, this.#heldTo)
+      this.#write(file, this.#deferredTo)
     } catch (error) {
       this.#leaveRing()
       throw error
     }
-    this.#file = file.held = undefined
+    this.#file = file.deferred = undefined
     if (this.isStranded && this.unwrittenBytes === 0) this.clear()
     this.#owner.onStored()
   }
 
   /** Writes the gathered batches to the file, which has all earlier ones. Throws StorageError. */
   storeGathered(file: LogFile): void {
-    assert(this.#file === undefined, 'no batch is held')
+    assert(this.#file === undefined, 'no batch is deferred')
     this.#write(file, this.#positions.at(-1)!)
   }
 

@@ -74,10 +74,10 @@ export class Replacement implements CleanedSegment {
   /** Appends bytes that are not a valid batch, to mark a corrupt range that was not repaired. */
   appendInvalid(bytes: Buffer): void {
     const { segment } = this
-    segment.file.use().write(bytes, 0, bytes.length, segment.writtenBytes)
+    segment.file.use().write(bytes, 0, bytes.length, segment.acceptedBytes)
     segment.file.isDirty = true
-    segment.writtenBytes += bytes.length
-    segment.sizeBytes = segment.writtenBytes
+    segment.acceptedBytes += bytes.length
+    segment.sizeBytes = segment.acceptedBytes
   }
 
   get baseOffset(): number {
@@ -90,7 +90,7 @@ export class Replacement implements CleanedSegment {
 
   append(source: Buffer, start: number, end: number): void {
     const { segment } = this
-    segment.file.use().write(source, start, end, segment.writtenBytes)
+    segment.file.use().write(source, start, end, segment.acceptedBytes)
     segment.file.isDirty = true
     for (let at = start; at < end; ) {
       const size = batchSizeAt(source, at)
@@ -100,15 +100,15 @@ export class Replacement implements CleanedSegment {
       const lastOffset = baseOffset + lastOffsetDeltaAt(source, at)
       const maxTimestampMs = maxTimestampAt(source, at)
       segment.indexes.note(
-        segment.writtenBytes,
+        segment.acceptedBytes,
         size,
         lastOffset,
         maxTimestampMs,
         this.#indexIntervalBytes,
       )
       segment.nextOffset = lastOffset + 1
-      segment.writtenBytes += size
-      segment.sizeBytes = segment.writtenBytes
+      segment.acceptedBytes += size
+      segment.sizeBytes = segment.acceptedBytes
       at += size
     }
     if (segment.indexes.offsets.unsavedCount >= ENTRIES_PER_SAVE) segment.indexes.saveEntries()
@@ -207,7 +207,7 @@ export async function swapIn(
 /** Returns a Segment for the replacement under its final name. */
 function placed(state: LogState, cleaned: Segment): Segment {
   const segment = state.newSegment(cleaned.baseOffset)
-  segment.setDurableSize(cleaned.writtenBytes)
+  segment.setDurableSize(cleaned.acceptedBytes)
   segment.nextOffset = cleaned.nextOffset
   segment.createdMs = cleaned.createdMs
   segment.indexes.load(cleaned.indexes.currentSums())

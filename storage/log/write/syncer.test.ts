@@ -97,7 +97,7 @@ describe('storage/log/write/syncer', () => {
       assert.equal(disk.sizeOf(pathOf(0)) < log.sizeBytes(), flush === 'group')
       await fixture.done(log.sync())
       assert.equal(operations.includes(JOURNAL_SYNC), flush === 'group')
-      // No more records may be held by now, but a turn without any has nothing to write.
+      // No more records may be deferred by now, but a turn without any has nothing to write.
       fixture.host.freeze()
       await fixture.world.runFor(1000)
       log.write(true)
@@ -162,7 +162,7 @@ describe('storage/log/write/syncer', () => {
     }
   })
 
-  it('tells the journal whether its held records have reached the file', async () => {
+  it('tells the journal whether its deferred records have reached the file', async () => {
     const fixture = await LogFixture.of('a', {}, { hasJournal: true })
     await fixture.commit('b')
     fixture.append('c')
@@ -172,11 +172,11 @@ describe('storage/log/write/syncer', () => {
     for (const isRestarted of [false, true]) {
       fixture.disk.quotaBytes = 0
       if (isRestarted) await fixture.restart()
-      assert.throws(() => fixture.log.upkeep.storeHeld(), { code: 'ENOSPC' })
+      assert.throws(() => fixture.log.writer.storeDeferred(), { code: 'ENOSPC' })
       assert.equal(fixture.read(), 'abc')
     }
     fixture.disk.quotaBytes = 1e9
-    fixture.log.upkeep.storeHeld()
+    fixture.log.writer.storeDeferred()
     assert.equal(fixture.disk.sizeOf(pathOf(0)), fixture.log.sizeBytes())
   })
 
@@ -229,7 +229,7 @@ describe('storage/log/write/syncer', () => {
     }
   })
 
-  it('holds no further batch after the held ones could not be written', async () => {
+  it('holds no further batch after the deferred ones could not be written', async () => {
     const fixture = await LogFixture.of('a', {}, { hasJournal: true })
     const { log } = fixture
     await fixture.commit('b')
@@ -237,7 +237,7 @@ describe('storage/log/write/syncer', () => {
     log.write(true)
     fixture.append('d')
     fixture.fail('write', 'ENOSPC', '.log')
-    assert.throws(() => fixture.segmentAt(0).file.held?.store(), { code: 'ENOSPC' })
+    assert.throws(() => fixture.segmentAt(0).file.deferred?.store(), { code: 'ENOSPC' })
     assert.throws(() => log.write(true), { code: 'ENOSPC' })
     assert.equal(fixture.read(), 'abc')
   })

@@ -74,14 +74,14 @@ export class Syncer {
 
   /** Called after a write. Returns true if enough data is unsynced to start an fsync now. */
   noteWritten(): boolean {
-    const { active, config, deps, syncedOffset, writtenOffset } = this.#state
-    if (syncedOffset === writtenOffset) return false
+    const { active, config, deps, syncedOffset, acceptedOffset } = this.#state
+    if (syncedOffset === acceptedOffset) return false
     if (this.#unsyncedSinceMs < 0) {
       this.#unsyncedSinceMs = deps.clock.monotonicMs()
       this.schedule()
     }
-    const isLong = active.writtenBytes - active.syncedBytes >= BACKGROUND_SYNC_BYTES
-    return isLong || writtenOffset - syncedOffset >= config.flushMessages
+    const isLong = active.acceptedBytes - active.syncedBytes >= BACKGROUND_SYNC_BYTES
+    return isLong || acceptedOffset - syncedOffset >= config.flushMessages
   }
 
   /**
@@ -122,7 +122,7 @@ export class Syncer {
   async #sync(): Promise<void> {
     const state = this.#state
     const { clock } = state.deps
-    const target = state.writtenOffset
+    const target = state.acceptedOffset
     const { tombstones } = state
     if (target === state.syncedOffset && state.areNamesDurable && tombstones.isSaved) {
       this.#unsyncedSinceMs = -1 // A truncation may have removed the unsynced records.
@@ -132,7 +132,7 @@ export class Syncer {
     const work: Promise<void>[] = []
     try {
       for (let segment: Segment | undefined = state.active; segment; segment = segment.previous) {
-        if (segment.writtenBytes > segment.syncedBytes) {
+        if (segment.acceptedBytes > segment.syncedBytes) {
           work.push(this.#makeDurable(segment))
           const areGapsUnsaved = segment.hasGaps && segment.indexes.gapsRecord !== 'durable'
           if (areGapsUnsaved) work.push(makeGapsDurable(state, segment))
@@ -156,11 +156,11 @@ export class Syncer {
     const state = this.#state
     const { clock, probe } = state.deps
     assert(
-      target >= state.syncedOffset && target <= state.writtenOffset,
+      target >= state.syncedOffset && target <= state.acceptedOffset,
       'the synced offset only advances',
     )
     state.syncedOffset = target
-    this.#unsyncedSinceMs = target === state.writtenOffset ? -1 : startedMs
+    this.#unsyncedSinceMs = target === state.acceptedOffset ? -1 : startedMs
     this.schedule()
     probe.syncs++
     probe.syncSeconds.observe((clock.monotonicMs() - startedMs) / 1000)
@@ -173,8 +173,8 @@ export class Syncer {
    */
   syncByJournal(onCommitted: (isDurable: boolean) => void): boolean {
     if (!this.#isOnlyActiveUnsynced) return false
-    const { active, deps, writtenOffset } = this.#state
-    this.#entryOffset = writtenOffset
+    const { active, deps, acceptedOffset } = this.#state
+    this.#entryOffset = acceptedOffset
     this.#entryMs = deps.clock.monotonicMs()
     try {
       return this.#journal(active, onCommitted)
@@ -194,13 +194,13 @@ export class Syncer {
   /** Offers the segment's unsynced bytes to the journal. Throws StorageError. */
   #journal(segment: Segment, onCommitted: (isDurable: boolean) => void): boolean {
     const { config, deps } = this.#state
-    const { syncedBytes, writtenBytes, state } = segment
+    const { syncedBytes, acceptedBytes, state } = segment
     if (deps.journal === undefined || config.flush !== 'group' || state !== 'active') return false
-    if (!this.#isJournalCheaper(writtenBytes - syncedBytes)) return false
+    if (!this.#isJournalCheaper(acceptedBytes - syncedBytes)) return false
     const entry = this.#entry
     entry.segment = segment
     entry.from = syncedBytes
-    entry.to = writtenBytes
+    entry.to = acceptedBytes
     entry.onCommitted = onCommitted
     return deps.journal.append(this.#journaled, entry)
   }
@@ -218,22 +218,22 @@ export class Syncer {
   get #isOnlyActiveUnsynced(): boolean {
     const { active, areNamesDurable, syncedOffset, tombstones, epochs } = this.#state
     if (!areNamesDurable || !tombstones.isSaved || epochs.isSaveDue) return false
-    if (active.writtenBytes <= active.syncedBytes) return false
+    if (active.acceptedBytes <= active.syncedBytes) return false
     if (active.hasGaps && active.indexes.gapsRecord !== 'durable') return false
     if (active.previous === undefined) return true
-    const { isJournaled, nextOffset, syncedBytes, writtenBytes } = active.previous
-    return !isJournaled && writtenBytes <= syncedBytes && nextOffset <= syncedOffset
+    const { isJournaled, nextOffset, syncedBytes, acceptedBytes } = active.previous
+    return !isJournaled && acceptedBytes <= syncedBytes && nextOffset <= syncedOffset
   }
 
   /** Makes a segment's written bytes durable, through the journal if it takes them. */
   async #makeDurable(segment: Segment): Promise<void> {
-    const { writtenBytes } = segment
+    const { acceptedBytes } = segment
     const commit = new Promise<boolean>((resolve) => {
       if (!this.#journal(segment, resolve)) resolve(false)
     })
     if (await commit) segment.isJournaled = true
     else await syncFile(segment)
-    segment.syncedBytes = Math.max(segment.syncedBytes, writtenBytes)
+    segment.syncedBytes = Math.max(segment.syncedBytes, acceptedBytes)
   }
 
   get hasJournaled(): boolean {
@@ -252,7 +252,7 @@ export class Syncer {
 }
 
 async function syncFile(segment: Segment): Promise<void> {
-  const bytes = segment.writtenBytes
+  const bytes = segment.acceptedBytes
   const file = segment.file.pin()
   try {
     // Mutation test: ignore-fsync-error
@@ -262,5 +262,5 @@ async function syncFile(segment: Segment): Promise<void> {
   }
   segment.checkFile()
   segment.isJournaled = false
-  if (bytes === segment.writtenBytes) segment.file.isDirty = false
+  if (bytes === segment.acceptedBytes) segment.file.isDirty = false
 }

@@ -84,7 +84,7 @@ async function truncateSegment(
     ...state.fields(),
     offset: endOffset,
   })
-  state.logEndOffset = state.writtenOffset = endOffset // Readers now stop at the new end.
+  state.logEndOffset = state.acceptedOffset = endOffset // Readers now stop at the new end.
   const later = state.segmentsFrom(segment.baseOffset).slice(1)
   state.replaceSegments(later)
   await retries.run(async () => {
@@ -94,7 +94,7 @@ async function truncateSegment(
     await trimIndexes(state, segment)
     if (segment.isEmpty) makeFile(state, segment)
     await state.syncNames()
-    if (position < segment.writtenBytes) await segment.file.sync(position)
+    if (position < segment.acceptedBytes) await segment.file.sync(position)
   })
   segment.shorten(position, endOffset)
   await retries.run(async () => {
@@ -136,7 +136,7 @@ async function truncateFully(state: LogState, offset: number): Promise<void> {
   const old = state.segmentsFrom()
   const fresh = state.emptySegment(offset)
   state.replaceSegments(old, fresh)
-  state.logStartOffset = state.logEndOffset = state.writtenOffset = state.syncedOffset = offset
+  state.logStartOffset = state.logEndOffset = state.acceptedOffset = state.syncedOffset = offset
   state.epochs.clear()
   // Delete the oldest segment first. Recovery drops segments whose predecessors are missing, so
   // after a crash the log has either all its records or none. A log without checkpoints cannot
@@ -166,7 +166,7 @@ async function lowerCheckpoints(state: LogState, offset: number): Promise<void> 
 }
 
 async function settle(state: LogState, endOffset: number): Promise<void> {
-  state.logEndOffset = state.writtenOffset = endOffset
+  state.logEndOffset = state.acceptedOffset = endOffset
   state.logStartOffset = Math.min(state.logStartOffset, endOffset) // It may be inside a batch.
   state.syncedOffset = Math.min(state.syncedOffset, endOffset)
   state.epochs.truncateFromEnd(endOffset)

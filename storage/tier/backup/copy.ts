@@ -7,7 +7,7 @@
  * been deleted by then. An object that it shares with a tier or a backup is known to exist.
  */
 import { isObjectError } from '../../../base/object-store.ts'
-import type { CopyHold } from '../../log/partition-log.ts'
+import type { BackupPin } from '../../log/partition-log.ts'
 import { continues } from '../agreement.ts'
 import {
   copyDirectory,
@@ -34,7 +34,7 @@ export interface CopyJob extends RepairDeps {
   readonly tierAtCut: StoredRange | undefined
   readonly endOffset: number
   /** Keeps the local records that `tierAtCut` lacks. The copy advances it. */
-  readonly hold: CopyHold
+  readonly pin: BackupPin
   /** The last range that was passed to `onStored`, for this backup or the previous one. */
   readonly previous: StoredRange | undefined
   /** The offsets at which sampling has found damage in the tier or in the previous copy. */
@@ -87,7 +87,7 @@ async function updatedTier(job: CopyJob): Promise<StoredRange | undefined> {
     isChanged = await uploads
       .run(() => tiering.step(upTo))
       .catch((error: unknown) => {
-        // A deletion has overtaken the upload. The hold has kept the records that the tier lacks.
+        // A deletion has overtaken the upload. The pin has kept the records that the tier lacks.
         if (error instanceof Superseded) return false
         throw error
       })
@@ -153,7 +153,7 @@ async function copyLocal(
   tier: StoredRange | undefined,
   previous: StoredRange | undefined,
 ): Promise<StoredRange> {
-  const { bucket, uploads, earliestOffset, endOffset: upTo, hold, nowMs } = job
+  const { bucket, uploads, earliestOffset, endOffset: upTo, pin, nowMs } = job
   const { term } = job.tiering
   const directory = copyDirectory(job.namespace, term.topicId, term.index)
   const writer = { leaderEpoch: term.leaderEpoch, version: 0, history: historyOf('') }
@@ -167,9 +167,9 @@ async function copyLocal(
     first = undefined
   }
   let offset = Math.max((tier ?? range).endOffset, earliestOffset)
-  if (tier !== undefined && offset < hold.offset) {
-    job.onLoss(`The offsets ${offset} to ${hold.offset - 1} are neither in the tier nor in the log`)
-    offset = hold.offset
+  if (tier !== undefined && offset < pin.offset) {
+    job.onLoss(`The offsets ${offset} to ${pin.offset - 1} are neither in the tier nor in the log`)
+    offset = pin.offset
   }
   while (offset < upTo) {
     const object = await uploads.run(() => {
@@ -183,7 +183,7 @@ async function copyLocal(
     if (added.length < CHECKPOINT_OBJECTS) continue
     await store()
     job.onStored(range)
-    hold.offset = offset
+    pin.offset = offset
   }
   if (added.length > 0 || first || range.oldest.endOffset <= earliestOffset) await store()
   job.onStored(range)

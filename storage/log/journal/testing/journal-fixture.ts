@@ -16,7 +16,7 @@ export class JournalFixture {
   readonly host = this.world.host('node')
   readonly disk = this.host.disk
   readonly probe = new LogProbe()
-  /** The names of the logs that were told to write their held records. */
+  /** The names of the logs that were told to write their deferred records. */
   readonly stored: string[] = []
   readonly log = this.newLog('t-0')
   lastRun: string | undefined = 'run'
@@ -49,9 +49,9 @@ export class JournalFixture {
     const log: JournaledLog = {
       name,
       syncJournaled: async () => {},
-      storeHeld: () => {
+      storeDeferred: () => {
         this.stored.push(name)
-        this.journal.endHold(log)
+        this.journal.endDeferral(log)
       },
     }
     return log

@@ -169,16 +169,16 @@ export class LogFixture {
   }
 
   async checkpoint(): Promise<void> {
-    const { upkeep } = this.log
+    const { upkeep, offsets, retention } = this.log
     await this.done(upkeep.checkpoint())
     this.recoveryPoint = upkeep.recoveryPoint
-    upkeep.recoveryPointSaved(this.recoveryPoint)
-    upkeep.noteHighWatermark(this.log.syncedOffset)
+    offsets.recoveryPointSaved(this.recoveryPoint)
+    retention.noteHighWatermark(this.log.syncedOffset)
   }
 
   /** Starts a maintenance pass as it would run `laterMs` from now. */
   maintain(laterMs = 0): Promise<void> {
-    return this.log.upkeep.maintain(this.nowMs + laterMs, this.log.writtenOffset)
+    return this.log.upkeep.maintain(this.nowMs + laterMs, this.log.acceptedOffset)
   }
 
   /** Starts to replace the first `count` segments with one that has only the last one's records. */
@@ -193,14 +193,14 @@ export class LogFixture {
 
   /** Returns the values that a reader gets, joined. */
   read(): string {
-    const { reader, logStartOffset, writtenOffset } = this.log
+    const { reader, logStartOffset, acceptedOffset } = this.log
     const plan = new ReadPlan()
     const target = Buffer.alloc(4096)
     let values = ''
-    for (let offset = logStartOffset; offset < writtenOffset; offset = plan.nextOffset) {
-      reader.locate(offset, writtenOffset, plan)
+    for (let offset = logStartOffset; offset < acceptedOffset; offset = plan.nextOffset) {
+      reader.locate(offset, acceptedOffset, plan)
       assert.equal(plan.error, 0)
-      const bytes = reader.copy(plan, writtenOffset, target, 0, target.length)
+      const bytes = reader.copy(plan, acceptedOffset, target, 0, target.length)
       if (bytes === 0) break
       for (const { value } of decodeBatches(target, 0, bytes)) values += value
     }
@@ -210,7 +210,7 @@ export class LogFixture {
   /** Returns the segment of a written record. */
   segmentAt(offset: number): Segment {
     const plan = new ReadPlan()
-    this.log.reader.locate(offset, this.log.writtenOffset, plan)
+    this.log.reader.locate(offset, this.log.acceptedOffset, plan)
     assert.ok(plan.segment instanceof Segment)
     return plan.segment
   }

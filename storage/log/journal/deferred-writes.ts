@@ -1,5 +1,5 @@
 /**
- * The logs of one directory that hold records in memory instead of in their segment files (see
+ * The logs of one directory that have deferred writing records to their segment files (see
  * `RecentBatches`). Counts the disk space that writing them will need, and has them written when
  * they get old, when appends pause, or when the disk gets near to being full.
  */
@@ -10,13 +10,13 @@ import { BLOCK_BYTES } from '../files/unreadable.ts'
 import { ignoreStorageError } from '../shortage.ts'
 
 const CHECK_MS = 100
-const HOLD_MS_MAX = 2000
+const DEFERRAL_MS_MAX = 2000
 /** No writer fills this much of a disk before the next check has seen it. */
 const FREE_BYTES_MIN = 2 ** 30
-/** An older measurement of the free space allows no more records to be held. */
+/** An older measurement of the free space allows no more records to be deferred. */
 const SPACE_VALID_MS = 3 * CHECK_MS
 
-export class HeldLogs {
+export class DeferredWrites {
   /** Includes a partly used block for each log. */
   neededBytes = 0
   readonly #clock: Clock
@@ -50,20 +50,20 @@ export class HeldLogs {
       .then(({ freeBytes }) => freeBytes >= FREE_BYTES_MIN, ignoreStorageError)
       .then((hasSpace) => {
         this.#measureAtMs = nowMs + CHECK_MS
-        // Mutation test: hold-on-a-filling-disk
+        // Mutation test: defer-on-a-filling-disk
         this.#hasSpaceUntilMs = hasSpace === true ? nowMs + SPACE_VALID_MS : 0
         if (this.#hasSpaceUntilMs === 0) this.store(0)
       })
   }
 
   add(log: JournaledLog, bytes: number): void {
-    let held = this.#logs.get(log)
-    if (held === undefined) {
-      held = { sinceMs: this.#clock.monotonicMs(), bytes: BLOCK_BYTES }
-      this.#logs.set(log, held)
+    let deferred = this.#logs.get(log)
+    if (deferred === undefined) {
+      deferred = { sinceMs: this.#clock.monotonicMs(), bytes: BLOCK_BYTES }
+      this.#logs.set(log, deferred)
       this.neededBytes += BLOCK_BYTES
     }
-    held.bytes += bytes
+    deferred.bytes += bytes
     this.neededBytes += bytes
     this.#wasAddedTo = true
     this.#timer ??= this.#checkLater()
@@ -78,19 +78,19 @@ export class HeldLogs {
   #checkLater(): Timer {
     return this.#clock.after(CHECK_MS, () => {
       this.#timer = undefined
-      this.store(this.#wasAddedTo && this.hasSpace ? HOLD_MS_MAX : 0)
+      this.store(this.#wasAddedTo && this.hasSpace ? DEFERRAL_MS_MAX : 0)
       this.#wasAddedTo = false
       if (this.#logs.size > 0) this.#timer ??= this.#checkLater()
     })
   }
 
-  /** Writes the logs that have held records for at least `ageMs`. Each handles its own errors. */
+  /** Performs the writes that have waited for at least `ageMs`. Each log handles its errors. */
   store(ageMs: number): void {
     const nowMs = this.#clock.monotonicMs()
     for (const [log, { sinceMs }] of this.#logs) {
       if (nowMs - sinceMs < ageMs) return
       try {
-        log.storeHeld()
+        log.storeDeferred()
       } catch (error) {
         ignoreStorageError(error)
       }

@@ -8,7 +8,7 @@ async function measured(): Promise<JournalFixture> {
   return fixture
 }
 
-describe('storage/log/journal/held-logs', () => {
+describe('storage/log/journal/deferred-writes', () => {
   const obstacles: Record<string, (fixture: JournalFixture) => unknown> = {
     'the free space was not measured recently': ({ world }) => world.runFor(1000),
     'the disk is full': ({ disk, gate }) => {
@@ -17,15 +17,15 @@ describe('storage/log/journal/held-logs', () => {
     },
     'the journal is stopping': ({ journal }) => journal.stop(),
     'the journal has no space to give up for them': (fixture) => {
-      for (let i = 0; i < 100; i++) fixture.journal.hold(fixture.log, 1000)
+      for (let i = 0; i < 100; i++) fixture.journal.defer(fixture.log, 1000)
     },
   }
   for (const [name, arrange] of Object.entries(obstacles)) {
     it(`holds no records if ${name}`, async () => {
       const fixture = await measured()
-      assert.equal(fixture.journal.hold(fixture.log, 1000), true)
+      assert.equal(fixture.journal.defer(fixture.log, 1000), true)
       await arrange(fixture)
-      assert.equal(fixture.journal.hold(fixture.log, 1000), false)
+      assert.equal(fixture.journal.defer(fixture.log, 1000), false)
     })
   }
 
@@ -40,25 +40,25 @@ describe('storage/log/journal/held-logs', () => {
     }
     const startMs = world.scheduler.nowMs
     while (stored.length === 0) {
-      assert.ok(journal.hold(log, 1) && (await fixture.commit('a')))
+      assert.ok(journal.defer(log, 1) && (await fixture.commit('a')))
       await world.runFor(60)
     }
     assert.equal(Math.floor((world.scheduler.nowMs - startMs) / 1000), 2)
     assert.ok(measurements <= 22, `${measurements} measurements`)
   })
 
-  it('keeps its space on a full disk if no records are held', async () => {
+  it('keeps its space on a full disk if no records are deferred', async () => {
     const fixture = await measured()
     fixture.journal.onFull()
     await fixture.world.runFor(50)
     assert.equal(await fixture.commit('b', 1), true)
   })
 
-  it('gives up only unused space for held records, and only once', async () => {
+  it('gives up only unused space for deferred records, and only once', async () => {
     const fixture = await measured()
     const { disk, journal, world } = fixture
     const sizeBytes = disk.sizeOf('data/.journal-0')
-    journal.hold({ ...fixture.log, storeHeld() {} }, 100)
+    journal.defer({ ...fixture.log, storeDeferred() {} }, 100)
     journal.onFull()
     assert.equal(await fixture.commit('b', 1), false)
     await world.runFor(50)
@@ -76,7 +76,7 @@ describe('storage/log/journal/held-logs', () => {
     const fixture = await measured()
     const { disk, journal, log, world } = fixture
     disk.latencyUs = (operation) => (operation === 'truncate' ? 8_000_000 : 100)
-    journal.hold(log, 100)
+    journal.defer(log, 100)
     journal.onFull()
     await world.runFor(6000)
     journal.maintain()
