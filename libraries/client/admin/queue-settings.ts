@@ -3,7 +3,7 @@
  * own, unless it has other queues or the value needs an entry in `share.topics`.
  */
 
-import { GROUP_AUTHORIZATION_FAILED, GROUP_ID_NOT_FOUND } from '../../../base/wire/errors.ts'
+import { GROUP_ID_NOT_FOUND } from '../../../base/wire/errors.ts'
 import { describeConfigs } from '../../../base/wire/messages/32-describe-configs.ts'
 import {
   SHARE_TOPICS,
@@ -60,8 +60,8 @@ export async function declareQueue(
   try {
     await alterConfigs(requests, { group }, { [SHARE_TOPICS]: { list: 'append', item: queue } })
   } catch (error) {
-    // Only the first worker needs AlterConfigs.
-    if (isNew || !hasCode(error, [GROUP_AUTHORIZATION_FAILED])) throw error
+    // Only the first worker depends on AlterConfigs and on a working controller.
+    if (isNew) throw error
   }
   return isNew
 }
