@@ -192,7 +192,10 @@ export interface LeaderHint {
 export interface DataPort {
   topic(name: string): TopicPort | undefined
   topicById(id: string): TopicPort | undefined
-  /** Returns the partition's current leader according to this node's metadata (KIP-951). */
+  /**
+   * Returns the partition's current leader according to this node's metadata (KIP-951). A leader
+   * that has probably been replaced does not name itself.
+   */
   leader(topic: TopicPort, index: number): LeaderHint
   /** Returns a node's endpoint on the given listener. */
   endpoint(nodeId: number, listener: string): NodeEndpoint | undefined

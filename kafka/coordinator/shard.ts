@@ -433,7 +433,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
         this.#timers.set(this.#overdue, batch.deadlineMs - nowMs)
         return
       }
-      const error = coordinatorError(REQUEST_TIMED_OUT)
+      const error = this.errorCode || coordinatorError(REQUEST_TIMED_OUT)
       for (const waiting of batch.waiting.splice(0)) waiting.settle(error)
     }
   }

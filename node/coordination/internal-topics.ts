@@ -95,8 +95,6 @@ export class CoordinatorTopicLookup implements CoordinatorTopic {
   leader(partition: number, listener: string) {
     const topic = this.#partitions.topic(this.#name)
     if (topic === undefined) return undefined
-    const local = this.#partitions.find(this.#name, partition)
-    if (local?.isLeader === true && local.writes.isReplaced) return undefined
     const { leaderId } = this.#partitions.leader(topic, partition)
     return this.#partitions.endpoint(leaderId, listener)
   }

@@ -437,7 +437,8 @@ export class Partitions implements DataPort {
 
   leader(topic: TopicPort, index: number): LeaderHint {
     const partition = this.#image.topics.get(topic.name)?.partitions[index]
-    if (partition === undefined) return NO_LEADER
+    const local = this.find(topic.name, index)
+    if (partition === undefined || (local?.isLeader && local.writes.isReplaced)) return NO_LEADER
     return { leaderId: partition.leader, leaderEpoch: partition.leaderEpoch }
   }
 

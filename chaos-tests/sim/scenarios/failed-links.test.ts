@@ -11,7 +11,9 @@ import {
   NOT_LEADER_OR_FOLLOWER,
 } from '../../../base/wire/errors.ts'
 import { produce } from '../../../base/wire/messages/00-produce.ts'
+import { fetch } from '../../../base/wire/messages/01-fetch.ts'
 import { metadata } from '../../../base/wire/messages/03-metadata.ts'
+import { offsetCommit } from '../../../base/wire/messages/08-offset-commit.ts'
 import { findCoordinator } from '../../../base/wire/messages/10-find-coordinator.ts'
 import { heartbeat } from '../../../base/wire/messages/12-heartbeat.ts'
 import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
@@ -340,6 +342,36 @@ describe('chaos-tests/sim/scenarios/failed-links', () => {
     block(all, '1>3 2>3 3>1 3>2', 'tcp reset')
     await all.until('it is fenced', () => all.image!.brokers.get(3)!.isFenced, 300)
     assert.equal(all.node(3).running!.partitions.find('led-3', 0)!.lease.isHeld, false)
+  })
+
+  scenario('gives the consumers of an isolated node no reason to stay', async (all) => {
+    const client = all.connect()
+    await all.ask(client.metadata([]))
+    const lookup = { keyType: GROUP_KEY, coordinatorKeys: ['g'] }
+    const { nodeId } = (await all.ask(client.request(1, findCoordinator, lookup))).coordinators[0]!
+    await all.runFor(500)
+    const around = directionsOf(IDS).filter((ends) => ends.includes(nodeId))
+    blockAll(all.cluster, around, 'drop')
+    const name = `led-${nodeId}`
+    const topic = { name, topic: name, topicId: all.image!.topics.get(name)!.id }
+    const offset = { partitionIndex: 0, committedOffset: 0, committedMetadata: '' }
+    const commit = { groupId: 'g', memberId: '', topics: [{ ...topic, partitions: [offset] }] }
+    const { topics } = await all.ask(client.request(nodeId, offsetCommit, commit))
+    const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1000 }]
+    const request = {
+      maxWaitMs: 0,
+      minBytes: 1,
+      isolationLevel: 0,
+      forgottenTopicsData: [],
+      topics: [{ ...topic, partitions }],
+    }
+    const { responses } = await all.ask(client.request(nodeId, fetch, request))
+    const { errorCode, currentLeader } = responses[0]!.partitions[0]!
+    // KafkaJS rejoins only after this error, and librdkafka follows a hint without asking again.
+    assert.deepEqual(
+      [topics[0]!.partitions[0]!.errorCode, errorCode, currentLeader.leaderId],
+      [NOT_COORDINATOR, NOT_LEADER_OR_FOLLOWER, -1],
+    )
   })
 
   scenario('sends the clients of an isolated node to the others', async (all) => {
