@@ -376,7 +376,7 @@ export class Node {
         wasMember,
         incarnationId,
         ignoresCase: store.ignoresCase,
-        lastTimeMs: store.expiryTimeMs,
+        lastTimeMs: store.checkpoints.expiryTimeMs,
         state: () => node?.state ?? 'starting',
         onStale: (isStale) => node?.server.suspend(isStale),
         onFatal,
@@ -487,7 +487,7 @@ export class Node {
     member.mesh.server.routeCall(CLUSTER_OWNERS, this.health.openTransactions.answer)
     this.#justStartedUntilMs = this.#deps.world.clock.monotonicMs() + JUST_STARTED_MS
     member.endpoints = await listen(this.server, settings, this.#deps.world)
-    await store.makeRecoveryPoints()
+    await store.checkpoints.makeRecoveryPoints()
     await marks.begin()
     await member.session.start()
     await partitions.settled()

@@ -63,6 +63,7 @@ export interface Departure {
 
 /** A log that is kept until the new replicas have its records. */
 interface KeptLog extends Departure {
+  readonly log: PartitionLog
   readonly topic: string
   readonly topicId: string
   readonly partition: number
@@ -181,7 +182,7 @@ export class DisownedLogs {
     const sinceMs = clock.monotonicMs()
     const known = { epoch, endOffset, committedEnd, successorEpoch }
     const progress = { sinceMs, verifiedOffset: logStartOffset, hasWarned: false }
-    const kept = { topic, topicId, partition, ...known, ...progress }
+    const kept = { log, topic, topicId, partition, ...known, ...progress }
     this.#kept.set(keyOf(topicId, partition), kept)
     this.#askSoon()
   }
@@ -208,8 +209,7 @@ export class DisownedLogs {
   }
 
   keptLog(topicId: string, partition: number): PartitionLog | undefined {
-    const kept = this.#kept.get(keyOf(topicId, partition))
-    return kept && this.#deps.store.retired(kept.topic, partition)
+    return this.#kept.get(keyOf(topicId, partition))?.log
   }
 
   /** Checks kept logs again when the metadata of their partitions changes. */
@@ -373,19 +373,20 @@ export class DisownedLogs {
     partition: number,
     why: 'deleted' | 'missing',
   ): Promise<void> {
+    const kept = this.keptLog(topic.id, partition)
     this.#kept.delete(keyOf(topic.id, partition))
     return why === 'deleted'
       ? this.#remove(topic.name, partition)
-      : this.#quarantine(topic.name, partition)
+      : this.#quarantine(topic.name, partition, kept)
   }
 
   #remove(topic: string, partition: number): Promise<void> {
     return this.#awaitRemoval(topic, partition, this.#deps.store.delete(topic, partition))
   }
 
-  #quarantine(topic: string, partition: number): Promise<void> {
+  #quarantine(topic: string, partition: number, kept?: PartitionLog): Promise<void> {
     const { store, logger } = this.#deps
-    const log = store.get(topic, partition) ?? store.retired(topic, partition)
+    const log = store.get(topic, partition) ?? kept
     const isEmpty = log !== undefined && log.logEndOffset === log.logStartOffset
     if (isEmpty) return this.#remove(topic, partition)
     const message =

@@ -617,7 +617,10 @@ describe('node/replicas/partitions', () => {
     await fixture.world.complete(fixture.partitions.reportReplicas())
     const { disk } = fixture.world.host('n1')
     disk.fault = (_operation, path) => (path.includes('checkpoint') ? 'EIO' : undefined)
-    await assert.rejects(fixture.world.complete(fixture.store.makeRecoveryPoints()), StorageError)
+    await assert.rejects(
+      fixture.world.complete(fixture.store.checkpoints.makeRecoveryPoints()),
+      StorageError,
+    )
     await fixture.apply({ type: 'UnregisterBrokerRecord', brokerId: NODE, brokerEpoch: 5 })
     await fixture.register(9)
     await fixture.world.runFor(1000)

@@ -337,7 +337,7 @@ export class Partitions implements DataPort {
 
   /** Hosts the image's replicas, using the logs that the store has opened. Removes stray logs. */
   async start(): Promise<void> {
-    this.#deps.store.setOwner({ onOpened: (log) => this.#onLogOpened(log) })
+    this.#deps.store.onOpened((log) => this.#onLogOpened(log))
     this.#disowned.scan()
     this.#register()
     const slices = new Slices(this.#deps.clock)
@@ -498,7 +498,7 @@ export class Partitions implements DataPort {
         if (this.#evidence.isAwaited(topic, image)) awaited.add(`${topic.name}-${image.index}`)
       }
     }
-    await this.#deps.store.keepMissing(awaited)
+    await this.#deps.store.missing.keep(awaited)
     if (isAccepted) await this.#deps.store.forgetDropped()
     return isAccepted
   }
@@ -653,7 +653,7 @@ export class Partitions implements DataPort {
       topicId: hosted.id,
       index,
       log,
-      highWatermark: store.checkpointedWatermark(hosted.name, index),
+      highWatermark: store.checkpoints.watermarkOf(log),
       minInsyncReplicas: hosted.settings.minInsyncReplicas,
       deps: this.#partitionDeps,
     })

@@ -114,7 +114,7 @@ export class ReplicaEvidence {
     const { nodeId, store } = this.#deps
     if (store.get(topic.name, image.index) !== undefined) return false
     const reportedEpoch = this.#reportedMissing.get(`${topic.id}/${image.index}`)
-    const isRemembered = reportedEpoch !== undefined || store.isMissing(topic.name, image.index)
+    const isRemembered = reportedEpoch !== undefined || store.missing.has(topic.name, image.index)
     if (!isLogGone(image, this.#facts, isRemembered)) return false
     // A replica whose log is missing is offline. If it has become the leader since it was reported,
     // an operator must have forced the election, so it starts with an empty log.
@@ -183,7 +183,7 @@ export class ReplicaEvidence {
   #absence(topic: TopicImage, image: PartitionImage): Finding | undefined {
     if (!this.isAwaited(topic, image)) return undefined
     const [gone = ''] = this.#deps.directories.goneIds
-    const directoryId = this.#deps.store.isMissing(topic.name, image.index) ? '' : gone
+    const directoryId = this.#deps.store.missing.has(topic.name, image.index) ? '' : gone
     return { topic, image, replica: undefined, state: RULES['missing-log'].evidence, directoryId }
   }
 

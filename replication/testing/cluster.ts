@@ -206,7 +206,7 @@ export class TestNode {
       topicId: TOPIC_ID,
       index,
       log,
-      highWatermark: this.store.checkpointedWatermark(TOPIC, index),
+      highWatermark: this.store.checkpoints.watermarkOf(log),
       minInsyncReplicas: this.#cluster.options.minInsyncReplicas ?? 1,
       deps: {
         nodeId: this.nodeId,

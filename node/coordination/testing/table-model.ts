@@ -132,7 +132,7 @@ export class TableModel {
   async #cut(isNewEpoch = true): Promise<void> {
     const log = this.#log
     const compacted = Math.max(
-      this.#store.firstDirtyOffset(TOPIC, 0) ?? 0,
+      this.#store.checkpoints.firstDirtyOffset(TOPIC, 0) ?? 0,
       log.compaction.cleanableLimit(),
     )
     const least = Math.min(Math.max(log.logStartOffset, compacted), log.logEndOffset)

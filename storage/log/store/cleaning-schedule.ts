@@ -7,9 +7,8 @@
  * its segments is removed or replaced, for example by a repair.
  */
 
-import type { Clock, Timer } from '../../../base/clock.ts'
+import type { Timer } from '../../../base/clock.ts'
 import { CorruptionError, isShortage, StorageError } from '../../../base/errors.ts'
-import type { Logger } from '../../../base/logger.ts'
 import { Slices } from '../../../base/slices.ts'
 import {
   type CleanableSegment,
@@ -18,7 +17,7 @@ import {
   type CleaningNeed,
 } from '../compaction/cleaner.ts'
 import type { PartitionLog } from '../partition-log.ts'
-import type { LogProbe } from '../probe.ts'
+import type { StoreContext } from './log-directory.ts'
 
 export interface CleaningOptions {
   /** Interval between checks for logs that are due. */
@@ -27,10 +26,7 @@ export interface CleaningOptions {
   readonly mapBytesMax?: number
 }
 
-export interface CleaningDeps {
-  readonly clock: Clock
-  readonly logger: Logger
-  readonly probe: LogProbe
+export interface CleaningDeps extends Pick<StoreContext, 'clock' | 'logger' | 'probe'> {
   readonly checkpoint: CleanerCheckpoint
   logs(): Iterable<PartitionLog>
   watermarkOf(log: PartitionLog): number

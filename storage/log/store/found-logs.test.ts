@@ -93,18 +93,18 @@ describe('storage/log/store/found-logs: missing logs', () => {
     bench.disk.rename(`${A}/t-0`, `${A}/elsewhere`)
     for (let start = 0; start < 3; start++) {
       await bench.start()
-      assert.equal(bench.store.isMissing('t', 0), true)
-      assert.equal(bench.store.isMissing('new', 0), false)
+      assert.equal(bench.store.missing.has('t', 0), true)
+      assert.equal(bench.store.missing.has('new', 0), false)
       await bench.scheduler.runFor(10_000) // checkpoints
       if (start === 1) bench.disk.powerLoss()
       else await bench.stop()
     }
     await bench.start()
     await bench.create()
-    assert.equal(bench.store.isMissing('t', 0), false)
+    assert.equal(bench.store.missing.has('t', 0), false)
     bench.disk.powerLoss()
     await bench.start()
-    assert.equal(bench.store.isMissing('t', 0), false)
+    assert.equal(bench.store.missing.has('t', 0), false)
     await bench.stop()
   })
 
@@ -116,7 +116,7 @@ describe('storage/log/store/found-logs: missing logs', () => {
     await bench.stop()
     bench.disk.rename(`${A}/elsewhere`, `${A}/t-0`)
     await bench.start()
-    assert.equal(bench.store.isMissing('t', 0), false)
+    assert.equal(bench.store.missing.has('t', 0), false)
     assert.equal(bench.store.get('t', 0)!.integrity.has('short'), false)
     assert.equal(bench.store.get('t', 0)?.logEndOffset, 10)
     await bench.stop()
@@ -134,7 +134,7 @@ describe('storage/log/store/found-logs: missing logs', () => {
       await bench.start()
       if (bench.store.get('t', 0) === undefined) {
         gone++
-        assert.equal(bench.store.isMissing('t', 0), false, `seed ${seed}`)
+        assert.equal(bench.store.missing.has('t', 0), false, `seed ${seed}`)
       }
       await bench.stop()
     }
@@ -149,16 +149,16 @@ describe('storage/log/store/found-logs: missing logs', () => {
       if (name.includes('checkpoint')) await bench.complete(bench.disk.remove(`${A}/${name}`))
     }
     await bench.start()
-    assert.equal(bench.store.isMissing('other', 0), true)
-    assert.equal(bench.store.isMissing('t', 0), false)
-    await bench.complete(bench.store.keepMissing(new Set(['other-0'])))
-    assert.equal(bench.store.isMissing('new', 0), false, 'a topic that is made later')
+    assert.equal(bench.store.missing.has('other', 0), true)
+    assert.equal(bench.store.missing.has('t', 0), false)
+    await bench.complete(bench.store.missing.keep(new Set(['other-0'])))
+    assert.equal(bench.store.missing.has('new', 0), false, 'a topic that is made later')
     for (const isLost of [true, false]) {
       if (isLost) bench.disk.powerLoss()
       else await bench.stop()
       await bench.start()
-      assert.equal(bench.store.isMissing('other', 0), true, 'also at later starts')
-      assert.equal(bench.store.isMissing('new', 0), false)
+      assert.equal(bench.store.missing.has('other', 0), true, 'also at later starts')
+      assert.equal(bench.store.missing.has('new', 0), false)
     }
     await bench.stop()
   })
@@ -246,7 +246,7 @@ describe('storage/log/store/found-logs: copies', () => {
         assert.deepEqual(bench.names(newer), ['t-0'])
         await bench.stop()
         await bench.start([older])
-        assert.equal(bench.store.isMissing('t', 0), false)
+        assert.equal(bench.store.missing.has('t', 0), false)
         await bench.stop()
       }
     }

@@ -9,12 +9,14 @@
 
 import { assert } from '../../../base/assert.ts'
 import type { Disk } from '../../../base/disk.ts'
+import { isShortage } from '../../../base/errors.ts'
 import { groupBy } from '../../../base/group-by.ts'
 import { LEADER_EPOCHS, readChecked, readTopicIdFile } from '../files/checkpoints.ts'
 import { removedStem } from '../files/names.ts'
 import { LeaderEpochs } from '../state/leader-epochs.ts'
 import type { LogDirectory } from './log-directory.ts'
-import type { ListedLog, LogLocation } from './log-opener.ts'
+import type { ListedLog } from './log-opener.ts'
+import { type LogLocation, nameOf, pathOf } from './log-paths.ts'
 
 /** Ranks a copy of a log. The numbers are compared in order, and the larger one wins. */
 export type CopyRank = (copy: ListedLog) => readonly number[]
@@ -26,7 +28,7 @@ export interface Copies {
 
 /** Picks the newest copy of each log: by rank, then by the later log end, then the first listed. */
 export function newestCopies(disk: Disk, listed: readonly ListedLog[], rank: CopyRank): Copies {
-  const byName = groupBy(listed, ({ topic, partition }) => `${topic}-${partition}`)
+  const byName = groupBy(listed, nameOf)
   const newest: ListedLog[] = []
   const older: ListedLog[] = []
   for (const copies of byName.values()) {
@@ -71,6 +73,7 @@ function endOf(disk: Disk, { parent, topic, partition }: ListedLog): number[] {
  * creates a log, because a missing directory does not prove that the log never existed.
  */
 export class MissingLogs {
+  readonly #directories: readonly LogDirectory[]
   readonly #names = new Set<string>()
   /**
    * The logs found at startup. Set only if a directory's checkpoints were lost, in which case any
@@ -78,21 +81,15 @@ export class MissingLogs {
    */
   #found: ReadonlySet<string> | undefined
 
-  /**
-   * Finds the missing logs. `deletedStems` has the name stems of logs that were deleted on purpose.
-   */
-  scan(
-    directories: readonly LogDirectory[],
-    listed: readonly LogLocation[],
-    deletedStems: ReadonlySet<string>,
-  ): void {
-    const found = new Set<string>()
-    const paths = new Set<string>()
-    for (const { parent, topic, partition } of listed) {
-      found.add(`${topic}-${partition}`)
-      paths.add(`${parent}/${topic}-${partition}`)
-    }
-    for (const directory of directories) {
+  constructor(directories: readonly LogDirectory[]) {
+    this.#directories = directories
+  }
+
+  /** Finds the missing logs. `deletedStems` has the name stems of logs deleted on purpose. */
+  scan(listed: readonly LogLocation[], deletedStems: ReadonlySet<string>): void {
+    const found = new Set(listed.map(nameOf))
+    const paths = new Set(listed.map(pathOf))
+    for (const directory of this.#directories) {
       const remembered = directory.rememberedLogs
       if (remembered === undefined) this.#found = found
       const isMissing = (name: string) => !found.has(name) && !deletedStems.has(removedStem(name))
@@ -105,22 +102,34 @@ export class MissingLogs {
   }
 
   /** Whether the log is missing and had, or may have had, durable records. */
-  has(name: string): boolean {
+  has(topic: string, partition: number): boolean {
+    const name = `${topic}-${partition}`
     return this.#names.has(name) || this.#found?.has(name) === false
   }
 
-  /** Forgets a recreated or removed log. Returns true if the checkpoints list it. */
-  delete(name: string): boolean {
-    return this.#names.delete(name)
+  /** Forgets a recreated or removed log, also in the checkpoints. */
+  delete(name: string): void {
+    if (this.#names.delete(name)) for (const directory of this.#directories) directory.forget(name)
   }
 
-  /** Marks exactly these logs as missing, and returns the names that no longer are. */
-  keep(names: ReadonlySet<string>): string[] {
+  /**
+   * Keeps exactly these logs marked as missing until they are recreated. Resolves once the
+   * checkpoints list them. Rejects with StorageError.
+   */
+  async keep(names: ReadonlySet<string>): Promise<void> {
+    const first = this.#directories[0]!
     this.#found = undefined
-    const unwanted = [...this.#names].filter((name) => !names.has(name))
-    for (const name of unwanted) this.#names.delete(name)
-    for (const name of names) this.#names.add(name)
-    return unwanted
+    for (const name of this.#names) if (!names.has(name)) this.delete(name)
+    for (const name of names) {
+      this.#names.add(name)
+      const isNamed = this.#directories.some((one) => one.recoveryPoints.get(name) !== undefined)
+      if (!isNamed) first.recoveryPoints.set(name, 0)
+    }
+    // Without missing logs there is nothing to record, and a full disk must not prevent a start.
+    const saving = first.withFreedSpace(() => first.recoveryPoints.save())
+    await saving.catch((error: unknown) => {
+      if (names.size > 0 || !isShortage(error)) throw error
+    })
   }
 }
 

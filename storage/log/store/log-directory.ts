@@ -4,6 +4,7 @@
  *
  * Invariant: no other process uses the directory while it is open.
  */
+import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { makeDurably, parentOf } from '../../../base/directories.ts'
 import type { Disk, DiskLock } from '../../../base/disk.ts'
@@ -39,12 +40,17 @@ const RESERVE = { prefix: '.reserve-', pieces: 16 }
 const STARTS_KEPT = 'log-starts-kept'
 const KEPT = Buffer.from('1\n')
 
-interface DirectoryDeps {
+/** The dependencies that the parts of a store share. */
+export interface StoreContext {
   readonly disk: Disk
   readonly clock: Clock
   readonly logger: Logger
   readonly random: Random
   readonly probe: LogProbe
+  readonly directories: readonly LogDirectory[]
+}
+
+interface DirectoryDeps extends Omit<StoreContext, 'directories'> {
   readonly journal: JournalOptions | undefined
   /** See `JournalDeps.logsMax`. */
   readonly logsMax: number
@@ -136,7 +142,7 @@ export class LogDirectory {
     return this.gate.withFreedSpace(run)
   }
 
-  /** See `LogStore.makeRecoveryPoints`. */
+  /** See `Checkpointer.makeRecoveryPoints`. */
   async makeRecoveryPoints(): Promise<void> {
     try {
       await this.withFreedSpace(() => this.recoveryPoints.make())
@@ -144,10 +150,6 @@ export class LogDirectory {
       // Without the file, the next startup recovers every log in full, which is safe.
       if (!isShortage(error)) throw error
     }
-  }
-
-  holds(directory: string): boolean {
-    return parentOf(directory) === this.path
   }
 
   /** Resolves when the directory entries that existed at the time of the call are durable. */
@@ -253,4 +255,11 @@ export class LogDirectory {
     await this.#reserve.close()
     this.#lock.release()
   }
+}
+
+/** Returns the log directory that contains the log at `path`. */
+export function directoryOf(directories: readonly LogDirectory[], path: string): LogDirectory {
+  const parent = directories.find((one) => one.path === parentOf(path))
+  assert(parent !== undefined, 'the log is in one of the log directories')
+  return parent
 }

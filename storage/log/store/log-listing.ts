@@ -1,40 +1,27 @@
 /** Finds the logs in a node's log directories, and reads their topic IDs. */
 
-import type { Clock } from '../../../base/clock.ts'
-import type { Disk } from '../../../base/disk.ts'
-import type { Logger } from '../../../base/logger.ts'
 import { Slices } from '../../../base/slices.ts'
 import { PARTITION_METADATA, parseTopicId, readTopicIdFile } from '../files/checkpoints.ts'
-import type { LogProbe } from '../probe.ts'
 import { ForeignDirectories } from './foreign-files.ts'
 import { isNeverSynced } from './found-logs.ts'
-import type { LogDirectory } from './log-directory.ts'
-import type { ListedLog, LogLocation } from './log-opener.ts'
-import { pathOf } from './log-paths.ts'
+import type { LogDirectory, StoreContext } from './log-directory.ts'
+import type { ListedLog } from './log-opener.ts'
+import { type LogLocation, pathOf } from './log-paths.ts'
 import { REMOVED } from './removals.ts'
 
 const NAME = /^([a-zA-Z0-9._-]{1,249})-(\d{1,10})$/
 const METADATA_TOPIC = '__cluster_metadata'
 
-interface ListingDeps {
-  readonly disk: Disk
-  readonly clock: Clock
-  readonly logger: Logger
-  readonly probe: LogProbe
-}
-
 export class LogListing {
-  readonly #deps: ListingDeps
-  readonly #directories: readonly LogDirectory[]
+  readonly #deps: StoreContext
   readonly #foreign: ForeignDirectories
   /** Topic IDs of the logs found at startup, keyed by directory. */
   readonly #topicIds = new Map<string, string>()
   /** Corrupt topic ID files that have already been logged. */
   readonly #corruptIds = new Set<string>()
 
-  constructor(deps: ListingDeps, directories: readonly LogDirectory[]) {
+  constructor(deps: StoreContext) {
     this.#deps = deps
-    this.#directories = directories
     this.#foreign = new ForeignDirectories(deps)
   }
 
@@ -51,7 +38,7 @@ export class LogListing {
   }
 
   *logs(): Generator<ListedLog> {
-    for (const parent of this.#directories) {
+    for (const parent of this.#deps.directories) {
       for (const { name, isDirectory } of this.#deps.disk.list(parent.path)) {
         if (!isDirectory) continue
         const match = NAME.exec(name)

@@ -157,7 +157,7 @@ describe('storage/log/store/log-mover', () => {
       }
       await bench.run(bench.move(path, rewrite))
       bench.check(path)
-      assert.equal(bench.store.checkpointedWatermark('t', 0), bench.acknowledged.length)
+      assert.equal(bench.store.checkpoints.watermarkOf(bench.log), bench.acknowledged.length)
       await bench.run(bench.append(2))
       await bench.scheduler.runFor(1000)
       assert.deepEqual(bench.directories(), [`${path}/t-0`])

@@ -1,39 +1,17 @@
-/**
- * Replaces a log with its copy in another log directory. The steps, each durable before the next:
- *
- * 1. The log is closed and leaves the journal, so its segments are complete by themselves.
- * 2. The copy is completed, and the target's checkpoints get the log's offsets.
- * 3. The copy takes the log's name, and is opened and checked.
- * 4. The original is renamed for deletion.
- *
- * Invariant: no record is appended while both directories may have the log's name. After a crash,
- * startup therefore finds one complete log, or two equal ones (see `newestCopies`).
- */
-import type { Clock } from '../../../base/clock.ts'
-import { parentOf } from '../../../base/directories.ts'
-import type { Disk } from '../../../base/disk.ts'
 import { StorageError } from '../../../base/errors.ts'
-import type { Random } from '../../../base/random.ts'
 import { removedStem } from '../files/names.ts'
 import type { PartitionLog } from '../partition-log.ts'
-import { FUTURE, FutureLog } from './future-log.ts'
-import type { LogDirectory } from './log-directory.ts'
-import type { ListedLog, LogOpener } from './log-opener.ts'
+import { FutureLog } from './future-log.ts'
+import { directoryOf, type LogDirectory } from './log-directory.ts'
+import type { ListedLog, LogOpener, LogOpenerDeps } from './log-opener.ts'
 import { nameOf, occupied } from './log-paths.ts'
 import type { Removals } from './removals.ts'
 
-export interface LogMoverDeps {
-  readonly disk: Disk
-  readonly clock: Clock
-  readonly random: Random
-  readonly directories: readonly LogDirectory[]
+export interface LogMoverDeps extends LogOpenerDeps {
   readonly removals: Removals
   readonly opener: LogOpener
   /** Takes the log out of the store, and waits for its compaction to end. */
   withdraw(log: PartitionLog): Promise<void>
-  /** Opens a log with recovery, without adding it to the store. */
-  open(listed: ListedLog, like: PartitionLog): Promise<PartitionLog>
-  adopt(log: PartitionLog): void
 }
 
 export class LogMover {
@@ -42,16 +20,6 @@ export class LogMover {
 
   constructor(deps: LogMoverDeps) {
     this.#deps = deps
-  }
-
-  /** Removes the incomplete copies that an earlier process left. */
-  removeLeftovers(): void {
-    const { disk, directories, removals } = this.#deps
-    for (const parent of directories) {
-      for (const { name, isDirectory } of disk.list(parent.path)) {
-        if (isDirectory && FUTURE.test(name)) removals.removeLater(parent, `${parent.path}/${name}`)
-      }
-    }
   }
 
   /** Compaction skips a log that is being copied, because the copy would have to start again. */
@@ -145,7 +113,7 @@ export class LogMover {
     try {
       disk.rename(future.directory, path)
       await target.syncNames()
-      moved = await this.#deps.open(listedIn(target, log), log)
+      moved = await this.#deps.open(listedIn(target, log), log.config, { isRetry: false })
       checkEqual(log, moved)
       await source.withFreedSpace(async () => disk.rename(log.directory, away))
     } catch (error) {
@@ -186,7 +154,7 @@ export class LogMover {
   }
 
   #parentOf(directory: string): LogDirectory {
-    return this.#deps.directories.find(({ path }) => path === parentOf(directory))!
+    return directoryOf(this.#deps.directories, directory)
   }
 }
 

@@ -38,7 +38,7 @@ class Bench {
     const { disk, random } = this
     const deps = { disk, clock, random, logger: SILENT, maybe: () => false }
     this.store = await this.complete(LogStore.open({ directories: [ROOT], deps }))
-    this.store.setOwner({ onOpened: (log) => this.opened.push(log) })
+    this.store.onOpened((log) => this.opened.push(log))
     await this.complete(this.store.openLogs(() => CONFIG))
     this.store.startMaintenance((log) => log.syncedOffset)
   }

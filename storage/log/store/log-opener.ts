@@ -8,22 +8,15 @@
  */
 
 import { Backoff } from '../../../base/backoff.ts'
-import type { Clock } from '../../../base/clock.ts'
 import { forEachConcurrently } from '../../../base/concurrency.ts'
 import { isUnreadable, StorageError } from '../../../base/errors.ts'
-import type { Logger } from '../../../base/logger.ts'
 import { Slices } from '../../../base/slices.ts'
 import type { LogConfig } from '../config.ts'
 import { NO_RECORDS, UnreadableLogError, type UnreadablePart } from '../files/unreadable.ts'
 import type { Doubt } from '../integrity/doubts.ts'
 import type { PartitionLog } from '../partition-log.ts'
-
-export interface LogLocation {
-  readonly topic: string
-  readonly partition: number
-  /** The log directory that contains this log. */
-  readonly parent: string
-}
+import type { StoreContext } from './log-directory.ts'
+import { type LogLocation, nameOf, pathOf } from './log-paths.ts'
 
 /** A log found on disk at startup. */
 export interface ListedLog extends LogLocation {
@@ -38,21 +31,13 @@ export interface FailedLog {
   readonly error: unknown
 }
 
-/** The replicas, as far as the store needs them for the logs that failed to open at startup. */
-export interface LogOwner {
-  /** Receives a log that a retry has opened. */
-  onOpened(log: PartitionLog): void
-}
-
 export interface OpenAttempt {
   readonly isRetry: boolean
   readonly dropsUnreadableFrom?: number | undefined
 }
 
-export interface LogOpenerDeps {
-  readonly clock: Clock
-  readonly logger: Logger
-  /** Opens one log, and rejects with its error if that fails. */
+export interface LogOpenerDeps extends StoreContext {
+  /** Opens one log without adding it to the store. Rejects with its error if that fails. */
   open(listed: ListedLog, config: LogConfig, attempt: OpenAttempt): Promise<PartitionLog>
   /** Receives a log that has been opened and is still needed. */
   adopt(log: PartitionLog): void
@@ -178,19 +163,10 @@ export class LogOpener {
 
   /** Records that a closed log must stay offline until the next startup. */
   fail(listed: ListedLog, error: unknown): void {
-    const { topic, partition, parent } = listed
-    const name = nameOf(listed)
+    const { topic, partition } = listed
+    const failed = { listed, topic, partition, directory: pathOf(listed), error }
     const retry = { backoff: new Backoff(RETRY_MS, RETRY_MAX_MS), dueMs: undefined }
-    const directory = `${parent}/${name}`
-    this.#failures.set(name, {
-      listed,
-      topic,
-      partition,
-      directory,
-      error,
-      ...retry,
-      isFinal: true,
-    })
+    this.#failures.set(nameOf(listed), { ...failed, ...retry, isFinal: true })
   }
 
   failed(): FailedLog[] {
@@ -229,8 +205,4 @@ export class LogOpener {
     await Promise.all(this.#tries.values())
     return hadFailures
   }
-}
-
-function nameOf({ topic, partition }: ListedLog): string {
-  return `${topic}-${partition}`
 }

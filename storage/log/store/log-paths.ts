@@ -3,7 +3,13 @@ import { parentOf } from '../../../base/directories.ts'
 import type { Disk } from '../../../base/disk.ts'
 import { StorageError } from '../../../base/errors.ts'
 import type { PartitionLog } from '../partition-log.ts'
-import type { LogLocation } from './log-opener.ts'
+
+export interface LogLocation {
+  readonly topic: string
+  readonly partition: number
+  /** The log directory that contains this log. */
+  readonly parent: string
+}
 
 export function nameOf(log: Pick<PartitionLog, 'topic' | 'partition'>): string {
   return `${log.topic}-${log.partition}`

@@ -7,31 +7,22 @@
  * stays on disk; otherwise startup would report it as missing (found-logs.ts).
  */
 
-import type { Clock } from '../../../base/clock.ts'
 import { parentOf } from '../../../base/directories.ts'
-import type { Disk } from '../../../base/disk.ts'
 import { isShortage, StorageError } from '../../../base/errors.ts'
-import type { Logger } from '../../../base/logger.ts'
-import type { Random } from '../../../base/random.ts'
 import { Slots } from '../concurrency.ts'
 import { LOG_STARTS, renderOffsets, writeChecked } from '../files/checkpoints.ts'
 import { isForeignEntry, removedStem } from '../files/names.ts'
 import type { PartitionLog } from '../partition-log.ts'
 import { ignoreStorageError, ShortageRetries } from '../shortage.ts'
 import { foreignEvidenceIn } from './foreign-files.ts'
-import type { LogDirectory } from './log-directory.ts'
+import type { LogDirectory, StoreContext } from './log-directory.ts'
 
 export const REMOVED = /\.[0-9a-f]{32}-delete$/
 
 /** Deleting an old log can take minutes. The next startup removes what a shutdown has left. */
 export const CLOSE_WITHIN_MS = 2000
 
-export interface RemovalDeps {
-  readonly disk: Disk
-  readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
-  readonly directories: readonly LogDirectory[]
+export interface RemovalDeps extends StoreContext {
   /** Waits for the log's I/O to end, since it could otherwise touch a new log at the same path. */
   leave(name: string, log: PartitionLog | undefined): Promise<void>
 }
@@ -53,6 +44,16 @@ export class Removals {
   constructor(deps: RemovalDeps) {
     this.#retries = new ShortageRetries(deps)
     this.#deps = deps
+  }
+
+  /** Lists the directories with this suffix that an earlier process left. */
+  leftovers(suffix: RegExp): { parent: LogDirectory; path: string; stem: string }[] {
+    return this.#deps.directories.flatMap((parent) =>
+      this.#deps.disk.list(parent.path).flatMap(({ name, isDirectory }) => {
+        if (!isDirectory || !suffix.test(name)) return []
+        return { parent, path: `${parent.path}/${name}`, stem: name.replace(suffix, '') }
+      }),
+    )
   }
 
   /** Resolves when the name is free. */

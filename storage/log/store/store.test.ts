@@ -659,12 +659,12 @@ describe('storage/log/store/store', () => {
   it('keeps the previous high watermark if a startup ends early', async () => {
     const bench = await filled(8)
     await bench.restart('stop')
-    assert.equal(bench.store.checkpointedWatermark('t', 0), 100)
+    assert.equal(bench.store.checkpoints.watermarkOf(bench.log), 100)
     await bench.complete(bench.store.close())
     await bench.open({ isServing: false })
     await bench.complete(bench.store.close())
     await bench.open()
-    assert.equal(bench.store.checkpointedWatermark('t', 0), 100)
+    assert.equal(bench.store.checkpoints.watermarkOf(bench.log), 100)
     await bench.complete(bench.store.close())
   })
 
@@ -674,13 +674,16 @@ describe('storage/log/store/store', () => {
     await bench.complete(bench.log.truncateTo(30))
     for (let i = 0; i < 60; i++) bench.append('other', `${i}`)
     await bench.restart('process end')
-    assert.deepEqual([bench.log.logEndOffset, bench.store.checkpointedWatermark('t', 0)], [90, 30])
+    assert.deepEqual(
+      [bench.log.logEndOffset, bench.store.checkpoints.watermarkOf(bench.log)],
+      [90, 30],
+    )
     await bench.complete(bench.store.close())
     await bench.open({ watermark: 200 })
     bench.append('unsynced', '')
     await bench.scheduler.runFor(6000)
     await bench.restart('process end')
-    assert.equal(bench.store.checkpointedWatermark('t', 0), 90)
+    assert.equal(bench.store.checkpoints.watermarkOf(bench.log), 90)
     await bench.complete(bench.store.close())
   })
 

@@ -315,7 +315,7 @@ export class StoreModel {
     if (log === undefined || expected === undefined) {
       const least = expected?.durableOffset ?? 0
       assert.ok(least === 0 || expected?.isEmptying, `${topic} with ${least} records is there`)
-      assert.ok(!this.#store.isMissing(topic, 0), `${topic} was taken out, or never lasted`)
+      assert.ok(!this.#store.missing.has(topic, 0), `${topic} was taken out, or never lasted`)
       await this.#scheduler.complete(this.#create(topic))
       return
     }
