@@ -6,7 +6,7 @@ import {
 } from '../../kafka/metadata/brokers/connectivity.ts'
 import { demotedNodes } from '../../kafka/metadata/image/demoted-nodes.ts'
 import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
-import type { LinkReports } from '../peers/link-reports.ts'
+import type { Mesh } from '../peers/mesh.ts'
 import type { Explanation, Symptom } from './findings.ts'
 
 export interface ReportedLink extends LinkFailure {
@@ -34,19 +34,19 @@ const CAUSES: Readonly<Record<LinkCause, readonly [observed: string, suspects: s
  * A link is reported by the node that opens it. Commands do not ask a fenced node, so its links are
  * also reported by their other ends.
  */
-export function reportedLinks(
-  nodeId: number,
-  image: MetadataImage,
-  reports: LinkReports,
-): ReportedLink[] {
+export function reportedLinks(nodeId: number, image: MetadataImage, mesh: Mesh): ReportedLink[] {
+  const { reports } = mesh.peers
   const past = [...demotedNodes(image).values()].flatMap(({ failure }) => failure ?? [])
   // A failed handshake shows that a process is running, even if no node can hear it.
-  const handshakes = reports
+  // A node that is cut off hears nobody, so it reports its links to all nodes that may be running.
+  const isCutOff = mesh.contact() === 'cut-off'
+  const unheard = reports
     .ownFailures()
-    .filter(({ to, cause }) => cause === 'tls' && image.brokers.has(to))
+    .filter(({ to }) => image.brokers.has(to))
+    .filter(({ to, cause }) => cause === 'tls' || (isCutOff && mesh.isUnreachable(to)))
   const all = [
     ...past.map((failure) => ({ ...failure, isDown: false })),
-    ...[...handshakes, ...reports.graph.lasting].map((failure) => ({ ...failure, isDown: true })),
+    ...[...unheard, ...reports.graph.lasting].map((failure) => ({ ...failure, isDown: true })),
   ]
   const isOwn = ({ from, to }: LinkFailure) =>
     from === nodeId || (to === nodeId && image.brokers.get(from)?.isFenced !== false)

@@ -150,7 +150,7 @@ export class HealthMonitor {
 
   failedLinks(): ReportedLink[] {
     const { settings, member } = this.#deps
-    return reportedLinks(settings.nodeId, member.quorum.image, member.mesh.peers.reports)
+    return reportedLinks(settings.nodeId, member.quorum.image, member.mesh)
   }
 
   report(): HealthReport {
@@ -168,7 +168,8 @@ export class HealthMonitor {
     yield* metadataSymptoms(nodeId, member)
     yield* linkSymptoms(this.failedLinks(), member.quorum.image)
     yield* slowNodeSymptoms(this.demotions())
-    yield* replicaSymptoms({ nodeId, store, partitions, coordinators })
+    const isOutdated = member.mesh.contact() === 'cut-off'
+    yield* replicaSymptoms({ nodeId, store, partitions, coordinators, isOutdated })
     const open = [...partitions.all()].filter(({ tier }) => !tier.rejectsClients)
     yield* this.openTransactions.symptoms(open)
     yield* this.tier.symptoms(partitions.all())

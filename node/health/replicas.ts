@@ -22,6 +22,8 @@ export interface ReplicaSources {
   readonly store: Pick<LogStore, 'doubtsOf'>
   readonly partitions: Pick<Partitions, 'image' | 'find'>
   readonly coordinators: Pick<Coordinators, 'phase'>
+  /** True if other nodes may have taken over the partitions that this node's metadata gives it. */
+  readonly isOutdated?: boolean
 }
 
 export function* replicaSymptoms(sources: ReplicaSources): Generator<Symptom> {
@@ -37,7 +39,7 @@ export function* replicaSymptoms(sources: ReplicaSources): Generator<Symptom> {
       }
       if (doubts.length > 0) yield* inDoubt(replica, doubts)
       // A partition that waits for the store has a finding of its own.
-      if (leader !== nodeId || replica.tier.rejectsClients) continue
+      if (leader !== nodeId || sources.isOutdated || replica.tier.rejectsClients) continue
       const blocked = blockedWrites(replica)
       if (blocked !== undefined) yield blocked
       const phase = coordinators.phase(name, index)

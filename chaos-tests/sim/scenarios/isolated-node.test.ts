@@ -39,8 +39,13 @@ describe('commands with an isolated node', () => {
           assert.equal(await all.ask(createTopic(client, 'orders', 1, {})), true)
           assert.deepEqual(isolated, [id])
           assert.notEqual((await all.ask(quorumOf(client))).leaderId, id)
-          const summary = summaryOf(await all.ask(healthOf(client)))
-          assert.match(summary, new RegExp(`^nodes cut off from the quorum: node ${id};`))
+          const health = await all.ask(healthOf(client))
+          assert.match(summaryOf(health), new RegExp(`^nodes cut off from the quorum: node ${id};`))
+          const found = health.findings.filter(({ kind }) => kind !== 'metadata-log-stalled')
+          assert.deepEqual(
+            found.map(({ resource }) => resource).sort(),
+            others.map((other) => `node-${id}-to-${other}`),
+          )
           const lost = { unclean: true, yes: true, lost: String(id) }
           await assert.rejects(all.ask(elect(client, [], lost)), /not lost/)
           for (const named of [[], [{ topic: 'single', index: 0 }]]) {

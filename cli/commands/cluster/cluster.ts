@@ -134,13 +134,15 @@ export async function healthOf(cluster: Cluster): Promise<ClusterHealth> {
   // Any further result would describe only one of the clusters, without saying which.
   if (mixed.length > 0) return unhealthy(mixed)
   const { brokers, controllerId, unlistedNodes } = await brokersOf(cluster)
-  const [checked, isolated] = await Promise.all([
-    Promise.all(brokers.map((broker) => healthOfNode(cluster, broker))),
-    isolatedAmong(cluster, controllerId < 0 ? [] : brokers),
-  ])
-  const nodes = [...checked, ...unlistedNodes.map(healthOfUnlistedNode)].map(
-    (one): NodeHealth => (isolated.includes(one.node) ? { ...one, status: 'isolated' } : one),
-  )
+  const cutOff = isolatedAmong(cluster, controllerId < 0 ? [] : brokers)
+  const checked = brokers.map(async (broker): Promise<NodeHealth> => {
+    const isIsolated = broker.isFenced && (await cutOff).includes(broker.brokerId)
+    if (!isIsolated) return healthOfNode(cluster, broker)
+    // Only the node itself knows why its links fail.
+    return { ...(await healthOfNode(cluster, { ...broker, isFenced: false })), status: 'isolated' }
+  })
+  const nodes = [...(await Promise.all(checked)), ...unlistedNodes.map(healthOfUnlistedNode)]
+  const isolated = await cutOff
   const silent = idsOf(nodes, 'unreachable')
   const findings = nodes.flatMap((one) => one.findings)
   const kinds = [...new Set(findings.map(({ kind }) => kind))]
