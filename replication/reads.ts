@@ -197,7 +197,7 @@ export class ReplicaReads {
   preferredReplica(rack: string, fetchOffset: number): number {
     const { rackOf } = this.#deps
     const leader = this.#replica.leader
-    if (leader === undefined || rackOf === undefined || rack === '') return -1
+    if (leader === undefined || rack === '') return -1
     // Only the leader reads the tier.
     if (this.#replica.tier.serves(fetchOffset)) return -1
     const isNear = (nodeId: number) => rackOf(nodeId) === rack

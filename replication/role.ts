@@ -84,7 +84,7 @@ export interface ReplicaDeps {
   /** Undefined if the node has no object store. */
   readonly tier?: TierAccess | undefined
   /** The previous process did not shut down cleanly. */
-  readonly hasCrashed?: boolean
+  readonly hasCrashed: boolean
   /** `replica.lag.time.max.ms`. */
   lagMaxMs(): number
   /**
@@ -92,23 +92,23 @@ export interface ReplicaDeps {
    * so no other node leads in its place. Afterwards this node may have been replaced without
    * knowing.
    */
-  leaseUntilMs?(): number
+  leaseUntilMs(): number
   /** How long a former leader may keep serving after this node has learned of its successor. */
-  leaseMs?(): number
+  leaseMs(): number
   /** Whether the node is an unfenced broker. */
-  isServing?(nodeId: number): boolean
+  isServing(nodeId: number): boolean
   /** A node's rack, used to send consumers to a nearby replica (KIP-392). */
-  rackOf?(nodeId: number): string | undefined
+  rackOf(nodeId: number): string | undefined
   /** Whether the controller would accept the node into an ISR. */
   isEligible(nodeId: number): boolean
   /** Whether the controller has demoted the node because it is slow. */
-  isDemoted?(nodeId: number): boolean
+  isDemoted(nodeId: number): boolean
   /** Reads a range from another node's replica. Never rejects. */
   readRange(nodeId: number, request: RangeRequest): Promise<RangeCopy>
   /** The partition's leader epoch, or -1 while this node's metadata may be out of date. */
-  currentLeaderEpoch?(topicId: string, index: number): number
+  currentLeaderEpoch(topicId: string, index: number): number
   /** All brokers that are not fenced. */
-  brokerIds?(): readonly number[]
+  brokerIds(): readonly number[]
   /**
    * Asks the controller to move leadership away and remove this replica from the ISR. The reason is
    * that records are corrupt ('damaged'), that records are about to be dropped and refetched

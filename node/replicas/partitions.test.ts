@@ -126,6 +126,7 @@ class Fixture {
           return questions.map(() => this.ends.get(nodeId) ?? NO_LOG)
         },
         lagMaxMs: () => 1000,
+        leaseUntilMs: () => Number.POSITIVE_INFINITY,
         leaseMs: () => 1200,
         brokerEpoch: (image) => {
           const epoch = image.brokers.get(NODE)?.epoch ?? -1

@@ -103,9 +103,9 @@ export interface PartitionsDeps {
   /** Whether consumers are directed to a replica in their own rack (KIP-392). */
   isRackAware?(): boolean
   /** When this node's leadership lease expires; see `PartitionDeps`. */
-  leaseUntilMs?(): number
+  leaseUntilMs(): number
   /** `broker.session.timeout.ms`, the upper bound on any other node's lease. */
-  leaseMs?(): number
+  leaseMs(): number
   /**
    * The broker epoch of this process, or -1 until the image contains its registration. Earlier
    * images describe a previous process, which may have lost records, so this process must not lead
@@ -200,8 +200,8 @@ export class Partitions implements DataPort {
       tier: deps.tier,
       hasCrashed: deps.store.lastEnd === 'crashed',
       lagMaxMs: () => deps.lagMaxMs(),
-      ...(deps.leaseUntilMs && { leaseUntilMs: () => deps.leaseUntilMs!() }),
-      ...(deps.leaseMs && { leaseMs: () => deps.leaseMs!() }),
+      leaseUntilMs: deps.leaseUntilMs,
+      leaseMs: deps.leaseMs,
       isServing: (nodeId) => this.#image.brokers.get(nodeId)?.isFenced === false,
       rackOf: (nodeId) => this.#rackOf(nodeId),
       isEligible: (nodeId) => isEligible(this.#image, nodeId),

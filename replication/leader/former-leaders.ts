@@ -9,8 +9,7 @@
  * the election.
  */
 import { assert } from '../../base/assert.ts'
-import type { Clock } from '../../base/clock.ts'
-import type { Leadership } from '../role.ts'
+import type { Leadership, ReplicaDeps } from '../role.ts'
 
 /** A placeholder node ID for the leader of an epoch that this node never saw in the metadata. */
 export const UNKNOWN_LEADER = -1
@@ -51,14 +50,7 @@ export class FormerLeaders {
   }
 }
 
-/** The dependencies of a WatermarkHold. */
-export interface WatermarkHoldDeps {
-  readonly clock: Clock
-  /** How long a former leader may keep serving after this node has learned of its successor. */
-  leaseMs?(): number
-  /** Whether the node is an unfenced broker. */
-  isServing?(nodeId: number): boolean
-}
+type WatermarkHoldDeps = Pick<ReplicaDeps, 'clock' | 'leaseMs' | 'isServing'>
 
 /**
  * Decides whether a leader must hold back its high watermark, and whether deleted records may still
@@ -110,7 +102,6 @@ export class WatermarkHold {
 
   #add(nodeId: number): void {
     const { leaseMs, clock } = this.#deps
-    if (leaseMs === undefined) return
     const untilMs = clock.monotonicMs() + leaseMs()
     this.#predecessors ??= new FormerLeaders()
     this.#predecessors.add(nodeId, untilMs)
@@ -121,7 +112,7 @@ export class WatermarkHold {
   /** Called when this process first learns of the partition. */
   begin({ leaderEpoch, replicas }: Pick<Leadership, 'leaderEpoch' | 'replicas'>): void {
     const { leaseMs, clock } = this.#deps
-    if (leaseMs === undefined || leaderEpoch === 0 || replicas.length === 1) return
+    if (leaderEpoch === 0 || replicas.length === 1) return
     this.#earlierLeadersUntilMs = clock.monotonicMs() + leaseMs() + LEASE_GRACE_WITH_DRIFT_MS
   }
 
@@ -154,7 +145,7 @@ export class WatermarkHold {
   check(): boolean {
     const predecessors = this.#predecessors
     if (predecessors === undefined) return false
-    const isServing = (id: number) => id !== this.#nodeId && this.#deps.isServing?.(id) === true
+    const isServing = (id: number) => id !== this.#nodeId && this.#deps.isServing(id)
     if (predecessors.mayServe(this.#deps.clock.monotonicMs(), isServing)) return true
     this.#predecessors = undefined
     return false

@@ -84,7 +84,7 @@ export class Handover {
 
   /** Whether a crash may have lost records here that no comparison with others has ruled out. */
   get isUnconfirmed(): boolean {
-    return this.#deps.hasCrashed === true && !this.#hasFollowed && !this.#hasWaited
+    return this.#deps.hasCrashed && !this.#hasFollowed && !this.#hasWaited
   }
 
   /** Starts waiting for other replicas, if a crash may have lost the latest records here. */
@@ -98,7 +98,7 @@ export class Handover {
     let ids = minIsr > 1 ? eligible : others
     // No replica is known to be complete, so any that is running may have what this one has lost.
     if (ids.length === 0 && this.#owner.log.integrity.has('uncertain-end')) {
-      ids = others.filter((id) => this.#deps.isServing?.(id))
+      ids = others.filter((id) => this.#deps.isServing(id))
     }
     const untilMs = this.#deps.clock.monotonicMs() + REPORT_TIMEOUT_MS
     this.#awaited = { ids: new Set(ids), untilMs }

@@ -39,9 +39,9 @@ export interface LeaderDeps {
   /** Whether the node may join an ISR: it is registered, not fenced and not shutting down. */
   isEligible(nodeId: number): boolean
   /** Whether the controller has demoted the node. */
-  isDemoted?(nodeId: number): boolean
+  isDemoted(nodeId: number): boolean
   /** The node's rack, if consumers may be sent to it. */
-  rackOf?(nodeId: number): string | undefined
+  rackOf(nodeId: number): string | undefined
 }
 
 /** The partition that this leader belongs to. */
@@ -186,7 +186,7 @@ export class Leader {
     assert(subscribe.leaderEpoch === this.epoch, 'a subscription is for this epoch')
     remote.feed?.end(0)
     remote.attach(feed, brokerEpoch)
-    remote.hasConsumers = this.#deps.rackOf?.(remote.nodeId) !== undefined
+    remote.hasConsumers = this.#deps.rackOf(remote.nodeId) !== undefined
     this.onPosition(
       remote,
       Math.min(subscribe.position, subscribe.fetchOffset),
@@ -277,7 +277,7 @@ export class Leader {
       // Deleted records must not reappear if this replica becomes the leader.
       remote.logStartOffset >= this.#led.logStartOffset &&
       this.#deps.isEligible(remote.nodeId) &&
-      (this.#deps.isDemoted?.(remote.nodeId) !== true || this.#needsDemoted())
+      (!this.#deps.isDemoted(remote.nodeId) || this.#needsDemoted())
     )
   }
 
@@ -287,7 +287,7 @@ export class Leader {
    */
   #needsDemoted(): boolean {
     const isCutOff = (id: number) =>
-      id !== this.#nodeId && this.#deps.isDemoted?.(id) === true && !this.remote(id)?.feed
+      id !== this.#nodeId && this.#deps.isDemoted(id) && !this.remote(id)?.feed
     const useful = this.isr.committed.filter((id) => this.#deps.isEligible(id) && !isCutOff(id))
     return useful.length < this.#led.minIsr
   }

@@ -28,7 +28,7 @@ export class Lease {
   /** A partition with one replica needs no lease, because no other node can lead it. */
   get #overdueMs(): number {
     const { leaseUntilMs, clock } = this.#deps
-    if (leaseUntilMs === undefined || this.#replica.replicas.length === 1) return -1
+    if (this.#replica.replicas.length === 1) return -1
     return clock.monotonicMs() - leaseUntilMs()
   }
 }

@@ -41,7 +41,7 @@ export class Successors {
     this.#announced ??= new Map()
     const endOffset = this.#announced.get(nodeId)?.endOffset ?? ends.logEndOffset
     // A leader that never learns of the change accepts writes until its lease has long expired.
-    const untilMs = clock.monotonicMs() + DECISION_MS + (leaseMs?.() ?? 0) + LEASE_GRACE_MS
+    const untilMs = clock.monotonicMs() + DECISION_MS + leaseMs() + LEASE_GRACE_MS
     this.#announced.set(nodeId, { leaderEpoch: leader.epoch, endOffset, untilMs })
     // Mutation test: hand-over-before-replicated
     return positionOf(nodeId, leader, ends) >= endOffset

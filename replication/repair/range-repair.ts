@@ -81,7 +81,7 @@ export class RangeRepair {
     const { log, isr, replicas } = owner
     // Ask every broker, not only the current replicas, because a former replica keeps its log for
     // as long as the leader has a corrupt range.
-    const nodeIds = [...new Set([...replicas, ...(this.#deps.brokerIds?.() ?? [])])]
+    const nodeIds = [...new Set([...replicas, ...this.#deps.brokerIds()])]
     nodeIds.sort((a, b) => Number(isr.includes(b)) - Number(isr.includes(a)))
     const donors = donorsOf(owner, this.#deps, nodeIds)
     const options = { donors, skippable: this.skippable, topicId: owner.topicId }

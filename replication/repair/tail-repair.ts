@@ -95,7 +95,7 @@ export class TailRepair {
     const backoff = new Backoff(RETRY_MS, RETRY_MAX_MS)
     let sinceMs: number | undefined
     while (!this.#isStopped) {
-      const leaderEpoch = currentLeaderEpoch?.(owner.topicId, owner.index) ?? owner.leaderEpoch
+      const leaderEpoch = currentLeaderEpoch(owner.topicId, owner.index)
       if (leaderEpoch >= 0) {
         // The timeout runs only while the partition has a leader. Until then, waiting is free.
         sinceMs = owner.leaderId < 0 ? undefined : (sinceMs ?? clock.monotonicMs())

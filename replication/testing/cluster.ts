@@ -20,6 +20,7 @@ import { noCopy } from '../repair/range-copy.ts'
 import type { Leadership, Replica } from '../role.ts'
 import { REPLICATION_METHOD, RpcReplicaTransport } from '../stream/transport.ts'
 import { TestController } from './controller.ts'
+import { defaultDeps } from './default-deps.ts'
 
 export const PRODUCER_EXPIRATION_MS = 60_000
 export const TOPIC = 't'
@@ -201,7 +202,7 @@ export class TestNode {
     const log = this.store.get(TOPIC, index) ?? (await this.#make(index))
     if (!this.isRunning || this.boots !== boots) return
     const { clock, logger } = this.#world
-    const partition = new Partition({
+    const partition: Partition = new Partition({
       topic: TOPIC,
       topicId: TOPIC_ID,
       index,
@@ -209,6 +210,7 @@ export class TestNode {
       highWatermark: this.store.checkpoints.watermarkOf(log),
       minInsyncReplicas: this.#cluster.options.minInsyncReplicas ?? 1,
       deps: {
+        ...defaultDeps(() => partition),
         nodeId: this.nodeId,
         clock,
         turn: this.#turn,

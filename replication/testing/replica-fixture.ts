@@ -29,6 +29,7 @@ import {
   type Subscribe,
 } from '../stream/messages.ts'
 import { TOPIC, TOPIC_ID } from './cluster.ts'
+import { defaultDeps } from './default-deps.ts'
 
 /** The first leader epoch of a fixture. */
 export const EPOCH = 5
@@ -171,6 +172,7 @@ export class ReplicaFixture {
     })
     this.deps = {
       ...node,
+      ...defaultDeps((index) => this.partitions[index]!),
       isr: {
         alterPartition: (change) =>
           new Promise((respond) => this.proposals.push({ change, respond })),
