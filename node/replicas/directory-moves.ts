@@ -7,7 +7,6 @@
 import type { Clock, Timer } from '../../base/clock.ts'
 import { parentOf } from '../../base/directories.ts'
 import { StorageError } from '../../base/errors.ts'
-import type { Logger } from '../../base/logger.ts'
 import {
   INVALID_TOPIC_EXCEPTION,
   KAFKA_STORAGE_ERROR,
@@ -17,11 +16,10 @@ import {
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../base/wire/errors.ts'
 import { TOPIC_LENGTH_MAX } from '../../base/wire/topic-names.ts'
-import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { PartitionLog } from '../../storage/log/partition-log.ts'
 import type { FutureLog } from '../../storage/log/store/future-log.ts'
-import type { LogStore } from '../../storage/log/store/store.ts'
+import type { ReplicaContext } from './replica-context.ts'
 
 /** The replica is closed once no more than this remains to be copied. */
 const SWITCH_BYTES_MAX = 4 * 1_048_576
@@ -32,11 +30,7 @@ const SWITCH_WAIT_MS = 60_000
 const PROGRESS_CHECK_MS = 30_000
 const PREFERENCES_MAX = 10_000
 
-export interface DirectoryMovesDeps {
-  readonly store: LogStore
-  readonly clock: Clock
-  readonly logger: Logger
-  image(): MetadataImage
+export interface DirectoryMovesDeps extends ReplicaContext {
   find(topic: string, index: number): Partition | undefined
   /** `replica.alter.log.dirs.io.max.bytes.per.second` */
   bytesPerSecond(): number

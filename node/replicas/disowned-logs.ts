@@ -9,24 +9,21 @@
  */
 
 import { Backoff } from '../../base/backoff.ts'
-import type { Clock, Timer } from '../../base/clock.ts'
+import type { Timer } from '../../base/clock.ts'
 import { StorageError } from '../../base/errors.ts'
-import type { Logger } from '../../base/logger.ts'
 import { Slices } from '../../base/slices.ts'
 import type { MetadataDelta } from '../../kafka/metadata/image/apply.ts'
-import {
-  type MetadataImage,
-  type PartitionImage,
-  topicById,
-} from '../../kafka/metadata/image/image.ts'
+import { type PartitionImage, topicById } from '../../kafka/metadata/image/image.ts'
 import { divergenceOffset } from '../../replication/follower/truncation.ts'
 import { type ReadRange, type Verdict, verifyCopy } from '../../replication/repair/donors.ts'
 import { noCopy } from '../../replication/repair/range-copy.ts'
-import type { ReplicaDeps } from '../../replication/role.ts'
 import type { PartitionLog } from '../../storage/log/partition-log.ts'
 import { ignoreStorageError } from '../../storage/log/shortage.ts'
-import type { ListedLog, LogStore } from '../../storage/log/store/store.ts'
-import { endOfLog, type LogEnd, type LogEndQuery, NO_LOG } from './log-ends.ts'
+import type { ListedLog } from '../../storage/log/store/store.ts'
+import type { Departure, KeptLog } from './kept-log.ts'
+import { endOfLog, type LogEnd, NO_LOG } from './log-ends.ts'
+import type { ReplicaContext } from './replica-context.ts'
+import { isUnclaimed, type ReplicaSlots } from './replica-slots.ts'
 
 /** Leaders are polled with exponential backoff, and immediately when the metadata changes. */
 const POLL_BACKOFF_MS = 50
@@ -36,45 +33,9 @@ const VERIFY_MS = POLL_BACKOFF_MS
 /** A warning is logged for a log that has been kept this long. */
 const WARN_AFTER_MS = 300_000
 
-export interface DisownedLogsDeps {
-  readonly nodeId: number
-  readonly store: LogStore
-  readonly clock: Clock
-  readonly logger: Logger
-  /** Returns the latest metadata image. */
-  image(): MetadataImage
-  /** Whether a replica on this node uses the partition's log. */
-  isHosted(topicId: string, partition: number): boolean
+export interface DisownedLogsDeps extends ReplicaContext {
+  readonly slots: ReplicaSlots
   isClosed(): boolean
-  /** Queries another node's log ends. Resolves to undefined if it does not respond. */
-  ask(nodeId: number, questions: readonly LogEndQuery[]): Promise<readonly LogEnd[] | undefined>
-  readonly readRange: ReplicaDeps['readRange']
-}
-
-/** The state of a replica's log when the replica was removed from this node. */
-export interface Departure {
-  /** No record at or after this offset was committed. */
-  readonly endOffset: number
-  /** All records below this offset are known to be committed. */
-  readonly committedEnd: number
-  /** The epoch of the leader that took over, if both replicas were in sync; otherwise -1. */
-  readonly successorEpoch: number
-}
-
-/** A log that is kept until the new replicas have its records. */
-interface KeptLog extends Departure {
-  readonly log: PartitionLog
-  readonly topic: string
-  readonly topicId: string
-  readonly partition: number
-  /** The leader epoch of the record before `endOffset`. */
-  readonly epoch: number
-  readonly sinceMs: number
-  /** The leader is known to lack the records from `endOffset` on. */
-  readonly hasDiverged?: boolean
-  /** A leader has found its copy intact below this offset. */
-  verifiedOffset: number
-  hasWarned: boolean
 }
 
 export class DisownedLogs {
@@ -83,10 +44,6 @@ export class DisownedLogs {
   #found: ListedLog[] = []
   /** Topic IDs of those logs by directory name, until stray logs are removed. */
   readonly #topicIds = new Map<string, string>()
-  /** Keyed by topic ID and partition index. */
-  readonly #kept = new Map<string, KeptLog>()
-  /** Reassigned logs that could not be opened. */
-  readonly #unreadable = new Set<string>()
   #deleted: { readonly list: readonly string[]; readonly ids: ReadonlySet<string> } = {
     list: [],
     ids: new Set(),
@@ -97,11 +54,6 @@ export class DisownedLogs {
 
   constructor(deps: DisownedLogsDeps) {
     this.#deps = deps
-  }
-
-  /** Number of logs that wait for the new replicas to catch up. */
-  get keptCount(): number {
-    return this.#kept.size
   }
 
   /** Records the logs that the store found. Must be called before any log is created. */
@@ -123,7 +75,7 @@ export class DisownedLogs {
    * registered: until then the image may be older than the logs and lack their topics.
    */
   async removeStrays(): Promise<void> {
-    const { nodeId, logger, store } = this.#deps
+    const { nodeId, logger, store, slots } = this.#deps
     const slices = new Slices(this.#deps.clock)
     for (const { topic, partition, topicId: found } of this.#found.splice(0)) {
       if (slices.isOver()) await slices.rest()
@@ -138,12 +90,12 @@ export class DisownedLogs {
       // Keep a log that is assigned to this node. One without a topic ID is kept too, although it
       // could belong to an earlier topic with the same name.
       if (isOurs && (topicId === undefined || topicId === named?.id)) continue
-      if (topicId !== undefined && this.#deps.isHosted(topicId, partition)) continue
+      if (topicId !== undefined && !isUnclaimed(slots.get(topicId, partition))) continue
       if (this.#deps.isClosed()) return
       if (topicId !== undefined && owner?.partitions[partition] !== undefined) {
         const log = store.get(topic, partition)
         if (log !== undefined) await this.leave(topicId, log)
-        else this.#unreadable.add(keyOf(topicId, partition)) // retried at the next start
+        else slots.apply(topicId, partition, { type: 'strand' })
       } else if (topicId !== undefined && this.#isDeleted(topicId)) {
         logger.info('Deleting the log of a deleted topic', {
           event: 'replica.stray_deleted',
@@ -168,12 +120,13 @@ export class DisownedLogs {
 
   /** Retires the log of a partition that was reassigned to other nodes. */
   async leave(topicId: string, log: PartitionLog, departure?: Departure): Promise<void> {
-    const { clock, store } = this.#deps
+    const { clock, store, slots } = this.#deps
     const { topic, partition, logStartOffset } = log
     const { committedEnd = 0, successorEpoch = -1 } = departure ?? {}
     const endOffset = Math.min(departure?.endOffset ?? log.logEndOffset, log.logEndOffset)
     // Mutation test: delete-moved-log
     if (endOffset <= logStartOffset) {
+      slots.apply(topicId, partition, { type: 'vacate' })
       await this.#remove(topic, partition)
       return
     }
@@ -183,41 +136,36 @@ export class DisownedLogs {
     const known = { epoch, endOffset, committedEnd, successorEpoch }
     const progress = { sinceMs, verifiedOffset: logStartOffset, hasWarned: false }
     const kept = { log, topic, topicId, partition, ...known, ...progress }
-    this.#kept.set(keyOf(topicId, partition), kept)
+    slots.apply(topicId, partition, { type: 'keep', kept })
     this.#askSoon()
   }
 
   /** Reinstates the kept log, if any, of a partition that is assigned to this node again. */
   reinstate(topicId: string, partition: number): void {
-    const key = keyOf(topicId, partition)
-    const kept = this.#kept.get(key)
+    const kept = this.keptLog(topicId, partition)
     if (kept === undefined) return
-    this.#kept.delete(key)
+    this.#deps.slots.apply(topicId, partition, { type: 'vacate' })
     this.#deps.store.reinstate(kept.topic, partition)
-  }
-
-  isKept(topicId: string, partition: number): boolean {
-    return this.#kept.has(keyOf(topicId, partition))
   }
 
   /** Handles another node's log end query. */
   endOf(topicId: string, partition: number): LogEnd {
-    const key = keyOf(topicId, partition)
-    if (this.#unreadable.has(key)) return { ...NO_LOG, state: 'UNREADABLE' }
-    const log = this.keptLog(topicId, partition)
-    return log === undefined ? NO_LOG : endOfLog(log)
+    const slot = this.#deps.slots.get(topicId, partition)
+    if (slot.state === 'stranded') return { ...NO_LOG, state: 'UNREADABLE' }
+    return slot.state === 'kept' ? endOfLog(slot.kept.log) : NO_LOG
   }
 
   keptLog(topicId: string, partition: number): PartitionLog | undefined {
-    return this.#kept.get(keyOf(topicId, partition))?.log
+    const slot = this.#deps.slots.get(topicId, partition)
+    return slot.state === 'kept' ? slot.kept.log : undefined
   }
 
   /** Checks kept logs again when the metadata of their partitions changes. */
   apply({ changedPartitions }: MetadataDelta): void {
-    if (this.#kept.size === 0 || changedPartitions.size === 0) return
+    if (this.#deps.slots.kept.size === 0 || changedPartitions.size === 0) return
     const isChanged = ({ topicId, partition }: KeptLog) =>
       changedPartitions.get(topicId)?.has(partition) === true
-    if ([...this.#kept.values()].some(isChanged)) this.#askSoon()
+    if ([...this.#deps.slots.kept.values()].some(isChanged)) this.#askSoon()
   }
 
   #askSoon(): void {
@@ -228,7 +176,7 @@ export class DisownedLogs {
   }
 
   #schedule(delayMs: number): void {
-    if (this.#kept.size === 0 || this.#deps.isClosed()) return
+    if (this.#deps.slots.kept.size === 0 || this.#deps.isClosed()) return
     this.#timer = this.#deps.clock.after(delayMs, () => {
       this.#timer = undefined
       this.#asking = this.#ask().finally(() => {
@@ -240,7 +188,7 @@ export class DisownedLogs {
 
   async #ask(): Promise<void> {
     const byLeader = new Map<number, KeptLog[]>()
-    for (const kept of this.#kept.values()) {
+    for (const kept of this.#deps.slots.kept.values()) {
       const image = this.#imageOf(kept)
       if (image === undefined || !isStable(image)) continue
       const others = byLeader.get(image.leader)
@@ -249,11 +197,11 @@ export class DisownedLogs {
     }
     const asked = [...byLeader].map(([leaderId, logs]) => this.#askOne(leaderId, logs))
     await Promise.all(asked)
-    for (const kept of this.#kept.values()) this.#warnIfOverdue(kept)
+    for (const kept of this.#deps.slots.kept.values()) this.#warnIfOverdue(kept)
   }
 
   async #askOne(leaderId: number, logs: readonly KeptLog[]): Promise<void> {
-    const ends = await this.#deps.ask(leaderId, logs)
+    const ends = await this.#deps.askLogEnds(leaderId, logs)
     const read = this.#limitedReads(leaderId)
     for (const [at, kept] of logs.entries()) {
       const { topic, topicId, partition } = kept
@@ -274,7 +222,7 @@ export class DisownedLogs {
         await this.#quarantineLacked(kept, leaderId, coverage === 'covered')
         continue
       }
-      this.#kept.delete(keyOf(topicId, partition))
+      this.#deps.slots.apply(topicId, partition, { type: 'vacate' })
       this.#deps.logger.debug('Deleting a reassigned log whose records the new replicas have', {
         event: 'replica.reassigned_log_deleted',
         topic,
@@ -302,31 +250,31 @@ export class DisownedLogs {
 
   /** False if the partition has returned to this node or been deleted in the meantime. */
   #isCurrent(kept: KeptLog): boolean {
-    return this.#kept.get(keyOf(kept.topicId, kept.partition)) === kept
+    const slot = this.#deps.slots.get(kept.topicId, kept.partition)
+    return slot.state === 'kept' && slot.kept === kept
   }
 
   /** Goes on with the part that the leader may have. Returns false if there is none. */
   #stepBack(kept: KeptLog, leader: LogEnd): boolean {
-    const log = this.keptLog(kept.topicId, kept.partition)
-    const endOffset = log === undefined ? 0 : divergenceOffset(log, leader)
-    if (!log || endOffset <= log.logStartOffset || endOffset >= kept.endOffset) return false
+    const { log, topicId, partition } = kept
+    const endOffset = divergenceOffset(log, leader)
+    if (endOffset <= log.logStartOffset || endOffset >= kept.endOffset) return false
     const shorter = { endOffset, epoch: log.epochForOffset(endOffset - 1), hasDiverged: true }
-    this.#kept.set(keyOf(kept.topicId, kept.partition), { ...kept, ...shorter })
+    this.#deps.slots.apply(topicId, partition, { type: 'keep', kept: { ...kept, ...shorter } })
     this.#backoff.reset()
     return true
   }
 
   /** Copies the end that the leader lacks. If that is impossible, the whole log is renamed. */
   async #quarantineLacked(kept: KeptLog, leader: number, hasPrefix: boolean): Promise<void> {
-    const { topic, topicId, partition, endOffset } = kept
+    const { log, topic, topicId, partition, endOffset } = kept
     const { store, logger, isClosed } = this.#deps
-    const log = this.keptLog(topicId, partition)
     const isWanted = () => this.#isCurrent(kept) && !isClosed()
     const copy = hasPrefix
-      ? await log?.work.copyToQuarantine(endOffset, isWanted).catch(ignoreStorageError)
+      ? await log.work.copyToQuarantine(endOffset, isWanted).catch(ignoreStorageError)
       : undefined
     if (!isWanted()) return
-    this.#kept.delete(keyOf(topicId, partition))
+    this.#deps.slots.apply(topicId, partition, { type: 'vacate' })
     const message =
       'Quarantining the records of a reassigned log (*-stray) that the new leader is missing; ' +
       'see odradek topic append'
@@ -334,8 +282,8 @@ export class DisownedLogs {
       event: 'replica.reassigned_log_quarantined',
       topic,
       partition,
-      offset: copy?.fromOffset ?? log?.logStartOffset,
-      endOffset: log?.logEndOffset,
+      offset: copy?.fromOffset ?? log.logStartOffset,
+      endOffset: log.logEndOffset,
       leader,
     })
     if (copy !== undefined) await this.#remove(topic, partition)
@@ -374,7 +322,7 @@ export class DisownedLogs {
     why: 'deleted' | 'missing',
   ): Promise<void> {
     const kept = this.keptLog(topic.id, partition)
-    this.#kept.delete(keyOf(topic.id, partition))
+    this.#deps.slots.apply(topic.id, partition, { type: 'vacate' })
     return why === 'deleted'
       ? this.#remove(topic.name, partition)
       : this.#quarantine(topic.name, partition, kept)
@@ -454,5 +402,3 @@ function compare(
   const wanted = Math.min(kept.endOffset, leader.endOffset)
   return leader.highWatermark >= wanted ? 'covered' : 'unknown'
 }
-
-const keyOf = (topicId: string, partition: number) => `${topicId}/${partition}`

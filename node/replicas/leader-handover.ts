@@ -3,21 +3,20 @@
  * that the follower's log contains all of the leader's, then asks the controller to elect it.
  */
 
-import type { Clock, Timer } from '../../base/clock.ts'
+import type { Timer } from '../../base/clock.ts'
 import { forEachConcurrently } from '../../base/concurrency.ts'
-import type { Logger } from '../../base/logger.ts'
 import {
   ELIGIBLE_LEADERS_NOT_AVAILABLE,
   FENCED_LEADER_EPOCH,
   NONE,
 } from '../../base/wire/errors.ts'
-import type { ControllerPort } from '../../kafka/control.ts'
 import { yieldLeadership } from '../../kafka/metadata/partitions/replica-apis.ts'
 import { REPORTS_IN_FLIGHT_MAX } from '../../replication/controller-queue.ts'
 import type { Replica } from '../../replication/role.ts'
 import type { PartitionLog } from '../../storage/log/partition-log.ts'
 import { ForwardFailure } from '../peers/controller-client.ts'
-import { type LogEnd, type LogEndQuery, NEWEST_EPOCH, provesUncommitted } from './log-ends.ts'
+import { type LogEnd, NEWEST_EPOCH, provesUncommitted } from './log-ends.ts'
+import type { ReplicaContext, ReportingDeps } from './replica-context.ts'
 
 const RETRY_BACKOFF_MS = 100
 /** How long to retry: a starting node is unfenced soon after its replicas begin to fetch. */
@@ -32,18 +31,7 @@ interface Waiting {
   readonly resolve: (isDone: boolean) => void
 }
 
-export interface LeaderHandoverDeps {
-  readonly nodeId: number
-  readonly clock: Clock
-  readonly logger: Logger
-  readonly controller: ControllerPort
-  brokerEpoch(): number
-  /** Queries another node's log ends. Resolves to undefined if it does not respond. */
-  askLogEnds(
-    nodeId: number,
-    questions: readonly LogEndQuery[],
-  ): Promise<readonly LogEnd[] | undefined>
-}
+type LeaderHandoverDeps = ReportingDeps & Pick<ReplicaContext, 'askLogEnds'>
 
 export class LeaderHandover {
   readonly #deps: LeaderHandoverDeps

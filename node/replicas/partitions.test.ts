@@ -342,6 +342,18 @@ describe('node/replicas/partitions', () => {
       await fixture.stop()
     })
 
+    it('is not reported as unreadable if it was moved before the node registered', async () => {
+      const fixture = await moved(28)
+      await fixture.apply(partitionChangeRecord(T, 0, { replicas: [1, 2, 3], directories }))
+      await fixture.stop()
+      await fixture.start()
+      await fixture.apply(partitionChangeRecord(T, 0, away))
+      await fixture.register(9)
+      const end = fixture.partitions.endOfLog({ topicId: T, partition: 0, epoch: 0 })
+      assert.deepEqual([end.state, end.endOffset], ['STORED', 5])
+      await fixture.stop()
+    })
+
     it('is kept until a slow leader has verified each record once, with pauses', async () => {
       const fixture = await moved(27)
       fixture.verifyMs = 200

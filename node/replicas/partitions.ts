@@ -3,18 +3,16 @@
  * tells each replica who its leader is. Request handlers look up partitions here.
  *
  * The image changes immediately, but logs are created asynchronously. A partition is undefined in
- * its topic's list until its log exists; `settled` resolves when all logs do.
+ * its topic's list unless its slot (replica-slots.ts) is `hosted`; `settled` waits for all logs.
  */
 
 import { assert } from '../../base/assert.ts'
-import type { Clock, Timer } from '../../base/clock.ts'
+import type { Timer } from '../../base/clock.ts'
 import { isShortage, messageOf, StorageError, shortageOf } from '../../base/errors.ts'
-import type { Logger } from '../../base/logger.ts'
 import { Slices } from '../../base/slices.ts'
 import type { Turn } from '../../base/turn.ts'
 import { replicationFactorOf } from '../../base/wire/replication-factor.ts'
 import type { DataPort, LeaderHint, NodeEndpoint, TopicPort } from '../../kafka/broker.ts'
-import type { ControllerPort } from '../../kafka/control.ts'
 import type { MetadataDelta } from '../../kafka/metadata/image/apply.ts'
 import { demotedNodes } from '../../kafka/metadata/image/demoted-nodes.ts'
 import {
@@ -25,7 +23,7 @@ import {
   type TopicImage,
   topicById,
 } from '../../kafka/metadata/image/image.ts'
-import { isCounted, RECOVERED } from '../../kafka/metadata/partitions/partition-change.ts'
+import { isCounted } from '../../kafka/metadata/partitions/partition-change.ts'
 import { objectToLeader } from '../../kafka/metadata/partitions/replica-apis.ts'
 import { Fetchers } from '../../replication/follower/fetcher-manager.ts'
 import { ObjectionQueue } from '../../replication/follower/objection.ts'
@@ -40,19 +38,21 @@ import { Starts } from '../../storage/log/concurrency.ts'
 import type { Doubt } from '../../storage/log/integrity/doubts.ts'
 import type { PartitionLog } from '../../storage/log/partition-log.ts'
 import type { RangeCopy, RangeRequest } from '../../storage/log/repair/range-messages.ts'
-import type { LogStore } from '../../storage/log/store/store.ts'
 import type { TierAccess } from '../../storage/tier/reader.ts'
 import { DirectoryMoves } from './directory-moves.ts'
-import { type Departure, DisownedLogs } from './disowned-logs.ts'
+import { DisownedLogs } from './disowned-logs.ts'
 import { FollowerThrottles, isListed } from './follower-throttles.ts'
 import { HostedTopic, type TopicSettings } from './hosted-topic.ts'
+import { departureOf } from './kept-log.ts'
 import { LeaderHandover } from './leader-handover.ts'
 import { endOfReplica, type LogEnd, type LogEndQuery, NEWEST_EPOCH, NO_LOG } from './log-ends.ts'
 import { PeriodicChecks } from './periodic-checks.ts'
 import { RebalanceThrottle } from './rebalance-throttle.ts'
+import type { ReplicaContext } from './replica-context.ts'
 import { type DirectoryFacts, ReplicaEvidence } from './replica-evidence.ts'
 import { type Failure, ReplicaFailures } from './replica-failures.ts'
 import { ControllerIsr } from './replica-isr.ts'
+import { canOpen, ReplicaSlots, type SlotEvent } from './replica-slots.ts'
 import { UnreadableLogs } from './unreadable-logs.ts'
 
 /** The interface to node/peers: replication streams between authenticated nodes. */
@@ -71,31 +71,20 @@ export interface LeadershipListener {
   onResigned(topic: string, index: number): void
 }
 
-export interface PartitionsDeps {
-  readonly nodeId: number
+export interface PartitionsDeps extends Omit<ReplicaContext, 'image' | 'brokerEpoch'> {
   /** Whether this node is a controller that serves no clients. */
   readonly isDedicated?: boolean
-  readonly store: LogStore
-  readonly clock: Clock
   readonly turn: Turn
   /** See `World.sizeDivisor`. */
   readonly sizeDivisor?: number | undefined
-  readonly logger: Logger
   readonly probe: ReplicationProbe
   settingsOf(topic: string): TopicSettings
   /** Opens streams to the leaders of the partitions that this node follows. */
   readonly peers: ReplicaPeers
-  readonly controller: ControllerPort
   readonly directories: DirectoryFacts
   readonly tier?: TierAccess | undefined
   /** The current value of `replica.lag.time.max.ms`. */
   lagMaxMs(): number
-  /** Queries another node's log ends. Resolves to undefined if it does not respond. */
-  askLogEnds(
-    nodeId: number,
-    questions: readonly LogEndQuery[],
-  ): Promise<readonly LogEnd[] | undefined>
-  readonly readRange: PartitionDeps['readRange']
   /** The current value of `leader.replication.throttled.rate`; undefined means no limit. */
   throttleRate?(): number | undefined
   /** The limit, in bytes per second, for copying replicas between log directories. */
@@ -129,8 +118,7 @@ export class Partitions implements DataPort {
   /** Accepts replication streams from this node's followers. */
   readonly service: ReplicaService
   readonly moves: DirectoryMoves
-  /** Replicas that are closed while their logs are switched to another directory, by log name. */
-  readonly #restarting = new Map<string, Partition>()
+  readonly #slots = new ReplicaSlots()
   readonly #work = new Set<Promise<void>>()
   readonly #listeners: LeadershipListener[] = []
   #image: MetadataImage
@@ -139,18 +127,13 @@ export class Partitions implements DataPort {
    * Pending log operations. They are keyed by directory name, because a deleted topic and a new one
    * with the same name use the same directories.
    */
-  readonly #busy = new Map<string, Promise<void>>()
+  readonly #queues = new Map<string, Promise<void>>()
   /** Paces log creation and deletion, since one metadata change may affect thousands of logs. */
   readonly #starts: Starts
   readonly #disowned: DisownedLogs
   readonly #evidence: ReplicaEvidence
   /** The last image without the registration of this process. */
   #before: MetadataImage | undefined
-  /**
-   * Logs that could not be created for lack of disk space or file descriptors, each with the leader
-   * epoch in which that was reported to the controller.
-   */
-  readonly #uncreated = new Map<string, { hosted: HostedTopic; index: number; epoch: number }>()
   #createRetry: Timer | undefined
   #hasStarted = false
   /** Whether the replicas found at startup have been reported to the controller. */
@@ -173,35 +156,50 @@ export class Partitions implements DataPort {
       everyMs: WATCH_MS,
       check: (partition, nowMs) => partition.watch(nowMs),
     })
-    this.#disowned = new DisownedLogs({
-      nodeId,
-      clock,
-      logger,
-      store: deps.store,
-      image: () => this.#image,
-      isHosted: (topicId, index) => this.#byId.get(topicId)?.partitions[index] !== undefined,
-      isClosed: () => this.#isClosed,
-      ask: (id, questions) => deps.askLogEnds(id, questions),
-      readRange: deps.readRange,
+    const context: ReplicaContext = { ...deps, image: () => this.#image, brokerEpoch }
+    const find = (topicId: string, index: number) => this.findById(topicId, index)
+    const isClosed = () => this.#isClosed
+    this.#disowned = new DisownedLogs({ ...context, slots: this.#slots, isClosed })
+    this.#evidence = new ReplicaEvidence({ ...context, directories: deps.directories, find })
+    this.moves = new DirectoryMoves({
+      ...context,
+      find: (topic, index) => this.find(topic, index),
+      bytesPerSecond: () => deps.moveRate?.() ?? Number.POSITIVE_INFINITY,
+      restart: (partition, replace) => this.#restart(partition, replace),
     })
-    this.#evidence = this.#createEvidence()
-    this.moves = this.#createMoves()
-    const reporting = { nodeId, clock, logger, controller, brokerEpoch }
-    this.#failures = new ReplicaFailures(reporting)
-    this.#objections = this.#createObjectionQueue()
-    const askLogEnds = deps.askLogEnds.bind(deps)
-    this.#handover = new LeaderHandover({ ...reporting, askLogEnds })
-    this.#unreadable = this.#createUnreadableLogs()
+    this.#failures = new ReplicaFailures(context)
+    this.#objections = new ObjectionQueue({
+      ...context,
+      isRegistered: () => this.isRegistered,
+      send: (one) =>
+        controller.ask(objectToLeader, { ...one, brokerId: nodeId, brokerEpoch: brokerEpoch() }),
+    })
+    this.#handover = new LeaderHandover(context)
+    this.#unreadable = new UnreadableLogs({
+      ...context,
+      failures: this.#failures,
+      skippedRanges: (id, index) => this.#byId.get(id)?.settings.skippedRanges?.get(index) ?? [],
+    })
     const shared = { clock, turn, logger, probe, sizeDivisor: deps.sizeDivisor }
-    this.#partitionDeps = {
+    this.#partitionDeps = this.#createPartitionDeps(context)
+    this.#fetchers = new Fetchers({ ...shared, nodeId, transport: deps.peers, brokerEpoch })
+    this.service = new ReplicaService({
       ...shared,
-      nodeId,
-      isr: new ControllerIsr(reporting),
-      tier: deps.tier,
+      find,
+      throttleRate: () => deps.throttleRate?.(),
+      isThrottled: ({ topicId, index }) =>
+        isListed(this.#byId.get(topicId)?.settings.throttledReplicas ?? [], index, nodeId),
+      followerThrottles: new FollowerThrottles(() => this.#image),
+      rebalance: new RebalanceThrottle(() => this.#image),
+    })
+  }
+
+  #createPartitionDeps(context: ReplicaContext): PartitionDeps {
+    const deps = this.#deps
+    return {
+      ...deps,
+      isr: new ControllerIsr(context),
       hasCrashed: deps.store.lastEnd === 'crashed',
-      lagMaxMs: () => deps.lagMaxMs(),
-      leaseUntilMs: deps.leaseUntilMs,
-      leaseMs: deps.leaseMs,
       isServing: (nodeId) => this.#image.brokers.get(nodeId)?.isFenced === false,
       rackOf: (nodeId) => this.#rackOf(nodeId),
       isEligible: (nodeId) => isEligible(this.#image, nodeId),
@@ -211,23 +209,12 @@ export class Partitions implements DataPort {
       onImpairment: (partition, reason) => this.#reportFailure(partition, reason),
       onLeaderLacks: (partition) => this.#objections.object(partition),
       onYield: (partition, nodeId, endOffset) => this.#handover.offer(partition, nodeId, endOffset),
-      readRange: deps.readRange,
       currentLeaderEpoch: (topicId, index) => this.#currentLeaderEpoch(topicId, index),
       brokerIds: () => servingIds(this.#image),
       onWaiting: (partition) => this.#waiting.add(partition),
       onWatch: (partition) => this.#watched.add(partition),
       onRole: (partition, ledEpoch) => this.#onRole(partition, ledEpoch),
     }
-    this.#fetchers = new Fetchers({ ...shared, nodeId, transport: deps.peers, brokerEpoch })
-    this.service = new ReplicaService({
-      ...shared,
-      find: (topicId, index) => this.#byId.get(topicId)?.partitions[index],
-      throttleRate: () => deps.throttleRate?.(),
-      isThrottled: ({ topicId, index }) =>
-        isListed(this.#byId.get(topicId)?.settings.throttledReplicas ?? [], index, nodeId),
-      followerThrottles: new FollowerThrottles(() => this.#image),
-      rebalance: new RebalanceThrottle(() => this.#image),
-    })
   }
 
   /**
@@ -244,82 +231,25 @@ export class Partitions implements DataPort {
     return this.#image.brokers.get(nodeId)?.rack ?? undefined
   }
 
-  #createObjectionQueue(): ObjectionQueue {
-    const { nodeId: brokerId, clock, logger, controller } = this.#deps
-    return new ObjectionQueue({
-      clock,
-      logger,
-      isRegistered: () => this.#brokerEpoch >= 0,
-      send: (objection) =>
-        controller.ask(objectToLeader, { ...objection, brokerId, brokerEpoch: this.#brokerEpoch }),
-    })
-  }
-
-  #createEvidence(): ReplicaEvidence {
-    const { nodeId, clock, logger, store, directories, controller } = this.#deps
-    return new ReplicaEvidence({
-      nodeId,
-      clock,
-      logger,
-      store,
-      directories,
-      controller,
-      image: () => this.#image,
-      brokerEpoch: () => this.#brokerEpoch,
-      find: (topicId, index) => this.#byId.get(topicId)?.partitions[index],
-    })
-  }
-
-  #createUnreadableLogs(): UnreadableLogs {
-    const { nodeId, clock, logger, store, readRange } = this.#deps
-    return new UnreadableLogs({
-      nodeId,
-      clock,
-      logger,
-      store,
-      readRange,
-      failures: this.#failures,
-      skippedRanges: (id, index) => this.#byId.get(id)?.settings.skippedRanges?.get(index) ?? [],
-      image: () => this.#image,
-      brokerEpoch: () => this.#brokerEpoch,
-      askLogEnds: (id, questions) => this.#deps.askLogEnds(id, questions),
-    })
-  }
-
-  #createMoves(): DirectoryMoves {
-    const { store, clock, logger } = this.#deps
-    return new DirectoryMoves({
-      store,
-      clock,
-      logger,
-      image: () => this.#image,
-      find: (topic, index) => this.find(topic, index),
-      bytesPerSecond: () => this.#deps.moveRate?.() ?? Number.POSITIVE_INFINITY,
-      restart: (partition, replace) => this.#restart(partition, replace),
-    })
-  }
-
   /** See `DirectoryMovesDeps.restart`. */
   #restart(partition: Partition, replace: () => Promise<void>): Promise<void> | undefined {
     const { topic, topicId, index } = partition
     const name = `${topic}-${index}`
     const hosted = this.#byId.get(topicId)
     const image = hosted && this.#imageOf(hosted, index)
-    if (hosted === undefined || image === undefined || this.#busy.has(name)) return undefined
+    if (hosted === undefined || image === undefined || this.#queues.has(name)) return undefined
     if (!this.#isReported || !canRestart(partition, image)) return undefined
-    hosted.partitions[index] = undefined
-    this.#retire(partition)
-    this.#restarting.set(name, partition)
+    this.#retire(hosted, partition, 'restart')
     const replacing = replace()
     this.#queue(hosted, index, async () => {
       await replacing.catch(() => {}) // The caller gets the error.
       await this.#open(hosted, index)
+      if (this.#slots.get(topicId, index).state !== 'restarting') return
+      this.#change(hosted, index, { type: 'vacate' })
       const log = this.#deps.store.get(topic, index)
-      const isReassigned = this.#restarting.delete(name) && !this.#isClosed && !hosted.isRemoved
-      if (log === undefined || !isReassigned || this.#imageOf(hosted, index) !== undefined) return
-      await this.#disowned.leave(hosted.id, log)
+      if (log !== undefined && !this.#imageOf(hosted, index)) await this.#disown(hosted, log)
     })
-    return this.#busy.get(name)!.then(() => replacing)
+    return this.#queues.get(name)!.then(() => replacing)
   }
 
   get image(): MetadataImage {
@@ -551,7 +481,7 @@ export class Partitions implements DataPort {
 
   /** Number of reassigned logs that are kept until the new replicas catch up. */
   get reassignedLogCount(): number {
-    return this.#disowned.keptCount
+    return this.#slots.kept.size
   }
 
   /** Completes waiting requests. The store closes the logs. */
@@ -590,11 +520,19 @@ export class Partitions implements DataPort {
   #update(hosted: HostedTopic, image: PartitionImage): void {
     const partition = hosted.partitions[image.index]
     if (!image.replicas.includes(this.#deps.nodeId)) {
-      if (partition !== undefined) this.#drop(hosted, partition)
+      if (partition !== undefined) this.#drop(hosted, partition, image)
       return
     }
     if (partition !== undefined) this.#lead(partition, image)
     else this.#queue(hosted, image.index, () => this.#open(hosted, image.index))
+  }
+
+  /** Changes a slot, and the list in which requests look up the replica. */
+  #change(hosted: HostedTopic, index: number, event: SlotEvent): void {
+    const slot = this.#slots.apply(hosted.id, index, event)
+    // Requests that still refer to a removed topic get their errors from its closed replicas.
+    if (hosted.isRemoved) return
+    hosted.partitions[index] = slot.state === 'hosted' ? slot.partition : undefined
   }
 
   #track(work: Promise<void>): void {
@@ -605,12 +543,12 @@ export class Partitions implements DataPort {
   /** Serializes operations on one log, since a partition may be moved away and back. */
   #queue(hosted: HostedTopic, index: number, run: () => Promise<void>): void {
     const name = `${hosted.name}-${index}`
-    const before = this.#busy.get(name)
+    const before = this.#queues.get(name)
     const work = before === undefined ? run() : before.then(run)
     const queued = work.finally(() => {
-      if (this.#busy.get(name) === queued) this.#busy.delete(name)
+      if (this.#queues.get(name) === queued) this.#queues.delete(name)
     })
-    this.#busy.set(name, queued)
+    this.#queues.set(name, queued)
     this.#track(queued)
   }
 
@@ -624,23 +562,19 @@ export class Partitions implements DataPort {
   async #open(hosted: HostedTopic, index: number): Promise<void> {
     await this.#starts.wait()
     const { store } = this.#deps
-    if (hosted.partitions[index] !== undefined) return
     if (this.#imageOf(hosted, index) === undefined) return
     // The log on disk belongs to another topic with the same name. Wait for a later image to show
     // which of the two topics was deleted.
     if (this.#disowned.isOfAnother(hosted, index)) return
     this.#disowned.reinstate(hosted.id, index)
+    const slot = this.#slots.get(hosted.id, index)
+    if (!canOpen(slot)) return
     if (this.#evidence.isAwaited(hosted, this.#imageOf(hosted, index)!)) return
     const log = await this.#logOf(hosted, index)
     if (log === undefined) return
-    const before = this.#restarting.get(`${hosted.name}-${index}`)
-    this.#restarting.delete(`${hosted.name}-${index}`)
     const image = this.#imageOf(hosted, index)
-    if (image === undefined) {
-      // If the topic was deleted, the log's removal is already queued.
-      if (!this.#isClosed && !hosted.isRemoved) await this.#disowned.leave(hosted.id, log)
-      return
-    }
+    if (image === undefined) return this.#disown(hosted, log)
+    const before = slot.state === 'restarting' ? slot.previous : undefined
     if (before !== undefined) {
       log.updateConfig(hosted.settings.log)
       const { hold, leaderId, leaderEpoch } = before
@@ -657,11 +591,17 @@ export class Partitions implements DataPort {
       minInsyncReplicas: hosted.settings.minInsyncReplicas,
       deps: this.#partitionDeps,
     })
-    hosted.partitions[index] = partition
+    this.#change(hosted, index, { type: 'host', partition })
     partition.remedies.allowSkipping(hosted.settings.skippedRanges?.get(index) ?? [])
     if (this.#isReported) this.#evidence.place(partition, image, before !== undefined)
     else this.#evidence.checkDirectory(log)
     this.#lead(partition, image)
+  }
+
+  /** Gives up a log that was unassigned while it was being opened. */
+  async #disown(hosted: HostedTopic, log: PartitionLog): Promise<void> {
+    // If the topic was deleted, the log's removal is already queued.
+    if (!this.#isClosed && !hosted.isRemoved) await this.#disowned.leave(hosted.id, log)
   }
 
   /** Asks the leader only if the result can affect the choice of a log directory. */
@@ -720,9 +660,9 @@ export class Partitions implements DataPort {
   #createLater(hosted: HostedTopic, index: number, error: StorageError): void {
     const epoch = this.#imageOf(hosted, index)?.leaderEpoch
     if (epoch === undefined) return
-    const key = `${hosted.id}/${index}`
-    const before = this.#uncreated.get(key)
-    this.#uncreated.set(key, { hosted, index, epoch })
+    const slot = this.#slots.get(hosted.id, index)
+    const before = slot.state === 'delayed' ? slot.creation : undefined
+    this.#change(hosted, index, { type: 'delay', creation: { hosted, index, epoch } })
     if (before === undefined) {
       this.#deps.logger.warn(`Log creation is waiting for ${shortageOf(error)}`, {
         event: 'replica.creation_delayed',
@@ -740,12 +680,13 @@ export class Partitions implements DataPort {
 
   #createAgain(): void {
     this.#createRetry = undefined
-    for (const [key, waiting] of this.#uncreated) {
+    for (const [key, waiting] of this.#slots.delayed) {
       const { hosted, index } = waiting
       this.#queue(hosted, index, async () => {
         await this.#open(hosted, index)
         // If this attempt failed too, it has replaced the entry, and the new entry must stay.
-        if (this.#uncreated.get(key) === waiting) this.#uncreated.delete(key)
+        if (this.#slots.delayed.get(key) === waiting)
+          this.#change(hosted, index, { type: 'vacate' })
       })
     }
   }
@@ -758,35 +699,16 @@ export class Partitions implements DataPort {
   }
 
   /** Stops hosting a replica that was reassigned to another node. */
-  #drop(hosted: HostedTopic, partition: Partition): void {
+  #drop(hosted: HostedTopic, partition: Partition, next: PartitionImage): void {
     const { index, log } = partition
-    const departure = this.#departureOf(hosted, partition)
-    hosted.partitions[index] = undefined
-    this.#retire(partition)
+    const departure = departureOf(partition, next, this.#deps.nodeId)
+    this.#retire(hosted, partition, 'unassign')
     this.#queue(hosted, index, () => this.#disowned.leave(hosted.id, log, departure))
   }
 
-  #departureOf(hosted: HostedTopic, partition: Partition): Departure {
-    const { log, leader, highWatermark, watermark, partitionEpoch } = partition
-    const next = this.#image.topics.get(hosted.name)?.partitions[partition.index]
-    // The next leader is known to be cleanly elected only if exactly one partition change has
-    // happened. With several, an unclean election among them might no longer be visible.
-    const isClean =
-      next?.partitionEpoch === partitionEpoch + 1 && next.leaderRecoveryState === RECOVERED
-    // Outside the ISR, this log may have records that the leader has lost without noticing.
-    const isInSync = partition.isr.includes(this.#deps.nodeId)
-    const successorEpoch = isClean && isInSync ? next.leaderEpoch : -1
-    const committedEnd = watermark.sure
-    if (leader === undefined) {
-      return { endOffset: log.logEndOffset, committedEnd, successorEpoch }
-    }
-    // A leader commits nothing above its high watermark, but earlier leaders may have.
-    const endOffset = Math.max(highWatermark, leader.startOffset)
-    return { endOffset, committedEnd, successorEpoch }
-  }
-
-  #retire(partition: Partition): void {
+  #retire(hosted: HostedTopic, partition: Partition, type: 'restart' | 'unassign'): void {
     const { topic, index } = partition
+    this.#change(hosted, index, { type })
     if (partition.isLeader) {
       for (const listener of this.#listeners) listener.onResigned(topic, index)
     }
@@ -852,7 +774,7 @@ export class Partitions implements DataPort {
     if (this.#byName.get(topic.name) === hosted) this.#byName.delete(topic.name)
     for (const { index, replicas } of topic.partitions) {
       const partition = hosted.partitions[index]
-      if (partition !== undefined) this.#retire(partition)
+      if (partition !== undefined) this.#retire(hosted, partition, 'unassign')
       // A log that could not be opened still has a directory to remove.
       else if (!replicas.includes(this.#deps.nodeId) && !this.#hasLog(hosted, index)) continue
       else if (this.#disowned.isOfAnother(hosted, index)) continue
@@ -865,7 +787,7 @@ export class Partitions implements DataPort {
 
   /** Whether the log of a partition that is not assigned here is kept, or is about to be. */
   #hasLog({ id, name }: HostedTopic, index: number): boolean {
-    return this.#disowned.isKept(id, index) || this.#busy.has(`${name}-${index}`)
+    return this.#slots.get(id, index).state === 'kept' || this.#queues.has(`${name}-${index}`)
   }
 
   #applyConfigs(delta: MetadataDelta): void {

@@ -6,14 +6,11 @@
  * another replica has them, or the partition waits until an operator forces it to start empty.
  */
 
-import { type Clock, delay, type Timer } from '../../base/clock.ts'
+import { delay, type Timer } from '../../base/clock.ts'
 import { parentOf } from '../../base/directories.ts'
 import { StorageError } from '../../base/errors.ts'
-import type { Logger } from '../../base/logger.ts'
 import { errorName, NONE } from '../../base/wire/errors.ts'
-import type { ControllerPort } from '../../kafka/control.ts'
 import {
-  type MetadataImage,
   type PartitionImage,
   type TopicImage,
   topicById,
@@ -36,8 +33,8 @@ import { NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { RULES } from '../../storage/log/integrity/doubts.ts'
 import type { PartitionLog } from '../../storage/log/partition-log.ts'
-import type { LogStore } from '../../storage/log/store/store.ts'
 import { ForwardFailure } from '../peers/controller-client.ts'
+import type { ReplicaContext } from './replica-context.ts'
 
 /** The log directories of this process; see RunMarks. */
 export interface DirectoryFacts {
@@ -52,17 +49,8 @@ export interface DirectoryFacts {
   readonly suspectIds: ReadonlySet<string>
 }
 
-export interface ReplicaEvidenceDeps {
-  readonly nodeId: number
-  readonly clock: Clock
-  readonly logger: Logger
-  readonly store: LogStore
+export interface ReplicaEvidenceDeps extends ReplicaContext {
   readonly directories: DirectoryFacts
-  readonly controller: ControllerPort
-  /** Returns the latest metadata image. */
-  image(): MetadataImage
-  /** This process's broker epoch, or -1 while it is not registered. */
-  brokerEpoch(): number
   find(topicId: string, index: number): Partition | undefined
 }
 

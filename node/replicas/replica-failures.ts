@@ -6,21 +6,19 @@
 
 import { assert } from '../../base/assert.ts'
 import { Backoff } from '../../base/backoff.ts'
-import type { Clock } from '../../base/clock.ts'
 import { messageOf } from '../../base/errors.ts'
-import type { Logger } from '../../base/logger.ts'
 import {
   FENCED_LEADER_EPOCH,
   NONE,
   UNKNOWN_TOPIC_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../base/wire/errors.ts'
-import type { ControllerPort } from '../../kafka/control.ts'
 import {
   type FailedReplica,
   reportFailedReplica,
 } from '../../kafka/metadata/partitions/replica-apis.ts'
 import { ControllerQueue } from '../../replication/controller-queue.ts'
+import type { ReportingDeps } from './replica-context.ts'
 
 const RETRY_BACKOFF_MS = 400
 const RETRY_BACKOFF_MAX_MS = 5000
@@ -38,20 +36,11 @@ export interface Failure extends Pick<FailedReplica, 'topicId' | 'partitionIndex
   readonly reason: 'storage' | 'full' | 'damaged' | 'dropping'
 }
 
-export interface ReplicaFailuresDeps {
-  readonly nodeId: number
-  readonly clock: Clock
-  readonly logger: Logger
-  readonly controller: ControllerPort
-  /** This node's broker epoch, or -1 while it is not registered and cannot send reports. */
-  brokerEpoch(): number
-}
-
 export class ReplicaFailures {
-  readonly #deps: ReplicaFailuresDeps
+  readonly #deps: ReportingDeps
   readonly #queue: ControllerQueue<Failure, boolean>
 
-  constructor(deps: ReplicaFailuresDeps) {
+  constructor(deps: ReportingDeps) {
     this.#deps = deps
     const backoff = new Backoff(RETRY_BACKOFF_MS, RETRY_BACKOFF_MAX_MS)
     this.#queue = new ControllerQueue({

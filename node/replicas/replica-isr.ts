@@ -4,13 +4,10 @@
  * does not send a request per partition.
  */
 
-import type { Clock } from '../../base/clock.ts'
 import { messageOf } from '../../base/errors.ts'
-import type { Logger } from '../../base/logger.ts'
 import { REQUEST_TIMED_OUT } from '../../base/wire/errors.ts'
 import type { AlterPartitionRequest } from '../../base/wire/messages/56-alter-partition.ts'
 import { alterPartition } from '../../kafka/api/56-alter-partition.ts'
-import type { ControllerPort } from '../../kafka/control.ts'
 import { ControllerQueue } from '../../replication/controller-queue.ts'
 import {
   type IsrChange,
@@ -18,6 +15,7 @@ import {
   type IsrVerdict,
   logIsrShrinks,
 } from '../../replication/leader/isr.ts'
+import type { ReportingDeps } from './replica-context.ts'
 
 /**
  * The limit on ISR changes per request. The controller and every node process all changes of a
@@ -26,20 +24,11 @@ import {
 const CHANGES_PER_REQUEST = 250
 const RECOVERED = 0
 
-export interface ControllerIsrDeps {
-  readonly nodeId: number
-  readonly clock: Clock
-  readonly logger: Logger
-  readonly controller: ControllerPort
-  /** This node's broker epoch. */
-  brokerEpoch(): number
-}
-
 export class ControllerIsr implements IsrPort {
-  readonly #deps: ControllerIsrDeps
+  readonly #deps: ReportingDeps
   readonly #queue: ControllerQueue<IsrChange, IsrVerdict>
 
-  constructor(deps: ControllerIsrDeps) {
+  constructor(deps: ReportingDeps) {
     this.#deps = deps
     // This queue never retries. The partition leader does, using its latest ISR.
     this.#queue = new ControllerQueue<IsrChange, IsrVerdict>({

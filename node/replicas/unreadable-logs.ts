@@ -14,22 +14,15 @@
  */
 
 import { Backoff } from '../../base/backoff.ts'
-import type { Clock, Timer } from '../../base/clock.ts'
+import type { Timer } from '../../base/clock.ts'
 import { forEachConcurrently } from '../../base/concurrency.ts'
-import type { Logger } from '../../base/logger.ts'
-import {
-  isActive,
-  type MetadataImage,
-  type PartitionImage,
-  topicById,
-} from '../../kafka/metadata/image/image.ts'
+import { isActive, type PartitionImage, topicById } from '../../kafka/metadata/image/image.ts'
 import { isCounted } from '../../kafka/metadata/partitions/partition-change.ts'
 import { isOffline } from '../../kafka/metadata/partitions/replica-facts.ts'
-import type { PartitionDeps } from '../../replication/partition.ts'
 import type { UnreadablePart } from '../../storage/log/files/unreadable.ts'
 import type { CorruptRange } from '../../storage/log/partition-log.ts'
-import type { LogStore } from '../../storage/log/store/store.ts'
-import { type LogEnd, type LogEndQuery, NEWEST_EPOCH, provesUncommitted } from './log-ends.ts'
+import { type LogEnd, NEWEST_EPOCH, provesUncommitted } from './log-ends.ts'
+import type { ReplicaContext } from './replica-context.ts'
 import type { ReplicaFailures } from './replica-failures.ts'
 
 const CHECK_MS = 250
@@ -38,22 +31,10 @@ const CHECKS_IN_FLIGHT_MAX = 32
 const REOPEN_MS = 1000
 const REOPEN_MAX_MS = 60_000
 
-export interface UnreadableLogsDeps {
-  readonly nodeId: number
-  readonly clock: Clock
-  readonly logger: Logger
-  readonly store: Pick<LogStore, 'doubtsOf' | 'isAwaited' | 'openWithout'>
+export interface UnreadableLogsDeps extends ReplicaContext {
   readonly failures: Pick<ReplicaFailures, 'report'>
-  readonly readRange: PartitionDeps['readRange']
-  image(): MetadataImage
   /** The ranges that the operator has given up with `skip-corrupt`. */
   skippedRanges(topicId: string, index: number): readonly CorruptRange[]
-  /** This process's broker epoch, or -1 while it is not registered. */
-  brokerEpoch(): number
-  askLogEnds(
-    nodeId: number,
-    questions: readonly LogEndQuery[],
-  ): Promise<readonly LogEnd[] | undefined>
 }
 
 interface Waiting {
