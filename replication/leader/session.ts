@@ -1,19 +1,15 @@
 /**
  * The leader's side of one follower's replication stream. Records are sent at the end of the event
  * loop turn in which they were written, with many partitions per message. Partitions that do not
- * fit in the flow-control window wait in a queue.
+ * fit in the `SendWindow` wait in the `SendScheduler`.
  *
- * Invariants: each window is exceeded by at most one message (backpressure). Partitions take
- * turns round-robin, and those for which the follower is in the ISR go first, followed by those
- * with a small backlog. The work depends on the number of partitions with new data, not on the
- * number of subscriptions.
+ * Invariant: the work depends on the number of partitions with new data, not of subscriptions.
  */
 
 import { assert } from '../../base/assert.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { CorruptionError, StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
-import { BoundedQueue } from '../../base/queue.ts'
 import type { RpcError, RpcStream, RpcStreamHandler } from '../../base/rpc.ts'
 import type { Flushable, Turn } from '../../base/turn.ts'
 import {
@@ -36,25 +32,16 @@ import {
   writeDataHeader,
 } from '../stream/messages.ts'
 import { isBeforeAll } from './admission.ts'
-import { type FeedStream, type SendQueue, Subscription } from './subscription.ts'
+import { CATCH_UP_LANES, type Lane, SendScheduler } from './send-scheduler.ts'
+import { MESSAGE_BYTES, SendWindow } from './send-window.ts'
+import { type FeedStream, Subscription } from './subscription.ts'
 import type { Pacer, RebalanceRates } from './throttle.ts'
+import { WatermarkUpdates } from './watermark-updates.ts'
 
-/** A subscription is queued only once, so the queues need no limit of their own. */
-const QUEUED_MAX = Number.MAX_SAFE_INTEGER
-
-/** Maximum bytes in flight for the partitions in which the follower is in sync. */
-const LIVE_WINDOW_BYTES = 2 * 1024 * 1024
-/** The same for those that are catching up. It is small, because live records queue behind them. */
-const BEHIND_WINDOW_BYTES = 1024 * 1024
-/** The larger window for a follower that is catching up while no producer waits for it. */
-const CATCH_UP_WINDOW_BYTES = 6 * 1024 * 1024
 /** A stream counts as quiet once no in-sync partition has had records to send for this long. */
 const QUIET_MS = 50
-const MESSAGE_BYTES = 1024 * 1024
 /** Maximum bytes for one partition before the next one gets its turn. */
 const SHARE_BYTES = 256 * 1024
-/** The same for a large backlog. Longer turns save seeks here and fsyncs on the follower. */
-const FAR_SHARE_BYTES = 8 * 1024 * 1024
 /**
  * A catch-up read is this many times as large as the data sent to in-sync followers since the
  * previous read, so that the lagging follower gains on the producers.
@@ -63,13 +50,6 @@ const CATCH_UP_TIMES = 4
 /** The pause for each throttled partition before all are checked again, and its limit. */
 const THROTTLED_MS = 0.025
 const THROTTLED_MS_MAX = 50
-/** High watermarks are sent on their own once the stream has carried no records for this long. */
-const WATERMARK_MS = 10
-/**
- * A partition's records carry its high watermark. On a busy stream, the other partitions' updates
- * are sent this often, unless a consumer or a DeleteRecords request may be waiting for them.
- */
-const BUSY_WATERMARK_MS = 100
 
 export interface ReplicaServiceDeps {
   readonly clock: Clock
@@ -122,42 +102,23 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   #revision = 0
   readonly #subscriptions = new Map<number, Subscription>()
   readonly #parked = new Map<number, Parked>()
-  readonly #live: SendQueue = new BoundedQueue(QUEUED_MAX)
-  readonly #behind: SendQueue = new BoundedQueue(QUEUED_MAX)
-  /** The partitions with a small backlog that wait for the disk read in flight. */
-  readonly #cold: SendQueue = new BoundedQueue(QUEUED_MAX)
-  /** The partitions that need more than one turn to catch up. They come after all others. */
-  readonly #far: SendQueue = new BoundedQueue(QUEUED_MAX)
-  readonly #watermarks: SendQueue = new BoundedQueue(QUEUED_MAX)
+  readonly #window: SendWindow
+  readonly #scheduler: SendScheduler<Subscription>
+  readonly watermarks: WatermarkUpdates
   /** The subscriptions that wait for `#throttleTimer`, or for a write to their partition. */
   readonly #throttled = new Set<Subscription>()
   readonly #writer = new MessageWriter()
   readonly #buffers = new MessageBuffers()
   /** The subscriptions chosen for the message being built. */
   readonly #chosen: Subscription[] = []
-  readonly #wanted: number[] = []
-  #sentBytes = 0
-  #processedBytes = 0
   /** The last time that records were queued for a partition in which this follower is in sync. */
   #liveMs = Number.NEGATIVE_INFINITY
-  /** The messages in flight that have catch-up records, and the size of those records in all. */
-  readonly #sentBehind = new BoundedQueue<{ endPosition: number; bytes: number }>(QUEUED_MAX)
-  #behindBytes = 0
-  /** The size of the catch-up records in the message being built. */
-  #unsentBehindBytes = 0
   /** The value of `service.live.bytes` when the last disk read began. */
   #liveBytesAtRead = 0
-  /** The bytes read from the disk since the turn last passed to the next partition. */
-  #turnBytes = 0
   /** Catch-up data has already been sent in this turn. */
   #hasSentBehind = false
   #isBlocked = false
-  #isReading = false
   #isClosed = false
-  /** From this time on, the queued watermark updates go with the next records. */
-  #watermarksDueMs = 0
-  #hasSentRecords = false
-  #watermarkTimer: Timer | undefined
   #throttleTimer: Timer | undefined
 
   constructor(service: SessionHost, stream: RpcStream, provenId: number | undefined) {
@@ -165,6 +126,10 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     this.#deps = service.deps
     this.#stream = stream
     this.#provenId = provenId
+    const { clock, sizeDivisor = 1 } = service.deps
+    this.#window = new SendWindow(sizeDivisor)
+    this.#scheduler = new SendScheduler(sizeDivisor)
+    this.watermarks = new WatermarkUpdates(clock, this.#writer, () => this.#wake())
   }
 
   onMessage(message: Buffer): void {
@@ -191,7 +156,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   onClose(_error: RpcError | undefined): void {
     if (this.#isClosed) return
     this.#isClosed = true
-    this.#watermarkTimer?.cancel()
+    this.watermarks.close()
     this.#throttleTimer?.cancel()
     for (const subscription of [...this.#subscriptions.values()]) this.#drop(subscription, false)
     for (const parked of this.#parked.values()) this.#service.unpark(parked)
@@ -229,13 +194,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   }
 
   onCredit(receivedBytes: number): void {
-    if (receivedBytes < this.#processedBytes || receivedBytes > this.#sentBytes) {
-      throw new RangeError(`credit for ${receivedBytes} bytes, but ${this.#sentBytes} were sent`)
-    }
-    this.#processedBytes = receivedBytes
-    while (this.#sentBehind.length > 0 && this.#sentBehind.peek()!.endPosition <= receivedBytes) {
-      this.#behindBytes -= this.#sentBehind.shift()!.bytes
-    }
+    this.#window.onCredit(receivedBytes)
     this.#service.recent.clear()
     this.#buffers.onProcessed(receivedBytes)
     this.#wake()
@@ -350,38 +309,11 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   }
 
   queue(subscription: Subscription): void {
-    if (subscription.queue === this.#live) return
-    const row = this.#queueFor(subscription)
-    if (subscription.queue !== undefined && row !== this.#live) return
-    if (row === this.#live && (row.length === 0 || !this.queued)) {
+    const lane = this.#scheduler.add(subscription)
+    if (lane === 'live' && (this.#scheduler.length(lane) === 1 || !this.queued)) {
       this.#liveMs = this.#deps.clock.monotonicMs()
     }
-    this.#putBack(subscription, row)
-    this.#wake()
-  }
-
-  #queueFor({ isLive, backlogBytes }: Subscription): SendQueue {
-    if (isLive) return this.#live
-    return backlogBytes > FAR_SHARE_BYTES / (this.#deps.sizeDivisor ?? 1) ? this.#far : this.#behind
-  }
-
-  queueWatermark(subscription: Subscription): void {
-    assert(!subscription.isWatermarkQueued, 'a watermark update is queued once')
-    subscription.isWatermarkQueued = true
-    this.#watermarks.push(subscription)
-    if (subscription.isUpdateAwaited) this.#watermarksDueMs = 0
-    if (this.#watermarkTimer === undefined) this.#awaitPause()
-  }
-
-  #awaitPause(): void {
-    this.#hasSentRecords = false
-    this.#watermarkTimer = this.#deps.clock.after(WATERMARK_MS, () => {
-      this.#watermarkTimer = undefined
-      if (this.#watermarks.length === 0) return
-      if (this.#hasSentRecords && this.#watermarksDueMs > 0) this.#awaitPause()
-      else this.#writeWatermarks()
-      if (!this.#writer.isEmpty) this.#wake()
-    })
+    if (lane !== undefined) this.#wake()
   }
 
   /**
@@ -411,103 +343,76 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     this.#hasSentBehind = false
     while (!this.#isBlocked && this.#buildMessage()) {}
     // Yield to the event loop before the next catch-up message.
-    if (this.#hasSentBehind && this.#waitingCount > 0) this.#deps.clock.soon(() => this.#wake())
-  }
-
-  /** The number of queued partitions that are catching up. */
-  get #waitingCount(): number {
-    return this.#behind.length + this.#cold.length + this.#far.length
-  }
-
-  /** Whether no producer is waiting for this follower. */
-  get #isQuiet(): boolean {
-    return this.#deps.clock.monotonicMs() - this.#liveMs > QUIET_MS
-  }
-
-  /** The space that a window leaves for the next message. */
-  #room(windowBytes: number, inFlightBytes: number): number {
-    return Math.min(MESSAGE_BYTES, windowBytes / (this.#deps.sizeDivisor ?? 1) - inFlightBytes)
+    if (this.#hasSentBehind && this.#scheduler.catchUpCount > 0)
+      this.#deps.clock.soon(() => this.#wake())
   }
 
   #buildMessage(): boolean {
-    const liveBytes = this.#sentBytes - this.#processedBytes - this.#behindBytes
-    const room = this.#room(LIVE_WINDOW_BYTES, liveBytes)
-    let recordBytes = 0
-    if (room > 0) recordBytes = this.#choose(this.#live, room, 0)
+    let recordBytes = this.#choose('live', this.#window.liveSpaceBytes, 0)
     if (!this.#hasSentBehind) recordBytes = this.#chooseBehind(recordBytes)
     if (this.#chosen.length > 0) {
-      this.#hasSentRecords = true
-      if (this.#deps.clock.monotonicMs() >= this.#watermarksDueMs) this.#writeWatermarks()
-    }
-    if (this.#chosen.length === 0 && this.#writer.isEmpty) return false
-    if (this.#chosen.length === 0) this.#send(this.#writer.take())
-    else this.#sendRecords(recordBytes)
+      this.watermarks.onRecords()
+      this.#sendRecords(recordBytes)
+    } else if (this.#writer.isEmpty) return false
+    else this.#send(this.#writer.take())
     return true
   }
 
   /** Like `#choose`, for the partitions that are catching up. Runs once per turn. */
   #chooseBehind(before: number): number {
-    if (this.#waitingCount === 0) return before
-    const windowBytes = this.#isQuiet ? CATCH_UP_WINDOW_BYTES : BEHIND_WINDOW_BYTES
-    const room = Math.min(MESSAGE_BYTES, before + this.#room(windowBytes, this.#behindBytes))
-    if (room <= before) return before
+    if (this.#scheduler.catchUpCount === 0) return before
+    const isQuiet = this.#deps.clock.monotonicMs() - this.#liveMs > QUIET_MS
+    const limitBytes = Math.min(MESSAGE_BYTES, before + this.#window.catchUpSpaceBytes(isQuiet))
     let recordBytes = before
-    for (const row of [this.#behind, this.#cold, this.#far]) {
-      if (recordBytes < room) recordBytes = this.#choose(row, room, recordBytes)
-    }
+    for (const lane of CATCH_UP_LANES) recordBytes = this.#choose(lane, limitBytes, recordBytes)
     this.#hasSentBehind = recordBytes > before
     return recordBytes
   }
 
   /** Chooses the queued subscriptions that fit. Returns the total record bytes chosen so far. */
-  #choose(row: SendQueue, room: number, before: number): number {
-    assert(room > before, 'the message has space left')
+  #choose(lane: Lane, limitBytes: number, before: number): number {
+    const scheduler = this.#scheduler
     let recordBytes = before
-    for (let left = row.length; left > 0 && recordBytes < room; left--) {
-      if (this.#isReading && (row === this.#cold || row === this.#far)) break
-      const subscription = row.shift()!
-      if (subscription.queue !== row) continue
-      subscription.queue = undefined
-      if (subscription.isOver) continue
-      if (row !== this.#live && this.#isHeldBack(subscription)) continue
-      const shareBytes = Math.min(SHARE_BYTES, room - recordBytes)
+    for (let left = scheduler.length(lane); left > 0 && recordBytes < limitBytes; left--) {
+      if (scheduler.waitsForDisk(lane)) break
+      const subscription = scheduler.take(lane)
+      if (subscription === undefined) continue
+      if (lane !== 'live' && this.#isThrottled(subscription)) continue
+      const shareBytes = Math.min(SHARE_BYTES, limitBytes - recordBytes)
       let wantedBytes = this.#tailBytes(subscription, shareBytes)
       const isInTail = wantedBytes > 0
       const { plan } = subscription
       if (isInTail) subscription.backlogBytes = 0
       else {
-        if (row !== this.#live && this.#prefetch(subscription)) continue
+        if (lane !== 'live' && this.#prefetch(subscription)) continue
         if (!this.#locate(subscription)) continue
         subscription.backlogBytes = plan.availableBytes
-        if (row === this.#behind && this.#queueFor(subscription) === this.#far) {
-          this.#putBack(subscription, this.#far)
-          continue
-        }
+        if (scheduler.demoteIfFar(subscription, lane)) continue
         wantedBytes = Math.max(Math.min(plan.availableBytes, shareBytes), plan.firstBatchBytes)
       }
-      if (recordBytes > 0 && recordBytes + wantedBytes > room) {
-        this.#putBack(subscription, row)
+      if (recordBytes > 0 && recordBytes + wantedBytes > limitBytes) {
+        scheduler.put(subscription, lane)
         break
       }
       if (!isInTail && plan.isCold) {
-        this.#readCold(subscription, row === this.#behind ? this.#cold : row)
+        if (scheduler.beginRead(subscription, lane)) this.#readCold(subscription)
         continue
       }
       subscription.isInTail = isInTail
+      subscription.wantedBytes = wantedBytes
       this.#chosen.push(subscription)
-      this.#wanted.push(wantedBytes)
       recordBytes += wantedBytes
     }
     return recordBytes
   }
 
   /** Makes the subscription wait, and returns true, if it is throttled. */
-  #isHeldBack(subscription: Subscription): boolean {
+  #isThrottled(subscription: Subscription): boolean {
     const throttles = this.#service.throttlesOf(subscription.partition, this.#followerId)
     const closed = throttles.find((throttle) => !throttle.isOpen())
     if (closed === undefined) return false
     this.#throttled.add(subscription)
-    const leastMs = Math.min(THROTTLED_MS_MAX, this.#waitingCount * THROTTLED_MS)
+    const leastMs = Math.min(THROTTLED_MS_MAX, this.#scheduler.catchUpCount * THROTTLED_MS)
     this.#throttleTimer ??= this.#deps.clock.after(Math.max(leastMs, closed.waitMs()), () => {
       this.#throttleTimer = undefined
       for (const one of this.#throttled) if (!one.isOver) one.onWritten()
@@ -529,11 +434,6 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
       if (!subscription.isOver) subscription.onWritten()
     })
     return true
-  }
-
-  #putBack(subscription: Subscription, row: SendQueue): void {
-    subscription.queue = row
-    row.push(subscription)
   }
 
   /** The number of bytes that can be sent from the in-memory tail. */
@@ -582,7 +482,6 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
 
   #sendRecords(recordBytes: number): void {
     const chosen = this.#chosen.length
-    assert(chosen > 0 && chosen === this.#wanted.length, 'each subscription has a byte count')
     assert(recordBytes > 0, 'the message has records')
     const smallBytes = this.#writer.isEmpty ? 0 : this.#writer.sizeBytes - HEADER_BYTES
     const message = this.#buffers.take(
@@ -593,28 +492,22 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     if (smallBytes > 0) at += this.#writer.takeInto(message, at)
     for (let i = 0; i < chosen; i++) {
       const subscription = this.#chosen[i]!
-      at += this.#copy(subscription, this.#wanted[i]!, message, at)
+      at += this.#copy(subscription, message, at)
       subscription.onWritten() // Requeues it if there is more to send.
     }
     assert(at <= message.length, 'the chosen records fit in the message')
     this.#chosen.length = 0
-    this.#wanted.length = 0
     if (at > HEADER_BYTES) this.#sendBuffer(message, at)
   }
 
-  #copy(subscription: Subscription, wantedBytes: number, message: Buffer, at: number): number {
-    const { partition, plan } = subscription
+  #copy(subscription: Subscription, message: Buffer, at: number): number {
+    const { partition, plan, wantedBytes } = subscription
+    const { log } = partition
     const start = at + DATA_HEADER_BYTES
-    let copied = this.#copyFromMemory(subscription, wantedBytes, message, start)
+    let copied = this.#copyFromMemory(subscription, message, start)
     try {
       if (copied === 0)
-        copied = partition.log.reader.copy(
-          plan,
-          partition.log.acceptedOffset,
-          message,
-          start,
-          wantedBytes,
-        )
+        copied = log.reader.copy(plan, log.acceptedOffset, message, start, wantedBytes)
     } catch (error) {
       this.#onUnreadable(subscription, error)
       return 0
@@ -637,28 +530,14 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     return DATA_HEADER_BYTES + copied
   }
 
-  #copyFromMemory(
-    subscription: Subscription,
-    wantedBytes: number,
-    message: Buffer,
-    start: number,
-  ): number {
-    if (!subscription.isInTail) {
-      return this.#copyRecent(subscription, wantedBytes, message, start)
+  #copyFromMemory(subscription: Subscription, message: Buffer, start: number): number {
+    const { partition, plan, nextOffset, wantedBytes } = subscription
+    if (subscription.isInTail) {
+      plan.nextOffset = partition.log.recent.copy(nextOffset, wantedBytes, message, start)
+      this.#deps.probe.sentTailBytes += wantedBytes
+      return wantedBytes
     }
-    const { partition, plan, nextOffset } = subscription
-    plan.nextOffset = partition.log.recent.copy(nextOffset, wantedBytes, message, start)
-    this.#deps.probe.sentTailBytes += wantedBytes
-    return wantedBytes
-  }
-
-  /** Copies records just sent to another follower, to avoid reading and validating them again. */
-  #copyRecent(
-    { partition, plan, nextOffset }: Subscription,
-    wantedBytes: number,
-    message: Buffer,
-    start: number,
-  ): number {
+    // Records that were just sent to another follower need not be read and validated again.
     const recent = this.#service.recent.find(partition.log, nextOffset, wantedBytes)
     if (recent === undefined) return 0
     recent.buffer.copy(message, start, recent.start, recent.end)
@@ -677,7 +556,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     } else {
       const throttles = this.#service.throttlesOf(partition, this.#followerId)
       for (const throttle of throttles) throttle.spend(recordBytes)
-      this.#unsentBehindBytes += recordBytes
+      this.#window.addCatchUp(recordBytes)
     }
     writeDataHeader(message, at, { handle, highWatermark, logStartOffset, recordBytes })
   }
@@ -686,13 +565,8 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
    * Reads records that are unlikely to be in the page cache. The read runs on the thread pool, and
    * each stream has at most one such read in flight.
    */
-  #readCold(subscription: Subscription, row: SendQueue): void {
-    if (this.#isReading) {
-      this.#putBack(subscription, row)
-      return
-    }
+  #readCold(subscription: Subscription): void {
     assert(!subscription.isReading, 'one read per partition at a time')
-    this.#isReading = true
     subscription.isReading = true
     const { partition, plan } = subscription
     const wantedBytes = Math.max(
@@ -705,7 +579,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     partition.log.reader.copyAsync(plan, upTo, message, start, wantedBytes).then(
       (copied) => this.#onRead(subscription, message, copied),
       (error: unknown) => {
-        this.#isReading = false
+        this.#scheduler.endRead()
         subscription.isReading = false
         if (!subscription.isOver) this.#onUnreadable(subscription, error)
         this.#wake()
@@ -726,8 +600,8 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   }
 
   #onRead(subscription: Subscription, message: Buffer, copied: number): void {
-    assert(this.#isReading && subscription.isReading, 'a read is in flight')
-    this.#isReading = false
+    assert(subscription.isReading, 'a read is in flight')
+    this.#scheduler.endRead()
     subscription.isReading = false
     this.#wake()
     if (this.#isClosed || subscription.isOver) return
@@ -737,46 +611,19 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
       this.#writeHeader(subscription, message, HEADER_BYTES, copied)
       this.#sendBuffer(message, HEADER_BYTES + DATA_HEADER_BYTES + copied)
     }
-    this.#turnBytes += copied
-    subscription.backlogBytes -= copied
-    const isFar = copied > 0 && this.#queueFor(subscription) === this.#far
-    if (isFar && this.#turnBytes < FAR_SHARE_BYTES) {
-      subscription.queue = this.#far
-      this.#far.unshift(subscription)
-      return
-    }
-    this.#turnBytes = 0
-    subscription.onWritten()
-  }
-
-  #writeWatermarks(): void {
-    this.#watermarksDueMs = this.#deps.clock.monotonicMs() + BUSY_WATERMARK_MS
-    for (let left = this.#watermarks.length; left > 0; left--) {
-      const subscription = this.#watermarks.shift()!
-      subscription.isWatermarkQueued = false
-      if (subscription.isOver || !subscription.hasUpdates) continue
-      const { highWatermark, logStartOffset } = subscription.partition
-      subscription.sentWatermark = highWatermark
-      subscription.sentLogStart = logStartOffset
-      this.#writer.watermark(subscription.handle, highWatermark, logStartOffset)
-    }
+    if (!this.#scheduler.keepsTurn(subscription, copied)) subscription.onWritten()
   }
 
   #sendBuffer(buffer: Buffer, lengthBytes: number): void {
     this.#send(buffer.length === lengthBytes ? buffer : buffer.subarray(0, lengthBytes))
-    this.#buffers.sent(buffer, this.#sentBytes)
+    this.#buffers.sent(buffer, this.#window.sentBytes)
   }
 
   #send(message: Buffer): void {
     assert(this.#followerId >= 0, 'the follower has identified itself')
     assert(message.length > HEADER_BYTES, 'the message is not empty')
     this.#deps.probe.sent(this.#followerId, message.length)
-    this.#sentBytes += message.length
-    if (this.#unsentBehindBytes > 0) {
-      this.#sentBehind.push({ endPosition: this.#sentBytes, bytes: this.#unsentBehindBytes })
-      this.#behindBytes += this.#unsentBehindBytes
-      this.#unsentBehindBytes = 0
-    }
+    this.#window.onSent(message.length)
     if (!this.#stream.send(message)) this.#isBlocked = true
   }
 

@@ -4,23 +4,21 @@
  */
 
 import { assert } from '../../base/assert.ts'
-import type { BoundedQueue } from '../../base/queue.ts'
 import { ReadPlan } from '../../storage/log/partition-log.ts'
 import type { Partition } from '../partition.ts'
 import type { Feed, RemoteReplica } from './remote-replica.ts'
-
-export type SendQueue = BoundedQueue<Subscription>
+import type { Lane, Scheduled } from './send-scheduler.ts'
 
 /** The stream that a subscription is on. */
 export interface FeedStream {
   /** Queues a subscription that may have records to send. */
   queue(subscription: Subscription): void
   /** Queues a subscription whose high watermark or log start offset has changed. */
-  queueWatermark(subscription: Subscription): void
+  readonly watermarks: { add(subscription: Subscription): void }
   onEnded(subscription: Subscription, error: number): void
 }
 
-export class Subscription implements Feed {
+export class Subscription implements Feed, Scheduled {
   readonly handle: number
   readonly partition: Partition
   readonly remote: RemoteReplica
@@ -35,12 +33,11 @@ export class Subscription implements Feed {
   /** The last offset that was looked up on the thread pool. */
   prefetchedOffset = -1
   readonly plan = new ReadPlan()
-  /** The queue in which the subscription waits. An entry in any other queue is stale. */
-  queue: SendQueue | undefined = undefined
-  /** The bytes that remained to be sent after the last lookup or disk read. */
+  lane: Lane | undefined = undefined
   backlogBytes = 0
   isWatermarkQueued = false
-  /** True if this partition's records for the message being built come from the tail cache. */
+  /** The size of the records chosen for the next message, and whether the tail cache has them. */
+  wantedBytes = 0
   isInTail = false
   /** True while an asynchronous disk read of this partition's records is in flight. */
   isReading = false
@@ -88,7 +85,7 @@ export class Subscription implements Feed {
   }
 
   onWatermark(): void {
-    if (!this.isWatermarkQueued) this.#stream.queueWatermark(this)
+    if (!this.isWatermarkQueued) this.#stream.watermarks.add(this)
   }
 
   end(error: number): void {
