@@ -71,8 +71,10 @@ export class FetchEncoder {
     writer.length(topicCount, this.#isFlexible)
   }
 
-  /** Writes the topic header for a run of consecutive partitions of one topic. */
-  beginTopic(included: IncludedEntries, from: number): void {
+  /** Call before each partition. Writes a topic header if a run of one topic starts there. */
+  enterTopic(included: IncludedEntries, from: number): void {
+    if (!included.startsTopic(from)) return
+    if (from > 0) this.#endTopic()
     const { writer } = this
     const topicKey = included.entries.keyOf(included.rowAt(from))
     if (this.#version >= TOPIC_IDS_SINCE) {
@@ -85,11 +87,12 @@ export class FetchEncoder {
     writer.length(until - from, this.#isFlexible)
   }
 
-  endTopic(): void {
+  #endTopic(): void {
     if (this.#isFlexible) this.writer.int8(0)
   }
 
-  end(frame: ResponseFrame): void {
+  end(frame: ResponseFrame, topicCount: number): void {
+    if (topicCount > 0) this.#endTopic()
     if (this.#version >= LEADER_HINTS_SINCE) this.#hints.writeEndpoints(this.writer, frame.listener)
     else if (this.#isFlexible) this.writer.int8(0)
   }

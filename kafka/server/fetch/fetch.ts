@@ -65,6 +65,15 @@ export interface FetchTicketListener {
   onRecycled(ticket: FetchTicket): void
 }
 
+/**
+ * What a fetch is waiting for:
+ * - `ready`: nothing, because it is being evaluated or has ended.
+ * - `delayed`: more records, or its deadline.
+ * - `memory`: memory for its response.
+ * - `reading`: the disk or the socket. Its response has begun, so it is not evaluated again.
+ */
+type Phase = 'ready' | 'delayed' | 'memory' | 'reading'
+
 /** The state of an in-flight fetch: its parameters and what it is waiting for. */
 class FetchTicket extends Ticket implements DataWaiter, MemoryWaiter, SessionUser, PartitionSink {
   readonly #handler: FetchTicketListener
@@ -84,13 +93,9 @@ class FetchTicket extends Ticket implements DataWaiter, MemoryWaiter, SessionUse
   maxBytes = 0
   minBytes = 0
   waitsUntilMs = 0
-  isWaiting = false
-  /** True while waiting for memory for the response. */
-  waitsForMemory = false
-  /** True while queued for re-evaluation. */
+  phase: Phase = 'ready'
+  /** True while queued for re-evaluation, which can outlast the fetch. */
   isListed = false
-  /** True while asynchronous reads for the response are in progress. */
-  isReading = false
   /** The lookups on the thread pool that the fetch is waiting for, whatever its deadline. */
   lookups: Promise<unknown> | undefined = undefined
   lookupRounds = 0
@@ -98,17 +103,12 @@ class FetchTicket extends Ticket implements DataWaiter, MemoryWaiter, SessionUse
   parted: ChunkedResponse | undefined = undefined
   /** True once the fetch must stop waiting and return whatever is available. */
   isDue = false
-  partitionError = 0
   /** The client's quota account, or undefined if no quotas are configured. */
   account: ClientAccount | undefined = undefined
 
   constructor(handler: FetchTicketListener) {
     super()
     this.#handler = handler
-  }
-
-  get isIncremental(): boolean {
-    return this.session !== undefined
   }
 
   get entries(): FetchEntries {
@@ -185,6 +185,10 @@ const FREE_TICKETS_MAX = 1024
 /** Estimated heap use per partition of an in-flight request. */
 const ENTRY_BYTES = 96
 
+/** Writes the partition at position `i` of a response. Returns true if it has records. */
+type WriteEntry = (to: FetchEncoder, frame: ResponseFrame, entry: FetchEntry, i: number) => boolean
+const writeWithRecords: WriteEntry = (to, frame, entry) => to.partition(frame, entry) > 0
+
 export interface FetchOwner extends TicketOwner, PartedOwner {
   readonly permissions: ClientPermissions
   accept(ticket: Ticket): void
@@ -250,7 +254,6 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     ticket.minBytes = Math.min(request.minBytes, ticket.maxBytes)
     ticket.waitsUntilMs = hot.receivedMs + Math.max(0, request.maxWaitMs)
     ticket.isDue = request.maxWaitMs <= 0
-    ticket.partitionError = 0
     // Followers use the inter-node network, so reject replica fetches here (CVE-2018-1288).
     ticket.refusal = request.replicaId >= 0 ? TOPIC_AUTHORIZATION_FAILED : 0
     owner.accept(ticket)
@@ -315,7 +318,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
 
   /** Schedules a delayed fetch for re-evaluation at the end of this event loop iteration. */
   scheduleRecheck(ticket: FetchTicket): void {
-    if (ticket.isListed || ticket.isDone || ticket.isReading) return
+    if (ticket.isListed || ticket.isDone || ticket.phase === 'reading') return
     ticket.isListed = true
     this.#listed.push(ticket)
     if (!this.queued) this.#deps.turn.connections(this)
@@ -326,30 +329,30 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     this.#listed = []
     for (const ticket of listed) {
       ticket.isListed = false
-      if (ticket.isDone || ticket.isAbandoned || ticket.isReading) continue
+      if (ticket.isDone || ticket.isAbandoned || ticket.phase === 'reading') continue
       if (ticket.account === undefined) this.#evaluate(ticket)
       else ticket.account.timed(() => this.#evaluate(ticket))
     }
   }
 
   onSuperseded(ticket: FetchTicket): void {
-    if (!ticket.isDone && !ticket.isReading)
+    if (!ticket.isDone && ticket.phase !== 'reading')
       this.#respondWithError(ticket, INVALID_FETCH_SESSION_EPOCH)
   }
 
   /** Called when the connection has closed. */
   onAbandoned(ticket: FetchTicket): void {
     if (ticket.session?.user === ticket) ticket.session.watch?.clear()
-    if (ticket.isReading) {
+    if (ticket.phase === 'reading') {
       ticket.parted?.proceed()
       return // the ticket completes when the read does
     }
-    this.#stopWaiting(ticket)
+    this.#enter(ticket, 'ready')
     this.#finish(ticket)
   }
 
   onRecycled(ticket: FetchTicket): void {
-    assert(!ticket.isWaiting, 'the fetch is no longer delayed')
+    assert(ticket.phase === 'ready', 'the fetch is no longer waiting')
     if (ticket.isListed) return // still queued for re-evaluation, so it cannot be reused
     if (this.#free.length < FREE_TICKETS_MAX) this.#free.push(ticket)
   }
@@ -369,7 +372,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
       rack: ticket.rack,
       listener: ticket.owner!.listener,
       maxBytes: ticket.maxBytes,
-      isIncremental: ticket.isIncremental,
+      isIncremental: ticket.session !== undefined,
       watch: ticket.session?.watch,
       nowMs: this.#deps.clock.monotonicMs(),
       refusal: ticket.refusal,
@@ -382,29 +385,28 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     }
     const isEnough = planner.recordBytes >= ticket.minBytes || planner.isUrgent
     if (!ticket.isDue && !isEnough && ticket.entries.size > 0) {
-      this.#wait(ticket)
+      if (ticket.phase !== 'delayed') this.#enter(ticket, 'delayed')
       return
     }
     const { memory } = this.#deps.pool
     // Keep responses small while other fetches are waiting for memory.
-    const isCrowded = this.#memoryWaiterCount > (ticket.waitsForMemory ? 1 : 0)
+    const isCrowded = this.#memoryWaiterCount > (ticket.phase === 'memory' ? 1 : 0)
     const isTooMuch = () => isCrowded || !memory.canHoldUnchunked(planner.responseBytes)
     while (limits.maxBytes > SHORT_BYTES && isTooMuch()) {
       limits.maxBytes = Math.max(SHORT_BYTES, Math.floor(limits.maxBytes / 2))
       planner.plan(ticket.entries, limits)
     }
-    this.#stopWaiting(ticket)
     if (planner.responseBytes > SMALL_BYTES && !memory.canHoldResponse(planner.responseBytes)) {
-      ticket.waitsForMemory = true
-      this.#memoryWaiterCount++
-      memory.wait(ticket)
+      this.#enter(ticket, 'memory')
       return
     }
+    this.#enter(ticket, 'ready')
     if (ticket.account !== undefined && this.#isThrottled(ticket, ticket.account)) return
     // Plan again if creating the session removed duplicate partitions.
     if (this.#beginSession(ticket)) planner.plan(ticket.entries, limits)
     if (this.#respondInParts(ticket, limits)) return
-    if (planner.isCold) this.#respondFromDisk(ticket, limits)
+    // A rejection here is a bug, and is left unhandled so that it terminates the process.
+    if (planner.isCold) void this.#read(ticket, limits)
     else this.#respond(ticket, limits)
   }
 
@@ -439,9 +441,23 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     return session.entries.size < size
   }
 
-  #wait(ticket: FetchTicket): void {
-    if (ticket.isWaiting) return
-    ticket.isWaiting = true
+  /** Ends the wait of the present phase, and starts that of the next. */
+  #enter(ticket: FetchTicket, phase: Phase): void {
+    const { memory } = this.#deps.pool
+    if (ticket.phase === 'delayed') this.#endDelay(ticket)
+    else if (ticket.phase === 'memory') {
+      this.#memoryWaiterCount--
+      memory.forget(ticket)
+    }
+    ticket.phase = phase
+    if (phase === 'delayed') this.#beginDelay(ticket)
+    else if (phase === 'memory') {
+      this.#memoryWaiterCount++
+      memory.wait(ticket)
+    } else if (phase === 'reading') ticket.owner!.onPlanned(ticket)
+  }
+
+  #beginDelay(ticket: FetchTicket): void {
     this.#deps.probe.waitingFetches++
     this.#deps.wheel.add(ticket, ticket.waitsUntilMs)
     const watch = ticket.session?.watch
@@ -455,12 +471,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     ticket.waitsOn = partitions
   }
 
-  #stopWaiting(ticket: FetchTicket): void {
-    this.#deps.pool.memory.forget(ticket)
-    if (ticket.waitsForMemory) this.#memoryWaiterCount--
-    ticket.waitsForMemory = false
-    if (!ticket.isWaiting) return
-    ticket.isWaiting = false
+  #endDelay(ticket: FetchTicket): void {
     this.#deps.probe.waitingFetches--
     const { waitsOn, session } = ticket
     if (session?.watch !== undefined) session.watch.waiter = undefined
@@ -485,24 +496,10 @@ export class FetchHandler implements Flushable, FetchTicketListener {
   }
 
   #respond(ticket: FetchTicket, limits: PlanLimits): void {
-    const planner = this.#planner
-    const { included, responseBytes } = planner
+    const { responseBytes } = this.#planner
     const isSmall = responseBytes <= SMALL_BYTES
     const encoder = isSmall ? this.#encoder : this.#largeEncoder(responseBytes)
-    const frame = this.#frame(ticket)
-    encoder.begin(frame, included.topicCount)
-    for (let i = 0; i < included.count; i++) {
-      if (included.startsTopic(i)) encoder.beginTopic(included, i)
-      const entry = planner.entryAt(i, limits)
-      const bytes = encoder.partition(frame, entry)
-      const row = included.rowAt(i)
-      included.entries.remember(row, entry)
-      if (bytes > 0) ticket.session?.entries.moveToEnd(row)
-      if (included.startsTopic(i + 1)) encoder.endTopic()
-    }
-    encoder.end(frame)
-    ticket.error = frame.partitionError
-    encoder.writer.finish(ticket)
+    this.#encode(ticket, limits, encoder, writeWithRecords)
     if (!isSmall) encoder.writer.close()
     this.#finish(ticket)
   }
@@ -514,8 +511,19 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     if (planner.recordBytes < PARTED_FROM_BYTES || included.count > KEPT_ENTRIES) return false
     const promised = this.#recordSizes(ticket, limits)
     if (promised === undefined) return false
-    const records = this.#encodeWithoutRecords(ticket, limits, promised)
     const { clock, pool, coldReads, sharedReads } = this.#deps
+    const records: PartedRecords[] = []
+    this.#encode(ticket, limits, this.#encoder, (encoder, frame, entry, i) => {
+      const { partition, plan, limitOffset, wantedBytes } = entry
+      const range = { partition: partition!, plan: plan!, limitOffset, sizeBytes: promised[i]! }
+      const ahead = range.sizeBytes > 0 ? coldReads.take(range) : undefined
+      if (ahead !== undefined) range.sizeBytes = ahead.range.sizeBytes
+      const at = encoder.withoutRecords(frame, entry, range.sizeBytes)
+      if (at === -1) return false
+      records.push({ ...range, wantedBytes, ahead, at })
+      entry.plan = undefined // the later read owns the plan, and the entry is reused
+      return true
+    })
     const parted = new ChunkedResponse({
       clock,
       pool,
@@ -532,53 +540,30 @@ export class FetchHandler implements Flushable, FetchTicketListener {
       planner.plan(ticket.entries, limits)
       return false
     }
-    ticket.isReading = true
     ticket.parted = parted
     ticket.partedBytes = parted.sizeBytes
     ticket.plannedBytes = parted.sizeBytes
-    ticket.owner!.onPlanned(ticket)
+    this.#enter(ticket, 'reading')
     parted.proceed()
     return true
   }
 
-  /** Encodes everything except the records into the ticket. */
-  #encodeWithoutRecords(
-    ticket: FetchTicket,
-    limits: PlanLimits,
-    promised: readonly number[],
-  ): PartedRecords[] {
-    const planner = this.#planner
-    const { included } = planner
-    const encoder = this.#encoder
+  /** Encodes the planned response into the ticket. `#read` is the asynchronous counterpart. */
+  #encode(ticket: FetchTicket, limits: PlanLimits, encoder: FetchEncoder, write: WriteEntry): void {
+    const { included } = this.#planner
     const frame = this.#frame(ticket)
-    const records: PartedRecords[] = []
     encoder.begin(frame, included.topicCount)
     for (let i = 0; i < included.count; i++) {
-      if (included.startsTopic(i)) encoder.beginTopic(included, i)
-      const entry = planner.entryAt(i, limits)
+      encoder.enterTopic(included, i)
+      const entry = this.#planner.entryAt(i, limits)
+      const hasRecords = write(encoder, frame, entry, i)
       const row = included.rowAt(i)
-      const { limitOffset, wantedBytes } = entry
-      const range = {
-        partition: entry.partition!,
-        plan: entry.plan!,
-        limitOffset,
-        sizeBytes: promised[i]!,
-      }
-      const ahead = range.sizeBytes > 0 ? this.#deps.coldReads.take(range) : undefined
-      if (ahead !== undefined) range.sizeBytes = ahead.range.sizeBytes
-      const at = encoder.withoutRecords(frame, entry, range.sizeBytes)
       included.entries.remember(row, entry)
-      if (at !== -1) {
-        records.push({ ...range, wantedBytes, ahead, at })
-        entry.plan = undefined // the later read owns the plan, and the entry is reused
-        ticket.session?.entries.moveToEnd(row)
-      }
-      if (included.startsTopic(i + 1)) encoder.endTopic()
+      if (hasRecords) ticket.session?.entries.moveToEnd(row)
     }
-    encoder.end(frame)
+    encoder.end(frame, included.topicCount)
     ticket.error = frame.partitionError
     encoder.writer.finish(ticket)
-    return records
   }
 
   /** Returns each partition's exact record size, or undefined if a size requires reading first. */
@@ -603,7 +588,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
   }
 
   #endParts(ticket: FetchTicket, isWhole: boolean): void {
-    ticket.isReading = false
+    this.#enter(ticket, 'ready')
     ticket.parted = undefined
     ticket.dropChunk()
     // If a partly sent response cannot be completed, `onTorn` closes the connection. That abandons
@@ -621,15 +606,9 @@ export class FetchHandler implements Flushable, FetchTicketListener {
   }
 
   /** Builds a response asynchronously, because some records are not in the page cache. */
-  #respondFromDisk(ticket: FetchTicket, limits: PlanLimits): void {
-    ticket.isReading = true
-    ticket.plannedBytes = this.#planner.responseBytes
-    ticket.owner!.onPlanned(ticket)
-    // A rejection here is a bug, and is left unhandled so that it terminates the process.
-    void this.#read(ticket, limits)
-  }
-
   async #read(ticket: FetchTicket, limits: PlanLimits): Promise<void> {
+    ticket.plannedBytes = this.#planner.responseBytes
+    this.#enter(ticket, 'reading')
     const included = this.#planner.included.copy()
     const encoder = this.#largeEncoder(this.#planner.responseBytes)
     const frame = this.#frame(ticket)
@@ -640,28 +619,23 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     const moved: number[] = []
     const entry = new FetchEntry()
     for (let i = 0; i < included.count && isWanted(); i++) {
-      if (included.startsTopic(i)) encoder.beginTopic(included, i)
+      encoder.enterTopic(included, i)
       // The plan may be out of date after the previous read.
       this.#planner.loadEntry(included, i, limits, entry)
       const bytes = await encoder.partitionCold(frame, entry, isWanted)
       if (!isWanted()) break
       included.entries.remember(included.rowAt(i), entry)
       if (bytes > 0) moved.push(included.rowAt(i))
-      if (included.startsTopic(i + 1)) encoder.endTopic()
     }
-    ticket.isReading = false
+    this.#enter(ticket, 'ready')
     if (isWanted()) {
       if (session !== undefined) for (const row of moved) session.entries.moveToEnd(row)
-      encoder.end(frame)
+      encoder.end(frame, included.topicCount)
       ticket.error = frame.partitionError
       encoder.writer.finish(ticket)
-      encoder.writer.close()
-      this.#finish(ticket)
-      return
-    }
-    encoder.writer.abandon()
+    } else encoder.writer.abandon()
     encoder.writer.close()
-    if (ticket.isAbandoned) this.#finish(ticket)
+    if (isWanted() || ticket.isAbandoned) this.#finish(ticket)
     else this.#respondWithError(ticket, INVALID_FETCH_SESSION_EPOCH)
   }
 
@@ -671,9 +645,9 @@ export class FetchHandler implements Flushable, FetchTicketListener {
   }
 
   #respondEmpty(ticket: FetchTicket, frame: ResponseFrame): void {
-    this.#stopWaiting(ticket)
+    this.#enter(ticket, 'ready')
     this.#encoder.begin(frame, 0)
-    this.#encoder.end(frame)
+    this.#encoder.end(frame, 0)
     ticket.error = frame.error
     this.#encoder.writer.finish(ticket)
     this.#finish(ticket)
