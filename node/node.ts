@@ -145,7 +145,6 @@ export class Node {
   readonly #producerExpiration: ProducerExpiration
   readonly #diskGenerations: DiskGenerations
   #limitsOf: Pick<MetadataImage, 'quotas' | 'configs'> | undefined
-  #isSampling = true
   #sampling: Timer | undefined
 
   private constructor(deps: NodeDeps) {
@@ -395,20 +394,10 @@ export class Node {
       await node.#serve()
       return node
     } catch (error) {
-      if (node !== undefined) node.#justStartedUntilMs = Number.NEGATIVE_INFINITY
-      await node?.server.close()
-      if (node !== undefined) await node.#telemetry?.close()
-      node?.schemas.close()
-      node?.backups.close()
-      await node?.mirror.close()
-      node?.tier?.close()
-      await node?.coordinators.close()
-      await node?.partitions.close()
-      await member?.stop()
+      if (node !== undefined) await node.#closeServices()
       // The replicas must still be compared with the others if the previous process crashed.
       // Mutation test: failed-start-forgets-crash
-      await store.close({ mayMarkClean: store.lastEnd !== 'crashed' })
-      metadataLock?.release()
+      await release({ member, store, metadataLock }, { mayMarkClean: store.lastEnd !== 'crashed' })
       lines.close()
       throw error
     }
@@ -564,17 +553,35 @@ export class Node {
   async stop(): Promise<void> {
     if (this.state === 'stopped' || this.state === 'draining') return
     this.state = 'draining'
-    this.#justStartedUntilMs = Number.NEGATIVE_INFINITY
+    this.#beginStopping()
     const { clock } = this.#deps.world
     const startedMs = clock.monotonicMs()
-    this.#isSampling = false
-    this.#sampling?.cancel()
     const { member } = this.#deps
     member.mesh.peers.isLeaving = true
     if (this.settings.boolean('controlled.shutdown.enable')) {
       await this.drain(this.settings.number('controlled.shutdown.max.wait.ms'))
     }
     member.session.close()
+    await this.#closeServices()
+    // A replica that has not been compared with the others since a crash must still wait for them
+    // after the next start.
+    // Mutation test: restart-forgets-crash
+    const mayMarkClean = ![...this.partitions.all()].some((one) => one.isUnconfirmed)
+    await release(this.#deps, { mayMarkClean })
+    this.state = 'stopped'
+    const tookMs = Math.round(clock.monotonicMs() - startedMs)
+    this.#deps.closeLines()
+    this.#deps.logger.info('Node stopped', { event: 'node.stopped', tookMs })
+  }
+
+  #beginStopping(): void {
+    this.#justStartedUntilMs = Number.NEGATIVE_INFINITY
+    this.#sampling?.cancel()
+  }
+
+  /** Closes everything that the constructor has built, in a shutdown or after a failed start. */
+  async #closeServices(): Promise<void> {
+    this.#beginStopping()
     await this.server.close()
     await this.#telemetry?.close()
     this.schemas.close()
@@ -585,21 +592,9 @@ export class Node {
     await this.partitions.close()
     this.#producerExpiration.close()
     await this.#diskGenerations.close()
-    await member.stop()
-    // A replica that has not been compared with the others since a crash must still wait for them
-    // after the next start.
-    // Mutation test: restart-forgets-crash
-    const mayMarkClean = ![...this.partitions.all()].some((one) => one.isUnconfirmed)
-    await this.store.close({ mayMarkClean })
-    this.#deps.metadataLock?.release()
-    this.state = 'stopped'
-    const tookMs = Math.round(clock.monotonicMs() - startedMs)
-    this.#deps.closeLines()
-    this.#deps.logger.info('Node stopped', { event: 'node.stopped', tookMs })
   }
 
   #sample(): void {
-    if (!this.#isSampling) return
     const { clock } = this.#deps.world
     this.#meter.sample(this.partitions.all(), clock.monotonicMs(), clock.nowMs(), (topic) =>
       isBookkeepingTopic(this.partitions.image, topic),
@@ -608,6 +603,15 @@ export class Node {
     this.health.sample()
     this.#sampling = clock.after(SAMPLE_MS, () => this.#sample())
   }
+}
+
+type Claimed = Pick<NodeDeps, 'store' | 'metadataLock'> & { member: ClusterMember | undefined }
+
+/** Leaves the cluster, closes the logs and unlocks the directories. */
+async function release(claimed: Claimed, how: { mayMarkClean: boolean }): Promise<void> {
+  await claimed.member?.stop()
+  await claimed.store.close(how)
+  claimed.metadataLock?.release()
 }
 
 /** Returns undefined if no endpoint for client metrics is configured. */

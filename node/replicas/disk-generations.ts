@@ -56,6 +56,7 @@ export class DiskGenerations {
 
   /** Call after the last write to any log. Resolves when the generation is written too. */
   async close(): Promise<void> {
+    if (this.#timer === undefined) return // The node has failed to start.
     this.#isStopping = true
     this.#timer?.cancel()
     await this.#writing
