@@ -255,14 +255,4 @@ describe('raft/reads', () => {
       assert.deepEqual(group.get(3).reads, [{ context: 9, offset: 3 }])
     }
   })
-
-  it('with leases, responds immediately while the lease is valid', () => {
-    const group = led({ timing: { leaseReads: true } })
-    read(group, 1, 1)
-    assert.deepEqual(group.get(1).reads, [{ context: 1, offset: 2 }])
-    group.isolate(1)
-    group.elapse(850, false)
-    read(group, 1, 2)
-    assert.equal(group.get(1).reads.length, 1)
-  })
 })

@@ -212,19 +212,6 @@ describe('raft/leader', () => {
     }
   })
 
-  it('has a read lease only with a committed entry and an acknowledged heartbeat', () => {
-    for (const lost of ['append', 'heartbeat']) {
-      const group = new Group({ voters: [1, 2, 3], timing: { leaseReads: true } })
-      group.campaign(1)
-      while (group.network.length > 0) {
-        group.step(group.network.shift()!)
-        group.drop(({ type }) => type === lost)
-      }
-      group.act(1, ({ core }) => core.readIndex(1))
-      assert.deepEqual([group.leader().id, group.get(1).reads], [1, []])
-    }
-  })
-
   it('limits the proposals that are still uncommitted after a commit', () => {
     const group = ledGroup({ timing: { uncommittedMax: 2 } })
     for (const text of 'ab') group.propose(1, text)

@@ -56,8 +56,6 @@ export class Leader {
   #transferDeadlineMs = -1
   #nextHeartbeatMs: number
   #round = 0
-  /** Send times of the heartbeat rounds, starting with the last one that a quorum acknowledged. */
-  #rounds: { readonly round: number; readonly sentMs: number }[] = []
   /** Set once this leader has been removed from the voters and has to step down. */
   #mustResign = false
 
@@ -138,11 +136,9 @@ export class Leader {
 
   #sendRound(): void {
     this.#round++
-    assert(this.#round > (this.#rounds.at(-1)?.round ?? 0), 'heartbeat rounds increase')
-    this.#rounds.push({ round: this.#round, sentMs: this.#state.nowMs })
     this.#reads.begin(this.#round)
     this.sender.heartbeats(this.#round)
-    this.#confirmRounds()
+    this.#reads.confirm(this.#quorumRound)
   }
 
   /** Appends a state machine entry. `data` must be encoded for the log end offset and this term. */
@@ -211,7 +207,7 @@ export class Leader {
         if (!this.sender.heartbeatReturned(this.sender.heard(message), message)) {
           this.#state.losses.push(message.from)
         }
-        this.#confirmRounds()
+        this.#reads.confirm(this.#quorumRound)
         break
       case 'snapshot-response':
         this.sender.snapshotReceived(this.sender.heard(message), message)
@@ -387,24 +383,14 @@ export class Leader {
       this.#state.send(this.transferTo, { type: 'timeout-now' })
   }
 
-  // ReadIndex and lease reads (thesis 6.4)
+  // ReadIndex (thesis 6.4)
 
   read(from: number, context: number, isPatient = false): void {
     const { log } = this.#state
     // Until this term's first entry is committed, an earlier leader may have committed more.
     const offset = Math.max(log.commit, this.#termEnd)
     assert(offset <= log.endOffset, 'the commit position is within the log')
-    if (this.#hasLease) this.#respondToRead(from, context, log.commit)
-    else this.#reads.add(from, context, offset, isPatient)
-  }
-
-  get #hasLease(): boolean {
-    const { timing, nowMs } = this.#state
-    const sentMs = this.#rounds[0]?.sentMs
-    if (!timing.leaseReads || !this.isTermCommitted || sentMs === undefined) return false
-    const isConfirmed = this.#rounds[0]!.round <= this.#quorumRound
-    // Leave a margin of 10% for clock drift.
-    return isConfirmed && nowMs - sentMs < timing.electionTimeoutMinMs * 0.9
+    this.#reads.add(from, context, offset, isPatient)
   }
 
   get #quorumRound(): number {
@@ -414,13 +400,6 @@ export class Leader {
       const progress = this.sender.get(voter.nodeId)
       return progress !== undefined && isSameMember(voter, progress.member) ? progress.round : 0
     })
-  }
-
-  #confirmRounds(): void {
-    const confirmed = this.#quorumRound
-    while (this.#rounds.length > 1 && this.#rounds[1]!.round <= confirmed) this.#rounds.shift()
-    if (this.#rounds.length > 1000) this.#rounds.splice(1, 500)
-    this.#reads.confirm(confirmed)
   }
 
   #respondToRead(from: number, context: number, offset: number): void {

@@ -39,11 +39,6 @@ export interface RaftTiming {
   readonly uncommittedMax: number
   /** The maximum lag, in offsets, at which a learner can be promoted to voter. */
   readonly promotionLagMax: number
-  /**
-   * Lets the leader serve reads without a heartbeat round while its lease is valid. Off by default,
-   * because it depends on bounded clock drift.
-   */
-  readonly leaseReads: boolean
 }
 
 export const DEFAULT_TIMING: RaftTiming = {
@@ -63,7 +58,6 @@ export const DEFAULT_TIMING: RaftTiming = {
   uncommittedBytesMax: RAFT_UNCOMMITTED_BYTES_MAX,
   uncommittedMax: 10_000,
   promotionLagMax: 1000,
-  leaseReads: false,
 }
 
 /** The on-disk format of the control entries that the core creates. Each covers one offset. */

@@ -99,7 +99,7 @@ export class Story {
 
   /** Creates the group. Example: `voters 1 2 3 learners 4 heartbeat=100 bootstrap`. */
   #begin(words: readonly string[]): undefined {
-    const timing: Record<string, number | boolean> = {}
+    const timing: Record<string, number> = {}
     const lists = { voters: [] as number[], learners: [] as number[] }
     let list = lists.voters
     let isBootstrap = false
@@ -107,7 +107,7 @@ export class Story {
       const [name, value] = word.split('=')
       if (word === 'learners') list = lists.learners
       else if (word === 'bootstrap') isBootstrap = true
-      else if (value !== undefined) timing[name!] = value === 'true' ? true : Number(value)
+      else if (value !== undefined) timing[name!] = Number(value)
       else list.push(Number(word))
     }
     this.#group = new Group({ ...lists, timing, isBootstrap })
