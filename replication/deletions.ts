@@ -72,7 +72,7 @@ export class Deletions {
     const isEnough =
       this.#replica.leader === undefined ||
       this.#replica.leader.isr.committed.length >= this.#replica.minIsr
-    return isEnough && !this.#replica.hold.mayBeRead
+    return isEnough && !this.#replica.watermarkDelay.mayBeRead
   }
 
   /** Applies the leader's log start offset on a follower. */

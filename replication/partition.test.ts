@@ -11,7 +11,7 @@ import {
   UNKNOWN_LEADER_EPOCH,
 } from '../base/wire/errors.ts'
 import { AppendOutcome, ReadPlan } from '../storage/log/partition-log.ts'
-import { WatermarkHold } from './leader/former-leaders.ts'
+import { WatermarkDelay } from './leader/former-leaders.ts'
 import type { Partition } from './partition.ts'
 import { TOPIC_ID } from './testing/cluster.ts'
 import { batchOf, send } from './testing/records.ts'
@@ -191,10 +191,14 @@ describe('replication/partition', () => {
 
   it('waits for the leader of a skipped epoch, but not for one that it already knew', () => {
     const { clock } = new SimWorld(1).host('node').world
-    const hold = new WatermarkHold(1, { clock, leaseMs: () => 1000, isServing: () => true })
+    const watermarkDelay = new WatermarkDelay(1, {
+      clock,
+      leaseMs: () => 1000,
+      isServing: () => true,
+    })
     for (const epoch of [EPOCH, EPOCH + 1]) {
-      hold.passOver(0, epoch, EPOCH)
-      assert.equal(hold.check(), epoch > EPOCH)
+      watermarkDelay.passOver(0, epoch, EPOCH)
+      assert.equal(watermarkDelay.check(), epoch > EPOCH)
     }
   })
 

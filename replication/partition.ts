@@ -16,7 +16,7 @@ import { Deletions } from './deletions.ts'
 import { FollowerRole } from './follower/follower-role.ts'
 import { LogEnd } from './follower/truncation.ts'
 import { type Admission, admit } from './leader/admission.ts'
-import { WatermarkHold } from './leader/former-leaders.ts'
+import { WatermarkDelay } from './leader/former-leaders.ts'
 import { Handover } from './leader/handover.ts'
 import { Leader, type Led } from './leader/leader.ts'
 import { Lease } from './leader/lease.ts'
@@ -68,8 +68,8 @@ export class Partition implements ServingReplica, SyncOwner, Led {
   readonly end: LogEnd
   readonly watermark: Watermark
   readonly lease: Lease
-  /** Holds back the high watermark while a former leader may still be serving consumers. */
-  readonly hold: WatermarkHold
+  /** Delays the high watermark while a former leader may still be serving consumers. */
+  readonly watermarkDelay: WatermarkDelay
   readonly successors: Successors
   minInsyncReplicas: number
   /** The replica is in the queue for `flush` at the end of this turn. */
@@ -96,7 +96,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     highWatermark: number
     minInsyncReplicas: number
     /** The state of the replica that this one continues, after a move to another directory. */
-    hold?: WatermarkHold | undefined
+    watermarkDelay?: WatermarkDelay | undefined
     successors?: Successors | undefined
     deps: PartitionDeps
   }) {
@@ -125,7 +125,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     this.tier = new ReplicaTier(this, deps, wakeReaders)
     this.lease = new Lease(this, deps)
     this.end = new LogEnd(this, deps)
-    this.hold = options.hold ?? new WatermarkHold(deps.nodeId, deps)
+    this.watermarkDelay = options.watermarkDelay ?? new WatermarkDelay(deps.nodeId, deps)
     this.successors = options.successors ?? new Successors(deps)
     this.deletions = new Deletions(this, { clock: deps.clock, onWaiting, wakeReaders })
     this.following = new FollowerRole(this, handover, this.deletions)
@@ -247,8 +247,9 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     const isNewEpoch = next.leaderEpoch > known.leaderEpoch
     if (!isNewEpoch && next.partitionEpoch <= known.partitionEpoch) return
     this.#leadership = next
-    if (known === NOBODY) this.hold.begin(next)
-    else if (isNewEpoch) this.hold.note(known.leaderId, known.leaderEpoch, next.leaderEpoch)
+    if (known === NOBODY) this.watermarkDelay.begin(next)
+    else if (isNewEpoch)
+      this.watermarkDelay.note(known.leaderId, known.leaderEpoch, next.leaderEpoch)
     if (isNewEpoch) this.following.forgetWatermark()
     const isIn = (isr: readonly number[]) => isr.includes(this.#deps.nodeId)
     if (isIn(next.isr) && !isIn(known.isr)) {
@@ -308,7 +309,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     this.#handover.onLeading(this.#leadership, this.minIsr)
     this.wake()
     const isPending = this.#handover.isPending()
-    if (this.hold.check() || isPending) this.#deps.onWatch(this)
+    if (this.watermarkDelay.check() || isPending) this.#deps.onWatch(this)
     // The controller has elected a replica whose storage has failed, so report the failure again.
     if (this.#failure !== undefined) this.#deps.onFailure(this, this.#failure)
   }
@@ -329,7 +330,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     const canServe = this.state === 'leading' && !log.integrity.rejectsWrites
     if (subscribe.leaderEpoch === this.leaderEpoch) {
       this.#handover.onEndReported(followerId, subscribe)
-      if (this.hold.forget(followerId)) this.wake()
+      if (this.watermarkDelay.forget(followerId)) this.wake()
     }
     const isLeading = this.leaderId === this.#deps.nodeId
     const admission = admit(
@@ -353,11 +354,11 @@ export class Partition implements ServingReplica, SyncOwner, Led {
   watch(nowMs: number): boolean {
     const leader = this.#leader
     if (leader === undefined) return false
-    const wasHeldBack = this.hold.isOn
-    const isHeldBack = this.hold.check()
-    if (wasHeldBack && !isHeldBack) this.wake()
+    const wasDelayed = this.watermarkDelay.isOn
+    const isDelayed = this.watermarkDelay.check()
+    if (wasDelayed && !isDelayed) this.wake()
     const isPending = this.#handover.isPending()
-    return leader.watch(nowMs) || isHeldBack || isPending
+    return leader.watch(nowMs) || isDelayed || isPending
   }
 
   /** The effective min.insync.replicas, capped at the number of replicas (KIP-966). */
@@ -417,7 +418,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
 
   #advance(leader: Leader): void {
     const minIsr = this.minIsr
-    const next = this.hold.check()
+    const next = this.watermarkDelay.check()
       ? this.highWatermark
       : leader.watermark(this.position, minIsr, this.highWatermark)
     if (next > this.highWatermark) {

@@ -224,9 +224,9 @@ export class ReplicaReads {
    * records. Returns a promise for that commit, if there are such records.
    */
   #ownCommit(): Promise<void> | undefined {
-    const { leader, minIsr, hold, log, highWatermark } = this.#replica
+    const { leader, minIsr, watermarkDelay, log, highWatermark } = this.#replica
     const isAlone = leader?.isr.committed.length === 1 && minIsr === 1
-    if (!isAlone || hold.isOn || log.logEndOffset <= highWatermark) return undefined
+    if (!isAlone || watermarkDelay.isOn || log.logEndOffset <= highWatermark) return undefined
     return this.#parts.writes.committed(log.logEndOffset, OWN_SYNC_LIMIT_MS)
   }
 

@@ -1,5 +1,5 @@
 /** What the parts of a `Partition` that serve requests know of it. */
-import type { WatermarkHold } from './leader/former-leaders.ts'
+import type { WatermarkDelay } from './leader/former-leaders.ts'
 import type { Leader } from './leader/leader.ts'
 import type { Lease } from './leader/lease.ts'
 import type { Successors } from './leader/successors.ts'
@@ -13,7 +13,7 @@ export interface ServingReplica extends Replica {
   readonly minIsr: number
   readonly position: number
   readonly lease: Lease
-  readonly hold: Pick<WatermarkHold, 'isOn' | 'mayBeRead'>
+  readonly watermarkDelay: Pick<WatermarkDelay, 'isOn' | 'mayBeRead'>
   readonly successors: Successors
   readonly tier: ReplicaTier
   wake(): void

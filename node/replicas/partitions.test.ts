@@ -257,7 +257,7 @@ describe('node/replicas/partitions', () => {
     const lead = (leader: number) => partitionChangeRecord(T, 0, { leader })
     await fixture.apply(lead(3), lead(-1), brokerRecord(NODE, 5), lead(1))
     assert.deepEqual(fixture.roles, ['leads t-0 in 3'])
-    assert.equal(fixture.partitions.find('t', 0)!.hold.isOn, false)
+    assert.equal(fixture.partitions.find('t', 0)!.watermarkDelay.isOn, false)
     await fixture.stop()
   })
 

@@ -287,7 +287,7 @@ export class Partitions implements DataPort {
     for (const [id, passed] of delta.passedPartitions) {
       for (const { index, leader, leaderEpoch } of passed) {
         const partition = this.#byId.get(id)?.partitions[index]
-        partition?.hold.passOver(leader, leaderEpoch, partition.leaderEpoch)
+        partition?.watermarkDelay.passOver(leader, leaderEpoch, partition.leaderEpoch)
       }
     }
     this.#register()
@@ -577,11 +577,11 @@ export class Partitions implements DataPort {
     const before = slot.state === 'restarting' ? slot.previous : undefined
     if (before !== undefined) {
       log.updateConfig(hosted.settings.log)
-      const { hold, leaderId, leaderEpoch } = before
-      if (image.leaderEpoch > leaderEpoch) hold.note(leaderId, leaderEpoch, image.leaderEpoch)
+      const { watermarkDelay: delay, leaderId, leaderEpoch } = before
+      if (image.leaderEpoch > leaderEpoch) delay.note(leaderId, leaderEpoch, image.leaderEpoch)
     }
     const partition = new Partition({
-      hold: before?.hold,
+      watermarkDelay: before?.watermarkDelay,
       successors: before?.successors,
       topic: hosted.name,
       topicId: hosted.id,
@@ -723,7 +723,7 @@ export class Partitions implements DataPort {
     const { eligibleLeaderReplicas: eligible, tier, restore } = image
     partition.tier.update(tier, this.image.recoveryId ?? '', restore)
     if (leader === this.#deps.nodeId && !this.#mayLead(partition, image)) {
-      partition.hold.passOver(leader, leaderEpoch, partition.leaderEpoch)
+      partition.watermarkDelay.passOver(leader, leaderEpoch, partition.leaderEpoch)
       return
     }
     const roles = { leaderId: leader, replicas, replicationFactor: replicationFactorOf(image) }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimWorld } from '../../base/sim/world.ts'
-import { FormerLeaders, UNKNOWN_LEADER, WatermarkHold } from './former-leaders.ts'
+import { FormerLeaders, UNKNOWN_LEADER, WatermarkDelay } from './former-leaders.ts'
 
 describe('replication/leader/former-leaders', () => {
   const everybody = () => true
@@ -40,11 +40,15 @@ describe('replication/leader/former-leaders', () => {
   it('adds no unknown leader if the leaders of skipped epochs are known', () => {
     const { clock } = new SimWorld(1).host('n1').world
     const holdAfter = (...passedOver: number[]) => {
-      const hold = new WatermarkHold(1, { clock, leaseMs: () => 1200, isServing: everybody })
-      for (const epoch of passedOver) hold.passOver(1, epoch, 4)
-      hold.note(2, 4, 7)
-      hold.forget(2)
-      return hold.check()
+      const watermarkDelay = new WatermarkDelay(1, {
+        clock,
+        leaseMs: () => 1200,
+        isServing: everybody,
+      })
+      for (const epoch of passedOver) watermarkDelay.passOver(1, epoch, 4)
+      watermarkDelay.note(2, 4, 7)
+      watermarkDelay.forget(2)
+      return watermarkDelay.check()
     }
     assert.equal(holdAfter(), true)
     assert.equal(holdAfter(5), true, 'who led in 6?')
@@ -54,11 +58,15 @@ describe('replication/leader/former-leaders', () => {
 
   it('waits for the leader of a skipped epoch until it follows', () => {
     const { clock } = new SimWorld(1).host('n1').world
-    const hold = new WatermarkHold(1, { clock, leaseMs: () => 1200, isServing: everybody })
-    hold.passOver(3, 5, 4)
-    hold.note(1, 4, 6)
-    assert.equal(hold.check(), true)
-    hold.forget(3)
-    assert.equal(hold.check(), false)
+    const watermarkDelay = new WatermarkDelay(1, {
+      clock,
+      leaseMs: () => 1200,
+      isServing: everybody,
+    })
+    watermarkDelay.passOver(3, 5, 4)
+    watermarkDelay.note(1, 4, 6)
+    assert.equal(watermarkDelay.check(), true)
+    watermarkDelay.forget(3)
+    assert.equal(watermarkDelay.check(), false)
   })
 })

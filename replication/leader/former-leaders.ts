@@ -50,15 +50,15 @@ export class FormerLeaders {
   }
 }
 
-type WatermarkHoldDeps = Pick<ReplicaDeps, 'clock' | 'leaseMs' | 'isServing'>
+type WatermarkDelayDeps = Pick<ReplicaDeps, 'clock' | 'leaseMs' | 'isServing'>
 
 /**
- * Decides whether a leader must hold back its high watermark, and whether deleted records may still
+ * Decides whether a leader must delay its high watermark, and whether deleted records may still
  * be readable on a former leader. Allocates nothing if no other node has led.
  */
-export class WatermarkHold {
+export class WatermarkDelay {
   readonly #nodeId: number
-  readonly #deps: WatermarkHoldDeps
+  readonly #deps: WatermarkDelayDeps
   #predecessors: FormerLeaders | undefined
   /** Former leaders that may still serve deleted records, and until when. */
   #sources: FormerLeaders | undefined
@@ -70,7 +70,7 @@ export class WatermarkHold {
   /** The latest epoch recorded by `passOver`, provided that no epoch before it was missed. */
   #passedOver = -1
 
-  constructor(nodeId: number, deps: WatermarkHoldDeps) {
+  constructor(nodeId: number, deps: WatermarkDelayDeps) {
     this.#nodeId = nodeId
     this.#deps = deps
   }
@@ -139,7 +139,7 @@ export class WatermarkHold {
   }
 
   /**
-   * Returns true while a former leader may still serve requests. A caller that ends the hold must
+   * Returns true while a former leader may still serve requests. A caller that ends the delay must
    * advance the high watermark, so all others read `isOn`.
    */
   check(): boolean {

@@ -91,7 +91,7 @@ class ProduceTicket extends Ticket implements AckWaiter {
     if (--this.pending === 0) this.done()
   }
 
-  /** Fills in the offsets of a held transactional batch once it has been appended. */
+  /** Fills in the offsets of an unverified transactional batch once it has been appended. */
   onAppended(slot: number, outcome: AppendOutcome): void {
     assert(this.pending > 0, 'the slot is pending')
     if (this.chunk === undefined) return
@@ -324,7 +324,7 @@ export class ProduceHandler {
       if (this.#idStart === -1) {
         const message = 'Transactional records require a transactional ID.'
         this.#writeError(topic, index, TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message)
-      } else this.#hold(partition, index, source, start, end)
+      } else this.#verify(partition, index, source, start, end)
       return
     }
     const outcome = this.#outcome
@@ -342,15 +342,21 @@ export class ProduceHandler {
     )
   }
 
-  /** Holds a batch, and its response slot, until the transaction coordinator has verified it. */
-  #hold(partition: PartitionPort, index: number, source: Buffer, start: number, end: number): void {
+  /** Queues a batch, with its response slot, until the transaction coordinator has verified it. */
+  #verify(
+    partition: PartitionPort,
+    index: number,
+    source: Buffer,
+    start: number,
+    end: number,
+  ): void {
     const ticket = this.#ticket!
     const slot = this.#writeSlot(index, NOWHERE)
     const options = { ...this.#options }
     const deadlineMs = this.#deadlineMs
     const records = Buffer.from(source.subarray(start, end))
     ticket.pending++
-    this.#transactional.hold(partition, {
+    this.#transactional.enqueue(partition, {
       claim: {
         transactionalId: source.toString('utf8', this.#idStart, this.#idEnd),
         producerId: producerIdAt(source, start),

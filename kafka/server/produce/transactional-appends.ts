@@ -1,5 +1,5 @@
 /**
- * Holds the first records of a transaction in a partition until the transaction coordinator
+ * Queues the first records of a transaction in a partition until the transaction coordinator
  * confirms that the partition is part of it (KIP-890). Otherwise the partition might never get a
  * marker, and the hanging transaction would block read_committed consumers forever. Later records
  * of the transaction are appended immediately.
@@ -18,7 +18,7 @@ import type { PartitionPort } from '../../broker.ts'
 import type { Admission, TransactionsPort } from '../../control.ts'
 
 /** A batch that is waiting for verification. */
-export interface HeldAppend {
+export interface UnverifiedAppend {
   readonly claim: Admission
   readonly baseSequence: number
   /** Appends the batch if `error` is 0, or else fails it. Returns the error known so far. */
@@ -49,7 +49,7 @@ const REJECTED_MAX = 10_000
 export class TransactionalAppends {
   readonly #transactions: Pick<TransactionsPort, 'admit'>
   /** Keyed by partition and producer ID. */
-  readonly #held = new Map<PartitionPort, Map<number, HeldAppend[]>>()
+  readonly #unverified = new Map<PartitionPort, Map<number, UnverifiedAppend[]>>()
   /** Keyed by topic ID, partition and producer ID. */
   readonly #rejected = new Map<string, Rejected>()
 
@@ -59,14 +59,15 @@ export class TransactionalAppends {
 
   /** Returns true if the producer's batch can be appended without asking the coordinator. */
   isOpen(partition: PartitionPort, producerId: number, producerEpoch: number): boolean {
-    if (this.#held.size > 0 && this.#held.get(partition)?.has(producerId) === true) return false
+    if (this.#unverified.size > 0 && this.#unverified.get(partition)?.has(producerId) === true)
+      return false
     return partition.writes.isInTransaction(producerId, producerEpoch)
   }
 
-  hold(partition: PartitionPort, append: HeldAppend): void {
+  enqueue(partition: PartitionPort, append: UnverifiedAppend): void {
     const { producerId } = append.claim
-    const ofPartition = this.#held.get(partition) ?? new Map<number, HeldAppend[]>()
-    this.#held.set(partition, ofPartition)
+    const ofPartition = this.#unverified.get(partition) ?? new Map<number, UnverifiedAppend[]>()
+    this.#unverified.set(partition, ofPartition)
     const queue = ofPartition.get(producerId)
     if (queue !== undefined) {
       queue.push(append)
@@ -77,7 +78,11 @@ export class TransactionalAppends {
     void this.#serve(partition, producerId, fresh)
   }
 
-  async #serve(partition: PartitionPort, producerId: number, queue: HeldAppend[]): Promise<void> {
+  async #serve(
+    partition: PartitionPort,
+    producerId: number,
+    queue: UnverifiedAppend[],
+  ): Promise<void> {
     for (let next = queue[0]; next !== undefined; next = queue[0]) {
       const isOpen = partition.writes.isInTransaction(producerId, next.claim.producerEpoch)
       const before = isOpen ? undefined : this.#earlierRejection(partition, next)
@@ -90,15 +95,15 @@ export class TransactionalAppends {
       if (!isOpen && before === undefined) this.#note(partition, next, outcome)
     }
     // Remove the empty queue synchronously, or a batch added to it would never be served.
-    const ofPartition = this.#held.get(partition)!
+    const ofPartition = this.#unverified.get(partition)!
     ofPartition.delete(producerId)
-    if (ofPartition.size === 0) this.#held.delete(partition)
+    if (ofPartition.size === 0) this.#unverified.delete(partition)
   }
 
   /** Returns an error code if the batch follows a rejected one, and otherwise undefined. */
   #earlierRejection(
     partition: PartitionPort,
-    { claim, baseSequence }: HeldAppend,
+    { claim, baseSequence }: UnverifiedAppend,
   ): number | undefined {
     const refused = this.#rejected.get(keyOf(partition, claim.producerId))
     if (refused?.producerEpoch !== claim.producerEpoch) return undefined
@@ -108,7 +113,7 @@ export class TransactionalAppends {
     return RETRIABLE.has(refused.error) ? OUT_OF_ORDER_SEQUENCE_NUMBER : refused.error
   }
 
-  #note(partition: PartitionPort, { claim, baseSequence }: HeldAppend, error: number): void {
+  #note(partition: PartitionPort, { claim, baseSequence }: UnverifiedAppend, error: number): void {
     const { producerId, producerEpoch } = claim
     const key = keyOf(partition, producerId)
     this.#rejected.delete(key)

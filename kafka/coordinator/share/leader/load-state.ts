@@ -28,7 +28,7 @@ export async function loadState(deps: LoadDeps): Promise<StateResult> {
   const { states, key, replica } = deps
   const { leaderEpoch } = replica
   // A former leader could deliver a record that has been accepted here.
-  if (replica.hold.isOn) return emptyResult(OFFSET_NOT_AVAILABLE)
+  if (replica.watermarkDelay.isOn) return emptyResult(OFFSET_NOT_AVAILABLE)
   const summary = await states.perform(operation(SUMMARIZE, key))
   if (summary.errorCode !== NONE) return summary
   // The first leader of an empty partition need not wait for longer logs, if nobody has loaded it.

@@ -22,7 +22,7 @@ import type { BatchSource, LogBatch, OffsetRange } from './delivery.ts'
 export interface ShareReplica extends PartitionPort {
   readonly lease: { readonly isHeld: boolean }
   /** `check` returns true while a former leader may still serve requests. */
-  readonly hold: { readonly isOn: boolean }
+  readonly watermarkDelay: { readonly isOn: boolean }
   readonly log: Pick<PartitionLog, 'compactions'>
   /** A share group has no position in a mirrored partition before the promotion. */
   readonly tier?: { readonly isMirroring: boolean }
