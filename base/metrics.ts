@@ -26,6 +26,9 @@ export class Histogram {
     this.bounds = bounds
     this.counts = new Float64Array(bounds.length + 1)
   }
+  get count(): number {
+    return this.counts.reduce((sum, count) => sum + count, 0)
+  }
   observe(value: number): void {
     let slot = 0
     while (slot < this.bounds.length && value > this.bounds[slot]!) slot++

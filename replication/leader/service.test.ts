@@ -148,11 +148,18 @@ describe('replication/leader/service', () => {
   it('does not block on the disk to find old records for a follower that catches up', async () => {
     const fixture = new ReplicaFixture(await logOf('a1 b1', TINY)).lead({ isr: [0] })
     chill(fixture)
-    const { probe } = fixture.storage
+    const { reader } = fixture.log
+    const locate = reader.locate.bind(reader)
+    let lookups = 0
+    reader.locate = (...range) => {
+      lookups++
+      locate(...range)
+    }
     const follower = fixture.subscribe(1, 0)
     await fixture.run(0.5)
-    assert.equal(probe.hintHits + probe.hintMisses, 0)
+    assert.equal(lookups, 0)
     await fixture.run()
+    assert.ok(lookups > 0)
     assert.deepEqual(handlesOf(follower), [1])
   })
 

@@ -20,13 +20,19 @@ import { adoptEpoch } from './recovery/gap-epochs.ts'
 import { newState, openState } from './recovery/recovery.ts'
 import { LogRepair } from './repair/log-repair.ts'
 import { type EpochEnd, type EpochStart, startsOf } from './state/leader-epochs.ts'
+import type { LogOffsets } from './state/log-offsets.ts'
 import type { LogOptions, LogState, NewLogOptions } from './state/log-state.ts'
 import type { Tombstones } from './state/tombstones.ts'
 import { type AppendContext, type AppendOutcome, rejectAppend } from './write/append-outcome.ts'
 import { NO_HISTORY, storageErrorCode } from './write/appender.ts'
-import { cleanableSegments } from './write/cleanable-segments.ts'
-import { LogWork, type SyncListener } from './write/log-work.ts'
+import { DelayedRemovals } from './write/delayed-removals.ts'
+import { Housekeeping } from './write/housekeeping.ts'
+import type { LogWork } from './write/log-work.ts'
+import { LogWriter } from './write/log-writer.ts'
 import type { RecentReader } from './write/recent-batches.ts'
+import { RetentionPolicy } from './write/retention-policy.ts'
+import { segmentReplacer } from './write/segment-replacer.ts'
+import type { SyncListener } from './write/syncer.ts'
 import { prepareFullTruncation, prepareTruncation, type Truncation } from './write/truncation.ts'
 
 export { DEFAULT_LOG_CONFIG, type LogConfig } from './config.ts'
@@ -35,38 +41,12 @@ export { ReadPlan } from './read/reader.ts'
 export type { FoundOffset } from './read/time-search.ts'
 export type { CorruptRange } from './segment/corrupt-ranges.ts'
 export type { EpochEnd, EpochStart } from './state/leader-epochs.ts'
-export type { BackupPin, LogDeps, LogOptions } from './state/log-state.ts'
+export type { LogDeps, LogOptions } from './state/log-state.ts'
 export { type AppendContext, AppendOutcome } from './write/append-outcome.ts'
 export type { LeaderHistory } from './write/appender.ts'
-export type { SyncListener } from './write/log-work.ts'
 export type { QuarantineCopy } from './write/quarantine.ts'
-
-/** What the store and the replica use to maintain a log. */
-export type LogUpkeep = Pick<
-  LogWork,
-  | 'maintain'
-  | 'noteHighWatermark'
-  | 'expireProducers'
-  | 'checkpoint'
-  | 'recoveryPoint'
-  | 'recoveryPointSaved'
-  | 'saveLogStart'
-  | 'logStartSaved'
-  | 'isDirectoryDurable'
-  | 'hasUnsavedEpochs'
-  | 'copyToQuarantine'
-  | 'failure'
-  | 'shortage'
-  | 'settled'
-  | 'checkFiles'
-  | 'roll'
-  | 'followTier'
-  | 'watch'
-  | 'storeDeferred'
-  | 'expiredOffset'
-  | 'pinForBackup'
-  | 'retainedSinceMs'
->
+export type { BackupPin } from './write/retention-policy.ts'
+export type { SyncListener } from './write/syncer.ts'
 
 export class PartitionLog implements CleanableLog {
   readonly topic: string
@@ -86,38 +66,46 @@ export class PartitionLog implements CleanableLog {
   >
   readonly tombstones: Pick<Tombstones, 'from' | 'adopt'>
   readonly integrity: Integrity
-  readonly upkeep: LogUpkeep
+  readonly retention: RetentionPolicy
+  readonly upkeep: Housekeeping
   readonly work: Pick<LogWork, 'failure' | 'shortage' | 'settled' | 'copyToQuarantine'>
-  readonly writer: Pick<LogWork, 'watch' | 'storeDeferred'>
-  readonly offsets: Pick<LogWork, 'recoveryPointSaved' | 'logStartSaved'>
-  readonly retention: LogUpkeep
+  readonly writer: Pick<LogWriter, 'watch' | 'storeDeferred'>
+  readonly offsets: Pick<LogOffsets, 'recoveryPointSaved' | 'logStartSaved'>
   readonly retries: LogState['retries']
   readonly recent: RecentReader
   readonly #state: LogState
   readonly #reader: LogReader
+  readonly #writer: LogWriter
   readonly #work: LogWork
+  readonly #removals: DelayedRemovals
 
   private constructor(state: LogState) {
     this.#state = state
     this.topic = state.topic
     this.partition = state.partition
     this.directory = state.directory
-    this.reader = this.#reader = new LogReader(state)
     this.producers = state.producers
     this.tombstones = state.tombstones
     this.integrity = state.integrity
-    this.upkeep = this.#work = new LogWork(state, this)
-    this.work = this.writer = this.offsets = this.retention = this.#work
+    this.offsets = state.offsets
     this.retries = state.retries
-    this.recent = this.#work.recent
+    this.writer = this.#writer = new LogWriter(state)
+    this.work = this.#work = this.#writer.work
+    this.recent = this.#writer.recent
+    this.retention = new RetentionPolicy(state)
+    this.#removals = new DelayedRemovals(state)
+    this.upkeep = new Housekeeping(state, this.#writer, this.retention, this.#removals)
+    this.reader = this.#reader = new LogReader(state, this.upkeep)
   }
 
   get repair(): LogRepair {
-    return new LogRepair(this.#state, this.#work)
+    const state = this.#state
+    const segments = segmentReplacer('repair', state, this.#writer, this.retention, this.#removals)
+    return new LogRepair(state, this.#writer, this.upkeep, segments)
   }
 
   get compaction(): CleanableSegments {
-    return cleanableSegments(this.#state, this.#work)
+    return segmentReplacer('compaction', this.#state, this.#writer, this.retention, this.#removals)
   }
 
   /**
@@ -138,22 +126,22 @@ export class PartitionLog implements CleanableLog {
   }
 
   get logStartOffset(): number {
-    return this.#state.logStartOffset
+    return this.#state.offsets.start
   }
 
   /** The next offset to assign. It may be ahead of `acceptedOffset`. */
   get logEndOffset(): number {
-    return this.#state.logEndOffset
+    return this.#state.offsets.end
   }
 
   /** All records below this offset can be read. See `write`. */
   get acceptedOffset(): number {
-    return this.#state.acceptedOffset
+    return this.#state.offsets.accepted
   }
 
   /** All records below this offset have been fsynced and survive a power loss. */
   get syncedOffset(): number {
-    return this.#state.syncedOffset
+    return this.#state.offsets.synced
   }
 
   /** Bytes written to the active segment but not fsynced yet. */
@@ -170,7 +158,7 @@ export class PartitionLog implements CleanableLog {
   /** The durable log start offset, which survives a crash. `logStartOffset` may be ahead of it. */
   get savedLogStart(): number {
     // Mutation test: ack-volatile-deletion
-    return this.#state.savedLogStart
+    return this.#state.offsets.savedStart
   }
 
   lastStableOffset(highWatermark: number): number {
@@ -186,7 +174,7 @@ export class PartitionLog implements CleanableLog {
     toOffset: number,
     countMax = Number.POSITIVE_INFINITY,
   ): AbortedEntry[] {
-    return this.#work.abortedRanges(fromOffset, toOffset, countMax)
+    return this.#reader.abortedRanges(fromOffset, toOffset, countMax)
   }
 
   get latestEpoch(): number {
@@ -209,7 +197,7 @@ export class PartitionLog implements CleanableLog {
 
   /** Declares that the records were compacted before they were copied into this log. */
   acceptGaps(): void {
-    this.#state.wasCompacted = true
+    this.#state.acceptGaps()
   }
 
   /**
@@ -224,18 +212,18 @@ export class PartitionLog implements CleanableLog {
     context: AppendContext,
     outcome: AppendOutcome,
   ): void {
-    const appender = this.#work.writable()
+    const appender = this.#writer.writable()
     if (appender === undefined) {
-      rejectAppend(outcome, KAFKA_STORAGE_ERROR, this.#state.logStartOffset)
+      rejectAppend(outcome, KAFKA_STORAGE_ERROR, this.#state.offsets.start)
       return
     }
-    const endOffset = this.#state.logEndOffset
+    const endOffset = this.#state.offsets.end
     try {
       appender.append(source, start, end, context, outcome)
     } catch (error) {
-      rejectAppend(outcome, storageErrorCode(error), this.#state.logStartOffset)
-      if (this.#state.logEndOffset < endOffset) this.#work.onAppendError(error)
-      this.#work.onWriteError(error)
+      rejectAppend(outcome, storageErrorCode(error), this.#state.offsets.start)
+      if (this.#state.offsets.end < endOffset) this.#writer.onAppendError(error)
+      this.#writer.onWriteError(error)
     }
   }
 
@@ -244,7 +232,7 @@ export class PartitionLog implements CleanableLog {
    * CorruptionError if they are invalid or cannot follow the log, and StorageError if I/O fails.
    */
   appendAsFollower(source: Buffer, start: number, end: number, history = NO_HISTORY): void {
-    const appender = this.#work.writable()
+    const appender = this.#writer.writable()
     if (appender === undefined) {
       if (this.isEndChanging && !this.isFailed) {
         const reason = 'the log is being truncated or repaired'
@@ -256,7 +244,7 @@ export class PartitionLog implements CleanableLog {
     try {
       appender.appendAsFollower(source, start, end, history)
     } catch (error) {
-      if (error instanceof StorageError) this.#work.onWriteError(error)
+      if (error instanceof StorageError) this.#writer.onWriteError(error)
       throw error
     }
   }
@@ -267,7 +255,7 @@ export class PartitionLog implements CleanableLog {
    * process. With it, they may stay in memory, and are safe only below `syncedOffset`.
    */
   write(mayDefer = false): void {
-    this.#work.write(mayDefer)
+    this.#writer.write(mayDefer)
   }
 
   /**
@@ -276,13 +264,13 @@ export class PartitionLog implements CleanableLog {
    * only delays the sync.
    */
   async sync(): Promise<number> {
-    await this.#work.sync()
-    return this.#state.syncedOffset
+    await this.#writer.syncer.sync()
+    return this.#state.offsets.synced
   }
 
   /** Like `sync`, but usually allocates no promise. */
   startSync(listener: SyncListener): void {
-    this.#work.startSync(listener)
+    this.#writer.syncer.startSync(listener)
   }
 
   /** Finds the first record below `upTo` whose timestamp is at least `timestampMs`. */
@@ -300,7 +288,7 @@ export class PartitionLog implements CleanableLog {
    * fields are -1 if it is unknown.
    */
   endOffsetForEpoch(requestedEpoch: number): EpochEnd {
-    return this.#state.epochs.endOf(requestedEpoch, this.#state.logEndOffset)
+    return this.#state.epochs.endOf(requestedEpoch, this.#state.offsets.end)
   }
 
   /** The epochs of the offsets from `offset` on. */
@@ -315,7 +303,7 @@ export class PartitionLog implements CleanableLog {
 
   /** Whether a log that ends in `epoch` at `endOffset` cannot be compared with this one yet. */
   mayHideEpoch(epoch: number, endOffset: number): boolean {
-    return this.#state.epochs.mayHide(epoch, endOffset, this.#state.logEndOffset)
+    return this.#state.epochs.mayHide(epoch, endOffset, this.#state.offsets.end)
   }
 
   /** The leader epoch of the record at `offset`, or -1 if it is unknown. */
@@ -329,7 +317,7 @@ export class PartitionLog implements CleanableLog {
    */
   advanceLogStart(offset: number): void {
     const state = this.#state
-    assert(offset <= state.logEndOffset, 'the log start offset is at most the log end offset')
+    assert(offset <= state.offsets.end, 'the log start offset is at most the log end offset')
     state.advanceStart(offset)
   }
 
@@ -339,10 +327,10 @@ export class PartitionLog implements CleanableLog {
    * without records are always removed, because the leader may not know them.
    */
   async truncateTo(offset: number): Promise<void> {
-    const { logStartOffset, logEndOffset, epochs } = this.#state
-    assert(offset >= logStartOffset, 'a log is not truncated below its start offset')
-    if (offset >= logEndOffset) {
-      epochs.truncateFromEnd(logEndOffset)
+    const { epochs, offsets } = this.#state
+    assert(offset >= offsets.start, 'a log is not truncated below its start offset')
+    if (offset >= offsets.end) {
+      epochs.truncateFromEnd(offsets.end)
       return
     }
     await this.#changeEnd(() => prepareTruncation(this.#state, offset))
@@ -372,7 +360,7 @@ export class PartitionLog implements CleanableLog {
 
   updateConfig(config: LogConfig): void {
     this.#state.config = config
-    this.#work.updateConfig()
+    this.#writer.updateConfig()
   }
 
   /** Writes, fsyncs and saves everything needed for a fast restart. Rejects with StorageError. */
@@ -380,21 +368,56 @@ export class PartitionLog implements CleanableLog {
     try {
       if (this.repair.hasUnsoundFiles()) await this.repair.saveUnsoundFiles()
     } finally {
-      await this.#work.close()
+      await this.#close()
     }
+  }
+
+  async #close(): Promise<void> {
+    const [work, writer] = [this.#work, this.#writer]
+    if (work.isClosed) return
+    work.become('closing')
+    try {
+      if (!this.isFailed && !this.#state.isUntouched) {
+        while (work.isEndChanging) await work.lock.settled()
+        if (this.isFailed) throw work.failure
+        writer.writeLast()
+        await writer.syncer.trySync()
+        await work.exclusively(async () => {
+          await this.#state.finishReplay()
+          if (writer.appender.needsRepair) await writer.appender.repair()
+          await writer.syncer.syncJournaled()
+          await this.upkeep.saveAll()
+        })
+      }
+    } finally {
+      await work.settled()
+      this.#release()
+      await this.#removals.removeNow()
+    }
+    if (this.isFailed) throw work.failure
+  }
+
+  #release(): void {
+    this.#work.become('closed')
+    this.#writer.onClosed()
+    this.#removals.stop()
+    this.#state.release()
   }
 
   /** Releases files and timers immediately without saving. Used for deleted and failed logs. */
   abandon(): void {
-    this.#work.abandon()
+    if (this.isClosed) return
+    this.#release()
+    // An operation in flight may reopen a file, so release the files again afterwards.
+    void this.#work.settled().then(() => this.#state.release())
   }
 
   /** An in-memory counter that is incremented before compaction changes what readers see. */
   get compactions(): number {
-    return this.#state.compactions
+    return this.#state.rewrites.compactions
   }
 
   get cuts(): number {
-    return this.#state.cuts
+    return this.#state.rewrites.cuts
   }
 }

@@ -3,16 +3,7 @@ import { Histogram, SECONDS_BUCKETS } from '../../base/metrics.ts'
 import type { DeletionReason } from './retention.ts'
 
 export class LogProbe {
-  appendedBatches = 0
-  appendedRecords = 0
   appendedBytes = 0
-  /** Retried batches of idempotent producers that were recognised as duplicates. */
-  duplicateBatches = 0
-  rejectedBatches = 0
-  /** Calls of `write` that reached the disk. */
-  writes = 0
-  writtenBytes = 0
-  syncs = 0
   /** Frames that the journals made durable, each with one fsync, and their size. */
   journalCommits = 0
   journalBytes = 0
@@ -20,11 +11,6 @@ export class LogProbe {
   journalErrors = 0
   /** Journals that were corrupt or incomplete at startup. */
   journalLosses = 0
-  readBatches = 0
-  readBytes = 0
-  /** Fetches that found their position through a hint, and those that needed the index. */
-  hintHits = 0
-  hintMisses = 0
   rolledSegments = 0
   readonly deletedSegments: Record<DeletionReason, number> = {
     time: 0,
@@ -32,14 +18,12 @@ export class LogProbe {
     start_offset: 0,
     compaction: 0,
   }
-  /** Logs recovered after an unclean shutdown, and the bytes that recovery scanned. */
-  recoveredLogs = 0
+  /** Bytes that recovery scanned after an unclean shutdown. */
   recoveredBytes = 0
   /** Reads that found corrupt bytes, which are never served. */
   corruptReads = 0
-  /** Torn writes that recovery truncated past the recovery point, and their size. */
+  /** Torn writes that recovery truncated past the recovery point. */
   truncatedTails = 0
-  truncatedTailBytes = 0
   /** Corrupt ranges found while opening logs. They are kept but not served. */
   corruptSegments = 0
   /** Indexes, snapshots and checkpoints that were corrupt or missing and were rebuilt. */
@@ -66,7 +50,6 @@ export class LogProbe {
   /** Gauge: logs that compaction skips because of an error. */
   uncleanableLogs = 0
   openFiles = 0
-  expiredProducers = 0
   readonly syncSeconds = new Histogram(SECONDS_BUCKETS)
   readonly writeSeconds = new Histogram(SECONDS_BUCKETS)
   readonly cleaningSeconds = new Histogram(SECONDS_BUCKETS)

@@ -16,7 +16,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
   {
     id: 'copy-without-pin',
     name: 'segments are deleted before a backup has copied them',
-    file: 'storage/log/write/housekeeping.js',
+    file: 'storage/log/write/retention-policy.js',
     mutation: value('[]'),
     test: 'chaos-tests/sim/scenarios/backup-completeness.test.js',
   },
@@ -91,7 +91,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
     id: 'reuse-offsets',
     name: 'a log ends at its recovery point after a crash, and offsets are reused',
     file: 'storage/log/recovery/recovery-scan.js',
-    mutation: rewrite('@ = @', '$1 = Math.min($2, recoveryPoint)'),
+    mutation: value('recoveryPoint'),
     faults: POWER,
   },
   {
@@ -132,7 +132,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
   {
     id: 'compact-truncated-log',
     name: 'compaction completes in a log that was truncated meanwhile',
-    file: 'storage/log/write/log-work.js',
+    file: 'storage/log/write/segment-replacer.js',
     mutation: rewrite('@ === @', 'true'),
     test: 'storage/log/model.test.js',
   },
@@ -161,7 +161,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
     id: 'ack-volatile-deletion',
     name: 'DeleteRecords is acknowledged before it is durable',
     file: 'storage/log/partition-log.js',
-    mutation: value('this.#state.logStartOffset'),
+    mutation: value('this.#state.offsets.start'),
     faults: ['power-loss-all', 'kill-all'],
   },
   {
@@ -279,7 +279,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
   {
     id: 'replace-in-journal',
     name: 'a segment is compacted without leaving the journal',
-    file: 'storage/log/write/log-work.js',
+    file: 'storage/log/write/segment-replacer.js',
     mutation: never,
     test: 'storage/log/store/store-model.test.js',
   },

@@ -348,9 +348,10 @@ describe('chaos-tests/sim: edge cases of transactions', () => {
     play('expiration', async (all) => {
       await all.make('orders', [1])
       await all.write('orders', 1)
-      const { probe } = all.node(1).running!.store
+      const replicas = [...all.node(1).running!.partitions.all()]
+      const { producers } = replicas.find(({ topic }) => topic === 'orders')!.log
       await all.cluster.sim.runFor(2000)
-      assert.equal(probe.expiredProducers, 0)
+      assert.equal(producers.size, 1)
       const configs = [{ name: 'producer.id.expiration.ms', configOperation: 0, value: '4000' }]
       const resources = [{ resourceType: BROKER_RESOURCE, resourceName: '', configs }]
       await all.withClient((client) => {
@@ -360,9 +361,9 @@ describe('chaos-tests/sim: edge cases of transactions', () => {
         })
       })
       await all.cluster.sim.runFor(1000)
-      assert.equal(probe.expiredProducers, 0)
+      assert.equal(producers.size, 1)
       await all.cluster.sim.runFor(1500)
-      assert.equal(probe.expiredProducers, 1)
+      assert.equal(producers.size, 0)
     }))
 
   it('DeleteRecords with a timeout of 0 succeeds without followers, also on a slow disk', () =>

@@ -12,7 +12,7 @@ import { StorageError } from '../../../base/errors.ts'
 const PARALLEL_MAX = 8
 
 export interface Flushable {
-  sync(): Promise<number>
+  sync(): Promise<unknown>
 }
 
 export class FlushSchedule {

@@ -5,8 +5,7 @@ import { Integrity } from './integrity.ts'
 
 function fixture() {
   const log = {
-    logStartOffset: 0,
-    acceptedOffset: 100,
+    offsets: { start: 0, accepted: 100 },
     removals: 0,
     segmentsFrom: () => [],
     async removeTruncationMarker() {

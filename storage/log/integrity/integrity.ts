@@ -22,8 +22,7 @@ type LogDoubt = Exclude<Doubt, CorruptRange>
 type LogDoubtKind = LogDoubt['kind']
 
 export interface DoubtedLog {
-  readonly logStartOffset: number
-  readonly acceptedOffset: number
+  readonly offsets: { readonly start: number; readonly accepted: number }
   segmentsFrom(offset: number): Segment[]
   removeTruncationMarker(): Promise<void>
 }
@@ -61,7 +60,7 @@ export class Integrity {
       const holes = this.#holesOf(segment).map((hole) => ({ kind: 'hole' as const, ...hole }))
       const { isSuspect } = this.#damaged!.get(segment)!
       if (!isSuspect && holes.length > 0) return holes
-      const toOffset = segment.next?.baseOffset ?? this.#log.acceptedOffset
+      const toOffset = segment.next?.baseOffset ?? this.#log.offsets.accepted
       const kind = isSuspect ? 'suspect' : 'unsound-file'
       return [{ kind, fromOffset: segment.baseOffset, toOffset }, ...holes]
     })
@@ -169,7 +168,7 @@ export class Integrity {
   /** Has the segments that overlap the range verified, without any sign of a fault. */
   suspectRange({ fromOffset, toOffset }: CorruptRange): void {
     for (const segment of this.#log.segmentsFrom(fromOffset)) {
-      const endOffset = segment.next?.baseOffset ?? this.#log.acceptedOffset
+      const endOffset = segment.next?.baseOffset ?? this.#log.offsets.accepted
       if (segment.baseOffset < toOffset && endOffset > fromOffset) this.suspect(segment)
     }
   }
@@ -198,7 +197,7 @@ export class Integrity {
     if (this.#damaged === undefined) return []
     for (const segment of this.#damaged.keys()) {
       const { state, nextOffset } = segment
-      const isDeleted = state !== 'active' && nextOffset <= this.#log.logStartOffset
+      const isDeleted = state !== 'active' && nextOffset <= this.#log.offsets.start
       if (state === 'gone' || isDeleted) this.#damaged.delete(segment)
     }
     const segments = [...this.#damaged.keys()].sort((a, b) => a.baseOffset - b.baseOffset)
@@ -227,7 +226,7 @@ export class Integrity {
   }
 
   #holesOf({ holes }: Segment): CorruptRange[] {
-    const { logStartOffset } = this.#log
+    const logStartOffset = this.#log.offsets.start
     return holes
       .filter(({ toOffset }) => toOffset > logStartOffset)
       .map(({ fromOffset, toOffset }) => ({

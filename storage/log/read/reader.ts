@@ -31,6 +31,7 @@ import {
   NONE,
   OFFSET_OUT_OF_RANGE,
 } from '../../../base/wire/errors.ts'
+import type { AbortedEntry } from '../producers/transaction-index.ts'
 import { Found, RELATIVE_OFFSET_MAX, Segment } from '../segment/segment.ts'
 import { ignoreStorageError } from '../shortage.ts'
 import type { LogState } from '../state/log-state.ts'
@@ -98,7 +99,14 @@ interface Hint {
   position: number
 }
 
+/** The part of `Housekeeping` that a reader uses. It does not exist yet during recovery. */
+interface Upkeep {
+  readonly recentOffset: number
+  rebuildSoon(segment: Segment): void
+}
+
 export class LogReader {
+  readonly #upkeep: Upkeep | undefined
   readonly #state: LogState
   /** Positions where recent reads ended, and the next ones probably start. Allocated lazily. */
   #hints: (Hint | undefined)[] | undefined = undefined
@@ -110,13 +118,14 @@ export class LogReader {
   /** The segment whose last read failed, and the monotonic time at which to report that. */
   #failing: { segment: Segment; atMs: number; dueMs: number } | undefined = undefined
 
-  constructor(state: LogState) {
+  constructor(state: LogState, upkeep?: Upkeep) {
+    this.#upkeep = upkeep
     this.#state = state
   }
 
   /** The segments have the records from this offset on, although clients may have deleted some. */
   get firstStoredOffset(): number {
-    return Math.min(this.#state.first.baseOffset, this.#state.logStartOffset)
+    return Math.min(this.#state.first.baseOffset, this.#state.offsets.start)
   }
 
   /** All segments before this offset are closed. */
@@ -145,12 +154,12 @@ export class LogReader {
     const state = this.#state
     assert(state.active.state !== 'gone', 'the log is open')
     plan.reset(fromOffset)
-    const startOffset = plan.includesDeleted ? this.firstStoredOffset : state.logStartOffset
-    if (fromOffset < startOffset || fromOffset > state.logEndOffset) {
+    const startOffset = plan.includesDeleted ? this.firstStoredOffset : state.offsets.start
+    if (fromOffset < startOffset || fromOffset > state.offsets.end) {
       plan.error = OFFSET_OUT_OF_RANGE
       return
     }
-    const limit = Math.min(upTo, state.acceptedOffset)
+    const limit = Math.min(upTo, state.offsets.accepted)
     if (fromOffset >= limit) return
     const intactLimit = Math.min(limit, state.integrity.readLimit(fromOffset))
     try {
@@ -170,7 +179,7 @@ export class LogReader {
    */
   prefetch(offset: number, withAborts = false): Promise<void> | undefined {
     const state = this.#state
-    if (offset < state.logStartOffset || offset >= state.acceptedOffset) return undefined
+    if (offset < state.offsets.start || offset >= state.offsets.accepted) return undefined
     if (offset === this.#prefetchedOffset) return undefined
     const segment = state.segmentAt(offset)
     if (segment.isEmpty || this.#hintFor(offset)?.segment === segment) return undefined
@@ -190,11 +199,40 @@ export class LogReader {
    * move into the middle of a batch. Returns the log start offset if no batch can be read there.
    */
   firstBatchOffset(): number {
-    const { logStartOffset, logEndOffset } = this.#state
+    const { offsets } = this.#state
     const plan = new ReadPlan()
-    this.locate(logStartOffset, logEndOffset, plan)
-    if (plan.segment === undefined) return logStartOffset
-    return Math.min(this.#found!.baseOffset, logStartOffset)
+    this.locate(offsets.start, offsets.end, plan)
+    if (plan.segment === undefined) return offsets.start
+    return Math.min(this.#found!.baseOffset, offsets.start)
+  }
+
+  /**
+   * Returns the aborted transactions that overlap [fromOffset, toOffset). Throws CorruptionError if
+   * they are not known, and starts to rebuild a corrupt index so that the reader can retry soon.
+   */
+  abortedRanges(fromOffset: number, toOffset: number, countMax: number): AbortedEntry[] {
+    const { integrity, directory } = this.#state
+    if (integrity.hasUndecided(fromOffset, toOffset)) {
+      throw new CorruptionError(directory, 'a transaction marker may be in a corrupt range')
+    }
+    const ranges: AbortedEntry[] = []
+    let segment: Segment | undefined = this.#state.segmentAt(fromOffset)
+    try {
+      for (; segment !== undefined; segment = this.#state.nextWithAborts(segment)) {
+        segment.load()
+        const { aborted } = segment.indexes
+        for (let i = aborted.firstFrom(fromOffset); i < aborted.count; i++) {
+          const entry = aborted.at(i)
+          if (entry.firstOffset < toOffset) ranges.push(entry)
+          if (entry.lastStableOffset >= toOffset || ranges.length >= countMax) return ranges
+        }
+      }
+    } catch (error) {
+      if (!(error instanceof CorruptionError)) throw error
+      this.#upkeep?.rebuildSoon(segment!)
+      throw error
+    }
+    return ranges
   }
 
   #find(fromOffset: number, limit: number, plan: ReadPlan): void {
@@ -207,12 +245,10 @@ export class LogReader {
     // Check the hint's segment: if a segment ends in garbage bytes, a hint can point there although
     // the next batch is in the following segment.
     if (hint !== undefined && hint.segment === segment) {
-      deps.probe.hintHits++
       segment.load()
       this.#state.shared.window.reset(segment.file, RECORDS_AT)
       segment.walk(hint.position, fromOffset, fromOffset, found)
     } else {
-      deps.probe.hintMisses++
       segment.find(fromOffset, found)
     }
     // Compaction may have removed the rest of the segment.
@@ -284,7 +320,7 @@ export class LogReader {
   #estimate(segment: Segment, position: number, fromOffset: number, limit: number): number {
     const last = this.#state.segmentAt(limit - 1)
     const start = last === segment ? fromOffset : last.baseOffset
-    const end = Math.min(last.nextOffset, this.#state.acceptedOffset)
+    const end = Math.min(last.nextOffset, this.#state.offsets.accepted)
     const before = Math.max(0, last.logPosition - segment.logPosition - position)
     const bytes = last.acceptedBytes - (last === segment ? position : 0)
     return before + (limit < end ? Math.floor((bytes * (limit - start)) / (end - start)) : bytes)
@@ -292,7 +328,8 @@ export class LogReader {
 
   /** Whether the records at `offset`, which is at `position` in the segment, may not be cached. */
   #isCold(segment: Segment, position: number, offset: number): boolean {
-    const { active, recentOffset, shared } = this.#state
+    const { active, shared } = this.#state
+    const recentOffset = this.#upkeep?.recentOffset ?? 0
     const behind = active.logPosition + active.acceptedBytes - segment.logPosition - position
     return behind > (offset < recentOffset ? COLD_OLD_BYTES : COLD_BYTES) / shared.sizeDivisor
   }
@@ -378,7 +415,7 @@ export class LogReader {
   ): Promise<number> {
     assert(at + limitBytes <= target.length, 'the range is within the target')
     const { nextOffset } = plan
-    const { compactions } = this.#state
+    const { compactions } = this.#state.rewrites
     const visited: [Segment, number][] = []
     for (let copied = 0; ; ) {
       const segment = this.#segmentOf(plan)
@@ -406,15 +443,15 @@ export class LogReader {
       copied += taken
       if (!this.#moveOn(segment, plan, upTo) || plan.isFromDevice) return copied
       // A follower must learn of removed tombstones before it gets the compacted records.
-      if (this.#state.compactions !== compactions) return copied
+      if (this.#state.rewrites.compactions !== compactions) return copied
     }
   }
 
   /** Reports a file that was truncated or removed externally, unless the log is being truncated. */
   #onShortFile(segment: Segment, plan: ReadPlan): void {
     if (
-      plan.nextOffset >= this.#state.acceptedOffset ||
-      segment.nextOffset > this.#state.logEndOffset
+      plan.nextOffset >= this.#state.offsets.accepted ||
+      segment.nextOffset > this.#state.offsets.end
     )
       return
     const fault = 'the file is shorter than what was written to it'
@@ -454,10 +491,9 @@ export class LogReader {
     length: number,
     isFirst: boolean,
   ): number {
-    const { deps, acceptedOffset, integrity, epochs } = this.#state
-    const { probe } = deps
+    const { integrity, epochs, offsets } = this.#state
     const intactLimit = integrity.readLimit(plan.nextOffset)
-    const limit = Math.min(upTo, acceptedOffset, intactLimit)
+    const limit = Math.min(upTo, offsets.accepted, intactLimit)
     let at = start
     let position = plan.position
     let expected = plan.nextOffset
@@ -493,12 +529,10 @@ export class LogReader {
       expected = run.nextOffset
       at += run.sizeBytes
       position += run.sizeBytes
-      probe.readBatches += run.count
     }
     if (at === start) return 0
     plan.position = position
     plan.nextOffset = expected
-    probe.readBytes += at - start
     this.#onSuccess(segment)
     this.#remember(expected, segment, position)
     return at - start
@@ -549,11 +583,10 @@ export class LogReader {
 function runFrom(source: Buffer, first: number, end: number, endOffset: number) {
   let nextOffset = baseOffsetAt(source, first) + lastOffsetDeltaAt(source, first) + 1
   let at = first + batchSizeAt(source, first)
-  let count = 1
-  if (nextOffset >= endOffset || at === end) return { nextOffset, sizeBytes: at - first, count }
+  if (nextOffset >= endOffset || at === end) return { nextOffset, sizeBytes: at - first }
   const view = new DataView(source.buffer, source.byteOffset, end)
   const epoch = view.getInt32(first + LEADER_EPOCH_AT)
-  for (; at + RECORDS_AT <= end; count++) {
+  while (at + RECORDS_AT <= end) {
     const size = view.getInt32(at + BATCH_LENGTH_AT) + LOG_OVERHEAD_BYTES
     const delta = view.getInt32(at + LAST_OFFSET_DELTA_AT)
     const baseOffset =
@@ -564,7 +597,7 @@ function runFrom(source: Buffer, first: number, end: number, endOffset: number) 
     nextOffset += delta + 1
     at += size
   }
-  return { nextOffset, sizeBytes: at - first, count }
+  return { nextOffset, sizeBytes: at - first }
 }
 
 function isCrcValid(source: Buffer, at: number, size: number): boolean {

@@ -40,8 +40,8 @@ export async function searchTime(
   timestampMs: number,
   upTo: number,
 ): Promise<FoundOffset | undefined> {
-  const limit = Math.min(upTo, state.acceptedOffset)
-  const least = state.logStartOffset
+  const limit = Math.min(upTo, state.offsets.accepted)
+  const least = state.offsets.start
   for (const segment of state.segmentsFrom(least)) {
     if (segment.baseOffset >= limit) return undefined
     if (segment.isEmpty || segment.maxTimestampMs < timestampMs) continue
@@ -105,8 +105,8 @@ export async function searchMaxTimestamp(
   state: LogState,
   upTo: number,
 ): Promise<FoundOffset | undefined> {
-  const limit = Math.min(upTo, state.acceptedOffset)
-  const least = state.logStartOffset
+  const limit = Math.min(upTo, state.offsets.accepted)
+  const least = state.offsets.start
   const segments = state
     .segmentsFrom(least)
     .filter((one) => one.baseOffset < limit && !one.isEmpty)

@@ -8,7 +8,7 @@ import type { LogState } from '../state/log-state.ts'
 /** Locates the first batch from `offset` on. Undefined if there is none, or it cannot be read. */
 export function nextBatch(state: LogState, offset: number): ReadPlan | undefined {
   const plan = new ReadPlan()
-  new LogReader(state).locate(offset, state.logEndOffset, plan)
+  new LogReader(state).locate(offset, state.offsets.end, plan)
   return plan.segment === undefined ? undefined : plan
 }
 
@@ -17,8 +17,8 @@ export function nextBatch(state: LogState, offset: number): ReadPlan | undefined
  * a wrong entry cannot make them look corrupt. Returns false if a stored record contradicts it.
  */
 export function adoptEpoch(state: LogState, { epoch, startOffset }: EpochStart): boolean {
-  const { epochs, logStartOffset } = state
-  const offset = Math.max(startOffset, logStartOffset)
+  const { epochs, offsets } = state
+  const offset = Math.max(startOffset, offsets.start)
   const batch = epochs.at(offset) < epoch ? nextBatch(state, offset) : undefined
   if (batch === undefined) return true
   if (epochs.at(batch.nextOffset) < epoch) return batch.firstBatchBytes === RECORDS_AT

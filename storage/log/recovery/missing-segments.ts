@@ -25,7 +25,7 @@ export async function findMissingSegments(
   const hadFront = state.integrity.has('lost-start') && state.epochs.at(logStartOffset) >= 0
   if (hadFront && first.baseOffset > logStartOffset && first.baseOffset <= recoveryPoint) {
     state.replaceSegments([first], placeholder(state, logStartOffset, first.baseOffset), first)
-    state.logStartOffset = logStartOffset
+    state.offsets.recoverStart(logStartOffset)
     state.integrity.settle('lost-start')
   }
   for (const segment of found) {

@@ -42,11 +42,12 @@ interface TailStart {
   readonly savedOffset: number
 }
 
+/** Returns the log end offset, once all records below it are durable. */
 export async function recoverTail(
   state: LogState,
   options: LogOptions,
   listing: Listing,
-): Promise<void> {
+): Promise<number> {
   const recoveryPoint = Math.max(0, options.recoveryPoint)
   const isKnown = options.recoveryPoint >= 0
   state.active.nextOffset = Number.MAX_SAFE_INTEGER
@@ -69,7 +70,7 @@ export async function recoverTail(
   state.epochs.truncateFromEnd(Math.max(end, recoveryPoint))
   state.active.nextOffset = end
   // Mutation test: reuse-offsets
-  state.logEndOffset = end
+  const endOffset = Math.max(end, recoveryPoint)
   if (end < recoveryPoint) {
     await state.finishReplay()
     continueAtRecoveryPoint(state, recoveryPoint, end)
@@ -77,15 +78,15 @@ export async function recoverTail(
   for (const offset of listing.snapshots) {
     // The next checkpoint would fsync a torn snapshot, whereas it rebuilds a missing one.
     const isTorn = () => offset >= recoveryPoint && !loadSnapshot(state, offset, new Producers())
-    if (offset > state.logEndOffset || (isKnown && isTorn()))
+    if (offset > endOffset || (isKnown && isTorn()))
       await removeIfThere(state, snapshotPath(state, offset))
   }
   const mustRewrite = options.hasFailedSync === true || hasFailedSync(state)
   if (mustRewrite) await rewriteFrom(state, start.segment, start.position)
   await syncAll(state, start.segment)
   if (mustRewrite) await removeFailedSyncMarker(state)
-  state.syncedOffset = state.logEndOffset
   saveActiveIndexes(state)
+  return endOffset
 }
 
 /** Finds the last position at or below the recovery point from which the indexes can be resumed. */
@@ -326,13 +327,12 @@ class Tail {
     await saveSalvage(state, sources, offset)
     state.replaceSegments(later)
     for (const one of later.toReversed()) await removeSegment(state, one)
-    await state.syncNames()
+    await state.names.sync()
     await segment.file.sync(position)
     segment.setDurableSize(position)
     segment.nextOffset = offset
     segment.become('active')
     probe.truncatedTails++
-    probe.truncatedTailBytes += lostBytes
     logger.info('Truncated the log at a torn write', {
       event: 'log.torn_write',
       ...state.fields(),
@@ -383,7 +383,6 @@ function continueAtRecoveryPoint(state: LogState, recoveryPoint: number, end: nu
   old.become('sealed')
   if (isSeparate) state.replaceSegments([], placeholder(state, end, recoveryPoint))
   state.replaceSegments([], fresh)
-  state.logEndOffset = recoveryPoint
 }
 
 /**
@@ -402,7 +401,7 @@ async function syncAll(state: LogState, first: Segment): Promise<void> {
     if (segment.file.deferred === undefined) await segment.file.sync()
     segment.syncedBytes = segment.acceptedBytes
   }
-  await state.syncNames()
+  await state.names.sync()
 }
 
 export interface Listing {

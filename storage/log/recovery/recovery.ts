@@ -6,13 +6,11 @@
  * first torn write. Once the log is open, all of it is durable.
  */
 
-import { assert } from '../../../base/assert.ts'
 import { parentOf } from '../../../base/directories.ts'
 import { StorageError } from '../../../base/errors.ts'
 import { Slices } from '../../../base/slices.ts'
 import { LEADER_EPOCHS, readChecked } from '../files/checkpoints.ts'
 import { TRUNCATION_MARKER } from '../files/names.ts'
-import { LogShared } from '../files/shared-resources.ts'
 import { readOrGarbage } from '../files/unreadable.ts'
 import { attachTail } from '../files/unreplayed-tail.ts'
 import type { CorruptRange } from '../segment/corrupt-ranges.ts'
@@ -45,9 +43,7 @@ const NAME = /^(\d{20})\.(log|snapshot|index|timeindex|txnindex|sums)$/
  * case no file is left open.
  */
 export async function openState(options: LogOptions): Promise<LogState> {
-  const { disk, probe } = options.deps
-  const shared = options.deps.shared ?? new LogShared(disk, probe)
-  const state = new LogState(options, shared)
+  const state = new LogState(options)
   try {
     state.dropsUnreadableFrom = options.dropsUnreadableFrom ?? Number.POSITIVE_INFINITY
     await open(state, options)
@@ -61,19 +57,16 @@ export async function openState(options: LogOptions): Promise<LogState> {
 
 async function open(state: LogState, options: LogOptions): Promise<void> {
   const { probe, clock } = options.deps
-  state.savedRecoveryPoint = Math.max(0, options.recoveryPoint)
-  state.savedLogStart = options.logStartOffset
-  state.unreplayed = options.unreplayed
   let names = await listNames(state)
   if (await finishSwaps(state, names)) names = await listNames(state)
   if (names.includes(TRUNCATION_MARKER)) state.integrity.reportTruncation(markedBytes(state))
   const { compactedTo = 0 } = options
   if (compactedTo > 0 || names.includes(TOMBSTONES_FROM)) state.tombstones.load(compactedTo)
-  state.wasCompacted = compactedTo > 0
+  if (compactedTo > 0) state.acceptGaps()
   const slices = new Slices(clock)
   const listing = await sortNames(names, slices)
   for (const name of listing.orphans) await removeIfThere(state, `${state.directory}/${name}`)
-  if (state.isDirectoryDirty) await state.syncNames()
+  if (state.names.isDirty) await state.names.sync()
   await createSegments(state, listing, options, slices)
   await dropNeverSynced(state, options)
   loadEpochs(state)
@@ -82,48 +75,44 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
   let savedTo = options.recoveryPoint >= 0 ? options.recoveryPoint : lastSavedStart
   const savedStarts = startsOf(state.epochs.entries, savedTo)
   await findMissingSegments(state, options, slices)
-  if (options.isCleanShutdown && !hasFailedSync(state) && openClean(state, listing, options)) {
-    state.syncedOffset = state.logEndOffset
-  } else {
+  const isClean = options.isCleanShutdown && !hasFailedSync(state)
+  let endOffset = isClean ? openClean(state, listing, options) : undefined
+  if (endOffset === undefined) {
     const startedMs = clock.monotonicMs()
     try {
-      await recoverTail(state, options, listing)
+      endOffset = await recoverTail(state, options, listing)
     } catch (error) {
       if (error instanceof StorageError) markFailedSync(state)
       throw error
     }
-    probe.recoveredLogs++
     probe.recoverySeconds.observe((clock.monotonicMs() - startedMs) / 1000)
   }
+  state.offsets.reset(state.offsets.start, endOffset)
   if (options.makeDurable !== undefined) {
-    state.makeDurable = options.makeDurable
-    state.isDirectoryDirty = true
-    if (!state.isUntouched) await state.syncNames()
+    state.names.markNew(options.makeDurable)
+    if (!state.isUntouched) await state.names.sync()
   }
-  state.acceptedOffset = state.logEndOffset
-  if (state.logStartOffset > state.logEndOffset) await restartAtLogStart(state)
+  if (state.offsets.start > state.offsets.end) await restartAtLogStart(state)
   await rebuildMissing(state, listing)
   for (const start of savedStarts) {
     adoptEpoch(state, start)
     // The next recovery must not adopt the epoch of dropped records, whose offsets may be a gap.
     if (start.epoch > state.epochs.latest) state.epochs.requireSave()
   }
-  const isLost = savedEpoch < 0 && options.recoveryPoint > state.logStartOffset
+  const isLost = savedEpoch < 0 && options.recoveryPoint > state.offsets.start
   const isOutdated = isLost || epochBefore(state, options.recoveryPoint) > savedEpoch
   if (isOutdated || !areEpochsIntact(state)) {
     await rederiveEpochs(state, savedEpoch >= 0 && !isOutdated)
     savedTo = 0
   }
-  state.epochs.truncateFromStart(state.logStartOffset)
+  state.epochs.truncateFromStart(state.offsets.start)
   for (const range of state.epochs.hidden) state.integrity.suspectRange(range)
   for (const segment of state.integrity.damagedSegments) await examine(state, segment)
   hideEpochsOfHoles(state, savedTo)
   await loadSalvage(state)
   if (lacksAnEnd(state)) state.integrity.report({ kind: 'short' })
-  state.recentOffset = state.logEndOffset
   state.expireProducers()
   state.checkOrder()
-  assert(state.syncedOffset === state.logEndOffset, 'an open log is durable')
 }
 
 function markedBytes({ deps, directory }: LogState): number {
@@ -134,18 +123,16 @@ function markedBytes({ deps, directory }: LogState): number {
 }
 
 /** Whether the first or the last durable records are lost. */
-function lacksAnEnd({ integrity, first, logEndOffset }: LogState): boolean {
+function lacksAnEnd({ integrity, first, offsets }: LogState): boolean {
   if (integrity.has('lost-start') || first.state === 'missing') return true
-  return integrity.holes.some(({ toOffset }) => toOffset === logEndOffset)
+  return integrity.holes.some(({ toOffset }) => toOffset === offsets.end)
 }
 
 /** Creates the state of a new log without any I/O. The first fsync makes the log durable. */
 export function newState(options: NewLogOptions): LogState {
-  const { disk, probe } = options.deps
-  const state = new LogState(options, options.deps.shared ?? new LogShared(disk, probe))
+  const state = new LogState(options)
   state.replaceSegments([], state.emptySegment(0))
-  state.makeDurable = () => options.makeDurable()
-  state.isDirectoryDirty = true
+  state.names.markNew(() => options.makeDurable())
   state.checkOrder()
   return state
 }
@@ -211,7 +198,7 @@ async function createSegments(
     if (state.first.baseOffset > 0) makeFile(state, state.first)
   }
   const { baseOffset } = state.first
-  state.logStartOffset = Math.max(options.logStartOffset, baseOffset)
+  state.offsets.recoverStart(Math.max(options.logStartOffset, baseOffset))
   // Compaction keeps the first segment even if it becomes empty, so a missing one was lost.
   const isLost = options.areStartsKept === true && baseOffset > options.logStartOffset
   if (isLost) state.integrity.report({ kind: 'lost-start' })
@@ -239,15 +226,15 @@ async function dropNeverSynced(state: LogState, options: LogOptions): Promise<vo
   const sources = old.map((segment) => ({ segment, position: 0 }))
   await saveSalvage(state, sources, least)
   for (const segment of old.toReversed()) await removeSegment(state, segment)
-  await state.syncNames()
+  await state.names.sync()
   const fresh = state.emptySegment(least)
   if (least > 0) makeFile(state, fresh)
   state.replaceSegments(old, fresh)
-  state.logStartOffset = least
+  state.offsets.recoverStart(least)
 }
 
-/** Opens the log from the files of a clean shutdown. Returns false if they are not sufficient. */
-function openClean(state: LogState, listing: Listing, options: LogOptions): boolean {
+/** Loads the files of a clean shutdown. Returns the log end offset, if they are sufficient. */
+function openClean(state: LogState, listing: Listing, options: LogOptions): number | undefined {
   const { active } = state
   const { clock, disk } = state.deps
   let endOffset = active.baseOffset
@@ -256,24 +243,23 @@ function openClean(state: LogState, listing: Listing, options: LogOptions): bool
   } else {
     const { indexes } = active
     const sums = indexes.storedSums()
-    if (sums?.logBytes !== active.acceptedBytes) return false
+    if (sums?.logBytes !== active.acceptedBytes) return undefined
     indexes.load(sums)
     // A clean shutdown does not fsync the indexes, so a power loss may have shortened them.
     const isShort = ({ path, savedBytes }: IndexFile) =>
       savedBytes > 0 && (!disk.exists(path) || disk.sizeOf(path) < savedBytes)
-    if (indexes.files.some(isShort) || !indexes.aborted.verify()) return false
+    if (indexes.files.some(isShort) || !indexes.aborted.verify()) return undefined
     endOffset = sums.nextOffset
   }
 
-  if (endOffset < Math.max(options.recoveryPoint, active.baseOffset)) return false
+  if (endOffset < Math.max(options.recoveryPoint, active.baseOffset)) return undefined
   active.nextOffset = endOffset
   const newest = listing.snapshots.at(-1)
   const isKnown = newest === endOffset && loadSnapshot(state, newest)
-  if (!isKnown && endOffset > 0) return false
-  state.logEndOffset = endOffset
-  state.isDirectoryDirty = true // A file may be newer than the last fsync of the directory.
-  state.snapshotOffset = isKnown ? endOffset : -1
-  return true
+  if (!isKnown && endOffset > 0) return undefined
+  state.names.markDirty() // A file may be newer than the last fsync of the directory.
+  if (isKnown) state.snapshots.onSaved(endOffset, 'kept')
+  return endOffset
 }
 
 function loadEpochs(state: LogState): void {
@@ -299,7 +285,7 @@ async function rederiveEpochs(state: LogState, isCheckpointIntact: boolean): Pro
 }
 
 /** The epochs from `savedTo` on were read from the records, so a hole there may hide one. */
-function hideEpochsOfHoles({ epochs, integrity, logEndOffset }: LogState, savedTo: number): void {
+function hideEpochsOfHoles({ epochs, integrity, offsets }: LogState, savedTo: number): void {
   // The log lists the holes of each segment separately.
   const joined: CorruptRange[] = []
   for (const { fromOffset, toOffset } of integrity.holes) {
@@ -307,7 +293,7 @@ function hideEpochsOfHoles({ epochs, integrity, logEndOffset }: LogState, savedT
     joined.push({ fromOffset: Math.max(before?.fromOffset ?? fromOffset, savedTo), toOffset })
   }
   for (const hole of joined.filter(({ fromOffset, toOffset }) => fromOffset < toOffset)) {
-    if (epochs.at(hole.fromOffset) !== epochs.following(hole, logEndOffset)) epochs.hide(hole)
+    if (epochs.at(hole.fromOffset) !== epochs.following(hole, offsets.end)) epochs.hide(hole)
   }
   if (epochs.hidden.length === 0) return
   integrity.report({ kind: 'hidden-epochs' })
@@ -316,14 +302,14 @@ function hideEpochsOfHoles({ epochs, integrity, logEndOffset }: LogState, savedT
 
 /** Every record has an epoch, so a log needs an entry at or before its first batch. */
 function areEpochsIntact(state: LogState): boolean {
-  const { epochs, logStartOffset, logEndOffset } = state
-  if (logStartOffset === logEndOffset) return true
+  const { epochs, offsets } = state
+  if (offsets.start === offsets.end) return true
   const first = epochs.entries[0]
   if (first === undefined) return false
   const { startOffset } = first
   return (
-    startOffset <= logStartOffset ||
-    startOffset <= (nextBatch(state, logStartOffset)?.nextOffset ?? 0)
+    startOffset <= offsets.start ||
+    startOffset <= (nextBatch(state, offsets.start)?.nextOffset ?? 0)
   )
 }
 
@@ -333,8 +319,8 @@ function areEpochsIntact(state: LogState): boolean {
  * one.
  */
 function epochBefore(state: LogState, recoveryPoint: number): number {
-  const offset = Math.min(recoveryPoint, state.logEndOffset) - 1
-  if (offset < state.logStartOffset) return -1
+  const offset = Math.min(recoveryPoint, state.offsets.end) - 1
+  if (offset < state.offsets.start) return -1
   const segment = state.segmentAt(offset)
   if (segment.state === 'missing' || segment.isEmpty) return -1
   const { file } = segment
@@ -354,22 +340,20 @@ async function restartAtLogStart(state: LogState): Promise<void> {
   state.deps.logger.warn('No records remain after the log start offset; restarting the log there', {
     event: 'log.restarted_at_start_offset',
     ...state.fields(),
-    logStartOffset: state.logStartOffset,
-    logEndOffset: state.logEndOffset,
+    logStartOffset: state.offsets.start,
+    logEndOffset: state.offsets.end,
   })
   await state.finishReplay()
   const old = state.segmentsFrom()
-  const fresh = state.emptySegment(state.logStartOffset)
+  const fresh = state.emptySegment(state.offsets.start)
   makeFile(state, fresh)
-  await state.syncNames()
+  await state.names.sync()
   for (const segment of old) await removeSegment(state, segment)
-  await state.syncNames()
+  await state.names.sync()
   state.replaceSegments(old, fresh)
   state.producers.clear()
   state.epochs.clear()
-  state.logEndOffset = state.logStartOffset
-  state.acceptedOffset = state.logStartOffset
-  state.syncedOffset = state.logStartOffset
+  state.offsets.reset(fresh.baseOffset, fresh.baseOffset)
 }
 
 /** Rebuilds the indexes of closed segments without a `.sums` file (from Kafka, or a crash). */

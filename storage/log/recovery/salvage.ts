@@ -46,7 +46,7 @@ export async function saveSalvage(
     const copy = () => copyIntact(state, sources, offset, temporary)
     if ((await withRecoverySpace(state.deps, copy)) > 0) {
       disk.rename(temporary, pathOf(state))
-      await state.syncNames()
+      await state.names.sync()
     }
   } catch (error) {
     if (!isShortage(error)) throw error
@@ -119,7 +119,7 @@ export async function loadSalvage(state: LogState): Promise<void> {
     }
   })
   if (!exists) return
-  if (pieces.some(({ toOffset }) => toOffset > state.logEndOffset)) {
+  if (pieces.some(({ toOffset }) => toOffset > state.offsets.end)) {
     state.integrity.report({ kind: 'salvage', pieces })
   } else await discardSalvage(state)
 }
@@ -153,7 +153,7 @@ export function readSalvage(state: LogState, { position, sizeBytes }: SalvagedPi
 export async function discardSalvage(state: LogState): Promise<void> {
   state.integrity.settle('salvage')
   await removeIfThere(state, pathOf(state))
-  await state.syncNames()
+  await state.names.sync()
 }
 
 const pathOf = (state: LogState): string => `${state.directory}/${SALVAGE_FILE}`

@@ -65,7 +65,7 @@ async function narrow(
   // A follower can wait for its leader's repair, and would pass for a proven donor if it guessed.
   if (leader && deciding[0]?.verdict === 'possible') return false
   // No record follows a hole at the log's end, so copying it is like fetching from the leader.
-  const isFetch = leader !== undefined && range.toOffset >= state.logEndOffset
+  const isFetch = leader !== undefined && range.toOffset >= state.offsets.end
   if (!isFetch && !isCovered(range, skippable)) return false
   if (undiverged(deciding, range).some((runs) => adopt(state, runs, range))) return true
   // If nobody has these records, a leader decides that they continue the previous epoch.
@@ -101,13 +101,9 @@ function undiverged(histories: readonly History[], range: CorruptRange): Run[][]
     .sort((one, other) => other.at(-1)!.epoch - one.at(-1)!.epoch)
 }
 
-function adopt(
-  { epochs, logEndOffset }: LogState,
-  runs: readonly Run[],
-  within: CorruptRange,
-): boolean {
+function adopt({ epochs, offsets }: LogState, runs: readonly Run[], within: CorruptRange): boolean {
   const parts = runs.map((run) => clipped(run, within)).filter((part) => epochs.isHidden(part))
-  for (const part of parts) epochs.learn(part.epoch, part, logEndOffset)
+  for (const part of parts) epochs.learn(part.epoch, part, offsets.end)
   for (const part of parts) epochs.reveal(part)
   return parts.length > 0
 }
@@ -131,7 +127,7 @@ async function historyOf(donor: Donor, state: LogState, range: CorruptRange): Pr
     if (copy.nextOffset <= offset) return isSilent ? SILENT : compare(state, range, runs)
     const copied = copy.state === 'INTACT' ? await runsOf(donor, copy, offset) : []
     if (copied === undefined) return SILENT
-    const following = epochs.following(range, state.logEndOffset)
+    const following = epochs.following(range, state.offsets.end)
     for (const run of copied) {
       if (run.epoch < following) runs.push(run)
       else if (epochs.entries.some(({ epoch }) => epoch === run.epoch)) {
@@ -148,19 +144,19 @@ async function historyOf(donor: Donor, state: LogState, range: CorruptRange): Pr
 
 /** An offset shortly before the range that is not corrupt on the donor, or the log start offset. */
 async function intactBefore(donor: Donor, state: LogState, range: CorruptRange): Promise<number> {
-  for (let back = 1; range.fromOffset - back > state.logStartOffset; back *= 2) {
+  for (let back = 1; range.fromOffset - back > state.offsets.start; back *= 2) {
     const offset = range.fromOffset - back
     if ((await donor.read(offset, offset + 1)).state !== 'CORRUPT') return offset
   }
-  return state.logStartOffset
+  return state.offsets.start
 }
 
 /** Compares the donor's last intact record before the range with this log. */
 function compare(state: LogState, range: CorruptRange, all: readonly Run[]): History {
-  const { epochs, logStartOffset } = state
+  const { epochs, offsets } = state
   const index = all.findLastIndex(({ fromOffset }) => fromOffset < range.fromOffset)
   const runs = all.slice(Math.max(index, 0))
-  if (range.fromOffset <= logStartOffset) return { runs, verdict: 'continues' }
+  if (range.fromOffset <= offsets.start) return { runs, verdict: 'continues' }
   if (index < 0) return { runs, verdict: 'possible' }
   const { epoch, toOffset } = clipped(runs[0]!, { fromOffset: 0, toOffset: range.fromOffset })
   const isKnown = epoch >= 0 && !epochs.isHidden({ fromOffset: toOffset - 1, toOffset })

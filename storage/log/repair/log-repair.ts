@@ -5,6 +5,7 @@
 
 import { parentOf } from '../../../base/directories.ts'
 import { isShortage } from '../../../base/errors.ts'
+import type { CleanableSegments } from '../compaction/cleaner.ts'
 import { Lock } from '../concurrency.ts'
 import { LAST_RUN, PARTITION_METADATA, renderTopicId } from '../files/checkpoints.ts'
 import { placeholder } from '../recovery/missing-segments.ts'
@@ -12,7 +13,6 @@ import { discardSalvage, readSalvage } from '../recovery/salvage.ts'
 import type { CorruptRange, SalvagedPiece, Verification } from '../segment/corrupt-ranges.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { LogState } from '../state/log-state.ts'
-import { saveEpochs } from '../state/segment-files.ts'
 import {
   isLaterStateStale,
   rederiveAfter,
@@ -20,7 +20,9 @@ import {
   withLostMarkers,
 } from '../state/transaction-state.ts'
 import { examine, isPossibleGap } from '../state/verification.ts'
+import type { Housekeeping } from '../write/housekeeping.ts'
 import type { LogWork } from '../write/log-work.ts'
+import type { LogWriter } from '../write/log-writer.ts'
 import { discard, Replacement } from '../write/replacement.ts'
 import { trustedEnd } from '../write/truncation.ts'
 import { type Donor, Donors } from './donors.ts'
@@ -46,11 +48,22 @@ export interface RepairResult {
 export class LogRepair {
   readonly #state: LogState
   readonly #work: LogWork
+  readonly #writer: LogWriter
+  readonly #upkeep: Housekeeping
+  readonly #segments: CleanableSegments
   #attempts: Lock | undefined
 
-  constructor(state: LogState, work: LogWork) {
+  constructor(
+    state: LogState,
+    writer: LogWriter,
+    upkeep: Housekeeping,
+    segments: CleanableSegments,
+  ) {
     this.#state = state
-    this.#work = work
+    this.#writer = writer
+    this.#work = writer.work
+    this.#upkeep = upkeep
+    this.#segments = segments
   }
 
   /** Runs the attempt. Ranges that are not repaired stay listed. Rejects with StorageError. */
@@ -63,7 +76,7 @@ export class LogRepair {
   hasUnsoundFiles(): boolean {
     const { integrity, shared } = this.#state
     if (shared.checkpoints === undefined || this.#work.isClosed || this.#work.failure) return false
-    this.#work.checkFiles()
+    this.#upkeep.checkFiles()
     return (
       integrity.needsRepair && integrity.damagedSegments.some((one) => integrity.isUnsound(one))
     )
@@ -71,7 +84,7 @@ export class LogRepair {
 
   /** Writes those records to new files, before the log closes. Rejects with StorageError. */
   async saveUnsoundFiles(): Promise<void> {
-    this.#work.write()
+    this.#writer.write()
     await this.run({ donors: [], skippable: [] }).catch((error: unknown) => {
       // On a full disk, the log must still close.
       if (!isShortage(error)) throw error
@@ -118,7 +131,7 @@ export class LogRepair {
     await this.#work.changeEnd(async () => () => {
       state.epochs.truncateFromEnd(offset)
       state.epochs.assign(epoch, offset)
-      return state.retries.run(() => saveEpochs(state))
+      return state.retries.run(() => state.saveEpochs())
     })
     const segment = state.segmentAt(offset)
     state.deps.probe.corruptSegments++
@@ -170,7 +183,7 @@ export class LogRepair {
    */
   unreadableFrom(offset: number): number {
     const state = this.#state
-    if (offset <= state.logStartOffset || offset >= state.acceptedOffset) return offset
+    if (offset <= state.offsets.start || offset >= state.offsets.accepted) return offset
     const segment = state.segmentAt(offset)
     const { outcome, position, endBefore } = segment.find(offset)
     return outcome === 'damaged' && segment.unreadableTo > position ? endBefore : offset
@@ -206,9 +219,9 @@ export class LogRepair {
   async #sealed(segment: Segment): Promise<Verification | undefined> {
     if (segment.state === 'gone') return undefined
     if (segment.state === 'active' && segment.verification !== undefined)
-      await this.#work.roll(segment)
+      await this.#upkeep.roll(segment)
     if (segment.state === 'active' || this.#work.isClosed) return undefined
-    if (segment.syncedBytes < segment.acceptedBytes) await this.#work.sync()
+    if (segment.syncedBytes < segment.acceptedBytes) await this.#writer.syncer.sync()
     return this.#verified(segment)
   }
 
@@ -220,11 +233,11 @@ export class LogRepair {
   async #dropDeletedFront(segment: Segment, donors: Donors): Promise<boolean> {
     const state = this.#state
     if (segment.state !== 'missing' || segment !== state.first) return false
-    const fromOffset = state.logStartOffset
+    const fromOffset = state.offsets.start
     const range = { fromOffset, toOffset: segment.nextOffset, leastOffset: segment.baseOffset }
     const result = await donors.fetch(range, { segment, hole: segment.holes[0]! })
     if (result.records !== undefined || !result.isDeleted || segment !== state.first) return false
-    const logStartOffset = Math.max(result.retryOffset, state.logStartOffset)
+    const logStartOffset = Math.max(result.retryOffset, state.offsets.start)
     state.deps.logger.error('The first records of the log are missing on every replica', {
       event: 'log.start_advanced',
       ...state.fields(),
@@ -252,10 +265,10 @@ export class LogRepair {
 
   async #replace(segment: Segment, rewrite: SegmentRewrite, donors: Donors): Promise<boolean> {
     const state = this.#state
-    const { cuts } = state
+    const { cuts } = state.rewrites
     const isUseful = await rewrite.isUseful()
     // A compaction in progress owns the temporary file names.
-    if (!isUseful || state.openReplacements > 0 || this.#work.isClosed) return false
+    if (!isUseful || state.rewrites.openReplacements > 0 || this.#work.isClosed) return false
     const interval =
       segment.hasGaps || state.mayHaveGaps ? undefined : state.config.indexIntervalBytes
     const target = new Replacement(state, segment.baseOffset, interval)
@@ -265,7 +278,8 @@ export class LogRepair {
       // A segment that still has a hole must be below the recovery point. Otherwise recovery would
       // mistake the hole for a torn write and truncate the log there.
       const isPartial = rewrite.unavailable.length > 0
-      if (isPartial && state.savedRecoveryPoint < segment.nextOffset) throw new RewriteAbandoned()
+      if (isPartial && state.offsets.savedRecoveryPoint < segment.nextOffset)
+        throw new RewriteAbandoned()
       isStale = await this.#indexTransactions(segment, target, rewrite)
       // A donor's copy may hold superseded records, so the range has to be compacted again.
       await state.shared.checkpoints?.markDirty(state.directory, segment.baseOffset)
@@ -274,7 +288,7 @@ export class LogRepair {
       throw error
     }
     const { holes } = segment
-    if (!(await this.#work.replace([segment], target, cuts, true))) return false
+    if (!(await this.#segments.replace([segment], target, cuts))) return false
     const repaired = state.segmentAt(segment.baseOffset)
     this.#report(holes, rewrite, donors)
     if (rewrite.unavailable.length > 0 || state.integrity.has('hidden-epochs')) {

@@ -30,7 +30,7 @@ export interface ScrubPace {
  * that it had when its scan began. Rejects with StorageError.
  */
 export async function scrubSegments(state: LogState, pace: ScrubPace): Promise<void> {
-  for (const segment of state.segmentsFrom(state.logStartOffset)) {
+  for (const segment of state.segmentsFrom(state.offsets.start)) {
     if (segment.state === 'gone' || (segment.state === 'active' && segment.isEmpty)) continue
     // A corrupt segment is read in every round, in case the fault was transient.
     const known = segment.holes

@@ -74,7 +74,7 @@ export class SegmentRewrite {
 
   constructor(deps: RewriteDeps) {
     this.#deps = deps
-    this.#cuts = deps.state.cuts
+    this.#cuts = deps.state.rewrites.cuts
     this.#offset = this.#endOffset = deps.segment.baseOffset
   }
 
@@ -87,11 +87,11 @@ export class SegmentRewrite {
     // Unreadable blocks may become readable again, so they are dropped only if nothing is lost.
     const needsAll = segment.unreadableTo > 0
     for (const hole of verification.holes) {
-      let offset = Math.max(hole.fromOffset, state.logStartOffset)
+      let offset = Math.max(hole.fromOffset, state.offsets.start)
       if (offset >= hole.toOffset) {
         // No record is missing, but the batches next to the invalid bytes may be misdirected
         // writes, so a donor is needed to replace them.
-        const isObsolete = hole.toOffset <= state.logStartOffset || donors.replicaCount === 0
+        const isObsolete = hole.toOffset <= state.offsets.start || donors.replicaCount === 0
         if (isObsolete || (await this.#hasDonorFor(hole))) return true
       }
       while (offset < hole.toOffset) {
@@ -106,7 +106,7 @@ export class SegmentRewrite {
 
   async #hasDonorFor(hole: Stretch): Promise<boolean> {
     const { state, segment } = this.#deps
-    const fromOffset = Math.max(segment.baseOffset, state.logStartOffset)
+    const fromOffset = Math.max(segment.baseOffset, state.offsets.start)
     const toOffset = Math.max(hole.toOffset, segment.nextOffset)
     return (await this.#fetch(fromOffset, toOffset, 0, undefined)).records !== undefined
   }
@@ -131,7 +131,7 @@ export class SegmentRewrite {
     if (this.#endOffset >= segment.nextOffset) return
     target.segment.hasGaps = true
     // Readers could not reach the end of a log that ends in a gap.
-    const isLast = segment.nextOffset === state.logEndOffset
+    const isLast = segment.nextOffset === state.offsets.end
     if (isLast) await this.#write(placeholderAt(state, segment.nextOffset - 1))
   }
 
@@ -167,8 +167,8 @@ export class SegmentRewrite {
       const hole = stretch.isHole ? stretch : undefined
       let hasMarked = false
       while (this.#offset < stretch.toOffset) {
-        if (this.#offset < state.logStartOffset) {
-          if (stretch.isHole) this.#offset = Math.min(state.logStartOffset, stretch.toOffset)
+        if (this.#offset < state.offsets.start) {
+          if (stretch.isHole) this.#offset = Math.min(state.offsets.start, stretch.toOffset)
           else await this.#keep(stretch, 1)
           continue
         }
@@ -193,7 +193,7 @@ export class SegmentRewrite {
   ) {
     const { state, segment, donors, skippable } = this.#deps
     // Only the log start offset can lie inside a batch.
-    const least = fromOffset === state.logStartOffset ? leastOffset : fromOffset
+    const least = fromOffset === state.offsets.start ? leastOffset : fromOffset
     const range = { fromOffset, toOffset, leastOffset: Math.max(least, segment.baseOffset) }
     const isLossAccepted = isCovered({ fromOffset, toOffset: fromOffset + 1 }, skippable)
     const result: Donation | Miss = await donors.fetch(
@@ -324,6 +324,6 @@ export class SegmentRewrite {
 
   #checkCurrent(): void {
     const { state, segment } = this.#deps
-    if (segment.state === 'gone' || state.cuts !== this.#cuts) throw new RewriteAbandoned()
+    if (segment.state === 'gone' || state.rewrites.cuts !== this.#cuts) throw new RewriteAbandoned()
   }
 }

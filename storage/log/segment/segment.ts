@@ -92,7 +92,7 @@ export interface SegmentDeps {
     readonly directory: string
     readonly mayHaveGaps: boolean
     readonly dropsUnreadableFrom: number
-    readonly swappedOut: readonly Segment[]
+    readonly rewrites: { readonly swappedOut: readonly Segment[] }
     readonly integrity: {
       suspect(segment: Segment, isUnsound: boolean): void
       isUnsound(segment: Segment): boolean
@@ -179,11 +179,11 @@ export class Segment implements FileOwner {
    * notice, and the records of a removed file can be saved only for as long as it is open.
    */
   checkFile(): void {
-    const { log } = this.#deps
+    const { integrity, rewrites } = this.#deps.log
     const { open } = this.file
-    if (open === undefined || this.acceptedBytes === 0 || log.swappedOut.includes(this)) return
-    if (!log.integrity.isUnsound(this) && !open.isAtPath(this.storedBytes)) {
-      log.integrity.suspect(this, true)
+    if (open === undefined || this.acceptedBytes === 0 || rewrites.swappedOut.includes(this)) return
+    if (!integrity.isUnsound(this) && !open.isAtPath(this.storedBytes)) {
+      integrity.suspect(this, true)
     }
   }
 
@@ -606,7 +606,8 @@ export class Segment implements FileOwner {
       })
     // During a swap, the path names no file or the new one. Only the descriptor has this segment.
     // Mutation test: read-swapped-path
-    if (log.swappedOut.includes(this)) return this.readAsync(part, 0, part.length, position)
+    if (log.rewrites.swappedOut.includes(this))
+      return this.readAsync(part, 0, part.length, position)
     return count
   }
 }

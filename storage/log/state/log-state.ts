@@ -1,9 +1,7 @@
 /**
- * The mutable state of one log. PartitionLog owns it and shares it with the modules for recovery,
- * reading and compaction.
- *
- * Invariants: segments are in offset order and the last one is active; logStartOffset <=
- * syncedOffset, unless the log just began there; syncedOffset <= acceptedOffset <= logEndOffset.
+ * The segments of one log, in offset order with the active one last, and the parts that describe
+ * them. Every module of the log reads these parts, but a part's fields are assigned only by its own
+ * methods, which the `Readonly` types enforce.
  */
 
 import { assert } from '../../../base/assert.ts'
@@ -11,11 +9,13 @@ import type { Clock } from '../../../base/clock.ts'
 import type { Disk } from '../../../base/disk.ts'
 import type { Logger } from '../../../base/logger.ts'
 import { countUpTo } from '../../../base/sorted.ts'
-import { allOf, type SharedWork } from '../concurrency.ts'
+import { SharedWork } from '../concurrency.ts'
 import type { LogConfig } from '../config.ts'
+import { LEADER_EPOCHS, writeRebuildable } from '../files/checkpoints.ts'
+import { DirectoryEntries } from '../files/directory-entries.ts'
 import type { JournalPort } from '../files/journal-port.ts'
 import { TRUNCATION_MARKER } from '../files/names.ts'
-import type { LogFile, LogShared } from '../files/shared-resources.ts'
+import { type LogFile, LogShared } from '../files/shared-resources.ts'
 import type { UnreplayedTail } from '../files/unreplayed-tail.ts'
 import { Integrity } from '../integrity/integrity.ts'
 import type { LogProbe } from '../probe.ts'
@@ -23,6 +23,9 @@ import { Producers } from '../producers/producer-state.ts'
 import { Segment, type SegmentDeps } from '../segment/segment.ts'
 import { type FullDiskGate, ignoreStorageError, ShortageRetries } from '../shortage.ts'
 import { LeaderEpochs } from './leader-epochs.ts'
+import { LogOffsets } from './log-offsets.ts'
+import { Rewrites } from './rewrites.ts'
+import { SnapshotLedger } from './snapshot-ledger.ts'
 import { Tombstones } from './tombstones.ts'
 
 /** A log's dependencies: a subset of World, plus the resources it shares with other logs. */
@@ -41,12 +44,6 @@ export interface LogDeps {
   readonly journal?: JournalPort
   /** Resources shared between logs. A standalone log creates its own. */
   readonly shared?: LogShared
-}
-
-/** Keeps the segments from `offset` on for a backup, which raises the offset as it proceeds. */
-export interface BackupPin {
-  offset: number
-  release(): void
 }
 
 export interface LogOptions {
@@ -103,68 +100,36 @@ export class LogState {
   readonly integrity: Integrity = new Integrity(this)
   readonly tombstones: Tombstones
   readonly retries: ShortageRetries
-  /** Orders the writes of the leader epoch checkpoint. Allocated lazily. */
-  epochSaves: SharedWork | undefined = undefined
+  readonly offsets: Readonly<LogOffsets>
+  readonly names: Readonly<DirectoryEntries>
+  readonly snapshots: Readonly<SnapshotLedger> = new SnapshotLedger()
+  readonly rewrites: Readonly<Rewrites> = new Rewrites()
+  /** Replaced by `PartitionLog.updateConfig`. */
   config: LogConfig
-  logStartOffset = 0
-  logEndOffset = 0
-  acceptedOffset = 0
-  syncedOffset = 0
-  /** This process wrote the records from this offset on within the last few minutes. */
-  recentOffset = 0
-  /** The durably checkpointed recovery point. Recovery after a crash scans from here. */
-  savedRecoveryPoint = 0
-  /** The durably checkpointed log start offset. Records below it do not reappear after a crash. */
-  savedLogStart = 0
-  /** The cleaner's checkpoint had an offset for this log, or its source was compacted. */
-  wasCompacted = false
-  /** Replacement segments that are being written, by compaction or by a repair. */
-  openReplacements = 0
-  /** The segments whose files a replacement is renaming. They are gone once it has finished. */
-  swappedOut: readonly Segment[] = []
-  /** Files were created or removed since the directory was last fsynced. */
-  isDirectoryDirty = false
-  /** Number of truncations. Data read before a truncation may belong to a divergent history. */
-  cuts = 0
-  /** Number of times that compacted segments have replaced others. */
-  compactions = 0
-  /** No compacted segment replaces another while there is a hold. Allocated lazily. */
-  backupPins: Set<BackupPin> | undefined = undefined
-  /**
-   * Retention takes no record to be older than this time, at which the log was restored. It is
-   * infinite during a restore or a mirror's copy, which suspends all retention and compaction.
-   */
-  retainedSinceMs = 0
-  /** The offset below which a tiered log may delete records, because its tier has them. */
-  tieredOffset: () => number = () => 0
-  /** Offset of the newest snapshot file. */
-  snapshotOffset = -1
-  /** The producers that have expired since the last checkpoint's snapshot. */
-  unsavedExpirations = 0
-  /** Offsets of snapshots written by checkpoints, ascending. They are deleted once superseded. */
-  looseSnapshots: number[] = []
-  /** Makes the log directory itself durable. Undefined once that is done. */
-  makeDurable: (() => Promise<void>) | undefined = undefined
-  /** While this is set, the end of the log must not change. */
-  unreplayed: UnreplayedTail | undefined = undefined
+  /** Orders the writes of the leader epoch checkpoint. Allocated lazily. */
+  #epochSaves: SharedWork | undefined = undefined
+  #wasCompacted = false
+  #unreplayed: UnreplayedTail | undefined
   readonly #segments: Segment[] = []
   readonly #segmentDeps: SegmentDeps
   #active: Segment | undefined = undefined
   /** The closed segments that may have aborted transactions. Computed on demand. */
   #withAborts: Segment[] | undefined = undefined
-  /** The most recent directory fsync in flight. */
-  #nameSync: Promise<void> | undefined = undefined
 
-  constructor(options: Omit<NewLogOptions, 'makeDurable'>, shared: LogShared) {
+  constructor(options: Omit<NewLogOptions, 'makeDurable'> & Partial<LogOptions>) {
+    const { disk, probe, shared = new LogShared(disk, probe) } = options.deps
     this.topic = options.topic
     this.partition = options.partition
     this.directory = options.directory
     this.config = options.config
     this.deps = options.deps
     this.shared = shared
-    this.#segmentDeps = { disk: options.deps.disk, probe: options.deps.probe, shared, log: this }
+    this.#segmentDeps = { disk, probe, shared, log: this }
     this.retries = new ShortageRetries(options.deps)
-    this.tombstones = new Tombstones(options.deps.disk, options.directory)
+    this.tombstones = new Tombstones(disk, options.directory)
+    this.names = new DirectoryEntries(disk, options.directory)
+    this.offsets = new LogOffsets(options.logStartOffset, options.recoveryPoint)
+    this.#unreplayed = options.unreplayed
   }
 
   get active(): Segment {
@@ -262,86 +227,78 @@ export class LogState {
    * watermark, and precedes every transaction that is open or whose marker is not yet committed.
    */
   lastStableOffset(highWatermark: number): number {
-    const { producers, logStartOffset } = this
-    const undecided = producers.firstUndecidedOffset(highWatermark)
+    const undecided = this.producers.firstUndecidedOffset(highWatermark)
     if (undecided === undefined) return highWatermark
     // DeleteRecords may have removed the first records of an open transaction.
-    return Math.min(Math.max(undecided, logStartOffset), highWatermark)
+    return Math.min(Math.max(undecided, this.offsets.start), highWatermark)
   }
 
   /** Advances the log start offset in memory, unless it is at or past `offset` already. */
   advanceStart(offset: number): void {
-    if (offset <= this.logStartOffset) return
-    this.logStartOffset = offset
+    if (offset <= this.offsets.start) return
+    this.offsets.advanceStart(offset)
     this.epochs.truncateFromStart(offset)
   }
 
   /** Removes the state of expired producers. */
   expireProducers(): void {
-    const count = this.producers.expire(this.shared.producersExpiredToMs())
-    this.deps.probe.expiredProducers += count
-    this.unsavedExpirations += count
+    this.snapshots.onExpired(this.producers.expire(this.shared.producersExpiredToMs()))
+  }
+
+  /** Declares that the records were compacted, in an earlier run or before they were copied. */
+  acceptGaps(): void {
+    this.#wasCompacted = true
   }
 
   /** Whether compaction can explain a missing offset. */
   get mayHaveGaps(): boolean {
-    return this.config.isCompacted || this.wasCompacted || this.tombstones.from > 0
+    return this.config.isCompacted || this.#wasCompacted || this.tombstones.from > 0
   }
 
   /** The log is new and empty, so nothing is lost if its directory does not survive a crash. */
   get isUntouched(): boolean {
-    return this.makeDurable !== undefined && this.logEndOffset === 0 && this.active.isEmpty
+    return this.names.isDirectoryNew && this.offsets.end === 0 && this.active.isEmpty
   }
 
   sizeBytes(): number {
     return this.active.logPosition + this.active.sizeBytes - this.first.logPosition
   }
 
-  /**
-   * Fsyncs the directory to persist created, removed and renamed files. Rejects with StorageError.
-   */
-  async syncNames(): Promise<void> {
-    this.isDirectoryDirty = false
-    const sync = this.#syncDirectory()
-    this.#nameSync = sync
+  /** Saves the leader epochs if changed. Needs one of the log's locks. Throws StorageError. */
+  saveEpochs(): Promise<void> {
+    this.#epochSaves ??= new SharedWork(() => this.#writeEpochs())
+    return this.#epochSaves.request()
+  }
+
+  async #writeEpochs(): Promise<void> {
+    const { epochs, directory, deps } = this
+    if (epochs.unsavedFrom === undefined) return
+    const text = epochs.beginSave()
+    let isSaved = false
     try {
-      await sync
-    } catch (error) {
-      this.isDirectoryDirty = true
-      throw error
+      await writeRebuildable(deps.disk, `${directory}/${LEADER_EPOCHS}`, text)
+      isSaved = true
     } finally {
-      if (this.#nameSync === sync) this.#nameSync = undefined
+      epochs.endSave(isSaved)
     }
   }
 
-  async #syncDirectory(): Promise<void> {
-    const { makeDurable } = this
-    const names = this.deps.disk.syncDirectory(this.directory)
-    await (makeDurable === undefined ? names : allOf([names, makeDurable()]))
-    this.makeDurable = undefined
-  }
-
-  /** Whether all directory entries are durable: none has changed and no fsync is in flight. */
-  get areNamesDurable(): boolean {
-    return !this.isDirectoryDirty && this.#nameSync === undefined
-  }
-
-  /** Like `syncNames`, but only waits for the fsync in flight if that covers all changes. */
-  async settleNames(): Promise<void> {
-    await (this.isDirectoryDirty ? this.syncNames() : this.#nameSync)
+  /** While this is true, the end of the log must not change. */
+  get hasUnreplayedTail(): boolean {
+    return this.#unreplayed !== undefined
   }
 
   /** Completes the replay that the full disk has postponed, if any. Rejects with StorageError. */
   async finishReplay(): Promise<void> {
-    if (this.unreplayed === undefined) return
-    await this.unreplayed.replay()
-    this.unreplayed = this.active.file.deferred = undefined
+    if (this.#unreplayed === undefined) return
+    await this.#unreplayed.replay()
+    this.#unreplayed = this.active.file.deferred = undefined
   }
 
   /** If the removal fails, the next startup reports the truncation again. */
   async removeTruncationMarker(): Promise<void> {
     await this.deps.disk.remove(`${this.directory}/${TRUNCATION_MARKER}`).catch(ignoreStorageError)
-    this.isDirectoryDirty = true
+    this.names.markDirty()
   }
 
   /** Closes the segment files, even if they have unsynced writes. */
@@ -357,10 +314,8 @@ export class LogState {
   }
 
   checkOrder(): void {
-    assert(this.acceptedOffset <= this.logEndOffset, 'written <= end')
-    assert(this.syncedOffset <= this.acceptedOffset, 'synced <= written')
-    assert(this.logStartOffset <= this.logEndOffset, 'start <= end')
-    assert(this.active.nextOffset === this.logEndOffset, 'the active segment ends the log')
+    assert(this.offsets.start <= this.offsets.end, 'start <= end')
+    assert(this.active.nextOffset === this.offsets.end, 'the active segment ends the log')
     this.active.check()
   }
 }

@@ -24,7 +24,7 @@ export async function rebuildEpochs(state: LogState): Promise<void> {
   // The CRC does not cover a batch's epoch, so trust it only if the next batch's is not lower.
   let last = { epoch: -1, baseOffset: -1, lastOffset: -1 }
   let mayHideEpoch = false
-  const segments = state.segmentsFrom(state.logStartOffset)
+  const segments = state.segmentsFrom(state.offsets.start)
   const visit: VisitBatch = (buffer, at, _end, _position, baseOffset, lastOffset) => {
     const epoch = leaderEpochAt(buffer, at)
     if (epoch < epochs.latest) return
@@ -41,12 +41,12 @@ export async function rebuildEpochs(state: LogState): Promise<void> {
   }
   // A wrong entry would make intact records look corrupt once they can be read again. Otherwise the
   // unreadable bytes are ordinary holes, which are reported too, and the log's end stays certain.
-  if (mayHideEpoch || last.lastOffset + 1 < state.logEndOffset) {
+  if (mayHideEpoch || last.lastOffset + 1 < state.offsets.end) {
     for (const segment of segments) segment.checkReadable(0)
     corruptBytes += unreadableBytes
   }
   epochs.assign(last.epoch, last.baseOffset)
-  epochs.truncateFromStart(state.logStartOffset)
+  epochs.truncateFromStart(state.offsets.start)
   if (corruptBytes > 0) await markTruncation(state, corruptBytes)
 }
 

@@ -54,8 +54,8 @@ export async function producersAt(
  * state until the new one is complete; a partial one would expose open transactions.
  */
 export async function rebuildProducers(state: LogState): Promise<void> {
-  const rebuilt = await producersAt(state, state.acceptedOffset)
-  state.producers.replaceWith(rebuilt, state.first.baseOffset, state.acceptedOffset)
+  const rebuilt = await producersAt(state, state.offsets.accepted)
+  state.producers.replaceWith(rebuilt, state.first.baseOffset, state.offsets.accepted)
 }
 
 /**
@@ -69,7 +69,7 @@ export async function ensureSnapshots(state: LogState, bases: readonly number[])
     else await makeSnapshot(state, offset)
   }
   await allOf(bases.map((offset) => state.shared.upkeepSyncs.run(() => ensure(offset))))
-  await state.syncNames()
+  await state.names.sync()
 }
 
 /** Writes a durable snapshot of the producer state at `offset`. */

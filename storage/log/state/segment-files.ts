@@ -2,8 +2,6 @@
 
 import { assert } from '../../../base/assert.ts'
 import { isShortage, StorageError } from '../../../base/errors.ts'
-import { SharedWork } from '../concurrency.ts'
-import { LEADER_EPOCHS, writeRebuildable } from '../files/checkpoints.ts'
 import { TRUNCATION_MARKER } from '../files/names.ts'
 import { readOrGarbage } from '../files/unreadable.ts'
 import { decodeSnapshot, encodeSnapshot } from '../producers/producer-snapshot.ts'
@@ -21,7 +19,7 @@ const SNAPSHOT_SUFFIX = '.snapshot'
  */
 export function makeFile(state: LogState, segment: Segment): void {
   segment.file.use()
-  state.isDirectoryDirty = true
+  state.names.markDirty()
 }
 
 export function snapshotPath(state: LogState, offset: number): string {
@@ -47,8 +45,8 @@ export function loadSnapshot(
   state.deps.probe.rebuiltSnapshots++
   const fields = { ...state.fields(), offset }
   // Only these snapshots have certainly been fsynced, so a power loss may have torn any other.
-  const { first, savedRecoveryPoint: point } = state
-  const isSynced = offset === first.baseOffset ? offset <= point : offset < point
+  const point = state.offsets.savedRecoveryPoint
+  const isSynced = offset === state.first.baseOffset ? offset <= point : offset < point
   if (isSynced && state.segmentAt(offset).baseOffset === offset) {
     const message = 'Producer snapshot is corrupt; falling back to an older one'
     logger.warn(message, { event: 'log.snapshot_corrupt', ...fields })
@@ -93,7 +91,7 @@ export async function removeIfThere(state: LogState, path: string): Promise<void
   if (!state.deps.disk.exists(path)) return
   try {
     await state.shared.unlinks.run(() => state.deps.disk.remove(path, { isGradual: true }))
-    state.isDirectoryDirty = true
+    state.names.markDirty()
   } catch (error) {
     if (!(error instanceof StorageError)) throw error
     if (error.code === 'EISDIR') renameForeignDirectory(state, path)
@@ -107,7 +105,7 @@ function renameForeignDirectory(state: LogState, path: string): void {
   let number = 0
   while (disk.exists(`${path}.directory-${number}`)) number++
   disk.rename(path, `${path}.directory-${number}`)
-  state.isDirectoryDirty = true
+  state.names.markDirty()
 }
 
 /** Fsyncs a file's content if the file exists. Does not fsync its directory entry. */
@@ -129,7 +127,7 @@ export async function syncFile(state: LogState, path: string): Promise<void> {
  */
 export async function makeGapsDurable(state: LogState, segment: Segment): Promise<void> {
   segment.indexes.saveGaps()
-  state.isDirectoryDirty = true
+  state.names.markDirty()
   await syncFile(state, segment.stem + SUMS_SUFFIX)
   segment.indexes.gapsRecord = 'durable'
 }
@@ -175,9 +173,9 @@ export function saveSealedOrLater(state: LogState, segment: Segment): void {
 }
 
 /** Saves the active segment's indexes if possible, so that a crash needs no scan of all of it. */
-export function saveActiveIndexes({ active, unreplayed }: LogState): void {
+export function saveActiveIndexes({ active, hasUnreplayedTail }: LogState): void {
   try {
-    if (active.indexes.offsets.count > 0 && unreplayed === undefined) active.indexes.save()
+    if (active.indexes.offsets.count > 0 && !hasUnreplayedTail) active.indexes.save()
   } catch (error) {
     if (!isShortage(error)) throw error
   }
@@ -196,25 +194,7 @@ export function writeSnapshot(state: LogState, offset: number): void {
   } finally {
     file.close()
   }
-  state.isDirectoryDirty = true
-}
-
-/** Saves the leader epochs if they changed. Needs one of the log's locks. Throws StorageError. */
-export function saveEpochs(state: LogState): Promise<void> {
-  state.epochSaves ??= new SharedWork(() => writeEpochs(state))
-  return state.epochSaves.request()
-}
-
-async function writeEpochs({ epochs, directory, deps }: LogState): Promise<void> {
-  if (epochs.unsavedFrom === undefined) return
-  const text = epochs.beginSave()
-  let isSaved = false
-  try {
-    await writeRebuildable(deps.disk, `${directory}/${LEADER_EPOCHS}`, text)
-    isSaved = true
-  } finally {
-    epochs.endSave(isSaved)
-  }
+  state.names.markDirty()
 }
 
 /**

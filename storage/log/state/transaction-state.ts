@@ -127,9 +127,8 @@ export async function rederiveAfter(state: LogState, repaired: Segment): Promise
     }
     await disk.replaceFile(snapshotPath(state, segment.nextOffset), encodeSnapshot(producers))
   }
-  if (!state.active.isEmpty) state.looseSnapshots.push(state.logEndOffset)
-  state.snapshotOffset = state.logEndOffset
-  await state.syncNames()
+  state.snapshots.onSaved(state.offsets.end, state.active.isEmpty ? 'kept' : 'repair')
+  await state.names.sync()
   state.producers.clear()
   decodeSnapshot(encodeSnapshot(producers), state.producers, clock.nowMs())
 }
@@ -148,7 +147,7 @@ async function replaceAborted(
   await trimIndexes(state, segment)
   segment.indexes.save()
   for (const suffix of INDEX_SUFFIXES) await syncFile(state, segment.stem + suffix)
-  await state.syncNames()
+  await state.names.sync()
   segment.indexes.isDurable = segment.state !== 'active'
   if (segment.hasGaps) segment.indexes.gapsRecord = 'durable'
   segment.indexes.needsRebuild = false

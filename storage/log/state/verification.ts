@@ -34,14 +34,14 @@ export async function verifySegment(
   segment.load()
   const { file, acceptedBytes, cuts, hasGaps: allowsGaps } = segment
   const isSealed = segment.state !== 'active'
-  const endOffset = isSealed ? segment.nextOffset : state.acceptedOffset
+  const endOffset = isSealed ? segment.nextOffset : state.offsets.accepted
   // A truncation changes the log's segments and offsets first, and the files afterwards.
   const isCurrent = () =>
     segment.state !== 'gone' &&
     segment.cuts === cuts &&
     state.segmentAt(segment.baseOffset) === segment &&
-    segment.nextOffset <= state.logEndOffset &&
-    state.acceptedOffset >= endOffset
+    segment.nextOffset <= state.offsets.end &&
+    state.offsets.accepted >= endOffset
   if (!isCurrent()) return undefined
   const map = new StretchMap(segment.baseOffset)
   let seenBytes = acceptedBytes
@@ -73,7 +73,7 @@ export async function verifySegment(
     }
     if (rest !== undefined && !((await rest(map.position - start)) && isCurrent())) return undefined
   }
-  if (state.swappedOut.includes(segment)) return undefined // Its `.sums` file has been renamed.
+  if (state.rewrites.swappedOut.includes(segment)) return undefined // Its files were renamed.
   if (map.offset < endOffset && !mayEndEarly(state, segment)) map.addHole(acceptedBytes, endOffset)
   const stretches = map.finish(endOffset)
   for (const stretch of stretches) if (!stretch.isHole) state.epochs.reveal(stretch)
@@ -88,9 +88,9 @@ export async function verifySegment(
 
 /** A batch that recovery could not read may begin an epoch, which the cache then learns. */
 function acceptsEpoch(state: LogState, epoch: number, base: number, last: number): boolean {
-  const { epochs, logEndOffset } = state
+  const { epochs, offsets } = state
   if (epochs.hidden.length > 0) {
-    epochs.learn(epoch, { fromOffset: base, toOffset: last + 1 }, logEndOffset)
+    epochs.learn(epoch, { fromOffset: base, toOffset: last + 1 }, offsets.end)
   }
   return epochs.allows(epoch, base)
 }

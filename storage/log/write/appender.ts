@@ -82,9 +82,9 @@ export class Appender {
   #appendedMs = Number.NEGATIVE_INFINITY
   #firstBatches: FirstBatches | undefined = undefined
   /** A failed write may have left bytes past the end of the active segment. */
-  isTorn = false
+  #isTorn = false
   /** The producer state includes batches that a failed write removed from the log. */
-  areProducersWrong = false
+  #areProducersWrong = false
   readonly #mark: Mark = {
     maxTimestampMs: -1,
     maxTimestampOffset: -1,
@@ -153,15 +153,12 @@ export class Appender {
     outcome.recordErrors = verdict.recordErrors
     outcome.recordCount = verdict.recordCount
     outcome.sizeBytes = verdict.sizeBytes
-    outcome.logStartOffset = state.logStartOffset
+    outcome.logStartOffset = state.offsets.start
     outcome.isDuplicate = false
     outcome.firstOffset = -1
     outcome.lastOffset = -1
     outcome.logAppendTimeMs = -1
-    if (verdict.error !== NONE) {
-      state.deps.probe.rejectedBatches++
-      return
-    }
+    if (verdict.error !== NONE) return
     const bytes = verdict.rewritten ?? source
     const at = verdict.rewritten === undefined ? start : 0
     let marker: Marker | undefined
@@ -176,7 +173,7 @@ export class Appender {
     if (this.#mustRoll(size, lastOffsetDelta, verdict.maxTimestampMs, context.nowMs)) {
       this.#withFreedSpace(() => this.roll())
     }
-    const firstOffset = state.logEndOffset
+    const firstOffset = state.offsets.end
     const lastOffset = firstOffset + lastOffsetDelta
     this.#isAwaited = context.isAwaited === true
     this.#put(bytes, at, size, firstOffset, lastOffset, verdict.maxTimestampMs, context.leaderEpoch)
@@ -186,13 +183,11 @@ export class Appender {
     outcome.firstOffset = firstOffset
     outcome.lastOffset = lastOffset
     if (state.config.timestampType === 'LogAppendTime') outcome.logAppendTimeMs = context.nowMs
-    state.deps.probe.appendedBatches++
-    state.deps.probe.appendedRecords += verdict.recordCount
     state.deps.probe.appendedBytes += size
   }
 
   #isProducerAllowed(isClient: boolean, outcome: AppendOutcome): boolean {
-    const { shared, producers, config, deps } = this.#state
+    const { shared, producers, config } = this.#state
     const { verdict } = shared
     const batch = this.#batch
     batch.producerId = verdict.producerId
@@ -208,20 +203,18 @@ export class Appender {
       outcome.firstOffset = duplicate.lastOffset - duplicate.offsetDelta
       outcome.lastOffset = duplicate.lastOffset
       if (config.timestampType === 'LogAppendTime') outcome.logAppendTimeMs = duplicate.timestampMs
-      deps.probe.duplicateBatches++
       return false
     }
     const mustWait = isClient && this.#mayHaveOvertaken(batch)
     outcome.error = mustWait ? NOT_LEADER_OR_FOLLOWER : producers.check(batch, isClient)
-    if (outcome.error !== NONE) deps.probe.rejectedBatches++
     return outcome.error === NONE
   }
 
   #mayHaveOvertaken(batch: ProducerBatch): boolean {
-    const { producers, logEndOffset, deps } = this.#state
+    const { producers, deps, offsets } = this.#state
     if (producers.has(batch.producerId)) return false
     this.#firstBatches ??= new FirstBatches()
-    return this.#firstBatches.mustRetry(batch, logEndOffset === 0, deps.clock.monotonicMs())
+    return this.#firstBatches.mustRetry(batch, offsets.end === 0, deps.clock.monotonicMs())
   }
 
   #isMarkerAllowed(marker: Marker, outcome: AppendOutcome): boolean {
@@ -256,11 +249,11 @@ export class Appender {
     const { liveFrom, epochStarts } = history
     const state = this.#state
     const nowMs = state.deps.clock.nowMs()
-    const expiredToMs = state.logEndOffset < liveFrom ? state.shared.producersExpiredToMs() : 0
+    const expiredToMs = state.offsets.end < liveFrom ? state.shared.producersExpiredToMs() : 0
     this.#isAwaited = false
     for (let at = start; at < end; ) {
       const size = end - at < RECORDS_AT ? 0 : batchSizeAt(source, at)
-      const fault = faultOf(source, at, end, size, state.logEndOffset, state.epochs.latest)
+      const fault = faultOf(source, at, end, size, state.offsets.end, state.epochs.latest)
       if (fault !== undefined) throw new CorruptionError(state.directory, fault)
       this.#bridgeGap(source, at, nowMs, epochStarts)
       this.#putFetched(source, at, size, nowMs, epochStarts)
@@ -270,7 +263,6 @@ export class Appender {
       if (aborted !== undefined) state.active.indexes.aborted.push(aborted)
       if (baseOffset < liveFrom) state.producers.expireOne(producerIdAt(source, at), expiredToMs)
       at += size
-      state.deps.probe.appendedBatches++
       state.deps.probe.appendedBytes += size
     }
   }
@@ -283,12 +275,12 @@ export class Appender {
     epochStarts: readonly EpochStart[],
   ): void {
     const state = this.#state
-    const gapOffset = state.logEndOffset
+    const gapOffset = state.offsets.end
     const firstOffset = baseOffsetAt(source, at)
     const lastOffsetDelta = lastOffsetDeltaAt(source, at)
     const lastOffset = firstOffset + lastOffsetDelta
     const maxTimestampMs = maxTimestampAt(source, at)
-    const reach = lastOffset - state.logEndOffset
+    const reach = lastOffset - state.offsets.end
     if (this.#mustRoll(size, reach, maxTimestampMs, nowMs)) {
       this.#withFreedSpace(() => this.roll())
     }
@@ -312,8 +304,8 @@ export class Appender {
     const state = this.#state
     const firstOffset = baseOffsetAt(source, at)
     const lastOffset = firstOffset + lastOffsetDeltaAt(source, at)
-    while (lastOffset - state.logEndOffset > RELATIVE_OFFSET_MAX) {
-      const baseOffset = Math.min(state.logEndOffset + RELATIVE_OFFSET_MAX, firstOffset - 1)
+    while (lastOffset - state.offsets.end > RELATIVE_OFFSET_MAX) {
+      const baseOffset = Math.min(state.offsets.end + RELATIVE_OFFSET_MAX, firstOffset - 1)
       const [told] = startsOf(epochStarts, baseOffset, baseOffset + 1)
       const known = Math.max(state.epochs.latest, told?.epoch ?? -1)
       const next = leaderEpochAt(source, at)
@@ -333,7 +325,7 @@ export class Appender {
     active.hasGaps = true
     if (active.indexes.gapsRecord !== 'absent') return
     active.indexes.saveGaps()
-    this.#state.isDirectoryDirty = true
+    this.#state.names.markDirty()
   }
 
   /** Adds the batch to the end of the log. If this throws, the batch was not added. */
@@ -348,7 +340,6 @@ export class Appender {
   ): void {
     const state = this.#state
     const { active } = state
-    assert(firstOffset >= state.logEndOffset && lastOffset >= firstOffset, 'offsets increase')
     assert(leaderEpoch >= state.epochs.latest, 'leader epochs never decrease')
     const recent = this.#recent
     const fits = size <= state.shared.recent.largestBytes
@@ -364,8 +355,6 @@ export class Appender {
       this.#writeFile(() => active.file.use().write(source, at, at + size, position))
       active.file.isDirty = true
       active.acceptedBytes += size
-      state.deps.probe.writes++
-      state.deps.probe.writtenBytes += size
     } else {
       if (this.#gathered === 0) this.#setMark()
       this.#gathered += size
@@ -375,8 +364,9 @@ export class Appender {
     active.sizeBytes = position + size
     active.indexes.note(position, size, lastOffset, maxTimestampMs, state.config.indexIntervalBytes)
     state.epochs.assign(leaderEpoch, firstOffset)
-    state.logEndOffset = active.nextOffset = lastOffset + 1
-    if (isDirect) state.acceptedOffset = state.logEndOffset
+    state.offsets.append(firstOffset, lastOffset)
+    active.nextOffset = state.offsets.end
+    if (isDirect) state.offsets.accept()
   }
 
   /** Writes the logs whose batches are in the way of `size` more bytes. Throws StorageError. */
@@ -448,7 +438,7 @@ export class Appender {
     const { active } = state
     active.acceptedBytes += this.#gathered
     this.#gathered = 0
-    state.acceptedOffset = state.logEndOffset
+    state.offsets.accept()
     assert(active.acceptedBytes === active.sizeBytes, 'all gathered batches are accepted')
   }
 
@@ -461,7 +451,7 @@ export class Appender {
       // A retry writes the whole range again, overwriting the previous attempt.
       this.#withFreedSpace(write)
     } catch (error) {
-      this.isTorn = true
+      this.#isTorn = true
       throw error
     }
   }
@@ -485,14 +475,14 @@ export class Appender {
     this.#gathered = 0
     this.#recent.dropGathered(active.acceptedBytes)
     active.sizeBytes = active.acceptedBytes
-    active.nextOffset = state.acceptedOffset
-    active.indexes.dropUnwritten(state.acceptedOffset)
+    active.nextOffset = state.offsets.accepted
+    active.indexes.dropUnwritten(state.offsets.accepted)
     active.indexes.maxTimestampMs = mark.maxTimestampMs
     active.indexes.maxTimestampOffset = mark.maxTimestampOffset
     active.indexes.bytesSinceEntry = mark.bytesSinceEntry
-    state.epochs.truncateFromEnd(state.acceptedOffset)
-    state.logEndOffset = state.acceptedOffset
-    if (mark.hasProducers) this.areProducersWrong = true
+    state.epochs.truncateFromEnd(state.offsets.accepted)
+    state.offsets.rollBack()
+    if (mark.hasProducers) this.#areProducersWrong = true
   }
 
   /** Discards the gathered batches without writing them. */
@@ -501,8 +491,8 @@ export class Appender {
   }
 
   get needsRepair(): boolean {
-    const isIncomplete = this.#recent.isStranded || this.#state.unreplayed !== undefined
-    return this.isTorn || this.areProducersWrong || isIncomplete
+    const isIncomplete = this.#recent.isStranded || this.#state.hasUnreplayedTail
+    return this.#isTorn || this.#areProducersWrong || isIncomplete
   }
 
   /** Cleans up after failed writes. The caller holds the log's lock. Throws StorageError. */
@@ -512,24 +502,24 @@ export class Appender {
     assert(this.#gathered === 0, 'nothing is gathered while a log is repaired')
     await state.finishReplay()
     this.#recent.store()
-    if (this.isTorn) {
+    if (this.#isTorn) {
       await active.file.sync(active.acceptedBytes)
       active.syncedBytes = active.acceptedBytes
-      this.isTorn = false
+      this.#isTorn = false
     }
-    if (this.areProducersWrong) {
+    if (this.#areProducersWrong) {
       await rebuildProducers(state)
-      this.areProducersWrong = false
+      this.#areProducersWrong = false
     }
   }
 
   #mustRoll(size: number, reach: number, maxTimestampMs: number, nowMs: number): boolean {
-    const { active, config, topic, logEndOffset } = this.#state
+    const { active, config, topic, offsets } = this.#state
     if (this.#isEndUnreadable(nowMs)) return true
     if (active.isEmpty) return false
     if (this.#state.deps.maybe('log.roll')) return true
     if (active.sizeBytes + size > config.segmentBytes) return true
-    if (logEndOffset + reach - active.baseOffset > RELATIVE_OFFSET_MAX) return true
+    if (offsets.end + reach - active.baseOffset > RELATIVE_OFFSET_MAX) return true
     const indexRoom = Math.floor(config.segmentIndexBytes / OFFSET_INDEX.entryBytes)
     const timeRoom = Math.floor(config.segmentIndexBytes / TIME_INDEX.entryBytes) - 1
     if (active.indexes.offsets.count >= indexRoom || active.indexes.times.count >= timeRoom)
@@ -562,17 +552,17 @@ export class Appender {
     if (this.needsRepair) throw new StorageError('ENOSPC', state.directory, 'roll')
     const old = state.active
     assert(!old.isEmpty, 'an empty segment does not roll')
-    assert(state.acceptedOffset === state.logEndOffset, 'a snapshot covers only written records')
+    assert(state.offsets.accepted === state.offsets.end, 'a snapshot covers only written records')
     // The snapshot is optional: without it, recovery replays more of the log.
-    if (!state.deps.maybe('log.snapshot')) writeSnapshot(state, state.logEndOffset)
+    if (!state.deps.maybe('log.snapshot')) writeSnapshot(state, state.offsets.end)
     // A failure before the new file exists leaves the old segment active and no stray file.
     old.saveSealed()
-    const fresh = state.emptySegment(state.logEndOffset)
+    const fresh = state.emptySegment(state.offsets.end)
     makeFile(state, fresh)
     this.#recent.clear()
     old.become('sealed')
     state.replaceSegments([], fresh)
-    state.snapshotOffset = state.logEndOffset
+    state.snapshots.onSaved(state.offsets.end, 'kept')
     state.deps.probe.rolledSegments++
   }
 }

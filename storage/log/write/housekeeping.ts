@@ -1,25 +1,17 @@
 /**
- * Background maintenance of one log: retention, time-based rolls, saving indexes and snapshots, and
- * delayed file deletion.
+ * Background maintenance of one log: retention, time-based rolls, and saving indexes and snapshots.
  *
- * Invariants: everything here runs under the log's lock and touches no bytes that an fsync may be
+ * Invariants: files change only under the log's lock, and never the bytes that an fsync may be
  * covering. A segment is deleted only if crash recovery does not need it: the next segment's file
  * and producer snapshot are durable, and the recovery point is past it. A pass ends early if a
  * truncation or close is waiting for the lock.
  */
 
 import { assert } from '../../../base/assert.ts'
-import type { Timer } from '../../../base/clock.ts'
-import { StorageError } from '../../../base/errors.ts'
+import { isShortage } from '../../../base/errors.ts'
 import { allOf } from '../concurrency.ts'
 import { encodeSnapshot } from '../producers/producer-snapshot.ts'
-import {
-  type DeletionReason,
-  expiredSegments,
-  type RetentionHold,
-  releasedCount,
-  rollAfterMs,
-} from '../retention.ts'
+import { type DeletionReason, type RetentionHold, rollAfterMs } from '../retention.ts'
 import type { Segment } from '../segment/segment.ts'
 import { INDEX_SUFFIXES } from '../segment/segment-indexes.ts'
 import { ignoreStorageError } from '../shortage.ts'
@@ -29,72 +21,199 @@ import { ensureSnapshots, makeSnapshot } from '../state/rebuild-producers.ts'
 import {
   isFull,
   removeIfThere,
-  saveEpochs,
   snapshotOffsets,
   snapshotPath,
   syncFile,
   writeSnapshot,
 } from '../state/segment-files.ts'
-import type { Appender } from './appender.ts'
+import type { DelayedRemovals } from './delayed-removals.ts'
+import type { LogWork } from './log-work.ts'
+import type { LogWriter } from './log-writer.ts'
 import { markSegmentDeleted } from './replacement.ts'
+import type { RetentionPolicy } from './retention-policy.ts'
 
 /** Segments that are fsynced together, between checks for operations waiting for the lock. */
 const GROUP_SEGMENTS = 16
-/** How long a deletion is postponed if compaction is swapping segments. */
-const SWAP_RETRY_MS = 100
 /** Records count as recent for between one and two of these periods. */
 const PERIOD_MS = 300_000
 /** Once per period, this share of the usual bytes is enough for a snapshot. */
 const PERIODIC_SHARE = 1 / 16
-/** After this many producers have expired, a snapshot keeps a restart from restoring them. */
-const EXPIRATIONS_MAX = 100
 
 export class Housekeeping {
+  /** This process wrote the records from this offset on within the last few minutes. */
+  recentOffset: number
   readonly #state: LogState
-  readonly #appender: () => Appender
-  readonly #isAwaited: () => boolean
+  readonly #writer: LogWriter
+  readonly #work: LogWork
+  readonly #retention: RetentionPolicy
+  readonly #removals: DelayedRemovals
   #bytesAtSnapshot = 0
   /** The monotonic time and the log end offset at which the current period began. */
   #periodMs: number
   #periodOffset: number
   #isNewPeriod = false
-  #isStopped = false
   /** True during the final save at close, which completes even if an operation is waiting. */
   #isLast = false
-  /** Timers for delayed deletions, keyed by path. Allocated lazily. */
-  #removals: Map<string, Timer> | undefined = undefined
 
-  /** `isAwaited` returns true if an operation is waiting and the current pass should end early. */
-  constructor(state: LogState, appender: () => Appender, isAwaited: () => boolean) {
+  constructor(
+    state: LogState,
+    writer: LogWriter,
+    policy: RetentionPolicy,
+    removals: DelayedRemovals,
+  ) {
     this.#state = state
+    this.#writer = writer
+    this.#work = writer.work
+    this.#retention = policy
+    this.#removals = removals
     this.#periodMs = state.deps.clock.monotonicMs()
-    this.#periodOffset = state.logEndOffset
-    this.#appender = appender
-    this.#isAwaited = isAwaited
+    this.#periodOffset = this.recentOffset = state.offsets.end
+  }
+
+  /** The offset to checkpoint: below it, the indexes and other auxiliary files are durable too. */
+  get recoveryPoint(): number {
+    const { epochs, first, offsets } = this.#state
+    const point = Math.min(offsets.synced, epochs.unsavedFrom ?? offsets.synced)
+    let segment = first
+    while (segment.next !== undefined && segment.indexes.isDurable) segment = segment.next
+    return segment.next === undefined ? point : Math.min(point, segment.baseOffset)
+  }
+
+  /** Whether the log's directory and its topic ID would survive a power loss. */
+  get isDirectoryDurable(): boolean {
+    return !this.#state.names.isDirectoryNew
+  }
+
+  /** Whether the leader epoch cache has changes for the next checkpoint to write. */
+  get hasUnsavedEpochs(): boolean {
+    return this.#state.epochs.unsavedFrom !== undefined
+  }
+
+  /** Makes the log start offset durable, unless the end is changing. Rejects with StorageError. */
+  async saveLogStart(): Promise<void> {
+    const { shared, directory, offsets, deps } = this.#state
+    const { start } = offsets
+    if (start <= offsets.savedStart || this.#work.isEndChanging || this.#work.isClosed) return
+    try {
+      const isSaved = (await shared.checkpoints?.saveStart(directory, start)) ?? true
+      if (isSaved && !this.#work.isEndChanging) offsets.logStartSaved(start)
+    } catch (error) {
+      // Count this as a full-disk rejection, so that retention runs early. Deleting the segments
+      // below the log start offset frees space.
+      if (isShortage(error)) deps.probe.fullDiskRejections++
+      throw error
+    }
+  }
+
+  /** Removes the state of expired producers. */
+  expireProducers(): void {
+    if (this.#work.isUsable) this.#state.expireProducers()
+  }
+
+  /**
+   * Applies retention, rolls the active segment by age and rebuilds indexes. Rejects with
+   * StorageError, which takes the log offline unless the error is transient.
+   */
+  async maintain(nowMs: number, highWatermark: number, hold?: RetentionHold): Promise<void> {
+    if (!this.#work.isUsable) return
+    this.#retention.noteHighWatermark(highWatermark)
+    if (this.#work.isEndChanging) return
+    this.#writer.startRepair()
+    // Retention must run even if there is no space to sync or roll, because it frees the space.
+    const tolerate = (error: unknown) => {
+      if (!this.#work.survives(error)) throw error
+    }
+    if (this.#writer.syncer.isDue()) await this.#writer.syncer.trySync().catch(tolerate)
+    await this.#run(async () => {
+      try {
+        this.#rollIfOld(nowMs)
+      } catch (error) {
+        tolerate(error)
+      }
+      await this.#retain(nowMs, hold)
+    })
+    if (this.#isRebuildDue()) await this.#syncAndRebuild()
+  }
+
+  /** Closes the segment if it is still the active one. Rejects with StorageError. */
+  roll(segment: Segment): Promise<void> {
+    return this.#run(async () => {
+      const appender = this.#writer.appender
+      // Do not roll while batches are buffered. A roll would write them, and the log's owner would
+      // not learn of a failed write.
+      const isQuiet = !appender.needsRepair && segment.sizeBytes === segment.acceptedBytes
+      if (segment !== this.#state.active || segment.isEmpty || !isQuiet) return
+      appender.roll()
+    })
+  }
+
+  /** Starts to rebuild a segment's corrupt indexes. Only a closed segment is rebuilt. */
+  rebuildSoon(segment: Segment): void {
+    segment.indexes.needsRebuild = true
+    this.roll(segment)
+      .then(() => this.#syncAndRebuild())
+      .catch(ignoreStorageError)
+  }
+
+  async #syncAndRebuild(): Promise<void> {
+    await this.#run(async () => {
+      await this.#writer.syncer.trySync()
+      await this.#rebuildIndexes()
+    })
+  }
+
+  /** Saves the indexes and snapshots to advance `recoveryPoint`. Throws StorageError. */
+  async checkpoint(): Promise<void> {
+    this.checkFiles()
+    if (this.#state.hasUnreplayedTail) this.#writer.startRepair()
+    this.#age()
+    for (let one = this.#state.first; one.next !== undefined; one = one.next) one.indexes.shrink()
+    if (!this.#isCheckpointDue() || this.#state.deps.maybe('log.checkpoint')) return
+    await this.#run(() => this.#save())
+  }
+
+  /** See `Segment.checkFile`. */
+  checkFiles(): void {
+    if (this.#work.isEndChanging) return
+    for (let one: Segment | undefined = this.#state.first; one; one = one.next) one.checkFile()
+  }
+
+  #run(run: () => Promise<void>): Promise<void> {
+    return this.#work.lock.run(async () => {
+      if (this.#work.status !== 'open' || this.#work.isCopying) return
+      try {
+        await run()
+      } catch (error) {
+        this.#writer.onWriteError(error)
+        throw error
+      }
+    })
   }
 
   #mustEnd(): boolean {
-    return this.#isStopped || (!this.#isLast && this.#isAwaited())
+    return this.#work.isClosed || (!this.#isLast && this.#work.isAwaited)
   }
 
   /** Rolls the active segment if its first record is too old. Throws StorageError. */
-  rollIfOld(nowMs: number): void {
+  #rollIfOld(nowMs: number): void {
     const { active, config, topic } = this.#state
     if (active.isEmpty) return
     const isFuture = config.tier !== undefined && active.firstTimestampMs > nowMs
     const hasTime = active.firstTimestampMs >= 0 && !isFuture
     const firstMs = hasTime ? active.firstTimestampMs : active.createdMs
     if (nowMs - firstMs <= rollAfterMs(config, topic, active.baseOffset)) return
-    this.#appender().roll()
+    this.#writer.appender.roll()
   }
 
   /** Deletes the segments that retention has expired. Rejects with StorageError. */
-  async retain(nowMs: number, highWatermark: number, hold?: RetentionHold): Promise<void> {
+  async #retain(nowMs: number, hold?: RetentionHold): Promise<void> {
     const state = this.#state
-    const reasons = this.#expired(nowMs, highWatermark, hold)
+    const { highWatermark } = this.#retention
+    const deletable = (by?: RetentionHold) => this.#retention.deletable(nowMs, highWatermark, by)
+    const reasons = deletable(hold)
     const count = reasons.length
     if (count < state.segmentCount && hold?.isMovable && !state.active.isEmpty) {
-      if (this.#expired(nowMs, highWatermark).length === state.segmentCount) this.#appender().roll()
+      if (deletable().length === state.segmentCount) this.#writer.appender.roll()
     }
     if (count === 0) return
     if (count < state.segmentCount) return this.#drop(reasons)
@@ -102,12 +221,12 @@ export class Housekeeping {
     if (count > 1) {
       await this.#drop(reasons.slice(0, -1))
       // Check again, because records may have been appended to the active segment meanwhile.
-      const isStill = this.#expired(nowMs, highWatermark, hold).length === state.segmentCount
+      const isStill = deletable(hold).length === state.segmentCount
       if (this.#mustEnd() || !isStill) return
     }
-    this.#appender().roll()
+    this.#writer.appender.roll()
     // The new segment's name holds the log end offset, so it must be durable before the deletion.
-    await state.syncNames()
+    await state.names.sync()
     await this.#drop(reasons.slice(-1))
   }
 
@@ -137,58 +256,14 @@ export class Housekeeping {
    */
   async #begin(offset: number): Promise<void> {
     const state = this.#state
-    if (offset <= state.savedLogStart) return
+    if (offset <= state.offsets.savedStart) return
     // DeleteRecords may already have advanced it further, though not durably.
     state.advanceStart(offset)
     try {
       await state.shared.checkpoints?.saveStart(state.directory, offset)
     } catch (error) {
-      if (!(error instanceof StorageError) || !isFull(error)) throw error
+      if (!isFull(error)) throw error
     }
-  }
-
-  #expired(nowMs: number, highWatermark: number, hold?: RetentionHold): DeletionReason[] {
-    const { config, logStartOffset, savedRecoveryPoint, tieredOffset } = this.#state
-    // Keep the segments at or above the recovery point (see `dropNeverSynced` in recovery.ts).
-    const { backupPins = [], deps } = this.#state
-    // Mutation test: copy-without-pin
-    const held = deps.gate?.isFull === true ? [] : [...backupPins].map(({ offset }) => offset)
-    const limit = Math.min(highWatermark, savedRecoveryPoint, ...held)
-    const timeOf = this.#timeOf(config.tier === undefined ? 'total' : 'local')
-    const limits = { nowMs, highWatermark: limit, logStartOffset, timeOf }
-    const keptOffset = config.tier === undefined ? undefined : tieredOffset()
-    const segments = this.#state.segmentsFrom()
-    const reasons = expiredSegments(segments, { ...config, ...config.tier }, limits, keptOffset)
-    // The tier has what a tiered log deletes, and applies the hold itself.
-    if (hold === undefined || config.tier !== undefined) return reasons
-    return reasons.slice(0, releasedCount(segments.slice(0, reasons.length), hold, logStartOffset))
-  }
-
-  /**
-   * The end of the segments that have expired, whether or not the tier has them. The limits are
-   * those of a tiered topic's local log, or those of the whole partition.
-   */
-  expiredOffset(nowMs: number, limits: 'local' | 'total'): number {
-    const { config, logStartOffset, acceptedOffset: highWatermark } = this.#state
-    const segments = this.#state.segmentsFrom()
-    const timeOf = this.#timeOf(limits)
-    const applied = limits === 'local' ? { ...config, ...config.tier } : config
-    const { length } = expiredSegments(segments, applied, {
-      nowMs,
-      highWatermark,
-      logStartOffset,
-      timeOf,
-    })
-    return segments[length - 1]?.nextOffset ?? logStartOffset
-  }
-
-  /** Returns the function that gives the time by which a segment expires. */
-  #timeOf(limits: 'local' | 'total'): (segment: Segment) => number {
-    // A timestamp in the future must not keep records on the disk that the tier already has.
-    return (segment) =>
-      limits === 'local'
-        ? Math.min(segment.largestTimestampMs(), segment.modifiedMs())
-        : Math.max(segment.largestTimestampMs(), this.#state.retainedSinceMs)
   }
 
   /** Deletes the oldest segment durably before the next one, so that a crash leaves no hole. */
@@ -198,13 +273,13 @@ export class Housekeeping {
     state.replaceSegments([segment])
     const { baseOffset } = state.first
     state.advanceStart(baseOffset)
-    state.syncedOffset = Math.max(state.syncedOffset, baseOffset)
-    await markSegmentDeleted(state, segment, this.removeLater)
+    if (baseOffset > state.offsets.synced) state.offsets.advanceSynced(baseOffset)
+    await markSegmentDeleted(state, segment, this.#removals.add)
     state.deps.probe.deletedSegments[reason]++
   }
 
   /** Rebuilds the indexes that readers found to be invalid. */
-  async rebuildIndexes(): Promise<void> {
+  async #rebuildIndexes(): Promise<void> {
     for (const segment of this.#state.segmentsFrom()) {
       if (this.#mustEnd()) return
       if (!isRebuildable(segment)) continue
@@ -212,25 +287,25 @@ export class Housekeeping {
     }
   }
 
-  isRebuildDue(): boolean {
+  #isRebuildDue(): boolean {
     return this.#state
       .segmentsFrom()
       .some((one) => one.indexes.needsRebuild && one.state !== 'active')
   }
 
   /** Starts a new period if one is due. Called before each checkpoint. */
-  age(): void {
+  #age(): void {
     const state = this.#state
     const nowMs = state.deps.clock.monotonicMs()
     this.#isNewPeriod = nowMs - this.#periodMs >= PERIOD_MS / state.shared.sizeDivisor
     if (!this.#isNewPeriod) return
-    state.recentOffset = this.#periodOffset
+    this.recentOffset = this.#periodOffset
     this.#periodMs = nowMs
-    this.#periodOffset = state.logEndOffset
+    this.#periodOffset = state.offsets.end
   }
 
   /** Whether `checkpoint` may have something to save. Most logs have nothing. */
-  isCheckpointDue(): boolean {
+  #isCheckpointDue(): boolean {
     const { epochs, segmentCount, active } = this.#state
     if (epochs.unsavedFrom !== undefined) return true
     return segmentCount > 1 || active.sizeBytes >= this.#snapshotBytes()
@@ -241,16 +316,16 @@ export class Housekeeping {
    * bound the scan after a crash, and the index entries in memory.
    */
   #snapshotBytes(): number {
-    const { deps, shared, unsavedExpirations } = this.#state
-    if (unsavedExpirations >= EXPIRATIONS_MAX) return 0
+    const { deps, shared, snapshots } = this.#state
+    if (snapshots.isOutdated) return 0
     if (deps.maybe('log.early-snapshot')) return 1
     return shared.snapshotBytes * (this.#isNewPeriod ? PERIODIC_SHARE : 1)
   }
 
   /** Saves the leader epochs, indexes and producer snapshot. Rejects with StorageError. */
-  async checkpoint(snapshotBytes = this.#snapshotBytes()): Promise<void> {
+  async #save(snapshotBytes = this.#snapshotBytes()): Promise<void> {
     const state = this.#state
-    await saveEpochs(state)
+    await state.saveEpochs()
     const unsaved = state.segmentsFrom().filter((segment) => {
       return (
         segment.state !== 'active' && !segment.indexes.isDurable && !segment.indexes.needsRebuild
@@ -260,15 +335,16 @@ export class Housekeeping {
       if (this.#mustEnd()) return
       const group = unsaved.slice(at, at + GROUP_SEGMENTS)
       await allOf(group.map((segment) => syncIndexes(state, segment)))
-      await state.syncNames()
+      await state.names.sync()
       for (const segment of group) segment.indexes.isDurable = true
     }
     const { active } = state
-    if (state.unsavedExpirations >= EXPIRATIONS_MAX) state.snapshotOffset = -1
+    state.snapshots.forgetIfOutdated()
     const isSaved = active.isEmpty || active.acceptedBytes !== active.sizeBytes
-    if (isSaved || (active.indexes.coverFile && state.snapshotOffset === state.logEndOffset)) return
+    if (isSaved || (active.indexes.coverFile && state.snapshots.newestOffset === state.offsets.end))
+      return
     // After a failed write, the producer state includes batches that are not in the log.
-    if (this.#appender().needsRepair) return
+    if (this.#writer.appender.needsRepair) return
     const size = active.logPosition + active.sizeBytes
     if (Math.abs(size - this.#bytesAtSnapshot) < snapshotBytes) return
     this.#bytesAtSnapshot = size
@@ -285,25 +361,15 @@ export class Housekeeping {
 
   async #saveProducers(): Promise<void> {
     const state = this.#state
-    const offset = state.logEndOffset
-    if (state.snapshotOffset === offset) return
+    const offset = state.offsets.end
+    if (state.snapshots.newestOffset === offset) return
     const bytes = encodeSnapshot(state.producers)
-    assert(state.acceptedOffset === offset, 'a snapshot covers only written records')
+    assert(state.offsets.accepted === offset, 'a snapshot covers only written records')
     await state.deps.disk.replaceFile(snapshotPath(state, offset), bytes)
-    state.snapshotOffset = offset
-    state.unsavedExpirations = 0
-    if (!state.looseSnapshots.includes(offset)) state.looseSnapshots.push(offset)
-    await this.#dropSnapshots()
-  }
-
-  /** Deletes the snapshots older than the one that crash recovery would use now. */
-  async #dropSnapshots(): Promise<void> {
-    const state = this.#state
-    const { looseSnapshots, savedRecoveryPoint } = state
-    const needed = looseSnapshots.findLastIndex((offset) => offset <= savedRecoveryPoint)
-    for (const offset of looseSnapshots.splice(0, Math.max(0, needed))) {
-      const isOfSegment = state.segmentAt(offset).baseOffset === offset
-      if (!isOfSegment) await removeIfThere(state, snapshotPath(state, offset))
+    state.snapshots.onSaved(offset, 'checkpoint')
+    for (const old of state.snapshots.takeSuperseded(state.offsets.savedRecoveryPoint)) {
+      const isOfSegment = state.segmentAt(old).baseOffset === old
+      if (!isOfSegment) await removeIfThere(state, snapshotPath(state, old))
     }
   }
 
@@ -317,54 +383,15 @@ export class Housekeeping {
     this.#isLast = true
     const { active } = state
     if (!active.isEmpty) active.saveSealed()
-    await this.rebuildIndexes() // Startup after a clean shutdown does not check them.
-    await this.checkpoint(Number.POSITIVE_INFINITY)
-    const offset = state.logEndOffset
-    if (offset === 0 || state.snapshotOffset === offset) return
+    await this.#rebuildIndexes() // Startup after a clean shutdown does not check them.
+    await this.#save(Number.POSITIVE_INFINITY)
+    const offset = state.offsets.end
+    if (offset === 0 || state.snapshots.newestOffset === offset) return
     // Replace an existing snapshot atomically: it may be the only record of some producers.
     // One at a segment's base offset must be durable, and no later checkpoint would fsync it.
     if (active.isEmpty || state.deps.disk.exists(snapshotPath(state, offset)))
       await this.#saveProducers()
     else writeSnapshot(state, offset)
-  }
-
-  /** Deletes a file after a delay, because readers and tools may still have it open. */
-  readonly removeLater = (path: string, delayMs = this.#state.config.fileDeleteDelayMs): void => {
-    if (this.#isStopped) return // The next startup removes it.
-    const { deps, shared } = this.#state
-    const { clock, disk } = deps
-    const timer = clock.after(delayMs, () => {
-      const removal = shared.delayedUnlinks.run(async () => {
-        // The name may have passed to a newer file or log while this removal was queued.
-        if (this.#isStopped || this.#removals?.get(path) !== timer) return
-        // Replaced segments serve reads until the swap ends, and a removal would truncate them.
-        if (this.#state.swappedOut.length > 0) return this.removeLater(path, SWAP_RETRY_MS)
-        this.#removals.delete(path)
-        await disk.remove(path, { isGradual: true })
-      })
-      removal.catch(ignoreStorageError) // The next startup removes it.
-    })
-    this.#removals ??= new Map()
-    this.#removals.get(path)?.cancel() // An earlier file may have had the same name.
-    this.#removals.set(path, timer)
-  }
-
-  stop(): void {
-    this.#isStopped = true
-    for (const timer of this.#removals?.values() ?? []) timer.cancel()
-  }
-
-  /** Performs the delayed deletions until the shutdown's deadline. Must be called after `stop`. */
-  async removeNow(): Promise<void> {
-    assert(this.#isStopped, 'no further deletions are scheduled')
-    const paths = [...(this.#removals?.keys() ?? [])]
-    this.#removals = undefined
-    const { deps, shared } = this.#state
-    const remove = async (path: string) => {
-      if (deps.clock.monotonicMs() >= shared.removalDeadlineMs) return
-      await deps.disk.remove(path, { isGradual: true }).catch(ignoreStorageError)
-    }
-    for (const path of paths) await shared.unlinks.run(() => remove(path))
   }
 }
 

@@ -189,8 +189,15 @@ describe('storage/log/write/recent-batches', () => {
     const large = await LogFixture.of('', {}, { recentBytes: 1 << 20 })
     large.append('a'.repeat(40_000), { isAwaited: true })
     assert.equal(large.log.recent.bytesFrom(0, 1, 0), large.log.sizeBytes())
+    const file = large.segmentAt(0).file.use()
+    const write = file.write.bind(file)
+    let writtenBytes = file.size()
+    file.write = (source, start, end, position) => {
+      writtenBytes += end - start
+      write(source, start, end, position)
+    }
     await large.commit('b')
-    assert.equal(large.probe.writtenBytes, large.log.sizeBytes())
+    assert.equal(writtenBytes, large.log.sizeBytes())
   })
 
   it("keeps one log's batches while another log goes around the ring", async () => {

@@ -94,13 +94,13 @@ export class RecentBatches implements RingUser, DeferredBytes {
     isStored: boolean,
   ): void {
     const memory = this.#memory
-    const { active, logEndOffset } = this.#state
+    const { active, offsets } = this.#state
     const position = active.sizeBytes
     const wasWritten = this.unwrittenBytes === 0
     assert(!this.isStranded && (wasWritten || !isStored), 'batches are written in order')
     const sources = this.#sources
     if (sources.length === 0) {
-      this.#offsets.push(logEndOffset)
+      this.#offsets.push(offsets.end)
       this.#positions.push(position)
       this.storedBytes = position
     } else if (!memory.isIntact(sources[sources.length >> 1]!)) this.#dropFirst(this.#firstIntact())
@@ -176,8 +176,6 @@ export class RecentBatches implements RingUser, DeferredBytes {
       file.opened().write(shared.writeBuffer, 0, sizeBytes, from)
     }
     file.isDirty = true
-    probe.writes++
-    probe.writtenBytes += sizeBytes
     probe.writeSeconds.observe((clock.monotonicMs() - startedMs) / 1000)
     this.storedBytes = to
     this.#onRemoved(sizeBytes)

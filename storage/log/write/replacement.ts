@@ -62,12 +62,12 @@ export class Replacement implements CleanedSegment {
     this.segment.indexes.suffix = CLEANED_SUFFIX
     this.segment.hasGaps = indexIntervalBytes === EVERY_BATCH
     file.use()
-    state.openReplacements++
+    state.rewrites.countReplacement(1)
   }
 
   /** Records that the temporary file names are no longer in use. */
   finish(state: LogState): void {
-    if (this.#isOpen) state.openReplacements--
+    if (this.#isOpen) state.rewrites.countReplacement(-1)
     this.#isOpen = false
   }
 
@@ -171,12 +171,12 @@ export async function swapIn(
     if (!disk.exists(path + CLEANED_SUFFIX)) continue
     await retries.run(() => disk.rename(path + CLEANED_SUFFIX, path + SWAP_SUFFIX))
   }
-  await retries.run(() => state.syncNames())
+  await retries.run(() => state.names.sync())
   checkExists(state, segment.stem + LOG_SUFFIX + SWAP_SUFFIX)
   // Readers keep using the old files until the new one is in place.
   for (const gone of old) await retries.run(() => gone.file.pin())
   const slices = new Slices(state.deps.clock)
-  state.swappedOut = old
+  state.rewrites.swapOut(old)
   try {
     for (const gone of old) {
       if (slices.isOver()) await slices.rest()
@@ -186,13 +186,13 @@ export async function swapIn(
         for (const suffix of FILE_SUFFIXES) renameToDeleted(state, gone.stem + suffix, remove)
       })
     }
-    await retries.run(() => state.syncNames())
+    await retries.run(() => state.names.sync())
     await retries.run(() => renameSwapped(state, segment.stem))
     state.replaceSegments(old, placed(state, segment))
     state.deps.probe.deletedSegments.compaction += old.length - 1
   } finally {
     cleaned.finish(state)
-    state.swappedOut = []
+    state.rewrites.swapOut([])
     for (const gone of old) {
       gone.file.unpin()
       for (const index of gone.indexes.files) index.unpin()
@@ -237,7 +237,7 @@ export async function markSegmentDeleted(
     }
   }
   await drop(segment.stem + LOG_SUFFIX)
-  await state.syncNames()
+  await state.names.sync()
   for (const suffix of INDEX_SUFFIXES) await drop(segment.stem + suffix)
 }
 
@@ -245,7 +245,7 @@ function renameToDeleted(state: LogState, path: string, remove: (path: string) =
   const { disk } = state.deps
   if (!disk.exists(path)) return
   disk.rename(path, path + DELETED_SUFFIX)
-  state.isDirectoryDirty = true
+  state.names.markDirty()
   remove(path + DELETED_SUFFIX)
 }
 
@@ -310,7 +310,7 @@ export async function finishSwaps(state: LogState, names: readonly string[]): Pr
     isChanged = true
   }
   if (swaps.length > 0) await vouchForGaps(state)
-  if (isChanged) await state.syncNames()
+  if (isChanged) await state.names.sync()
   return isChanged
 }
 
@@ -359,7 +359,7 @@ async function finishSwap(
       await removeIfThere(state, old.stem + suffix)
     }
   }
-  await state.syncNames()
+  await state.names.sync()
   await renameSwapped(state, stem)
   state.deps.logger.info('Completed an interrupted segment swap', {
     event: 'log.swap_completed',
@@ -376,5 +376,5 @@ async function renameSwapped(state: LogState, stem: string): Promise<void> {
     const path = stem + suffix
     if (disk.exists(path + SWAP_SUFFIX)) disk.rename(path + SWAP_SUFFIX, path)
   }
-  await state.syncNames()
+  await state.names.sync()
 }

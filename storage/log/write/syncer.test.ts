@@ -76,10 +76,10 @@ describe('storage/log/write/syncer', () => {
       )
       await change(fixture)
       const operations = fixture.heal()
-      const { syncs } = fixture.probe
+      const syncs = fixture.probe.syncSeconds.count
       await fixture.commit()
       assert.match(syncsOf(operations).join(), expected)
-      assert.equal(fixture.probe.syncs > syncs, operations.length > 0)
+      assert.equal(fixture.probe.syncSeconds.count > syncs, operations.length > 0)
       assert.equal(fixture.log.syncedOffset, fixture.log.logEndOffset)
     })
   }

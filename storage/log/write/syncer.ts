@@ -13,7 +13,8 @@ import type { Flushable } from '../files/flush-schedule.ts'
 import type { JournaledLog, PendingEntry } from '../files/journal-port.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { LogState } from '../state/log-state.ts'
-import { makeGapsDurable, saveEpochs } from '../state/segment-files.ts'
+import { makeGapsDurable } from '../state/segment-files.ts'
+import type { LogWork } from './log-work.ts'
 import type { RecentBatches } from './recent-batches.ts'
 
 /** Under every flush policy, this many unsynced bytes start a background fsync. */
@@ -27,6 +28,12 @@ const BYTES_PER_FSYNC = 32_768
 const CONCURRENT_FSYNCS = 6
 /** Beyond this size, writing the bytes twice costs more than any fsync saves. */
 const ENTRY_BYTES_MAX = 262_144
+
+/** Receives the result of `PartitionLog.startSync`, never before that call has returned. */
+export interface SyncListener {
+  onSynced(): void
+  onSyncFailed(error: unknown): void
+}
 
 /** The unsynced bytes of the active segment, on their way through the journal. */
 class Entry implements PendingEntry {
@@ -54,34 +61,36 @@ class Entry implements PendingEntry {
   }
 }
 
-export class Syncer {
+export class Syncer implements Flushable {
   readonly #state: LogState
-  readonly #log: Flushable
+  readonly #work: LogWork
   readonly #journaled: JournaledLog
   readonly #entry: Entry
   /** The offset that the entry in flight makes durable, and the time at which it was added. */
   #entryOffset = 0
   #entryMs = 0
+  /** Waits for the entry that `startSync` has added, which holds the sync lock. */
+  #listener: SyncListener | undefined = undefined
   #unsyncedSinceMs = -1
   #hasSynced = false
 
-  constructor(state: LogState, log: Flushable, journaled: JournaledLog, recent: RecentBatches) {
+  constructor(state: LogState, work: LogWork, journaled: JournaledLog, recent: RecentBatches) {
     this.#entry = new Entry(recent)
     this.#journaled = journaled
     this.#state = state
-    this.#log = log
+    this.#work = work
   }
 
   /** Called after a write. Returns true if enough data is unsynced to start an fsync now. */
   noteWritten(): boolean {
-    const { active, config, deps, syncedOffset, acceptedOffset } = this.#state
-    if (syncedOffset === acceptedOffset) return false
+    const { active, config, deps, offsets } = this.#state
+    if (offsets.synced === offsets.accepted) return false
     if (this.#unsyncedSinceMs < 0) {
       this.#unsyncedSinceMs = deps.clock.monotonicMs()
       this.schedule()
     }
     const isLong = active.acceptedBytes - active.syncedBytes >= BACKGROUND_SYNC_BYTES
-    return isLong || acceptedOffset - syncedOffset >= config.flushMessages
+    return isLong || offsets.accepted - offsets.synced >= config.flushMessages
   }
 
   /**
@@ -89,7 +98,7 @@ export class Syncer {
    */
   schedule(): void {
     if (this.#unsyncedSinceMs < 0 || this.#state.config.flush === 'group') return
-    this.#state.shared.flushes?.add(this.#log, this.#unsyncedSinceMs + this.#limitMs)
+    this.#state.shared.flushes?.add(this, this.#unsyncedSinceMs + this.#limitMs)
   }
 
   get #limitMs(): number {
@@ -103,11 +112,86 @@ export class Syncer {
     return this.#state.deps.clock.monotonicMs() - this.#unsyncedSinceMs >= this.#limitMs
   }
 
+  /** See `PartitionLog.sync`. */
+  sync(): Promise<void> {
+    return new Promise((onSynced, onSyncFailed) => this.startSync({ onSynced, onSyncFailed }))
+  }
+
+  /** See `PartitionLog.startSync`. */
+  startSync(listener: SyncListener): void {
+    const isFree = this.#work.isUsable && !this.#work.syncLock.isBusy
+    if (!isFree || !this.#syncByJournal()) {
+      this.#syncFully(listener)
+      return
+    }
+    assert(this.#listener === undefined, 'one journal entry is in flight at a time')
+    this.#work.syncLock.acquire()
+    this.#listener = listener
+  }
+
+  readonly #onCommitted = (isDurable: boolean): void => {
+    const listener = this.#listener
+    assert(listener !== undefined, 'a journal entry is in flight')
+    this.#listener = undefined
+    if (isDurable) this.#onJournaled()
+    this.#work.syncLock.release()
+    if (isDurable) listener.onSynced()
+    else this.#syncFully(listener)
+  }
+
+  #syncFully(listener: SyncListener): void {
+    this.#state.retries
+      .run(() => this.trySync())
+      .then(
+        () => listener.onSynced(),
+        (error: unknown) => listener.onSyncFailed(error),
+      )
+  }
+
+  /** Rejects during a shortage instead of waiting for its end. */
+  async trySync(): Promise<void> {
+    if (this.#work.failure !== undefined) throw this.#work.failure
+    await this.#work.syncLock.run(async () => {
+      if (this.#work.isClosed) return
+      if (this.#work.failure !== undefined) throw this.#work.failure
+      try {
+        await this.#syncCounted()
+      } catch (error) {
+        this.#work.survives(error)
+        throw error
+      }
+    })
+  }
+
   /**
-   * Fsyncs the written records. Must not overlap with another sync or with a truncation. Rejects
-   * with StorageError, and may be retried only if disk space or file descriptors ran out.
+   * Fsyncs the segments that rely on the journal. The caller holds the sync lock. For a failed log
+   * this throws, so that its entries stay in the journal until the next startup.
    */
-  async sync(): Promise<void> {
+  async syncJournaled(): Promise<void> {
+    const segments = this.#state.segmentsFrom().filter(({ isJournaled }) => isJournaled)
+    if (segments.length === 0) return
+    if (this.#work.failure !== undefined) throw this.#work.failure
+    try {
+      await allOf(segments.map(syncFile))
+    } catch (error) {
+      this.#work.survives(error)
+      throw error
+    } finally {
+      if (this.#work.isClosed) this.#state.release()
+    }
+  }
+
+  /**
+   * Fsyncs the journaled segments and releases the log from the journal. This must precede any
+   * change to written bytes, because a replay of the journal would undo that change.
+   */
+  async leaveJournal(): Promise<void> {
+    await this.#state.finishReplay()
+    await this.syncJournaled()
+    await this.#state.deps.journal?.release(this.#journaled.name)
+  }
+
+  async #syncCounted(): Promise<void> {
     const { shared } = this.#state
     const isFirst = !this.#hasSynced
     this.#hasSynced = true
@@ -122,9 +206,9 @@ export class Syncer {
   async #sync(): Promise<void> {
     const state = this.#state
     const { clock } = state.deps
-    const target = state.acceptedOffset
+    const target = state.offsets.accepted
     const { tombstones } = state
-    if (target === state.syncedOffset && state.areNamesDurable && tombstones.isSaved) {
+    if (target === state.offsets.synced && state.names.areDurable && tombstones.isSaved) {
       this.#unsyncedSinceMs = -1 // A truncation may have removed the unsynced records.
       return
     }
@@ -137,13 +221,13 @@ export class Syncer {
           const areGapsUnsaved = segment.hasGaps && segment.indexes.gapsRecord !== 'durable'
           if (areGapsUnsaved) work.push(makeGapsDurable(state, segment))
         } else if (segment.state !== 'active' && segment.isJournaled) work.push(syncFile(segment))
-        else if (segment.nextOffset <= state.syncedOffset) break
+        else if (segment.nextOffset <= state.offsets.synced) break
       }
       // Mutation test: skip-directory-fsync
-      if (!state.areNamesDurable) work.push(state.settleNames())
+      if (!state.names.areDurable) work.push(state.names.settle())
       if (!tombstones.isSaved) work.push(tombstones.save())
       // Mutation test: ack-unsaved-epochs
-      if (state.epochs.isSaveDue) work.push(saveEpochs(state))
+      if (state.epochs.isSaveDue) work.push(state.saveEpochs())
       await Promise.all(work)
     } catch (error) {
       await allOf(work) // Throws the most serious of the errors.
@@ -155,36 +239,30 @@ export class Syncer {
   #onSynced(target: number, startedMs: number): void {
     const state = this.#state
     const { clock, probe } = state.deps
-    assert(
-      target >= state.syncedOffset && target <= state.acceptedOffset,
-      'the synced offset only advances',
-    )
-    state.syncedOffset = target
-    this.#unsyncedSinceMs = target === state.acceptedOffset ? -1 : startedMs
+    state.offsets.advanceSynced(target)
+    this.#unsyncedSinceMs = target === state.offsets.accepted ? -1 : startedMs
     this.schedule()
-    probe.syncs++
     probe.syncSeconds.observe((clock.monotonicMs() - startedMs) / 1000)
   }
 
   /**
    * A shortcut for the common case of `sync`, in which one journal entry is all that is needed. It
-   * runs for every small append on every replica, so it allocates nothing. `onCommitted` must call
-   * `onJournaled` if the entry is durable. Otherwise, or if this returns false, use `sync`.
+   * runs for every small append on every replica, so it allocates nothing. Returns false otherwise.
    */
-  syncByJournal(onCommitted: (isDurable: boolean) => void): boolean {
+  #syncByJournal(): boolean {
     if (!this.#isOnlyActiveUnsynced) return false
-    const { active, deps, acceptedOffset } = this.#state
-    this.#entryOffset = acceptedOffset
+    const { active, deps, offsets } = this.#state
+    this.#entryOffset = offsets.accepted
     this.#entryMs = deps.clock.monotonicMs()
     try {
-      return this.#journal(active, onCommitted)
+      return this.#journal(active, this.#onCommitted)
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
       return false
     }
   }
 
-  onJournaled(): void {
+  #onJournaled(): void {
     const { segment, to } = this.#entry
     segment.isJournaled = true
     segment.syncedBytes = Math.max(segment.syncedBytes, to)
@@ -216,13 +294,13 @@ export class Syncer {
   }
 
   get #isOnlyActiveUnsynced(): boolean {
-    const { active, areNamesDurable, syncedOffset, tombstones, epochs } = this.#state
-    if (!areNamesDurable || !tombstones.isSaved || epochs.isSaveDue) return false
+    const { active, names, tombstones, epochs, offsets } = this.#state
+    if (!names.areDurable || !tombstones.isSaved || epochs.isSaveDue) return false
     if (active.acceptedBytes <= active.syncedBytes) return false
     if (active.hasGaps && active.indexes.gapsRecord !== 'durable') return false
     if (active.previous === undefined) return true
     const { isJournaled, nextOffset, syncedBytes, acceptedBytes } = active.previous
-    return !isJournaled && acceptedBytes <= syncedBytes && nextOffset <= syncedOffset
+    return !isJournaled && acceptedBytes <= syncedBytes && nextOffset <= offsets.synced
   }
 
   /** Makes a segment's written bytes durable, through the journal if it takes them. */
@@ -234,20 +312,6 @@ export class Syncer {
     if (await commit) segment.isJournaled = true
     else await syncFile(segment)
     segment.syncedBytes = Math.max(segment.syncedBytes, acceptedBytes)
-  }
-
-  get hasJournaled(): boolean {
-    return this.#state.segmentsFrom().some(({ isJournaled }) => isJournaled)
-  }
-
-  /** Fsyncs the segments that rely on the journal. The rules of `sync` apply. */
-  syncJournaled(): Promise<void> {
-    return allOf(
-      this.#state
-        .segmentsFrom()
-        .filter(({ isJournaled }) => isJournaled)
-        .map(syncFile),
-    )
   }
 }
 

@@ -17,7 +17,6 @@ import {
   removeIfThere,
   removeSegment,
   saveActiveIndexes,
-  saveEpochs,
   snapshotOffsets,
   snapshotPath,
   trimIndexes,
@@ -31,15 +30,15 @@ export const MISPLACED_BYTES = 64 * 1024
  * batches just before it may be misdirected writes from another log, which pass every check.
  */
 export function trustedEnd(state: LogState, offset: number): number {
-  const { logStartOffset } = state
-  if (offset <= logStartOffset) return logStartOffset
+  const { offsets } = state
+  if (offset <= offsets.start) return offsets.start
   const segment = state.segmentAt(offset - 1)
   segment.verifyIndexes()
   const { position } = segment.find(offset)
   const index = segment.indexes.offsets
   const entry = position < MISPLACED_BYTES ? -1 : index.floorOfPosition(position - MISPLACED_BYTES)
   const relativeOffset = entry < 0 ? 0 : index.offsetAt(entry) + 1
-  return Math.max(logStartOffset, segment.baseOffset + relativeOffset)
+  return Math.max(offsets.start, segment.baseOffset + relativeOffset)
 }
 
 /**
@@ -63,7 +62,7 @@ export async function prepareTruncation(state: LogState, offset: number): Promis
   const endOffset = found.endBefore
   const position = endOffset === segment.baseOffset ? 0 : found.position
   assert(endOffset <= offset, 'a truncation keeps nothing past its offset')
-  state.cuts++
+  state.rewrites.announce('truncation')
   await lowerCheckpoints(state, endOffset)
   return () => truncateSegment(state, segment, position, endOffset)
 }
@@ -84,7 +83,7 @@ async function truncateSegment(
     ...state.fields(),
     offset: endOffset,
   })
-  state.logEndOffset = state.acceptedOffset = endOffset // Readers now stop at the new end.
+  state.offsets.beginTruncation(endOffset)
   const later = state.segmentsFrom(segment.baseOffset).slice(1)
   state.replaceSegments(later)
   await retries.run(async () => {
@@ -93,7 +92,7 @@ async function truncateSegment(
     await rewindIndexes(state, segment, position, endOffset)
     await trimIndexes(state, segment)
     if (segment.isEmpty) makeFile(state, segment)
-    await state.syncNames()
+    await state.names.sync()
     if (position < segment.acceptedBytes) await segment.file.sync(position)
   })
   segment.shorten(position, endOffset)
@@ -101,7 +100,7 @@ async function truncateSegment(
     segment.recountTimestamp()
     if (!segment.hasGaps || segment.isEmpty) return
     await makeGapsDurable(state, segment)
-    await state.syncNames()
+    await state.names.sync()
   })
   await settle(state, endOffset)
   saveActiveIndexes(state)
@@ -123,7 +122,7 @@ function rewindIndexes(
 /** Like `prepareTruncation`, but empties the log, which then continues at `offset`. */
 export async function prepareFullTruncation(state: LogState, offset: number): Promise<Truncation> {
   assert(Number.isSafeInteger(offset) && offset >= 0)
-  state.cuts++
+  state.rewrites.announce('truncation')
   await lowerCheckpoints(state, 0)
   return () => truncateFully(state, offset)
 }
@@ -136,7 +135,7 @@ async function truncateFully(state: LogState, offset: number): Promise<void> {
   const old = state.segmentsFrom()
   const fresh = state.emptySegment(offset)
   state.replaceSegments(old, fresh)
-  state.logStartOffset = state.logEndOffset = state.acceptedOffset = state.syncedOffset = offset
+  state.offsets.reset(offset, offset)
   state.epochs.clear()
   // Delete the oldest segment first. Recovery drops segments whose predecessors are missing, so
   // after a crash the log has either all its records or none. A log without checkpoints cannot
@@ -144,31 +143,28 @@ async function truncateFully(state: LogState, offset: number): Promise<void> {
   const order = state.shared.checkpoints === undefined ? old.toReversed() : old
   for (const [i, segment] of order.entries()) {
     await retries.run(() => removeSegment(state, segment))
-    if (i === 0) await retries.run(() => state.syncNames())
+    if (i === 0) await retries.run(() => state.names.sync())
   }
   await retries.run(async () => {
     await removeSnapshots(state, -1)
-    await state.syncNames()
+    await state.names.sync()
     makeFile(state, fresh)
-    await state.syncNames()
+    await state.names.sync()
   })
   await settle(state, offset)
   await retries.run(() => state.tombstones.reset())
   await retries.run(() => state.shared.checkpoints?.restart(state.directory, offset))
-  state.savedRecoveryPoint = state.savedLogStart = offset
+  state.offsets.checkpointsRestarted()
 }
 
 async function lowerCheckpoints(state: LogState, offset: number): Promise<void> {
   await state.shared.checkpoints?.lower(state.directory, offset)
   // Lower these only now, because a checkpoint in flight may have raised them in the meantime.
-  state.savedRecoveryPoint = Math.min(state.savedRecoveryPoint, offset)
-  state.savedLogStart = Math.min(state.savedLogStart, offset)
+  state.offsets.checkpointsLowered(offset)
 }
 
 async function settle(state: LogState, endOffset: number): Promise<void> {
-  state.logEndOffset = state.acceptedOffset = endOffset
-  state.logStartOffset = Math.min(state.logStartOffset, endOffset) // It may be inside a batch.
-  state.syncedOffset = Math.min(state.syncedOffset, endOffset)
+  state.offsets.finishTruncation()
   state.epochs.truncateFromEnd(endOffset)
   await state.retries.run(() => replaceEpochs(state))
   await state.retries.run(() => rebuildProducers(state))
@@ -181,11 +177,11 @@ async function settle(state: LogState, endOffset: number): Promise<void> {
  */
 async function replaceEpochs(state: LogState): Promise<void> {
   try {
-    await saveEpochs(state)
+    await state.saveEpochs()
   } catch (error) {
     if (!isShortage(error) || error.code !== 'ENOSPC') throw error
     await removeIfThere(state, `${state.directory}/${LEADER_EPOCHS}`)
-    await state.syncNames()
+    await state.names.sync()
   }
 }
 
@@ -193,6 +189,5 @@ async function removeSnapshots(state: LogState, above: number): Promise<void> {
   for (const offset of await snapshotOffsets(state)) {
     if (offset > above) await removeIfThere(state, snapshotPath(state, offset))
   }
-  if (state.snapshotOffset > above) state.snapshotOffset = -1
-  state.looseSnapshots = state.looseSnapshots.filter((offset) => offset <= above)
+  state.snapshots.onTruncated(above)
 }

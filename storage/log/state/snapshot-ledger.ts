@@ -1,0 +1,41 @@
+/** After this many producers have expired, a snapshot keeps a restart from restoring them. */
+const EXPIRATIONS_MAX = 100
+
+/** Tracks which producer snapshots of a log are current, and which can be deleted. */
+export class SnapshotLedger {
+  /** The offset of the newest snapshot file, or -1 if none is known to be current. */
+  newestOffset = -1
+  #unsavedExpirations = 0
+  /** The offsets of the snapshots that were not written by a roll, in ascending order. */
+  #loose: number[] = []
+
+  get isOutdated(): boolean {
+    return this.#unsavedExpirations >= EXPIRATIONS_MAX
+  }
+
+  onExpired(producerCount: number): void {
+    this.#unsavedExpirations += producerCount
+  }
+
+  forgetIfOutdated(): void {
+    if (this.isOutdated) this.newestOffset = -1
+  }
+
+  /** A `kept` snapshot stays as long as its segment. Any other is deleted once it is superseded. */
+  onSaved(offset: number, kind: 'kept' | 'checkpoint' | 'repair'): void {
+    this.newestOffset = offset
+    if (kind === 'checkpoint') this.#unsavedExpirations = 0
+    if (kind !== 'kept' && !this.#loose.includes(offset)) this.#loose.push(offset)
+  }
+
+  /** Removes and returns the snapshots older than the one that crash recovery would use. */
+  takeSuperseded(recoveryPoint: number): number[] {
+    const needed = this.#loose.findLastIndex((offset) => offset <= recoveryPoint)
+    return this.#loose.splice(0, Math.max(0, needed))
+  }
+
+  onTruncated(endOffset: number): void {
+    if (this.newestOffset > endOffset) this.newestOffset = -1
+    this.#loose = this.#loose.filter((offset) => offset <= endOffset)
+  }
+}

@@ -1,0 +1,110 @@
+/**
+ * Decides which records of a log may be deleted or compacted. A record outlives the topic's limits
+ * if it is not committed, if crash recovery or a backup needs it, if the tier lacks it, if the log
+ * was recently restored, or if a job queue has a retention hold on it.
+ */
+import {
+  type DeletionReason,
+  expiredSegments,
+  type RetentionHold,
+  releasedCount,
+} from '../retention.ts'
+import type { Segment } from '../segment/segment.ts'
+import type { LogState } from '../state/log-state.ts'
+
+/** Keeps the segments from `offset` on for a backup, which raises the offset as it proceeds. */
+export interface BackupPin {
+  offset: number
+  release(): void
+}
+
+/** The limits of a tiered topic's local log, or those of the whole partition. */
+type Scope = 'local' | 'total'
+
+export class RetentionPolicy {
+  /**
+   * Retention takes no record to be older than this time, at which the log was restored. It is
+   * infinite during a restore or a mirror's copy, which suspends all retention and compaction.
+   */
+  retainedSinceMs = 0
+  readonly #state: LogState
+  #highWatermark = 0
+  #pins: Set<BackupPin> | undefined = undefined
+  #tieredOffset: (() => number) | undefined = undefined
+
+  constructor(state: LogState) {
+    this.#state = state
+  }
+
+  get highWatermark(): number {
+    return this.#highWatermark
+  }
+
+  noteHighWatermark(highWatermark: number): void {
+    this.#highWatermark = Math.min(highWatermark, this.#state.offsets.accepted)
+  }
+
+  /** `tieredOffset` returns the offset below which the tier has the log's records. */
+  followTier(tieredOffset: () => number): void {
+    this.#tieredOffset = tieredOffset
+  }
+
+  /**
+   * Pauses compaction, and keeps the segments from `offset` on until a backup has copied them.
+   * DeleteRecords still takes effect for clients. A full disk overrides the pin on the segments.
+   */
+  pinForBackup(offset: number): BackupPin {
+    const pin: BackupPin = { offset, release: () => void this.#pins?.delete(pin) }
+    this.#pins ??= new Set()
+    this.#pins.add(pin)
+    return pin
+  }
+
+  /** Compaction waits for repairs, because it would make lost records look like a normal gap. */
+  get allowsCompaction(): boolean {
+    return !this.#state.integrity.needsRepair && !this.#pins?.size
+  }
+
+  /** See `CleanableSegments.cleanableLimit`. */
+  cleanableLimit(): number {
+    const { active, offsets } = this.#state
+    if (!this.allowsCompaction) return offsets.start
+    const stable = this.#state.lastStableOffset(this.#highWatermark)
+    // Stay below the recovery point, because recovery expects no gaps in the range it scans.
+    return Math.min(stable, active.baseOffset, offsets.savedRecoveryPoint)
+  }
+
+  /** Returns a reason for each of the oldest segments that may be deleted. Throws StorageError. */
+  deletable(nowMs: number, highWatermark: number, hold?: RetentionHold): DeletionReason[] {
+    const { config, deps, offsets } = this.#state
+    // Mutation test: copy-without-pin
+    const pinned = deps.gate?.isFull ? [] : [...(this.#pins ?? [])].map(({ offset }) => offset)
+    // Keep the segments at or above the recovery point (see `dropNeverSynced` in recovery.ts).
+    const upTo = Math.min(highWatermark, offsets.savedRecoveryPoint, ...pinned)
+    // The tier has what a tiered log deletes, and applies the hold itself.
+    if (config.tier) return this.#expired(nowMs, 'local', upTo, this.#tieredOffset?.() ?? 0)
+    const reasons = this.#expired(nowMs, 'total', upTo)
+    if (hold === undefined) return reasons
+    const expired = this.#state.segmentsFrom().slice(0, reasons.length)
+    return reasons.slice(0, releasedCount(expired, hold, offsets.start))
+  }
+
+  /** The end of the expired segments, whether or not anything keeps them. Throws StorageError. */
+  expiredOffset(nowMs: number, scope: Scope): number {
+    const { offsets } = this.#state
+    const { length } = this.#expired(nowMs, scope, offsets.accepted)
+    return this.#state.segmentsFrom()[length - 1]?.nextOffset ?? offsets.start
+  }
+
+  #expired(nowMs: number, scope: Scope, upTo: number, keptOffset?: number): DeletionReason[] {
+    const { config, offsets } = this.#state
+    // A timestamp in the future must not keep records on the disk that the tier already has.
+    const timeOf = (segment: Segment): number =>
+      scope === 'local'
+        ? Math.min(segment.largestTimestampMs(), segment.modifiedMs())
+        : Math.max(segment.largestTimestampMs(), this.retainedSinceMs)
+    const limits = { nowMs, highWatermark: upTo, logStartOffset: offsets.start, timeOf }
+    const applied = scope === 'local' ? { ...config, ...config.tier } : config
+    return expiredSegments(this.#state.segmentsFrom(), applied, limits, keptOffset)
+  }
+}
