@@ -16,37 +16,18 @@
 
 import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
-import type { Disk } from '../../../base/disk.ts'
 import { isShortage, StorageError } from '../../../base/errors.ts'
-import type { Logger } from '../../../base/logger.ts'
-import type { Random } from '../../../base/random.ts'
 import { allOf, SharedWork, Slots } from '../concurrency.ts'
 import type { JournaledLog, JournalPort, PendingEntry } from '../files/journal-port.ts'
 import { BLOCK_BYTES } from '../files/unreadable.ts'
 import type { UnreplayedTail } from '../files/unreplayed-tail.ts'
-import type { LogProbe } from '../probe.ts'
-import { type FullDiskGate, ignoreStorageError, withRecoverySpace } from '../shortage.ts'
+import { ignoreStorageError } from '../shortage.ts'
 import { DeferredWrites } from './deferred-writes.ts'
-import {
-  type Entry,
-  FrameBuilder,
-  filterBitOf,
-  SALT_BYTES,
-  SECTOR_BYTES,
-  type Writer,
-} from './frames.ts'
+import { FrameBuilder, filterBitOf, SALT_BYTES, SECTOR_BYTES, type Writer } from './frames.ts'
 import { CHECKPOINT_BYTES, Generation, JOURNAL_FILES, journalPath } from './generation.ts'
+import { JournalRecovery, type RecoveryDeps } from './journal-recovery.ts'
 import { MANIFEST_FILES, type Manifest, writeManifest } from './manifest.ts'
-import { quarantineEntries } from './orphans.ts'
-import {
-  type FoundJournal,
-  type LastRun,
-  type Replay,
-  readJournal,
-  replayLog,
-  splitAtEnd,
-  trimJournal,
-} from './replay.ts'
+import { type FoundJournal, type LastRun, readJournal, trimJournal } from './replay.ts'
 
 const FRAME_BYTES_MAX = 4_194_304
 /** The longest time between checkpoints, which matches the kernel's delay for writeback. */
@@ -54,7 +35,6 @@ const CHECKPOINT_MS = 30_000
 const RETRY_MS = 5000
 /** Concurrent segment fsyncs in a checkpoint. Kept low, as they compete with journal fsyncs. */
 const CHECKPOINT_SYNCS = 2
-const REPLAY_SYNCS = 16
 
 export interface JournalOptions {
   /** Whether logs write to the journal. A journal left by a crash is replayed either way. */
@@ -65,13 +45,8 @@ export interface JournalOptions {
   lastRunOf(directory: string): string | undefined
 }
 
-export interface JournalDeps {
-  readonly disk: Disk
+export interface JournalDeps extends RecoveryDeps {
   readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
-  readonly probe: LogProbe
-  readonly gate: FullDiskGate
   /**
    * The maximum number of logs that use the journal at a time. Each keeps a segment file open until
    * the next checkpoint.
@@ -121,12 +96,8 @@ export class Journal implements JournalPort {
   /** The manifest on disk may list generations that are no longer needed. */
   #isManifestStale = false
 
-  /** The previous run's manifest, until all its entries have been replayed. */
-  #found: Manifest | undefined = undefined
-  readonly #replays = new Map<string, Replay>()
-  /** See `FoundJournal.orphans`. An entry is removed once it has been quarantined. */
-  #orphans = new Map<string, Entry[]>()
-  readonly #orphansSaved = new SharedWork(() => this.#quarantineOrphans())
+  /** Discarded once no entry of the previous run is left. */
+  #recovery: JournalRecovery | undefined = undefined
   #isRecovered = false
 
   #checkpoint: Promise<void> | undefined = undefined
@@ -263,7 +234,7 @@ export class Journal implements JournalPort {
   }
 
   async release(name: string): Promise<void> {
-    assert(!this.#replays.has(name), 'a log is replayed before it is released')
+    assert(!this.#recovery?.mustReplay(name), 'a log is replayed before it is released')
     const writer = this.#writers.get(name)
     this.#writers.delete(name)
     if (writer !== undefined) this.#noteReleased(name, [writer.id], writer.generation)
@@ -276,7 +247,7 @@ export class Journal implements JournalPort {
    */
   async awaitRelease(name: string): Promise<void> {
     const isOrphan = (other: string) => other.toLowerCase() === name.toLowerCase()
-    if ([...this.#orphans.keys()].some(isOrphan)) await this.#orphansSaved.request()
+    if (this.#recovery?.orphanNames.some(isOrphan)) await this.#recovery.orphansSaved.request()
     if (this.#releasing.has(name.toLowerCase())) await this.#manifest.request()
   }
 
@@ -285,7 +256,7 @@ export class Journal implements JournalPort {
    * and keeps the entries, if they cannot be made durable in the log's segments.
    */
   async detach(name: string): Promise<void> {
-    await this.#replay(name)
+    await this.#recovery?.replay(name)
     await this.#writers.get(name)?.log.syncJournaled()
     // If the release fails, `awaitRelease` retries it before the name is used again.
     await this.release(name).catch(ignoreStorageError)
@@ -293,21 +264,9 @@ export class Journal implements JournalPort {
 
   /** Releases a log that is about to be deleted, even if the disk is failing. */
   async discard(name: string): Promise<void> {
-    this.#releaseFound(name, this.#replays.get(name)?.entries ?? [])
-    this.#replays.delete(name)
+    this.#recovery?.discard(name)
     await this.#writers.get(name)?.log.syncJournaled().catch(ignoreStorageError)
     await this.release(name).catch(ignoreStorageError)
-  }
-
-  /** Releases entries of the previous run. */
-  #releaseFound(name: string, entries: readonly Entry[]): void {
-    const ids = entries.map(({ writerId }) => writerId)
-    this.#noteReleased(name, ids, Number.POSITIVE_INFINITY)
-  }
-
-  /** Whether entries of the previous run are still only in the journal. */
-  get #hasFoundEntries(): boolean {
-    return this.#replays.size > 0 || this.#orphans.size > 0
   }
 
   #noteReleased(name: string, ids: readonly number[], generation: number): void {
@@ -321,8 +280,8 @@ export class Journal implements JournalPort {
       number,
       salt: salt.toString('hex'),
     }))
-    const generations = this.#found?.generations ?? own
-    const released = [...(this.#found?.released ?? []), ...this.#released.keys()]
+    const generations = this.#recovery?.manifest?.generations ?? own
+    const released = [...(this.#recovery?.manifest?.released ?? []), ...this.#released.keys()]
     const manifest: Manifest = {
       version: 1,
       runs: this.#runs,
@@ -340,7 +299,8 @@ export class Journal implements JournalPort {
 
   /** Starts a checkpoint if one is due. Called every few seconds. */
   maintain(): void {
-    if (this.#orphans.size > 0) void this.#orphansSaved.request().catch(ignoreStorageError)
+    const recovery = this.#recovery
+    if (recovery?.orphanNames.length) void recovery.orphansSaved.request().catch(ignoreStorageError)
     try {
       if (this.#current !== undefined) this.#checkFiles()
     } catch (error) {
@@ -356,7 +316,7 @@ export class Journal implements JournalPort {
 
   #startCheckpoint(): void {
     if (this.#options?.isEnabled !== true || this.#checkpoint !== undefined) return
-    if (!this.#isRecovered || this.#hasFoundEntries || this.#isClosed) return
+    if (!this.#isRecovered || this.#recovery?.isPending || this.#isClosed) return
     if (this.#spaceGivenUp !== undefined) return
     if (this.#deps.clock.monotonicMs() < this.#retryAtMs) return
     this.#checkpoint = this.#runCheckpoint()
@@ -392,8 +352,8 @@ export class Journal implements JournalPort {
 
   /** Fsyncs the segments, then removes all generations but the current one from the manifest. */
   async #dropOldGenerations(): Promise<void> {
-    assert(!this.#hasFoundEntries, 'no entry is waiting to be replayed')
-    this.#found = undefined
+    assert(!this.#recovery?.isPending, 'no entry is waiting to be replayed')
+    this.#recovery = undefined
     const current = this.#current
     const old = this.#generations.filter((one) => one !== current)
     if (old.length > 0) {
@@ -435,49 +395,23 @@ export class Journal implements JournalPort {
    * `prepare` retries its replay later. Throws StorageError if the journal cannot be read.
    */
   async recover(logs: readonly string[], wasClean: boolean): Promise<void> {
-    const { logger, probe } = this.#deps
-    const path = this.#directory
-    const lastRun = this.#options?.lastRunOf(path)
+    const lastRun = this.#options?.lastRunOf(this.#directory)
     this.#runs = [this.#options?.runId ?? [], lastRun ?? []].flat()
     const found = this.#read(logs, { id: lastRun, wasClean })
-    const { manifest, replays, orphans, problem } = found
-    this.#orphans = orphans
-    if (problem !== undefined) {
-      probe.journalLosses++
-      logger.error('Journal is incomplete; its logs may lack their newest records', {
-        event: 'journal.incomplete',
-        path,
-        reason: problem,
-      })
-    }
-    this.#found = manifest
-    this.#isManifestStale = manifest !== undefined || problem !== undefined
-    for (const [name, replay] of replays) this.#replays.set(name, replay)
-    const slots = new Slots(REPLAY_SYNCS)
-    const replay = (name: string) => slots.run(() => this.#replay(name)).catch(ignoreStorageError)
-    await Promise.all([...replays.keys()].map(replay))
-    if (this.#replays.size > 0 && manifest !== undefined && this.#deps.gate.isFull) {
-      await trimJournal(this.#deps.disk, path, found).catch(ignoreStorageError)
-      await Promise.all([...this.#replays.keys()].map(replay))
-    }
-    if (orphans.size > 0) await this.#orphansSaved.request().catch(ignoreStorageError)
-    if (replays.size > 0) {
-      const failed = this.#replays.size
-      logger.info('Replayed the journal', {
-        event: 'journal.replayed',
-        path,
-        logs: replays.size,
-        failed,
-      })
-    }
-    await this.#finishRecovery().catch(ignoreStorageError)
+    this.#isManifestStale = found.manifest !== undefined || found.problem !== undefined
+    this.#recovery = new JournalRecovery(this.#directory, this.#deps, found, (name, entries) => {
+      const ids = entries.map(({ writerId }) => writerId)
+      this.#noteReleased(name, ids, Number.POSITIVE_INFINITY)
+    })
+    await this.#recovery.run()
+    if (this.#recovery.isPending) {
+      this.#logKept()
+      if (found.manifest !== undefined) await this.#manifest.request().catch(ignoreStorageError)
+    } else await this.#removeFiles().catch(ignoreStorageError)
     this.#isRecovered = true
   }
 
-  /**
-   * Reads the journal, and rethrows any StorageError. The error may be temporary, so only the
-   * operator can decide to discard the journal and accept the loss.
-   */
+  /** A read error may be temporary, so only the operator can decide to accept the loss. */
   #read(logs: readonly string[], lastRun: LastRun): FoundJournal {
     const { disk, logger } = this.#deps
     try {
@@ -490,42 +424,6 @@ export class Journal implements JournalPort {
       })
       throw error
     }
-  }
-
-  async #replay(name: string): Promise<void> {
-    const replay = this.#replays.get(name)
-    if (replay === undefined) return
-    const deps = this.#deps
-    const path = `${this.#directory}/${name}`
-    const unwritten = await withRecoverySpace(deps, () => replayLog(deps, path, replay))
-    if (unwritten.length > 0) await this.#quarantine(name, unwritten)
-    this.#replays.delete(name)
-    this.#releaseFound(name, replay.entries)
-  }
-
-  async #quarantineOrphans(): Promise<void> {
-    for (const [name, entries] of this.#orphans) {
-      await this.#quarantine(name, entries)
-      this.#orphans.delete(name)
-      this.#releaseFound(name, entries)
-    }
-  }
-
-  async #quarantine(name: string, entries: readonly Entry[]): Promise<void> {
-    const path = await withRecoverySpace(this.#deps, () =>
-      quarantineEntries(this.#deps, { directory: this.#directory, name }, entries),
-    )
-    if (path === undefined) return
-    const message =
-      'Quarantined journal records (*-stray) that cannot be replayed into their log; see ' +
-      'odradek topic append'
-    this.#deps.logger.error(message, { event: 'journal.records_quarantined', path })
-  }
-
-  async #finishRecovery(): Promise<void> {
-    if (!this.#hasFoundEntries) return this.#removeFiles()
-    this.#logKept()
-    if (this.#found !== undefined) await this.#manifest.request()
   }
 
   #logKept(): void {
@@ -566,20 +464,16 @@ export class Journal implements JournalPort {
       await this.#replayAndRelease(name)
       return undefined
     } catch (error) {
-      const replay = this.#replays.get(name)
       // Mutation test: strand-unreplayed-records
-      if (replay === undefined || !isShortage(error) || error.code !== 'ENOSPC') throw error
-      const path = `${this.#directory}/${name}`
-      const split = splitAtEnd(this.#deps.disk, path, replay)
-      if (split === undefined) throw error
-      const { inPlace, ...tail } = split
-      if ((await replayLog(this.#deps, path, inPlace)).length > 0) throw error
+      if (!isShortage(error) || error.code !== 'ENOSPC') throw error
+      const tail = await this.#recovery?.replayInPlace(name)
+      if (tail === undefined) throw error
       return { ...tail, replay: () => this.#replayAndRelease(name) }
     }
   }
 
   async #replayAndRelease(name: string): Promise<void> {
-    await this.#replay(name)
+    await this.#recovery?.replay(name)
     this.#writers.get(name)?.log.storeDeferred()
     await this.release(name)
   }
@@ -589,7 +483,7 @@ export class Journal implements JournalPort {
     this.#isClosed = true
     await this.#checkpoint
     await this.#spaceGivenUp
-    await this.#orphansSaved.current?.catch(ignoreStorageError)
+    await this.#recovery?.orphansSaved.current?.catch(ignoreStorageError)
   }
 
   /**
@@ -604,7 +498,7 @@ export class Journal implements JournalPort {
     this.#current = undefined
     try {
       if (!this.#isRecovered) return false
-      if (!this.#hasFoundEntries) {
+      if (!this.#recovery?.isPending) {
         await this.#removeFiles()
         return true
       }
