@@ -13,6 +13,7 @@ import { TOPICS_SETTINGS } from './broker/topics.ts'
 import { TRANSACTIONS_SETTINGS } from './broker/transactions.ts'
 import { SETTINGS_WITHOUT_EFFECT } from './broker/without-effect.ts'
 import type { Setting } from './definition.ts'
+import { TOPIC_DEFAULT_SETTINGS } from './topic-settings.ts'
 
 const byName = (one: Setting, other: Setting) => (one.name < other.name ? -1 : 1)
 
@@ -28,6 +29,7 @@ export const BROKER_SETTINGS: readonly Setting[] = [
   ...SECURITY_SETTINGS,
   ...SHARE_GROUPS_SETTINGS,
   ...TIERED_SETTINGS,
+  ...TOPIC_DEFAULT_SETTINGS,
   ...TOPICS_SETTINGS,
   ...TRANSACTIONS_SETTINGS,
   ...SETTINGS_WITHOUT_EFFECT,

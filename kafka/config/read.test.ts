@@ -11,7 +11,7 @@ const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 const FOLDERS = ['base', 'cli', 'http', 'kafka', 'node', 'raft', 'replication', 'storage']
 /** Files that do not count as reading a setting: tests and the definitions. */
 const NOT_A_READER = /\.test\.ts$|\/testing\/|^kafka\/config\/(broker\/|docs)/
-const TABLES = /^kafka\/config\/(topic|group)-settings\.ts$/
+const TABLES = /^(kafka\/config\/(topic|group)-settings|storage\/log\/config)\.ts$/
 
 function sources(skip: RegExp): string {
   return FOLDERS.flatMap((folder) =>
@@ -41,8 +41,11 @@ describe('config/read', () => {
 
   it('reads every topic and group setting that has an effect', () => {
     const text = sources(TABLES)
+    // The log reads its settings by the names of their fields.
+    const fields = new Map(TOPIC_SETTINGS.map(({ name, logField }) => [name, logField]))
     const unread = [...TOPIC_SETTINGS, ...GROUP_SETTINGS].filter(
-      ({ name, noEffect }) => noEffect === undefined && !text.includes(`'${name}'`),
+      ({ name, noEffect }) =>
+        noEffect === undefined && !text.includes(fields.get(name) ?? `'${name}'`),
     )
     assert.deepEqual(
       unread.map(({ name }) => name),

@@ -1,6 +1,6 @@
 /** Resolves a topic's effective settings: its overrides, then broker synonyms, then defaults. */
 import { assert } from '../../base/assert.ts'
-import type { LogConfig } from '../../storage/log/config.ts'
+import { DEFAULT_LOG_CONFIG, type LogConfig } from '../../storage/log/config.ts'
 import type { CorruptRange } from '../../storage/log/segment/corrupt-ranges.ts'
 import type { Setting } from './definition.ts'
 import type { Settings } from './settings.ts'
@@ -104,30 +104,14 @@ export function topicLogConfig(
     retentionBytes: localLimit(number('local.retention.bytes'), number('retention.bytes')),
     isCopyDisabled: raw('remote.log.copy.disable') === true,
   }
+  const fields = TOPIC_SETTINGS.flatMap(({ name, type, logField }) =>
+    logField === undefined ? [] : [[logField, type === 'LONG' ? number(name) : raw(name)] as const],
+  )
   const log: LogConfig = {
-    segmentBytes: number('segment.bytes'),
-    segmentMs: number('segment.ms'),
-    segmentJitterMs: number('segment.jitter.ms'),
-    segmentIndexBytes: number('segment.index.bytes'),
-    indexIntervalBytes: number('index.interval.bytes'),
-    retentionMs: number('retention.ms'),
-    retentionBytes: number('retention.bytes'),
+    ...DEFAULT_LOG_CONFIG,
+    ...Object.fromEntries(fields),
     isCompacted: policies.includes('compact'),
     isDeleted: policies.includes('delete'),
-    minCompactionLagMs: number('min.compaction.lag.ms'),
-    maxCompactionLagMs: number('max.compaction.lag.ms'),
-    deleteRetentionMs: number('delete.retention.ms'),
-    minCleanableDirtyRatio: number('min.cleanable.dirty.ratio'),
-    maxMessageBytes: number('max.message.bytes'),
-    timestampType: raw('message.timestamp.type') as LogConfig['timestampType'],
-    timestampBeforeMaxMs: number('message.timestamp.before.max.ms'),
-    timestampAfterMaxMs: number('message.timestamp.after.max.ms'),
-    compressionType: raw('compression.type') as LogConfig['compressionType'],
-    fileDeleteDelayMs: number('file.delete.delay.ms'),
-    preallocate: raw('preallocate') === true,
-    flush: raw('flush') as LogConfig['flush'],
-    flushMs: number('flush.ms'),
-    flushMessages: number('flush.messages'),
     ...(tier && { tier }),
   }
   const throttledReplicas = raw('leader.replication.throttled.replicas')

@@ -28,8 +28,6 @@ export interface LogConfig {
   readonly compressionType: 'producer' | 'uncompressed' | 'gzip' | 'snappy' | 'lz4' | 'zstd'
   readonly recordFilter?: RecordFilter
   readonly fileDeleteDelayMs: number
-  /** Accepted but ignored, because a segment's file size defines where the segment ends. */
-  readonly preallocate: boolean
   /**
    * The fsync policy. 'group': the log's owner fsyncs before it acknowledges (group commit).
    * 'interval': fsync every `flushMs`. 'none': rely on write-back and background fsyncs.
@@ -49,7 +47,7 @@ export interface TierConfig extends Pick<LogConfig, 'retentionMs' | 'retentionBy
 
 const DAY_MS = 86_400_000
 
-/** Kafka's defaults, apart from `flush`. */
+/** Kafka's defaults, apart from `flush`. The topic and broker settings take theirs from here. */
 export const DEFAULT_LOG_CONFIG: LogConfig = {
   segmentBytes: 1_073_741_824,
   segmentMs: 7 * DAY_MS,
@@ -70,7 +68,6 @@ export const DEFAULT_LOG_CONFIG: LogConfig = {
   timestampAfterMaxMs: 3_600_000,
   compressionType: 'producer',
   fileDeleteDelayMs: 60_000,
-  preallocate: false,
   flush: 'group',
   flushMs: Number.MAX_SAFE_INTEGER,
   flushMessages: Number.MAX_SAFE_INTEGER,

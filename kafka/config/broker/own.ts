@@ -21,11 +21,6 @@ export const OWN_SETTINGS: readonly Setting[] = [
   int('controlled.shutdown.max.wait.ms', 30_000, atLeast(0), FIXED).is(
     'The maximum time that a shutdown waits for leaderships to be handed over.',
   ),
-  text('flush.policy', 'group', oneOf('group', 'interval', 'none'), CLUSTER).is(
-    'When a record counts as written. With `group`, it must be fsynced, and concurrent writes ' +
-      'share one fsync (group commit). With `interval` and `none`, the page cache is enough. ' +
-      'The topic setting `flush` overrides this.',
-  ),
   text('http.address', '127.0.0.1:9644', hostAndPort, FIXED).is(
     'The address of the web console and the HTTP API, which also serves metrics and probes. An ' +
       'empty value disables HTTP.',

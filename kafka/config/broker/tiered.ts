@@ -65,12 +65,6 @@ export const TIERED_SETTINGS: readonly Setting[] = [
   long('backup.retention.ms', 7 * DAY_MS, atLeast(-1), CLUSTER).is(
     'How long a backup is kept. The newest one is always kept. -1 means no limit.',
   ),
-  long('log.local.retention.bytes', -2, atLeast(-2), CLUSTER).is(
-    'The default of the topic setting `local.retention.bytes`.',
-  ),
-  long('log.local.retention.ms', -2, atLeast(-2), CLUSTER).is(
-    'The default of the topic setting `local.retention.ms`.',
-  ),
   long('remote.log.cache.bytes', 67_108_864, atLeast(1_048_576), FIXED).is(
     'The memory for records that were read from the object store.',
   ),

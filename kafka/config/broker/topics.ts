@@ -53,10 +53,6 @@ export const TOPICS_SETTINGS: readonly Setting[] = [
     'Set to `org.apache.kafka.common.replica.RackAwareReplicaSelector` to let consumers fetch ' +
       'from a replica in their own rack. If not set, they fetch from the leader.',
   ),
-  bool('unclean.leader.election.enable', false, null, CLUSTER).is(
-    'Whether a replica that may be missing acknowledged records can be elected when no other ' +
-      'replica is available.',
-  ),
   long('unclean.leader.election.interval.ms', 300_000, atLeast(1), FIXED).hasNoEffect(
     'an unclean election is held as soon as it is needed.',
     { isInternal: true },

@@ -5,7 +5,7 @@
 
 import { UNSUPPORTED_VERSION } from '../../../base/wire/errors.ts'
 import { SCHEMA_REGISTRY_TOPIC } from '../../../base/wire/topic-names.ts'
-import { enablesTier } from '../../config/topic-log-config.ts'
+import { levelOfTopicSetting, TOPIC_SETTINGS } from '../../config/topic-settings.ts'
 import type { FeatureRange } from '../../control.ts'
 import { Unavailable } from '../../unavailable.ts'
 import { hasSealed } from '../security/secrets.ts'
@@ -61,12 +61,8 @@ const SEALED_LEVEL = 2
  * their snapshots, and then accept a replaced password even after they have been upgraded.
  */
 const SUCCESSOR_LEVEL = 3
-/** Earlier releases would let clients write to the registry's topic, and not validate records. */
+/** Earlier releases would let clients write to the registry's topic. */
 const SCHEMAS_LEVEL = 4
-const SCHEMA_VALIDATION = /^confluent\.(key|value)\.schema\.validation$/
-/** Earlier releases would validate and authorize a topic's subjects by the default strategy. */
-const STRATEGY_LEVEL = 5
-const SUBJECT_STRATEGY = /^confluent\.(key|value)\.subject\.name\.strategy$/
 /** The level required for the delays, pauses and rate limits of queues. */
 export const QUEUE_LEVEL = 4
 /** Earlier releases would add a schedule's tick although an unfinished job has its ID. */
@@ -80,10 +76,10 @@ const RECORDS_VERSION = Math.max(
   QUEUE_LEVEL,
   TICK_IDS_LEVEL,
   SCHEMAS_LEVEL,
-  STRATEGY_LEVEL,
   SEALED_LEVEL,
   SUCCESSOR_LEVEL,
   ...Object.values(RECORD_LEVELS),
+  ...TOPIC_SETTINGS.map(({ level }) => level),
 )
 
 export const SUPPORTED_FEATURES: readonly FeatureRange[] = [
@@ -186,17 +182,10 @@ function levelOfRecord(record: MetadataRecord): number {
   }
   if (record.type === 'ConfigRecord' && record.resourceType === MIRROR_RESOURCE) return MIRROR_LEVEL
   if (record.type === 'TopicRecord' && record.name === SCHEMA_REGISTRY_TOPIC) return SCHEMAS_LEVEL
-  if (record.type === 'ConfigRecord' && SCHEMA_VALIDATION.test(record.name)) {
-    if (record.value?.trim().toLowerCase() === 'true') return SCHEMAS_LEVEL
-  }
-  if (record.type === 'ConfigRecord' && SUBJECT_STRATEGY.test(record.name) && record.value) {
-    return STRATEGY_LEVEL
-  }
+  const level = record.type === 'ConfigRecord' ? levelOfTopicSetting(record.name, record.value) : 0
+  if (level > 0) return level
   if (record.type === 'UserScramCredentialRecord' && record.successorStoredKey !== null) {
     return SUCCESSOR_LEVEL
-  }
-  if (record.type === 'ConfigRecord' && enablesTier(new Map([[record.name, record.value ?? '']]))) {
-    return RECORD_LEVELS.TierRecord!
   }
   if (record.type === 'ConfigRecord' && limitsDelivery(record)) return QUEUE_LEVEL
   return hasSealed(record) ? SEALED_LEVEL : (RECORD_LEVELS[record.type] ?? 0)
