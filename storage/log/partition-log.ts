@@ -24,7 +24,7 @@ import type { LogOffsets } from './state/log-offsets.ts'
 import type { LogOptions, LogState, NewLogOptions } from './state/log-state.ts'
 import type { Tombstones } from './state/tombstones.ts'
 import { type AppendContext, type AppendOutcome, rejectAppend } from './write/append-outcome.ts'
-import { NO_HISTORY, storageErrorCode } from './write/appender.ts'
+import { NO_HISTORY } from './write/appender.ts'
 import { DelayedRemovals } from './write/delayed-removals.ts'
 import { Housekeeping } from './write/housekeeping.ts'
 import type { LogWork } from './write/log-work.ts'
@@ -165,15 +165,8 @@ export class PartitionLog implements CleanableLog {
     return this.#state.lastStableOffset(highWatermark)
   }
 
-  /**
-   * The first `countMax` aborted transactions that overlap [fromOffset, toOffset). Throws
-   * CorruptionError or StorageError.
-   */
-  abortedRanges(
-    fromOffset: number,
-    toOffset: number,
-    countMax = Number.POSITIVE_INFINITY,
-  ): AbortedEntry[] {
+  /** See `LogReader.abortedRanges`. */
+  abortedRanges(fromOffset: number, toOffset: number, countMax = Infinity): AbortedEntry[] {
     return this.#reader.abortedRanges(fromOffset, toOffset, countMax)
   }
 
@@ -221,7 +214,8 @@ export class PartitionLog implements CleanableLog {
     try {
       appender.append(source, start, end, context, outcome)
     } catch (error) {
-      rejectAppend(outcome, storageErrorCode(error), this.#state.offsets.start)
+      if (!(error instanceof StorageError)) throw error
+      rejectAppend(outcome, KAFKA_STORAGE_ERROR, this.#state.offsets.start)
       if (this.#state.offsets.end < endOffset) this.#writer.onAppendError(error)
       this.#writer.onWriteError(error)
     }

@@ -190,3 +190,8 @@ export function deleteHorizonAt(source: Uint8Array, batch: number): number | und
 export function sealBatch(target: Uint8Array, batch: number, end: number): void {
   writeInt32(target, batch + CRC_AT, crc32c(target, batch + ATTRIBUTES_AT, end))
 }
+
+/** Whether the batch of `size` bytes at `at` matches its CRC. */
+export function isCrcValid(source: Buffer, at: number, size: number): boolean {
+  return crc32c(source, at + ATTRIBUTES_AT, at + size) === crcAt(source, at)
+}

@@ -170,13 +170,9 @@ export interface CleaningNeed {
   readonly endOffset: number
 }
 
-export interface CleaningResult {
+export interface CleaningResult extends Readonly<CleaningTally> {
   /** False if the pass was aborted because the log changed. The log is still consistent. */
   readonly isComplete: boolean
-  readonly readBytes: number
-  readonly writtenBytes: number
-  readonly keptRecords: number
-  readonly droppedRecords: number
 }
 
 /** Aborts a pass because the log was truncated or removed, or the cleaner is stopping. */
@@ -188,17 +184,11 @@ class LogChanged extends Error {
 const SYNC_BYTES = 4 * 1024 * 1024
 
 export class Cleaner {
-  readonly #clock: Clock
-  readonly #checkpoint: CleanerCheckpoint
+  readonly #options: CleanerOptions
   readonly #placesMax: number
-  readonly #isStopped: () => boolean
-  readonly #areAllInSync: (log: CleanableLog) => boolean
 
   constructor(options: CleanerOptions) {
-    this.#clock = options.clock
-    this.#areAllInSync = (log) => options.areAllInSync?.(log) ?? true
-    this.#isStopped = options.isStopped ?? (() => false)
-    this.#checkpoint = options.checkpoint
+    this.#options = options
     const places = (options.mapBytesMax ?? MAP_BYTES_MAX) / KEY_MAP_PLACE_BYTES
     this.#placesMax = 2 ** Math.floor(Math.log2(Math.max(MAP_PLACES_MIN, places)))
   }
@@ -232,7 +222,7 @@ export class Cleaner {
   }
 
   #firstDirtyOffset(log: CleanableLog): number {
-    const stored = this.#checkpoint.firstDirtyOffset(log.topic, log.partition)
+    const stored = this.#options.checkpoint.firstDirtyOffset(log.topic, log.partition)
     const isUsable =
       stored !== undefined && stored >= log.logStartOffset && stored <= log.logEndOffset
     return isUsable ? stored : log.logStartOffset
@@ -243,12 +233,7 @@ export class Cleaner {
    * CorruptionError, segments that were already replaced stay replaced and the rest are unchanged.
    */
   async clean(log: CleanableLog, nowMs: number): Promise<CleaningResult> {
-    const tally: CleaningTally = {
-      readBytes: 0,
-      writtenBytes: 0,
-      keptRecords: 0,
-      droppedRecords: 0,
-    }
+    const tally = { readBytes: 0, writtenBytes: 0, keptRecords: 0, droppedRecords: 0 }
     const need = this.need(log, nowMs)
     if (need.dirtyBytes === 0) return { ...tally, isComplete: true }
     try {
@@ -256,14 +241,14 @@ export class Cleaner {
         log,
         need,
         tally,
-        slices: new Slices(this.#clock),
+        slices: new Slices(this.#options.clock),
         places: this.#placesFor(need),
-        isStopped: this.#isStopped,
-        areAllInSync: () => this.#areAllInSync(log),
+        isStopped: () => this.#options.isStopped?.() ?? false,
+        areAllInSync: () => this.#options.areAllInSync?.(log) ?? true,
       })
       const endOffset = await pass.run(nowMs)
       pass.checkLog()
-      this.#checkpoint.setFirstDirtyOffset(log.topic, log.partition, endOffset)
+      this.#options.checkpoint.setFirstDirtyOffset(log.topic, log.partition, endOffset)
       return { ...tally, isComplete: true }
     } catch (error) {
       if (error instanceof LogChanged) return { ...tally, isComplete: false }
@@ -293,12 +278,7 @@ interface PassDeps {
 /** One pass over one log. */
 class Pass implements AbortedSource {
   readonly #log: CleanableLog
-  readonly #need: CleaningNeed
-  readonly #slices: Slices
-  readonly #places: number
-  readonly #tally: CleaningTally
-  readonly #isStopped: () => boolean
-  readonly #areAllInSync: () => boolean
+  readonly #deps: PassDeps
   /** Whether expired tombstones may be removed. */
   readonly #dropsTombstones: boolean
   /** The log's truncation count when the pass began. */
@@ -309,12 +289,7 @@ class Pass implements AbortedSource {
 
   constructor(deps: PassDeps) {
     this.#log = deps.log
-    this.#need = deps.need
-    this.#slices = deps.slices
-    this.#places = deps.places
-    this.#tally = deps.tally
-    this.#isStopped = deps.isStopped
-    this.#areAllInSync = deps.areAllInSync
+    this.#deps = deps
     this.#dropsTombstones = deps.areAllInSync()
     this.#cuts = deps.log.cuts
   }
@@ -335,15 +310,15 @@ class Pass implements AbortedSource {
 
   /** Returns the offset below which the log is clean. */
   async run(nowMs: number): Promise<number> {
-    const { firstDirtyOffset, endOffset } = this.#need
+    const { firstDirtyOffset, endOffset } = this.#deps.need
     const log = this.#log
-    const map = new KeyMap(this.#places)
+    const map = new KeyMap(this.#deps.places)
     const mapped = log.compaction.closedSegments().filter(({ baseOffset, nextOffset }) => {
       return baseOffset < endOffset && nextOffset > firstDirtyOffset
     })
     const reading = this.#batchCleaner(map, firstDirtyOffset, endOffset, nowMs)
     const mapEnd = await this.#fillMap(reading, mapped)
-    this.#tally.readBytes = 0 // The rewrite reads the same bytes again, so count them only once.
+    this.#deps.tally.readBytes = 0 // The rewrite reads the same bytes again, so count them once.
     assert(mapEnd > firstDirtyOffset && mapEnd <= endOffset, 'a pass makes progress')
     const segments = log.compaction.closedSegments().filter(({ baseOffset }) => baseOffset < mapEnd)
     const start = segments[0]?.baseOffset ?? mapEnd
@@ -359,7 +334,7 @@ class Pass implements AbortedSource {
   #batchCleaner(map: KeyMap, start: number, end: number, nowMs: number): BatchCleaner {
     return new BatchCleaner({
       map,
-      slices: this.#slices,
+      slices: this.#deps.slices,
       transactions: new CleanedTransactions(this, start),
       startOffset: start,
       endOffset: end,
@@ -367,22 +342,22 @@ class Pass implements AbortedSource {
       // Mutation test: drop-tombstones-early
       deletionsNowMs: this.#dropsTombstones ? nowMs : nowMs - REPLICA_WAIT_MS_MAX,
       deleteRetentionMs: this.#log.config.deleteRetentionMs,
-      tally: this.#tally,
+      tally: this.#deps.tally,
     })
   }
 
   /** Fills the key map and returns the offset after the last batch whose keys are all in it. */
   async #fillMap(cleaner: BatchCleaner, segments: readonly CleanableSegment[]): Promise<number> {
-    let mapEnd = this.#need.firstDirtyOffset
+    let mapEnd = this.#deps.need.firstDirtyOffset
     for (const segment of segments) {
       let isFull = false
       await this.#eachBatch(segment, async (buffer, position) => {
         const lastOffset = lastOffsetAt(buffer, position)
-        if (lastOffset < this.#need.firstDirtyOffset) return true
+        if (lastOffset < this.#deps.need.firstDirtyOffset) return true
         isFull = !(await cleaner.readKeys(buffer, position))
         // If the very first batch overflows the map, treat it as read, so that the next pass starts
         // after it. This is safe, because keys that are not in the map remove no records.
-        if (!isFull || mapEnd === this.#need.firstDirtyOffset) mapEnd = lastOffset + 1
+        if (!isFull || mapEnd === this.#deps.need.firstDirtyOffset) mapEnd = lastOffset + 1
         return !isFull
       })
       if (isFull) return mapEnd
@@ -395,7 +370,7 @@ class Pass implements AbortedSource {
     const log = this.#log
     if (log.integrity.needsRepair) throw new LogChanged()
     const cleaned = log.compaction.startCleaned(group[0]!.baseOffset)
-    const writer = new Writer(cleaned, this.#tally)
+    const writer = new Writer(cleaned, this.#deps.tally)
     const before = cleaner.deletionsGoneTo
     let syncedBytes = 0
     try {
@@ -411,7 +386,7 @@ class Pass implements AbortedSource {
       }
       writer.flush()
       // If a replica was added or left the ISR, abort so that the next pass keeps the tombstones.
-      const isMissed = cleaner.deletionsGoneTo > before && !this.#areAllInSync()
+      const isMissed = cleaner.deletionsGoneTo > before && !this.#deps.areAllInSync()
       if (isMissed && this.#dropsTombstones) throw new LogChanged()
     } catch (error) {
       await log.compaction.discardCleaned(cleaned)
@@ -430,12 +405,12 @@ class Pass implements AbortedSource {
     let filled = 0
     this.#nextOffset = segment.baseOffset
     while (filePosition + filled < segment.sizeBytes) {
-      if (this.#isStopped()) throw new LogChanged()
+      if (this.#deps.isStopped()) throw new LogChanged()
       this.checkLog()
       const room = Math.min(this.#buffer.length - filled, segment.sizeBytes - filePosition - filled)
       const read = await segment.readAsync(this.#buffer, filled, room, filePosition + filled)
       if (read === 0) throw this.#corruption(segment, 'its file has become shorter')
-      this.#tally.readBytes += read
+      this.#deps.tally.readBytes += read
       filled += read
       const used = await this.#visitBuffer(segment, { filePosition, filled }, visit)
       if (used < 0) return
@@ -468,7 +443,7 @@ class Pass implements AbortedSource {
       for (;;) {
         const size = verifyBatch(this.#buffer, at, filled)
         if (size === 0) return at
-        if (this.#slices.isOver()) await this.#slices.rest()
+        if (this.#deps.slices.isOver()) await this.#deps.slices.rest()
         // Mutation test: compact-misplaced-batch
         if (!segment.isInPlace(this.#buffer, at, filePosition + at, this.#nextOffset)) {
           throw new CorruptionError(
@@ -479,7 +454,7 @@ class Pass implements AbortedSource {
         this.#nextOffset = lastOffsetAt(this.#buffer, at) + 1
         if (!(await visit(this.#buffer, at))) return -1
         at += size
-        if (this.#slices.isOver()) await this.#slices.rest()
+        if (this.#deps.slices.isOver()) await this.#deps.slices.rest()
       }
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error

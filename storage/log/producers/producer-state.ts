@@ -23,7 +23,7 @@ import {
   OUT_OF_ORDER_SEQUENCE_NUMBER,
   TRANSACTION_COORDINATOR_FENCED,
 } from '../../../base/wire/errors.ts'
-import { type AbortedEntry, readMarker } from './transaction-index.ts'
+import { type AbortedEntry, type Marker, readMarker } from './transaction-index.ts'
 
 export const CACHED_BATCHES = 5
 const SEQUENCE_MAX = 2_147_483_647
@@ -65,15 +65,6 @@ export class Producer {
   }
 }
 
-/** The transaction that a marker ended. */
-export interface EndedTransaction {
-  readonly producerId: number
-  readonly firstOffset: number
-  /** Offset of the marker. */
-  readonly lastOffset: number
-  readonly isAborted: boolean
-}
-
 /** The header fields of a data batch that validation and replay need. The log reuses the object. */
 export interface ProducerBatch {
   producerId: number
@@ -109,7 +100,7 @@ export class Producers {
   /** Open transactions in the order of their first offsets. */
   #open = new Map<number, Producer>()
   /** Ended transactions whose markers may be above the high watermark, in marker order. */
-  #undecided: EndedTransaction[] = []
+  #undecided: { readonly firstOffset: number; readonly lastOffset: number }[] = []
 
   get size(): number {
     return this.#byId.size
@@ -252,18 +243,8 @@ export class Producers {
     }
   }
 
-  /** Applies a commit or abort marker. Returns undefined if no transaction was open. */
-  replayMarker(
-    marker: {
-      producerId: number
-      producerEpoch: number
-      coordinatorEpoch: number
-      timestampMs: number
-      isAbort: boolean
-    },
-    offset: number,
-    nowMs: number,
-  ): EndedTransaction | undefined {
+  /** Applies a marker. If it aborts a transaction, returns the entry for the transaction index. */
+  replayMarker(marker: Marker, offset: number, nowMs: number): AbortedEntry | undefined {
     const { producerId } = marker
     const producer = this.#enter(producerId, marker.producerEpoch, nowMs)
     producer.coordinatorEpoch = marker.coordinatorEpoch
@@ -273,10 +254,11 @@ export class Producers {
     const firstOffset = producer.transactionStart
     producer.transactionStart = -1
     this.#open.delete(producerId)
-    const ended = { producerId, firstOffset, lastOffset: offset, isAborted: marker.isAbort }
-    this.#undecided.push(ended)
+    this.#undecided.push({ firstOffset, lastOffset: offset })
     assert(firstOffset < offset, 'a transaction begins before its marker')
-    return ended
+    if (!marker.isAbort) return undefined
+    const lastStableOffset = this.firstOpenOffset ?? offset + 1
+    return { producerId, firstOffset, lastOffset: offset, lastStableOffset }
   }
 
   /** Applies `expireOne` to all producers, and returns how many were removed. */
@@ -362,8 +344,7 @@ export function replayBatch(
   if (producerId < 0) return undefined
   if (isControlAt(source, at)) {
     const marker = readMarker(source, at, end)
-    if (marker === undefined) return undefined
-    return abortedBy(producers.replayMarker(marker, firstOffset, nowMs), producers)
+    return marker && producers.replayMarker(marker, firstOffset, nowMs)
   }
   const lastOffsetDelta = lastOffsetDeltaAt(source, at)
   assert(lastOffsetDelta >= 0)
@@ -377,14 +358,4 @@ export function replayBatch(
   }
   producers.replay(batch, firstOffset, firstOffset + lastOffsetDelta, nowMs)
   return undefined
-}
-
-export function abortedBy(
-  ended: EndedTransaction | undefined,
-  producers: Producers,
-): AbortedEntry | undefined {
-  if (ended === undefined || !ended.isAborted) return undefined
-  const { producerId, firstOffset, lastOffset } = ended
-  const lastStableOffset = producers.firstOpenOffset ?? lastOffset + 1
-  return { producerId, firstOffset, lastOffset, lastStableOffset }
 }

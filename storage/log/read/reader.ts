@@ -6,16 +6,14 @@
  */
 
 import { assert } from '../../../base/assert.ts'
-import { crc32c } from '../../../base/crc32c.ts'
 import { CorruptionError, isShortage, StorageError } from '../../../base/errors.ts'
 import { areCrcsValid } from '../../../base/wire/batch/batch-crcs.ts'
 import {
-  ATTRIBUTES_AT,
   BASE_OFFSET_AT,
   BATCH_LENGTH_AT,
   baseOffsetAt,
   batchSizeAt,
-  crcAt,
+  isCrcValid,
   LAST_OFFSET_DELTA_AT,
   LEADER_EPOCH_AT,
   LOG_OVERHEAD_BYTES,
@@ -598,10 +596,6 @@ function runFrom(source: Buffer, first: number, end: number, endOffset: number) 
     at += size
   }
   return { nextOffset, sizeBytes: at - first }
-}
-
-function isCrcValid(source: Buffer, at: number, size: number): boolean {
-  return crc32c(source, at + ATTRIBUTES_AT, at + size) === crcAt(source, at)
 }
 
 function wantedBytes(segment: Segment | undefined, plan: ReadPlan, limitBytes: number): number {

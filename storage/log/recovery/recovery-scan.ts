@@ -183,11 +183,7 @@ interface TailOptions {
 
 class Tail {
   readonly #state: LogState
-  readonly #recoveryPoint: number
-  readonly #isKnown: boolean
-  readonly #tornFrom: number
-  readonly #replayFrom: number
-  readonly #savedOffset: number
+  readonly #options: TailOptions
   #segment: Segment
   /** The offset after the last valid batch. A higher base offset indicates a gap. */
   #expected = 0
@@ -196,11 +192,7 @@ class Tail {
 
   constructor(state: LogState, options: TailOptions) {
     this.#state = state
-    this.#recoveryPoint = options.recoveryPoint
-    this.#isKnown = options.isKnown
-    this.#tornFrom = options.tornFrom
-    this.#replayFrom = options.replayFrom
-    this.#savedOffset = options.savedOffset
+    this.#options = options
     this.#segment = state.active
   }
 
@@ -223,7 +215,7 @@ class Tail {
         await saveSnapshot(this.#state, offset)
         continue
       }
-      if (offset >= this.#tornFrom) {
+      if (offset >= this.#options.tornFrom) {
         await this.#truncate(segment, end.position, offset)
         return offset
       }
@@ -253,7 +245,7 @@ class Tail {
       if (!end.isCorrupt) return end
       const isTorn = await this.#isTorn(segment, end, from.position === position)
       const next = isTorn ? undefined : resync(segment, end.position + 1, end.offset)
-      if (next === undefined && (isTorn || (isLast && !this.#isKnown))) {
+      if (next === undefined && (isTorn || (isLast && !this.#options.isKnown))) {
         await this.#truncate(segment, end.position, end.offset)
         return undefined
       }
@@ -261,7 +253,7 @@ class Tail {
         // Nothing shows where the log ends, so it must not continue at an offset it may have used.
         const part = partOf(this.#state, [{ segment, position: end.position }], end.offset)
         if (isLast) segment.checkReadable(end.position, part)
-        const endOffset = isLast ? this.#recoveryPoint : segment.nextOffset
+        const endOffset = isLast ? this.#options.recoveryPoint : segment.nextOffset
         this.#reportCorrupt(end.offset, Math.max(endOffset, end.offset))
         return { ...end, offset: Math.max(endOffset, end.offset) }
       }
@@ -272,7 +264,7 @@ class Tail {
   }
 
   async #isTorn(segment: Segment, end: ScanEnd, isFirstStop: boolean): Promise<boolean> {
-    if (end.offset < this.#tornFrom) return false
+    if (end.offset < this.#options.tornFrom) return false
     // This check reads the rest of the segment, so repeating it would take quadratic time.
     const mayLackFlag = isFirstStop && this.#state.mayHaveGaps && !segment.hasGaps
     if (mayLackFlag && (await isUnflaggedGap(segment, end))) return true
@@ -291,10 +283,10 @@ class Tail {
     if (leaderEpochAt(buffer, at) === 0) epochs.assign(0, this.#state.first.baseOffset)
     // Mutation test: forget-epochs
     epochs.assign(leaderEpochAt(buffer, at), baseOffset)
-    if (baseOffset < this.#replayFrom) return
+    if (baseOffset < this.#options.replayFrom) return
     // Mutation test: forget-sequences
     const aborted = replayBatch(producers, buffer, at, end, baseOffset, this.#modifiedMs)
-    if (aborted !== undefined && baseOffset >= this.#savedOffset)
+    if (aborted !== undefined && baseOffset >= this.#options.savedOffset)
       segment.indexes.aborted.push(aborted)
   }
 
@@ -304,7 +296,7 @@ class Tail {
   #reportCorrupt(fromOffset: number, toOffset: number): void {
     assert(fromOffset <= toOffset, 'a corrupt range does not end before it starts')
     if (this.#segment.state !== 'missing') this.#state.deps.probe.corruptSegments++
-    this.#segment.indexes.mayLackAborts ||= toOffset > this.#savedOffset
+    this.#segment.indexes.mayLackAborts ||= toOffset > this.#options.savedOffset
     this.#state.integrity.suspect(this.#segment)
   }
 

@@ -1,14 +1,7 @@
-/**
- * Obtains a range of offsets from the other replicas of a partition, and accepts it only if it
- * belongs to the same history as this log.
- */
-
-import { crc32c } from '../../../base/crc32c.ts'
 import {
-  ATTRIBUTES_AT,
   baseOffsetAt,
   batchSizeAt,
-  crcAt,
+  isCrcValid,
   lastOffsetAt,
   leaderEpochAt,
   MAGIC,
@@ -202,7 +195,7 @@ function isIntact(records: Buffer, at: number): boolean {
   if (at + RECORDS_AT > records.length || records[at + MAGIC_AT] !== MAGIC) return false
   const end = at + batchSizeAt(records, at)
   if (end < at + RECORDS_AT || end > records.length) return false
-  return crc32c(records, at + ATTRIBUTES_AT, end) === crcAt(records, at)
+  return isCrcValid(records, at, end - at)
 }
 
 /**

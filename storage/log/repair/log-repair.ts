@@ -166,12 +166,7 @@ export class LogRepair {
     return isPossibleGap(state, state.segmentAt(offset), offset)
   }
 
-  /**
-   * Returns the offset to truncate to before refetching from another replica, when the log is
-   * corrupt at `offset` or recovery truncated it there. The result is somewhat lower than `offset`,
-   * because the valid batches just before it may be misdirected writes from another log. Throws
-   * StorageError.
-   */
+  /** The offset to truncate to before refetching; see `trustedEnd`. Throws StorageError. */
   trustedEnd(offset: number): number {
     // Mutation test: trust-batch-before-damage
     return trustedEnd(this.#state, offset)

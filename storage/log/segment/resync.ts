@@ -1,13 +1,7 @@
-/**
- * Finds the next intact batch after corrupt bytes. A plausible header proves nothing, so a
- * candidate is accepted only if its CRC is valid and its offsets fit the segment.
- */
-import { crc32c } from '../../../base/crc32c.ts'
 import {
-  ATTRIBUTES_AT,
   baseOffsetAt,
   batchSizeAt,
-  crcAt,
+  isCrcValid,
   lastOffsetDeltaAt,
   MAGIC,
   MAGIC_AT,
@@ -65,6 +59,6 @@ function intactAt(
   if (lastOffset >= bounds.nextOffset) return undefined
   const bytes = Buffer.allocUnsafe(sizeBytes)
   if (bounds.file.read(bytes, 0, sizeBytes, position) < sizeBytes) return undefined
-  if (crc32c(bytes, ATTRIBUTES_AT, sizeBytes) !== crcAt(bytes, 0)) return undefined
+  if (!isCrcValid(bytes, 0, sizeBytes)) return undefined
   return { position, baseOffset, lastOffset, sizeBytes }
 }

@@ -1,13 +1,7 @@
-/**
- * Scans a segment in large chunks on the thread pool, validating each batch as crash recovery
- * requires: its format, CRC, offsets and leader epoch.
- */
-import { crc32c } from '../../../base/crc32c.ts'
 import {
-  ATTRIBUTES_AT,
   baseOffsetAt,
   batchSizeAt,
-  crcAt,
+  isCrcValid,
   lastOffsetDeltaAt,
   leaderEpochAt,
   MAGIC,
@@ -114,7 +108,7 @@ function isGood(
   if (!Number.isSafeInteger(baseOffset)) return false
   if (allowsGaps ? baseOffset < expected : baseOffset !== expected) return false
   if (lastOffsetDeltaAt(chunk, at) < 0 || leaderEpochAt(chunk, at) < epoch) return false
-  return crc32c(chunk, at + ATTRIBUTES_AT, at + size) === crcAt(chunk, at)
+  return isCrcValid(chunk, at, size)
 }
 
 /**

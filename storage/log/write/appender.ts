@@ -8,14 +8,12 @@
  */
 
 import { assert } from '../../../base/assert.ts'
-import { crc32c } from '../../../base/crc32c.ts'
 import { CorruptionError, StorageError } from '../../../base/errors.ts'
 import {
-  ATTRIBUTES_AT,
   BASE_OFFSET_AT,
   baseOffsetAt,
   batchSizeAt,
-  crcAt,
+  isCrcValid,
   LEADER_EPOCH_AT,
   lastOffsetDeltaAt,
   leaderEpochAt,
@@ -27,12 +25,12 @@ import {
   writeInt32,
   writeInt64,
 } from '../../../base/wire/batch/batch-layout.ts'
-import { checkBatch } from '../../../base/wire/batch/batch-validation.ts'
+import { type AppendRules, checkBatch } from '../../../base/wire/batch/batch-validation.ts'
 import { placeholderBatch } from '../../../base/wire/batch/empty-batch.ts'
-import { KAFKA_STORAGE_ERROR, NONE, NOT_LEADER_OR_FOLLOWER } from '../../../base/wire/errors.ts'
+import { NONE, NOT_LEADER_OR_FOLLOWER } from '../../../base/wire/errors.ts'
 import { WRITE_BYTES_MAX } from '../files/shared-resources.ts'
 import { FirstBatches } from '../producers/first-batches.ts'
-import { abortedBy, type ProducerBatch, replayBatch } from '../producers/producer-state.ts'
+import { type ProducerBatch, replayBatch } from '../producers/producer-state.ts'
 import { type Marker, readMarker } from '../producers/transaction-index.ts'
 import { rollAfterMs } from '../retention.ts'
 import { OFFSET_INDEX } from '../segment/offset-index.ts'
@@ -51,14 +49,6 @@ const DIRECT_BYTES = 32_768
 /** The kernel may write back and evict the pages of a log that has been idle for this long. */
 const IDLE_MS = 1000
 const LAST_BYTE = Buffer.alloc(1)
-
-/** State of the active segment before the gathered batches. A failed write rolls back to it. */
-interface Mark {
-  maxTimestampMs: number
-  maxTimestampOffset: number
-  bytesSinceEntry: number
-  hasProducers: boolean
-}
 
 /** The CRC does not cover a batch's offset. A gap of this size takes 65,536 segments to bridge. */
 const GAP_MAX = 2 ** 47
@@ -85,31 +75,11 @@ export class Appender {
   #isTorn = false
   /** The producer state includes batches that a failed write removed from the log. */
   #areProducersWrong = false
-  readonly #mark: Mark = {
-    maxTimestampMs: -1,
-    maxTimestampOffset: -1,
-    bytesSinceEntry: 0,
-    hasProducers: false,
-  }
-  readonly #rules = {
-    recordFilter: undefined as LogState['config']['recordFilter'],
-    maxMessageBytes: 0,
-    timestampType: 'CreateTime' as 'CreateTime' | 'LogAppendTime',
-    timestampBeforeMaxMs: 0,
-    timestampAfterMaxMs: 0,
-    requiresKey: false,
-    compressionType: 'producer' as LogState['config']['compressionType'],
-    allowsZstd: true,
-    isClient: true,
-  }
-  readonly #batch: ProducerBatch = {
-    producerId: -1,
-    producerEpoch: -1,
-    baseSequence: -1,
-    lastOffsetDelta: 0,
-    maxTimestampMs: -1,
-    isTransactional: false,
-  }
+  /** The active segment's state before the gathered batches. A failed write rolls back to it. */
+  readonly #mark = { maxTimestampMs: -1, maxTimestampOffset: -1, bytesSinceEntry: 0 }
+  /** A gathered batch may have changed the producer state. */
+  #hasGatheredProducers = false
+  #rules!: AppendRules & { isClient: boolean; allowsZstd: boolean }
 
   constructor(state: LogState, recent: RecentBatches) {
     this.#state = state
@@ -119,14 +89,17 @@ export class Appender {
 
   updateRules(): void {
     const { config } = this.#state
-    const rules = this.#rules
-    rules.recordFilter = config.recordFilter
-    rules.maxMessageBytes = config.maxMessageBytes
-    rules.timestampType = config.timestampType
-    rules.timestampBeforeMaxMs = config.timestampBeforeMaxMs
-    rules.timestampAfterMaxMs = config.timestampAfterMaxMs
-    rules.requiresKey = config.isCompacted
-    rules.compressionType = config.compressionType
+    this.#rules = {
+      recordFilter: config.recordFilter,
+      maxMessageBytes: config.maxMessageBytes,
+      timestampType: config.timestampType,
+      timestampBeforeMaxMs: config.timestampBeforeMaxMs,
+      timestampAfterMaxMs: config.timestampAfterMaxMs,
+      requiresKey: config.isCompacted,
+      compressionType: config.compressionType,
+      allowsZstd: true,
+      isClient: true,
+    }
   }
 
   /** Appends one batch as the leader. If this throws StorageError, the batch is not in the log. */
@@ -188,14 +161,7 @@ export class Appender {
 
   #isProducerAllowed(isClient: boolean, outcome: AppendOutcome): boolean {
     const { shared, producers, config } = this.#state
-    const { verdict } = shared
-    const batch = this.#batch
-    batch.producerId = verdict.producerId
-    batch.producerEpoch = verdict.producerEpoch
-    batch.baseSequence = verdict.baseSequence
-    batch.lastOffsetDelta = verdict.lastOffsetDelta
-    batch.maxTimestampMs = verdict.maxTimestampMs
-    batch.isTransactional = verdict.isTransactional
+    const batch = shared.verdict
     // Mutation test: no-deduplication
     const duplicate = isClient ? producers.findDuplicate(batch) : undefined
     if (duplicate !== undefined) {
@@ -231,14 +197,12 @@ export class Appender {
     nowMs: number,
   ): void {
     const { producers, active, shared } = this.#state
-    if (this.#gathered > 0) this.#mark.hasProducers = true
+    const { verdict } = shared
+    if (this.#gathered > 0) this.#hasGatheredProducers = true
     if (marker !== undefined) {
-      const ended = producers.replayMarker(marker, firstOffset, nowMs)
-      const aborted = abortedBy(ended, producers)
+      const aborted = producers.replayMarker(marker, firstOffset, nowMs)
       if (aborted !== undefined) active.indexes.aborted.push(aborted)
-      return
-    }
-    if (!shared.verdict.isControl) producers.replay(this.#batch, firstOffset, lastOffset, nowMs)
+    } else if (!verdict.isControl) producers.replay(verdict, firstOffset, lastOffset, nowMs)
   }
 
   /**
@@ -277,8 +241,7 @@ export class Appender {
     const state = this.#state
     const gapOffset = state.offsets.end
     const firstOffset = baseOffsetAt(source, at)
-    const lastOffsetDelta = lastOffsetDeltaAt(source, at)
-    const lastOffset = firstOffset + lastOffsetDelta
+    const lastOffset = firstOffset + lastOffsetDeltaAt(source, at)
     const maxTimestampMs = maxTimestampAt(source, at)
     const reach = lastOffset - state.offsets.end
     if (this.#mustRoll(size, reach, maxTimestampMs, nowMs)) {
@@ -287,7 +250,7 @@ export class Appender {
     if (firstOffset > gapOffset) this.#noteGap()
     const epoch = leaderEpochAt(source, at)
     this.#put(source, at, size, firstOffset, lastOffset, maxTimestampMs, epoch)
-    if (this.#gathered > 0) this.#mark.hasProducers = true
+    if (this.#gathered > 0) this.#hasGatheredProducers = true
     if (firstOffset === gapOffset) return
     for (const one of startsOf(epochStarts, gapOffset, firstOffset)) {
       // Mutation test: epochs-from-batches
@@ -384,7 +347,7 @@ export class Appender {
     mark.maxTimestampMs = active.indexes.maxTimestampMs
     mark.maxTimestampOffset = active.indexes.maxTimestampOffset
     mark.bytesSinceEntry = active.indexes.bytesSinceEntry
-    mark.hasProducers = false
+    this.#hasGatheredProducers = false
   }
 
   /** The size of the batches that were appended since the last `write` or `defer`. */
@@ -471,18 +434,15 @@ export class Appender {
   #dropGathered(): void {
     const state = this.#state
     const { active } = state
-    const mark = this.#mark
     this.#gathered = 0
     this.#recent.dropGathered(active.acceptedBytes)
     active.sizeBytes = active.acceptedBytes
     active.nextOffset = state.offsets.accepted
     active.indexes.dropUnwritten(state.offsets.accepted)
-    active.indexes.maxTimestampMs = mark.maxTimestampMs
-    active.indexes.maxTimestampOffset = mark.maxTimestampOffset
-    active.indexes.bytesSinceEntry = mark.bytesSinceEntry
+    Object.assign(active.indexes, this.#mark)
     state.epochs.truncateFromEnd(state.offsets.accepted)
     state.offsets.rollBack()
-    if (mark.hasProducers) this.#areProducersWrong = true
+    if (this.#hasGatheredProducers) this.#areProducersWrong = true
   }
 
   /** Discards the gathered batches without writing them. */
@@ -585,14 +545,5 @@ function faultOf(
   if (lastOffsetDeltaAt(source, at) < 0) return 'a fetched batch has a negative last offset delta'
   if (leaderEpochAt(source, at) < epoch)
     return 'a fetched batch has an older leader epoch than the log'
-  if (crc32c(source, at + ATTRIBUTES_AT, at + size) !== crcAt(source, at)) {
-    return 'a fetched batch fails its CRC'
-  }
-  return undefined
-}
-
-/** Maps a StorageError to KAFKA_STORAGE_ERROR. Any other error is a bug and is rethrown. */
-export function storageErrorCode(error: unknown): number {
-  if (!(error instanceof StorageError)) throw error
-  return KAFKA_STORAGE_ERROR
+  return isCrcValid(source, at, size) ? undefined : 'a fetched batch fails its CRC'
 }

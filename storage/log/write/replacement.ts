@@ -90,6 +90,7 @@ export class Replacement implements CleanedSegment {
 
   append(source: Buffer, start: number, end: number): void {
     const { segment } = this
+    const interval = this.#indexIntervalBytes
     segment.file.use().write(source, start, end, segment.acceptedBytes)
     segment.file.isDirty = true
     for (let at = start; at < end; ) {
@@ -99,13 +100,7 @@ export class Replacement implements CleanedSegment {
       assert(baseOffset >= segment.nextOffset, 'batches are appended in order')
       const lastOffset = baseOffset + lastOffsetDeltaAt(source, at)
       const maxTimestampMs = maxTimestampAt(source, at)
-      segment.indexes.note(
-        segment.acceptedBytes,
-        size,
-        lastOffset,
-        maxTimestampMs,
-        this.#indexIntervalBytes,
-      )
+      segment.indexes.note(segment.acceptedBytes, size, lastOffset, maxTimestampMs, interval)
       segment.nextOffset = lastOffset + 1
       segment.acceptedBytes += size
       segment.sizeBytes = segment.acceptedBytes
@@ -140,7 +135,8 @@ export async function prepareReplacement(
   const { segment } = cleaned
   segment.nextOffset = replaced.at(-1)!.nextOffset
   segment.saveSealed()
-  await syncFiles(state, segment.stem, CLEANED_SUFFIX)
+  for (const suffix of FILE_SUFFIXES) await syncFile(state, segment.stem + suffix + CLEANED_SUFFIX)
+  checkExists(state, segment.stem + LOG_SUFFIX + CLEANED_SUFFIX)
   // Compaction may remove a producer's last five batches, so a snapshot must preserve them.
   await ensureSnapshots(state, [segment.nextOffset])
   // Mutation test: forget-removed-tombstones
@@ -260,12 +256,6 @@ export async function discard(state: LogState, cleaned: CleanedSegment): Promise
   } finally {
     cleaned.finish(state)
   }
-}
-
-/** Fsyncs those of a segment's files that exist with this suffix. */
-async function syncFiles(state: LogState, stem: string, suffix: string): Promise<void> {
-  for (const kind of FILE_SUFFIXES) await syncFile(state, stem + kind + suffix)
-  checkExists(state, stem + LOG_SUFFIX + suffix)
 }
 
 function checkExists(state: LogState, path: string): void {
