@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
+import fc from 'fast-check'
 import { UserError } from '../../base/errors.ts'
 import { editDistance, nearestName } from '../../base/suggest.ts'
 import { loadSettings, type SettingsSources } from './load.ts'
@@ -36,6 +37,36 @@ describe('kafka/config/load', () => {
     assert.deepEqual(settings.logDirectories, ['/tmp/kraft-combined-logs'])
     assert.deepEqual(settings.voters, [])
     assert.ok(settings.notes.some((note) => note.startsWith('num.network.threads is accepted')))
+  })
+
+  it('reports all problems together, and none that only follows from another', () => {
+    const secured = 'listeners=SASL_SSL://:9092\nsasl.enabled.mechanisms=PLAIN\n'
+    const mistakes = [
+      'zookeeper.connect=zookeeper:2181',
+      'port=9092',
+      'num.partition=3',
+      'log.retention.ms=soon',
+      'create.topic.policy.class.name=com.example.Policy',
+      'authorizer.class.name=kafka.security.authorizer.AclAuthorizer',
+      'principal.builder.class=com.example.Builder',
+      'sasl.enabled.mechanisms=GSSAPI',
+      'ssl.cipher.suites=TLS_AES_128_GCM_SHA256',
+      'security.inter.broker.protocol=SSL',
+      'unstable.api.versions.enable=true',
+    ]
+    const problemsOf = (text: string) =>
+      errorOf(secured + text)
+        .replace(/line \d+/g, '')
+        .split('\n  ')
+    const property = fc.property(fc.shuffledSubarray(mistakes, { minLength: 2 }), (lines) => {
+      assert.deepEqual(
+        problemsOf(lines.join('\n')).slice(1).sort(),
+        lines.flatMap(problemsOf).sort(),
+      )
+    })
+    fc.assert(property, { numRuns: 20 })
+    assert.doesNotMatch(errorOf('listener=A://:1\nadvertised.listeners=A://a:1'), /\n/)
+    assert.doesNotMatch(errorOf('ssl.keystor.kye=-----BEGIN\nhush\nhush=='), /hush/)
   })
 
   it('needs no more than a node id', () => {

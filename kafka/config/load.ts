@@ -10,12 +10,14 @@ import {
   hasPlaceholder,
   hintFor,
   isKubernetesServiceVariable,
+  isRemoved,
   isUnsafeToIgnore,
   mistakeIn,
   settingName,
   unknownNameReason,
   warningFor,
 } from './mistakes.ts'
+import { Problems } from './problems.ts'
 import { joinedProperties, parseProperties } from './properties.ts'
 import { expectNoSecretIn, isSecretSetting, shownName, withoutUrlCredentials } from './secrets.ts'
 import { brokerSetting, complaintOf, isPluginSetting, Settings } from './settings.ts'
@@ -82,28 +84,49 @@ export function loadSettings(sources: SettingsSources): Settings {
       'backslash joins the next line to it; remove the backslash or put the value on one line'
     )
   }
-  try {
-    return settingsOf(sources, withoutJoined)
-  } catch (error) {
-    if (!(error instanceof UserError) || withoutJoined(error.message) === error.message) throw error
-    throw new UserError(withoutJoined(error.message))
-  }
+  const problems = new Problems()
+  let settings: Settings | undefined
+  problems.check(() => {
+    settings = settingsOf(sources, withoutJoined, problems)
+  })
+  const messages = [...new Set([...problems.messages].map(withoutJoined))]
+  if (messages.length === 0) return settings!
+  if (messages.length > 1) messages.unshift(`the settings have ${messages.length} problems:`)
+  throw new UserError(messages.join('\n  '))
 }
 
-function settingsOf(sources: SettingsSources, shown: (note: string) => string): Settings {
-  const { values, notes } = mergeSources(sources)
+function settingsOf(
+  sources: SettingsSources,
+  shown: (note: string) => string,
+  problems: Problems,
+): Settings {
+  const { values, notes, rejected } = mergeSources(sources, problems)
   const nodeId = values.get('node.id') ?? values.get('broker.id')
   if (nodeId !== undefined) {
     values.set('node.id', nodeId)
     if (!values.has('broker.id')) values.set('broker.id', nodeId)
   }
   const settings = new Settings(values, { notes, file: sources.file?.path })
-  notes.push(...settings.checkTogether())
+  const conflicts = new Problems()
+  conflicts.check(() => notes.push(...settings.checkTogether(conflicts)))
+  // A rejected setting has its default here, which may cause conflicts that the user does not have.
+  for (const message of conflicts.messages) {
+    const words = message.split(/[^\w.]+/)
+    if (!rejected.some((name) => words.includes(name))) problems.add(message)
+  }
   for (const [at, note] of notes.entries()) notes[at] = shown(note)
   return settings
 }
 
-function mergeSources(sources: SettingsSources): { values: Map<string, string>; notes: string[] } {
+interface Merged {
+  /** The valid values. */
+  readonly values: Map<string, string>
+  readonly notes: string[]
+  /** The settings whose values are invalid or whose names are misspelled. */
+  readonly rejected: readonly string[]
+}
+
+function mergeSources(sources: SettingsSources, problems: Problems): Merged {
   const notes: string[] = []
   const given = [
     ...fromFile(sources.file),
@@ -117,17 +140,37 @@ function mergeSources(sources: SettingsSources): { values: Map<string, string>; 
     Object.entries(profileSettings(sources.profile ?? 'prod', nodes)),
   )
   const places = new Map<string, string>()
+  const rejected: string[] = []
   for (const { name, value, place } of given) {
-    const note = check(name, value, place)
-    if (note !== undefined && !notes.includes(note)) notes.push(note)
+    const isValid = problems.check(() => {
+      // The rest of a secret may follow a line with a mistake, so such text is not quoted.
+      if (rejected.length > 0 && !isSettingLike(name, value)) {
+        throw new UserError(`${place} is not a setting`)
+      }
+      const note = check(name, value, place)
+      if (note !== undefined && !notes.includes(note)) notes.push(note)
+    })
+    if (!isValid) {
+      rejected.push(brokerSetting(name)?.name ?? nearestSetting(name) ?? name)
+      continue
+    }
     // Listener names are not case-sensitive, and the rest of a valid name is in lower case.
     const key = parseOverride(name) === undefined ? name : name.toLowerCase()
     values.set(key, value.trim())
     places.set(key, place)
   }
   // Only final values are checked, so that the environment can replace a placeholder in the file.
-  for (const [name, place] of places) checkLiteral(name, values.get(name)!, place)
-  return { values, notes }
+  for (const [name, place] of places) {
+    if (problems.check(() => checkLiteral(name, values.get(name)!, place))) continue
+    values.delete(name)
+    rejected.push(name)
+  }
+  return { values, notes, rejected }
+}
+
+function isSettingLike(name: string, value: string): boolean {
+  const isKnown = brokerSetting(name) !== undefined || isPluginSetting(name) || isRemoved(name)
+  return isKnown || (/^[a-z]+(\.[\w-]+)+$/.test(name) && value !== '')
 }
 
 /** The message omits the value, which may also contain real secrets. */
@@ -149,8 +192,7 @@ function fromFile(file: SettingsSources['file']): Given[] {
     const place = `line ${line} of ${file.path}`
     const previous = all[at - 1]?.name ?? ''
     // A secret that continues on the next line without a backslash is taken for a name.
-    const looksLikeName = /^[a-z]+(\.[\w-]+)+$/.test(name) && value !== ''
-    if (isSecretSetting(previous) && !looksLikeName && brokerSetting(name) === undefined) {
+    if (isSecretSetting(previous) && !isSettingLike(name, value)) {
       const advice = `if it continues ${previous}, end the line before it with a backslash`
       throw new UserError(`${place} is not a setting; ${advice}`)
     }
@@ -248,8 +290,12 @@ function check(name: string, value: string, place: string): string | undefined {
   return `${name} is accepted but has no effect: ${setting.noEffect}`
 }
 
-function suggestion(name: string): string {
+function nearestSetting(name: string): string | undefined {
   const names = BROKER_SETTINGS.map((setting) => setting.name)
-  const nearest = nearestName(settingName(name), names)
+  return nearestName(settingName(name), names)
+}
+
+function suggestion(name: string): string {
+  const nearest = nearestSetting(name)
   return nearest === undefined ? '' : `; did you mean ${nearest}?`
 }

@@ -59,6 +59,8 @@ const PROTECTIONS: Readonly<Record<string, string>> = {
 
 const PATHS: ReadonlySet<string> = new Set(['log.dir', 'log.dirs', 'metadata.log.dir'])
 
+export const isRemoved = (name: string): boolean => REMOVED.some(([pattern]) => pattern.test(name))
+
 /** Explains why a setting name is unknown, if there is a known explanation. */
 export function unknownNameReason(name: string): string | undefined {
   const gone = REMOVED.find(([pattern]) => pattern.test(name))

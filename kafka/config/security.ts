@@ -16,6 +16,7 @@ import {
   parseOverride,
   withoutPrefix,
 } from './listener-overrides.ts'
+import type { Problems } from './problems.ts'
 
 /** The getters of `Settings` that these checks use. */
 interface SettingValues {
@@ -125,20 +126,21 @@ export function authorizerOptionsOf(
 
 /**
  * Validates the security settings of each listener. `knownNames` includes listeners that only other
- * nodes have. Returns notes about the settings that do not apply to this node. Throws UserError.
+ * nodes have. Returns notes about the settings that do not apply to this node.
  */
 export function checkSecurity(
   settings: SettingValues,
   listeners: readonly SecuredListener[],
   knownNames: ReadonlySet<string>,
+  problems: Problems,
 ): string[] {
   const secured = listeners.filter(({ protocol }) => protocol !== 'PLAINTEXT')
   const notes: string[] = []
   for (const [name, value] of settings.statics) {
     const override = parseOverride(name)
     if (secured.length > 0) {
-      checkClass(name, value)
-      if (override !== undefined) checkOverride(name, override, knownNames)
+      problems.check(() => checkClass(name, value))
+      if (override !== undefined) problems.check(() => checkOverride(name, override, knownNames))
     }
     const listener = listeners.find((one) => one.name === override?.listener)
     const reason = override && whyIgnored(override, listener)
@@ -148,16 +150,9 @@ export function checkSecurity(
     const example = `listener.name.NAME.plain.${JAAS}`
     notes.push(`${JAAS} has no effect without a prefix, as in Kafka; use ${example}.`)
   }
-  checkBetweenNodes(settings, secured)
-  checkClientAuth(settings, secured)
-  for (const listener of secured) {
-    try {
-      notes.push(...checkListener(settings, listener))
-    } catch (error) {
-      if (!(error instanceof UserError)) throw error
-      throw new UserError(`listener ${listener.name}: ${error.message}`, 1, { cause: error })
-    }
-  }
+  problems.check(() => checkBetweenNodes(settings, secured))
+  problems.check(() => checkClientAuth(settings, secured))
+  for (const listener of secured) notes.push(...checkListener(settings, listener, problems))
   return notes
 }
 
@@ -263,22 +258,31 @@ function checkClientAuth(settings: SettingValues, secured: readonly SecuredListe
   )
 }
 
-/** Returns notes about the listener's settings. Throws UserError. */
-function checkListener(all: SettingValues, listener: SecuredListener): string[] {
+/** Returns notes about the listener's settings. */
+function checkListener(
+  all: SettingValues,
+  listener: SecuredListener,
+  problems: Problems,
+): string[] {
   const { name, protocol, isController } = listener
   const settings = all.forListener(name)
+  const check = (run: () => unknown) => problems.check(run, `listener ${name}: `)
   if (protocol.startsWith('SASL_')) {
-    checkSasl(all.forListener(name, 'OAUTHBEARER'))
-    if (settings.list('sasl.enabled.mechanisms').includes('PLAIN')) plainUsersOf(all, name)
+    check(() => checkSasl(all.forListener(name, 'OAUTHBEARER')))
+    if (settings.list('sasl.enabled.mechanisms').includes('PLAIN'))
+      check(() => plainUsersOf(all, name))
   }
   if (!protocol.endsWith('SSL')) return []
-  if (!isController || all.isSet(overrideName(name, 'ssl.cipher.suites'))) checkTls(settings)
+  if (!isController || all.isSet(overrideName(name, 'ssl.cipher.suites'))) {
+    check(() => principalRules(settings.text('ssl.principal.mapping.rules')))
+    check(() => checkCiphers(settings))
+  }
   const notes = ALTERNATIVE_SOURCES.flatMap(([[location], inline]) =>
     inline
       .filter((one) => settings.isSet(location!) && settings.isSet(one))
       .map((one) => `${one} has no effect on listener ${name}, because ${location} is set.`),
   )
-  notes.push(...checkVersions(settings, name))
+  check(() => notes.push(...checkVersions(settings, name)))
   const ownAuth = overrideName(name, CLIENT_AUTH)
   if (protocol === 'SASL_SSL' && all.text(CLIENT_AUTH) !== 'none' && !all.isSet(ownAuth)) {
     notes.push(`${CLIENT_AUTH} has no effect on SASL_SSL listener ${name}; use ${ownAuth}.`)
@@ -286,8 +290,7 @@ function checkListener(all: SettingValues, listener: SecuredListener): string[] 
   return notes
 }
 
-function checkTls(settings: Pick<SettingValues, 'text' | 'list'>): void {
-  principalRules(settings.text('ssl.principal.mapping.rules'))
+function checkCiphers(settings: Pick<SettingValues, 'list'>): void {
   if (settings.list('ssl.cipher.suites').length > 0) {
     throw new UserError(
       'ssl.cipher.suites is not supported; remove it. To allow only strong cipher suites, ' +

@@ -22,6 +22,7 @@ import {
   type VoterAddress,
 } from './listeners.ts'
 import { storeConfigOf } from './object-store.ts'
+import type { Problems } from './problems.ts'
 import { authorizerOptionsOf, checkSecurity, isReadAtStartup } from './security.ts'
 import { parseValue } from './validators.ts'
 
@@ -270,45 +271,45 @@ export class Settings {
 
   /**
    * Checks the constraints between settings, and returns notes about those that have no effect.
-   * Throws a UserError that explains the fix.
+   * Throws UserError for a problem that prevents the remaining checks.
    */
-  checkTogether(): string[] {
-    if (this.optionalText('node.id') === null) {
-      throw new UserError('node.id is missing; set it, for example node.id=1')
-    }
+  checkTogether(problems: Problems): string[] {
+    const hasId = this.optionalText('node.id') !== null
+    if (!hasId) problems.add('node.id is missing; set it, for example node.id=1')
     const controllers = this.#controllerNames()
     const protocols = this.#protocols()
     const listeners = this.#listeners()
-    for (const listener of listeners) checkProtocol(listener.name, protocols, controllers)
-    checkPorts(listeners)
-    authorizerOptionsOf(this)
-    storeConfigOf(this)
+    for (const { name } of listeners)
+      problems.check(() => checkProtocol(name, protocols, controllers))
+    problems.check(() => checkPorts(listeners))
+    problems.check(() => authorizerOptionsOf(this))
+    problems.check(() => storeConfigOf(this))
     const secured = listeners.map(({ name }) => ({
       name,
       protocol: protocols.get(name) ?? 'PLAINTEXT',
       isController: controllers.has(name),
     }))
-    const notes = checkSecurity(this, secured, new Set([...protocols.keys(), ...controllers]))
+    const known = new Set([...protocols.keys(), ...controllers])
+    const notes = checkSecurity(this, secured, known, problems)
     const names = new Set(listeners.map((listener) => listener.name))
     for (const { name, host } of this.advertisedListeners) {
       if (!names.has(name)) {
-        throw new UserError(
+        problems.add(
           `advertised.listeners contains ${name}, which is not in listeners; add it to listeners`,
         )
       }
       if (host === '0.0.0.0' || host === '::') {
-        throw new UserError(
+        problems.add(
           `advertised.listeners cannot use the nonroutable address ${host}; use an address ` +
             `of this machine, for example ${name}://127.0.0.1:9092`,
         )
       }
     }
     if (this.isBroker && this.clientListeners.length === 0) {
-      throw new UserError(
-        'listeners has no client listener; add one, for example PLAINTEXT://:9092',
-      )
+      problems.add('listeners has no client listener; add one, for example PLAINTEXT://:9092')
     }
-    this.#checkNumbers()
+    if (!hasId) return notes
+    this.#checkNumbers(problems)
     this.#checkMultiNode()
     return notes
   }
@@ -360,34 +361,28 @@ export class Settings {
     }
   }
 
-  #checkNumbers(): void {
+  #checkNumbers(problems: Problems): void {
     const old = this.number('broker.id')
     if (old !== -1 && old !== this.nodeId) {
-      throw new UserError(
-        `broker.id (${old}) differs from node.id (${this.nodeId}); remove broker.id`,
-      )
+      problems.add(`broker.id (${old}) differs from node.id (${this.nodeId}); remove broker.id`)
     }
     if (this.isController) {
       const { voters } = this
       if (voters.length > 0 && !voters.some((voter) => voter.id === this.nodeId)) {
-        throw new UserError(
+        problems.add(
           `controller.quorum.voters does not include node ${this.nodeId}, which is a ` +
             'controller; add it, or remove controller from process.roles',
         )
       }
     }
     if (this.number('broker.heartbeat.interval.ms') >= this.number('broker.session.timeout.ms')) {
-      throw new UserError(
-        'broker.heartbeat.interval.ms must be less than broker.session.timeout.ms',
-      )
+      problems.add('broker.heartbeat.interval.ms must be less than broker.session.timeout.ms')
     }
     if (this.number('group.min.session.timeout.ms') > this.number('group.max.session.timeout.ms')) {
-      throw new UserError(
-        'group.min.session.timeout.ms must not exceed group.max.session.timeout.ms',
-      )
+      problems.add('group.min.session.timeout.ms must not exceed group.max.session.timeout.ms')
     }
     if (this.boolean('unstable.api.versions.enable')) {
-      throw new UserError('unstable.api.versions.enable must be false; remove this setting')
+      problems.add('unstable.api.versions.enable must be false; remove this setting')
     }
   }
 
