@@ -52,6 +52,12 @@ describe('kafka/metadata/controller/client-quotas', () => {
     assert.equal(again.quotas.size, image.quotas.size)
   })
 
+  it('returns the client ID of an entity before its user, as Kafka does', () => {
+    const entries = [entry([...ALICE, ...EVERY_CLIENT], { producer_byte_rate: 1 })]
+    const [result] = decideAlterQuotas({ image }, { entries, validateOnly: false }).result.entries
+    assert.deepEqual(result!.entity, partsOf([...EVERY_CLIENT, ...ALICE]))
+  })
+
   it('writes only what changes', () => {
     const same = alter(image, [
       entry(ALICE, { producer_byte_rate: 1000, consumer_byte_rate: null }),

@@ -79,7 +79,8 @@ export function decideAlterQuotas(
     results.set(key, {
       errorCode: error === undefined ? NONE : INVALID_REQUEST,
       errorMessage: error ?? null,
-      entity: [...alteration.entity],
+      // Kafka returns the parts in the order of a Java HashMap, in which `client-id` comes first.
+      entity: [...alteration.entity].sort((a, b) => (a.entityType < b.entityType ? -1 : 1)),
     })
     if (error === undefined) {
       for (const record of changes(alteration, image.quotas.get(key))) {
