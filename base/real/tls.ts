@@ -203,6 +203,22 @@ export class TlsListeners {
 export const secureContextOf = (options: tls.SecureContextOptions): tls.SecureContext =>
   tls.createSecureContext(options)
 
+/** Explains why OpenSSL will not present a certificate, or returns undefined if it will. */
+export function whyUnusable({ chain, key }: TlsCertificate): string | undefined {
+  try {
+    tls.createSecureContext({ cert: chain, key })
+    return undefined
+  } catch (error) {
+    const reason = messageOf(error)
+    if (reason.includes('md too weak')) {
+      return 'a certificate is signed with a weak digest, such as SHA-1; reissue it with SHA-256'
+    }
+    return reason.includes('key too small')
+      ? 'the key of a certificate is too short; reissue it with at least 2048 bits for RSA'
+      : `OpenSSL rejects the certificate (${reason})`
+  }
+}
+
 /** Opens TLS connections and verifies the server's certificate. */
 export class TlsClient {
   readonly #trust: TlsTrust

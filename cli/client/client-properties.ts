@@ -10,6 +10,7 @@ import { normalizePem } from '../../base/pem.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { RealNetwork, realNetwork } from '../../base/real/network.ts'
 import { realRandom } from '../../base/real/random.ts'
+import { whyUnusable } from '../../base/real/tls.ts'
 import { clientIdentity } from '../../base/security/client-identity.ts'
 import type { ClientSecurity } from '../../base/security/client-security.ts'
 import { checkKeysUrl } from '../../base/security/issuer-keys.ts'
@@ -64,6 +65,8 @@ type Properties = ReadonlyMap<string, string>
 function trustIn(file: string, settings: Properties): Security['trust'] {
   const authorities = fromStore(file, 'ssl.truststore', () => authoritiesIn(settings))
   const identity = fromStore(file, 'ssl.keystore', () => identityIn(settings))
+  const reason = identity && whyUnusable(identity)
+  if (reason) throw new UserError(`${file}: cannot use ssl.keystore: ${reason}`, USAGE)
   const checksHost = settings.get('ssl.endpoint.identification.algorithm')?.trim() !== ''
   return { authorities, checksHost, identity }
 }

@@ -1,5 +1,6 @@
 /** Starts a node from a properties file, and connects to its TLS listeners over real sockets. */
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import net from 'node:net'
 import { tmpdir } from 'node:os'
@@ -11,6 +12,7 @@ import { RealNetwork } from '../../base/real/network.ts'
 import { realWorld } from '../../base/real/world.ts'
 import { makeAuthority, makeCertificate } from '../../base/security/certificate-maker.ts'
 import { SimLogger } from '../../base/sim/logger.ts'
+import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { SASL_AUTHENTICATION_FAILED } from '../../base/wire/errors.ts'
 import { saslHandshake } from '../../base/wire/messages/17-sasl-handshake.ts'
@@ -19,6 +21,8 @@ import { loadSettings } from '../../kafka/config/load.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
 import { frame } from '../../kafka/server/testing/fixture.ts'
 import { Node } from '../../node/node.ts'
+import { whyNoCertificates } from '../../proto/testing/certificates.ts'
+import { accessOf } from '../client/client-properties.ts'
 import { transportsOf } from './transports.ts'
 
 const CLUSTER_ID = 'Zm9vYmFyYmF6cXV4cXV1eA'
@@ -135,6 +139,33 @@ ${more}`),
     await ask(frame(saslHandshake, 1, 1, { mechanism: 'PLAIN' }))
     return ask(frame(saslAuthenticate, 1, 2, { authBytes: Buffer.from(credentials) }))
   }
+
+  it('names a keystore that is signed with SHA-1, wherever it is used', function () {
+    const reason = whyNoCertificates()
+    if (reason !== undefined) skip(this, reason)
+    const { key } = issue(nodeCa)
+    write('weak.key', key)
+    write('signer.pem', nodeCa.key + nodeCa.certificate)
+    write('names', `subjectAltName=URI:odradek://${CLUSTER_ID}/nodes/1`)
+    const openssl = (line: string) =>
+      execFileSync('openssl', line.split(' '), { cwd: folder, stdio: 'pipe' })
+    openssl('req -new -key weak.key -subj /CN=weak -out request')
+    const signed = openssl(
+      'x509 -req -in request -sha1 -CA signer.pem -set_serial 1 -extfile names',
+    )
+    const keystore = `ssl.keystore.location=${write('weak.pem', key + signed)}`
+    for (const use of [
+      'listeners=SSL://:0',
+      'http.tls=node',
+      'listeners=A://:0,CONTROLLER://:0\nlistener.security.protocol.map=A:PLAINTEXT,CONTROLLER:SSL',
+    ]) {
+      const lines = ['node.id=1', 'ssl.truststore.location=certificates/ca.pem', keystore, use]
+      const open = () => transportsOf(settingsOf(lines.join('\n')), new SimLogger())
+      assert.throws(open, { name: 'UserError', message: /weak\.pem.*SHA-1/ })
+    }
+    const client = write('client.properties', `security.protocol=SSL\n${keystore}`)
+    assert.throws(() => accessOf(client), { name: 'UserError', message: /SHA-1/ })
+  })
 
   it('starts from the sample file in the manual', async () => {
     const page = readFileSync(new URL('../../../docs/operate/security.md', import.meta.url), 'utf8')

@@ -5,6 +5,7 @@
  */
 import { messageOf, UserError } from '../../base/errors.ts'
 import { hasValidCertificates, normalizePem } from '../../base/pem.ts'
+import { whyUnusable } from '../../base/real/tls.ts'
 import { type KeyStore, readKeyStore } from '../../base/security/key-store.ts'
 import { parseProtocolMap } from '../../kafka/config/listeners.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
@@ -38,7 +39,7 @@ export function nodeCertificates(deps: SslDeps): NodeCertificates | undefined {
   }
   const own = { ...deps, settings: settings.forListener(listener.name) }
   const texts = { ...ownTexts(own), authorities: authorities(own) }
-  const certificates = readCertificates(texts, settings.nodeId, deps.nowMs)
+  const certificates = usable(own, () => readCertificates(texts, settings.nodeId, deps.nowMs))
   const { clusterId } = certificates.identity
   // Require `cluster.id` to be set. Otherwise the cluster would generate a different ID and then
   // reject its own certificates.
@@ -70,12 +71,29 @@ export function clientCertificate(deps: SslDeps, listener: string): ClientCertif
   const requestsCertificates = settings.securityOf(listener).certificates !== 'none'
   const texts = ownTexts(own)
   const trust = { authorities: requestsCertificates ? authorities(own) : undefined }
-  return { ...readServerCertificate({ ...texts, ...trust }, deps.nowMs), ...trust }
+  const certificate = usable(own, () => readServerCertificate({ ...texts, ...trust }, deps.nowMs))
+  return { ...certificate, ...trust }
 }
 
 /** Returns the certificate of the HTTP port. Throws UserError. */
 export function httpCertificate(deps: SslDeps): ClientCertificates {
-  return { ...readServerCertificate(ownTexts(deps), deps.nowMs), authorities: undefined }
+  const texts = ownTexts(deps)
+  return { ...usable(deps, () => readServerCertificate(texts, deps.nowMs)), authorities: undefined }
+}
+
+/** Checks that TLS can use the certificate that `load` returns. Any UserError names its source. */
+function usable<T extends ServerCertificate>({ settings }: SslDeps, load: () => T): T {
+  try {
+    const certificate = load()
+    const reason = whyUnusable(certificate)
+    if (reason !== undefined) throw new UserError(reason)
+    return certificate
+  } catch (error) {
+    if (!(error instanceof UserError)) throw error
+    const source =
+      settings.optionalText('ssl.keystore.location') ?? 'ssl.keystore.certificate.chain'
+    throw new UserError(`${source}: ${error.message}`, error.exitCode, { cause: error })
+  }
 }
 
 function ownTexts(deps: SslDeps): Omit<CertificateTexts, 'authorities'> {
