@@ -7,19 +7,18 @@ import { exitCodeOf } from './client/session.ts'
 import { printStatus } from './output.ts'
 
 /**
- * Calls `act` for each name and prints `done` for those that succeed. With a single name, its error
- * is rethrown; with several, failures result in a UserError.
+ * Calls `act` for each name and prints `done`, or the text that it returns, for those that succeed.
+ * With a single name, its error is rethrown; with several, failures result in a UserError.
  */
 export async function forEach(
   names: readonly string[],
   done: string,
-  act: (name: string) => Promise<void> | void,
+  act: (name: string) => Promise<string | undefined> | Promise<void> | void,
 ): Promise<void> {
   const faults: unknown[] = []
   for (const name of names) {
     try {
-      await act(name)
-      printStatus(`${done} ${name}`)
+      printStatus(`${(await act(name)) ?? done} ${name}`)
     } catch (error) {
       if (names.length === 1 || !(error instanceof Error)) throw error
       faults.push(error)

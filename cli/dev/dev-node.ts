@@ -1,9 +1,10 @@
 /** One node of `odradek dev`: its ports, its configuration file and its process. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
-import { connect } from 'node:net'
+import { connect, createServer, isIP } from 'node:net'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { hostPort } from '../../base/address.ts'
 import { UserError } from '../../base/errors.ts'
 import type { Fault } from '../../http/dev-faults.ts'
 import { parseProperties } from '../../kafka/config/properties.ts'
@@ -30,6 +31,10 @@ export interface DevPlan {
   readonly takenRegistryPort?: number
   /** If undefined, all connections use plaintext. */
   readonly security?: DevSecurity
+  /** The addresses of a second Kafka listener, for containers and other machines. */
+  readonly external?: { readonly bound: string; readonly advertised: string }
+  /** The environment variables that the node must not take for settings. */
+  readonly hiddenVariables?: readonly string[]
 }
 
 const NODE_PORT_STEP = 100
@@ -39,6 +44,7 @@ export const HTTP_PORT_OFFSET = 552
 const USUAL_PORTS = { kafka: 9092, registry: 8081 }
 /** With any other Kafka port, the schema registry stays next to it. */
 const REGISTRY_PORT_OFFSET = 2
+const EXTERNAL_PORT_OFFSET = 3
 const HOST = '127.0.0.1'
 
 export function planNodes(root: string, count: number, firstPort: number): readonly DevPlan[] {
@@ -100,6 +106,26 @@ export async function expectFree(plans: readonly Pick<DevPlan, 'httpPort'>[]): P
   }
 }
 
+/**
+ * Gives each node a listener that advertises `host`. The listener on loopback remains, because a
+ * name such as host.docker.internal may resolve only inside a container. Throws UserError.
+ */
+export async function withExternalListener(
+  plans: readonly DevPlan[],
+  host: string,
+): Promise<DevPlan[]> {
+  if ((isIP(host) === 0 && !/^\w[\w.-]*$/.test(host)) || /^[0.:]+$|%/.test(host)) {
+    const expected = 'the name or IP address by which clients reach this machine, without a port'
+    throw new UserError(`--advertised-host must be ${expected}, not '${host}'`, 2)
+  }
+  const isOwn = isIP(host) !== 0 && (await canBind(host))
+  return plans.map((plan) => {
+    const port = plan.httpPort - HTTP_PORT_OFFSET + EXTERNAL_PORT_OFFSET
+    const advertised = hostPort({ host, port })
+    return { ...plan, external: { bound: isOwn ? advertised : `:${port}`, advertised } }
+  })
+}
+
 /** Gives each node a port for the schema registry, if that port is free. */
 export async function withRegistry(plans: readonly DevPlan[]): Promise<DevPlan[]> {
   const kafkaPortOf = ({ httpPort }: DevPlan) => httpPort - HTTP_PORT_OFFSET
@@ -111,6 +137,14 @@ export async function withRegistry(plans: readonly DevPlan[]): Promise<DevPlan[]
     return { ...plan, registryPort }
   }
   return Promise.all(plans.map(add))
+}
+
+/** `os.networkInterfaces()` would omit a bridge to which no container is attached yet. */
+function canBind(host: string): Promise<boolean> {
+  return new Promise((resolve) => {
+    const server = createServer().once('error', () => resolve(false))
+    server.listen(0, host, () => server.close(() => resolve(true)))
+  })
 }
 
 function isTaken(port: number): Promise<boolean> {
@@ -177,6 +211,7 @@ export class DevNode {
         windowsHide: true,
         env: {
           ...process.env,
+          ...Object.fromEntries((plan.hiddenVariables ?? []).map((name) => [name, undefined])),
           ODRADEK_LOG_LEVEL: undefined,
           [SUPERVISOR_VARIABLE]: `${process.pid}`,
         },
@@ -194,6 +229,11 @@ export class DevNode {
       })
       void this.gone.then(() => resolve(undefined))
     })
+  }
+
+  get registryUrl(): string | undefined {
+    const port = this.plan.registryPort
+    return port === undefined ? undefined : this.url.replace(/\d+$/, String(port))
   }
 
   get pid(): number {
@@ -251,10 +291,10 @@ export class DevNode {
 }
 
 /** Returns the settings that are specific to a node or on which all nodes must agree. */
-function chosenFor(plan: DevPlan, all: readonly DevPlan[]): Record<string, string> {
-  const { security } = plan
+export function chosenFor(plan: DevPlan, all: readonly DevPlan[]): Record<string, string> {
+  const { security, external } = plan
   const name = security === undefined ? 'PLAINTEXT' : 'SASL_SSL'
-  return {
+  const chosen: Record<string, string> = {
     'process.roles': 'broker,controller',
     'node.id': String(plan.id),
     listeners: `${name}://${plan.kafka},CONTROLLER://${plan.cluster}`,
@@ -265,6 +305,14 @@ function chosenFor(plan: DevPlan, all: readonly DevPlan[]): Record<string, strin
     'http.address': `${HOST}:${plan.httpPort}`,
     ...(plan.registryPort && { 'schema.registry.address': `${HOST}:${plan.registryPort}` }),
     ...(security && secureSettings(dirname(plan.directory), plan.id, security)),
+  }
+  if (external === undefined) return chosen
+  const protocols = chosen['listener.security.protocol.map'] ?? `${name}:${name}`
+  return {
+    ...chosen,
+    listeners: `${chosen['listeners']},EXTERNAL://${external.bound}`,
+    'advertised.listeners': `${chosen['advertised.listeners']},EXTERNAL://${external.advertised}`,
+    'listener.security.protocol.map': `${protocols},EXTERNAL:${name}`,
   }
 }
 

@@ -4,6 +4,7 @@
  * reused across restarts.
  */
 import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { isIP } from 'node:net'
 import { join, resolve } from 'node:path'
 import { realRandom } from '../../base/real/random.ts'
 import { makeAuthority, makeCertificate } from '../../base/security/certificate-maker.ts'
@@ -11,6 +12,7 @@ import { parseProperties } from '../../kafka/config/properties.ts'
 import { AUTHORIZER } from '../../kafka/config/security.ts'
 import { newUuid } from '../../kafka/metadata/identity/meta-properties.ts'
 import { identityUri } from '../../proto/certificates.ts'
+import { addressBytes } from '../commands/security/certs.ts'
 
 export interface DevSecurity {
   /** The path of the CA certificate. */
@@ -31,9 +33,14 @@ const NODE_DAYS = 825
 const PASSWORD_BYTES = 18
 const KEY_BYTES = 32
 const SERIAL_BYTES = 16
-const LOOPBACK = [Buffer.of(127, 0, 0, 1), Buffer.from([...new Array<number>(15).fill(0), 1])]
+const LOOPBACK = ['localhost', '127.0.0.1', '::1']
 
-export function prepareSecurity(root: string, nodeIds: readonly number[]): DevSecurity {
+export function prepareSecurity(
+  root: string,
+  nodeIds: readonly number[],
+  advertisedHost?: string,
+): DevSecurity {
+  const hosts = LOOPBACK.concat(advertisedHost ?? [])
   const folder = resolve(root, 'security')
   mkdirSync(folder, { recursive: true, mode: 0o700 })
   const authority = join(folder, 'ca.pem')
@@ -49,8 +56,8 @@ export function prepareSecurity(root: string, nodeIds: readonly number[]): DevSe
   const key = readFileSync(keyFile, 'utf8')
   for (const nodeId of nodeIds) {
     const names = {
-      hosts: ['localhost'],
-      addresses: LOOPBACK,
+      hosts: hosts.filter((host) => isIP(host) === 0),
+      addresses: hosts.filter((host) => isIP(host) !== 0).map(addressBytes),
       uris: [identityUri({ nodeId, clusterId })],
     }
     const made = makeCertificate(

@@ -1,4 +1,4 @@
-/** odradek dev: runs a local cluster, with one child process per node, until Ctrl-C. */
+/** odradek dev: runs a local cluster, with one child process per node. */
 
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -18,6 +18,7 @@ import { splitFlags } from '../server/settings-file.ts'
 import { withStorageHint } from '../server/storage-errors.ts'
 import { clientLines } from './client-snippets.ts'
 import { DevCluster } from './dev-cluster.ts'
+import { DevCommand, exitCodeAfter } from './dev-command.ts'
 import {
   type DevNode,
   type DevPlan,
@@ -26,14 +27,18 @@ import {
   expectNodes,
   expectShared,
   planNodes,
+  withExternalListener,
   withRegistry,
 } from './dev-node.ts'
 import { prepareSecurity } from './dev-security.ts'
+import { DevShutdown } from './dev-shutdown.ts'
+import { sortVariables } from './dev-variables.ts'
 
 interface DevOptions {
   readonly nodes: string
   readonly data: string
   readonly port: string
+  readonly advertisedHost?: string
   readonly set?: string[]
   readonly ephemeral?: boolean
   readonly secure?: boolean
@@ -44,12 +49,13 @@ const READY_TIMEOUT_MS = 60_000
 const OWN_REGISTRY = /^(schema\.registry\.address|authorizer\.class\.name|http\.login)$/
 const NODES_MAX = 9
 const PORT_MAX = 65_535
-const PARENT_POLL_MS = 500
 
 export function addDevCommand(program: Command): void {
   program
     .command('dev')
-    .description('Run a local development cluster until Ctrl-C')
+    .description('Run a local development cluster until Ctrl-C, or until a command exits')
+    .usage('[options] [-- command...]')
+    .argument('[command...]', 'Command to run with the addresses of the nodes in KAFKA_BROKERS')
     .option('--nodes <n>', 'Number of nodes, from 1 to 9', '3')
     .option(
       '--data <directory>',
@@ -57,6 +63,10 @@ export function addDevCommand(program: Command): void {
       '.odradek',
     )
     .option('--port <port>', 'Kafka port of the first node; each further node adds 100', '9092')
+    .option(
+      '--advertised-host <host>',
+      'Also accept Kafka clients that reach this machine by this name, on each Kafka port plus 3',
+    )
     .option('--set <key=value...>', 'Broker settings to apply to every node')
     .addOption(
       new Option('--ephemeral', 'Use a temporary data directory and delete it on exit').conflicts(
@@ -68,38 +78,74 @@ export function addDevCommand(program: Command): void {
     .action(dev)
 }
 
-async function dev(options: DevOptions): Promise<void> {
+async function dev(words: readonly string[], options: DevOptions): Promise<void> {
   expectNodeJs(process.versions)
+  if (words.length > 0 && process.argv.at(-words.length - 1) !== '--') {
+    throw new UserError(`unexpected argument '${words[0]}'; put -- before a command to run`, 2)
+  }
   const count = wholeNumber(options.nodes, '--nodes')
   if (count < 1 || count > NODES_MAX) {
     throw new UserError(`--nodes must be from 1 to ${NODES_MAX}`, 2)
   }
-  const flags = splitFlags(options.set ?? [])
-  const root = options.ephemeral === true ? mkdtempSync(join(tmpdir(), 'odradek-')) : options.data
+  const shutdown = new DevShutdown()
+  const root = options.ephemeral === true ? temporaryRoot() : options.data
+  const plans = await planCluster(root, count, options)
+  const settings = [...storeFlags(root, options), ...(options.set ?? [])]
+  const hiddenVariables = reportVariables(plans, settings)
+  const cluster = new DevCluster(
+    root,
+    plans.map((plan) => ({ ...plan, hiddenVariables })),
+    settings,
+  )
+  shutdown.cluster = cluster
+  if (shutdown.signal !== undefined) void cluster.stop()
   try {
-    expectNodes(root, count)
-    expectIdle(root)
-    const portMax = PORT_MAX - planNodes(root, count, 0).at(-1)!.httpPort
-    const open = planNodes(root, count, numberIn(options.port, '--port', 1, portMax))
-    expectShared(Object.keys(flags), open)
-    expectNotForeign(
-      root,
-      open.map(({ directory }) => directory),
-    )
-    await expectFree(open)
-    const plans = options.secure === true ? secured(root, open) : open
-    if (options.secure === true) expectShared(Object.keys(flags), plans)
-    // With its own address or its own security, the user also decides about the registry.
-    const isChosen = Object.keys(flags).some((name) => OWN_REGISTRY.test(name))
-    const cluster = new DevCluster(root, isChosen ? plans : await withRegistry(plans), [
-      ...storeFlags(root, options),
-      ...(options.set ?? []),
-    ])
-    forwardSignals(cluster)
-    process.exitCode = await run(cluster)
+    process.exitCode = await run(cluster, words, shutdown)
   } finally {
-    if (options.ephemeral === true) rmSync(root, { recursive: true, force: true })
+    shutdown.kill()
+    await Promise.all(cluster.nodes.map((node) => node.gone))
   }
+}
+
+function temporaryRoot(): string {
+  const root = mkdtempSync(join(tmpdir(), 'odradek-'))
+  // A node that has just been killed may still create a file.
+  process.on('exit', () => rmSync(root, { recursive: true, force: true, maxRetries: 3 }))
+  return root
+}
+
+async function planCluster(
+  root: string,
+  count: number,
+  options: DevOptions,
+): Promise<readonly DevPlan[]> {
+  const { advertisedHost: host } = options
+  const names = Object.keys(splitFlags(options.set ?? []))
+  expectNodes(root, count)
+  expectIdle(root)
+  const portMax = PORT_MAX - planNodes(root, count, 0).at(-1)!.httpPort
+  const local = planNodes(root, count, numberIn(options.port, '--port', 1, portMax))
+  const open = host === undefined ? local : await withExternalListener(local, host)
+  expectShared(names, open)
+  expectNotForeign(
+    root,
+    open.map(({ directory }) => directory),
+  )
+  await expectFree(open)
+  const plans = options.secure === true ? secured(root, open, host) : open
+  if (options.secure === true) expectShared(names, plans)
+  // With its own address or its own security, the user also decides about the registry.
+  return names.some((name) => OWN_REGISTRY.test(name)) ? plans : withRegistry(plans)
+}
+
+/** Returns the variables to hide from the nodes. Throws UserError for invalid settings. */
+function reportVariables(plans: readonly DevPlan[], settings: readonly string[]): string[] {
+  const { applied, ignored } = sortVariables(process.env, plans, splitFlags(settings))
+  if (applied.length > 0) printStatus(`the nodes take broker settings from ${applied.join(', ')}`)
+  if (ignored.length > 0) {
+    printStatus(`the nodes ignore ${ignored.join(', ')}, which they cannot use as broker settings`)
+  }
+  return ignored
 }
 
 /** A store that exists is always used, because it may have the only copy of records. */
@@ -121,66 +167,63 @@ function expectNotForeign(root: string, directories: readonly string[]): void {
   }
 }
 
-function secured(root: string, plans: readonly DevPlan[]): readonly DevPlan[] {
+function secured(root: string, plans: readonly DevPlan[], host?: string): readonly DevPlan[] {
   const nodeIds = plans.map(({ id }) => id)
-  const security = prepareSecurity(root, nodeIds)
+  const security = prepareSecurity(root, nodeIds, host)
   return plans.map((plan) => ({ ...plan, security }))
 }
 
 /** Waits until all nodes have exited, and returns the exit code. */
-async function run(cluster: DevCluster): Promise<number> {
+async function run(
+  cluster: DevCluster,
+  words: readonly string[],
+  shutdown: DevShutdown,
+): Promise<number> {
   const { nodes } = cluster
   const ready = await Promise.race([
     Promise.all(nodes.map((node) => node.ready(READY_TIMEOUT_MS))),
     Promise.race(nodes.map((node) => node.gone)).then(() => [undefined]),
   ])
   const [first] = ready
-  if (first !== undefined && !ready.includes(undefined)) printTable(nodes, first.controller)
-  else if (!cluster.isStopping) {
+  const isReady = first !== undefined && !ready.includes(undefined)
+  if (!isReady && !cluster.isStopping) {
     for (const node of nodes) node.stop()
     await Promise.all(nodes.map((node) => node.gone))
     return 1
   }
-  const codes = await cluster.ended(({ plan, startCommand }, { how }) => {
+  const ended = cluster.ended(({ plan, startCommand }, { how }) => {
     if (cluster.isStopping) return
     printStatus(`node ${plan.id} exited (${how}); restart it with: ${startCommand}`)
   })
-  return cluster.isStopping ? Math.max(...codes) : 1
-}
-
-/** The first signal stops the nodes gracefully, and a second one kills them. */
-function forwardSignals(cluster: DevCluster): void {
-  const { nodes } = cluster
-  let count = 0
-  const forward = () => {
-    count++
-    if (count === 1) {
-      printStatus('stopping; press Ctrl-C again to kill the nodes')
-      void cluster.stop()
-    } else for (const node of nodes) node.kill()
+  if (isReady) warnOfExposure(nodes)
+  if (words.length === 0) {
+    if (isReady) printTable(nodes, first.controller)
+    const codes = await ended
+    return cluster.isStopping ? Math.max(...codes) : 1
   }
-  process.on('SIGINT', forward)
-  process.on('SIGTERM', forward)
-  whenOrphanedByNpm(forward)
-  process.on('exit', () => {
-    for (const node of nodes) node.kill()
-  })
+  if (shutdown.signal === undefined) {
+    // Standard output belongs to the command.
+    printStatus(readyLine(nodes))
+    shutdown.command = new DevCommand(words, nodes)
+    await shutdown.command.ended
+    await cluster.stop()
+  }
+  await ended
+  return shutdown.command?.ended ?? exitCodeAfter(shutdown.signal!)
 }
 
-/**
- * Calls `stop` when the parent process exits. npm sends signals to the shell between it and this
- * process, and the shell does not forward them.
- */
-function whenOrphanedByNpm(stop: () => void): void {
-  if (process.env['npm_lifecycle_event'] === undefined) return
-  const parent = process.ppid
-  const timer = setInterval(() => {
-    if (process.ppid === parent) return
-    clearInterval(timer)
-    stop()
-  }, PARENT_POLL_MS)
-  timer.unref()
+function warnOfExposure(nodes: readonly DevNode[]): void {
+  const { external, security } = nodes[0]!.plan
+  if (external === undefined || security !== undefined) return
+  const where = external.bound.startsWith(':') ? 'this machine' : external.bound
+  printStatus(`anyone who can reach ${where} can use the cluster; --secure requires a password`)
 }
+
+const bootstrapOf = (nodes: readonly DevNode[]) => nodes.map(({ plan }) => plan.kafka).join(',')
+
+/** `performance.now()` is the time since this process started. */
+const readyLine = (nodes: readonly DevNode[]) =>
+  `ready in ${(performance.now() / 1000).toFixed(1)} s · bootstrap ${bootstrapOf(nodes)}`
 
 /** `controller` is the node that leads the metadata quorum. */
 function printTable(nodes: readonly DevNode[], controller: number): void {
@@ -191,13 +234,12 @@ function printTable(nodes: readonly DevNode[], controller: number): void {
     const role = plan.id === controller ? 'leader' : 'follower'
     print(columns([String(plan.id), String(pid), role, plan.kafka, url, plan.directory]))
   }
-  const bootstrap = nodes.map((node) => node.plan.kafka).join(',')
-  // performance.now() is the time since this process started.
-  print(`  ready in ${(performance.now() / 1000).toFixed(1)} s · bootstrap ${bootstrap}`)
+  const bootstrap = bootstrapOf(nodes)
+  print(`  ${readyLine(nodes)}`)
+  const external = nodes.flatMap(({ plan }) => plan.external?.advertised ?? [])
+  if (external.length > 0) print(`  from containers and other machines: ${external.join(',')}`)
   print(`  web console: ${nodes[0]!.url}`)
-  const registries = nodes.flatMap(({ plan, url }) => {
-    return plan.registryPort === undefined ? [] : url.replace(/\d+$/, String(plan.registryPort))
-  })
+  const registries = nodes.flatMap(({ registryUrl }) => registryUrl ?? [])
   if (registries.length > 0) print(`  schema registry: ${registries.join(',')}`)
   for (const { id, takenRegistryPort: port } of nodes.map(({ plan }) => plan)) {
     if (port === undefined) continue

@@ -24,6 +24,7 @@ import { openFilesFinding, systemText } from '../commands/support/doctor-checks.
 import { lineOf } from '../output.ts'
 import { watchForBlocking } from './block-watch.ts'
 import { devChannel } from './dev-channel.ts'
+import { isAttachedToTerminal } from './hangup.ts'
 import { listenForHttp, listenForRegistry, warnOfAnonymousAccess } from './http-listeners.ts'
 import { withOwner } from './resource-holder.ts'
 import { expectNodeJs } from './runtime.ts'
@@ -58,6 +59,8 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   expectNodeJs(process.versions)
   useNamesByDefault()
   const signals = new StartupSignals()
+  // A node under `nohup` outlives its terminal.
+  if (!isAttachedToTerminal()) process.on('SIGHUP', () => {})
   const { file, profile } = options
   const settings = settingsOfLaunch(options)
   const metrics = new PrometheusMetrics(realClock, { hasProcess: true })
@@ -267,8 +270,7 @@ function stopOnSignals(
   }
   process.on('SIGTERM', stop)
   process.on('SIGINT', stop)
-  // On Windows, stop when the console closes or on Ctrl-Break. Elsewhere, leave SIGHUP alone so
-  // that `nohup` works.
+  // On Windows, stop when the console closes or on Ctrl-Break.
   if (process.platform === 'win32') for (const end of CONSOLE_ENDS) process.on(end, stop)
   // Stop when a parent with an IPC channel, such as `odradek dev`, has exited.
   process.on('disconnect', stop)

@@ -146,7 +146,7 @@ function parseNode(text: string): { nodeId: number; hosts: string[] } {
   return { nodeId: Number(id), hosts }
 }
 
-function addressBytes(address: string): Buffer {
+export function addressBytes(address: string): Buffer {
   if (isIPv4(address)) return Buffer.from(address.split('.').map(Number))
   // The URL parser rewrites an embedded IPv4 address as hexadecimal groups.
   const [head = '', tail = ''] = new URL(`http://[${address}]`).hostname.slice(1, -1).split('::')

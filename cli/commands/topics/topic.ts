@@ -80,6 +80,7 @@ function addCreate(topic: Command): void {
       '-c, --config <key=value...>',
       'Topic settings, such as retention.ms=7d or retention.bytes=10GB',
     )
+    .option('--if-not-exists', 'Leave a topic that already exists as it is, and do not fail')
     .option('--validate-only', 'Validate the request without creating the topics')
     .action(
       (
@@ -88,6 +89,7 @@ function addCreate(topic: Command): void {
           partitions?: string
           replicas?: string
           config?: string[]
+          ifNotExists?: boolean
           validateOnly?: boolean
         },
       ) =>
@@ -100,7 +102,8 @@ function addCreate(topic: Command): void {
           const isTried = options.validateOnly === true
           await forEach(names, isTried ? 'would create topic' : 'created topic', async (name) => {
             const topics = [{ name, ...shape }]
-            await createTopics(remoteRequests(cluster), topics, { validateOnly: isTried })
+            const created = await createTopics(remoteRequests(cluster), topics, options)
+            return created.length === 0 ? 'kept existing topic' : undefined
           })
         }),
     )

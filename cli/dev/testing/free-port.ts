@@ -5,7 +5,8 @@ import { planNodes } from '../dev-node.ts'
 
 const DEV_PORTS = { from: 20_000, to: 31_000 }
 const DEV_PORT_ATTEMPTS = 100
-const REGISTRY_PORT_OFFSET = 2
+/** The ports for clients, other nodes, the schema registry and containers. */
+const OFFSETS = [0, 1, 2, 3]
 
 const portOf = (address: string) => Number(address.split(':')[1])
 
@@ -17,8 +18,8 @@ export async function freeDevPort(count: number): Promise<number> {
   for (let attempt = 0; attempt < DEV_PORT_ATTEMPTS; attempt++) {
     const first = randomInt(DEV_PORTS.from, DEV_PORTS.to)
     const plans = planNodes('', count, first)
-    const ports = plans.flatMap(({ kafka, cluster, httpPort }) => {
-      return [portOf(kafka), portOf(cluster), portOf(kafka) + REGISTRY_PORT_OFFSET, httpPort]
+    const ports = plans.flatMap(({ kafka, httpPort }) => {
+      return [...OFFSETS.map((offset) => portOf(kafka) + offset), httpPort]
     })
     const areFree = await Promise.all(ports.map(tryReservePort))
     if (!areFree.includes(false)) return first
