@@ -19,8 +19,9 @@ export class CredentialSource {
   readonly #role: Role | undefined
   #loaded: Promise<AwsCredentials> | undefined
   #loadedAtMs = 0
-  /** The role's last credentials. They are used until they expire if the renewal fails. */
+  /** The role's last credentials. They outlast their expiry time while the renewal fails. */
   #issued: { credentials: AwsCredentials; expiresAtMs: number; isRejected: boolean } | undefined
+  #hasRenewalFailed = false
 
   constructor(location: S3Location, environment: Environment, region: string) {
     const { accessKeyId, credentialsFile, usesInstanceProfile = false } = location
@@ -41,13 +42,25 @@ export class CredentialSource {
       this.#loadedAtMs = performance.now()
       this.#loaded = this.#role === undefined ? this.#load() : this.#renew(this.#role)
       this.#loaded.catch(({ code }: ObjectStoreError) => {
+        this.#hasRenewalFailed = this.#role !== undefined
         // The store's retry needs a new attempt, and a file may have been read during its update.
-        const isRetried = code === 'unavailable' && leftMs <= RELOAD_MS
+        const isRetried =
+          code === 'unavailable' && leftMs <= RELOAD_MS && issued?.isRejected !== false
         if (isRetried || this.#role === undefined) this.#loaded = undefined
       })
     }
+    if (issued === undefined) return this.#loaded
     // No request waits for a renewal while the role's credentials are valid.
-    return issued !== undefined && leftMs > 0 ? Promise.resolve(issued.credentials) : this.#loaded
+    if (leftMs > 0) return Promise.resolve(issued.credentials)
+    if (issued.isRejected) return this.#loaded
+    // AWS extends the life of credentials during an outage of their source, so the store decides.
+    if (this.#hasRenewalFailed) return Promise.resolve(issued.credentials)
+    return this.#loaded.catch(() => issued.credentials)
+  }
+
+  /** Whether the role's credentials have expired and could not be renewed. */
+  get areOverdue(): boolean {
+    return this.#hasRenewalFailed && (this.#issued?.expiresAtMs ?? 0) <= Date.now()
   }
 
   /** Called when the store has rejected a request, which newer credentials may fix. */
@@ -61,6 +74,7 @@ export class CredentialSource {
     const { accessKeyId, secretAccessKey, sessionToken, expiration } = await role.fetch()
     const credentials = checked(role.name, accessKeyId, secretAccessKey, sessionToken)
     this.#issued = { credentials, expiresAtMs: expiration?.getTime() || 0, isRejected: false }
+    this.#hasRenewalFailed = false
     return credentials
   }
 

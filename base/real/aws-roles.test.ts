@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer, type IncomingMessage, type Server } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import type { AddressInfo, Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
@@ -30,14 +30,19 @@ describe('base/real/aws-roles', () => {
   let lifetimeMs: number
   let failure: [status: number, body: string] | 'hang' | undefined
   let failsOnce: boolean
+  let isStoreRejecting: boolean
+  /** The connections that have asked for credentials. */
+  let sockets: Socket[]
   let skippedMs = 0
   let paths: string[]
   const stores: S3Store[] = []
+  const wallNow = Date.now
   const ownEnvironment = process.env
 
   /** Returns undefined for a request that lacks its token. S3 returns the credentials it got. */
   function respond({ method, url, headers }: IncomingMessage, body: string): string | undefined {
     if (url!.startsWith('/logs/')) {
+      if (isStoreRejecting) return undefined
       const [, id] = /Credential=(\w+)/.exec(headers.authorization!)!
       return `${id} ${headers['x-amz-security-token']}`
     }
@@ -103,16 +108,21 @@ describe('base/real/aws-roles', () => {
     lifetimeMs = 3_600_000
     failure = undefined
     failsOnce = false
+    isStoreRejecting = false
+    sockets = []
     server = createServer(async (request, response) => {
       const body = await text(request)
       paths.push(request.url!)
       request.url = request.url!.replace(/^\/proxy/, '')
-      const failed = request.url!.startsWith('/logs/') ? undefined : failure
+      const isForStore = request.url!.startsWith('/logs/')
+      if (!isForStore) sockets.push(request.socket)
+      const failed = isForStore ? undefined : failure
       if (failsOnce) failure = undefined
       if (failed === 'hang') return
       const result = failed?.[1] ?? respond(request, body)
-      response.writeHead(failed?.[0] ?? (result ? 200 : 401), { connection: 'close' }).end(result)
+      response.writeHead(failed?.[0] ?? (result ? 200 : 401)).end(result)
     })
+    server.keepAliveTimeout = 0
     await once(server.listen(0, '127.0.0.1'), 'listening')
     origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
   })
@@ -122,6 +132,7 @@ describe('base/real/aws-roles', () => {
   })
 
   afterEach(async () => {
+    Date.now = wallNow
     for (const store of stores.splice(0)) store.close()
     server.closeAllConnections()
     await once(server.close(), 'close')
@@ -150,6 +161,26 @@ describe('base/real/aws-roles', () => {
       assert.equal(issued, count)
     })
 
+    it(`keeps the credentials of ${name} during an outage, while S3 accepts them`, async () => {
+      const used = open(variables(), name.startsWith('an instance'))
+      lifetimeMs = 60_000
+      assert.equal(await used(), 'KEY1 token')
+      Date.now = () => wallNow() + 120_000
+      failure = [503, '']
+      passReloadInterval()
+      assert.equal(await used(), 'KEY1 token')
+      const count = sockets.length
+      assert.equal(await used(), 'KEY1 token')
+      assert.equal(sockets.length, count)
+      isStoreRejecting = true
+      await assert.rejects(used(), { code: 'unavailable' })
+      await assert.rejects(used(), { code: 'unavailable', message: /credentials from/ })
+      isStoreRejecting = false
+      failure = undefined
+      passReloadInterval()
+      assert.equal(await used(), 'KEY2 token')
+    })
+
     it(`reports a failure for ${name}, and quotes no secret`, async () => {
       const used = open(variables(), name.startsWith('an instance'))
       for (const [status, body, code] of [
@@ -175,6 +206,15 @@ describe('base/real/aws-roles', () => {
       assert.equal(await used(), 'KEY1 token')
     })
   }
+
+  it('leaves no connection to STS open', async () => {
+    const used = open(sources['a web identity']!(), false)
+    failure = [503, '']
+    await assert.rejects(used())
+    failure = undefined
+    await used()
+    await until('they are closed', () => sockets.every((socket) => socket.destroyed))
+  })
 
   it('retries the temporary errors that STS reports with status 400', async () => {
     const used = open(sources['a web identity']!(), false)

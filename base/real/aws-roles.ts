@@ -6,13 +6,11 @@
  * because a provider caches errors and makes requests wait for a renewal.
  */
 import { readFile } from 'node:fs/promises'
-import type * as container from '@aws-sdk/credential-provider-http'
 import type * as webIdentity from '@aws-sdk/credential-provider-web-identity'
 import type * as instance from '@smithy/credential-provider-imds'
 import { messageOf } from '../errors.ts'
 import { ObjectStoreError } from '../object-store.ts'
 import { awsOrigin, type Environment, isRetriable } from './aws-service.ts'
-import { ownRequire } from './modules.ts'
 
 const TIMEOUT_MS = 5000
 /** Ends a fetch whose response has begun and then stalls, which not every provider notices. */
@@ -20,6 +18,8 @@ const FETCH_MS_MAX = 3 * TIMEOUT_MS
 
 type RoleCredentials = instance.InstanceMetadataCredentials
 type ClientPlugin = NonNullable<webIdentity.FromWebTokenInit['clientPlugins']>[number]
+
+const providers = () => import('./aws-providers.ts')
 
 export interface Role {
   /** Completes "The S3 credentials from ...". */
@@ -77,8 +77,7 @@ async function assumeRole(environment: Environment, tokenFile: string, region: s
   const url = new URL(endpoint || awsOrigin('sts', region))
   // The warning concerns later versions of the package, and would put plain text into the log.
   process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true'
-  const provider: typeof webIdentity = ownRequire()('@aws-sdk/credential-provider-web-identity')
-  return provider.fromWebToken({
+  return (await providers()).fromWebToken({
     roleArn,
     roleSessionName: environment['AWS_ROLE_SESSION_NAME'] || 'odradek',
     webIdentityToken: (await readFile(tokenFile, 'utf8')).trim(),
@@ -89,7 +88,12 @@ async function assumeRole(environment: Environment, tokenFile: string, region: s
       // The mode `auto` would ask EC2's metadata service.
       defaultsMode: 'legacy',
       maxAttempts: 1,
-      requestHandler: { socketTimeout: TIMEOUT_MS },
+      // Each fetch has a client of its own, whose idle connection nobody would close.
+      requestHandler: {
+        socketTimeout: TIMEOUT_MS,
+        httpAgent: { keepAlive: false },
+        httpsAgent: { keepAlive: false },
+      },
     },
     clientPlugins: [exactPath(url.pathname)],
   })()
@@ -109,8 +113,7 @@ async function ofContainer(environment: Environment, path: string, url: string) 
   const file = environment['AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE']
   const given = environment['AWS_CONTAINER_AUTHORIZATION_TOKEN'] ?? ''
   const token = (file ? await readFile(file, 'utf8') : given).trim()
-  const provider: typeof container = ownRequire()('@aws-sdk/credential-provider-http')
-  const fetch = provider.fromHttp({
+  const fetch = (await providers()).fromHttp({
     awsContainerCredentialsRelativeUri: path,
     awsContainerCredentialsFullUri: url,
     awsContainerAuthorizationToken: token,
@@ -132,8 +135,7 @@ async function ofInstance(): Promise<RoleCredentials> {
   }
   const endpoint = process.env['AWS_EC2_METADATA_SERVICE_ENDPOINT']?.replace(/\/$/, '')
   if (endpoint && !/^http:\/\/[^/]+$/.test(endpoint)) return throughProxy(endpoint)
-  const provider: typeof instance = ownRequire()('@smithy/credential-provider-imds')
-  const fetch = provider.fromInstanceMetadataSource({ timeout: TIMEOUT_MS })
+  const fetch = (await providers()).fromInstanceMetadataSource({ timeout: TIMEOUT_MS })
   return fetch().catch((error: ProviderError) => {
     // The provider hides a failed request for a session token, and continues without one.
     if (error.statusCode !== 401) throw error

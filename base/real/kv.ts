@@ -4,7 +4,6 @@
  * with a CRC-32C of the key and the value.
  */
 import { mkdir, rm } from 'node:fs/promises'
-import { createRequire } from 'node:module'
 import { dirname } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Level } from 'level'
@@ -12,7 +11,7 @@ import { crc32c } from '../crc32c.ts'
 import { CorruptionError, isError, type StorageCode, StorageError } from '../errors.ts'
 import type { Kv, KvRange, KvStores, KvWrite } from '../kv.ts'
 import { corruptionIn } from './level-files.ts'
-import { ownRequire } from './modules.ts'
+import { ownRequire, requireFrom } from './modules.ts'
 
 const CRC_BYTES = 4
 /** The number of keys processed per event loop turn. */
@@ -135,9 +134,9 @@ let lack: string | undefined | null = null
  */
 function whyMissing(): string | undefined {
   try {
-    const level = createRequire(ownRequire().resolve('level'))
+    const level = requireFrom(ownRequire().resolve('level'))
     const native = level.resolve('classic-level')
-    const loader = createRequire(native)('node-gyp-build') as { path(folder: string): string }
+    const loader = requireFrom(native)('node-gyp-build') as { path(folder: string): string }
     loader.path(dirname(native))
     return undefined
   } catch (error) {

@@ -7,7 +7,7 @@
  * time. If it is slow, a DNS server is also queried directly, without a thread, in case the host is
  * back. Until either responds, the last known addresses are used.
  */
-import callbackDns, { promises as dns, type LookupAddress } from 'node:dns'
+import dns, { type LookupAddress } from 'node:dns'
 import { readFileSync } from 'node:fs'
 import { isIP, type LookupFunction } from 'node:net'
 import type { Clock } from '../clock.ts'
@@ -163,7 +163,7 @@ function socketLookup(lookup: Directory['lookup']): LookupFunction {
 }
 
 const systemDirectory: Directory = {
-  lookup: (host) => dns.lookup(host, { all: true }),
+  lookup: (host) => dns.promises.lookup(host, { all: true }),
 }
 
 /**
@@ -211,7 +211,7 @@ const UNKNOWN_NAME: ReadonlySet<string> = new Set(['ENOTFOUND', 'ENODATA'])
 
 /** Tries IPv4 first, because a host that listens on only one family more likely uses IPv4. */
 function askServer(name: string): Promise<LookupAddress[]> {
-  const resolver = new dns.Resolver({ timeout: SERVER_TIMEOUT_MS, tries: 1 })
+  const resolver = new dns.promises.Resolver({ timeout: SERVER_TIMEOUT_MS, tries: 1 })
   const found = (family: number) => (addresses: string[]) =>
     addresses.map((address) => ({ address, family }))
   return resolver.resolve4(name).then(found(4), () => resolver.resolve6(name).then(found(6)))
@@ -238,8 +238,8 @@ export const realNames = new Names()
  * Only a program that owns its process may call this.
  */
 export function useNamesByDefault(): void {
-  const system = callbackDns.lookup as LookupFunction
+  const system = dns.lookup as LookupFunction
   const lookup: LookupFunction = (host, options, done) =>
     (options?.all && !options.family ? realNames.forSocket : system)(host, options, done)
-  Object.assign(callbackDns, { lookup })
+  Object.assign(dns, { lookup })
 }

@@ -2,7 +2,6 @@
 import { createHash } from 'node:crypto'
 import http from 'node:http'
 import https from 'node:https'
-import { setImmediate } from 'node:timers/promises'
 import { messageOf } from '../errors.ts'
 import {
   type ByteRange,
@@ -115,7 +114,7 @@ export class S3Store implements ObjectStore {
   async put(key: string, body: Buffer): Promise<void> {
     const md5 = createHash('md5')
     for (let at = 0; at < body.length; at += SLICE_BYTES) {
-      if (at > 0) await setImmediate()
+      if (at > 0) await new Promise((resolve) => setImmediate(resolve))
       md5.update(body.subarray(at, at + SLICE_BYTES))
     }
     const content = { 'content-md5': md5.digest('base64'), 'content-length': `${body.length}` }
@@ -188,7 +187,9 @@ export class S3Store implements ObjectStore {
     if (!isRetried) this.#credentials.forget()
     const reason = `HTTP ${status} ${code}`.trim() + this.#advice(code, response)
     const message = `Cannot ${action} ${this.name}: ${reason}`
-    throw new ObjectStoreError(isRetried ? 'unavailable' : 'rejected', message)
+    // The next attempt gets new credentials, or reports why there are none.
+    const isTemporary = isRetried || this.#credentials.areOverdue
+    throw new ObjectStoreError(isTemporary ? 'unavailable' : 'rejected', message)
   }
 
   #advice(code: string, { status, headers, body }: S3Response): string {

@@ -100,7 +100,8 @@ export class RecordError extends Error {
 }
 
 /** Returns the error that stops the application when there is no dead-letter topic. */
-export function withAdvice({ failed, cause, message }: RecordError, input: string): Error {
+export function withAdvice(error: RecordError, input: string): Error {
+  const { failed, cause, message } = error
   const name = failed.position?.topic.endsWith('-repartition') ? failed.operator : input
   const orElse = `or set a dead-letter topic: { deadLetter: '${name}-dead' }`
   let advice = 'Fix the function that failed'

@@ -30,11 +30,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['base/testing/until.ts', 'setTimeout performance', 'polls real processes'],
   ['base/testing/clock-suite.ts', 'Date', 'the reference for the clock under test'],
   ['base/wire/batch/compression.ts', 'node:zlib', 'codecs: synchronous and pure'],
-  [
-    'base/wire/batch/libzstd-binary.ts',
-    'node:fs node:module node:zlib',
-    'loads the code of a codec',
-  ],
+  ['base/wire/batch/libzstd-binary.ts', 'node:fs node:zlib', 'loads the code of a codec'],
   [
     'storage/log/testing/model-driver.ts',
     'setImmediate',
@@ -133,6 +129,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['libraries/streams/state/', 'node:os', 'tests of real stores: temporary directories'],
   ['docs/examples/', 'process.argv', 'programs that take the brokers as an argument'],
   ['tools/', '*', 'programs that build, test and check the repository'],
+  ['testing/options.test.ts', 'node:child_process node:test', 'a process with fake timers'],
   ['testing/cluster.test.ts', 'performance', 'waits for a real client'],
   ['chaos-tests/', '*', 'drives real processes'],
 ]
@@ -154,9 +151,12 @@ const AMBIENT_IN_TESTS: Readonly<Record<string, string>> = {
 const DOORS: Readonly<Record<string, readonly string[]>> = {
   level: ['base/real/kv.ts'],
   'node-gyp-build': ['base/real/kv.ts'], // of level
-  '@aws-sdk/credential-provider-http': ['base/real/aws-roles.ts'],
-  '@aws-sdk/credential-provider-web-identity': ['base/real/aws-roles.ts'],
-  '@smithy/credential-provider-imds': ['base/real/aws-roles.ts'],
+  '@aws-sdk/credential-provider-http': ['base/real/aws-providers.ts', 'base/real/aws-roles.ts'],
+  '@aws-sdk/credential-provider-web-identity': [
+    'base/real/aws-providers.ts',
+    'base/real/aws-roles.ts',
+  ],
+  '@smithy/credential-provider-imds': ['base/real/aws-providers.ts', 'base/real/aws-roles.ts'],
   pino: ['base/real/logger.ts'],
   avsc: ['.test.ts'],
   protobufjs: ['.test.ts'],
@@ -209,6 +209,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
     'tools/compat/',
     'cli/dev/dev-secure.test.ts',
     'testing/cluster.test.ts',
+    'testing/options.test.ts',
   ],
   '@confluentinc/kafka-javascript': ['tools/compat/pasted.ts'],
   '@platformatic/kafka': ['tools/compat/pasted.ts'],

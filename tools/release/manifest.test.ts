@@ -1,7 +1,8 @@
 /** Compares package.json with the built files, for faults that need no installation to find. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
-import { join, relative } from 'node:path'
+import { isBuiltin } from 'node:module'
+import { join, relative, resolve } from 'node:path'
 import { filesBelow, ROOT } from '../test/files.ts'
 import { bundledPackages } from './program.ts'
 
@@ -18,23 +19,47 @@ const WITHOUT_NETWORK_INPUT: Readonly<Record<string, string>> = {
   'drawing the console': 'preact @preact/signals @preact/signals-core uplot',
 }
 
+/** Amazon's credential providers talk only to the operator's own endpoints. */
+const AMAZON = /^@(aws|aws-sdk|smithy)\/|^bowser$/
+const PRODUCT = 'base cli http kafka libraries node proto'.split(' ')
+
+const read = (path: string) => readFileSync(resolve(ROOT, path), 'utf8')
+
 describe('tools/release: the package', () => {
-  it('depends on the bundled version of each parser, so that `npm audit` sees it', () => {
-    const { dependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
+  it('installs each bundled parser, so that `npm audit` sees it', () => {
+    const { packages } = JSON.parse(read('package-lock.json'))
     const exempt = Object.values(WITHOUT_NETWORK_INPUT).flatMap((names) => names.split(' '))
-    const undeclared = bundledPackages(ROOT).filter((bundled) => {
+    const unseen = bundledPackages(ROOT).filter((bundled) => {
       const name = bundled.slice(0, bundled.lastIndexOf('@'))
-      return !exempt.includes(name) && bundled !== `${name}@${dependencies[name]}`
+      if (exempt.includes(name) || AMAZON.test(name)) return false
+      const { dev, version } = packages[`node_modules/${name}`]
+      return dev || bundled !== `${name}@${packages[''].dependencies[name] ?? version}`
     })
-    assert.deepEqual(undeclared, [])
+    assert.deepEqual(unseen, [])
   })
 
-  it("pins every package of Amazon's SDK, whose later versions drop Node.js 20", () => {
-    const { packages } = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8'))
-    for (const path of Object.keys(packages).filter((one) => one.includes('@aws-sdk/'))) {
-      const name = path.slice('node_modules/'.length)
-      assert.equal(packages[''].dependencies[name], packages[path].version, name)
-    }
+  it('depends only on packages that the product imports', () => {
+    const code = PRODUCT.flatMap((folder) => filesBelow(join(ROOT, folder), '.ts'))
+      .filter((path) => !/\.(test|suite)\.ts$/.test(path))
+      .map(read)
+      .join('')
+    const unused = Object.keys(JSON.parse(read('package.json')).dependencies).filter(
+      (name) => !new RegExp(`(from |(import|resolve|[)>])\\()'${name}['/]`).test(code),
+    )
+    assert.deepEqual(unused, [])
+  })
+
+  it("has Amazon's providers in a chunk that needs no package, and in the list for the SBOM", () => {
+    assert.ok(bundledPackages(ROOT).some((one) => one.startsWith('@aws-sdk/core@')))
+    assert.ok(!read('dist/node/program.cjs').includes('@aws-sdk/'))
+    // Some error messages recommend a call of `require`.
+    const required = [
+      ...read('dist/node/aws.cjs').matchAll(/(?<!calling \[)\brequire\(\s*"([^"]+)"/g),
+    ]
+    assert.deepEqual(
+      required.map(([, name]) => name!.replace('\\\n', '')).filter((name) => !isBuiltin(name)),
+      [],
+    )
   })
 
   it('has declarations that compile without esModuleInterop', () => {

@@ -6,14 +6,31 @@ import { createHash } from 'node:crypto'
 import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
-import { build } from 'esbuild'
+import { build, type Plugin } from 'esbuild'
 import { COMMON_JS, LIBZSTD_INPUT, lazyEntries } from './esbuild-options.ts'
+import { REAL_TIMERS } from './real-timers.ts'
 import { fullCache, recordStartCache } from './start-cache.ts'
 
 const NATIVE = ['@node-rs/crc32', 'level', 'lz4-napi', 'snappy']
 const PACKAGE = /^(.*\/)?node_modules\/(@[^/]+\/)?[^/]+/
 const LICENCE = /^(licen[cs]e|notice)/i
 const RULE = `\n${'-'.repeat(80)}\n\n`
+
+/**
+ * Bundles that are separate, so that they do not slow down the start of every command: the process
+ * that decodes records for the HTTP API, and the providers that only an IAM role needs.
+ */
+const CHUNKS = { decoder: 'dist/http/decoder/main.js', aws: 'dist/base/real/aws-providers.js' }
+const LOAD_AWS_CHUNK: Plugin = {
+  name: 'load-aws-chunk',
+  setup(bundler) {
+    bundler.onResolve({ filter: /\/aws-providers\.js$/ }, () => ({
+      path: './aws.cjs',
+      external: true,
+    }))
+  },
+}
+const BANNER = { js: COMMON_JS.banner.js + REAL_TIMERS }
 
 /**
  * Writes the bundle to `dist/node` under `root`. The compiler must have run first. The bundle
@@ -29,24 +46,25 @@ export async function writeProgram(root: string): Promise<void> {
     write: false,
     metafile: true,
     external: NATIVE,
+    banner: BANNER,
+    plugins: [LOAD_AWS_CHUNK],
   })
-  const inputs = [...Object.keys(metafile.inputs), ...(await writeDecoder(root)), LIBZSTD_INPUT]
+  const inputs = [...Object.keys(metafile.inputs), ...(await writeChunks(root)), LIBZSTD_INPUT]
   writeFileSync(join(folder, 'program.licences.txt'), licences(root, inputs))
   if ((await writeCompiled(folder, outputFiles[0]!.text)) === 'all') {
     process.stderr.write('The build could not start a node, so it wrote a larger code cache.\n')
   }
 }
 
-/**
- * Bundles the process that decodes records for the HTTP API, and returns its input files. It is
- * separate so that its libraries do not slow down the start of every command.
- */
-async function writeDecoder(root: string): Promise<string[]> {
+/** Returns the input files. */
+async function writeChunks(root: string): Promise<string[]> {
   const { metafile } = await build({
     ...COMMON_JS,
-    entryPoints: ['dist/http/decoder/main.js'],
+    entryPoints: CHUNKS,
     absWorkingDir: root,
-    outfile: 'dist/node/decoder.cjs',
+    outdir: 'dist/node',
+    outExtension: { '.js': '.cjs' },
+    banner: BANNER,
     metafile: true,
     external: NATIVE,
   })

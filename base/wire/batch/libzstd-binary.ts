@@ -4,8 +4,8 @@
  * the binary (tools/release/esbuild-options.ts), and the package is not needed at run time.
  */
 import { readFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
 import { brotliDecompressSync } from 'node:zlib'
+import { ownRequire } from '../../real/modules.ts'
 
 /** A quoted string with the Base64 form of WebAssembly's magic number at its start. */
 const EMBEDDED_BINARY = /["'](AGFzbQ[\w+/=]+)["']/
@@ -13,6 +13,6 @@ const EMBEDDED_BINARY = /["'](AGFzbQ[\w+/=]+)["']/
 export function libzstdBinary(): Buffer {
   const bundled = (import.meta as { libzstd?: string }).libzstd
   if (bundled !== undefined) return brotliDecompressSync(Buffer.from(bundled, 'base64'))
-  const source = readFileSync(createRequire(import.meta.url).resolve('zstddec/stream'), 'latin1')
+  const source = readFileSync(ownRequire().resolve('zstddec/stream'), 'latin1')
   return Buffer.from(EMBEDDED_BINARY.exec(source)![1]!, 'base64')
 }

@@ -3,8 +3,10 @@
  * applications, and the locks of queue workers, while a handler blocks the event loop. One thread
  * serves the whole process.
  */
+
 import { Worker } from 'node:worker_threads'
 import { brotliDecompressSync } from 'node:zlib'
+import { requireFrom } from '../../../base/real/modules.ts'
 import type { Access } from '../options/access.ts'
 import { Activity, type Reader } from './activity.ts'
 import type { Beat, Keeper } from './beats.ts'
@@ -176,8 +178,10 @@ function startWorker(): Worker {
   // Do not inherit the program's Node flags, such as loaders or --input-type.
   const execArgv: string[] = []
   const bundled = (import.meta as { keepAliveThread?: string }).keepAliveThread
-  if (bundled === undefined)
-    return new Worker(new URL('./thread.js', import.meta.url), { execArgv })
+  if (bundled === undefined) {
+    // webpack would look for the file if its name were an argument of `new URL`.
+    return new Worker(requireFrom(import.meta.url).resolve('./thread.js'), { execArgv })
+  }
   const source = brotliDecompressSync(Buffer.from(bundled, 'base64')).toString()
   return new Worker(source, { execArgv, eval: true })
 }
