@@ -30,6 +30,8 @@ export interface World {
   readonly fetch?: typeof fetch
   /** Reads the issuer's keys from a `file:` URL. Absent in simulation. */
   readonly readText?: (url: URL) => Promise<string>
+  /** Wraps work on a real thread, which virtual time must not outrun. Absent in production. */
+  waitFor?<T>(work: Promise<T>): Promise<T>
   /** Returns the expiry time of this node's certificate, or undefined if it has none. */
   certificateEndsMs?(): number | undefined
   /** The CPU time that this process has used. Absent in simulation. */

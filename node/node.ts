@@ -366,12 +366,13 @@ export class Node {
       await store.replayJournals()
       onRecovered?.()
       const users = settings.optionalText('sasl.first.users')
+      const hashed = users === null ? undefined : firstUsers(users, random)
       member = new ClusterMember({
         world,
         settings,
         logger,
         claim,
-        firstUsers: users === null ? [] : await firstUsers(users, random),
+        firstUsers: hashed === undefined ? [] : await (world.waitFor?.(hashed) ?? hashed),
         wasMember,
         incarnationId,
         ignoresCase: store.ignoresCase,

@@ -5,13 +5,13 @@
 import type { Connection, ConnectionHandler, Listener, Network } from '../base/network.ts'
 
 export interface BridgeDeps {
-  readonly real: Network
+  readonly real: Pick<Network, 'listen'>
+  /** The real port, or 0 for a free one. */
+  readonly port: number
   /** The network of a simulated host outside the cluster. */
   readonly inside: Network
   /** The address of the simulated listener. */
   readonly target: { readonly host: string; readonly port: number }
-  /** Signals that the simulation has work to do. */
-  wake(): void
 }
 
 const HOST = '127.0.0.1'
@@ -23,10 +23,11 @@ export class Bridge {
   readonly #deps: BridgeDeps
   readonly #pipes = new Set<Pipe>()
   #listener: Listener | undefined
-  #port = 0
+  #port: number
 
   constructor(deps: BridgeDeps) {
     this.#deps = deps
+    this.#port = deps.port
   }
 
   /** Stays the same after the first `open`. */
@@ -54,7 +55,6 @@ export class Bridge {
 class Pipe {
   /** The handler of the real connection. */
   readonly outer: ConnectionHandler
-  readonly #deps: BridgeDeps
   readonly #outside: Connection
   readonly #onEnd: () => void
   #inside: Connection | undefined
@@ -63,7 +63,6 @@ class Pipe {
   #isOver = false
 
   constructor(deps: BridgeDeps, outside: Connection, onEnd: () => void) {
-    this.#deps = deps
     this.#outside = outside
     this.#onEnd = onEnd
     this.outer = {
@@ -74,7 +73,6 @@ class Pipe {
     const { host, port } = deps.target
     const options = { host, port, timeoutMs: CONNECT_TIMEOUT_MS }
     deps.inside.connect(options, (inside) => this.#connected(inside)).catch(() => this.break())
-    deps.wake()
   }
 
   break(): void {
@@ -103,7 +101,6 @@ class Pipe {
       this.#inside.write([bytes])
       if (this.#inside.queuedBytes() > QUEUED_BYTES_MAX) this.#outside.pause()
     }
-    this.#deps.wake()
   }
 
   #fromInside(bytes: Buffer): void {
@@ -116,6 +113,5 @@ class Pipe {
     this.#isOver = true
     this.#inside?.destroy()
     this.#onEnd()
-    this.#deps.wake()
   }
 }

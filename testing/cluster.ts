@@ -20,6 +20,7 @@ import { HeldPorts } from '../base/real/held-ports.ts'
 import { realNetwork } from '../base/real/network.ts'
 import { openObjectStore as openRealStore } from '../base/real/object-stores.ts'
 import { realRandom } from '../base/real/random.ts'
+import type { MadeCertificate } from '../base/security/certificate-maker.ts'
 import { SIM_EPOCH_MS } from '../base/sim/clock.ts'
 import { type SimHost, SimWorld } from '../base/sim/world.ts'
 import { loadSettings } from '../kafka/config/load.ts'
@@ -29,45 +30,17 @@ import { newUuid } from '../kafka/metadata/identity/meta-properties.ts'
 import { Node } from '../node/node.ts'
 import { Bridge } from './bridge.ts'
 import { FolderDisk } from './folder-disk.ts'
+import { hostOf, KAFKA_PORT, nodeSettings } from './node-settings.ts'
+import { checkOptions, NODE_PORT_STEP, NODES_DEFAULT, type TestClusterOptions } from './options.ts'
+import { provision } from './provisioning.ts'
 import { Pump } from './pump.ts'
 import type { RegistryListener } from './registry-listener.ts'
+import { encryptedNetwork, newAuthority } from './tls.ts'
 
-export interface TestClusterOptions {
-  /** Number of nodes, from 1 to 9. Defaults to 3. */
-  readonly nodes?: number
-  /** Settings for every node, named as in a properties file. */
-  readonly settings?: Readonly<Record<string, string | number | boolean>>
-  /**
-   * Seed for elections, latencies and other random choices. Defaults to 1. A cluster that reopens
-   * a `directory` makes different choices each time.
-   */
-  readonly seed?: number
-  /** Directory for the nodes' files, created if it is missing. By default, files are in memory. */
-  readonly directory?: string
-  /** Whether each node serves the schema registry's REST API. */
-  readonly schemaRegistry?: boolean
-  /**
-   * Gives the cluster an object store, for tiered topics and backups. It is in memory, or below
-   * `directory`. Retention is checked every second.
-   */
-  readonly tiered?: boolean
-}
+export type { TestClusterOptions, TestTopic } from './options.ts'
 
-const KAFKA_PORT = 9092
-const CLUSTER_PORT = 9093
 const READY_WITHIN_MS = 60_000
-const DATA = '/data'
 const STORE = '/store'
-
-const OPTIONS: readonly string[] = [
-  'nodes',
-  'settings',
-  'seed',
-  'directory',
-  'schemaRegistry',
-  'tiered',
-]
-const NODES_MAX = 9
 
 /** `listener` is a RegistryListener, a type that the published declarations must not refer to. */
 export async function startCluster(
@@ -96,24 +69,6 @@ function checkRuntime(): void {
   )
 }
 
-function checkOptions(options: TestClusterOptions): void {
-  const unknown = Object.keys(options).find((name) => !OPTIONS.includes(name))
-  if (unknown !== undefined) {
-    throw new UserError(`startCluster has no option ${unknown}; it takes ${OPTIONS.join(', ')}`)
-  }
-  const { nodes = 1 } = options
-  if (!Number.isInteger(nodes) || nodes < 1 || nodes > NODES_MAX) {
-    throw new UserError(`startCluster takes one to ${NODES_MAX} nodes, not ${String(nodes)}`)
-  }
-  const { directory, tiered = false } = options
-  if (typeof tiered !== 'boolean') {
-    throw new UserError(`tiered of startCluster must be true or false, not '${String(tiered)}'`)
-  }
-  if (directory !== undefined && (typeof directory !== 'string' || directory === '')) {
-    throw new UserError(`the directory of startCluster must be a path, not '${String(directory)}'`)
-  }
-}
-
 function isNew(directory: string | undefined): boolean {
   const disk = new RealDisk()
   return directory === undefined || !disk.exists(directory) || disk.list(directory).length === 0
@@ -124,33 +79,54 @@ export class TestCluster {
   readonly #world: SimWorld
   readonly #heldPorts = new HeldPorts()
   readonly #pump: Pump
-  readonly #isOnDisk: boolean
+  readonly #options: TestClusterOptions
+  readonly #authority: MadeCertificate | undefined
+  readonly #warnings = new Set<string>()
 
   /** Use `startCluster`. */
   constructor(options: TestClusterOptions, listener?: unknown) {
-    const count = options.nodes ?? 3
-    const { directory, seed = 1 } = options
+    const { nodes = NODES_DEFAULT, directory, seed = 1, port } = options
     if (directory !== undefined) rejectForeignLocation(new RealDisk(), directory)
     // The same seed would repeat the incarnation and topic IDs that the directory already contains.
     this.#world = new SimWorld(isNew(directory) ? seed : `${seed} ${newUuid(realRandom)}`)
     this.#pump = new Pump(this.#world.scheduler, realClock)
-    this.#isOnDisk = directory !== undefined
-    const names = Array.from({ length: count }, (_, at) => `node-${at + 1}`)
-    const voters = names.map((name, at) => `${at + 1}@${name}:${CLUSTER_PORT}`).join(',')
-    const settings: Record<string, string> = { 'controller.quorum.voters': voters }
+    this.#options = options
+    this.#authority = options.tls ? newAuthority() : undefined
+    const settings: Record<string, string> = {}
     // All other IDs derive from the seed, so clients could otherwise confuse two new clusters.
     if (isNew(directory)) settings['cluster.id'] = newUuid(realRandom)
     if (options.tiered === true) Object.assign(settings, localStoreSettings(STORE))
-    for (const [name, value] of Object.entries(options.settings ?? {})) {
-      settings[name] = String(value)
-    }
     assert(!options.schemaRegistry || listener !== undefined, 'the registry needs its listener')
     const registry = options.schemaRegistry ? listener : undefined
-    this.nodes = names.map((name, at) => {
-      const deps = { id: at + 1, name, world: this.#world, pump: this.#pump, settings }
-      const folder = directory && `${directory}/${name}`
-      return new TestNode({ ...deps, registry, folder, heldPorts: this.#heldPorts })
+    this.nodes = Array.from({ length: nodes }, (_, at) => {
+      const id = at + 1
+      return new TestNode({
+        id,
+        name: hostOf(id),
+        port: port === undefined ? 0 : port + NODE_PORT_STEP * at,
+        world: this.#world,
+        pump: this.#pump,
+        heldPorts: this.#heldPorts,
+        authority: this.#authority,
+        settingsAt: (bound) => ({
+          ...settings,
+          ...nodeSettings(options, { id, port: bound }, (message) => this.#warn(message)),
+        }),
+        folder: directory && `${directory}/${hostOf(id)}`,
+        registry,
+      })
     })
+  }
+
+  #warn(message: string): void {
+    if (!this.#warnings.has(message)) process.emitWarning(message, 'OdradekWarning')
+    this.#warnings.add(message)
+  }
+
+  /** The CA certificate that clients must trust, in PEM format. Throws UserError without `tls`. */
+  get ca(): string {
+    if (this.#authority !== undefined) return this.#authority.certificate
+    throw new UserError('the cluster does not use TLS; pass { tls: true }')
   }
 
   /** The 'host:port' address of each node, for clients. */
@@ -170,9 +146,16 @@ export class TestCluster {
 
   async start(): Promise<void> {
     for (const node of this.nodes) await node.listen()
-    const starts = Promise.all(this.nodes.map((node) => node.boot()))
+    const deps = { clock: this.#world.host('outside').world.clock, pump: this.#pump }
+    const starts = Promise.all(this.nodes.map((node) => node.boot())).then((running) =>
+      provision(running as Node[], this.#options, deps),
+    )
     // No client is connected yet, so virtual time can run ahead unless a real disk is in use.
-    if (!this.#isOnDisk) await this.#world.complete(starts, READY_WITHIN_MS)
+    const isInMemory = this.#options.directory === undefined
+    if (isInMemory && !(await this.#pump.runAhead(starts, READY_WITHIN_MS))) {
+      const lines = this.nodes.map((node) => `\n${node.name}: ${node.log().at(-1)}`).join('')
+      throw new UserError(`the cluster did not become ready; its last log lines are:${lines}`)
+    }
     const { nowMs } = this.#world.scheduler
     for (const node of this.nodes) node.setClock(realClock.nowMs(), nowMs)
     this.#pump.start()
@@ -184,7 +167,6 @@ export class TestCluster {
   cut(a: TestNode, b: TestNode): void {
     this.#world.links.cut(a.name, b.name)
     this.#world.links.cut(b.name, a.name)
-    this.#pump.wake()
   }
 
   /** Restores all links between nodes. */
@@ -192,7 +174,6 @@ export class TestCluster {
     for (const a of this.nodes) {
       for (const b of this.nodes) if (a !== b) this.#world.links.heal(a.name, b.name)
     }
-    this.#pump.wake()
   }
 
   /** Stops all nodes. Data held in memory is lost. Safe to call more than once. */
@@ -213,7 +194,11 @@ interface TestNodeDeps {
   readonly world: SimWorld
   readonly pump: Pump
   readonly heldPorts: HeldPorts
-  readonly settings: Readonly<Record<string, string>>
+  /** The real port, or 0 for a free one. */
+  readonly port: number
+  /** Undefined if clients do not use TLS. */
+  readonly authority: MadeCertificate | undefined
+  settingsAt(port: number): Readonly<Record<string, string>>
   /** The directory for the node's disk; undefined for an in-memory disk. */
   readonly folder: string | undefined
   readonly registry: unknown
@@ -233,18 +218,26 @@ export class TestNode {
   #registry: Awaited<ReturnType<RegistryListener>> | undefined
 
   constructor(deps: TestNodeDeps) {
-    const { id, name, world, pump } = deps
+    const { id, name, world, port, authority } = deps
     this.id = id
     this.name = name
     this.#deps = deps
     this.#host = world.host(name)
     // Cluster time would ignore a later jump to the real date, so that nothing would expire.
     this.#host.setClock(realClock.nowMs() - SIM_EPOCH_MS)
+    const onRefused = (remote: string, reason: string) => {
+      if (!this.isRunning) return
+      this.#host.world.logger.warn('TLS handshake with a client failed', {
+        event: 'tls.handshake_failed',
+        remote,
+        reason,
+      })
+    }
     this.#bridge = new Bridge({
-      real: realNetwork,
+      real: authority === undefined ? realNetwork : encryptedNetwork(authority, onRefused),
+      port,
       inside: world.host('outside').world.network,
       target: { host: name, port: KAFKA_PORT },
-      wake: () => pump.wake(),
     })
   }
 
@@ -277,7 +270,6 @@ export class TestNode {
     this.#deps.heldPorts.hold(this.#bridge.port)
     await this.#registry?.close()
     this.#deps.heldPorts.hold(this.#registry?.port ?? 0)
-    this.#deps.pump.wake()
   }
 
   /** Restarts a killed node from its disk. Resolves when it serves clients. */
@@ -285,9 +277,7 @@ export class TestNode {
     assert(!this.isRunning, 'the node is already running')
     this.#deps.heldPorts.release(this.#bridge.port)
     await this.#bridge.open()
-    const serves = this.boot()
-    this.#deps.pump.wake()
-    await serves
+    await this.boot()
     await this.serveRegistry()
   }
 
@@ -297,11 +287,7 @@ export class TestNode {
     if (listen === undefined) return
     const node = this.#node!
     const { clock, logger } = this.#host.world
-    const resume = () =>
-      new Promise<void>((resolve) => {
-        clock.after(0, resolve)
-        this.#deps.pump.wake()
-      })
+    const resume = () => new Promise<void>((resolve) => clock.after(0, resolve))
     await resume()
     node.schemas.follow()
     const port = this.#registry?.port ?? 0
@@ -321,7 +307,6 @@ export class TestNode {
 
   resume(): void {
     this.#host.thaw()
-    this.#deps.pump.wake()
   }
 
   /** Returns the node's log lines so far. */
@@ -336,8 +321,8 @@ export class TestNode {
     return this.#bridge.open()
   }
 
-  /** Internal: starts a new process. Resolves when it serves clients. */
-  async boot(): Promise<void> {
+  /** Internal: starts a new process. Resolves with its node when that serves clients. */
+  async boot(): Promise<unknown> {
     this.#failure = undefined
     const world = this.#host.boot()
     const disk = this.#makeDisk()
@@ -355,11 +340,12 @@ export class TestNode {
         : this.#realStore(location, isOwn)
     }
     this.#node = await Node.start(
-      { ...world, openObjectStore, ...(disk && { disk }) },
-      this.#settings(),
+      { ...world, openObjectStore, waitFor: this.#waiter(), ...(disk && { disk }) },
+      loadSettings({ profile: 'test', flags: this.#deps.settingsAt(this.#bridge.port) }),
       onFatal,
     )
     if (this.#failure !== undefined) throw this.#failure
+    return this.#node
   }
 
   /** Internal: sets the wall clock to show `wallMs` at the virtual time `virtualMs`. */
@@ -370,22 +356,24 @@ export class TestNode {
     )
   }
 
+  /** Returns a function that passes real results to the running process, unless it is killed. */
+  #waiter(): <T>(result: Promise<T>) => Promise<T> {
+    const { clock } = this.#host.world
+    return (result) =>
+      new Promise((resolve) => {
+        const settle = () => clock.soon(() => resolve(result))
+        this.#deps.pump.waitFor(result).then(settle, settle)
+      })
+  }
+
   /** Opens the store next to the nodes' directories, or the one that the settings name. */
   #realStore(location: StoreLocation, isOwn: boolean): ObjectStore {
-    const { folder, pump } = this.#deps
+    const { folder } = this.#deps
     const root = `${folder?.slice(0, folder.lastIndexOf('/'))}${STORE}`
     if (isOwn && !new RealDisk().exists(root)) new RealDisk().makeDirectory(root)
     const real = openRealStore(isOwn ? { kind: 'directory', root } : location)
-    const { clock } = this.#host.world
     this.#store = real
-    const deliver = <T>(result: Promise<T>) =>
-      new Promise<T>((resolve) => {
-        const settle = () => {
-          clock.soon(() => resolve(result)) // never, if the process has been killed
-          pump.wake()
-        }
-        result.then(settle, settle)
-      })
+    const deliver = this.#waiter()
     return {
       name: real.name,
       put: (key, bytes) => deliver(real.put(key, bytes)),
@@ -397,29 +385,10 @@ export class TestNode {
   }
 
   #makeDisk(): FolderDisk | undefined {
-    const { folder, pump } = this.#deps
+    const { folder } = this.#deps
     if (folder === undefined) return undefined
-    const tell = (settle: () => void) => {
-      this.#host.disk.tell(settle) // deferred while the process is paused
-      pump.wake()
-    }
+    // A result is deferred while the process is paused.
+    const tell = (settle: () => void) => this.#host.disk.tell(settle)
     return new FolderDisk({ disk: new RealDisk(), folder, deliver: tell })
-  }
-
-  #settings() {
-    const { id, name, settings } = this.#deps
-    return loadSettings({
-      profile: 'test',
-      flags: {
-        'process.roles': 'broker,controller',
-        'node.id': String(id),
-        listeners: `PLAINTEXT://:${KAFKA_PORT},CONTROLLER://${name}:${CLUSTER_PORT}`,
-        'advertised.listeners': `PLAINTEXT://${this.bootstrap}`,
-        'controller.listener.names': 'CONTROLLER',
-        'log.dirs': DATA,
-        'http.address': '',
-        ...settings,
-      },
-    })
   }
 }

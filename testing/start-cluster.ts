@@ -10,7 +10,7 @@ import type { Analyzer } from '../kafka/registry/analysis-types.ts'
 import { startCluster as start, type TestCluster, type TestClusterOptions } from './cluster.ts'
 import type { RegistryListener } from './registry-listener.ts'
 
-export { TestCluster, type TestClusterOptions, TestNode } from './cluster.ts'
+export { TestCluster, type TestClusterOptions, TestNode, type TestTopic } from './cluster.ts'
 
 /** Starts a cluster and waits until it is ready. Throws UserError for invalid options. */
 export function startCluster(options: TestClusterOptions = {}): Promise<TestCluster> {

@@ -41,6 +41,8 @@ export class Scheduler {
   nowUs = 0
   /** The number of events that have run. */
   eventCount = 0
+  /** Called when real I/O schedules an event between two runs. */
+  onOutsideEvent: (() => void) | undefined
   #heap: ScheduledEvent[] = []
   /** The heap size at which cancelled events are purged. Most timeouts end up cancelled. */
   #heapFull = HEAP_SMALL
@@ -71,6 +73,7 @@ export class Scheduler {
     const event = new ScheduledEvent(Math.max(atUs, this.nowUs), this.#sequence++, label, run)
     if (event.atUs === this.nowUs) this.#row.push(event)
     else this.#push(event)
+    if (!this.#isRunning) this.onOutsideEvent?.()
     return event
   }
 

@@ -37,14 +37,21 @@ export async function setPassword(
   name: string,
   password: string,
 ): Promise<void> {
-  const upsertions = await Promise.all(
+  await alter(requests, { deletions: [], upsertions: await upsertionsOf(random, name, password) })
+}
+
+export function upsertionsOf(
+  random: Random,
+  name: string,
+  password: string,
+): Promise<AlterUsersRequest['upsertions']> {
+  return Promise.all(
     (Object.keys(SCRAM) as ScramMechanism[]).map(async (mechanism) => {
       const salted = { salt: random.bytes(SALT_BYTES), iterations: ITERATIONS_MIN }
       const saltedPassword = await saltPassword(mechanism, password, salted)
       return { name, mechanism: SCRAM[mechanism].code, ...salted, saltedPassword }
     }),
   )
-  await alter(requests, { deletions: [], upsertions })
 }
 
 export async function deleteUser(requests: AdminRequests, name: string): Promise<void> {
