@@ -6,6 +6,8 @@
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { BUNDLER_PACKAGES, checkBundlers } from './bundlers.ts'
+import { checkRecipes } from './recipes.ts'
 import type { Report } from './report.ts'
 import { must, ROOT } from './tools.ts'
 
@@ -16,13 +18,15 @@ const PACKAGES = [
   'kafkajs@2.2.4',
   'typescript@5',
   '@types/node@20',
+  ...BUNDLER_PACKAGES,
 ]
 const TIMEOUT_MS = 60_000
 const JEST = 'node_modules/jest/bin/jest.js'
+const VITEST = ['node_modules/vitest/vitest.mjs', 'run', `--testTimeout=${TIMEOUT_MS}`]
 const MOCHA = ['node_modules/mocha/bin/mocha.js', '--timeout', String(TIMEOUT_MS)]
 const JEST_FLAGS = ['--runInBand', `--testTimeout=${TIMEOUT_MS}`]
 const TSC = 'node_modules/typescript/bin/tsc'
-const TSC_FLAGS = ['--noEmit', '--strict', '--target', 'es2022', '--lib', 'es2022']
+const TSC_FLAGS = ['--noEmit', '--strict', '--target', 'es2021', '--lib', 'es2021']
 
 /** The names that `testdata/libraries.txt` uses, by module. */
 const IMPORTS = {
@@ -54,6 +58,8 @@ interface Runner {
   readonly name: string
   readonly file: string
   readonly head: readonly string[]
+  /** The file in `testdata` that has the tests. Defaults to `libraries.txt`. */
+  readonly tests?: string
   /** The arguments of Node, before the name of the file. */
   readonly args: readonly string[]
 }
@@ -70,7 +76,21 @@ const RUNNERS: readonly Runner[] = [
     name: 'Vitest',
     file: 'vitest.test.mjs',
     head: [...ES_IMPORTS, importOfIt('vitest')],
-    args: ['node_modules/vitest/vitest.mjs', 'run', `--testTimeout=${TIMEOUT_MS}`],
+    args: VITEST,
+  },
+  {
+    name: "Jest's fake timers",
+    file: 'jest-timers.test.js',
+    head: ['const timers = jest'],
+    tests: 'fake-timers.txt',
+    args: [JEST, ...JEST_FLAGS],
+  },
+  {
+    name: "Vitest's fake timers",
+    file: 'vitest-timers.test.mjs',
+    head: ['const timers = vi'],
+    tests: 'fake-timers.txt',
+    args: [...VITEST, '--globals'],
   },
   { name: 'Mocha', file: 'mocha.test.mjs', head: ES_IMPORTS, args: MOCHA },
   { name: 'Mocha with CommonJS', file: 'mocha.test.cjs', head: REQUIRES, args: MOCHA },
@@ -95,14 +115,16 @@ export async function checkTestRunners(
     return PACKAGES.join(', ')
   })
   if (!isInstalled) return
-  for (const { name, file, head, args } of RUNNERS) {
+  for (const { name, file, head, tests = 'libraries.txt', args } of RUNNERS) {
     await report.check(`package: the libraries under ${name}`, async () => {
-      writeFileSync(join(folder, file), `${head.join('\n')}\n${testdata('libraries.txt')}`)
+      writeFileSync(join(folder, file), `${head.join('\n')}\n${testdata(tests)}`)
       // A runner that does not exit, because the cluster left a handle open, fails by timeout.
       await must(process.execPath, [...args, file], { cwd: folder, limitMs: 3 * TIMEOUT_MS })
       return undefined
     })
   }
+  await checkRecipes(report, folder)
+  await checkBundlers(report, folder)
   for (const [module, resolution, ...files] of RESOLUTIONS) {
     await report.check(`package: the types with moduleResolution ${resolution}`, async () => {
       for (const file of files) writeFileSync(join(folder, file), testdata('types.txt'))

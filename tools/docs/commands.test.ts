@@ -64,7 +64,10 @@ describe('tools/docs/commands: commands in the docs', () => {
         const match = /^(?:.*\| )?(?:npx )?odradek ((?:[a-z]).*)$/.exec(line.trim())
         if (match === null) continue
         count++
-        const words = match[1]!.trim().split(/\s+/)
+        const words = match[1]!
+          .replace(/ -- .*/, '')
+          .trim()
+          .split(/\s+/)
         assert.equal(await wrongWith(words), undefined, `${page}: ${line}`)
       }
     }

@@ -27,9 +27,10 @@ A node takes each setting from the first of these sources that has it:
 4. The [profile](#profiles).
 5. The default.
 
-An unknown name or an invalid value stops the node from starting, with an error that says where the
-setting came from. Unknown \`KAFKA_\` variables, such as \`KAFKA_HEAP_OPTS\`, are logged and
-ignored.
+An unknown name or an invalid value stops the node from starting, with an error that says where each
+such setting came from. Unknown \`KAFKA_\` variables, such as \`KAFKA_HEAP_OPTS\`, are logged and
+ignored. \`odradek dev\` also ignores the \`KAFKA_\` variables that its nodes cannot use, because
+they may be meant for your application. It prints which ones it applies and which it ignores.
 Some of Kafka's settings [have no effect](#broker-settings-that-have-no-effect), and a few are
 [rejected](#broker-settings-that-are-rejected).
 

@@ -127,6 +127,9 @@ describe('tools/docs/examples', function () {
 async function check(example: Example, project: Project): Promise<void> {
   const { file, code, packages } = example
   if (packages.length > 0) await must('npm', ['install', ...packages], project)
+  for (const [name, text] of Object.entries(example.otherFiles)) {
+    writeFileSync(join(project.cwd, name), text)
+  }
   await using cluster = code.includes(PRINTED_BROKER) ? await startCluster() : undefined
   writeFileSync(join(project.cwd, file), code.replaceAll(PRINTED_BROKER, cluster?.brokers[0] ?? ''))
   const [command, ...args] = commandFor(example, project.version).split(' ')

@@ -8,6 +8,8 @@ export interface Example {
   /** The name under which the reader is told to save the code. */
   readonly file: string
   readonly code: string
+  /** The files that the reader is told to create first, by name. */
+  readonly otherFiles: Readonly<Record<string, string>>
   /** The packages that the reader is told to install. */
   readonly packages: readonly string[]
   readonly command: string
@@ -18,7 +20,8 @@ export interface Example {
 const BLOCK = /^```(\w*)\n([\s\S]*?)^```$/gm
 const DECLARATIONS = /^reference.types./
 const LANGUAGES = ['ts', 'js', 'typescript', 'javascript']
-const INSTRUCTION = /as `([\w.-]+\.m[jt]s)` and (?:run|\[run\]\(\S+\)) `([^`]+)`/
+const INSTRUCTION = /as `([\w.-]+\.m?[jt]s)` and (?:run|\[run\]\(\S+\)) `([^`]+)`/
+const OTHER_FILE = /create `([\w.-]+\.mjs)`: *$/
 /** The README names an example's file in its first line, and says once how to run such a file. */
 const FILE_COMMENT = /^\/\/ ([\w.-]+\.mts)\n/
 const LOADER_RULE =
@@ -37,8 +40,14 @@ function examplesOf(page: string): Example[] {
   const text = readFileSync(join(ROOT, page), 'utf8')
   const examples: Example[] = []
   let end = 0
+  let otherFiles: Record<string, string> = {}
   for (const { 0: block, 1: language, 2: code, index } of text.matchAll(BLOCK)) {
     const prose = text.slice(end, index).replaceAll('\n', ' ')
+    const other = OTHER_FILE.exec(prose)?.[1]
+    if (other !== undefined) {
+      otherFiles[other] = code!
+      continue
+    }
     end = index + block.length
     if (!LANGUAGES.includes(language!)) continue
     const named = FILE_COMMENT.exec(code!)?.[1]
@@ -50,7 +59,8 @@ function examplesOf(page: string): Example[] {
     const packages = [...prose.matchAll(/`npm install ([^`]+)`/g)].flatMap(([, names]) =>
       names!.split(' '),
     )
-    const example = { page, file, code: code!, packages, command, earlier: undefined }
+    const example = { page, file, code: code!, otherFiles, packages, command, earlier: undefined }
+    otherFiles = {}
     examples.push(/^node \S+\.mts$/.test(command) ? withLoader(example) : example)
   }
   return examples

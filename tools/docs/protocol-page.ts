@@ -51,6 +51,12 @@ ListPartitionReassignments and AlterPartitionReassignments plan and run a
 Unlike in Kafka, the replicas that a reassignment is adding do not raise the minimum ISR, so a
 partition with one replica accepts acks=all while it moves.
 
+## Automatic topic creation
+
+When a Metadata request creates a topic, Kafka returns UNKNOWN_TOPIC_OR_PARTITION and creates it in
+the background. Odradek waits for the topic and returns its partitions. KafkaJS can therefore
+subscribe to a new topic here, while its \`subscribe()\` can fail on Kafka.
+
 ## Closing a fetch session
 
 A Java consumer that closes sends a last Fetch request to end its fetch session. Kafka reads it only
