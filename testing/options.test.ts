@@ -49,7 +49,7 @@ describe('testing/options', () => {
     await assert.rejects(send(cluster, { ssl }))
   })
 
-  it('waits for the hashing of sasl.first.users, and serves a named listener on its port', async () => {
+  it('waits for sasl.first.users, and serves a named listener on its port', async () => {
     const port = await freePort()
     const settings = {
       listeners: `CLIENTS://localhost:${port},CONTROLLER://kafka:29093`,

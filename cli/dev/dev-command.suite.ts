@@ -122,7 +122,7 @@ describe('cli/dev/dev-command', function () {
   })
 
   for (const flags of ['gateway.test', '192.0.2.1 --secure']) {
-    it(`opens only Kafka to another network namespace with --advertised-host ${flags}`, async function () {
+    it(`opens only Kafka to a container with --advertised-host ${flags}`, async function () {
       if (spawnSync(WITH_GUEST[0]!, [...WITH_GUEST.slice(1), 'true']).status !== 0) {
         skip(this, 'unshare and ip cannot create network namespaces')
       }

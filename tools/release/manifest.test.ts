@@ -49,7 +49,7 @@ describe('tools/release: the package', () => {
     assert.deepEqual(unused, [])
   })
 
-  it("has Amazon's providers in a chunk that needs no package, and in the list for the SBOM", () => {
+  it("has Amazon's providers in a chunk that needs no package, and in the SBOM's list", () => {
     assert.ok(bundledPackages(ROOT).some((one) => one.startsWith('@aws-sdk/core@')))
     assert.ok(!read('dist/node/program.cjs').includes('@aws-sdk/'))
     // Some error messages recommend a call of `require`.
