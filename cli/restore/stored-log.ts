@@ -212,10 +212,10 @@ export class StoredLog {
         if (file.isTruncated) {
           this.#problems.add(`${file.name} was truncated meanwhile; records may be missing`)
         }
-        const bounds = { writtenBytes: file.size(), nextOffset: Number.POSITIVE_INFINITY }
+        const bounds = { acceptedBytes: file.size(), nextOffset: Number.POSITIVE_INFINITY }
         let offset = 0
         let segmentOffset: number | undefined = file.baseOffset
-        for (let at = 0; at < bounds.writtenBytes; ) {
+        for (let at = 0; at < bounds.acceptedBytes; ) {
           const batch = batchAt(file, at)
           if (batch !== undefined) {
             yield { bytes: batch, segmentOffset, followsCorruption }
@@ -225,7 +225,7 @@ export class StoredLog {
             at += batch.length
             continue
           }
-          const end = resync({ ...bounds, file }, at + 1, offset)?.position ?? bounds.writtenBytes
+          const end = resync({ ...bounds, file }, at + 1, offset)?.position ?? bounds.acceptedBytes
           followsCorruption = true
           this.#problems.add(`Skipped ${end - at} corrupt bytes at position ${at} of ${file.name}`)
           at = end
