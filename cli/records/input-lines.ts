@@ -57,7 +57,7 @@ export async function* linesOf(input: Chunks, options: LineOptions): AsyncGenera
 }
 
 /** Removes the BOM, and converts to UTF-8 if there is a charset to convert from. */
-async function* decoded(input: Chunks, options: LineOptions): AsyncGenerator<Buffer> {
+export async function* decoded(input: Chunks, options: LineOptions): AsyncGenerator<Buffer> {
   let convert: ((chunk?: Buffer) => Buffer) | undefined
   let isFirst = true
   for await (const chunk of withWholeHead(input)) {
@@ -91,7 +91,7 @@ async function* withWholeHead(input: Chunks): AsyncGenerator<Buffer> {
 function detectUtf16(head: Buffer, { notify }: LineOptions): string | undefined {
   for (const charset of ['utf-16le', 'utf-16be']) {
     const text = new TextDecoder(charset, { ignoreBOM: true }).decode(head)
-    if (/^\uFEFF(?:[ -~]|[^\n]*\n)/.test(text)) {
+    if (/^\uFEFF(?:[\t -~]|[^\n]*\n)/.test(text)) {
       notify(`converting the input from ${charset} to UTF-8; --charset ${BINARY} keeps the bytes`)
       return charset
     }

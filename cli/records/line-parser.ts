@@ -4,13 +4,15 @@ import { UserError } from '../../base/errors.ts'
 import type { ProducerRecord } from '../../libraries/client/producer.ts'
 import { EXIT, int32 } from '../client/session.ts'
 import { fromBase64, isFromConsume, recordOfJson } from './json-record.ts'
+import type { FieldOptions } from './record-fields.ts'
 
-export interface RecordOptions {
+export interface RecordOptions extends FieldOptions {
   readonly key?: string
   readonly keySeparator?: string
   readonly partition?: string
   readonly header?: readonly string[]
-  readonly input?: 'text' | 'json'
+  readonly input?: 'text' | 'json' | 'csv'
+  readonly delimiter?: string
   readonly charset?: string
   readonly base64?: boolean
   readonly nullMarker?: string
@@ -47,6 +49,13 @@ export class LineParser {
       const names = '--key-separator, --null-marker or --base64'
       throw new UserError(`--input json cannot be used with ${names}`, EXIT.usage)
     }
+    if (input === 'csv' && (keySeparator !== undefined || base64 || options.charset === 'binary')) {
+      const names = '--key-separator, --base64 or --charset binary'
+      throw new UserError(`--input csv cannot be used with ${names}`, EXIT.usage)
+    }
+    if (options.delimiter !== undefined && (input !== 'csv' || options.delimiter === '')) {
+      throw new UserError('--delimiter needs a character, and --input csv', EXIT.usage)
+    }
     if (isForText || input !== undefined) this.#isJson = input === 'json'
   }
 
@@ -71,7 +80,9 @@ export class LineParser {
 
   /** Returns undefined for a blank line where JSON is expected. Throws UserError. */
   ofLine(line: Buffer, number: number): ProducerRecord | undefined {
-    const needsJson = this.#isJson === true || this.#options.schema === true
+    const { input, schema, keyField, timestampField } = this.#options
+    if (input === 'csv') return line.length === 0 ? undefined : this.ofValue(line)
+    const needsJson = this.#isJson || schema || (keyField ?? timestampField) !== undefined
     if (needsJson && line.every((byte) => byte <= 0x20) && !this.#nullMarker?.equals(line)) {
       return undefined
     }

@@ -34,7 +34,7 @@ function hasType(bytes: Uint8Array): boolean {
   }
 }
 
-/** The function encodes the value, and the key if it has a schema. It rejects with UserError. */
+/** `encode` encodes the value, and the key if it has a schema. It rejects with UserError. */
 export async function jsonEncoder(
   topic: string,
   options: RegistryOptions & { type?: string; mapEntries?: MapEntries },
@@ -62,11 +62,17 @@ export async function jsonEncoder(
     const advice = 'register one with `odradek schema register`, or pass --type'
     throw new UserError(`subject ${subjectOf(topic, part)} has no schema; ${advice}`, EXIT.notFound)
   }
-  return async ({ key = null, value, ...rest }: ProducerRecord): Promise<ProducerRecord> => ({
-    ...rest,
-    key: key && (keyVersions.length > 0 || hasType(key)) ? await encode('key', key) : key,
-    value: value && (await encode('value', value)),
-  })
+  return {
+    encode: async ({ key = null, value, ...rest }: ProducerRecord): Promise<ProducerRecord> => ({
+      ...rest,
+      key: key && (keyVersions.length > 0 || hasType(key)) ? await encode('key', key) : key,
+      value: value && (await encode('value', value)),
+    }),
+    typeOf: (part: Part) =>
+      parts[part].valueType(part === 'value' ? options.type : undefined).catch((error) => {
+        throw userErrorOf(error)
+      }),
+  }
 }
 
 /** The function leaves data without a schema as it is. It rejects with UserError. */

@@ -19,6 +19,7 @@ import { isPermanent, RegistryError } from './rest-types.ts'
 import { InvalidSchemaError, InvalidValueError, type MapEntries, shown } from './schema.ts'
 import { subjectBy, subjectOf } from './subjects.ts'
 import { Typed } from './typed.ts'
+import type { ValueType } from './value-type.ts'
 
 /** A Java Long from 2^24 to 2^56 starts with a zero byte and a positive ID, just like a frame. */
 const LONG_BYTES = 8
@@ -101,6 +102,12 @@ export function splitType(json: unknown): {
   const id = Number.isSafeInteger(given) ? (given as number) : undefined
   if ((type ?? id) === undefined) return { data: json }
   return { type, id, data: '@value' in rest ? rest['@value'] : rest }
+}
+
+/** A new first message does not change what a value without a type is. */
+function impliedTypeOf(versions: readonly WriterSchema[]): string | undefined {
+  const latest = versions.at(-1)!.schema
+  return (isOnlyType(latest, latest.types[0]) ? latest : versions[0]!.schema).types[0]
 }
 
 function succeeds(attempt: () => unknown): boolean {
@@ -309,11 +316,7 @@ export class TopicJson {
     const own = await this.#history(this.#subject)
     const latest = own.at(-1)?.schema
     const isJson = latest?.format === 'JSON'
-    if (type === undefined) {
-      // A new first message does not change what a value without a type is.
-      const source = latest && (isOnlyType(latest, latest.types[0]) ? latest : own[0]!.schema)
-      return source && this.#write(own, source.types[0], data)
-    }
+    if (type === undefined) return latest && this.#write(own, impliedTypeOf(own), data)
     const declared = fullNameIn(own, type)
     if (declared !== undefined) return this.#write(own, declared, isJson ? json : data)
     let denial: unknown
@@ -337,6 +340,19 @@ export class TopicJson {
         `has the type ${shown(type)}, which is in none of the subjects ${subjects}`,
       )
     )
+  }
+
+  /** Describes the values that `encode` takes with this `defaultType`, if it has a schema. */
+  async valueType(type?: string): Promise<ValueType | undefined> {
+    for (const subject of [this.#subject, ...(type ? this.#recordSubjects(type) : [])]) {
+      const versions = await this.#history(subject).catch(orElse([]))
+      if (versions.length === 0) continue
+      const name = type ? fullNameIn(versions, type) : impliedTypeOf(versions)
+      if (type && name === undefined && subject === this.#subject) continue
+      const having = versions.findLast(({ schema }) => schema.types.includes(name!))
+      return (having ?? versions.at(-1)!).schema.valueType(name)
+    }
+    return undefined
   }
 
   #write(all: readonly WriterSchema[], type: string | undefined, data: unknown): Buffer {

@@ -6,16 +6,12 @@
  *     ID timeMs reachedMs processed.toOffset processed.last.ms processed.last.offset delayMs notes
  *
  * Version 0.1 accepts only numbers, so `notes` is JSON whose bytes are written as one integer.
- * Long JSON is compressed, and then begins with the byte 1, because metadata is limited to 4 KiB.
  */
-import { deflateRawSync, inflateRawSync } from 'node:zlib'
+import { digitsOf, jsonIn } from '../client/group/numeric-json.ts'
 import type { Notes, Position, TopicPartition } from './partition.ts'
 
 type Progress = Omit<Position, keyof TopicPartition | 'offset'>
 type EncodedNotes = Notes & { readonly tie?: string }
-
-const COMPRESSED = 1
-const PLAIN_BYTES_MAX = 512
 
 export function metadataOf(transactionalId: string, progress: Progress): string {
   const { timeMs = -1, reachedMs = -1, processed, delayMs = -1, keys } = progress
@@ -24,9 +20,8 @@ export function metadataOf(transactionalId: string, progress: Progress): string 
     progress
   const tie = hasNoTie ? undefined : last?.tie
   const ofStores = { loggedAs, hasWholeRows, withOwnKeys }
-  const notes = numberOf(
-    JSON.stringify({ ...ofStores, loops, followers, samples, reports, ahead, tie, keys }),
-  )
+  const json = JSON.stringify({ ...ofStores, loops, followers, samples, reports, ahead, tie, keys })
+  const notes = json === '{}' ? -1 : digitsOf(json)
   const sorted = [toOffset, last?.ms ?? -1, last?.offset ?? -1]
   const numbers = [timeMs, reachedMs, ...sorted, delayMs, notes]
   while (numbers.at(-1) === -1) numbers.pop()
@@ -43,7 +38,7 @@ export function progressIn(metadata = ''): Progress {
   const fields = metadata.split(' ')
   const [, timeMs = -1, reachedMs = -1, toOffset, ms, offset = -1, delayMs = -1] =
     fields.map(Number)
-  const { tie, ...notes } = notesIn(fields[7])
+  const { tie, ...notes } = (jsonIn(fields[7]) ?? {}) as EncodedNotes
   const last = { ms: ms!, tie: tie ?? '', offset }
   return {
     timeMs,
@@ -53,26 +48,5 @@ export function progressIn(metadata = ''): Progress {
     }),
     ...(delayMs !== -1 && { delayMs }),
     ...notes,
-  }
-}
-
-function numberOf(json: string): bigint | -1 {
-  if (json === '{}') return -1
-  const plain = Buffer.from(json)
-  const isLong = plain.length > PLAIN_BYTES_MAX
-  const bytes = isLong ? Buffer.concat([Buffer.of(COMPRESSED), deflateRawSync(plain)]) : plain
-  return BigInt(`0x${bytes.toString('hex')}`)
-}
-
-function notesIn(field: string | undefined): EncodedNotes {
-  if (field === undefined) return {}
-  try {
-    const hex = BigInt(field).toString(16)
-    const bytes = Buffer.from(hex.length % 2 === 0 ? hex : `0${hex}`, 'hex')
-    const plain = bytes[0] === COMPRESSED ? inflateRawSync(bytes.subarray(1)) : bytes
-    return JSON.parse(plain.toString()) as EncodedNotes
-  } catch {
-    // Another program wrote these numbers.
-    return {}
   }
 }

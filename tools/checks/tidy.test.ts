@@ -109,7 +109,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ],
   ['libraries/streams/time/calendar.ts', 'Date', 'counts the days of a date'],
   ['libraries/streams/flow/source-options.ts', 'Date', 'the type of an option'],
-  ['libraries/streams/offset-metadata.ts', 'node:zlib', 'synchronous and pure'],
+  ['libraries/client/group/numeric-json.ts', 'node:zlib', 'synchronous and pure'],
   ['libraries/streams/stores/pending.ts', 'node:v8', 'serializes values that have no codec'],
   ['libraries/streams/process.ts', '*', 'the host name and the cache directory'],
   ['libraries/client/options/signals.ts', '*', 'handles process signals'],
@@ -188,6 +188,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   odradek: ['docs/examples/'],
   '@duckdb/node-api': ['cli/sql/'],
   commander: ['cli/', 'tools/docs/commands-page.ts'],
+  'csv-parse': ['cli/records/csv-lines.ts'],
   picocolors: ['cli/'],
   'fast-check': [
     '.test.ts',

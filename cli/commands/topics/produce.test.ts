@@ -6,19 +6,33 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { skip } from '../../../base/testing/skip.ts'
+import { variants } from '../../../base/testing/test-run.ts'
 import { until } from '../../../base/testing/until.ts'
 import { TransactionalProducer } from '../../../libraries/client/transactional-producer.ts'
 import { PROGRAM } from '../../../node/version.ts'
-import { startCluster, type TestCluster } from '../../../testing/cluster.ts'
+import { startCluster, type TestCluster } from '../../../testing/start-cluster.ts'
 import { EXIT, withCluster } from '../../client/session.ts'
 
 const BINARY = Buffer.from([0x00, 0x96, 0xff])
+const FIELDS = { id: 'string', count: 'int', paid: 'boolean', tip: ['null', 'double'] }
+const SCHEMAS = {
+  AVRO: JSON.stringify({
+    type: 'record',
+    name: 'Sale',
+    fields: Object.entries(FIELDS).map(([name, type]) => ({ name, type })),
+  }),
+  JSON: JSON.stringify({
+    properties: { count: { type: 'integer' }, paid: { type: 'boolean' }, tip: { type: 'number' } },
+  }),
+  PROTOBUF: `syntax = "proto3";
+    message Sale { string id = 1; int32 count = 2; bool paid = 3; optional double tip = 4; }`,
+}
 
 describe('cli/commands/topics/produce and consume', () => {
   let nodes: TestCluster
   before(async () => {
     const settings = { 'num.partitions': 2, 'message.max.bytes': 10_000 }
-    nodes = await startCluster({ nodes: 1, settings })
+    nodes = await startCluster({ nodes: 1, settings, schemaRegistry: true })
   })
   after(() => nodes.stop())
 
@@ -39,6 +53,45 @@ describe('cli/commands/topics/produce and consume', () => {
     await run('produce tabbed -K \\t', 'ann\thello\n')
     assert.match(String(await read('tabbed -o json')), /"key":"ann","value":"hello"/)
   })
+
+  it('sends the rows of CSV up to a bad one, and warns of their retention', async () => {
+    const file = 'id;at\r\n007;2020-01-02\r\n008;2020-01-02\r\n009;soon\r\n'
+    const { code, err } = await run(
+      'produce rows -p 0 -i csv --key-field id --timestamp-field at',
+      file,
+    )
+    assert.equal(code, 1)
+    assert.match(err, /^warning: .*retention\.ms=-1`\n.*line 4: .*sent 2 records/)
+    const { key, value, timestamp } = JSON.parse(String(await read('rows -o json -n 1')))
+    assert.deepEqual(
+      [key, value, timestamp],
+      ['007', '{"id":"007","at":"2020-01-02"}', Date.UTC(2020, 0, 2)],
+    )
+  })
+
+  for (const schemaType of variants(['AVRO', 'JSON', 'PROTOBUF'] as const)) {
+    it(`gives the cells of CSV the types of a schema in ${schemaType}`, async () => {
+      const url = nodes.schemaRegistryUrl
+      const register = (part: string, body: object) =>
+        fetch(`${url}/subjects/${schemaType}-${part}/versions`, {
+          method: 'POST',
+          headers: { 'content-type': 'application/json' },
+          body: JSON.stringify(body),
+        })
+      await register('value', { schemaType, schema: SCHEMAS[schemaType] })
+      await register('key', { schema: '"string"' })
+      const target = `${schemaType} --schema --registry ${url}`
+      const file = 'id,count,paid,tip\n007,007,TRUE,\n008,"1,5",TRUE,\n'
+      const { err } = await run(`produce ${target} -i csv --key-field id`, file)
+      assert.match(err, /line 3: .*count.*sent 1 record/)
+      const { key, value } = JSON.parse(String(await read(`${target} -o json`)))
+      assert.equal(key, '"007"')
+      assert.deepEqual(
+        { tip: null, ...JSON.parse(value) },
+        { id: '007', count: 7, paid: true, tip: null },
+      )
+    })
+  }
 
   it('reads a partition that is added while it consumes in a group', async () => {
     await run('topic create growing -p 1')

@@ -2,6 +2,7 @@
 import { createReadStream } from 'node:fs'
 import { type Command, Option } from 'commander'
 import { UserError } from '../../../base/errors.ts'
+import { ExpiredRecords } from '../../../libraries/client/admin/expired-records.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { KafkaError } from '../../../libraries/client/errors.ts'
 import { Producer, type ProducerRecord } from '../../../libraries/client/producer.ts'
@@ -29,7 +30,15 @@ interface ProduceOptions extends SharedOptions, RecordOptions, RegistryOptions {
 const PROGRESS_MS = 3000
 const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
 /** The options that say how to read lines. */
-const OF_LINES = ['keySeparator', 'input', 'charset', 'nullMarker', 'repartition']
+const OF_LINES = [
+  'keySeparator',
+  'input',
+  'charset',
+  'nullMarker',
+  'repartition',
+  'keyField',
+  'timestampField',
+]
 /** A word that is meant as a header, unlike `hello` or `{"url":"/?a=b"}`. */
 const HEADER = /^[^\s"'{[<=]*=/
 
@@ -44,6 +53,12 @@ export function addProduceCommand(program: Command): void {
       '-K, --key-separator <text>',
       'Split each line into key and value at the first match of this text; \\t is a tab',
     )
+    .addOption(
+      new Option('--key-field <name>', 'Take the key from this CSV column or JSON field').conflicts(
+        ['key', 'keySeparator'],
+      ),
+    )
+    .option('--timestamp-field <name>', 'Take the timestamp from this CSV column or JSON field')
     .option('-p, --partition <n>', 'Produce to this partition')
     .option('-H, --header <name=value...>', 'Headers to add to every record')
     .addOption(
@@ -53,8 +68,9 @@ export function addProduceCommand(program: Command): void {
       new Option(
         '-i, --input <format>',
         'Format of the lines (default: json for the output of `consume -o json`, otherwise text)',
-      ).choices(['text', 'json']),
+      ).choices(['text', 'json', 'csv']),
     )
+    .option('--delimiter <character>', 'Delimiter of CSV columns (default: the one in the header)')
     .addOption(
       new Option('--repartition', 'Ignore the partitions in JSON input').conflicts('partition'),
     )
@@ -63,7 +79,7 @@ export function addProduceCommand(program: Command): void {
       "Convert the lines from this charset to UTF-8; 'binary' sends their bytes unchanged",
     )
     .option('--base64', 'Decode keys and values from base64')
-    .option('--null-marker <text>', 'Send null for a key or value that equals this text')
+    .option('--null-marker <text>', 'Send null for a key, value or CSV cell that equals this text')
     .addOption(
       new Option(
         '-f, --file <path>',
@@ -94,19 +110,18 @@ async function produce(this: Command, topic: string, named: string | undefined) 
   const parser = new LineParser(options, printStatus)
   if (options.charset !== undefined) checkCharset(options.charset)
   const plain = await singleRecord(value, options, parser)
-  const encode = options.schema
-    ? await (await import('../../records/schema-json.ts')).jsonEncoder(topic, options)
-    : undefined
+  const { encode, readLines } = await conversionsOf(topic, options)
   const single = plain && encode ? await encode(plain) : plain
   await withCluster(options, async (cluster) => {
     if (options.schema) await isForeignRegistry(cluster, this)
     const deliveryTimeoutMs = cluster.options.timeoutMs
     const producer = new Producer(cluster, { compression: options.compression, deliveryTimeoutMs })
-    const sender = new LineSender(producer, topic)
+    const expired = new ExpiredRecords(cluster, (line) => printStatus(`warning: ${line}`))
+    const sender = new LineSender(producer, topic, expired)
     const stopReporting = reportProgress(sender, topic)
     try {
       if (single !== undefined) await sender.send([single])
-      else await sendInput({ cluster, topic, sender, parser, encode }, options.charset)
+      else await sendInput({ cluster, topic, sender, parser, encode }, readLines())
     } finally {
       stopReporting()
     }
@@ -117,6 +132,27 @@ async function produce(this: Command, topic: string, named: string | undefined) 
     }
     printStatus(sender.summary)
   })
+}
+
+/** Loads the code for schemas, fields and CSV only if the options need it. */
+async function conversionsOf(topic: string, options: ProduceOptions) {
+  const schemas = options.schema
+    ? await (await import('../../records/schema-json.ts')).jsonEncoder(topic, options)
+    : undefined
+  let encode = schemas?.encode
+  if ((options.keyField ?? options.timestampField) !== undefined) {
+    const { withFields } = await import('../../records/record-fields.ts')
+    const keyType = await schemas?.typeOf('key')
+    encode = async (plain) => {
+      const record = withFields(plain, options, keyType)
+      return schemas?.encode(record) ?? record
+    }
+  }
+  const reading = { ...options, notify: printStatus }
+  if (options.input !== 'csv') return { encode, readLines: () => linesOf(standardInput(), reading) }
+  const { csvLinesOf } = await import('../../records/csv-lines.ts')
+  const type = await schemas?.typeOf('value')
+  return { encode, readLines: () => csvLinesOf(standardInput(), { ...reading, type }) }
 }
 
 /** `--header` takes all the words after it, so in `-H a=b hello` it also takes the value. */
@@ -153,6 +189,9 @@ async function singleRecord(
     if (file !== undefined || tombstone || charset !== undefined || repartition) {
       const names = '--file, --tombstone, --charset or --repartition'
       throw new UserError(`a value cannot be used together with ${names}`, EXIT.usage)
+    }
+    if (input === 'csv') {
+      throw new UserError(`--input csv reads standard input; write < ${value}`, EXIT.usage)
     }
     const bytes = Buffer.from(value)
     if (input !== 'json') return parser.ofText(bytes, 'the value')
@@ -203,9 +242,8 @@ interface Sending {
  * slow pipe gets low latency and a fast one gets large batches. A bad line ends the command, after
  * all lines before it have been sent.
  */
-async function sendInput(sending: Sending, charset: string | undefined): Promise<void> {
+async function sendInput(sending: Sending, input: AsyncIterable<Buffer[]>): Promise<void> {
   const { sender, parser, encode } = sending
-  const input = linesOf(standardInput(), { charset, notify: printStatus })
   let number = 1
   let parsed: Line[] = []
   let partitionCount = 0

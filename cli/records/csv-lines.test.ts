@@ -1,0 +1,91 @@
+/** Tests CSV in the forms in which spreadsheets save it, and the fields that are taken from it. */
+import assert from 'node:assert/strict'
+import fc from 'fast-check'
+import { type CsvOptions, csvLinesOf } from './csv-lines.ts'
+import { withFields } from './record-fields.ts'
+
+async function read(file: string | Buffer, options: Partial<CsvOptions> = {}, size = 1000) {
+  const bytes = Buffer.from(file)
+  const length = Math.ceil(bytes.length / size)
+  const chunks = Array.from({ length }, (_, at) => bytes.subarray(at * size, (at + 1) * size))
+  const lines: Buffer[] = []
+  let problem = ''
+  try {
+    for await (const more of csvLinesOf(chunks, { notify() {}, ...options })) lines.push(...more)
+  } catch (error) {
+    problem = `line ${lines.length + 1}: ${(error as Error).message}`
+  }
+  return { rows: lines.map(String).filter(Boolean), problem }
+}
+
+describe('cli/records/csv-lines', () => {
+  it('reads the same rows whatever the delimiter, quoting, line ends and encoding', () => {
+    const form = fc.record({
+      notes: fc.array(fc.string({ unit: fc.constantFrom(...'0a ,;\t|"\nž😀') })),
+      delimiter: fc.constantFrom(',', ';', '\t', '|'),
+      end: fc.constantFrom('\n', '\r\n', '\r'),
+      encoding: fc.constantFrom(undefined, 'utf8', 'utf16le'),
+      isQuoted: fc.boolean(),
+      isPadded: fc.boolean(),
+      hasHint: fc.boolean(),
+      size: fc.integer({ min: 1, max: 50 }),
+    })
+    return fc.assert(
+      fc.asyncProperty(form, async ({ notes, delimiter, end, encoding, size, ...flags }) => {
+        const quoted = (cell: string) =>
+          flags.isQuoted || /[,;\t|"\n]/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell
+        const table = [['id', 'a, b'], ...notes.map((note) => ['007', note])]
+        const rows = flags.isPadded
+          ? table.flatMap((row) => [
+              ['', '', ''],
+              [...row, ''],
+            ])
+          : table
+        const lines = rows.map((row) => row.map(quoted).join(delimiter))
+        if (flags.hasHint) lines.unshift(`sep=${delimiter}`)
+        const text = lines.join('\n').replaceAll('\n', end)
+        const file = encoding ? Buffer.from(`\uFEFF${text}`, encoding) : text
+        const expected = notes.map((note) => JSON.stringify({ id: '007', 'a, b': note }))
+        assert.deepEqual(await read(file, {}, size), { rows: expected, problem: '' })
+      }),
+    )
+  })
+
+  for (const [row, cause] of [
+    ['1', /only 1/],
+    ['1,2,3', /column 3/],
+    ['1,"2', /not closed/],
+    ['1,2"', /stray quote/],
+    ['a,b', /repeats the header/],
+    ['1,caf\xe9', /--charset/],
+  ] as const) {
+    it(`names the line of the row ${row}, after yielding those before it`, async () => {
+      const file = Buffer.from(`a,b\r\n\r\n1,"x\r\ny"\r\n${row}\r\n5,6\r\n`, 'latin1')
+      const { rows, problem } = await read(file)
+      assert.equal(rows.length, 1)
+      assert.match(problem, /^line 5: /)
+      assert.match(problem, cause)
+    })
+  }
+
+  it('does not guess the delimiter or the header', async () => {
+    assert.match((await read('a;b,c\n1;2,5')).problem, /^line 1: .*--delimiter/)
+    assert.deepEqual((await read('a;b,c\n1;2,5', { delimiter: ';' })).rows, [
+      '{"a":"1","b,c":"2,5"}',
+    ])
+    assert.match((await read('a,a\n1,2')).problem, /two columns/)
+    for (const file of ['Sales\na,b\n1,2', 'Sales,\na,b\n1,2', 'Sales\na;b\n1;2'])
+      assert.match((await read(file)).problem, /^line 2: .*title/)
+  })
+
+  it('takes timestamps only in forms that have one meaning', () => {
+    const timeOf = (at: unknown) =>
+      withFields({ value: Buffer.from(JSON.stringify({ at })) }, { timestampField: 'at' })
+        .timestampMs
+    const ms = Date.UTC(2026, 1, 3, 4)
+    const forms = ['2026-02-03 4:00', '2026-02-03 05:00:00.000001+01', '2026-02-03T04:00:00Z']
+    for (const at of [...forms, ms, `${ms}`, ms / 1000]) assert.equal(timeOf(at), ms)
+    for (const at of ['02/03/2026', 46_056, 20_260_203, '2026-02-30', '1.77009E+12', '', undefined])
+      assert.throws(() => timeOf(at), { name: 'UserError' })
+  })
+})

@@ -1,0 +1,148 @@
+/** Converts the rows of a CSV file to JSON objects, whose properties are named by its header. */
+import { type CsvError, parse } from 'csv-parse'
+import { UserError } from '../../base/errors.ts'
+import type { ValueType } from '../../libraries/schemas/value-type.ts'
+import { decoded, type LineOptions } from './input-lines.ts'
+import { jsonOfText } from './record-fields.ts'
+
+export interface CsvOptions extends LineOptions {
+  readonly delimiter?: string | undefined
+  readonly nullMarker?: string | undefined
+  /** The type of a row. Without it, all cells are strings. */
+  readonly type?: ValueType | undefined
+}
+
+const ROW_BYTES_MAX = 16 * 1024 * 1024
+const HEADER_BYTES_MAX = 1024 * 1024
+const DELIMITERS = [',', ';', '\t', '|']
+/** Excel reads the delimiter from a first line of this form. */
+const HINT = /^"?sep=(.)"?$/
+const FIRST_LINE = /^((?:[^"\r\n]|"[^"]*")*)[\r\n]/
+const LINE_END = /\r\n?|\n/g
+const BLANK = Buffer.alloc(0)
+const PROBLEMS: Readonly<Record<string, string>> = {
+  CSV_QUOTE_NOT_CLOSED: 'a quote is not closed',
+  CSV_MAX_RECORD_SIZE: `a quote is not closed, or the row has more than ${ROW_BYTES_MAX} bytes`,
+}
+const STRAY_QUOTE = 'a cell has a stray quote; put the cell in quotes, and double those inside it'
+
+/**
+ * Works like `linesOf`. A line on which no row of data begins is blank, so that lines keep their
+ * numbers. Throws UserError, which concerns the next line.
+ */
+export async function* csvLinesOf(
+  input: AsyncIterable<Buffer> | Iterable<Buffer>,
+  options: CsvOptions,
+): AsyncGenerator<Buffer[]> {
+  let names: readonly string[] | undefined
+  for await (const rows of rowsOf(decoded(input, options), options.delimiter)) {
+    const lines: Buffer[] = []
+    try {
+      for (const cells of rows) {
+        const text = cells.join(',')
+        if (options.charset === undefined && text.includes('\uFFFD')) {
+          throw new UserError('the text is not UTF-8; pass its --charset, such as windows-1252')
+        }
+        const isEmpty = cells.every((cell) => cell.trim() === '') || (!names && HINT.test(text))
+        const line = isEmpty || names === undefined ? BLANK : jsonOf(names, cells, options)
+        if (!isEmpty) names ??= namesOf(cells)
+        lines.push(line)
+        for (const _ of text.match(LINE_END) ?? []) lines.push(BLANK)
+      }
+    } catch (error) {
+      yield lines
+      throw error
+    }
+    yield lines
+  }
+}
+
+/** Yields the rows that each chunk completes, including those before a syntax error. */
+async function* rowsOf(chunks: AsyncGenerator<Buffer>, given: string | undefined) {
+  try {
+    const { head, header } = await readHeader(chunks)
+    const delimiter = given?.replace('\\t', '\t') ?? delimiterIn(header)
+    const rows: string[][] = []
+    const parser = parse({
+      delimiter,
+      record_delimiter: ['\r\n', '\n', '\r'],
+      // The header shows whether spaces after a delimiter are layout.
+      trim: delimiter !== '\t' && withoutQuoted(header).includes(`${delimiter} `),
+      relax_column_count: true,
+      max_record_size: ROW_BYTES_MAX,
+      on_record: (cells) => void rows.push(cells),
+    })
+    // The callbacks below receive the errors too.
+    parser.on('error', () => {})
+    for (let chunk: Buffer | undefined = head; ; chunk = (await chunks.next()).value) {
+      const error = await new Promise<unknown>((done) => {
+        if (chunk === undefined) parser.end(done as () => void)
+        else parser.write(chunk, done)
+      })
+      yield rows.splice(0)
+      if (error) throw new UserError(PROBLEMS[(error as CsvError).code] ?? STRAY_QUOTE)
+      if (chunk === undefined) return
+    }
+  } finally {
+    await chunks.return(undefined)
+  }
+}
+
+/** Reads at least the first line that is not blank. */
+async function readHeader(chunks: AsyncIterator<Buffer>) {
+  for (let head = BLANK; head.length <= HEADER_BYTES_MAX; ) {
+    const { value, done } = await chunks.next()
+    if (!done) head = Buffer.concat([head, value])
+    const text = head.toString().trimStart()
+    if (text.includes('\0')) throw new UserError('the input is not text; save the sheet as CSV')
+    const header = FIRST_LINE.exec(text)?.[1]
+    if (header !== undefined || done) return { head, header: header ?? text }
+  }
+  throw new UserError(`the header has an open quote, or more than ${HEADER_BYTES_MAX} bytes`)
+}
+
+const withoutQuoted = (line: string): string => line.replace(/"[^"]*"/g, '""')
+
+function delimiterIn(header: string): string {
+  const hinted = HINT.exec(header)?.[1]
+  const found = DELIMITERS.filter((one) => withoutQuoted(header).includes(one))
+  if (found.length < 2) return hinted ?? found[0] ?? ','
+  const list = found.map((one) => JSON.stringify(one)).join(' and ')
+  throw new UserError(`the header contains ${list}; choose one with --delimiter`)
+}
+
+function namesOf(cells: readonly string[]): string[] {
+  const names = cells.map((cell) => cell.trim().replace(LINE_END, '\n'))
+  while (names.at(-1) === '') names.pop()
+  const seen = new Set<string>()
+  for (const name of names.filter(Boolean)) {
+    if (seen.has(name)) throw new UserError(`the header has two columns ${JSON.stringify(name)}`)
+    seen.add(name)
+  }
+  return names
+}
+
+function jsonOf(names: readonly string[], cells: readonly string[], options: CsvOptions): Buffer {
+  if (cells.length < names.length) {
+    throw new UserError(`the row has only ${cells.length} of the header's ${names.length} columns`)
+  }
+  if (names.length === 1 && options.delimiter === undefined && /[;\t|]/.test(cells[0]!)) {
+    throw new UserError('the header has one column; remove any title above it, or pass --delimiter')
+  }
+  if (names.length > 1 && names.every((name, at) => cells[at]!.trim() === name)) {
+    throw new UserError('the row repeats the header; remove it, or send each file separately')
+  }
+  const fields = options.type?.kind === 'record' ? options.type.fields : undefined
+  const properties = cells.flatMap((cell, at) => {
+    const name = names[at]
+    if (!name && cell.trim() === '') return []
+    if (!name) {
+      const advice = 'remove any title above the header, and quote cells that contain the delimiter'
+      throw new UserError(`column ${at + 1} has a value, but no name in the header; ${advice}`)
+    }
+    const text = cell.replace(LINE_END, '\n')
+    const json = text === options.nullMarker ? 'null' : jsonOfText(text, fields?.get(name))
+    return json === undefined ? [] : [`${JSON.stringify(name)}:${json}`]
+  })
+  return Buffer.from(`{${properties.join(',')}}`)
+}

@@ -1,0 +1,82 @@
+/** Takes the key and the timestamp of a record from the fields of its JSON value. */
+import { UserError } from '../../base/errors.ts'
+import type { ProducerRecord } from '../../libraries/client/producer.ts'
+import { isObject, parseJson, printJson } from '../../libraries/schemas/json-text.ts'
+import { shown } from '../../libraries/schemas/schema.ts'
+import { timeCount } from '../../libraries/schemas/times.ts'
+import type { ValueType } from '../../libraries/schemas/value-type.ts'
+
+export interface FieldOptions {
+  readonly keyField?: string
+  readonly timestampField?: string
+}
+
+const UTF8 = new TextDecoder('utf-8', { fatal: true })
+const NUMBER = /^(?:\+|(-))?(\d+)((?:\.\d+)?(?:e[+-]?\d+)?)$/i
+const NUMERIC_KINDS = /^(int|long|float|double|.*timestamp.*)$/
+
+/** `keyType` is set if the keys have a schema, and must therefore be JSON. Throws UserError. */
+export function withFields(
+  record: ProducerRecord,
+  { keyField, timestampField }: FieldOptions,
+  keyType?: ValueType,
+): ProducerRecord {
+  const row = record.value && attemptJson(() => UTF8.decode(record.value!))
+  if (!isObject(row)) throw new UserError('the value has no fields, as it is not a JSON object')
+  const textOf = (name: string) => {
+    if (!Object.hasOwn(row, name)) {
+      const names = Object.keys(row).slice(0, 20).map(shown).join(', ')
+      throw new UserError(`the field ${shown(name)} is missing; the fields are ${names}`)
+    }
+    const value = row[name] ?? ''
+    if (value === '') throw new UserError(`the field ${shown(name)} is empty`)
+    return typeof value === 'string' ? value : printJson(value)
+  }
+  const keyOf = (text: string) => Buffer.from((keyType && jsonOfText(text, keyType)) ?? text)
+  return {
+    ...record,
+    ...(keyField !== undefined && { key: keyOf(textOf(keyField)) }),
+    ...(timestampField !== undefined && { timestampMs: timeMsOf(textOf(timestampField).trim()) }),
+  }
+}
+
+/** Numbers of other lengths may be days, compact dates or microseconds. */
+function timeMsOf(text: string): number {
+  if (/^\d{12,13}$/.test(text)) return Number(text)
+  if (/^\d{9,10}(\.\d+)?$/.test(text)) return Math.round(Number(text) * 1000)
+  // Spreadsheets omit the hour's leading zero, and PostgreSQL the minutes of the offset.
+  const iso = text.replace(/ (\d:)/, ' 0$1').replace(/(:[\d.]+[+-]\d\d)$/, '$1:00')
+  const nanos = timeCount(iso, 9)
+  if (nanos !== undefined && nanos >= 0) return Number(nanos / 1_000_000n)
+  throw new UserError(
+    `the timestamp ${shown(text)} must have the form 2026-12-31 or 2026-12-31T23:59:00+01:00, ` +
+      'or be seconds or milliseconds since 1970',
+  )
+}
+
+/**
+ * Returns the JSON of a text that stands for a value of this type, or undefined for no value. Text
+ * that does not fit stays a string, so that the schema reports it.
+ */
+export function jsonOfText(whole: string, type: ValueType | undefined): string | undefined {
+  if (type === undefined || type.kind === 'string') return JSON.stringify(whole)
+  const { kind, meaning } = type
+  const text = whole.trim()
+  if (text === '') return undefined
+  if (kind === 'boolean' && /^(true|false)$/i.test(text)) return text.toLowerCase()
+  if (NUMERIC_KINDS.test(kind) || (kind === 'json' && meaning === 'number')) {
+    const [, sign = '', digits, rest] = NUMBER.exec(text) ?? []
+    if (digits !== undefined) return sign + digits.replace(/^0+(?=\d)/, '') + rest
+  }
+  const isNested = kind === 'list' || kind === 'map' || kind === 'record'
+  if (isNested && attemptJson(() => text) !== undefined) return text
+  return JSON.stringify(kind === 'json' || kind === 'unknown' ? whole : text)
+}
+
+function attemptJson(text: () => string): unknown {
+  try {
+    return parseJson(text())
+  } catch {
+    return undefined
+  }
+}
