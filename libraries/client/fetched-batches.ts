@@ -15,6 +15,7 @@ import {
   isLogAppendTimeAt,
   LOG_OVERHEAD_BYTES,
   lastOffsetAt,
+  leaderEpochAt,
   maxTimestampAt,
   RECORD_COUNT_AT,
   RECORDS_AT,
@@ -182,6 +183,10 @@ export class BatchReader {
       if (!isControlAt(source, at)) this.left += recordCountAt(source, at)
     }
     this.toOffset = toOffset
+  }
+
+  get leaderEpoch(): number {
+    return leaderEpochAt(this.#batches.source, this.#batchAt)
   }
 
   get keyStart(): number {

@@ -1,10 +1,9 @@
 /**
  * Limits how many records may wait for the handler of their key, in consumers and applications.
  *
- * Reading past a busy key finds work for idle handlers. But offsets are committed as a prefix, so
- * a rebalance or `close()` must first drain the records that were passed, or else the next owner
- * repeats the later ones. A handler can slow down at any time, so the reading passes only about ten
- * records of a key, or a short burst (decision 36).
+ * Reading past a busy key finds work for idle handlers. But a rebalance or `close()` first drains
+ * the records that were passed. A handler can slow down at any time, so the reading passes only
+ * about ten records of a key, or a short burst (decision 36).
  */
 
 /** The part of a drain's timeout that the waiting records may need. */

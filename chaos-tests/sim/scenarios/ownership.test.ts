@@ -212,7 +212,11 @@ describe('chaos-tests/sim: ownership', () => {
         await all.ask(closed)
         assert.ok(events.includes('client.records_repeated'))
       },
-      ONE_NODE,
+      // The commit cannot list the record that has finished.
+      {
+        ...ONE_NODE,
+        settingsOf: () => ({ ...ONE_NODE.settingsOf(), 'offset.metadata.max.bytes': '0' }),
+      },
     ))
 
   it('is not ready while onAssigned hangs', () =>

@@ -4,6 +4,7 @@
  * Invariant: `position` never passes a record that has not been finished, except through `moveTo`.
  */
 import { BatchReader, type FetchedBatches } from '../fetched-batches.ts'
+import type { FinishedOffsets, OffsetRange } from './finished-offsets.ts'
 
 /** Stands for records that have been read and are not finished. Tickets form a list by offset. */
 export interface Ticket {
@@ -23,7 +24,7 @@ interface Chunk {
 
 /**
  * A 'draining' claim reads no more records, but starts those that precede one that has started, so
- * that the next owner repeats nothing. A 'halted' one starts none. A 'dropped' one commits nothing.
+ * that it leaves no gap. A 'halted' one starts none. A 'dropped' one commits nothing.
  */
 type State = 'open' | 'draining' | 'halted' | 'dropped'
 
@@ -51,6 +52,8 @@ export class Claim {
   /** Records from this offset on are not read. */
   untilOffset = Number.POSITIVE_INFINITY
   committedOffset: number | undefined
+  /** The metadata of that commit, if it lists finished records. */
+  committedList: string | undefined
   /** A transaction may have committed this offset, so a lower one must not be committed. */
   floorOffset = 0
   /** The size of the fetched batches that have unfinished records. */
@@ -65,6 +68,11 @@ export class Claim {
   #first: Ticket | undefined
   #last: Ticket | undefined
   #lastStarted = -1
+  /** The records that an earlier owner has finished, and the first range that is still ahead. */
+  #inherited: readonly OffsetRange[] = []
+  #inheritedAt = 0
+  /** The highest leader epoch among the records that have been read or inherited. */
+  #readEpoch = -1
   /** The part of `running` that began before the last move. */
   #obsolete = 0
   #onDrained: (() => void)[] = []
@@ -87,6 +95,19 @@ export class Claim {
   /** The last offset that has started, if the first unfinished record precedes it. */
   get overtakenTo(): number | undefined {
     return (this.#first?.offset ?? Infinity) < this.#lastStarted ? this.#lastStarted : undefined
+  }
+
+  /** The finished records past `position`, if there are any. */
+  get finished(): FinishedOffsets | undefined {
+    const ranges: OffsetRange[] = []
+    const add = (from: number, to: number) => from < to && ranges.push([from, to])
+    const startedTo = this.#lastStarted + 1
+    // Batches run in order, so a ticket that has been overtaken covers a single record.
+    for (let one = this.#first; one !== undefined && one.offset < startedTo; one = one.next) {
+      add(one.offset + 1, Math.min(one.next?.offset ?? startedTo, startedTo))
+    }
+    for (const [from, to] of this.#inherited) add(Math.max(from, startedTo, this.position!), to)
+    return ranges.length === 0 ? undefined : { ranges, epoch: this.#readEpoch }
   }
 
   get isEmpty(): boolean {
@@ -116,7 +137,7 @@ export class Claim {
   }
 
   /** Forgets all unfinished records. Without an offset, the claim waits for another move. */
-  moveTo(offset: number | undefined, epoch = -1): void {
+  moveTo(offset: number | undefined, epoch = -1, finished?: FinishedOffsets): void {
     this.serial++
     this.fetchOffset = offset
     this.epoch = epoch
@@ -126,6 +147,9 @@ export class Claim {
     this.#first = this.#last = undefined
     this.#lastStarted = -1
     this.#obsolete = this.running
+    this.#inherited = finished?.ranges ?? []
+    this.#inheritedAt = 0
+    this.#readEpoch = finished?.epoch ?? -1
   }
 
   add(fetched: FetchedBatches): void {
@@ -159,7 +183,7 @@ export class Claim {
     for (let chunk = this.#unread[0]; chunk !== undefined; chunk = this.#unread[0]) {
       const { reader } = chunk
       let hasRecord = reader.next()
-      while (hasRecord && reader.offset < this.fromOffset) hasRecord = reader.next()
+      while (hasRecord && this.#skips(reader)) hasRecord = reader.next()
       if (hasRecord && reader.offset < this.untilOffset) {
         this.#readTo = reader.offset + 1
         return reader
@@ -168,6 +192,19 @@ export class Claim {
       this.#free()
     }
     return undefined
+  }
+
+  #skips({ offset, leaderEpoch }: BatchReader): boolean {
+    if (leaderEpoch > this.#readEpoch) {
+      this.#readEpoch = leaderEpoch
+      this.#inherited = this.#inherited.filter(([, to]) => to <= offset)
+    }
+    for (; this.#inheritedAt < this.#inherited.length; this.#inheritedAt++) {
+      const [from, to] = this.#inherited[this.#inheritedAt]!
+      if (offset < from) break
+      if (offset < to) return true
+    }
+    return offset < this.fromOffset
   }
 
   /** Whether the current fetch has the key again soon after its run. Throws CorruptionError. */

@@ -260,8 +260,8 @@ export class Dispatcher {
   }
 
   /**
-   * Starting a record obliges a drain to run all that wait before it, or else the next owner would
-   * repeat it. So reading stops while those of one key, or all together, would take too long.
+   * Starting a record obliges a drain to run all that wait before it, because programs rely on
+   * that. So reading stops while those of one key, or all together, would take too long.
    */
   #canDrain(claim: Claim, { waiting, lastLane, burstLength }: Queue): boolean {
     const { concurrency, closeTimeoutMs } = this.#options
@@ -566,6 +566,14 @@ export class Dispatcher {
     this.#end(job, false)
   }
 
+  /** Leaves the waiting records to the next owner if the handler has become too slow to finish. */
+  #limitDrain(claim: Claim, { waiting = [] }: Lane, tookMs: number): void {
+    // The average keeps one slow call from ending the drain.
+    const callMs = Math.min(tookMs, 2 * this.#jobMs!)
+    const leftMs = callMs * waiting.filter(({ ticket }) => claim.canStart(ticket)).length
+    if (leftMs > this.#options.closeTimeoutMs && this.#subscription.canList(claim)) claim.halt()
+  }
+
   #end(job: Job, isFinished: boolean): void {
     const { queue, lane } = job
     this.#removePending(job)
@@ -577,6 +585,7 @@ export class Dispatcher {
       const next = lane.waiting?.shift()
       if (next === undefined) queue.lanes.delete(lane.key)
       else queue.ready.push(next)
+      if (job.claim.state === 'draining') this.#limitDrain(job.claim, lane, tookMs)
     }
     job.claim.end(job.ticket, isFinished)
     this.#pump()

@@ -7,10 +7,15 @@
  */
 import { messageOf, UserError } from '../../../base/errors.ts'
 import { RepeatedLine } from '../../../base/repeated-line.ts'
-import { OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC_OR_PARTITION } from '../../../base/wire/errors.ts'
+import {
+  OFFSET_METADATA_TOO_LARGE,
+  OFFSET_OUT_OF_RANGE,
+  UNKNOWN_TOPIC_OR_PARTITION,
+} from '../../../base/wire/errors.ts'
+import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import type { Assigned } from '../assignor.ts'
 import type { Cluster } from '../cluster.ts'
-import { KafkaError } from '../errors.ts'
+import { hasCode, KafkaError } from '../errors.ts'
 import { Fetcher, type Truncation } from '../fetcher.ts'
 import { type Holder, isAmong, type Membership } from '../group/membership.ts'
 import type { Commit, CommittedPosition } from '../group/offsets.ts'
@@ -21,6 +26,7 @@ import { isTransient, persist } from '../retry.ts'
 import type { ConsumerHealth } from '../types.ts'
 import { within } from '../within.ts'
 import { Claim } from './claim.ts'
+import { finishedIn, withFinished } from './finished-offsets.ts'
 import { FirstCounts } from './first-counts.ts'
 import { type Callbacks, Listener } from './listener.ts'
 
@@ -100,6 +106,8 @@ export class Subscription {
   #mustReassign = false
   /** The partition counts, and where `from` and `until` were, when the subscription started. */
   readonly #counts = new Map<string, number>()
+  /** The IDs of the topics whose commits may list finished records. */
+  readonly #topicIds = new Map<string, string>()
   readonly #firstCounts = new FirstCounts()
   readonly #starts = new Map<string, Promise<number>>()
   readonly #ends = new Map<string, Promise<number>>()
@@ -282,6 +290,7 @@ export class Subscription {
     for (const topic of topics) {
       const view = await persist(this.#cluster, deadlineMs, () => this.#cluster.refresh(topic))
       this.#cluster.pin(view)
+      if (view.id !== ZERO_UUID) this.#topicIds.set(topic, view.id)
       this.#counts.set(topic, view.partitions.length)
       if (from === 'latest') this.#firstCounts.note(topic, view.partitions.length)
       for (const partition of partitions ?? view.partitions.keys()) {
@@ -401,13 +410,15 @@ export class Subscription {
     await Promise.all(
       claims.map(async (claim, at) => {
         const name = nameOf(claim)
-        const { offset, epoch } = found.get(name) ?? {}
+        const { offset, epoch, metadata = '' } = found.get(name) ?? {}
         const first = this.#firstCounts.wasAdded(claim) ? undefined : this.#starts.get(name)
         const start = offset ?? (await (first ?? this.#offsetOf(claim, 'earliest')))
         if (this.#options.until !== undefined) claim.untilOffset = (await this.#ends.get(name)) ?? 0
         if (claim.serial !== serials[at]) return
+        const finished = finishedIn(metadata, this.#topicIds.get(claim.topic), start)
         claim.committedOffset = offset
-        claim.moveTo(start, epoch)
+        claim.committedList = finished && metadata
+        claim.moveTo(start, epoch, finished)
         this.#onClaimsChanged()
       }),
     )
@@ -427,6 +438,19 @@ export class Subscription {
     return own
   }
 
+  /** Whether a commit can list the claim's finished records, so that none is repeated. */
+  canList(claim: Claim): boolean {
+    if (!this.#topicIds.has(claim.topic)) return false
+    return claim.finished === undefined || this.#listOf(claim) !== undefined
+  }
+
+  /** Returns the metadata that lists a claim's finished records, if it has any and they fit. */
+  #listOf({ topic, position, finished }: Claim): string | undefined {
+    const topicId = this.#topicIds.get(topic)
+    if (finished === undefined || topicId === undefined) return undefined
+    return withFinished(this.#firstCounts.metadataOf(topic), topicId, position!, finished)
+  }
+
   async #release(claims: readonly Claim[], reason?: 'revoked'): Promise<void> {
     const { drainTimeoutMs, log } = this.#options
     const drained = Promise.all(claims.map((claim) => claim.drain()))
@@ -439,8 +463,9 @@ export class Subscription {
       const text = `aborting the handlers of ${topic}-${partition} after ${drainTimeoutMs} ms`
       log(text, { event: 'client.handlers_aborted', topic, partition })
     }
-    for (const { topic, partition, position: offset, overtakenTo } of claims) {
-      if (overtakenTo === undefined || this.membership === undefined) continue
+    for (const claim of claims) {
+      const { topic, partition, position: offset, overtakenTo } = claim
+      if (overtakenTo === undefined || this.canList(claim)) continue
       const text = `${topic}-${partition} offset ${offset} is unfinished`
       const fields = { event: 'client.records_repeated', topic, partition, offset }
       log(`${text}, so the records up to offset ${overtakenTo} will run again`, fields)
@@ -560,9 +585,10 @@ export class Subscription {
     if (this.membership === undefined) return []
     return claims.flatMap((claim) => {
       const { position: offset } = claim
-      if (offset === undefined || offset === claim.committedOffset || offset < claim.floorOffset)
-        return []
-      return [{ claim, ...this.commitOf(claim, offset) }]
+      if (offset === undefined || offset < claim.floorOffset) return []
+      const list = this.#listOf(claim)
+      if (offset === claim.committedOffset && list === claim.committedList) return []
+      return [{ claim, list, ...this.commitOf(claim, offset), ...(list && { metadata: list }) }]
     })
   }
 
@@ -573,15 +599,28 @@ export class Subscription {
       const checks = await Promise.allSettled(topics.map((topic) => this.#checkTopic(topic)))
       // A deleted topic must not cost the other topics their progress.
       const intact = new Set(topics.filter((_, at) => checks[at]!.status === 'fulfilled'))
-      const positions = this.#uncommitted(claims).filter(({ topic }) => intact.has(topic))
-      if (positions.length > 0 && (await this.membership!.commit(positions))) {
-        for (const { claim, offset } of positions) claim.committedOffset = offset
-        publishCommits(this.#cluster.options.clientId, this.#options.group!.name, positions)
-      }
+      await this.#send(claims.filter(({ topic }) => intact.has(topic)))
       for (const check of checks) if (check.status === 'rejected') throw check.reason
     })
     this.#committing = committed.catch(() => {})
     return committed
+  }
+
+  async #send(claims: readonly Claim[]): Promise<void> {
+    const positions = this.#uncommitted(claims)
+    try {
+      if (positions.length === 0 || !(await this.membership!.commit(positions))) return
+    } catch (error) {
+      if (!hasCode(error, [OFFSET_METADATA_TOO_LARGE]) || this.#topicIds.size === 0) throw error
+      // The brokers have a lower limit than the default.
+      this.#topicIds.clear()
+      return this.#send(claims)
+    }
+    for (const { claim, offset, list } of positions) {
+      claim.committedOffset = offset
+      claim.committedList = list
+    }
+    publishCommits(this.#cluster.options.clientId, this.#options.group!.name, positions)
   }
 
   async #close(): Promise<void> {
