@@ -13,6 +13,7 @@ import type { KvStores } from '../../base/kv.ts'
 import type { Random } from '../../base/random.ts'
 import { PrometheusMetrics } from '../../base/real/exposition.ts'
 import { RepeatedLine } from '../../base/repeated-line.ts'
+import { ExpiredRecords } from '../client/admin/expired-records.ts'
 import type { Cluster } from '../client/cluster.ts'
 import type { Holder } from '../client/group/membership.ts'
 import type { CommittedPosition } from '../client/group-member.ts'
@@ -140,6 +141,7 @@ export class Run implements Holder {
   readonly #keeper: KeepAlive | undefined
   readonly #committer: Committer
   readonly #purge: Purge
+  readonly #expired: ExpiredRecords
   readonly #opener: StoreOpener
   readonly #copies: StoreCopies
   readonly #stats = new AppMetrics()
@@ -188,6 +190,9 @@ export class Run implements Holder {
     )
     this.#tasks = this.#makeTasks()
     this.#purge = new Purge(cluster, app, this.#tasks, options.log)
+    this.#expired = new ExpiredRecords(cluster, (line, topic) => {
+      options.log(line, { event: 'streams.results_expired', topic })
+    })
     this.#fetcher = new Fetcher(cluster, this.#tasks, {
       retryTimeoutMs: QUIET_MS,
       log: options.log,
@@ -751,11 +756,7 @@ export class Run implements Holder {
     if (results !== this.#results) return false
     if (outcome === 'undone') this.#reset()
     if (outcome === 'refused') results.outputs = []
-    if (outcome === 'refused' || outcome === 'committed') {
-      for (const { topic, isWatermark } of outputs) {
-        if (isWatermark !== true) this.#stats.recordsOut.add(topic)
-      }
-    }
+    if (outcome === 'refused' || outcome === 'committed') this.#onWritten(outputs)
     if (outcome !== 'committed') return false
     this.#stats.commitSeconds.observe(tookMs / 1000)
     this.#results = undefined
@@ -764,6 +765,17 @@ export class Run implements Holder {
     this.#purge.onCommitted(positions)
     await this.#opener.whenWritable()
     return true
+  }
+
+  #onWritten(outputs: readonly Output[]): void {
+    const oldestMs = new Map<string, number>()
+    for (const { topic, record, isWatermark } of outputs) {
+      if (isWatermark === true) continue
+      this.#stats.recordsOut.add(topic)
+      const { timestampMs = Infinity } = record
+      if (timestampMs < (oldestMs.get(topic) ?? Infinity)) oldestMs.set(topic, timestampMs)
+    }
+    for (const [topic, timestampMs] of oldestMs) void this.#expired.check(topic, timestampMs)
   }
 
   #logSlowCommit(outputs: readonly Output[]): void {

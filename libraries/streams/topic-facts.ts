@@ -97,6 +97,10 @@ export class ClusterTopics implements TopicFacts {
     return this.#choices.get(topic)?.hasUnknownPlacement === true
   }
 
+  lacksPartitioner(topic: string): boolean {
+    return this.#choices.has(topic) && this.#choices.get(topic)!.name === undefined
+  }
+
   backupOf(store: Store): string | undefined {
     const isNeeded = !this.#compacted.has(store.changelog) || hasDependents(this.#app, store)
     return isNeeded ? changelogOf(this.#app.name, store.name) : undefined

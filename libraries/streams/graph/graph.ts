@@ -258,8 +258,8 @@ export interface TaskContext {
   horizonMs(): EventMs
   /** Whether the timestamp of a row comes from an outlier, so that no result may take it on. */
   isOutlier(timestampMs: EventMs): boolean
-  /** Logs a row that a lookup has found only because the clock is ahead of the record's time. */
-  checkRowTime(table: Node, row: Row, timestampMs: EventMs): void
+  /** Logs a row that a lookup has found or missed only because of the record's time. */
+  checkRowTime(table: Node, key: unknown, row: Row, timestampMs: EventMs): void
   /** Logs a warning about a record or a key, at a limited rate. */
   warn(line: string, fields: LogFields): void
   /** Returns the moment at which the operator reaches an event time. */

@@ -20,6 +20,8 @@ export interface TopicFacts {
   maxBytes(topic: string): number
   /** Whether the keys of a topic follow no known partitioner. */
   hasUnknownPlacement?(topic: string): boolean
+  /** Whether this process has seen too few keys of a topic to tell its partitioner. */
+  lacksPartitioner?(topic: string): boolean
   /** Returns the changelog of a table that cannot be restored from its own topic. */
   backupOf(store: Store): string | undefined
 }

@@ -25,6 +25,8 @@ export class StoreCopies {
   readonly #deps: CopiesDeps
   /** The last update of each copy. Updates run in sequence. */
   readonly #copies = new Map<string, Promise<Copy>>()
+  /** The updates that have not begun, which further queries can therefore share. */
+  readonly #queued = new WeakSet<Promise<Copy>>()
 
   constructor(deps: CopiesDeps) {
     this.#deps = deps
@@ -35,11 +37,15 @@ export class StoreCopies {
    */
   async rowsOf(source: StoreSource, partition: number): Promise<CommittedStore> {
     const name = `${source.name} ${partition}`
-    const before = this.#copies.get(name)?.catch(() => undefined)
-    const updated = Promise.resolve(before).then(async (copy) => {
+    const last = this.#copies.get(name)
+    if (last !== undefined && this.#queued.has(last)) return (await last).rows
+    const before = last?.catch(() => undefined)
+    const updated: Promise<Copy> = Promise.resolve(before).then(async (copy) => {
+      this.#queued.delete(updated)
       return (copy && (await this.#catchUp(copy))) ?? this.#restore(source, partition)
     })
     this.#copies.set(name, updated)
+    this.#queued.add(updated)
     return (await updated).rows
   }
 

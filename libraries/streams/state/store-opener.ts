@@ -55,6 +55,7 @@ export class StoreOpener {
   readonly #logged = new Set<string>()
   /** The open stores, by name. */
   readonly #open = new Map<string, DiskStore>()
+  #isClosed = false
 
   constructor(deps: StoreOpenerDeps) {
     this.#deps = deps
@@ -71,7 +72,9 @@ export class StoreOpener {
     const opening = { name, source, changelog, start: ends[0], end: ends[1] }
     // Wait for the store to close if this instance released the partition a moment ago.
     await this.#open.get(name)?.close()
-    return (await this.#onDisk(opening)) ?? (await this.#inMemory(opening))
+    const store = (await this.#onDisk(opening)) ?? (await this.#inMemory(opening))
+    if (this.#isClosed) await store.close()
+    return store
   }
 
   /** Backpressure: resolves when the write backlog is small enough. Await it between commits. */
@@ -81,6 +84,7 @@ export class StoreOpener {
 
   /** Resolves when all stores are closed. */
   async close(): Promise<void> {
+    this.#isClosed = true
     await Promise.all([...this.#open.values()].map((store) => store.close()))
   }
 

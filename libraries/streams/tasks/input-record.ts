@@ -68,6 +68,12 @@ export class InputRecord {
     return keyLength === -1 ? null : bytes.subarray(keyStart, keyStart + keyLength)
   }
 
+  /** The key, with one character per byte. */
+  get keyText(): string {
+    const { bytes, keyStart, keyLength } = this.#reader!
+    return bytes.toString('latin1', keyStart, keyStart + keyLength)
+  }
+
   get valueBytes(): Buffer | null {
     const { bytes, valueStart, valueLength } = this.#reader!
     return valueLength === -1 ? null : bytes.subarray(valueStart, valueStart + valueLength)

@@ -25,6 +25,11 @@ import type { Input } from './input.ts'
 const CODEC_RECORDS = 100
 /** The orders of a topic are committed in the metadata of its offsets, which holds only 4 KiB. */
 const ORDERS_MAX = 8
+/** The memory for the keys of a topic that have passed the check, and the overhead of each. */
+const PASSED_BYTES_MAX = 2 * 1024 * 1024
+const PASSED_ENTRY_BYTES = 64
+/** A full cache is emptied once this many times its size has passed it by, as keys can change. */
+const PASSED_TURNOVER = 16
 const SECOND_ORDER = 'lists its JSON properties in another order than other keys'
 
 /** Returns the checks of those input topics of a sub-topology whose keys reach state. */
@@ -58,6 +63,8 @@ export class KeyCheck {
   readonly #deps: KeyCheckDeps
   /** The shape of the last key that had the first order of its properties. */
   #shape = ''
+  /** The partitions of structured keys that have passed, because encoding them again is slow. */
+  #passed = { keys: new Map<string, number>(), offeredBytes: 0, partitionCount: 0 }
 
   constructor(nodes: readonly Node[], declared: Source['partitioner'], deps: KeyCheckDeps) {
     this.topic = nodes[0]!.source!.topic.name
@@ -93,7 +100,7 @@ export class KeyCheck {
           if (isSplit) checkWindows(input)
           if (isSplit || plan.nodes[0]!.source!.handler) checkCodecs(input, source.topic.key)
         }
-        fault = this.#faultOf(input, source)
+        fault = this.#cachedFaultOf(input, source)
         checkedOffset = offset
         const isLogged = fault && Number.isInteger(Math.log10(++this.misplacedCount))
         if (isLogged && this.#declared === undefined) {
@@ -103,6 +110,23 @@ export class KeyCheck {
       }
       if (fault && this.#declared !== undefined) throw new MisplacedKey(`its key ${fault}`)
     }
+  }
+
+  #cachedFaultOf(input: Input, source: Source): string | undefined {
+    if (isExact(source.topic.key!)) return this.#faultOf(input, source)
+    const partitionCount = this.#deps.facts.partitionCount(this.topic)
+    const isOld = this.#passed.offeredBytes > PASSED_BYTES_MAX * PASSED_TURNOVER
+    if (isOld || partitionCount !== this.#passed.partitionCount) {
+      this.#passed = { keys: new Map(), offeredBytes: 0, partitionCount }
+    }
+    const { keyText } = input.record
+    if (this.#passed.keys.get(keyText) === input.partition) return undefined
+    const fault = this.#faultOf(input, source)
+    if (fault !== undefined) return fault
+    this.#passed.offeredBytes += keyText.length + PASSED_ENTRY_BYTES
+    if (this.#passed.offeredBytes <= PASSED_BYTES_MAX)
+      this.#passed.keys.set(keyText, input.partition)
+    return undefined
   }
 
   #faultOf(input: Input, { topic, handler }: Source): string | undefined {

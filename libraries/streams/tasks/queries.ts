@@ -12,11 +12,11 @@ import {
   type WindowedTable,
 } from '../flow/stream.ts'
 import { windowedKey } from '../flow/windows/windowed-state.ts'
-import type { Windowed } from '../flow/windows/windows.ts'
+import { endMsOf, type Windowed } from '../flow/windows/windows.ts'
 import { partitionBy } from '../graph/partitioners.ts'
 import type { TopicFacts } from '../graph/topics.ts'
-import type { CommittedStore, StoredValue } from '../state/committed-store.ts'
-import { CLOCK_KEY, PREFIX, timeText } from '../state/layout.ts'
+import type { CommittedStore, KeyRange, StoredValue } from '../state/committed-store.ts'
+import { CLOCK_KEY, dueText, PREFIX, timeAt, timeText } from '../state/layout.ts'
 import type { SchemaWaiter } from '../stores/schema-codecs.ts'
 import { placingBytes, type Store } from '../stores/store.ts'
 import { type Change, decoded } from '../stores/store-cache.ts'
@@ -47,6 +47,11 @@ export interface TableRows<K, V> extends Queryable<K, V, V | null> {
 export interface WindowRows<K, A> extends Queryable<Windowed<K>, A, A> {
   /** Returns the aggregate of one window. Throws if the key's partition is not on this instance. */
   get(key: K, startMs: number): Promise<A | undefined>
+  /**
+   * Returns a key's windows that start at or after `fromMs` and before `toMs`, in time order.
+   * Throws if the key's partition is not on this instance.
+   */
+  range(key: K, fromMs: number, toMs: number): Promise<Row<Windowed<K>, A>[]>
 }
 
 /** Interactive queries on a table of session windows. */
@@ -80,12 +85,24 @@ export interface StoreLocator {
   /** Returns the committed state of the partitions assigned to this instance. */
   committed(store: Store): readonly { readonly partition: number; readonly rows: CommittedStore }[]
   readonly topics: TopicFacts
+  /** Whether some key has reached the store in another partition than its own. */
+  hasMisplacedKeys(store: Store): boolean
 }
 
 /** Returns the committed state of a partition that another instance owns. */
 export type Remote = (store: Store, partition: number) => Promise<CommittedStore>
 
+type Entry = readonly [storeKey: string, kept: StoredValue]
+
+/** A table, as `stores` or `allStores` presents it. */
+interface View {
+  readonly store: Store
+  readonly remote: Remote | undefined
+}
+
 const WINDOWS = { to: CLOCK_KEY }
+/** A range query reads this many consecutive windows, and then skips to the next one in use. */
+const WINDOWS_AT_ONCE = 128
 
 interface Watcher {
   readonly store: Store
@@ -108,7 +125,7 @@ export class Queries {
    */
   storesOf<R>(made: R, remote?: Remote): StoresOf<R> {
     const stores = Object.entries(made ?? {}).flatMap(([name, one]) => {
-      return isTable(one) ? [[name, this.#rows(nodeOf(one).store!, remote)]] : []
+      return isTable(one) ? [[name, this.#rows({ store: nodeOf(one).store!, remote })]] : []
     })
     return Object.fromEntries(stores) as StoresOf<R>
   }
@@ -134,80 +151,141 @@ export class Queries {
     for (const { wake } of this.#watchers) wake()
   }
 
-  #rows(store: Store, remote: Remote | undefined) {
-    const entries = () => this.#entries(store, remote)
-    const get = (key: unknown, startMs?: number) => {
-      if (store.kind === 'session') return this.#sessions(store, key, remote)
-      const prefix = store.kind === 'table' ? '' : timeText(startMs!)
-      return this.#get(store, key, prefix, remote)
+  #rows(view: View) {
+    const { store } = view
+    const get = async (key: unknown, startMs?: number) => {
+      if (store.kind === 'session') return this.#windows(view, key, WINDOWS)
+      return this.#get(view, key, store.kind === 'table' ? '' : timeText(startMs!))
     }
-    return { entries, get, watch: () => this.#watch(store) }
+    const range = async (key: unknown, fromMs: number, toMs: number) => {
+      if ([fromMs, toMs].some((ms) => typeof ms !== 'number' || Number.isNaN(ms))) {
+        throw new UserError(`range() needs two times in milliseconds, not ${fromMs} and ${toMs}`)
+      }
+      return this.#windows(view, key, { from: dueText(fromMs), to: dueText(toMs) })
+    }
+    const common = { entries: () => this.#entries(view), get, watch: () => this.#watch(store) }
+    return store.kind === 'window' || store.kind === 'sliding' ? { ...common, range } : common
   }
 
-  async #get(store: Store, key: unknown, prefix: string, remote?: Remote): Promise<unknown> {
-    const text = textOf(store.key.encode(key))
-    for await (const rows of this.#homesOf(store, key, remote, () => false)) {
-      const kept = rows.get(prefix + text)
+  async #get(view: View, key: unknown, prefix: string): Promise<unknown> {
+    const { store } = view
+    const storeKey = prefix + textOf(store.key.encode(key))
+    const read = async (partition: number) =>
+      (this.#own(store, partition) ?? (await this.#copy(view, partition))).get(storeKey)
+    for (const partitions of this.#homesOf(view, key, () => false)) {
+      const kept = (await Promise.all(partitions.map(read))).find(Boolean)
       if (kept !== undefined) return this.#places.waiter.run(() => decoded(store, kept.value))
     }
     return undefined
   }
 
-  async #sessions(store: Store, key: unknown, remote?: Remote): Promise<Row<unknown, unknown>[]> {
+  async #windows(view: View, key: unknown, range: KeyRange): Promise<Row<unknown, unknown>[]> {
+    const { store } = view
     const text = textOf(store.key.encode(key))
-    const found: Row<unknown, unknown>[] = []
-    for await (const rows of this.#homesOf(store, key, remote, () => found.length > 0)) {
-      for await (const [storeKey, kept] of rows.entries(WINDOWS)) {
-        if (storeKey.slice(PREFIX.session) === text)
-          found.push(await this.#rowOf(store, storeKey, kept))
-      }
+    const found: Entry[] = []
+    const read = (rows: CommittedStore, rest: KeyRange) => windowsOf(store, rows, text, rest)
+    const collect = async (partition: number) => {
+      for await (const entry of this.#scan(view, partition, range, read)) found.push(entry)
     }
-    return found
+    for (const partitions of this.#homesOf(view, key, () => found.length > 0)) {
+      await Promise.all(partitions.map(collect))
+    }
+    found.sort(([a], [b]) => Number(a > b) - Number(a < b))
+    return this.#places.waiter.run(() => found.map((entry) => rowOf(store, ...entry)))
   }
 
-  #rowOf(store: Store, storeKey: string, kept: StoredValue): Promise<Row<unknown, unknown>> {
-    return this.#places.waiter.run(() => rowOf(store, storeKey, kept))
+  async *#entries(view: View): AsyncGenerator<Row<unknown, unknown>> {
+    const { store, remote } = view
+    const range = store.kind === 'table' ? {} : WINDOWS
+    const partitions = this.#partitionsOf(view)
+    // The copies catch up concurrently.
+    const all = await Promise.all(partitions.map((one) => this.#current(view, one)))
+    for (const [at, partition] of partitions.entries()) {
+      if (remote === undefined && this.#own(store, partition) === undefined) continue
+      const read = (rows: CommittedStore, rest: KeyRange) => rows.entries(rest)
+      for await (const entry of this.#scan(view, partition, range, read, all[at])) {
+        yield this.#places.waiter.run(() => rowOf(store, ...entry))
+      }
+    }
+  }
+
+  /** Reads a partition in key order. If it moves meanwhile, the reading continues where it is. */
+  async *#scan(
+    view: View,
+    partition: number,
+    range: KeyRange,
+    read: (rows: CommittedStore, range: KeyRange) => AsyncIterable<Entry>,
+    first?: CommittedStore,
+  ): AsyncGenerator<Entry> {
+    let rows = first ?? (await this.#current(view, partition))
+    for (let { from = '' } = range; ; ) {
+      try {
+        for await (const entry of read(rows, { ...range, from })) {
+          from = `${entry[0]}\0`
+          yield entry
+        }
+        return
+      } catch (error) {
+        const closed = rows
+        rows = await this.#current(view, partition)
+        if (rows === closed) throw error
+      }
+    }
   }
 
   /**
-   * Yields the stores that may hold a key, beginning with that of its partition. Throws UserError
-   * if the key has not been found, and the search needs `remote`.
+   * Yields a key's own partition, and then the others that may hold it. Throws UserError if the key
+   * has not been found, and the search needs another instance.
    */
-  async *#homesOf(store: Store, key: unknown, remote: Remote | undefined, isFound: () => boolean) {
-    const here = this.#places.committed(store)
-    const count = store.isGlobal ? 1 : this.#places.topics.partitionCount(store.changelog)
-    const partitioner = this.#places.topics.partitionerOf(store.changelog)
-    const partition = partitionBy(partitioner, placingBytes(store.key, key), count)
-    const home =
-      here.find((one) => one.partition === partition)?.rows ?? (await remote?.(store, partition))
-    if (home !== undefined) yield home
+  *#homesOf(view: View, key: unknown, isFound: () => boolean): Generator<number[]> {
+    const { store } = view
+    const { topics } = this.#places
+    const count = this.#countOf(store)
+    const partitioner = topics.partitionerOf(store.changelog)
+    const home = partitionBy(partitioner, placingBytes(store.key, key), count)
+    const reachable = this.#partitionsOf(view)
+    if (reachable.includes(home)) yield [home]
+    const isUnknown = topics.hasUnknownPlacement?.(store.changelog)
     const isAnywhere =
-      here.length === count || this.#places.topics.hasUnknownPlacement?.(store.changelog)
-    if (isAnywhere) yield* (await this.#all(store, remote)).filter((rows) => rows !== home)
-    const isComplete = isAnywhere ? here.length === count : home !== undefined
-    if (isComplete || remote !== undefined || isFound()) return
-    const text = isAnywhere
-      ? `this key of ${store.name} follows no known partitioner, so another instance may have it`
-      : `this key of ${store.name} is in partition ${partition}, which another instance owns`
-    throw new UserError(`${text}; query it through allStores`, 1, { code: 'conflict' })
+      isUnknown ||
+      topics.lacksPartitioner?.(store.changelog) ||
+      this.#places.hasMisplacedKeys(store) ||
+      this.#places.committed(store).length === count
+    if (isAnywhere) yield reachable.filter((partition) => partition !== home)
+    if (isFound() || (isUnknown ? reachable.length === count : reachable.includes(home))) return
+    throw elsewhere(
+      isUnknown
+        ? `this key of ${store.name} follows no known partitioner, so another instance may have it`
+        : `this key of ${store.name} is in partition ${home}, which another instance owns`,
+    )
   }
 
-  async #all(store: Store, remote: Remote | undefined): Promise<CommittedStore[]> {
-    const here = this.#places.committed(store)
-    if (remote === undefined || store.isGlobal) return here.map(({ rows }) => rows)
-    const length = this.#places.topics.partitionCount(store.changelog)
-    const all = Array.from({ length }, (_, partition) => {
-      return here.find((one) => one.partition === partition)?.rows ?? remote(store, partition)
-    })
-    return Promise.all(all)
+  #countOf(store: Store): number {
+    return store.isGlobal ? 1 : this.#places.topics.partitionCount(store.changelog)
   }
 
-  async *#entries(store: Store, remote?: Remote): AsyncGenerator<Row<unknown, unknown>> {
-    for (const rows of await this.#all(store, remote)) {
-      const range = store.kind === 'table' ? {} : WINDOWS
-      for await (const [storeKey, kept] of rows.entries(range))
-        yield this.#rowOf(store, storeKey, kept)
+  #partitionsOf({ store, remote }: View): number[] {
+    if (remote !== undefined) return Array.from({ length: this.#countOf(store) }, (_, at) => at)
+    return this.#places.committed(store).map(({ partition }) => partition)
+  }
+
+  #own(store: Store, partition: number): CommittedStore | undefined {
+    return this.#places.committed(store).find((one) => one.partition === partition)?.rows
+  }
+
+  async #current(view: View, partition: number): Promise<CommittedStore> {
+    return this.#own(view.store, partition) ?? this.#copy(view, partition)
+  }
+
+  async #copy({ store, remote }: View, partition: number): Promise<CommittedStore> {
+    const checkOpen = () => {
+      if (!this.#isClosed) return
+      const text = `cannot query ${store.name}, because the application is closed`
+      throw new UserError(text, 1, { code: 'closed' })
     }
+    checkOpen()
+    if (remote !== undefined) return remote(store, partition).finally(checkOpen)
+    throw elsewhere(`partition ${partition} of ${store.name} has moved to another instance`)
   }
 
   async *#watch(store: Store): AsyncGenerator<Row<unknown, unknown>> {
@@ -226,6 +304,35 @@ export class Queries {
     } finally {
       this.#watchers.delete(watcher)
     }
+  }
+}
+
+function elsewhere(text: string): UserError {
+  return new UserError(`${text}; query it through allStores`, 1, { code: 'conflict' })
+}
+
+/** Yields one key's windows. Only those with irregular bounds need a scan over all keys. */
+async function* windowsOf(store: Store, rows: CommittedStore, text: string, range: KeyRange) {
+  for (let next = range.from ?? ''; ; ) {
+    let startMs: number | undefined
+    for await (const entry of rows.entries({ ...range, from: next })) {
+      if (store.kind === 'window') {
+        startMs = timeAt(entry[0], 0)
+        break
+      }
+      if (entry[0].slice(PREFIX[store.kind]) === text) yield entry
+    }
+    if (startMs === undefined) return
+    for (let left = WINDOWS_AT_ONCE; left > 0; left--) {
+      const storeKey = timeText(startMs) + text
+      if (storeKey >= range.to!) return
+      const kept = storeKey < next ? undefined : rows.get(storeKey)
+      if (kept !== undefined) yield [storeKey, kept] as const
+      startMs = store.calendar
+        ? endMsOf(store, startMs)
+        : startMs + (store.advanceMs ?? store.sizeMs)
+    }
+    next = timeText(startMs)
   }
 }
 

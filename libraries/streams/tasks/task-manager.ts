@@ -146,6 +146,7 @@ export class Tasks {
       waiter: this.waiter,
       topics,
       committed: (one) => this.committed(one),
+      hasMisplacedKeys: (one) => this.#hasMisplacedKeys(one),
     })
     const { warn, warnOnce, onTimeFinding } = new Warnings(clock, log)
     this.globals = new GlobalTables(app.globals, this.queries, this.drops, this.waiter, warnOnce)
@@ -214,6 +215,12 @@ export class Tasks {
   /** Takes note of what other processes and earlier runs have found out about the keys. */
   learnKeys(positions: readonly Position[]): void {
     for (const { topic, keys } of positions) if (keys) this.keyChecks.get(topic)?.learn(keys)
+  }
+
+  #hasMisplacedKeys(store: Store): boolean {
+    const part = this.#app.parts.find(({ stores }) => stores.some((node) => node.store === store))
+    const topics = part === undefined ? [] : topicsOf(part)
+    return topics.some((topic) => this.keyChecks.get(topic)?.notes?.misplacedBy !== undefined)
   }
 
   #logLoop(loop: string): void {

@@ -18,6 +18,7 @@ import { withLoopStamp, withStamp } from '../time/stamp-headers.ts'
 import type { WallClock } from '../time/wall-clock.ts'
 import { OperatorClock } from './clock.ts'
 import type { Lane } from './lane.ts'
+import { MissedRows } from './missed-rows.ts'
 import { History, Waiting } from './pending-stores.ts'
 import type { Plan } from './plan.ts'
 import type { Steps } from './steps.ts'
@@ -27,6 +28,7 @@ export interface OperatorsDeps {
   readonly app: string
   readonly wallClock: WallClock
   readonly warn: TaskContext['warn']
+  readonly warnOnce: TaskContext['warn']
   readonly isEager: boolean
   readonly hasKafkaTime: boolean
   readonly topics: TopicFacts
@@ -56,6 +58,7 @@ export class Operators {
   readonly keepers = new Map<Node, Keeper>()
   readonly #host: Host
   readonly #deps: OperatorsDeps
+  readonly #missed = new MissedRows()
   readonly #opened = new Map<Node, Forward>()
   /** The tables that an operator in a later stage reads. */
   readonly #histories = new Map<Node, { readonly history: History; readonly readers: Node[] }>()
@@ -97,6 +100,10 @@ export class Operators {
     }
     this.#opened.set(node, forward)
     return forward
+  }
+
+  checkMissedRows(): void {
+    this.#missed.check(this.#host.loaded, this.#host.steps.moment.ms, this.#deps.warnOnce)
   }
 
   /** Forgets the earlier rows that no reader needs any more. No call may be in progress. */
@@ -252,7 +259,12 @@ export class Operators {
       horizonMs: () =>
         clock!.plan.eventMsAt(this.#host.lanes.get(plan.stageOf(node).lane)!.passedMs),
       isOutlier: (ms) => !hasKafkaTime && isAheadOfClock(ms, steps.moment.ms),
-      checkRowTime: (table, row, timestampMs) => this.#checkRowTime(node, table, row, timestampMs),
+      checkRowTime: (table, key, row, timestampMs) => {
+        if (row.value === undefined && !isUnordered(table)) {
+          this.#missed.add(table.store!, key, timestampMs, this.#deps.wallClock.nowMs())
+        }
+        this.#checkRowTime(node, table, row, timestampMs)
+      },
       warn: this.#deps.warn,
       momentOf: (dueMs) => {
         const { ms, tie } = clock!.stampOf(dueMs)

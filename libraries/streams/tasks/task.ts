@@ -521,6 +521,7 @@ export class Task implements StepsOwner, Worker {
   }
 
   onCommitted(): void {
+    if (!this.isDropped) this.#operators.checkMissedRows()
     for (const keeper of this.#keepers) keeper.onCommitted()
   }
 

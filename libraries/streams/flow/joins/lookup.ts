@@ -67,7 +67,7 @@ function find(
 ): unknown {
   if (!isGlobal(table)) {
     const row = task.rowOf(table, key, aheadMs)
-    task.checkRowTime(table, row, timestampMs)
+    task.checkRowTime(table, key, row, timestampMs)
     return row.value
   }
   const store = table.store!
