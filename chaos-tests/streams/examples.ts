@@ -19,8 +19,9 @@ const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
  * The output directory. It is inside the package, so the examples can import the package by name.
  */
 const PLACE = join(REPOSITORY, 'dist/examples')
+const PAGE = join(REPOSITORY, 'docs/build/streams.md')
 /** The names of the examples, in the order in which they appear in docs/build/streams.md. */
-const PROGRAMS = ['shop', 'spend', 'reminders', 'test']
+const PROGRAMS = ['analytics', 'reminders', 'test']
 const OPTIONS = [
   '--ignoreConfig',
   '--strict',
@@ -32,11 +33,11 @@ const OPTIONS = [
   'node',
 ]
 
-/** Returns a new folder with a file for each example, such as `shop.mjs`. */
+/** Returns a new folder with a file for each example, such as `analytics.mjs`. */
 export function compileExamples(): string {
   mkdirSync(PLACE, { recursive: true })
   const folder = mkdtempSync(join(PLACE, 'streams-'))
-  const page = readFileSync(join(REPOSITORY, 'docs/build/streams.md'), 'utf8')
+  const page = readFileSync(PAGE, 'utf8')
   const examples = [...page.matchAll(/```ts\n([\s\S]*?)```/g)].map((match) => match[1]!)
   assert.equal(examples.length, PROGRAMS.length)
   const files = PROGRAMS.map((name) => join(folder, `${name}.mts`))
@@ -45,6 +46,11 @@ export function compileExamples(): string {
   })
   compile(files)
   return folder
+}
+
+/** Returns the shell commands that load the files of the first example. */
+export function loadingCommands(): string {
+  return /```sh\n([\s\S]*?)```/.exec(readFileSync(PAGE, 'utf8'))![1]!
 }
 
 /** Returns a new folder with an `.mjs` file for each program in docs/examples/streams. */

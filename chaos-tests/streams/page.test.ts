@@ -1,13 +1,17 @@
 /** Checks that the examples of docs/build/streams.md compile and behave as documented. */
 import assert from 'node:assert/strict'
-import { spawn, spawnSync } from 'node:child_process'
+import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
+import { freePorts } from '../../base/testing/free-ports.ts'
+import { skip } from '../../base/testing/skip.ts'
+import { until } from '../../base/testing/until.ts'
+import { PROGRAM } from '../../node/version.ts'
 import { startCluster } from '../../testing/cluster.ts'
-import { Client } from './client.ts'
-import { compileExamples } from './examples.ts'
+import { compileExamples, loadingCommands } from './examples.ts'
 
 describe('docs/build/streams.md', () => {
   let folder = ''
@@ -17,42 +21,38 @@ describe('docs/build/streams.md', () => {
   })
   after(() => rmSync(folder, { recursive: true, force: true }))
 
-  function start(name: string, bootstrap: string) {
-    const args = [join(folder, `${name}.mjs`), bootstrap]
-    const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] })
-    const ended = once(child, 'close')
-    const end = async () => {
-      child.kill('SIGTERM')
-      await ended
+  it('the service answers from two processes, and through a deploy', async function () {
+    if (process.platform === 'win32') skip(this, 'because its commands need a POSIX shell')
+    await using nodes = await startCluster({ nodes: 1 })
+    const npx = `npx() { shift; '${process.execPath}' '${fileURLToPath(PROGRAM)}' "$@" -b $0; }`
+    const shell = (script: string) =>
+      promisify(execFile)('sh', ['-ec', `${npx}\n${script}`, nodes.bootstrap], { cwd: folder })
+    const centsAt = async (port: number) => {
+      const response = await fetch(`http://127.0.0.1:${port}/?category=tea&from=2026-12-01`)
+      return ((await response.json()) as { cents: number }[]).map(({ cents }) => cents).join()
     }
-    return { child, end }
-  }
-
-  it('the shop example sums what users spend', async () => {
-    await using nodes = await startCluster()
-    const client = new Client(nodes.brokers)
-    const order = (user: string, amount: number) => [user, { user, amount }] as const
-    await client.send('orders', [order('ann', 700), order('bob', 1), order('ann', 301)])
-    const program = start('shop', nodes.bootstrap)
+    const reaches = (port: number, cents: string) =>
+      until(`the sums are ${cents}`, async () => (await centsAt(port).catch(String)) === cents)
+    const children: ChildProcess[] = []
+    const ports = await freePorts(2)
+    await shell(loadingCommands())
     try {
-      assert.deepEqual(await client.read('vips', 1), [['ann', { spent: 1001 }]])
+      for (const port of ports) {
+        const env = { ...process.env, PORT: `${port}`, XDG_CACHE_HOME: folder }
+        const args = ['analytics.mjs', nodes.bootstrap]
+        children.push(spawn(process.execPath, args, { cwd: folder, env, stdio: 'ignore' }))
+      }
+      for (const port of ports) await reaches(port, '450,300')
+      const old = children[0]!
+      old.kill('SIGTERM')
+      while ((old.exitCode ?? old.signalCode) === null)
+        assert.equal(await centsAt(ports[1]!), '450,300')
+      assert.equal(old.exitCode, 0)
+      const sale = '{"cents":"5","at":"2026-12-01 10:06"}'
+      await shell(`npx odradek produce sales '${sale}' -k 007 --timestamp-field at`)
+      await reaches(ports[1]!, '450,305')
     } finally {
-      await program.end()
-      await client.close()
-    }
-  })
-
-  it('the spend example prints what users spend each minute', async () => {
-    await using nodes = await startCluster()
-    const client = new Client(nodes.brokers)
-    await client.send('orders', [['1', { user: 'ann', amount: 7 }]])
-    const program = start('spend', nodes.bootstrap)
-    try {
-      const [line] = await once(createInterface(program.child.stdout!), 'line')
-      assert.match(String(line), /^ann \d+0000 7$/)
-    } finally {
-      await program.end()
-      await client.close()
+      for (const child of children) if (child.kill('SIGKILL')) await once(child, 'exit')
     }
   })
 

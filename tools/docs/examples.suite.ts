@@ -24,7 +24,6 @@ interface Scenario {
   readonly afterInterrupt?: RegExp
 }
 
-const ORDER = 'produce orders -k ann {"user":"ann","amount":1200}'
 /** An example that is not listed here must exit with code 0. */
 const SCENARIOS: Readonly<Record<string, Scenario>> = {
   'hello.mts': { output: /^ann: hello$/m },
@@ -37,8 +36,6 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
     output: /traceId: '(\w+)'.*'send greetings'.*traceId: '\1'.*'process greetings'/s,
   },
   'mails.mts': { output: /^user@example\.com 1$/m },
-  'shop.mts': { input: [ORDER], topic: 'vips', output: /"spent":1200/ },
-  'spend.mts': { input: [ORDER], output: /^ann \d+ 1200$/m },
   'reminders.mts': {
     input: [
       'topic create payments',
@@ -103,6 +100,8 @@ describe('tools/docs/examples', function () {
       for (const example of printedExamples().filter(({ page }) => page !== TUTORIAL)) {
         // postgres.suite.ts runs this one, with a database.
         if (example.packages.includes('pg')) continue
+        // chaos-tests/streams/page.test.ts runs this one, with its files and two processes.
+        if (example.file === 'analytics.mts') continue
         it(`${example.page}: ${example.file}`, () => check(example, project))
       }
       it(TUTORIAL, () => followTutorial(project))

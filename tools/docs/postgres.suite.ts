@@ -18,7 +18,7 @@ import { PRINTED_BROKER } from './program.ts'
 const NOBODY = 65_534
 
 describe('tools/docs/postgres', () => {
-  it('keeps a table equal to the newest results', async function () {
+  it('keeps a table equal to the newest results, through a restart', async function () {
     const bin = spawnSync('pg_config', ['--bindir'], { encoding: 'utf8' }).stdout?.trim()
     if (!bin) skip(this, 'because PostgreSQL is not installed')
     const data = temporaryDirectory('postgres')
@@ -32,7 +32,8 @@ describe('tools/docs/postgres', () => {
     const [port] = await freePorts(1)
     const env = { ...process.env, PGHOST: '127.0.0.1', PGPORT: `${port}`, PGUSER: 'postgres' }
     const flags = ['-D', data, '-k', data, '-h', env.PGHOST]
-    const children = [spawn(join(bin, 'postgres'), flags, { ...user, env, stdio: 'ignore' })]
+    const startServer = () => spawn(join(bin, 'postgres'), flags, { ...user, env, stdio: 'ignore' })
+    const children = [startServer()]
     const ask = (sql: string) =>
       spawnSync(join(bin, 'psql'), ['-Atc', sql], { env }).stdout.toString()
     // The folder is inside the package, so that `odradek/client` resolves by self-reference.
@@ -61,6 +62,11 @@ describe('tools/docs/postgres', () => {
         'the table is complete',
         () => ask('table totals order by 1') === "ann|2\no'neil|1\n",
       )
+      children[1]!.kill('SIGINT')
+      await once(children[1]!, 'exit')
+      await client.send(totals, { key: 'ann', value: 3 })
+      children[1] = startServer()
+      await until('the update has arrived', () => ask('select max(total) from totals') === '3\n')
     } finally {
       for (const child of children) if (child.kill('SIGINT')) await once(child, 'exit')
       for (const path of [data, cwd]) rmSync(path, { recursive: true, force: true })
