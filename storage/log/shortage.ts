@@ -19,17 +19,6 @@ interface RetryDeps {
   freeSpace?(): boolean
 }
 
-/** Repeats `run` on a full disk for as long as `freeSpace` releases some. */
-async function retryWhileFreed<T>(run: () => T | Promise<T>, freeSpace: () => boolean): Promise<T> {
-  for (;;) {
-    try {
-      return await run()
-    } catch (error) {
-      if (!isShortage(error) || error.code !== 'ENOSPC' || !freeSpace()) throw error
-    }
-  }
-}
-
 export class ShortageRetries {
   readonly #deps: RetryDeps
   /** Created on first use, because a node may have thousands of idle logs. */
@@ -46,17 +35,17 @@ export class ShortageRetries {
    */
   async run<T>(step: () => T | Promise<T>): Promise<T> {
     const { logger } = this.#deps
-    const freeSpace = () => !this.#isStopped && this.#deps.freeSpace?.() === true
     let backoff: Backoff | undefined
     for (;;) {
       try {
-        const result = await retryWhileFreed(step, freeSpace)
+        const result = await step()
         if (backoff !== undefined) {
           logger.info('Storage operation resumed', { event: 'storage.shortage_ended' })
         }
         return result
       } catch (error) {
         if (!isShortage(error) || this.#isStopped) throw error
+        if (error.code === 'ENOSPC' && this.#deps.freeSpace?.() === true) continue
         if (backoff === undefined) {
           logger.warn(`Storage operation is waiting for ${shortageOf(error)}`, {
             event: 'storage.shortage_wait',
@@ -145,11 +134,16 @@ export class FullDiskGate {
    * Runs `run`, retrying with reserved space while the disk is full. Leaves the fraction `kept` of
    * the reserve untouched. Rejects with StorageError.
    */
-  withFreedSpace<T>(run: () => Promise<T>, kept = 0): Promise<T> {
-    return retryWhileFreed(run, () => {
-      this.onFull()
-      return this.#reserve.giveUp(kept)
-    })
+  async withFreedSpace<T>(run: () => Promise<T>, kept = 0): Promise<T> {
+    for (;;) {
+      try {
+        return await run()
+      } catch (error) {
+        if (!isShortage(error) || error.code !== 'ENOSPC') throw error
+        this.onFull()
+        if (!this.#reserve.giveUp(kept)) throw error
+      }
+    }
   }
 
   /** Blocks appends during `run`, so that they cannot take the space that it frees for itself. */
