@@ -39,6 +39,7 @@ export class OpenLogs {
   change(name: string, state: OpenLog['state']): void {
     const open = this.#logs.get(name)
     assert(open !== undefined && open.state !== state, 'the log is open and in the other state')
+    this.#logs.delete(name) // At the end, a `maintain` in progress still reaches the log.
     this.#logs.set(name, { ...open, state })
   }
 
@@ -57,8 +58,10 @@ export class OpenLogs {
     return open?.state === 'active' ? open : undefined
   }
 
+  /** The active logs, followed by the retired ones. */
   all(): OpenLog[] {
-    return [...this.#logs.values()]
+    const rank = ({ state }: OpenLog) => Number(state === 'retired')
+    return [...this.#logs.values()].sort((a, b) => rank(a) - rank(b))
   }
 
   *activeLogs(): Generator<PartitionLog> {
