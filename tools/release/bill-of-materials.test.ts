@@ -18,6 +18,7 @@ describe('tools/release/bill-of-materials', () => {
     const at = (name: string) => ({
       ...component(name, '1.0.0'),
       'bom-ref': name,
+      properties: [{ name: 'cdx:npm:package:development' }],
     })
     const all = {
       ...bill(at('a'), at('tool'), at('bundled')),
@@ -36,6 +37,7 @@ describe('tools/release/bill-of-materials', () => {
       all.components.map(({ name }) => name),
       ['a', 'bundled'],
     )
+    assert.doesNotMatch(JSON.stringify(all), /development/)
     assert.deepEqual(all.dependencies, [{ ref: 'us', dependsOn: ['a'] }])
   })
 

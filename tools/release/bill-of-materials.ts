@@ -7,6 +7,8 @@ import { join } from 'node:path'
 import { must, ROOT } from '../deploy/tools.ts'
 import { bundledPackages } from './program.ts'
 
+const DEVELOPMENT = 'cdx:npm:package:development'
+
 interface Component {
   'bom-ref'?: string
   name: string
@@ -14,6 +16,7 @@ interface Component {
   version: string
   type: string
   purl?: string
+  properties?: { name: string }[]
 }
 
 interface Bill {
@@ -56,6 +59,10 @@ export function keepWhatRuns(bill: Bill, lock: Lock, bundled: readonly string[])
     if (dev !== true) runs.add(`${path.split('node_modules/').at(-1)}@${version}`)
   }
   bill.components = bill.components.filter(({ name, version }) => runs.has(`${name}@${version}`))
+  // A scanner may skip development dependencies, as which npm marks the bundled packages.
+  for (const component of bill.components) {
+    component.properties &&= component.properties.filter(({ name }) => name !== DEVELOPMENT)
+  }
   const kept = new Set(bill.components.map((component) => component['bom-ref']))
   const isOfUs = (ref: string) => ref === bill.metadata.component['bom-ref'] || kept.has(ref)
   bill.dependencies = (bill.dependencies ?? [])
