@@ -43,6 +43,9 @@ const CLIENT_QUOTAS: Readonly<Partial<Record<QuotaName, number | undefined>>> = 
 }
 const IP_QUOTAS: typeof CLIENT_QUOTAS = { connection_creation_rate: INT_MAX }
 
+/** Kafka returns the parts of an entity in this order, which is that of a Java HashMap. */
+const rankOf = ({ entityType }: Part) => ['client-id', 'user', 'ip'].indexOf(entityType)
+
 export async function alterQuotas(
   { entries, validateOnly }: AlterQuotasRequest,
   deps: PortionDeps,
@@ -79,8 +82,7 @@ export function decideAlterQuotas(
     results.set(key, {
       errorCode: error === undefined ? NONE : INVALID_REQUEST,
       errorMessage: error ?? null,
-      // Kafka returns the parts in the order of a Java HashMap, in which `client-id` comes first.
-      entity: [...alteration.entity].sort((a, b) => (a.entityType < b.entityType ? -1 : 1)),
+      entity: [...alteration.entity].sort((a, b) => rankOf(a) - rankOf(b)),
     })
     if (error === undefined) {
       for (const record of changes(alteration, image.quotas.get(key))) {
