@@ -142,6 +142,8 @@ function mergeSources(sources: SettingsSources, problems: Problems): Merged {
   const places = new Map<string, string>()
   const rejected: string[] = []
   for (const { name, value, place } of given) {
+    // A file that is not text would have a problem on every line, so its first one is thrown.
+    if (/\p{Cc}/u.test(name) && rejected.length === 0) check(name, value, place)
     const isValid = problems.check(() => {
       // The rest of a secret may follow a line with a mistake, so such text is not quoted.
       if (rejected.length > 0 && !isSettingLike(name, value)) {
