@@ -34,6 +34,12 @@ export interface World {
   waitFor?<T>(work: Promise<T>): Promise<T>
   /** Returns the expiry time of this node's certificate, or undefined if it has none. */
   certificateEndsMs?(): number | undefined
+  /** The number of failed TLS handshakes of Kafka clients, and the last of them. */
+  readonly tlsFailures?: {
+    readonly count: number
+    readonly remote: string
+    readonly reason: string
+  }
   /** The CPU time that this process has used. Absent in simulation. */
   cpuTimeMs?(): number
   /** How long slow writes have blocked the event loop in total, and the file of the last one. */

@@ -87,10 +87,12 @@ export function clusterApi(
   const decoder = new DecoderPool({ clock, logger, directory: schemaDirectoryOf(settings) })
   const reader = new RecordReader(decoder, world.random)
   const diagnosis = startDiagnosis(node, world, reader)
+  const nodeState = nodeStateHandlers(node)
   const handlers: Handlers = {
-    ...scrapeHandlers(node, world, metrics),
+    ...scrapeHandlers(node, world, metrics, diagnosis.sampler),
     ...scrapeTargetHandlers(),
-    ...nodeStateHandlers(node),
+    ...nodeState,
+    monitoredThroughput: nodeState.throughput,
     drain: drainHandler(node, logger),
     ...diagnosis.handlers,
     ...(faults && faultHandlers(faults)),

@@ -48,7 +48,7 @@ const COUNTED = new RegExp(
     'replicas_without_room|logs_moved_away|leaders|groups|group_members|transactions|',
     'share_sessions|transaction_stalled_markers|producer_states|log_(segments|failed|open_files)|',
     'compaction_uncleanable_logs|disk_readonly|partition_(leader|replicas)|',
-    'node_demoted|link_down|partitions_[a-z_]+)$',
+    'findings|node_demoted|link_down|partitions_[a-z_]+)$',
   ].join(''),
 )
 

@@ -4,7 +4,7 @@ import type { World } from '../base/world.ts'
 import { ALLOW_ALL, type ClientPermissions } from '../kafka/client-permissions.ts'
 import { FAMILIES, registerFamilies, sourceOf } from '../node/metrics/all.ts'
 import { KAFKA_FAMILIES } from '../node/metrics/kafka.ts'
-import type { ScrapedNode } from '../node/metrics/source.ts'
+import type { ScrapedNode, SourceDeps } from '../node/metrics/source.ts'
 import { visibleSeries } from '../node/metrics/visible-series.ts'
 import type { Document } from './server/handlers.ts'
 
@@ -25,9 +25,10 @@ export function scrapeHandlers(
   node: ScrapedNode,
   world: World,
   shared: PrometheusMetrics,
+  diagnosis?: SourceDeps['diagnosis'],
 ): Record<'metrics' | 'kafkaMetrics', Scrape> {
   const { clock, logger } = world
-  const source = sourceOf(node, world)
+  const source = sourceOf(node, { ...world, diagnosis })
   const kafka = new PrometheusMetrics(clock, { hasProcess: false })
   registerFamilies(shared, FAMILIES, source)
   registerFamilies(kafka, KAFKA_FAMILIES, source)

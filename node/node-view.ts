@@ -1,6 +1,7 @@
 /**
  * The parts of a node that diagnosis and the HTTP API use. Each user picks the ones that it needs.
  */
+
 import type { Settings } from '../kafka/config/settings.ts'
 import type { GroupCoordinator } from '../kafka/coordinator/group/group-coordinator.ts'
 import type { TransactionCoordinator } from '../kafka/coordinator/transaction/transaction-coordinator.ts'
@@ -8,6 +9,7 @@ import type { RaftQuorum } from '../kafka/metadata/quorum/raft-quorum.ts'
 import type { SchemaRegistry } from '../kafka/registry/registry.ts'
 import type { KafkaServer } from '../kafka/server/listener.ts'
 import type { ClusterMember } from './cluster-member.ts'
+import type { Coordinators } from './coordination/coordinators.ts'
 import type { HealthMonitor } from './health/monitor.ts'
 import type { ClusterLags } from './monitoring/cluster-lags.ts'
 import type { ClusterThroughput } from './monitoring/cluster-throughput.ts'
@@ -33,8 +35,12 @@ export interface NodeView {
     'snapshot' | 'groupSnapshot' | 'stats' | 'phase' | 'share'
   >
   readonly transactions: Pick<TransactionCoordinator, 'snapshot' | 'phase'>
-  readonly server: Pick<KafkaServer, 'permissionsOf' | 'probe' | 'observe'>
-  readonly health: Pick<HealthMonitor, 'report' | 'warnings' | 'findings' | 'demotions'>
+  readonly server: Pick<KafkaServer, 'permissionsOf' | 'probe' | 'observe' | 'counts'>
+  readonly coordinators: Pick<Coordinators, 'shares'>
+  readonly health: Pick<
+    HealthMonitor,
+    'report' | 'warnings' | 'findings' | 'demotions' | 'isOutdated'
+  >
   readonly lags: Pick<ClusterLags, 'measure' | 'highWatermarks'>
   readonly throughput: Pick<ClusterThroughput, 'read'>
   readonly schemas: SchemaRegistry

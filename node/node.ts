@@ -210,7 +210,11 @@ export class Node {
     this.lags = new ClusterLags({
       self: member.self,
       clock,
-      local: new PartitionLags({ clock, find: (topic, index) => partitions.find(topic, index) }),
+      local: new PartitionLags({
+        clock,
+        find: (topic, index) => partitions.find(topic, index),
+        blockedMs: (partition) => this.health.openTransactions.blockedMs(partition),
+      }),
       logEnds: member.logEnds,
       image: () => quorum.image,
       peer: (id) => member.mesh.peer(id),
@@ -258,7 +262,7 @@ export class Node {
       member,
       tier,
       mirror: this.mirror,
-      isRejectingClients: () => this.server.counts.isOutOfDescriptors,
+      connections: () => this.server.counts,
     })
     this.backups = new NodeBackups({
       ...common,

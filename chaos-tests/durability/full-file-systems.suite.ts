@@ -103,6 +103,7 @@ for (const kind of Object.keys(FILE_SYSTEMS) as FileSystem[]) {
         nodeId: 1,
         probe: { fullDiskRejections: 0 },
         isRejectingClients: () => false,
+        topClient: () => '',
       })
       const isReported = () => {
         shortages.sample()

@@ -27,6 +27,10 @@ type IsOwn = (clusterId: string | undefined, hasOwnCa: boolean) => boolean | Pro
 export const isCertificateError = (error: unknown): boolean =>
   /CERT|UNABLE_TO_VERIFY/.test(String((error as NodeJS.ErrnoException).code))
 
+/** Whether a node rejected a request because this address serves only `/metrics/*` and probes. */
+export const isMonitoringOnly = (response: { status: number; body: string }): boolean =>
+  response.status === 403 && response.body.includes('NOT_SERVED_HERE')
+
 export class HttpClient {
   readonly #file: string | undefined
   readonly #isOwn: IsOwn

@@ -4,6 +4,7 @@ import { CLUSTER_AUTHORIZATION_FAILED } from '../../base/wire/errors.ts'
 import { describeHealth } from '../../libraries/client/admin/nodes.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { check } from '../../libraries/client/errors.ts'
+import { rejectedCertificate } from './session.ts'
 
 const RESPONSE_TIMEOUT_MS = 5000
 
@@ -33,6 +34,8 @@ export interface NodeHealth {
   readonly findingCount: number
   readonly findings: readonly NodeFinding[]
   readonly warnings?: readonly ClusterWarning[]
+  /** Set if the node is unreachable because this client rejects its certificate. */
+  readonly rejection?: string | undefined
 }
 
 interface Broker {
@@ -50,8 +53,14 @@ export async function healthOfNode(cluster: Cluster, broker: Broker): Promise<No
     findingCount: 0,
     findings: [],
   })
-  const response = broker.isFenced ? undefined : await ask(cluster, broker)
-  if (response === undefined) return without('unreachable')
+  if (broker.isFenced) return without('unreachable')
+  const timeoutMs = Math.min(cluster.options.timeoutMs, RESPONSE_TIMEOUT_MS)
+  const address = { nodeId: node, host: broker.host, port: broker.port }
+  let rejection: string | undefined
+  const response = await describeHealth(cluster, address, timeoutMs, (error) => {
+    rejection ??= rejectedCertificate(error)
+  })
+  if (response === undefined) return { ...without('unreachable'), rejection }
   const { health, warnings } = response
   if (health.nodeId < 0) return without('unsupported')
   // The advertised address leads to another node, so clients cannot reach this one.
@@ -72,9 +81,4 @@ export async function healthOfNode(cluster: Cluster, broker: Broker): Promise<No
 export function healthOfUnlistedNode(node: { nodeId: number; isFenced: boolean }): NodeHealth {
   const status = node.isFenced ? 'unreachable' : 'no-listener'
   return { node: node.nodeId, status, findingCount: 0, findings: [] }
-}
-
-function ask(cluster: Cluster, { brokerId: nodeId, host, port }: Broker) {
-  const timeoutMs = Math.min(cluster.options.timeoutMs, RESPONSE_TIMEOUT_MS)
-  return describeHealth(cluster, { nodeId, host, port }, timeoutMs)
 }

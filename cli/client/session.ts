@@ -1,8 +1,10 @@
 /** The Kafka client used by commands, along with their shared options and exit codes. */
+
 import { type Command, Option } from 'commander'
 import { UserError } from '../../base/errors.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { isRetriableCode, THROTTLING_QUOTA_EXCEEDED } from '../../base/wire/errors.ts'
+import { certificateProblem } from '../../libraries/client/certificate-problem.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
 import { ClientError, KafkaError } from '../../libraries/client/errors.ts'
 import { type Duration, durationMs } from '../../libraries/client/options/duration.ts'
@@ -117,8 +119,16 @@ function isAddress(text: string): boolean {
   return ADDRESS.test(text) && port >= 1 && port <= PORT_MAX
 }
 
+/** Returns the message that names the broker, if its certificate has caused the error. */
+export function rejectedCertificate(error: unknown): string | undefined {
+  if (!(error instanceof ClientError) || certificateProblem(error) === undefined) return undefined
+  return rejectedCertificate(error.cause) ?? error.message
+}
+
 /** Adds advice to an error: the cluster may not exist yet, or one of its nodes may be down. */
 function withHint(error: unknown, bootstrap: string): unknown {
+  const rejection = rejectedCertificate(error)
+  if (rejection !== undefined) return new UserError(rejection, exitCodeOf(error), { cause: error })
   if (isOutage(error)) {
     const text = `${error.message}; run \`odradek cluster health\` for details`
     return new UserError(text, exitCodeOf(error), { cause: error })

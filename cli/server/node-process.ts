@@ -66,13 +66,14 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   const metrics = new PrometheusMetrics(realClock, { hasProcess: true })
   const logger = realLogger({ level: options.level })
   logOpenFileLimit(logger)
-  const { rpc, network, httpTls, certificateEndsMs } = transportsOf(settings, logger)
+  const { rpc, network, httpTls, certificateEndsMs, tlsFailures } = transportsOf(settings, logger)
   // Under `odradek dev`, `odradek chaos cut` can partition the network between nodes.
   const cuts = new CutList(cutsFileOf(file))
   const links = profile === 'dev' ? new CutRpc(rpc, (address) => cuts.has(address)) : rpc
   const world = {
     ...realWorld({ logger, metrics, rpc: links, ...(network && { network }) }),
     certificateEndsMs,
+    tlsFailures,
   }
   warnOfLocalhost(settings, logger)
   // A node that cannot persist its metadata could not be trusted later, so it exits.

@@ -26,6 +26,13 @@ export interface Transports {
   readonly httpTls: TlsListeners | undefined
   /** Returns when the first of this node's certificates expires, or undefined if it has none. */
   certificateEndsMs(): number | undefined
+  readonly tlsFailures: TlsFailures
+}
+
+interface TlsFailures {
+  count: number
+  remote: string
+  reason: string
 }
 
 interface Expiring {
@@ -57,12 +64,13 @@ export function transportsOf(settings: Settings, logger: Logger): Transports {
     reloaders.push(reloader)
     return reloader.current
   }
+  const tlsFailures = { count: 0, remote: '', reason: '' }
   const tls = new Map<string, TlsListeners>()
   for (const name of tlsClientListeners(settings)) {
     const renew = (renewed: ClientCertificates) => tls.get(name)!.renew(renewed)
     const certificate = watch(name, (deps) => clientCertificate(deps, name), renew)
     const own = settings.forListener(name)
-    tls.set(name, listenersWith(certificate, own, logger.child({ listener: name })))
+    tls.set(name, listenersWith(certificate, own, logger.child({ listener: name }), tlsFailures))
   }
   const httpTls: TlsListeners | undefined = hasHttpTls(settings)
     ? listenersWith(
@@ -93,6 +101,7 @@ export function transportsOf(settings: Settings, logger: Logger): Transports {
   return {
     rpc,
     httpTls,
+    tlsFailures,
     network: tls.size === 0 ? undefined : new RealNetwork({ tls }),
     certificateEndsMs: () =>
       reloaders.length === 0 ? undefined : firstExpiry(reloaders.map(({ current }) => current)),
@@ -153,11 +162,17 @@ function listenersWith(
   certificate: ClientCertificates,
   settings: Settings,
   logger: Logger,
+  failures?: TlsFailures,
 ): TlsListeners {
   return new TlsListeners({
     certificate,
     ...versionsOf(settings),
     onRefused: (remote, reason) => {
+      if (failures !== undefined) {
+        // The address is unknown if the client has already disconnected.
+        if (++failures.count === 1 || remote !== 'unknown')
+          Object.assign(failures, { remote, reason })
+      }
       logger.warn('TLS handshake with a client failed', {
         event: 'tls.handshake_failed',
         remote,

@@ -1,4 +1,5 @@
 /** Runs `odradek cluster verify` as a process, against clusters with and without faults. */
+
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -14,6 +15,7 @@ import { PROGRAM } from '../../node/version.ts'
 import { startCluster, type TestCluster } from '../../testing/cluster.ts'
 import { EXIT, withCluster } from '../client/session.ts'
 import { PREFIX, type Report } from './report.ts'
+import { Verification } from './verification.ts'
 
 const REJECTS_TRANSACTIONS = { 'transaction.max.timeout.ms': 1 }
 
@@ -110,6 +112,26 @@ describe('cli/verify: the command', () => {
   it('reports that it has skipped --for after a failed step', async () => {
     await using nodes = await startCluster({ nodes: 1, settings: REJECTS_TRANSACTIONS })
     assert.match(await text(start(nodes, '--timeout 20s --for 5m').stderr), /--for was skipped/)
+  })
+
+  it('passes with a low limit on transactions, over several periods', async () => {
+    const settings = { 'transaction.max.timeout.ms': 30_000 }
+    await using nodes = await startCluster({ nodes: 3, settings })
+    await withClient(nodes, async (client) => {
+      const { signal } = new AbortController()
+      const options = { name: 'check', durationMs: 3000, periodMs: 1000, signal }
+      const report = await new Verification(client, options).run()
+      assert.deepEqual([report.verdict, report.problems], ['passed', []])
+      assert.ok(report.traffic!.durationMs >= 3000)
+    })
+  })
+
+  it('blames the coordinator, and not the nodes that use it', async () => {
+    const settings = { ...REJECTS_TRANSACTIONS, 'transaction.state.log.num.partitions': 1 }
+    await using nodes = await startCluster({ nodes: 3, settings })
+    const report = await verify(nodes)
+    const blamed = new Set(report.problems.map(({ node }) => node))
+    assert.deepEqual([...blamed], [report.nodes[0]!.coordinators.transaction])
   })
 
   it('fails if records disappear or appear twice', async () => {

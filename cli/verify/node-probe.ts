@@ -1,5 +1,8 @@
 /** The operations that verify one node. Each can be repeated, and retries until the timeout. */
+
 import { findCoordinators } from '../../libraries/client/admin/nodes.ts'
+import { remoteRequests } from '../../libraries/client/admin/requests.ts'
+import { untilLed } from '../../libraries/client/admin/topics.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { CoordinatorLink, GROUP_KEY, TRANSACTION_KEY } from '../../libraries/client/coordinator.ts'
 import { ClientError, check } from '../../libraries/client/errors.ts'
@@ -12,6 +15,10 @@ import { TransactionalProducer } from '../../libraries/client/transactional-prod
 /** This many names all but certainly include one for each partition of a coordinator's topic. */
 const CANDIDATE_COUNT = 500
 const FETCH_WAIT_MS = 100
+/** Below any practical `transaction.max.timeout.ms`, and ends a failed attempt soon. */
+const TRANSACTION_TIMEOUT_MS = 10_000
+/** An offset past every log end leaves the group without lag, so it raises no alert. */
+const COMMITTED_OFFSET = 2 ** 48
 
 interface Written {
   readonly value: Buffer
@@ -26,10 +33,13 @@ export class NodeProbe {
   readonly #place: { readonly topic: string; readonly partition: number }
   readonly #fetcher: Fetcher
   #written: Written | undefined
+  #producer: Producer | undefined
+  readonly #name: string
   #count = 0
 
-  /** Takes ownership of `cluster`. The node must lead the partition. */
-  constructor(cluster: Cluster, nodeId: number, topic: string, partition: number) {
+  /** Takes ownership of `cluster`. The node must lead the partition. Keys begin with `name`. */
+  constructor(cluster: Cluster, nodeId: number, topic: string, partition: number, name: string) {
+    this.#name = name
     this.#cluster = cluster
     this.nodeId = nodeId
     this.#place = { topic, partition }
@@ -46,7 +56,7 @@ export class NodeProbe {
    */
   aim(step: 'commit' | 'transaction', otherIds: readonly number[]): Promise<number> {
     const keyType = step === 'commit' ? GROUP_KEY : TRANSACTION_KEY
-    const prefix = `${this.#place.topic}-${this.nodeId}-`
+    const prefix = `${this.#name}-${this.nodeId}-`
     const keys = Array.from({ length: CANDIDATE_COUNT }, (_, at) => `${prefix}${at}`)
     return this.#retried(async () => {
       const coordinators = await findCoordinators(this.#cluster, this.nodeId, keyType, keys)
@@ -60,7 +70,8 @@ export class NodeProbe {
   }
 
   async write(): Promise<void> {
-    this.#written = await this.#send(new Producer(this.#cluster, this.#producerOptions))
+    this.#producer ??= new Producer(this.#cluster, this.#producerOptions)
+    this.#written = await this.#send(this.#producer)
   }
 
   /** Reads the record of the last `write`. */
@@ -80,7 +91,7 @@ export class NodeProbe {
     }
     const commit = {
       ...this.#place,
-      offset: this.#written!.offset + 1,
+      offset: COMMITTED_OFFSET,
       metadata: `${++this.#count}`,
     }
     return this.#retried(async () => {
@@ -96,13 +107,32 @@ export class NodeProbe {
 
   /** Commits a transaction, and reads its record with read_committed. */
   async transaction(): Promise<void> {
-    const options = { ...this.#producerOptions, transactionalId: this.keys.transaction! }
+    const options = {
+      ...this.#producerOptions,
+      transactionalId: this.keys.transaction!,
+      transactionTimeoutMs: TRANSACTION_TIMEOUT_MS,
+    }
     const producer = new TransactionalProducer(this.#cluster, options)
     await producer.open()
     producer.begin()
     const written = await this.#send(producer)
     await producer.commit()
     await this.#readBack(written)
+  }
+
+  get partition(): number {
+    return this.#place.partition
+  }
+
+  untilLed(): Promise<void> {
+    return untilLed(remoteRequests(this.#cluster), this.#place.topic)
+  }
+
+  /** The client follows a failover, which must not make the failed node pass. */
+  async expectLeader(): Promise<void> {
+    const { leaderId } = await this.#cluster.leader(this.#place.topic, this.partition)
+    if (leaderId === this.nodeId) return
+    throw new ClientError('unreachable', `the node lost its partition to node ${leaderId}`)
   }
 
   /** Fails the operations in flight. */

@@ -55,6 +55,9 @@ export interface Report {
   readonly leftovers: readonly { readonly type: 'topic' | 'group'; readonly name: string }[]
 }
 
+/** One round of `--watch`. */
+export type Round = Pick<Report, 'nodes' | 'problems'>
+
 const TOPIC_OPERATIONS: Partial<Record<Step, string>> = {
   create: 'Create',
   describe: 'Read and Write',

@@ -15,11 +15,13 @@ const LEAVE_WITHIN_MS = 1000
 const REPEAT_MS = 200
 const TICK_MS = 50
 const PROGRESS_MS = 10_000
+/** Every record of a period is remembered until its audit, so this bounds the memory. */
+export const PERIOD_MS = 3_600_000
 
 export interface SoakOptions {
   /** The name of both the topic and the consumer group. */
   readonly name: string
-  /** There is one probe for each partition. */
+  readonly partitions: number
   readonly probes: readonly NodeProbe[]
   readonly durationMs: number
   readonly signal: AbortSignal
@@ -35,7 +37,42 @@ interface Repetition {
   lastError?: unknown
 }
 
-export class Soak {
+/** Runs one period after another, and ends early after one that has problems. */
+export async function soak(
+  cluster: Cluster,
+  options: SoakOptions,
+  periodMs = PERIOD_MS,
+): Promise<{ traffic: TrafficReport; problems: Problem[] }> {
+  for (let total: TrafficReport | undefined; ; ) {
+    const { traffic, problems } = await new Period(cluster, {
+      ...options,
+      durationMs: Math.min(periodMs, options.durationMs - (total?.durationMs ?? 0)),
+      onProgress: (report) => options.onProgress(added(total, report)),
+    }).run()
+    total = added(total, traffic)
+    const isOver = options.signal.aborted || total.durationMs >= options.durationMs
+    if (isOver || problems.length > 0) return { traffic: total, problems }
+  }
+}
+
+/** The earlier periods have passed, so their other counts are 0. */
+function added(earlier: TrafficReport | undefined, last: TrafficReport): TrafficReport {
+  if (earlier === undefined) return last
+  const longest = (step: keyof TrafficReport['longestPausesMs']) =>
+    Math.max(earlier.longestPausesMs[step], last.longestPausesMs[step])
+  return {
+    ...last,
+    durationMs: earlier.durationMs + last.durationMs,
+    acknowledged: earlier.acknowledged + last.acknowledged,
+    longestPausesMs: {
+      write: longest('write'),
+      commit: longest('commit'),
+      transaction: longest('transaction'),
+    },
+  }
+}
+
+class Period {
   readonly #cluster: Cluster
   readonly #options: SoakOptions
   readonly #traffic: Traffic
@@ -50,7 +87,7 @@ export class Soak {
     this.#options = options
     this.#traffic = new Traffic(cluster.sibling(), {
       topic: options.name,
-      partitions: options.probes.length,
+      partitions: options.partitions,
       rate: RATE,
       sendsMax: RATE,
       deliveryTimeoutMs: DELIVERY_TIMEOUT_MS,

@@ -2,11 +2,13 @@
  * One run of `odradek cluster verify`: creates a topic with a partition on each broker, probes all
  * brokers concurrently, and removes what it has created. It prints nothing.
  */
+
 import { hostPort } from '../../base/address.ts'
 import {
   GROUP_ID_NOT_FOUND,
   INVALID_REPLICATION_FACTOR,
   NON_EMPTY_GROUP,
+  TOPIC_ALREADY_EXISTS,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../base/wire/errors.ts'
 import { deleteGroup } from '../../libraries/client/admin/groups.ts'
@@ -17,6 +19,7 @@ import {
 } from '../../libraries/client/admin/nodes.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { createTopic, deleteTopic, untilLed } from '../../libraries/client/admin/topics.ts'
+import { certificateProblem } from '../../libraries/client/certificate-problem.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
 import { BrokerConnection } from '../../libraries/client/connection.ts'
 import { ClientError, hasCode } from '../../libraries/client/errors.ts'
@@ -25,30 +28,42 @@ import { NodeProbe } from './node-probe.ts'
 import {
   type NodeReport,
   type NodeStep,
+  PREFIX,
   type Problem,
   problemIn,
   type Report,
+  type Round,
   type Step,
   type TrafficReport,
 } from './report.ts'
-import { Soak } from './soak.ts'
+import { PERIOD_MS, soak } from './soak.ts'
 
 export interface VerifyOptions {
   /** The name of the topic, which must not exist. Groups and transactional IDs begin with it. */
   readonly name: string
   /** How long to keep going once every node has passed, or 0. */
   readonly durationMs: number
+  /** How often the records are audited and forgotten. Defaults to `PERIOD_MS`. */
+  readonly periodMs?: number
   readonly signal: AbortSignal
   /** Called once every node has passed, if the run keeps going. */
   readonly onSoak?: () => void
   readonly onProgress?: (report: TrafficReport) => void
 }
 
+/** A watch keeps its topic, so that a process that crashes repeatedly leaves only one. */
+export const WATCH_TOPIC = `${PREFIX}watch`
 const REPLICAS_MAX = 3
 /** The cluster's defaults must not remove records that the run still expects. */
-const CONFIGS = { 'cleanup.policy': 'delete', 'retention.ms': 86_400_000, 'retention.bytes': -1 }
+const CONFIGS = {
+  'cleanup.policy': 'delete',
+  'retention.ms': 2 * PERIOD_MS,
+  'segment.ms': PERIOD_MS,
+  'retention.bytes': -1,
+}
 /** An operation that times out by itself has the better error message, so it gets this long. */
 const GRACE_MS = 500
+const TICK_MS = 200
 
 const unavailable = (message: string): ClientError => new ClientError('unreachable', message)
 
@@ -56,15 +71,19 @@ export class Verification {
   /** Once the brokers are checked, this client bootstraps only from those that responded. */
   #cluster: Cluster
   readonly #options: VerifyOptions
-  readonly #nodes: NodeReport[] = []
-  readonly #probes: NodeProbe[] = []
-  readonly #problems: Problem[] = []
-  readonly #created = new Set<Report['leftovers'][number]>()
+  readonly #bootstrap: readonly string[]
+  #nodes: NodeReport[] = []
+  #problems: Problem[] = []
+  readonly #probes = new Map<number, NodeProbe>()
+  readonly #created = new Map<string, Report['leftovers'][number]>()
+  /** The brokers for which a watch has last replaced its topic, and when it may do so again. */
+  #placed = { ids: '', untilMs: 0 }
   #traffic: TrafficReport | null = null
 
   constructor(cluster: Cluster, options: VerifyOptions) {
     this.#cluster = cluster
     this.#options = options
+    this.#bootstrap = cluster.options.bootstrap
   }
 
   /** Rejects only if the bootstrap addresses do not lead to a cluster. */
@@ -72,27 +91,62 @@ export class Verification {
     const { name: topic, signal } = this.#options
     const reached = await this.#connectToAll()
     if (reached.length > 0 && !signal.aborted) {
-      const { deps, options } = this.#cluster
-      const bootstrap = reached.map(({ address }) => address!)
-      this.#cluster = new Cluster(deps, { ...options, bootstrap, onIsolated: undefined })
-      try {
-        await this.#exercise(reached)
-      } finally {
-        await Promise.all(this.#probes.map((probe) => probe.close()))
-        await this.#cluster.close()
-        // An idle connection to a machine that has since lost power would use up the timeout.
-        this.#cluster = new Cluster(deps, this.#cluster.options)
-        await this.#cleanUp()
-        await this.#cluster.close()
-      }
+      this.#cluster = this.#clientOf(reached.map(({ address }) => address!))
+      await this.#exercise(reached).finally(() => this.#cleanUp())
     }
     const nodes = this.#nodes.sort((a, b) => a.node - b.node)
     const outcome = {
       traffic: this.#traffic,
       problems: this.#problems,
-      leftovers: [...this.#created],
+      leftovers: [...this.#created.values()],
     }
     return { verdict: this.#verdict, topic, nodes, ...outcome }
+  }
+
+  /** Checks the brokers that clients are sent to, in rounds, until the signal aborts. */
+  async watch(pauseMs: number, onRound: (round: Round) => void): Promise<void> {
+    const { signal } = this.#options
+    const { clock } = this.#cluster
+    this.#cluster = this.#clientOf(this.#bootstrap)
+    try {
+      while (!signal.aborted) {
+        this.#nodes = []
+        this.#problems = []
+        await this.#round().catch((error: unknown) => this.#fail('describe', null, error))
+        onRound({ nodes: this.#nodes, problems: [...this.#problems] })
+        if (this.#problems.length > 0) await this.#closeProbes()
+        const endMs = clock.monotonicMs() + pauseMs
+        while (!signal.aborted && clock.monotonicMs() < endMs) await this.#cluster.pause(TICK_MS)
+      }
+    } finally {
+      await this.#cleanUp()
+    }
+  }
+
+  async #round(): Promise<void> {
+    const reached = await this.#connectToAll(true)
+    await this.#cluster.close()
+    const addresses = reached.map(({ address }) => address!)
+    this.#cluster = this.#clientOf([...new Set([...addresses, ...this.#bootstrap])])
+    if (reached.length === 0) return
+    const [found] = (await this.#cluster.metadata([WATCH_TOPIC])).topics
+    const preferred = found?.partitions.map(({ replicaNodes }) => replicaNodes[0]) ?? []
+    const ids = reached.map(({ node }) => node).sort()
+    const nowMs = this.#cluster.clock.monotonicMs()
+    // A new broker needs a partition. A cordoned one never gets one, so it is rarely tried again.
+    const isTried = this.#placed.ids === ids.join() && nowMs < this.#placed.untilMs
+    if (preferred.length === 0 || (!isTried && ids.some((id) => !preferred.includes(id)))) {
+      this.#placed = { ids: ids.join(), untilMs: nowMs + PERIOD_MS }
+      await this.#closeProbes()
+      if (preferred.length > 0) await deleteTopic(remoteRequests(this.#cluster), WATCH_TOPIC)
+      if (!(await this.#createTopic(WATCH_TOPIC))) return
+    }
+    await this.#probeAll(reached, WATCH_TOPIC)
+  }
+
+  #clientOf(bootstrap: readonly string[]): Cluster {
+    const { deps, options } = this.#cluster
+    return new Cluster(deps, { ...options, bootstrap, onIsolated: undefined })
   }
 
   get #verdict(): Report['verdict'] {
@@ -102,11 +156,12 @@ export class Verification {
   }
 
   /** Returns the brokers that respond at their advertised addresses. */
-  async #connectToAll(): Promise<NodeReport[]> {
+  async #connectToAll(skipsFenced = false): Promise<NodeReport[]> {
     const { brokers, unlistedNodes, clusterId } = await describeNodes(remoteRequests(this.#cluster))
     for (const { nodeId: node, isFenced } of unlistedNodes) {
       this.#nodes.push({ node, address: null, latenciesMs: {}, coordinators: {} })
-      if (isFenced) this.#fail('connect', node, unavailable('the node is down or fenced'))
+      if (isFenced && !skipsFenced)
+        this.#fail('connect', node, unavailable('the node is down or fenced'))
     }
     if (brokers.length === 0) this.#fail('connect', null, unavailable('no broker is registered'))
     const reached = brokers.map(async (broker) => {
@@ -117,6 +172,7 @@ export class Verification {
         coordinators: {},
       }
       this.#nodes.push(report)
+      if (broker.isFenced && skipsFenced) return []
       return (await this.#timed('connect', report, () => this.#connect(broker, clusterId)))
         ? [report]
         : []
@@ -140,7 +196,7 @@ export class Verification {
       login,
       timeoutMs,
     }).catch((error: unknown) => {
-      throw error instanceof ClientError && error.code !== 'denied'
+      throw error instanceof ClientError && error.code !== 'denied' && !certificateProblem(error)
         ? misdirected(error.message)
         : error
     })
@@ -155,85 +211,98 @@ export class Verification {
 
   async #exercise(reached: readonly NodeReport[]): Promise<void> {
     const { name, durationMs, signal, onSoak, onProgress = () => {} } = this.#options
-    const leaders = await this.#createTopic()
-    if (leaders === undefined) return
-    const ids = reached.map(({ node }) => node)
-    await Promise.all(reached.map((one) => this.#probe(one, leaders.indexOf(one.node), ids)))
+    const isCreated = await this.#createTopic(name)
+    // A request that has timed out may still have created the topic.
+    if (isCreated || !this.#problems.at(-1)!.isDenied) this.#remember('topic', name)
+    if (!isCreated) return
+    const partitions = await this.#probeAll(reached, name)
     if (durationMs === 0 || this.#problems.length > 0 || signal.aborted) return
-    this.#created.add({ type: 'group', name })
+    this.#remember('group', name)
     onSoak?.()
-    const soak = new Soak(this.#cluster, {
-      name,
-      probes: this.#probes,
-      durationMs,
-      signal,
-      onProgress,
-    })
-    const { traffic, problems } = await soak.run()
+    const probes = [...this.#probes.values()]
+    const options = { name, partitions, probes, durationMs, signal, onProgress }
+    const { traffic, problems } = await soak(this.#cluster, options, this.#options.periodMs)
     this.#traffic = traffic
     this.#problems.push(...problems)
   }
 
-  /** Returns the leader of each partition. The controller spreads them evenly over the brokers. */
-  async #createTopic(): Promise<readonly number[] | undefined> {
-    const { name } = this.#options
+  /** The controller spreads the leaders evenly over the brokers. */
+  #createTopic(name: string): Promise<boolean> {
     const requests = remoteRequests(this.#cluster)
     const partitions = this.#nodes.filter(({ address }) => address !== null).length
     const create = (replicationFactor: number): Promise<unknown> =>
       createTopic(requests, { name, partitions, replicationFactor, configs: CONFIGS }).catch(
         (error: unknown) => {
+          // Another watch may have been first.
+          if (name === WATCH_TOPIC && hasCode(error, [TOPIC_ALREADY_EXISTS])) return
           // Brokers that are cordoned or leaving accept no replicas.
           if (replicationFactor === 1 || !hasCode(error, [INVALID_REPLICATION_FACTOR])) throw error
           return create(replicationFactor - 1)
         },
       )
-    const isCreated = await this.#attempt('create', null, () =>
-      create(Math.min(this.#nodes.length, REPLICAS_MAX)),
-    )
-    // A request that has timed out may still have created the topic.
-    if (isCreated || !this.#problems.at(-1)!.isDenied) this.#created.add({ type: 'topic', name })
-    if (!isCreated) return undefined
-    let leaders: readonly number[] | undefined
-    await this.#attempt('describe', null, async () => {
-      await untilLed(requests, name)
-      leaders = await this.#cluster.leaders(name)
-    })
-    return leaders
+    return this.#attempt('create', null, () => create(Math.min(this.#nodes.length, REPLICAS_MAX)))
   }
 
-  async #probe(report: NodeReport, partition: number, reachedIds: number[]): Promise<void> {
+  /** Returns the number of partitions. A demoted, cordoned or leaving broker may lead none. */
+  async #probeAll(reached: readonly NodeReport[], topic: string): Promise<number> {
+    let leaders: readonly number[] = []
+    await this.#attempt('describe', null, async () => {
+      await untilLed(remoteRequests(this.#cluster), topic)
+      leaders = await this.#cluster.leaders(topic)
+    })
+    const ids = reached.map(({ node }) => node)
+    const checks = reached.map(async (report) => {
+      const { node } = report
+      const partition = leaders.indexOf(node)
+      if (partition < 0) return
+      if (this.#probes.get(node)?.partition !== partition) {
+        await this.#probes.get(node)?.close()
+        const cluster = this.#clientOf(this.#cluster.options.bootstrap)
+        this.#probes.set(node, new NodeProbe(cluster, node, topic, partition, this.#options.name))
+      }
+      await this.#probe(report, this.#probes.get(node)!, ids)
+    })
+    await Promise.all(checks)
+    return leaders.length
+  }
+
+  async #probe(report: NodeReport, probe: NodeProbe, reachedIds: number[]): Promise<void> {
     const { node, coordinators } = report
-    const { name, signal } = this.#options
-    if (partition < 0) {
-      const reason = 'the node was given no partition; it may be demoted, cordoned or leaving'
-      return this.#fail('write', node, unavailable(reason))
-    }
-    const cluster = new Cluster(this.#cluster.deps, this.#cluster.options)
-    const probe = new NodeProbe(cluster, node, name, partition)
-    this.#probes.push(probe)
-    if (!(await this.#attempt('write', node, () => untilLed(remoteRequests(cluster), name)))) return
+    if (!(await this.#attempt('write', node, () => probe.untilLed()))) return
     for (const step of ['write', 'read', 'commit', 'transaction'] as const) {
-      if (signal.aborted) return
+      if (this.#options.signal.aborted) return
+      let responsible = node
       if (step === 'commit' || step === 'transaction') {
         const isAimed = await this.#attempt(step, node, async () => {
           coordinators[step] = await probe.aim(step, reachedIds)
         })
         if (!isAimed) return
-        if (step === 'commit') this.#created.add({ type: 'group', name: probe.keys.commit! })
+        responsible = coordinators[step]!
+        if (step === 'commit') this.#remember('group', probe.keys.commit!)
       }
-      const isDone = await this.#timed(step, report, async () => {
-        await probe[step]()
-        // The client follows a failover, which must not make the failed node pass.
-        const { leaderId } = await cluster.leader(name, partition)
-        if (leaderId !== node) throw unavailable(`the node lost its partition to node ${leaderId}`)
-      })
-      if (!isDone) return
+      if (!(await this.#timed(step, report, () => probe[step](), responsible))) return
+      if (await this.#attempt(step, node, () => probe.expectLeader())) continue
+      delete report.latenciesMs[step]
+      return
     }
   }
 
+  #remember(type: 'topic' | 'group', name: string): void {
+    this.#created.set(`${type} ${name}`, { type, name })
+  }
+
+  async #closeProbes(): Promise<void> {
+    await Promise.all([...this.#probes.values()].map((probe) => probe.close()))
+    this.#probes.clear()
+  }
+
   async #cleanUp(): Promise<void> {
+    await this.#closeProbes()
+    await this.#cluster.close()
+    // An idle connection to a machine that has since lost power would use up the timeout.
+    this.#cluster = this.#clientOf(this.#cluster.options.bootstrap)
     const requests = remoteRequests(this.#cluster)
-    const removals = [...this.#created].map(async (one) => {
+    const removals = [...this.#created].map(async ([key, one]) => {
       const remove = async () => {
         try {
           await (one.type === 'topic' ? deleteTopic : deleteGroup)(requests, one.name)
@@ -244,15 +313,21 @@ export class Verification {
         }
       }
       if (await this.#attempt('cleanup', null, () => requests.retried(remove)))
-        this.#created.delete(one)
+        this.#created.delete(key)
     })
     await Promise.all(removals)
+    await this.#cluster.close()
   }
 
-  async #timed(step: NodeStep, report: NodeReport, work: () => Promise<void>): Promise<boolean> {
+  async #timed(
+    step: NodeStep,
+    report: NodeReport,
+    work: () => Promise<void>,
+    responsible = report.node,
+  ): Promise<boolean> {
     const { clock } = this.#cluster
     const startedMs = clock.monotonicMs()
-    const isDone = await this.#attempt(step, report.node, work)
+    const isDone = await this.#attempt(step, responsible, work)
     if (isDone) report.latenciesMs[step] = Math.ceil(clock.monotonicMs() - startedMs)
     return isDone
   }

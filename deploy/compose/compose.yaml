@@ -75,6 +75,16 @@ services:
       - ../grafana/dashboards:/var/lib/grafana/dashboards:ro
     ports: ['127.0.0.1:${GRAFANA_PORT:-3000}:3000']
 
+  # Checks every node as a client, for the alert ClientsNotServed.
+  verify:
+    image: ${ODRADEK_IMAGE:-odradek:local}
+    profiles: [verify]
+    init: true
+    restart: unless-stopped
+    healthcheck: {disable: true}
+    entrypoint: [odradek]
+    command: [cluster, verify, --watch, --metrics, ':9645', -b, 'node1:29092,node2:29092,node3:29092']
+
   demo-producer:
     image: ${ODRADEK_IMAGE:-odradek:local}
     profiles: [demo]

@@ -53,6 +53,7 @@ services:
     volumes: ['./prometheus-secure.yml:/etc/prometheus/prometheus.yml:ro']
     secrets: [metrics-password]
 
+  verify: *client
   demo-producer: *client
   demo-consumer: *client
 

@@ -1,5 +1,5 @@
 # Generated from the chart by tools/deploy/write-manifests.ts. Do not edit.
-# Chart 3eb195731b90601fcfb7698876b7f8cd9c34bd89b949ce018e0b99789db0510b
+# Chart 5530f937537f220e9e4c77138620ebaceef923cb31078c25782e4b6856b00fa8
 ---
 # Source: odradek/templates/policies.yaml
 apiVersion: policy/v1
@@ -193,7 +193,7 @@ spec:
             - kubernetes
             - operate
             - odradek
-            - --values=ed5b9ce31c4bf33d3a984c9506686a92cdc2c0251cc26fbd5a4afb05300c2e1a
+            - --values=c09917b1c0bc93607c0a7d98665ac2c8a7023783243190f38189ff973998d612
             - --voters=3
             - --storage-size=10Gi
             - --ready-file=/tmp/ready
@@ -238,7 +238,7 @@ metadata:
     app.kubernetes.io/instance: odradek
     app.kubernetes.io/version: "0.4.0"
   annotations:
-    odradek/values: ed5b9ce31c4bf33d3a984c9506686a92cdc2c0251cc26fbd5a4afb05300c2e1a
+    odradek/values: c09917b1c0bc93607c0a7d98665ac2c8a7023783243190f38189ff973998d612
     odradek/storage-size: "10Gi"
 spec:
   serviceName: odradek-nodes

@@ -1144,3 +1144,243 @@ tests:
       - expr: sum(odradek:partition_records_in:rate1m)
         eval_time: 300s
         exp_samples: [{labels: '{}', value: 40}]
+  - name: NoNodesScraped fires
+    interval: 10s
+    input_series:
+      - series: 'up{job="other"}'
+        values: '1x40'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="NoNodesScraped", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: NoNodesScraped stays quiet
+    interval: 10s
+    input_series:
+      - series: 'up{job="odradek"}'
+        values: '0x40'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="NoNodesScraped", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: []
+  - name: ClientsNotServed fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_verify_success{broker="2",step="connect"}'
+        values: '1x20 0x20'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ClientsNotServed", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: ClientsNotServed stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_verify_success{broker="2",step="connect"}'
+        values: '1x36 0x3'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ClientsNotServed", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: []
+  - name: VerifyDown fires
+    interval: 10s
+    input_series:
+      - series: 'up{job="odradek-verify"}'
+        values: '0x40'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="VerifyDown", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: VerifyDown stays quiet
+    interval: 10s
+    input_series:
+      - series: 'up{job="odradek"}'
+        values: '0x40'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="VerifyDown", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: []
+  - name: LeaderWithoutClients fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="leader-without-clients",instance="n1"}'
+        values: '0+10x40'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="LeaderWithoutClients", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: LeaderWithoutClients stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="leader-without-clients",instance="n1"}'
+        values: '0+10x10 stale'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="LeaderWithoutClients", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: []
+  - name: TlsHandshakesFailing fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="tls-handshakes-failing",instance="n1"}'
+        values: '0+10x40'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="TlsHandshakesFailing", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: TlsHandshakesFailing stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="tls-handshakes-failing",instance="n1"}'
+        values: '0+10x10 stale'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="TlsHandshakesFailing", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: []
+  - name: HotPartition fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="hot-partition",instance="n1"}'
+        values: '0+10x40'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HotPartition", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: HotPartition stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="hot-partition",instance="n1"}'
+        values: '0+10x10 stale'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HotPartition", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: []
+  - name: CertificateExpired fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="certificate-expired",instance="n1"}'
+        values: '0+10x40'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="CertificateExpired", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: CertificateExpired stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="certificate-expired",instance="n1"}'
+        values: '0+10x10 stale'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="CertificateExpired", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: []
+  - name: UnreadRecordsDeleted fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="unread-records-deleted",instance="n1"}'
+        values: '0+10x40'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="UnreadRecordsDeleted", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: UnreadRecordsDeleted stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="unread-records-deleted",instance="n1"}'
+        values: '0+10x10 stale'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="UnreadRecordsDeleted", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: []
+  - name: StuckConsumer fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="stuck-consumer",instance="n1"}'
+        values: '0+10x40'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="StuckConsumer", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: StuckConsumer stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="stuck-consumer",instance="n1"}'
+        values: '0+10x10 stale'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="StuckConsumer", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: []
+  - name: RebalanceStorm fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="rebalance-storm",instance="n1"}'
+        values: '0+10x40'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RebalanceStorm", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: RebalanceStorm stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="rebalance-storm",instance="n1"}'
+        values: '0+10x10 stale'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RebalanceStorm", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: []
+  - name: JobsFailing fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="jobs-failing",instance="n1"}'
+        values: '0+10x40'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="JobsFailing", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: JobsFailing stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="jobs-failing",instance="n1"}'
+        values: '0+10x10 stale'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="JobsFailing", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: []
+  - name: ConsumerStale, after its coordinator has moved, fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="consumer-stale",instance="n1",group="g",topic="t"}'
+        values: '0x25 stale'
+      - series: 'odradek_finding_seconds{kind="consumer-stale",instance="n2",group="g",topic="t"}'
+        values: '_x29 0x12'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ConsumerStale", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: ConsumerStale, after its coordinator has moved, stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_group_lag_seconds{instance="n1",group="g",topic="t"}'
+        values: '900x40'
+      - series: 'odradek_findings{instance="n1",severity="info"}'
+        values: '0x40'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ConsumerStale", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: []
+  - name: NodeDown, for a fenced node that is no target, fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="node-down",instance="n1",broker="3"}'
+        values: '0+10x40'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="NodeDown", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: NodeDown, for a fenced node that is no target, stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="node-down",instance="n1",broker="3"}'
+        values: '0+10x40'
+      - series: 'odradek_node_info{instance="n3",node_id="3"}'
+        values: '1x40'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="NodeDown", alertstate="firing"}) > bool 0
+        eval_time: 400s
+        exp_samples: []

@@ -7,6 +7,9 @@ rule_files:
   - recording.yml
   - alerts.yml
 
+# To send the alerts to an Alertmanager that runs with alertmanager.yml:
+# alerting: {alertmanagers: [{static_configs: [{targets: ['alertmanager:9093']}]}]}
+
 scrape_configs:
   - job_name: odradek
     static_configs:

@@ -22,6 +22,7 @@ export const Subject = named('Subject', {
   offset: optional(int64()),
   group: optional(text()),
   transactionalId: optional(text()),
+  clientHost: optional(text()),
 })
 export type Subject = Infer<typeof Subject>
 
@@ -50,7 +51,7 @@ export const Finding = named('Finding', {
 export type Finding = Infer<typeof Finding>
 
 export const Findings = named('Findings', {
-  findings: list(Finding, 'Failed nodes and their consequences, then the rest by severity.'),
+  findings: list(Finding, 'Failed nodes and their consequences, then the rest by harm.'),
   unknown: list(
     object({ kind: text(), reason: text() }),
     'The rules that cannot decide yet, for example because they have too little history.',

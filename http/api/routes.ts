@@ -210,6 +210,14 @@ const NODE_ROUTES = {
     ),
     scope: 'metrics',
   },
+  monitoredFindings: {
+    ...local('/metrics/findings', 'List the problems of the cluster, without details', Findings),
+    scope: 'metrics',
+  },
+  monitoredThroughput: {
+    ...local('/metrics/throughput', 'Get the inbound rates, as a scraper may', Throughput),
+    scope: 'metrics',
+  },
   openApi: {
     ...local('openapi.json', 'Get this document', anything('An OpenAPI 3.1 document.')),
     needs: ['public'],

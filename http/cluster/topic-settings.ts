@@ -15,6 +15,8 @@ import type { UserCluster } from './user-cluster.ts'
 export type Settings = RequestOf<'configureTopic'>['settings']
 type Preview = Pick<ResponseOf<'configureTopic'>, 'changes' | 'deletion'>
 
+export const RETENTION_SETTING = /^(retention\.|cleanup\.policy)/
+
 export function withPlainNumbers(settings: Settings): Settings {
   try {
     return settings.map(({ name, value }) => ({ name, value: value && plainValue(name, value) }))
@@ -42,7 +44,7 @@ export async function previewOf(
   const changes = settings.map(({ name }) => {
     return { name, oldValue: valueIn(before, name), newValue: valueIn(after, name) }
   })
-  const affectsRetention = changes.some(({ name }) => /^(retention\.|cleanup\.policy)/.test(name))
+  const affectsRetention = changes.some(({ name }) => RETENTION_SETTING.test(name))
   if (!affectsRetention) return { changes, deletion: null }
   const policy = valueIn(after, 'cleanup.policy') ?? ''
   const limit = (name: string) => (policy.includes('delete') ? Number(valueIn(after, name)) : -1)
@@ -75,7 +77,7 @@ async function excessOf(cluster: UserCluster, topic: string, ageMs: number, size
 }
 
 /** Retention deletes whole segments, so the amounts are upper bounds. */
-export function deletionText({ deletion }: Preview): string {
+export function deletionText({ deletion }: Pick<Preview, 'deletion'>): string {
   if (deletion === null) return ''
   const { expiredOffsets, excessBytes, startsCompaction } = deletion
   const sentences = [

@@ -1,8 +1,11 @@
 /** Triggers each finding with real clients on four simulated nodes, next to a harmless twin. */
+
+import { Fetcher } from '../../libraries/client/fetcher.ts'
 import assert from 'node:assert/strict'
 import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../base/security/acls.ts'
 import { SimWorld } from '../../base/sim/world.ts'
 import { encodeBatch } from '../../base/wire/batch/records.ts'
+import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { createAcls } from '../../kafka/api/30-create-acls.ts'
 import { ANONYMOUS } from '../../kafka/client-permissions.ts'
@@ -148,11 +151,14 @@ describe('node/diagnosis: consumers', function () {
     const stuck = await join('stuck', 'orders', 4)
     const slow = await join('slow', 'orders', 0)
     await join('idle', 'idle', 0)
+    const idle = new Fetcher(client, { startAt: 'earliest', isolation: 'committed' })
+    await run(idle.assign([{ topic: 'idle', partition: 0 }]))
     await run((await join('stopped', 'orders', 1)).close())
     for (let offset = 1; offset <= 14; offset++) {
       if (offset === 9) assert.deepEqual(await found(), [])
       await run(producer.send('orders', records(10)))
       await run(slow.commit([{ topic: 'orders', partition: 0, offset }]))
+      await run(idle.poll())
       await world.runFor(10_000)
     }
     for (const id of IDS) assert.deepEqual(await found(id), ['stuck-consumer orders-0 stuck'])
@@ -273,8 +279,47 @@ describe('node/diagnosis: consumers', function () {
       await run(producer.send('orders', records(2)))
       await world.runFor(30_000)
     }
-    assert.deepEqual(await found(2), ['stuck-consumer orders hung'])
+    const stuck = (await found(2)).filter((one) => !one.startsWith('consumer-stale'))
+    assert.deepEqual(stuck, ['stuck-consumer orders hung'])
     assert.equal((await api(3).trend('hung')).verdict, 'stuck')
+  })
+
+  it('reports a consumer that leaves and rejoins each time that it fails', async () => {
+    await run(new Producer(client).send('orders', records(10)))
+    for (let round = 0; round < 6; round++) {
+      const member = await join('restarting', 'orders', 4)
+      await world.runFor(12_000)
+      await run(member.close())
+      await world.runFor(12_000)
+    }
+    assert.deepEqual(await found(), ['stuck-consumer orders-0 restarting'])
+  })
+
+  it('reports the discarded and the deleted jobs of a queue', async () => {
+    const worker = new ShareConsumer(client, {
+      group: 'workers',
+      topic: 'orders',
+      random: world.random,
+      capacity: () => 2,
+      onRetry() {},
+      onDeliveries(deliveries) {
+        for (const { lock } of deliveries) void lock.acknowledge('reject')
+      },
+      onFailure: (error) => assert.ifError(error),
+    })
+    await run(worker.start())
+    await world.runFor(10_000)
+    await run(new Producer(client).send('orders', records(2)))
+    await world.runFor(20_000)
+    assert.deepEqual(await found(), ['jobs-failing orders workers'])
+    await run(worker.close())
+    await run(new Producer(client).send('orders', records(5)))
+    const topics = [{ name: 'orders', partitions: [{ partitionIndex: 0, offset: 7 }] }]
+    const { leaderId } = await run(client.leader('orders', 0))
+    await run(client.request(leaderId, deleteRecords, { topics, timeoutMs: 5000 }))
+    await world.runFor(20_000)
+    assert.equal((await found())[0], 'unread-records-deleted orders workers')
+    assert.deepEqual(await found(1, 'User:ann'), [])
   })
 
   it('reports members that keep expiring, but not a rolling deployment', async () => {
@@ -304,14 +349,30 @@ describe('node/diagnosis: partitions', function () {
     const producer = new Producer(client)
     for (let round = 0; round < 32; round++) {
       if (round === 25) assert.deepEqual(await found(), [])
-      await run(producer.send('skewed', [...records(2, 1, 600_000), ...records(1, 2)]))
+      await run(producer.send('skewed', [...records(2, 1, 600_000), ...records(1, 2), ...records(1)]))
       await run(producer.send('even', [...records(2, 0, 600_000), ...records(2, 1, 600_000)]))
       await world.runFor(10_000)
     }
     assert.deepEqual(await found(4), ['hot-partition skewed-1'])
     assert.deepEqual(await found(4, 'User:ann'), [])
-    await world.runFor(60_000)
+    await world.runFor(120_000)
     assert.deepEqual(await found(), [])
+  })
+
+  it('reports a leader that clients stop using, but not one of an unused topic', async () => {
+    await createOn('used', [1, 2], -1)
+    await createOn('unused', [3], -1)
+    const producer = new Producer(client)
+    const write = async (...partitions: number[]) => {
+      for (let round = 0; round < 9; round++) {
+        for (const partition of partitions) await run(producer.send('used', records(1, partition)))
+        await world.runFor(10_000)
+      }
+      return found()
+    }
+    assert.deepEqual(await write(0, 1), [])
+    assert.deepEqual(await write(), [])
+    assert.deepEqual(await write(0), ['leader-without-clients node-2'])
   })
 
   it('forecasts a full disk, but not where retention will stop the growth', async () => {

@@ -17,7 +17,10 @@ import { FrequentKeys } from './frequent-keys.ts'
 import { timelineOf, timelineQuery } from './timeline.ts'
 
 export interface Diagnosis {
-  readonly handlers: Required<Pick<Handlers, 'findings' | 'timeline' | 'lagTrend'>>
+  readonly handlers: Required<
+    Pick<Handlers, 'findings' | 'monitoredFindings' | 'timeline' | 'lagTrend'>
+  >
+  readonly sampler: Sampler
   close(): void
 }
 
@@ -38,10 +41,16 @@ export function startDiagnosis(node: NodeView, world: World, reader: RecordReade
       return isKnown ? found : { ...found, verdict: 'unknown', catchUpSeconds: null }
     },
   }
-  serveQueries(node, [findings.reportQuery, findings.inflowQuery, events, trend])
+  serveQueries(node, [findings.reportQuery, events, trend])
   return {
+    sampler,
     handlers: {
       findings: (_request, context) => findings.gather(context),
+      // The details can name record keys and members, which the metrics do not reveal.
+      async monitoredFindings(_request, context) {
+        const all = await findings.gather({ ...context, showsRecords: false })
+        return { ...all, findings: all.findings.map((one) => ({ ...one, details: [] })) }
+      },
       timeline: (request, { cluster }) => timelineOf(cluster, events, request),
       async lagTrend({ group }, { cluster }) {
         expectPermission(cluster.permissions, 'describe', 'group', group)

@@ -1,19 +1,14 @@
-/** Gathers the findings of all nodes, and applies the rules that need more than one node's data. */
+/** Gathers the findings of all nodes, and adds the details that depend on the user. */
 
-import { groupBy } from '../../base/group-by.ts'
 import { durationText } from '../../base/units.ts'
 import { groupedByCause } from '../../node/diagnosis/causes.ts'
 import { availabilityFindings } from '../../node/diagnosis/rules/availability.ts'
 import { DISK_HISTORY_MIN_MS } from '../../node/diagnosis/rules/disk-filling.ts'
-import {
-  HOT_MINUTES,
-  hotPartitions,
-  type Inflow,
-  isBusy,
-} from '../../node/diagnosis/rules/hot-partition.ts'
+import { HOT_MINUTES } from '../../node/diagnosis/rules/hot-partition.ts'
 import { STUCK_MS } from '../../node/diagnosis/rules/stuck-consumer.ts'
 import type { Sampler } from '../../node/diagnosis/sampler.ts'
 import { MINUTE_MS } from '../../node/diagnosis/series.ts'
+import { rankOf } from '../../node/health/catalogue.ts'
 import { LISTED_PER_KIND_MAX } from '../../node/health/findings.ts'
 import { detailsOf, visible } from '../../node/health/visibility.ts'
 import type { Finding, Findings } from '../api/diagnosis.ts'
@@ -38,14 +33,14 @@ interface NodeReport {
   /** The number of findings that are not listed, by kind. */
   readonly omitted: Readonly<Record<string, number>>
   readonly stalls: readonly Stall[]
-  /** The topics with a partition that receives enough to be hot. */
-  readonly busyTopics: readonly string[]
+  /** Older releases require this field, and look for hot partitions in its topics. */
+  readonly busyTopics: readonly never[]
+  readonly undecidedTopics?: readonly string[]
   readonly historyMs: number
 }
 
 export class ClusterFindings {
   readonly reportQuery: NodeQuery<object, NodeReport>
-  readonly inflowQuery: NodeQuery<{ readonly topics: readonly string[] }, Inflow[]>
   readonly #sampler: Sampler
   readonly #keys: FrequentKeys
 
@@ -59,20 +54,13 @@ export class ClusterFindings {
           permissions.allows('describe', 'topic', topic)
         const health = node.health.findings()
         const others = health.filter(({ kind }) => kind !== STALL_KIND)
-        const busy = [...sampler.inflows.inflows()].filter(isBusy).filter(isShown)
         return {
           ...limited(visible<Finding>([...others, ...sampler.findings()], permissions)),
           stalls: stallsOf(health, node).filter(isShown),
-          busyTopics: [...new Set(busy.map(({ topic }) => topic))],
+          busyTopics: [],
+          undecidedTopics: sampler.traffic.undecidedTopics.filter((topic) => isShown({ topic })),
           historyMs: sampler.historyMs,
         }
-      },
-    }
-    this.inflowQuery = {
-      name: 'partition-inflows',
-      answer({ topics }, _node, permissions) {
-        const wanted = new Set(topics.filter((one) => permissions.allows('describe', 'topic', one)))
-        return [...sampler.inflows.inflows()].filter(({ topic }) => wanted.has(topic))
       },
     }
   }
@@ -82,8 +70,11 @@ export class ClusterFindings {
     const { results, unreachableNodes } = await cluster.askAll(this.reportQuery, {})
     const reports = [...results.values()]
     const stalls = reports.flatMap((report) => report.stalls)
-    const [hot, transactions] = await Promise.all([
-      this.#hotPartitions(results, context),
+    const [reported, transactions] = await Promise.all([
+      this.#withKeys(
+        reports.flatMap((report) => report.findings),
+        context,
+      ),
       stalls.length === 0 ? undefined : listTransactions({ limit: 10_000 }, context),
     ])
     const { findings: listed, omitted } = limited([
@@ -93,9 +84,8 @@ export class ClusterFindings {
         isVisible: (topic) => cluster.permissions.allows('describe', 'topic', topic),
         fencedForMs: (node) => this.#sampler.events.fencedForMs(node),
       }),
-      ...reports.flatMap((report) => report.findings),
+      ...reported,
       ...hangingTransactions(stalls, transactions?.items ?? []),
-      ...hot.findings,
     ])
     const voters = cluster.node.quorum.voters.map(({ nodeId }) => nodeId)
     const findings = groupedByCause(listed, { image: cluster.image, voters })
@@ -110,39 +100,29 @@ export class ClusterFindings {
         const more = detailsOf({ 'Similar findings that are not listed': count || null })
         return { ...finding, details: [...finding.details, ...more] }
       }),
-      unknown: shortHistories(results, hot.undecided),
+      unknown: shortHistories(results),
       unreachableNodes,
       sampledAtMs: cluster.clock.nowMs(),
     }
   }
 
-  async #hotPartitions(reports: ReadonlyMap<number, NodeReport>, context: ApiContext) {
-    const { cluster } = context
-    const topics = [...new Set([...reports.values()].flatMap((report) => report.busyTopics))]
-    const nodeIds = topics.length === 0 ? [] : [...reports.keys()]
-    const { results } = await cluster.askAll(this.inflowQuery, { topics }, nodeIds)
-    const findings: Finding[] = []
-    const undecided: string[] = []
-    for (const [topic, inflows] of groupBy([...results.values()].flat(), (one) => one.topic)) {
-      const found = hotPartitions(inflows, cluster.image.topics.get(topic)?.partitions.length ?? 0)
-      if (found === 'unknown') undecided.push(topic)
-      else findings.push(...found)
-    }
-    for (const [at, finding] of findings.slice(0, KEY_SAMPLES_MAX).entries()) {
+  async #withKeys(findings: Finding[], context: ApiContext): Promise<Finding[]> {
+    const hot = [...findings.entries()].filter(([, { kind }]) => kind === 'hot-partition')
+    for (const [at, finding] of hot.slice(0, KEY_SAMPLES_MAX)) {
       const { subject, details } = finding
       const keys = await this.#keys.describe(subject.topic!, subject.partition!, context)
       findings[at] = { ...finding, details: [...details, ...detailsOf({ 'Frequent keys': keys })] }
     }
-    return { findings, undecided }
+    return findings
   }
 }
 
-/** Sorts findings by severity, and keeps a limited number of each kind. */
+/** Sorts findings by harm, and keeps a limited number of each kind. */
 function limited(all: readonly Finding[]): Pick<NodeReport, 'findings' | 'omitted'> {
   const sorted = all.toSorted(
     (a, b) =>
+      rankOf(a) - rankOf(b) ||
       SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity) ||
-      compare(a.kind, b.kind) ||
       compare(a.title, b.title),
   )
   const counts: Record<string, number> = {}
@@ -155,10 +135,10 @@ function limited(all: readonly Finding[]): Pick<NodeReport, 'findings' | 'omitte
   return { findings, omitted }
 }
 
-function shortHistories(
-  reports: ReadonlyMap<number, NodeReport>,
-  undecidedTopics: readonly string[],
-): Findings['unknown'] {
+function shortHistories(reports: ReadonlyMap<number, NodeReport>): Findings['unknown'] {
+  const undecidedTopics = [
+    ...new Set([...reports.values()].flatMap((one) => one.undecidedTopics ?? [])),
+  ]
   return Object.entries(HISTORY_NEEDED_MS).flatMap(([kind, neededMs]) => {
     const ids = [...reports].filter(([, one]) => one.historyMs < neededMs).map(([id]) => id)
     if (ids.length > 0) {

@@ -4,6 +4,7 @@
  */
 
 import { counted, nameText } from '../../base/units.ts'
+import { HANGING_TRANSACTION, ofKind } from '../../node/health/catalogue.ts'
 import { detailsOf } from '../../node/health/visibility.ts'
 import type { NodeView } from '../../node/node-view.ts'
 import type { Transaction } from '../api/cluster.ts'
@@ -49,8 +50,8 @@ export function hangingTransactions(
     const place = `${topic}-${partition}`
     const { cause, action } = explain(blocking, topic, partition)
     return {
-      kind: 'hanging-transaction',
-      severity: 'critical',
+      ...ofKind(STALL_KIND),
+      kind: HANGING_TRANSACTION,
       title: `A hanging transaction blocks ${place}`,
       resource: place,
       subject: { topic, partition, offset: String(offset), transactionalId },
@@ -65,7 +66,6 @@ export function hangingTransactions(
         'Blocked groups': blocking?.blockedGroups.join(', '),
       }),
       durationMs,
-      runbook: 'operate/runbooks.md#laststableoffsetstuck',
     }
   })
 }

@@ -26,9 +26,13 @@ export const CONSOLE_POLICY = [
   "trusted-types 'none'",
 ].join('; ')
 
+/** Alerts link to this page, so every address serves it. */
+export const RUNBOOKS_PATH = '/docs/operate/runbooks.md'
+
 /** The file name and media type for each path. */
 export const CONSOLE_FILES: ReadonlyMap<string, readonly [name: string, type: string]> = new Map([
   ['/', ['index.html', 'text/html; charset=utf-8']],
+  [RUNBOOKS_PATH, ['runbooks.html', 'text/html; charset=utf-8']],
   ['/console/app.js', ['app.js', 'text/javascript; charset=utf-8']],
   ['/console/app.css', ['app.css', 'text/css; charset=utf-8']],
   ['/console/icon.svg', ['icon.svg', 'image/svg+xml']],

@@ -11,7 +11,7 @@ import type { Change } from '../api/common.ts'
 import type { Readiness } from '../api/node.ts'
 import { ROUTES, type Route, type RouteName, urlPathOf } from '../api/routes.ts'
 import type { UserCluster } from '../cluster/user-cluster.ts'
-import { consoleAsset } from './console-assets.ts'
+import { consoleAsset, RUNBOOKS_PATH } from './console-assets.ts'
 import { HttpError } from './errors.ts'
 import { type Caller, type Gatekeeper, loginRequired } from './gatekeeper.ts'
 import {
@@ -82,7 +82,7 @@ export class Router {
   }
 
   scopeOf(path: string): Route['scope'] {
-    return routesAt(path)[0]?.route.scope
+    return path === RUNBOOKS_PATH ? 'probes' : routesAt(path)[0]?.route.scope
   }
 
   reject(response: ServerResponse, error: HttpError, headers = {}): void {

@@ -19,6 +19,13 @@ export interface ConnectionLimits {
   readonly connectionsPerSecondMax: number
 }
 
+export interface ConnectionUsage {
+  readonly count: number
+  readonly limit: number
+  /** The address that has the most connections. */
+  readonly top: { readonly address: string; readonly count: number }
+}
+
 /** The connections of the broker or of one listener, and the limits on them. */
 class Scope {
   count = 0
@@ -40,6 +47,13 @@ class Scope {
     const { connectionsMax, connectionsPerAddressMax, connectionsOfAddressMax } = this.#limits
     const most = connectionsOfAddressMax.get(address) ?? connectionsPerAddressMax
     return this.count >= connectionsMax || (this.#perAddress.get(address) ?? 0) >= most
+  }
+
+  usage(descriptorsMax: number): ConnectionUsage {
+    let top = { address: '', count: 0 }
+    for (const [address, count] of this.#perAddress) if (count > top.count) top = { address, count }
+    const limit = Math.min(descriptorsMax, this.#limits?.connectionsMax ?? descriptorsMax)
+    return { count: this.count, limit, top }
   }
 
   delayMs(nowMs: number): number {
@@ -84,6 +98,13 @@ export class ConnectionCounts {
   /** True if another connection would take a file descriptor that is reserved for the logs. */
   get isOutOfDescriptors(): boolean {
     return this.#broker.count >= this.descriptorsMax
+  }
+
+  /** Describes the broker or the listener that is closest to its limit. */
+  usage(): ConnectionUsage {
+    return [this.#broker, ...this.#listeners.values()]
+      .map((scope) => scope.usage(this.descriptorsMax))
+      .reduce((most, one) => (one.count / one.limit > most.count / most.limit ? one : most))
   }
 
   /** Returns true if a limit of the broker, the listener or the address has been reached. */

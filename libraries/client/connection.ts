@@ -3,6 +3,7 @@
  * responses by correlation ID. Responses arrive in request order, so an unexpected ID closes the
  * connection.
  */
+
 import { hostPort } from '../../base/address.ts'
 import { assert } from '../../base/assert.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
@@ -18,6 +19,7 @@ import { saslAuthenticate } from '../../base/wire/messages/36-sasl-authenticate.
 import { requestFrame } from '../../base/wire/request-frame.ts'
 import type { Infer, Struct, Written } from '../../base/wire/schema.ts'
 import { Writer } from '../../base/wire/writer.ts'
+import { certificateProblem } from './certificate-problem.ts'
 import { ClientError } from './errors.ts'
 
 export interface ClientDeps {
@@ -132,7 +134,9 @@ export class BrokerConnection implements ConnectionHandler {
     try {
       self.#connection = await deps.network.connect({ host, port, timeoutMs }, () => self)
     } catch (error) {
-      throw new ClientError('unreachable', `cannot connect to ${self.address}`, { cause: error })
+      const problem = certificateProblem(error)
+      const message = `cannot connect to ${self.address}${problem ? `: ${problem}` : ''}`
+      throw new ClientError('unreachable', message, { cause: error })
     }
     try {
       await self.#negotiate(timeoutMs)

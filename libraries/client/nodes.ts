@@ -3,9 +3,11 @@
  * short and doubles with each failure, so a dead node costs one second while a slow one is
  * eventually given enough time. While responses are slow, it starts from their duration instead.
  */
+
 import { hostPort } from '../../base/address.ts'
 import { ScramKeys } from '../../base/security/scram-client.ts'
 import { TokenSourceError } from '../../base/security/token-source.ts'
+import { certificateProblem } from './certificate-problem.ts'
 import {
   BrokerConnection,
   type ClientDeps,
@@ -126,7 +128,7 @@ export class Nodes {
         // If the last one is down, a node that was merely slow gets the full timeout instead.
         if (isLastTry && at === lastAt && code === 'unreachable' && slow) candidates.push(slow)
         // The failure of a node that is listening says more than a refused connection.
-        if (last === undefined || code !== 'unreachable') last = error
+        if (last === undefined || code !== 'unreachable' || certificateProblem(error)) last = error
       }
     }
     const where = this.#options.bootstrap.join(', ')

@@ -14,7 +14,7 @@ export interface CauseFacts {
 const isFailedNode = ({ kind }: Finding) => kind === 'node-down' || kind === 'node-unreachable'
 const isFailedLink = ({ kind }: Finding) => kind === 'link-down'
 
-/** Takes findings that are sorted by severity, and otherwise keeps their order. */
+/** Takes findings that are sorted by harm, and otherwise keeps their order. */
 export function groupedByCause(findings: readonly Finding[], facts: CauseFacts): Finding[] {
   const causes = findings.filter(isFailedNode)
   const failed = causes.map(({ subject }) => subject.node!).sort((a, b) => a - b)
@@ -29,7 +29,7 @@ export function groupedByCause(findings: readonly Finding[], facts: CauseFacts):
     const consequences = [...groupBy(own, ({ kind }) => kind)].map(([kind, same]) => {
       return { kind, severity: same[0]!.severity, summary: summaryOf(same, isCut(kind)) }
     })
-    const severity = own[0]?.severity === 'critical' ? 'critical' : cause.severity
+    const severity = own.some((one) => one.severity === 'critical') ? 'critical' : cause.severity
     return [{ ...cause, severity, consequences }, ...own]
   })
   const rest = effects.get(undefined) ?? []

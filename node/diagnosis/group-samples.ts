@@ -12,6 +12,7 @@ import type { LagTrend } from './lag-trend.ts'
 import { lagTrendOf, NO_TREND, type Progress } from './lag-trend.ts'
 import { rebalanceStorms, STORM_WINDOW_MS } from './rules/rebalance-storm.ts'
 import { type Owner, stuckConsumers, stuckQueues } from './rules/stuck-consumer.ts'
+import { DeletedRecords, type Reading, staleConsumers } from './rules/unread-records.ts'
 import { HOUR_MS, Series } from './series.ts'
 import { Waits } from './waits.ts'
 
@@ -20,6 +21,8 @@ const OFFSETS_PER_SAMPLE = 1000
 /** A share group counts as this many offsets, because its own are read from other nodes. */
 const SHARE_GROUP_COST = 20
 const REBALANCES_MAX = 200
+/** A group that is empty for less than this has not been stopped. */
+const REJOIN_MS = 30_000
 /** Without `--group`, Kafka's console consumer makes up such a name and never commits. */
 const THROWAWAY_GROUP = /^console-consumer-\d+$/
 
@@ -33,12 +36,23 @@ interface Position extends TopicPartition {
 }
 
 /** A group's offset in one partition. NaN means that a value is unknown. */
-interface Measured extends Position {
-  readonly lag: number
+interface Measured extends Reading {
+  /** The age of the oldest unread record, or undefined if it is not known. */
+  readonly ageMs: number | undefined
   /** False if the offset is only a baseline. */
   readonly isCommitted: boolean
   /** The jobs after a share group's start offset that are finished. */
   readonly finishedCount?: number
+}
+
+/** An assigned partition without a committed offset. Its lag counts from the assignment. */
+export interface Uncommitted extends Pick<Measured, 'topic' | 'partition' | 'lag' | 'ageMs'> {
+  readonly lagAtMost: number
+}
+
+function ageOf(lag: number, timestampMs: number, nowMs: number): number | undefined {
+  if (lag === 0) return 0
+  return timestampMs < 0 ? undefined : Math.max(0, nowMs - timestampMs)
 }
 
 const keyOf = (topic: string, partition: number) => `${topic}/${partition}`
@@ -47,8 +61,11 @@ class GroupHistory {
   topics = new Map<string, Progress>()
   findings: readonly Guarded<Finding>[] = []
   hasMembers = false
+  assignedTopics: readonly string[] = []
   /** Where each assigned partition without a committed offset ended when it was first seen. */
   baselines = new Map<string, Position>()
+  uncommitted: readonly Uncommitted[] = []
+  readonly #deleted = new DeletedRecords()
   #offsets = new Map<string, number>()
   readonly #waits = new Waits()
   #rebalances: readonly RebalanceEntry[] = []
@@ -56,19 +73,24 @@ class GroupHistory {
   add(group: GroupSnapshot, offsets: readonly Measured[], atMs: number, wallMs: number): void {
     const { groupId, rebalances } = group
     this.hasMembers = group.members.length > 0
-    this.#addProgress(
-      offsets.filter(({ isCommitted }) => isCommitted),
-      atMs,
-    )
+    const assigned = group.members.flatMap(({ assignment }) => assignment ?? [])
+    this.assignedTopics = [...new Set(assigned.map(({ topic }) => topic))]
+    const committed = offsets.filter(({ isCommitted }) => isCommitted)
+    this.#addProgress(committed, atMs)
+    this.uncommitted = offsets
+      .filter(({ isCommitted, lag }) => !isCommitted && lag >= 0)
+      .map((one) => ({ ...one, lagAtMost: one.lag + Math.max(0, one.offset - one.startOffset) }))
     // The coordinator keeps too few causes to cover the storm of a large group.
     const forgotten = this.#rebalances.filter((one) => one.atMs < (rebalances[0]?.atMs ?? 0))
     this.#rebalances = [...forgotten.map(ended), ...rebalances]
       .filter((one) => one.atMs + (one.durationMs ?? Infinity) > wallMs - STORM_WINDOW_MS)
       .slice(-REBALANCES_MAX)
     this.findings = [
+      ...this.#deleted.update(groupId, committed, atMs),
+      ...staleConsumers(groupId, offsets),
       ...(group.kind === 'share'
         ? this.#stuckQueues(group, offsets, atMs)
-        : this.#stuckConsumers(group, offsets, atMs)),
+        : this.#stuckConsumers(group, offsets, atMs, wallMs)),
       ...rebalanceStorms(groupId, this.#rebalances, wallMs),
     ]
   }
@@ -96,13 +118,19 @@ class GroupHistory {
     }
   }
 
-  #stuckConsumers(group: GroupSnapshot, offsets: readonly Measured[], atMs: number) {
+  #stuckConsumers(
+    group: GroupSnapshot,
+    offsets: readonly Measured[],
+    atMs: number,
+    wallMs: number,
+  ) {
     const assigned = assignmentsOf(group)
     const observed = offsets.map((one) => {
       const key = keyOf(one.topic, one.partition)
       const owner = assigned.get(key)?.owner
       // A record that crashes each owner in turn causes rebalances, which must not end the wait.
-      const isAssigned = owner !== undefined || (isRebalancing(group) && this.#waits.isWaiting(key))
+      const isAssigned =
+        owner !== undefined || (isRebalancing(group, wallMs) && this.#waits.isWaiting(key))
       const mark = one.isCommitted ? one.offset : -1
       return { ...one, key, owner, mark, isWaiting: isAssigned && one.lag > 0 }
     })
@@ -128,8 +156,11 @@ class GroupHistory {
 /** A cause that the coordinator has forgotten will never be given its duration. */
 const ended = (entry: RebalanceEntry) => ({ ...entry, durationMs: entry.durationMs ?? 0 })
 
-const isRebalancing = ({ members, state }: GroupSnapshot) =>
-  members.length > 0 && state !== 'Stable'
+/** KafkaJS leaves its group when a handler keeps failing, and librdkafka after a poll timeout. */
+function isRebalancing({ members, state, rebalances }: GroupSnapshot, wallMs: number): boolean {
+  if (members.length > 0) return state !== 'Stable'
+  return wallMs - (rebalances.at(-1)?.atMs ?? 0) < REJOIN_MS
+}
 
 function assignmentsOf({ members }: GroupSnapshot): Map<string, TopicPartition & { owner: Owner }> {
   const assigned = new Map<string, TopicPartition & { owner: Owner }>()
@@ -150,10 +181,11 @@ const partitionCountOf = (group: GroupSnapshot) =>
 function uncommittedOf(
   group: GroupSnapshot,
   before: GroupHistory['baselines'],
+  wallMs: number,
 ): Map<string, TopicPartition> {
   if (group.kind === 'share' || THROWAWAY_GROUP.test(group.groupId)) return new Map()
   const places = new Map<string, TopicPartition>([
-    ...(isRebalancing(group) ? before : []),
+    ...(isRebalancing(group, wallMs) ? before : []),
     ...assignmentsOf(group),
   ])
   for (const { topic, partition } of group.offsets) places.delete(keyOf(topic, partition))
@@ -191,10 +223,22 @@ export class GroupSamples {
     const wallMs = this.#clock.nowMs()
     let next = 0
     for (const [at, group] of groups.entries()) {
+      let commits: GroupSnapshot['offsets'] | undefined
+      const latest = (topic: string, partition: number) => {
+        commits ??= this.#node.groups.groupSnapshot(group.groupId)?.offsets
+        return (
+          commits?.find((one) => one.topic === topic && one.partition === partition)?.offset ?? -1
+        )
+      }
       const measured = positions[at]!.map(({ topic, partition, offset }, index) => {
-        const { isKnown, records } = lags[next++]!
+        const { isKnown, records, oldestTimestampMs, endOffset, ...log } = lags[next++]!
+        const lag = isKnown ? records : Number.NaN
+        const ageMs = ageOf(lag, oldestTimestampMs, wallMs)
+        // A streams application may commit and delete its records during the measurement.
+        const isOutdated = log.startOffset > offset && latest(topic, partition) >= log.startOffset
+        const startOffset = isOutdated ? offset : log.startOffset
         const isCommitted = index < group.offsets.length
-        return { topic, partition, offset, isCommitted, lag: isKnown ? records : Number.NaN }
+        return { topic, partition, offset, isCommitted, lag, ageMs, startOffset, endOffset }
       })
       histories[at]!.add(group, [...measured, ...shared[at]!], atMs, wallMs)
     }
@@ -207,7 +251,7 @@ export class GroupSamples {
   async #updateBaselines(groups: readonly GroupSnapshot[], histories: readonly GroupHistory[]) {
     const added: (TopicPartition & { key: string; history: GroupHistory })[] = []
     for (const [at, history] of histories.entries()) {
-      const places = uncommittedOf(groups[at]!, history.baselines)
+      const places = uncommittedOf(groups[at]!, history.baselines, this.#clock.nowMs())
       history.baselines = new Map([...history.baselines].filter(([key]) => places.has(key)))
       for (const [key, { topic, partition }] of places) {
         if (!history.baselines.has(key)) added.push({ topic, partition, key, history })
@@ -221,11 +265,19 @@ export class GroupSamples {
   }
 
   /** A share group has start offsets instead of committed ones, and measures its own lag. */
-  async #shareOffsetsOf({ groupId, kind }: GroupSnapshot): Promise<Measured[]> {
+  async #shareOffsetsOf({ groupId, kind, members }: GroupSnapshot): Promise<Measured[]> {
     if (kind !== 'share') return []
     const positions = await this.#node.groups.share.positions(groupId)
-    return positions.flatMap(({ topic, partition, startOffset, finishedCount, lag, errorCode }) => {
-      const place = { topic, partition, isCommitted: true }
+    // The leader counts deleted records when a member fetches, and then skips them.
+    const idle = members.length === 0 ? positions : []
+    const logs = await this.#node.lags.measure(
+      idle.map(({ topic, partition, startOffset: offset }) => ({ topic, partition, offset })),
+    )
+    return positions.flatMap((position, at) => {
+      const { topic, partition, startOffset, finishedCount, lag, errorCode } = position
+      const ageMs = ageOf(lag, position.oldestTimestampMs, this.#clock.nowMs())
+      const log = { startOffset: logs[at]?.startOffset ?? 0, endOffset: logs[at]?.endOffset ?? 0 }
+      const place = { topic, partition, ageMs, isCommitted: true, ...log }
       if (errorCode !== NONE) return [{ ...place, offset: Number.NaN, lag: Number.NaN }]
       // No member has fetched from a partition without a start offset.
       if (startOffset < 0) return []
@@ -235,6 +287,15 @@ export class GroupSamples {
 
   *findings(): Generator<Guarded<Finding>> {
     for (const { findings } of this.#histories.values()) yield* findings
+  }
+
+  uncommitted(group: string): readonly Uncommitted[] {
+    return this.#histories.get(group)?.uncommitted ?? []
+  }
+
+  /** The topics that are assigned to the members of groups. */
+  *consumedTopics(): Generator<string> {
+    for (const { assignedTopics } of this.#histories.values()) yield* assignedTopics
   }
 
   trend(group: string, isVisible: (topic: string) => boolean): LagTrend {

@@ -24,6 +24,19 @@ export class InflowSamples {
     }
   }
 
+  /** The topics with a partition that this node has led for at least `durationMs`. */
+  ledTopics(durationMs: number): Set<string> {
+    const led = [...this.#series].filter(([, { spanMs }]) => spanMs >= durationMs)
+    return new Set(led.map(([{ topic }]) => topic))
+  }
+
+  /** Yields the topic of each partition that was written within the last half minute. */
+  *writtenTopics(): Generator<string> {
+    for (const [{ topic }, series] of this.#series) {
+      if (series.latest > series.at(series.lastMs - MINUTE_MS / 2)) yield topic
+    }
+  }
+
   *inflows(): Generator<Inflow> {
     for (const [{ topic, index, isLeader }, series] of this.#series) {
       if (!isLeader) continue

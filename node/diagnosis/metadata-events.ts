@@ -16,7 +16,7 @@ import {
   type TopicImage,
 } from '../../kafka/metadata/image/image.ts'
 import type { SharedMap } from '../../kafka/metadata/image/shared-map.ts'
-import type { Severity } from '../health/findings.ts'
+import type { Severity } from '../health/catalogue.ts'
 import {
   DESCRIBE_CLUSTER,
   describeTopic,

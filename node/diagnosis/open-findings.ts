@@ -43,6 +43,13 @@ export class OpenFindings {
     return { raised, cleared }
   }
 
+  /** The findings of the last sample. */
+  current(): Guarded<Finding>[] {
+    return [...this.#open.values()]
+      .filter(({ seenMs }) => seenMs === this.#updatedMs)
+      .map(({ finding, sinceMs, seenMs }) => ({ ...finding, durationMs: seenMs - sinceMs }))
+  }
+
   list(): Guarded<Finding>[] {
     return [...this.#open.values()].map(({ finding, sinceMs, seenMs }) => {
       const durationMs = Math.round(seenMs - sinceMs)

@@ -1,12 +1,12 @@
 /**
  * Samples what this node is responsible for: the groups that it coordinates, the partitions that it
- * leads and its disks. Nothing is gathered from the other nodes until a user asks.
+ * leads and its disks. The console and the metrics both show the findings that result.
  */
 
 import type { Clock, Timer } from '../../base/clock.ts'
 import { stackOf } from '../../base/errors.ts'
-import type { Logger } from '../../base/logger.ts'
 import type { World } from '../../base/world.ts'
+import { coordinatedTransactions } from '../coordination/transaction-views.ts'
 import type { Finding } from '../health/findings.ts'
 import { FINDING_KINDS, WARNING_KINDS } from '../health/findings.ts'
 import type { Guarded } from '../health/visibility.ts'
@@ -14,37 +14,58 @@ import type { NodeView } from '../node-view.ts'
 import { DiskSamples } from './disk-samples.ts'
 import { EventLog } from './event-log.ts'
 import { GroupSamples } from './group-samples.ts'
-import { InflowSamples } from './inflow-samples.ts'
 import { OpenFindings } from './open-findings.ts'
+import { QueueSamples } from './queue-samples.ts'
+import { availabilityFindings } from './rules/availability.ts'
 import { diskFilling } from './rules/disk-filling.ts'
-import { SAMPLE_MS } from './series.ts'
+import { IsrDepartures } from './rules/isr-flapping.ts'
+import { longTransactions } from './rules/long-transaction.ts'
+import {
+  certificateExpiry,
+  clockOff,
+  connectionsNearLimit,
+  failingHandshakes,
+} from './rules/node-state.ts'
+import { MINUTE_MS, SAMPLE_MS, Series } from './series.ts'
+import { TrafficComparison } from './traffic-comparison.ts'
 
 const HEALTH_KINDS: readonly string[] = [...FINDING_KINDS, ...WARNING_KINDS]
 
+type SampledWorld = Pick<World, 'disk' | 'logger' | 'certificateEndsMs' | 'tlsFailures'>
+
 export class Sampler {
   readonly groups: GroupSamples
-  readonly inflows: InflowSamples
+  readonly traffic: TrafficComparison
+  readonly queues: QueueSamples
   readonly events: EventLog
   readonly #disks: DiskSamples
   readonly #findings = new OpenFindings()
   readonly #node: NodeView
   readonly #clock: Clock
-  readonly #logger: Logger
+  readonly #world: SampledWorld
+  readonly #departures: IsrDepartures
+  readonly #tlsFailures = new Series(MINUTE_MS)
+  readonly #unsubscribe: () => void
   readonly #startedMs: number
   #timer: Timer | undefined
   #isClosed = false
 
-  constructor(node: NodeView, { disk, logger }: Pick<World, 'disk' | 'logger'>) {
+  constructor(node: NodeView, world: SampledWorld) {
     // With cluster time, the events of different nodes are in order despite a wrong local clock.
     const clock = node.member.mesh.time.asClock()
     this.#node = node
     this.#clock = clock
-    this.#logger = logger
+    this.#world = world
     this.#startedMs = clock.monotonicMs()
     this.groups = new GroupSamples(node, clock)
-    this.inflows = new InflowSamples(node.settings.nodeId)
+    this.traffic = new TrafficComparison(node, () => this.groups.consumedTopics())
+    this.queues = new QueueSamples(node)
+    this.#departures = new IsrDepartures(node.quorum.image)
+    this.#unsubscribe = node.quorum.onApplied((image, delta) =>
+      this.#departures.apply(image, delta, clock.monotonicMs()),
+    )
     this.events = new EventLog(node, clock)
-    this.#disks = new DiskSamples(node, disk)
+    this.#disks = new DiskSamples(node, world.disk)
     this.#timer = clock.after(0, () => void this.#tick(Math.floor(this.#startedMs)))
   }
 
@@ -58,9 +79,27 @@ export class Sampler {
     return this.#findings.list().filter(({ kind }) => !HEALTH_KINDS.includes(kind))
   }
 
+  /** The findings for this node's metrics. The controller adds those that the metadata shows. */
+  exported(): Finding[] {
+    const sampled = this.#findings.current()
+    if (!this.#isController) return sampled
+    const availability = availabilityFindings({
+      image: this.#node.quorum.image,
+      unreachableNodes: [],
+      isVisible: () => true,
+      fencedForMs: (node) => this.events.fencedForMs(node),
+    })
+    return [...availability, ...sampled]
+  }
+
+  get #isController(): boolean {
+    return this.#node.quorum.leaderId === this.#node.settings.nodeId
+  }
+
   close(): void {
     this.#isClosed = true
     this.#timer?.cancel()
+    this.#unsubscribe()
     this.events.close()
   }
 
@@ -72,7 +111,7 @@ export class Sampler {
       await this.#sample(atMs)
     } catch (error) {
       // Diagnosis must never take down the node that it observes.
-      this.#logger.error('Failed to take a diagnostic sample', {
+      this.#world.logger.error('Failed to take a diagnostic sample', {
         event: 'diagnosis.sample_failed',
         error: stackOf(error),
       })
@@ -88,15 +127,33 @@ export class Sampler {
   }
 
   async #sample(atMs: number): Promise<void> {
-    this.inflows.sample(this.#node.partitions.all(), atMs)
     this.#disks.sample(atMs)
-    const health = this.#node.health.findings()
-    await this.groups.sample(atMs)
+    const local = [...this.#localFindings(atMs)]
+    const [traffic] = await Promise.all([this.traffic.sample(atMs), this.groups.sample(atMs)])
     const disks = this.#disks.disks().flatMap((disk) => {
       const found = diskFilling(disk)
       return found === 'unknown' ? [] : found
     })
-    const changes = this.#findings.update([...health, ...disks, ...this.groups.findings()], atMs)
-    this.events.addFindings(changes)
+    const all = [...local, ...traffic, ...disks, ...this.groups.findings()]
+    this.events.addFindings(this.#findings.update(all, atMs))
+  }
+
+  *#localFindings(atMs: number): Generator<Guarded<Finding>> {
+    const { settings, health, server, member, transactions, quorum } = this.#node
+    const { nodeId } = settings
+    const nowMs = this.#clock.nowMs()
+    yield* health.findings()
+    yield* this.queues.sample(atMs)
+    yield* longTransactions(coordinatedTransactions(transactions, quorum.image).transactions, nowMs)
+    yield* connectionsNearLimit(nodeId, server.counts.usage())
+    yield* certificateExpiry(nodeId, this.#world.certificateEndsMs?.(), nowMs)
+    yield* clockOff(nodeId, member.mesh.time.aheadMs)
+    // Every node keeps this history, so that it survives a change of the controller.
+    const flapping = this.#departures.findings(atMs)
+    if (this.#isController) yield* flapping
+    const { tlsFailures } = this.#world
+    if (tlsFailures === undefined) return
+    this.#tlsFailures.add(atMs, tlsFailures.count)
+    yield* failingHandshakes(nodeId, this.#tlsFailures, tlsFailures)
   }
 }

@@ -1,5 +1,6 @@
 /** An entry of the timeline. The HTTP API's reference describes its fields. */
-import type { Finding, Severity, Subject } from '../health/findings.ts'
+import type { Severity } from '../health/catalogue.ts'
+import type { Finding, Subject } from '../health/findings.ts'
 
 export interface TimelineEvent {
   readonly atMs: number

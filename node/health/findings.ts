@@ -3,9 +3,8 @@
  * and `odradek cluster health`, `/api/v1/health`, the metrics and the alerts all report them. The
  * rules in `node/diagnosis` add findings that need a history of samples.
  */
+import { ofKind, type Severity } from './catalogue.ts'
 import { DESCRIBE_CLUSTER, describeTopic, detailsOf, type Guarded } from './visibility.ts'
-
-export type Severity = 'critical' | 'warning' | 'info'
 
 /** The resources that a finding or an event concerns. */
 export interface Subject {
@@ -15,6 +14,7 @@ export interface Subject {
   readonly offset?: string | undefined
   readonly group?: string | undefined
   readonly transactionalId?: string | undefined
+  readonly clientHost?: string | undefined
 }
 
 /** The HTTP API's reference describes the fields. */
@@ -36,10 +36,7 @@ export interface Finding {
     | undefined
 }
 
-/**
- * The kinds of health finding, with their titles. The names are an interface: they appear in JSON,
- * in metric labels and in alert rules.
- */
+/** The kinds of finding that make `odradek cluster health` fail, with their titles. */
 const TITLES = {
   'disk-full': (_, node) => `The disk of node ${node} is full`,
   'file-descriptors-exhausted': (_, node) => `Node ${node} has run out of file descriptors`,
@@ -63,7 +60,7 @@ const TITLES = {
 export type FindingKind = keyof typeof TITLES
 export const FINDING_KINDS = Object.keys(TITLES) as readonly FindingKind[]
 
-/** A warning concerns a cluster that serves its clients. These names are an interface too. */
+/** A warning concerns a cluster that serves its clients. */
 const WARNING_TITLES = {
   'records-missing': 'Records that may have been acknowledged are missing',
   'single-point-of-failure': 'The cluster cannot survive the failure of a node',
@@ -168,19 +165,17 @@ function findingOf(symptom: Symptom, node: number, durationMs: number): HealthFi
   const { evidence, action, offsets = '' } = symptom.explain()
   const isPartition = 'topic' in resource
   return {
-    kind,
+    ...ofKind(kind),
     evidence,
     action,
     offsets,
     durationMs,
-    severity: kind === 'slow-node' || kind === 'link-down' ? 'warning' : 'critical',
     title: TITLES[kind](nameOf(resource), node),
     resource: nameOf(resource),
     subject: isPartition
       ? { node, topic: resource.topic, partition: resource.index }
       : { node: 'node' in resource ? resource.node : node },
     details: detailsOf({ 'Reported by': `node ${node}`, Offsets: offsets }),
-    runbook: `operate/runbooks.md#${kind.replaceAll('-', '')}`,
     needs: [DESCRIBE_CLUSTER, ...(isPartition ? [describeTopic(resource.topic)] : [])],
   }
 }
@@ -189,12 +184,11 @@ export function findingOfWarning(warning: Warning): Guarded<Finding> {
   const { kind } = warning
   return {
     ...warning,
-    severity: kind === 'single-point-of-failure' || kind === 'records-missing' ? 'warning' : 'info',
+    ...ofKind(kind),
     title: WARNING_TITLES[kind],
     subject: {},
     details: [],
     durationMs: 0,
-    runbook: 'operate/runbooks.md#health-warnings',
     needs: [DESCRIBE_CLUSTER],
   }
 }

@@ -8,6 +8,7 @@ import type { Disk } from '../../base/disk.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
 import type { Demotions } from '../../kafka/metadata/image/demoted-nodes.ts'
 import type { RaftQuorum } from '../../kafka/metadata/quorum/raft-quorum.ts'
+import type { ConnectionCounts } from '../../kafka/server/connection-limits.ts'
 import type { LogStore } from '../../storage/log/store/store.ts'
 import type { ClusterMember } from '../cluster-member.ts'
 import type { Coordinators } from '../coordination/coordinators.ts'
@@ -54,7 +55,7 @@ export interface HealthMonitorDeps {
   readonly member: ClusterMember
   readonly tier: NodeTier | undefined
   readonly mirror: Pick<NodeMirror, 'copies'>
-  isRejectingClients(): boolean
+  connections(): ConnectionCounts
 }
 
 export class HealthMonitor {
@@ -78,7 +79,8 @@ export class HealthMonitor {
       disk,
       directories,
       probe: store.probe,
-      isRejectingClients: () => deps.isRejectingClients(),
+      isRejectingClients: () => deps.connections().isOutOfDescriptors,
+      topClient: () => deps.connections().usage().top.address,
     })
     this.#lost = new LostRecords({
       nodeId,
@@ -148,6 +150,16 @@ export class HealthMonitor {
     return reportedDemotions(this.#deps.member.quorum.image, this.#deps.settings)
   }
 
+  /**
+   * Whether other nodes may have taken over the partitions that this node's metadata gives it. The
+   * failed link or the demotion is then the finding, and the partitions are not.
+   */
+  get isOutdated(): boolean {
+    const { mesh, session } = this.#deps.member
+    if (mesh.contact() === 'cut-off') return true
+    return session.isDemoted && session.lease.untilMs <= this.#deps.clock.monotonicMs()
+  }
+
   failedLinks(): ReportedLink[] {
     const { settings, member } = this.#deps
     return reportedLinks(settings.nodeId, member.quorum.image, member.mesh)
@@ -168,9 +180,9 @@ export class HealthMonitor {
     yield* metadataSymptoms(nodeId, member)
     yield* linkSymptoms(this.failedLinks(), member.quorum.image)
     yield* slowNodeSymptoms(this.demotions())
-    const isOutdated = member.mesh.contact() === 'cut-off'
+    const { isOutdated } = this
     yield* replicaSymptoms({ nodeId, store, partitions, coordinators, isOutdated })
-    const open = [...partitions.all()].filter(({ tier }) => !tier.rejectsClients)
+    const open = [...partitions.all()].filter(({ tier }) => !isOutdated && !tier.rejectsClients)
     yield* this.openTransactions.symptoms(open)
     yield* this.tier.symptoms(partitions.all())
     yield* mirrorSymptoms(this.#deps.mirror.copies)

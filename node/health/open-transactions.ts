@@ -100,6 +100,13 @@ export class OpenTransactions {
     }
   }
 
+  /** How long the last stable offset of a partition that this node leads has stalled. */
+  blockedMs(replica: Partition): number {
+    const blocked = this.#blocked.get(replica)
+    const isStalled = blocked !== undefined && blocked.offset === replica.lastStableOffset
+    return isStalled ? this.#deps.clock.monotonicMs() - blocked.sinceMs : 0
+  }
+
   /** Asks the coordinators about offsets that have stalled for a while. */
   investigate(): void {
     const nowMs = this.#deps.clock.monotonicMs()

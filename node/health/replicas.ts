@@ -22,7 +22,7 @@ export interface ReplicaSources {
   readonly store: Pick<LogStore, 'doubtsOf'>
   readonly partitions: Pick<Partitions, 'image' | 'find'>
   readonly coordinators: Pick<Coordinators, 'phase'>
-  /** True if other nodes may have taken over the partitions that this node's metadata gives it. */
+  /** If true, this node may no longer lead its partitions. */
   readonly isOutdated?: boolean
 }
 

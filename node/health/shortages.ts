@@ -21,6 +21,8 @@ export interface ShortagesDeps {
   readonly probe: Pick<LogProbe, 'fullDiskRejections'>
   /** Whether clients have used up their share of the descriptors, so that new ones are rejected. */
   isRejectingClients(): boolean
+  /** The address that has the most connections. */
+  topClient(): string
 }
 
 export class Shortages {
@@ -81,7 +83,7 @@ export class Shortages {
           evidence: isOutOfFiles
             ? 'Opening a file failed with EMFILE; new connections and segments fail too.'
             : 'New connections are rejected because clients hold all descriptors that the logs ' +
-              'do not need.',
+              `do not need. The client with the most is ${this.#deps.topClient() || 'gone'}.`,
           action: 'Close surplus client connections, or raise the open file limit (LimitNOFILE).',
         }),
       }

@@ -14,7 +14,7 @@ export interface GroupLagsDeps {
   measure(positions: readonly CommittedPosition[]): Promise<readonly PartitionLag[]>
 }
 
-interface Measurement extends Omit<PartitionLag, 'isKnown'> {
+interface Measurement extends PartitionLag {
   /** The committed offset at the time of the measurement. */
   readonly offset: number
 }
@@ -45,13 +45,15 @@ export class GroupLags {
   records(group: string, topic: string, index: number, offset: number): number | undefined {
     const found = this.#measurements.get(keyOf(group, topic, index))
     // The group may have committed again since the measurement.
-    return found && Math.max(0, found.records - (offset - found.offset))
+    return found && Math.max(0, found.records + found.blockedRecords - (offset - found.offset))
   }
 
   /** Age of the oldest unread record: 0 if there is none, undefined if it is not known. */
   ageMs(group: string, topic: string, index: number, offset: number): number | undefined {
     if (this.records(group, topic, index, offset) === 0) return 0
-    const timestampMs = this.#measurements.get(keyOf(group, topic, index))?.oldestTimestampMs ?? -1
+    const found = this.#measurements.get(keyOf(group, topic, index))
+    if (found?.records === 0 && found.blockedRecords > 0) return found.blockedMs
+    const timestampMs = found?.oldestTimestampMs ?? -1
     return timestampMs < 0 ? undefined : Math.max(0, this.#deps.clock.nowMs() - timestampMs)
   }
 
@@ -68,11 +70,11 @@ export class GroupLags {
     }
     const [lags] = await Promise.all([this.#deps.measure(positions), this.#deps.share?.refresh()])
     const measurements = new Map<string, Measurement>()
-    lags.forEach(({ isKnown, records, oldestTimestampMs }, at) => {
+    lags.forEach((lag, at) => {
       const key = keys[at]!
       // An offline partition keeps its last measurement, so that an outage does not lower the lag.
-      const measurement = isKnown
-        ? { offset: positions[at]!.offset, records, oldestTimestampMs }
+      const measurement = lag.isKnown
+        ? { ...lag, offset: positions[at]!.offset }
         : this.#measurements.get(key)
       if (measurement !== undefined) measurements.set(key, measurement)
     })

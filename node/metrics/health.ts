@@ -1,8 +1,47 @@
-/** The health findings of this node, as `odradek cluster health` reports them. */
+/** The findings of this node. The health families have those of `odradek cluster health`. */
 import { LISTED_PER_KIND_MAX, WARNING_KINDS } from '../health/findings.ts'
 import type { Family } from './source.ts'
 
+/** More than a page lists, because each group with a finding may belong to another team. */
+const SERIES_PER_KIND_MAX = 500
+
 export const HEALTH_FAMILIES: readonly Family[] = [
+  {
+    name: 'odradek_findings',
+    type: 'gauge',
+    help: 'Number of findings of all kinds that this node reports, by severity.',
+    collect({ diagnosis }, emit) {
+      const counts = { critical: 0, warning: 0, info: 0 }
+      for (const { severity } of diagnosis?.exported() ?? []) counts[severity]++
+      for (const [severity, count] of Object.entries(counts)) emit({ severity }, count)
+    },
+  },
+  {
+    name: 'odradek_finding_seconds',
+    type: 'gauge',
+    help:
+      'Duration of each finding, or 0 if it is unknown, by kind, severity and resource, and by ' +
+      `broker, topic, group and client where they apply. At most ${SERIES_PER_KIND_MAX} of a kind.`,
+    collect({ diagnosis }, emit) {
+      const seen = new Map<string, Set<string>>()
+      for (const { kind, severity, resource, subject, durationMs } of diagnosis?.exported() ?? []) {
+        const { node, topic, group, clientHost } = subject
+        const labels = {
+          kind,
+          severity,
+          resource,
+          ...(node !== undefined && { broker: String(node) }),
+          ...(topic !== undefined && { topic }),
+          ...(group !== undefined && { group }),
+          ...(clientHost !== undefined && { client: clientHost }),
+        }
+        const [key, keys] = [JSON.stringify(labels), seen.get(kind) ?? new Set<string>()]
+        if (keys.has(key) || keys.size === SERIES_PER_KIND_MAX) continue
+        seen.set(kind, keys.add(key))
+        emit(labels, durationMs / 1000)
+      }
+    },
+  },
   {
     name: 'odradek_health_findings',
     type: 'gauge',

@@ -39,7 +39,9 @@ export const SHARE_GROUP_FAMILIES: readonly Family[] = [
   {
     name: 'odradek_share_acknowledgements_total',
     type: 'counter',
-    help: 'Acknowledged records of share groups, by type: accept, release, reject, renew or gap.',
+    help:
+      'Acknowledged records of share groups, by type: accept, release, reject, renew or gap. ' +
+      'A worker also accepts a failed job, once it has written the dead letter.',
     collect(source, emit) {
       for (const [type, count] of Object.entries(probeOf(source).acknowledged))
         emit({ type }, count)
@@ -66,8 +68,8 @@ export const SHARE_GROUP_FAMILIES: readonly Family[] = [
   single(
     'odradek_share_dead_letters_total',
     'counter',
-    'Records written to dead-letter topics.',
-    (source) => probeOf(source).deadLettered,
+    'Records that brokers and workers wrote to the dead-letter topics that this node leads.',
+    ({ diagnosis, clock }) => diagnosis?.queues.countDeadLetters(clock.monotonicMs()) ?? 0,
   ),
   single(
     'odradek_share_state_writes_failed_total',

@@ -30,6 +30,7 @@ import type { Doubt } from '../../storage/log/integrity/doubts.ts'
 import type { PartitionLog } from '../../storage/log/partition-log.ts'
 import type { LogProbe } from '../../storage/log/probe.ts'
 import type { TierProbe } from '../../storage/tier/probe.ts'
+import type { Sampler } from '../diagnosis/sampler.ts'
 import type { HealthReport, Warning } from '../health/findings.ts'
 import type { ClusterLags } from '../monitoring/cluster-lags.ts'
 import type { RpcProbe } from '../peers/rpc-probe.ts'
@@ -176,13 +177,16 @@ const SPACE_KEPT_MS = 5000
 /** Cached so that concurrent scrapes see the same value. */
 const LOAD_KEPT_MS = 1000
 
-export type SourceDeps = Pick<World, 'clock' | 'disk' | 'certificateEndsMs'>
+export interface SourceDeps extends Pick<World, 'clock' | 'disk' | 'certificateEndsMs'> {
+  readonly diagnosis?: Pick<Sampler, 'exported' | 'groups' | 'queues'> | undefined
+}
 
 export class Source {
   readonly node: ScrapedNode
   readonly certificateEndsMs: () => number | undefined
   readonly clock: Clock
   readonly lags: GroupLags
+  readonly diagnosis: SourceDeps['diagnosis']
   readonly #disk: Disk
   readonly #labels = new WeakMap<ScrapedPartition, FixedLabels>()
   readonly #spaces = new Map<string, DiskSpace>()
@@ -196,6 +200,7 @@ export class Source {
     this.certificateEndsMs = () => deps.certificateEndsMs?.()
     this.clock = deps.clock
     this.lags = deps.lags
+    this.diagnosis = deps.diagnosis
     this.#disk = deps.disk
   }
 

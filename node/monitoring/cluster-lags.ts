@@ -147,7 +147,7 @@ export class ClusterLags {
     return ends.map(({ state, highWatermark }, at) => {
       if (state !== 'LEADING') return UNKNOWN_LAG
       const records = Math.max(0, highWatermark - positions[at]!.offset)
-      return { isKnown: true, records, oldestTimestampMs: -1 }
+      return { ...UNKNOWN_LAG, isKnown: true, records }
     })
   }
 }

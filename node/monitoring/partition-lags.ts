@@ -19,8 +19,18 @@ const REQUEST_MS_MAX = 500
 const SCAN_BYTES_MAX = 8 * 1024 * 1024
 /** The cache has two generations, each with at most this many scans. */
 const GENERATION_SCANS_MAX = 20_000
+/** Kafka's default transaction timeout. A shorter wait for a transaction is not lag. */
+const BLOCKED_AFTER_MS = 60_000
 
-export const UNKNOWN_LAG: PartitionLag = { isKnown: false, records: 0, oldestTimestampMs: -1 }
+export const UNKNOWN_LAG: PartitionLag = {
+  isKnown: false,
+  records: 0,
+  oldestTimestampMs: -1,
+  startOffset: 0,
+  endOffset: 0,
+  blockedRecords: 0,
+  blockedMs: 0,
+}
 
 interface Scan {
   readonly unread: UnreadRecords
@@ -31,6 +41,8 @@ interface Scan {
 export interface PartitionLagsDeps {
   readonly clock: Clock
   find(topic: string, index: number): Partition | undefined
+  /** How long an open transaction has held back the last stable offset. */
+  blockedMs(partition: Partition): number
 }
 
 export class PartitionLags {
@@ -50,10 +62,11 @@ export class PartitionLags {
     const rows = positions.map(({ topic, partition: index, offset }) => {
       const partition = find(topic, index)
       if (partition === undefined || !isReadable(partition)) return undefined
-      const { lastStableOffset, highWatermark } = partition
+      const { lastStableOffset, highWatermark, earliestOffset: startOffset } = partition
       // Only a read_uncommitted consumer gets past the last stable offset.
       const endOffset = offset > lastStableOffset ? highWatermark : lastStableOffset
-      return { partition, endOffset, scan: this.#scanOf(partition, offset, endOffset) }
+      const scan = this.#scanOf(partition, offset, endOffset)
+      return { partition, startOffset, endOffset, heldRecords: highWatermark - endOffset, scan }
     })
     const pending = rows.flatMap((row) => (row?.scan.unread.needsMore(row.endOffset) ? [row] : []))
     const first = this.#rotation % Math.max(1, pending.length)
@@ -78,9 +91,17 @@ export class PartitionLags {
     }
     return rows.map((row) => {
       if (row === undefined) return UNKNOWN_LAG
-      const { unread } = row.scan
-      const { oldestTimestampMs } = unread
-      return { isKnown: true, records: unread.lag(row.endOffset), oldestTimestampMs }
+      const { partition, endOffset, startOffset, heldRecords, scan } = row
+      const blockedMs = heldRecords > 0 ? Math.floor(this.#deps.blockedMs(partition)) : 0
+      return {
+        ...UNKNOWN_LAG,
+        isKnown: true,
+        records: scan.unread.lag(endOffset),
+        oldestTimestampMs: scan.unread.oldestTimestampMs,
+        startOffset,
+        endOffset,
+        ...(blockedMs >= BLOCKED_AFTER_MS && { blockedMs, blockedRecords: heldRecords }),
+      }
     })
   }
 

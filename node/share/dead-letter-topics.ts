@@ -71,7 +71,7 @@ export class NodeDeadLetterTopics implements DeadLetterTopics {
       const message = `Topic ${name} does not exist. Create it with ${OPT_IN}=true.`
       return { errorCode: UNKNOWN_TOPIC_OR_PARTITION, message }
     }
-    if (overridesOf(image(), RESOURCE.topic, name).get(OPT_IN)?.trim().toLowerCase() !== 'true') {
+    if (!takesDeadLetters(image(), name)) {
       const message = `Topic ${name} does not accept dead letters. Set ${OPT_IN}=true on it.`
       return { errorCode: POLICY_VIOLATION, message }
     }
@@ -115,4 +115,8 @@ export class NodeDeadLetterTopics implements DeadLetterTopics {
       return error.errorCode
     }
   }
+}
+
+export function takesDeadLetters(image: MetadataImage, topic: string): boolean {
+  return overridesOf(image, RESOURCE.topic, topic).get(OPT_IN)?.trim().toLowerCase() === 'true'
 }

@@ -309,6 +309,10 @@ export interface PartitionLag {
   readonly isKnown: boolean
   readonly records: number
   readonly oldestTimestampMs: number
+  readonly startOffset: number
+  readonly endOffset: number
+  readonly blockedRecords: number
+  readonly blockedMs: number
 }
 
 export interface ShareRequest {

@@ -8,6 +8,82 @@ export const CLUSTER: DashboardPlan = {
   variables: [],
   panels: [
     {
+      title: 'Findings',
+      kind: 'table',
+      unit: 's',
+      width: 24,
+      description: 'The problems that the nodes report, and their durations. Empty if all is well.',
+      queries: [
+        query('max by (severity, kind, resource, broker, group) (odradek_finding_seconds)'),
+      ],
+    },
+    {
+      title: 'Verified nodes',
+      kind: 'state-timeline',
+      unit: 'none',
+      description: '1 if a client can use the node. This needs odradek cluster verify --watch.',
+      queries: [query('min by (broker) (odradek_verify_success)', 'node {{broker}}')],
+    },
+    {
+      title: 'Verified latency',
+      kind: 'timeseries',
+      unit: 's',
+      description: 'The slowest step of odradek cluster verify --watch on each node.',
+      queries: [query('max by (broker) (odradek_verify_latency_seconds)', 'node {{broker}}')],
+    },
+    {
+      title: 'Consumer delay',
+      kind: 'timeseries',
+      unit: 's',
+      description: 'Age of the oldest unread record of the ten groups that are furthest behind.',
+      queries: [query('topk(10, max by (group) (odradek_group_lag_seconds))', '{{group}}')],
+    },
+    {
+      title: 'Request errors',
+      kind: 'timeseries',
+      unit: 'ops',
+      description: 'Error responses per second, by API and Kafka error name.',
+      queries: [
+        query('sum by (api, error) (rate(odradek_request_errors_total[5m]))', '{{api}} {{error}}'),
+      ],
+    },
+    {
+      title: 'Produce latency (p50 and p99)',
+      kind: 'timeseries',
+      unit: 's',
+      description: 'Time from receiving a Produce request until its response is sent.',
+      queries: quantiles('Produce'),
+    },
+    {
+      title: 'Fetch latency (p50 and p99)',
+      kind: 'timeseries',
+      unit: 's',
+      description: 'Time to respond to a Fetch request, including the wait for new records.',
+      queries: quantiles('Fetch'),
+    },
+    {
+      title: 'Transactions per second',
+      kind: 'timeseries',
+      unit: 'ops',
+      width: 12,
+      description: 'Committed transactions, and aborted ones by reason.',
+      queries: [
+        query('sum(rate(odradek_transactions_committed_total[1m]))', 'committed'),
+        query(
+          'sum by (reason) (rate(odradek_transactions_aborted_total[1m]))',
+          'aborted: {{reason}}',
+        ),
+      ],
+    },
+    {
+      title: 'Oldest open transaction',
+      kind: 'timeseries',
+      unit: 's',
+      width: 12,
+      description: 'Consumers with read_committed wait this long in its partitions.',
+      queries: [query('max(odradek_transaction_oldest_open_seconds)', 'age')],
+    },
+    {
       title: 'Nodes up',
       kind: 'stat',
       unit: 'none',
@@ -83,6 +159,7 @@ export const CLUSTER: DashboardPlan = {
       title: 'Replication bytes per byte produced',
       kind: 'timeseries',
       unit: 'none',
+      width: 12,
       description: 'This is normally close to the replication factor minus one.',
       queries: [
         query(
@@ -96,36 +173,12 @@ export const CLUSTER: DashboardPlan = {
       title: 'Disk usage',
       kind: 'timeseries',
       unit: 'percentunit',
+      width: 12,
       redAt: 0.85,
       description: 'Usage of the file system of each log directory. A full disk rejects writes.',
       queries: [
         query('1 - odradek_disk_free_bytes / odradek_disk_size_bytes', '{{instance}} {{dir}}'),
       ],
-    },
-    {
-      title: 'Request errors',
-      kind: 'timeseries',
-      unit: 'ops',
-      description: 'Error responses per second, by API and Kafka error name.',
-      queries: [
-        query('sum by (api, error) (rate(odradek_request_errors_total[5m]))', '{{api}} {{error}}'),
-      ],
-    },
-    {
-      title: 'Produce latency (p50 and p99)',
-      kind: 'timeseries',
-      unit: 's',
-      width: 12,
-      description: 'Time from receiving a Produce request until its response is sent.',
-      queries: quantiles('Produce'),
-    },
-    {
-      title: 'Fetch latency (p50 and p99)',
-      kind: 'timeseries',
-      unit: 's',
-      width: 12,
-      description: 'Time to respond to a Fetch request, including the wait for new records.',
-      queries: quantiles('Fetch'),
     },
   ],
 }

@@ -31,6 +31,8 @@ const SENDS = 80
 const OF_CERTIFICATES = 'odradek_certificate_'
 /** Exported only while a node has a finding; see chaos-tests/sim/scenarios/health.test.ts. */
 const OF_FINDINGS = 'odradek_health_finding_seconds gauge'
+/** Exported from a group's first sample until its first commit; see chaos-tests/drills. */
+const OF_NEW_GROUPS = 'odradek_group_uncommitted_records gauge'
 /** Exported only while the object store is unavailable. */
 const OF_OUTAGES = 'odradek_store_outage_disk_seconds gauge'
 /** Exported only while a node is demoted. */
@@ -170,7 +172,7 @@ describe('tools/deploy/live-metrics', () => {
     assert.ok(wanted.length > 100)
     const lasting = wanted.filter(
       (family) =>
-        ![OF_FINDINGS, OF_OUTAGES, OF_DEMOTIONS, OF_LINKS].includes(family) &&
+        ![OF_FINDINGS, OF_NEW_GROUPS, OF_OUTAGES, OF_DEMOTIONS, OF_LINKS].includes(family) &&
         !family.startsWith(OF_MIRRORS),
     )
     const missing = () => lasting.filter((family) => !families.has(family))

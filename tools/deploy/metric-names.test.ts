@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
+import { verifyFamilies } from '../../cli/verify/metrics.ts'
 import { AppMetrics, familiesOf } from '../../libraries/streams/metrics.ts'
+import { CATALOGUE } from '../../node/health/catalogue.ts'
 import { FAMILIES } from '../../node/metrics/all.ts'
 import { DASHBOARDS } from '../dashboards/dashboards.ts'
 import { renderDashboard } from '../dashboards/panels.ts'
@@ -14,7 +16,7 @@ const NAME = /\b((?:odradek|process|nodejs)_[a-z0-9_]+)\b(?!:)|(?<![:\w])(up)(?=
 const known = new Set<string>()
 const shown = { partitions: [], calls: { slow: [] }, keyChecks: new Map(), drops: { counts: [] } }
 const ofStreams = familiesOf('app', new AppMetrics(), () => shown)
-for (const { name, type } of [...FAMILIES, ...ofStreams]) {
+for (const { name, type } of [...FAMILIES, ...ofStreams, ...verifyFamilies(() => undefined)]) {
   if (type !== 'histogram') known.add(name)
   else for (const suffix of ['_bucket', '_sum', '_count']) known.add(`${name}${suffix}`)
 }
@@ -52,7 +54,7 @@ describe('tools/deploy/metric-names', () => {
     const rules = ['recording.yml', 'alerts.yml'].map((file) => read(`prometheus/${file}`)).join('')
     for (const [, expression] of rules.matchAll(/^\s+expr: (.*)$/gm)) {
       for (const [, grouping] of expression!.matchAll(sums)) {
-        assert.match(grouping!, /^ by \(cluster\b/, expression)
+        assert.match(grouping!, /^ by \(cluster\b|^ without \(severity$/, expression)
       }
     }
   })
@@ -80,6 +82,33 @@ describe('tools/deploy/metric-names', () => {
       assert.ok(cases.includes(`- name: ${alert} fires\n`), `${alert}: a case that fires`)
       assert.ok(cases.includes(`- name: ${alert} stays quiet\n`), `${alert}: a non-firing case`)
     }
+  })
+
+  it('of findings each have the alert and the severity that the catalogue gives them', () => {
+    const rules = read('prometheus/alerts.yml').split('- alert: ')
+    // These families have one series per finding, with further labels or a more useful value.
+    const families: Record<string, string> = {
+      'link-down': 'odradek_link_down',
+      'slow-node': 'odradek_node_demoted',
+      'object-store-unavailable': 'odradek_store_outage_disk_seconds',
+    }
+    for (const [kind, [severity, alert]] of Object.entries(CATALOGUE)) {
+      // A node is unreachable only for one request of the console.
+      if (alert === null || kind === 'node-unreachable') continue
+      const rule = rules.find((one) => one.startsWith(`${alert}\n`)) ?? ''
+      assert.ok(rule.includes(families[kind] ?? `kind="${kind}"`), `${alert} fires on ${kind}`)
+      assert.ok(rule.includes(`{severity: ${severity}}`), `${alert} is ${severity}`)
+    }
+    for (const [, kind] of rules.join().matchAll(/kind(?:="|: )([\w-]+)/g))
+      assert.ok(kind! in CATALOGUE, kind)
+  })
+
+  it("of alerts in Alertmanager's rules exist", () => {
+    const lists = [...read('prometheus/alertmanager.yml').matchAll(/alertname=~?"([^"]+)"/g)]
+    assert.ok(lists.length > 10)
+    const alerts = read('prometheus/alerts.yml')
+    for (const name of lists.flatMap(([, list]) => list!.split('|')))
+      assert.ok(alerts.includes(`- alert: ${name}\n`), name)
   })
 
   it('in dashboards are exported by nodes', () => {

@@ -14,6 +14,8 @@ const START_MS = 30_000
 const ASK_MS = 10_000
 /** Panels that are expected to be empty in a healthy cluster. All others must have data. */
 const EMPTY_PANELS = [
+  'Odradek / Cluster: Findings: ',
+  'Odradek / Cluster: Verified ', // `cluster verify` does not run in this check
   'Odradek / Topic: Rejected records: ',
   'Odradek / Groups: Estimated time to catch up: ',
   'Odradek / Quorum: RPC errors: ', // empty until an RPC fails

@@ -1,6 +1,7 @@
 /**
  * Generates docs/reference/metrics.md from the metric families that a node serves at `/metrics`.
  */
+import { verifyFamilies } from '../../cli/verify/metrics.ts'
 import { FAMILIES } from '../../node/metrics/all.ts'
 
 const HEAD = `# Metrics
@@ -34,5 +35,9 @@ export function metricsPage(): string {
   const rows = FAMILIES.map(
     ({ name, type, help }) => `| ${name} | ${type} | ${help.replaceAll('|', '\\|')} |\n`,
   )
-  return HEAD + rows.join('')
+  const ofVerify = verifyFamilies(() => undefined).map(
+    ({ name, help }) => `- \`${name}\`: ${help}\n`,
+  )
+  const lead = '[`odradek cluster verify --watch`](../operate/verify.md) serves these gauges:'
+  return `${HEAD}${rows.join('')}\n${lead}\n\n${ofVerify.join('')}`
 }

@@ -6,11 +6,10 @@ import { fileURLToPath } from 'node:url'
 import { planNodes } from '../../cli/dev/dev-node.ts'
 import { registry } from '../../kafka/api/registry.ts'
 import { loadSettings } from '../../kafka/config/load.ts'
-import { FINDING_KINDS } from '../../node/health/findings.ts'
+import { CATALOGUE, type Kind, ofKind } from '../../node/health/catalogue.ts'
 import { VERSION } from '../../node/version.ts'
 import { chartFiles } from '../deploy/chart-files.ts'
 import { chartSum } from '../deploy/chart-sum.ts'
-import { filesBelow } from '../test/files.ts'
 import { generatedPages } from './generated-pages.ts'
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
@@ -38,7 +37,7 @@ function anchorsOf(page: string): ReadonlySet<string> {
 describe('tools/docs/pages', () => {
   it('docs/operate/runbooks.md has a runbook for each alert', () => {
     const anchors = anchorsOf(read('docs/operate/runbooks.md'))
-    const urls = [...read('deploy/prometheus/alerts.yml').matchAll(/runbook_url: (\S+)/g)]
+    const urls = [...read('deploy/prometheus/alerts.yml').matchAll(/runbook_url: '.*\}(\S+)'/g)]
     const alerts = [...read('deploy/prometheus/alerts.yml').matchAll(/- alert: (\w+)/g)]
     assert.ok(alerts.length > 20)
     assert.equal(urls.length, alerts.length)
@@ -53,15 +52,7 @@ describe('tools/docs/pages', () => {
   })
 
   it('the runbook of each finding exists', () => {
-    const sources = ['node', 'http'].flatMap((folder) => filesBelow(`${ROOT}${folder}`, '.ts'))
-    const named = sources.flatMap((path) => [
-      ...readFileSync(path, 'utf8').matchAll(/runbook: '(\S+)'/g),
-    ])
-    assert.ok(named.length > 5)
-    const targets = [
-      ...named.map(([, target]) => target!),
-      ...FINDING_KINDS.map((kind) => `operate/runbooks.md#${kind.replaceAll('-', '')}`),
-    ]
+    const targets = Object.keys(CATALOGUE).map((kind) => ofKind(kind as Kind).runbook)
     for (const target of targets) {
       const [page, anchor] = target.split('#')
       assert.ok(anchorsOf(read(`docs/${page}`)).has(anchor!), target)

@@ -2,6 +2,7 @@
  * Bundles the program into one file, which loads in a third of the time. The bundle has all modules
  * and packages except native ones. Its V8 code cache and the licences are written next to it.
  */
+
 import { createHash } from 'node:crypto'
 import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,6 +10,7 @@ import { crc32 } from 'node:zlib'
 import { build, type Plugin } from 'esbuild'
 import { COMMON_JS, LIBZSTD_INPUT, lazyEntries } from './esbuild-options.ts'
 import { REAL_TIMERS } from './real-timers.ts'
+import { runbooksPage } from './runbooks-page.ts'
 import { fullCache, recordStartCache } from './start-cache.ts'
 
 const NATIVE = ['@node-rs/crc32', 'level', 'lz4-napi', 'snappy']
@@ -93,6 +95,8 @@ export async function writeConsole(
   })
   writeFileSync(join(outdir, 'licences.txt'), licences(root, Object.keys(metafile.inputs)))
   cpSync(join(root, 'http/console/static'), outdir, { recursive: true })
+  const runbooks = readFileSync(join(root, 'docs/operate/runbooks.md'), 'utf8')
+  writeFileSync(join(outdir, 'runbooks.html'), runbooksPage(runbooks))
 }
 
 /**

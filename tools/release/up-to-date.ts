@@ -31,6 +31,7 @@ export function isUpToDate(root: string): boolean {
   const sources = [
     ...filesIn(join(root, BUILDS)),
     join(root, 'node_modules/.package-lock.json'),
+    join(root, 'docs/operate/runbooks.md'),
     ...UNCOMPILED.flatMap((folder) => filesIn(join(root, folder))),
   ]
   const writtenMs = writtenAtMs(program)

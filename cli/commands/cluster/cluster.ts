@@ -16,7 +16,13 @@ import {
   type NodeHealth,
 } from '../../client/node-health.ts'
 import { quorumOf } from '../../client/quorum.ts'
-import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
+import {
+  EXIT,
+  rejectedCertificate,
+  type SharedOptions,
+  withCluster,
+  withSharedOptions,
+} from '../../client/session.ts'
 import { type Format, print, printRows, printStatus, yamlOf } from '../../output.ts'
 import { addRebalanceCommand } from '../placement/rebalance.ts'
 import { addVoterCommands } from '../placement/voter.ts'
@@ -26,6 +32,8 @@ import { addRecoverCommand } from './recover.ts'
 import { addVerifyCommand } from './verify.ts'
 
 const WATCH_MS = 1000
+/** A member of the quorum that the leader has not heard for this long is shown as down. */
+const SILENT_MS = 3000
 const NO_LEADER = 'the metadata quorum has no leader'
 
 export function addClusterCommands(program: Command): void {
@@ -153,6 +161,7 @@ export async function healthOf(cluster: Cluster): Promise<ClusterHealth> {
       : []),
     ...(isolated.length > 0 ? [`nodes cut off from the quorum: ${idsOf(nodes, 'isolated')}`] : []),
     ...(silent !== '' ? [`unreachable nodes: ${silent}`] : []),
+    ...nodes.flatMap(({ rejection }) => rejection ?? []),
     // Without a controller, the metadata of the partitions is out of date.
     ...(controllerId < 0 ? [] : await partitionProblems(cluster)),
     ...(kinds.length > 0 ? [`nodes report ${kinds.join(', ')}`] : []),
@@ -248,7 +257,7 @@ async function watchHealth(cluster: Cluster, format: Format, options: WatchOptio
     } catch (error) {
       // While watching, an unreachable cluster is a state to report, not a reason to exit.
       if (isOnce) throw error
-      health = unhealthy([messageOf(error)])
+      health = unhealthy([rejectedCertificate(error) ?? messageOf(error)])
     }
     // Durations and evidence change constantly, so they do not count as a change.
     const keys = health.findings.map(({ node, kind, resource }) => `${node} ${kind} ${resource}`)
@@ -266,12 +275,14 @@ async function quorum(cluster: Cluster, format: Format): Promise<void> {
   const { leaderId, leaderEpoch, highWatermark, currentVoters, observers } = state
   const end = currentVoters.find((one) => one.replicaId === leaderId)?.logEndOffset ?? highWatermark
   printStatus(`leader ${leaderId}  epoch ${leaderEpoch}  high watermark ${highWatermark}`)
+  const nowMs = Math.max(...currentVoters.map((one) => one.lastFetchTimestamp))
   const rowOf = (one: (typeof currentVoters)[number], role: string) => ({
     node: one.replicaId,
     role: one.replicaId === leaderId ? 'leader' : role,
     logEndOffset: one.logEndOffset,
     lag: Math.max(0, end - one.logEndOffset),
     directoryId: one.replicaDirectoryId,
+    state: one.replicaId === leaderId || nowMs - one.lastFetchTimestamp < SILENT_MS ? 'up' : 'down',
   })
   printRows(
     [
@@ -284,6 +295,7 @@ async function quorum(cluster: Cluster, format: Format): Promise<void> {
       { title: 'LOG END', value: (row) => row.logEndOffset },
       { title: 'LAG', value: (row) => row.lag },
       { title: 'DIRECTORY', value: (row) => row.directoryId, isWide: true },
+      { title: 'STATE', value: (row) => row.state },
     ],
     format,
   )

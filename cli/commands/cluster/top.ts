@@ -5,7 +5,7 @@ import { UserError } from '../../../base/errors.ts'
 import type { ThroughputOfCluster } from '../../../node/monitoring/cluster-throughput.ts'
 import type { PartitionRate } from '../../../node/monitoring/throughput.ts'
 import { httpUrlOf } from '../../client/http-address.ts'
-import { HttpClient } from '../../client/http-client.ts'
+import { HttpClient, isMonitoringOnly } from '../../client/http-client.ts'
 import { commandConfigOption, EXIT, wholeNumber } from '../../client/session.ts'
 import { type Format, formatOf, print, printRows, printStatus } from '../../output.ts'
 
@@ -80,7 +80,9 @@ async function askAny(nodes: URL[], http: HttpClient): Promise<ThroughputOfClust
   let cause: unknown
   for (const node of [...nodes]) {
     try {
-      const { status, body } = await http.get(new URL(PATH, node), RESPOND_WITHIN_MS)
+      const get = (path: string) => http.get(new URL(path, node), RESPOND_WITHIN_MS)
+      const first = await get(PATH)
+      const { status, body } = isMonitoringOnly(first) ? await get('/metrics/throughput') : first
       if (status === 200) return JSON.parse(body) as ThroughputOfCluster
       throw new UserError(`the node rejected the request: ${body}`)
     } catch (error) {

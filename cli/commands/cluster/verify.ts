@@ -1,14 +1,19 @@
 /** odradek cluster verify: parses the options, and prints the report of cli/verify. */
-import type { Command } from 'commander'
+
+import { type Command, Option } from 'commander'
+import type { Address } from '../../../base/address.ts'
+import { UserError } from '../../../base/errors.ts'
 import { realRandom } from '../../../base/real/random.ts'
 import {
   durationIn,
   EXIT,
+  numberIn,
   type SharedOptions,
   withCluster,
   withSharedOptions,
 } from '../../client/session.ts'
-import { print, printResult, printRows, printStatus } from '../../output.ts'
+import { type Format, print, printResult, printRows, printStatus } from '../../output.ts'
+import { serveMetrics } from '../../verify/metrics.ts'
 import {
   NODE_STEPS,
   type NodeReport,
@@ -16,12 +21,19 @@ import {
   PREFIX,
   type Problem,
   type Report,
+  type Round,
   type TrafficReport,
 } from '../../verify/report.ts'
 import { Verification } from '../../verify/verification.ts'
 
-/** The run remembers every record, so its duration is limited. */
-const DURATION_MS_MAX = 6 * 3_600_000
+interface VerifyFlags extends SharedOptions {
+  readonly for?: string
+  readonly watch?: boolean
+  readonly metrics?: string
+}
+
+const DURATION_MS_MAX = 365 * 86_400_000
+const ROUND_PAUSE_MS = 10_000
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
 const VERDICTS: Readonly<Record<Report['verdict'], readonly [exitCode: number, text: string]>> = {
@@ -42,30 +54,38 @@ export function addVerifyCommand(group: Command): void {
       '--for <duration>',
       'Keep going for a time such as 10m, and count lost and duplicated records',
     )
+    .addOption(
+      new Option('--watch', 'Check every 10 s without end, and print each change').conflicts('for'),
+    )
+    .option('--metrics <address>', 'With --watch: serve Prometheus metrics at [HOST]:PORT')
     .action(verify)
 }
 
-async function verify(options: SharedOptions & { readonly for?: string }): Promise<void> {
+async function verify(options: VerifyFlags): Promise<void> {
+  const address = metricsAddress(options)
   const durationMs =
     options.for === undefined ? 0 : durationIn(options.for, '--for', 's', 1000, DURATION_MS_MAX)
   const name = `${PREFIX}${realRandom.bytes(6).toString('hex')}`
   const end = new AbortController()
   // Every remaining step has a timeout. A second signal is ignored, because npx repeats the first.
   const interrupt = () => {
-    if (!end.signal.aborted) printStatus(`finishing, and removing the topic ${name}`)
+    if (!end.signal.aborted)
+      printStatus(options.watch ? 'finishing' : `finishing, and removing the topic ${name}`)
     end.abort()
   }
   for (const signal of SIGNALS) process.on(signal, interrupt)
   // Ctrl-C also ends a reader such as `tee`. A lost status line must not prevent the cleanup.
   process.stderr.on('error', () => {})
   await withCluster(options, async (cluster, format) => {
-    const report = await new Verification(cluster, {
+    const verification = new Verification(cluster, {
       name,
       durationMs,
       signal: end.signal,
       onSoak: () => printStatus('all nodes have passed; you can now stop or kill one at a time'),
       onProgress: (traffic) => printStatus(trafficLine(traffic)),
-    }).run()
+    })
+    if (options.watch) return watch(verification, address, format)
+    const report = await verification.run()
     if (durationMs > 0 && report.traffic === null)
       printStatus('--for was skipped, because every node must pass first')
     if (format === 'text' || format === 'wide') printReport(report)
@@ -74,6 +94,41 @@ async function verify(options: SharedOptions & { readonly for?: string }): Promi
   }).finally(() => {
     for (const signal of SIGNALS) process.off(signal, interrupt)
   })
+}
+
+function metricsAddress({ metrics, watch }: VerifyFlags): Address | undefined {
+  if (metrics === undefined) return undefined
+  if (!watch) throw new UserError('--metrics needs --watch', EXIT.usage)
+  const [, host = '', port = ''] = /^\[?(.*?)\]?:(\d+)$/.exec(metrics) ?? []
+  if (port === '')
+    throw new UserError(`--metrics must be [HOST]:PORT, not '${metrics}'`, EXIT.usage)
+  return { host, port: numberIn(port, 'the port of --metrics', 1, 65_535) }
+}
+
+async function watch(
+  verification: Verification,
+  address: Address | undefined,
+  format: Format,
+): Promise<void> {
+  let latest: Round | undefined
+  const server = address && (await serveMetrics(address, () => latest))
+  const stateOf = (round?: Round) =>
+    round?.problems
+      .map(({ node, step }) => `${node} ${step}`)
+      .sort()
+      .join()
+  try {
+    await verification.watch(ROUND_PAUSE_MS, (round) => {
+      const hasChanged = stateOf(round) !== stateOf(latest)
+      latest = round
+      if (!hasChanged) return
+      if (format !== 'text' && format !== 'wide') return printResult(round, format, '')
+      for (const line of new Set(round.problems.map(problemLine))) print(line)
+      if (round.problems.length === 0) print(`passed: ${VERDICTS.passed[1]}`)
+    })
+  } finally {
+    server?.close().closeAllConnections()
+  }
 }
 
 function printReport({ verdict, nodes, traffic, problems, leftovers }: Report): void {
@@ -95,6 +150,10 @@ function printReport({ verdict, nodes, traffic, problems, leftovers }: Report): 
     'text',
   )
   for (const line of nodes.flatMap(notesOn)) print(line)
+  for (const { node, address, latenciesMs } of verdict === 'passed' ? nodes : []) {
+    if (address === null || latenciesMs.write !== undefined) continue
+    print(`node ${node} was given no partition to check; it may be demoted, cordoned or leaving`)
+  }
   if (traffic !== null) print(trafficLine(traffic))
   for (const line of new Set(problems.map(problemLine))) print(line)
   for (const { type, name } of leftovers)

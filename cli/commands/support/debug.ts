@@ -13,7 +13,7 @@ import { messageOf, UserError } from '../../../base/errors.ts'
 import { textOfFile } from '../../../kafka/config/properties.ts'
 import { VERSION } from '../../../node/version.ts'
 import { httpUrlOf } from '../../client/http-address.ts'
-import { HttpClient, isCertificateError } from '../../client/http-client.ts'
+import { HttpClient, isCertificateError, isMonitoringOnly } from '../../client/http-client.ts'
 import { commandConfigOption, EXIT } from '../../client/session.ts'
 import { print, printStatus } from '../../output.ts'
 import { systemText } from './doctor-checks.ts'
@@ -38,6 +38,11 @@ const PAGES: readonly (readonly [path: string, name: string])[] = [
   ['/api/v1/groups', 'groups.json'],
   ['/api/v1/throughput', 'throughput.json'],
   ['/api/v1/config', 'config.json'],
+]
+/** A monitoring address serves these endpoints instead of those under `/api`. */
+const MONITORED_PAGES: typeof PAGES = [
+  ['/metrics/findings', 'findings.json'],
+  ['/metrics/throughput', 'throughput.json'],
 ]
 /** The statuses with which a node rejects the client, its user or the name in its URL. */
 const REJECTIONS = [401, 403, 421, 429]
@@ -95,6 +100,13 @@ async function bundle(options: BundleOptions): Promise<void> {
   const silent = addresses.filter((_, at) => nodes[at]!.isSilent).map(({ host }) => host)
   if (silent.length > 0) printStatus(`odradek: these nodes did not respond: ${silent.join(', ')}`)
   for (const { rejection } of nodes) if (rejection) printStatus(`warning: ${rejection}`)
+  const limited = addresses.filter((_, at) => nodes[at]!.isMonitoringOnly).map(({ host }) => host)
+  if (limited.length > 0) {
+    printStatus(
+      `warning: only monitoring data is served at ${limited.join(', ')}; to include settings, ` +
+        'topics and groups, run this command on a node without --http',
+    )
+  }
   if (nodes.some(({ rejection, hasState }) => rejection !== undefined && !hasState)) {
     const advice = 'pass --command-config with its CA and a user who may describe the cluster'
     throw new UserError(`the bundle lacks the state of a node; ${advice}`, EXIT.denied)
@@ -120,6 +132,7 @@ interface NodePages {
   readonly entries: TarEntry[]
   hasState?: boolean
   isSilent?: boolean
+  isMonitoringOnly?: boolean
   rejection?: string
 }
 
@@ -127,10 +140,16 @@ interface NodePages {
 async function pagesOf(address: URL, http: HttpClient): Promise<NodePages> {
   const folder = `node-${address.host.replace(/[^\w.-]/g, '_').slice(0, 60)}`
   const node: NodePages = { entries: [] }
-  for (const [path, name] of PAGES) {
+  for (let pages = [...PAGES]; pages.length > 0; ) {
+    const [path, name] = pages.shift()!
     const url = new URL(path, address)
     try {
       const { status, body } = await http.get(url, PAGE_TIMEOUT_MS)
+      if (isMonitoringOnly({ status, body })) {
+        pages = node.isMonitoringOnly ? [] : [...MONITORED_PAGES]
+        node.isMonitoringOnly = true
+        continue
+      }
       if (REJECTIONS.includes(status)) node.rejection = `${url} rejected the request: ${body}`
       else node.entries.push(textEntry(`${folder}/${name}`, withoutSecrets(body)))
       node.hasState ||= status === 200 && path.startsWith('/api/')

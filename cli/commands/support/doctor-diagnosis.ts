@@ -3,11 +3,17 @@
 import { messageOf, UserError } from '../../../base/errors.ts'
 import type { Finding as Diagnosed, Findings } from '../../../http/api/diagnosis.ts'
 import type { Session } from '../../../http/api/session.ts'
-import { HttpClient, isCertificateError } from '../../client/http-client.ts'
+import { FINDING_KINDS } from '../../../node/health/findings.ts'
+import { HttpClient, isCertificateError, isMonitoringOnly } from '../../client/http-client.ts'
 import { type Finding, finding } from './doctor-checks.ts'
 
 const CHECK = 'diagnosis'
 const VERDICTS = { critical: 'fail', warning: 'warn', info: 'ok' } as const
+/** These findings fail the check even if they page nobody, because they need a repair. */
+const FAULTS: readonly string[] = FINDING_KINDS.filter(
+  (kind) => kind !== 'slow-node' && kind !== 'link-down',
+)
+const MONITORING_ONLY = 'serves only metrics to other machines; run this command on the node'
 
 export interface DiagnosisOptions {
   /** The HTTP addresses to try, in order. */
@@ -40,8 +46,10 @@ async function ask(node: URL, options: DiagnosisOptions): Promise<Findings | str
     // A node waits up to three seconds for each round of questions to the others.
     const timeoutMs = options.timeoutMs * (path === 'session' ? 1 : 2)
     try {
-      const response = await http.get(new URL(`/api/v1/${path}`, node), timeoutMs)
+      const response = await http.get(new URL(path, new URL('/api/v1/', node)), timeoutMs)
+      if (isMonitoringOnly(response)) return MONITORING_ONLY
       if (response.status === 401) return 'needs a login (see --command-config)'
+      if (response.status === 403) return `rejected the request: ${response.body}`
       if (response.status !== 200) return `responded with status ${response.status}`
       const body: unknown = JSON.parse(response.body)
       return typeof body === 'object' && body !== null ? (body as T) : 'is not a node'
@@ -52,6 +60,13 @@ async function ask(node: URL, options: DiagnosisOptions): Promise<Findings | str
   }
   // The address may be a guess, so only a server that responds like a node gets credentials.
   let session = await get<Session>('session')
+  if (session === MONITORING_ONLY) {
+    requiresLogin = true
+    const targets = await get<{ labels?: { cluster?: string } }[]>('/metrics/targets')
+    if (typeof targets === 'string') return targets
+    if (!isOwn(targets[0]?.labels?.cluster)) return 'belongs to another cluster'
+    return get<Findings>('/metrics/findings')
+  }
   if (typeof session === 'string') return session
   requiresLogin = session.requiresLogin
   const found = await get<Findings>('cluster/findings')
@@ -81,5 +96,6 @@ function rowOf({ kind, severity, title, evidence, action, details }: Diagnosed):
   const facts = details.map(({ label, value }) => `${label}: ${value}.`)
   const says = [`${title}.`, evidence, ...facts, action].join(' ')
   // Clients choose some of this text, and must not be able to control the terminal with it.
-  return finding(kind, VERDICTS[severity], says.replace(/[\p{Cc}\p{Cf}]/gu, '\ufffd'))
+  const safe = says.replace(/[\p{Cc}\p{Cf}]/gu, '\ufffd')
+  return finding(kind, FAULTS.includes(kind) ? 'fail' : VERDICTS[severity], safe)
 }

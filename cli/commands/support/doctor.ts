@@ -21,10 +21,12 @@ import { Bucket } from '../../../storage/tier/bucket.ts'
 import { brokersOf } from '../../client/brokers.ts'
 import { httpUrlOf } from '../../client/http-address.ts'
 import { HttpClient } from '../../client/http-client.ts'
+import { healthOfNode } from '../../client/node-health.ts'
 import {
   commandConfigOption,
   DEFAULT_BOOTSTRAP,
   EXIT,
+  rejectedCertificate,
   timeoutOf,
   withAnyCluster,
 } from '../../client/session.ts'
@@ -292,7 +294,12 @@ async function clusterFindings(
         .split(',')[0]!
         .replace(/:\d+$/, '')
         .replace(/^\[|\]$/g, '')
-      findings.push(...(await advertisedFindings(advertised, host)))
+      const [addresses, healths] = await Promise.all([
+        advertisedFindings(advertised, host),
+        Promise.all(brokers.map((broker) => healthOfNode(cluster, broker))),
+      ])
+      const rejections = healths.flatMap(({ rejection }) => rejection ?? [])
+      findings.push(...addresses, ...rejections.map((says) => finding('certificate', 'fail', says)))
     })
   } catch (error) {
     if (!(error instanceof ClientError)) throw error
@@ -304,7 +311,7 @@ async function clusterFindings(
       isSecured && !options.commandConfig
         ? `the listener at ${bootstrap} is secured; pass --command-config with a client's settings`
         : `cannot reach a broker at ${bootstrap}; start one, or pass --bootstrap HOST:PORT`
-    findings.push(finding('cluster', verdict, says))
+    findings.push(finding('cluster', verdict, rejectedCertificate(error) ?? says))
   }
   const isRequired = options.http !== undefined
   if (reachedId === undefined && !isRequired) return findings

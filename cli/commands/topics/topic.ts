@@ -1,4 +1,5 @@
 /** odradek topic list|create|describe|alter|delete */
+
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import { plainValue } from '../../../http/cluster/setting-units.ts'
@@ -19,6 +20,7 @@ import { ask } from '../../confirm.ts'
 import { forEach } from '../../outcomes.ts'
 import { print, printRows, printStatus, yamlOf } from '../../output.ts'
 import { type Move, movesOf, progressOf } from '../placement/reassignments.ts'
+import { deletionBy } from './deletion-preview.ts'
 import { removeTopics } from './remove-topics.ts'
 import { addRestoreCommand } from './restore.ts'
 
@@ -191,6 +193,7 @@ function addAlter(topic: Command): void {
     .option('-p, --partitions <n>', 'Increase the number of partitions to this total')
     .option('-c, --config <key=value...>', 'Topic settings to add or change')
     .option('-d, --delete-config <key...>', 'Topic settings to reset to their defaults')
+    .option('--yes', 'Do not ask on a terminal before a change that deletes records')
     .action(
       (
         name: string,
@@ -198,6 +201,7 @@ function addAlter(topic: Command): void {
           partitions?: string
           config?: string[]
           deleteConfig?: string[]
+          yes?: boolean
         },
       ) => {
         if ((options.partitions ?? options.config ?? options.deleteConfig) === undefined) {
@@ -208,7 +212,7 @@ function addAlter(topic: Command): void {
           const resets = (options.deleteConfig ?? []).map((key) => [key, null] as const)
           const changes = [...(options.config ?? []).map(splitSetting), ...resets]
           if (changes.length > 0)
-            await alterConfigs(requests, { topic: name }, Object.fromEntries(changes))
+            await alter(cluster, name, Object.fromEntries(changes), options.yes === true)
           if (options.partitions !== undefined) {
             await growTopic(requests, name, int32(options.partitions, '--partitions'))
           }
@@ -216,6 +220,23 @@ function addAlter(topic: Command): void {
         })
       },
     )
+}
+
+async function alter(
+  cluster: Cluster,
+  topic: string,
+  changes: Record<string, string | null>,
+  isConfirmed: boolean,
+): Promise<void> {
+  const requests = remoteRequests(cluster)
+  const deletion = await deletionBy(cluster, topic, changes)
+  if (deletion !== undefined) {
+    // A change that the cluster rejects deletes nothing.
+    await alterConfigs(requests, { topic }, changes, true)
+    printStatus(`warning: ${deletion}`)
+    if (process.stdin.isTTY && process.stderr.isTTY) await ask(`alter ${topic}?`, isConfirmed)
+  }
+  await alterConfigs(requests, { topic }, changes)
 }
 
 function addDelete(topic: Command): void {

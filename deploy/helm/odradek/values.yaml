@@ -87,3 +87,7 @@ monitoring:
   podMonitor: false
   prometheusRule: false
   dashboards: false
+  # Runs `odradek cluster verify --watch`, which checks every node as a client.
+  verify: false
+  # Where browsers reach the HTTP port, such as https://odradek.example.com/, for links to runbooks.
+  manualUrl: ""

@@ -9,7 +9,7 @@ import { href } from '../route.ts'
 import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
 import { Chart } from '../ui/chart.tsx'
 import { GroupState } from '../ui/cluster.tsx'
-import { FindingsAbout } from '../ui/findings.tsx'
+import { FindingsAbout, findings } from '../ui/findings.tsx'
 import { useHeldBack } from '../ui/held-back.ts'
 import { Card, Empty, Meter, Notice, Page, Stat, Stats, Tabs } from '../ui/layout.tsx'
 import { Freshness, Loaded, sentence } from '../ui/resource.tsx'
@@ -152,9 +152,12 @@ function trendNote({ verdict, catchUpSeconds }: LagTrend, group: GroupDetail): s
 
 function Totals(props: { group: GroupDetail; trend: LagTrend | undefined; isBlocked: boolean }) {
   const { group, trend, isBlocked } = props
+  const hasLoss = findings.value.data?.findings.some(
+    ({ kind, subject }) => kind === 'unread-records-deleted' && subject.group === group.group,
+  )
   const [tone, verdict] =
-    isBlocked && trend?.verdict === 'caught-up'
-      ? (['warn', 'Blocked'] as const)
+    hasLoss || (isBlocked && trend?.verdict === 'caught-up')
+      ? (['warn', hasLoss ? 'Missed records' : 'Blocked'] as const)
       : VERDICTS[group.areOffsetsUnknown ? 'unknown' : (trend?.verdict ?? 'unknown')]
   const produced = `Produced: ${rate(trend?.producedPerSecond)}`
   return (

@@ -6,7 +6,7 @@ import { byteRate, bytes, count, duration, plural, rate, UNKNOWN } from '../form
 import { href } from '../route.ts'
 import { ChangeButton } from '../ui/change.tsx'
 import { HealthBadge, NodeBadges } from '../ui/cluster.tsx'
-import { FindingsAbout, Prose } from '../ui/findings.tsx'
+import { ClientAccessBadge, FindingsAbout, Prose } from '../ui/findings.tsx'
 import { Card, Empty, Facts, Meter, Notice, Page, Stat, Stats } from '../ui/layout.tsx'
 import { Freshness, Loaded } from '../ui/resource.tsx'
 import { PagedTable, Table } from '../ui/table.tsx'
@@ -53,6 +53,7 @@ export function NodesPage() {
                       <NodeLink id={node.id} />
                     </h2>
                     <NodeBadges node={node} />
+                    <ClientAccessBadge node={node.id} />
                   </div>
                   <Restart check={node.restart} />
                   <NodeFacts node={node} />

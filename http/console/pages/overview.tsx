@@ -6,7 +6,7 @@ import { byteRate, compact, count, plural, rate } from '../format.ts'
 import { href } from '../route.ts'
 import { Chart } from '../ui/chart.tsx'
 import { NodeBadges } from '../ui/cluster.tsx'
-import { FindingList, findings, withoutConsequences } from '../ui/findings.tsx'
+import { ClientAccessBadge, FindingList, findings, withoutConsequences } from '../ui/findings.tsx'
 import { Card, Notice, Page, Stat, Stats } from '../ui/layout.tsx'
 import { Freshness, Loaded } from '../ui/resource.tsx'
 import { NodeLink } from '../ui/text.tsx'
@@ -88,6 +88,7 @@ export function OverviewPage() {
                         <div class="row">
                           <NodeLink id={node.id} />
                           <NodeBadges node={node} />
+                          <ClientAccessBadge node={node.id} />
                         </div>
                         <small>
                           Leads {count(node.leaders)} of its {plural(node.replicas, 'partition')}

@@ -42,6 +42,14 @@ export function FindingBadge({ matches }: { matches: (finding: Finding) => boole
   return <Badge tone={SEVERITY_TONES[finding.severity]}>{finding.kind.replaceAll('-', ' ')}</Badge>
 }
 
+/** Marks a node that is up, but that clients may be unable to use. */
+export function ClientAccessBadge({ node }: { node: number }) {
+  const kinds = ['leader-without-clients', 'certificate-expired', 'file-descriptors-exhausted']
+  return (
+    <FindingBadge matches={({ kind, subject }) => subject.node === node && kinds.includes(kind)} />
+  )
+}
+
 /** Leaves out the findings whose cause is in the list. */
 export function withoutConsequences(list: readonly Finding[]): Finding[] {
   const causes = list.flatMap(({ consequences, subject }) => (consequences ? [subject.node] : []))
@@ -105,7 +113,12 @@ function FindingItem({ finding }: { finding: Finding }) {
           of={{
             'What to do': <Prose text={finding.action} />,
             ...Object.fromEntries(details),
-            Runbook: finding.runbook === null ? undefined : <code>docs/{finding.runbook}</code>,
+            Runbook:
+              finding.runbook === null ? undefined : (
+                <a href={`docs/${finding.runbook}`} target="_blank" rel="noreferrer">
+                  docs/{finding.runbook}
+                </a>
+              ),
           }}
         />
         <div class="row">

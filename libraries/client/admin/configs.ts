@@ -41,6 +41,17 @@ export function readConfigs(
   )
 }
 
+/** Returns each setting's value, and the broker setting that would apply without an override. */
+export function readInheritance(requests: AdminRequests, topic: string) {
+  const { ownSource, to, named, checked } = partsOf({ topic })
+  const body = { resources: [{ ...named, configurationKeys: null }], includeSynonyms: true }
+  return ask(requests, { to, api: describeConfigs, body }, ({ results }) =>
+    checked(results[0]).configs.map(({ name, value, synonyms }) => {
+      return { name, value, inherited: synonyms.find(({ source }) => source !== ownSource) }
+    }),
+  )
+}
+
 /** Reads one setting of many topics in one request. It makes one attempt. */
 export async function readTopicSetting(
   requests: AdminRequests,

@@ -60,6 +60,7 @@ export async function describeHealth(
   cluster: Cluster,
   node: { readonly nodeId: number; readonly host: string; readonly port: number },
   timeoutMs: number,
+  onFailure?: (error: ClientError) => void,
 ): Promise<ClusterDescription | undefined> {
   const { clock } = cluster
   const deadlineMs = clock.monotonicMs() + timeoutMs
@@ -70,6 +71,7 @@ export async function describeHealth(
       return await cluster.request(node.nodeId, describeCluster, request, timeoutMs)
     } catch (error) {
       if (!(error instanceof ClientError) || error.code === 'denied') throw error
+      onFailure?.(error)
     }
   }
   return undefined

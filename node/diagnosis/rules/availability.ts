@@ -9,6 +9,7 @@ import {
   type MetadataImage,
   type PartitionImage,
 } from '../../../kafka/metadata/image/image.ts'
+import { ofKind } from '../../health/catalogue.ts'
 import type { Finding } from '../../health/findings.ts'
 import { detailsOf } from '../../health/visibility.ts'
 
@@ -54,23 +55,19 @@ export function availabilityFindings(facts: AvailabilityFacts): Finding[] {
   for (const same of groupBy(offline, ({ causeNode }) => causeNode).values()) {
     findings.push({
       ...partitionsOf(same, 'offline'),
-      severity: 'critical',
       evidence: 'A partition without a leader can be neither read nor written.',
       action: 'Start the nodes that hold the replicas.',
-      runbook: 'operate/runbooks.md#offlinepartitions',
     })
   }
   const demoted = [...demotedNodes(image).keys()].map((id) => `node ${id}`).join(' and ')
   for (const same of groupBy(underReplicated, ({ causeNode }) => causeNode).values()) {
     findings.push({
       ...partitionsOf(same, 'under-replicated'),
-      severity: 'warning',
       evidence: 'Some replicas are not in the ISR, so fewer further failures can be tolerated.',
       action:
         demoted === ''
           ? 'Start the nodes that are down. If none is, check the disks of the lagging replicas.'
           : `Repair the cause of the demotion of ${demoted}, and start any nodes that are down.`,
-      runbook: 'operate/runbooks.md#underreplicated',
     })
   }
   return findings
@@ -78,8 +75,7 @@ export function availabilityFindings(facts: AvailabilityFacts): Finding[] {
 
 function nodeDown(node: number, isFenced: boolean, durationMs: number): Finding {
   return {
-    kind: isFenced ? 'node-down' : 'node-unreachable',
-    severity: isFenced ? 'critical' : 'warning',
+    ...ofKind(isFenced ? 'node-down' : 'node-unreachable'),
     title: `Node ${node} ${isFenced ? 'is down' : 'does not respond'}`,
     resource: `node-${node}`,
     subject: { node },
@@ -89,7 +85,6 @@ function nodeDown(node: number, isFenced: boolean, durationMs: number): Finding 
     action: `Check that node ${node} is running, and that the other nodes can reach it.`,
     details: [],
     durationMs: Math.round(durationMs),
-    runbook: 'operate/runbooks.md#nodedown',
   }
 }
 
@@ -97,7 +92,7 @@ function partitionsOf(affected: readonly Affected[], state: 'offline' | 'under-r
   const names = affected.map(({ name }) => name)
   const listed = names.toSorted().slice(0, NAMED_PARTITIONS).join(', ')
   return {
-    kind: `${state}-partitions`,
+    ...ofKind(`${state}-partitions`),
     title: `${counted(names.length, 'partition')} ${names.length === 1 ? 'is' : 'are'} ${state}`,
     resource: 'cluster',
     subject: {},

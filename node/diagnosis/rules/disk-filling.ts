@@ -1,6 +1,7 @@
 /** The rule for a disk that is nearly full, or that will fill before retention limits its logs. */
 
 import { bytesText, durationText } from '../../../base/units.ts'
+import { ofKind } from '../../health/catalogue.ts'
 import type { Finding } from '../../health/findings.ts'
 import {
   DESCRIBE_CLUSTER,
@@ -52,13 +53,14 @@ export function diskFilling(disk: DiskFacts): Guarded<Finding>[] | 'unknown' {
   const leftMs = hasTrend ? timeUntilFull(freeBytes, sustainedRate(usedBytes), growths) : undefined
   if (leftMs === undefined && !(share < LOW_SHARE)) return hasTrend ? [] : 'unknown'
   const fastest = growths.sort((a, b) => b.bytesPerMs - a.bytesPerMs).slice(0, NAMED_TOPICS)
-  const isCritical = share < CRITICAL_SHARE || (leftMs ?? HORIZON_MS) < HOUR_MS
+  const isCritical = share < CRITICAL_SHARE || leftMs !== undefined
   const left = leftMs === undefined ? undefined : durationText(leftMs)
   const forecast = left === undefined ? '' : ` At the current rate it will be full in ${left}.`
   return [
     {
-      kind: 'disk-filling',
-      severity: isCritical ? 'critical' : 'warning',
+      ...ofKind('disk-filling'),
+      // The alert DiskLow covers this milder case.
+      ...(!isCritical && { severity: 'warning' }),
       title: `The disk of node ${node} is ${left === undefined ? 'nearly full' : 'filling up'}`,
       resource: directory,
       subject: { node },
@@ -77,7 +79,6 @@ export function diskFilling(disk: DiskFacts): Guarded<Finding>[] | 'unknown' {
         })),
       ],
       durationMs: 0,
-      runbook: 'operate/runbooks.md#diskfullin4h',
       needs: [DESCRIBE_CLUSTER],
     },
   ]

@@ -1,8 +1,9 @@
 /** The rule for a partition that receives much more than the others of its topic. */
 
 import { bytesText } from '../../../base/units.ts'
+import { ofKind } from '../../health/catalogue.ts'
 import type { Finding } from '../../health/findings.ts'
-import { detailsOf } from '../../health/visibility.ts'
+import { describeTopic, detailsOf, type Guarded } from '../../health/visibility.ts'
 import { MINUTE_MS } from '../series.ts'
 
 export const HOT_MINUTES = 5
@@ -28,7 +29,7 @@ export const isBusy = ({ rates }: Inflow): boolean =>
 export function hotPartitions(
   inflows: readonly Inflow[],
   partitionCount: number,
-): Finding[] | 'unknown' {
+): Guarded<Finding>[] | 'unknown' {
   const known = inflows.filter(({ rates }) => rates.length > 0)
   if (partitionCount < 2) return []
   if (known.length < partitionCount) return 'unknown'
@@ -43,11 +44,13 @@ export function hotPartitions(
   })
 }
 
-function findingOf({ topic, partition, leader, rates }: Inflow, othersRate: number): Finding {
+function findingOf(
+  { topic, partition, leader, rates }: Inflow,
+  othersRate: number,
+): Guarded<Finding> {
   const place = `${topic}-${partition}`
   return {
-    kind: 'hot-partition',
-    severity: 'warning',
+    ...ofKind('hot-partition'),
     title: `Partition ${place} receives much more than the others`,
     resource: place,
     subject: { topic, partition, node: leader },
@@ -59,6 +62,6 @@ function findingOf({ topic, partition, leader, rates }: Inflow, othersRate: numb
       'do not help, because all records with one key go to one partition.',
     details: detailsOf({ Leader: `node ${leader}` }),
     durationMs: HOT_MINUTES * MINUTE_MS,
-    runbook: 'operate/runbooks.md#hot-partition',
+    needs: [describeTopic(topic)],
   }
 }

@@ -2,6 +2,7 @@
 
 import { counted, durationText, nameText } from '../../../base/units.ts'
 import type { RebalanceEntry } from '../../../kafka/coordinator/group/group-reads.ts'
+import { ofKind } from '../../health/catalogue.ts'
 import type { Finding } from '../../health/findings.ts'
 import { describeGroup, detailsOf, type Guarded } from '../../health/visibility.ts'
 import { causeText } from '../rebalance-causes.ts'
@@ -53,8 +54,7 @@ export function rebalanceStorms(
   const latest = faults.at(-1) ?? costly.at(-1)!.causes[0]!
   return [
     {
-      kind: 'rebalance-storm',
-      severity: 'warning',
+      ...ofKind('rebalance-storm'),
       title: `Group ${nameText(group)} keeps rebalancing`,
       resource: group,
       subject: { group },
@@ -70,7 +70,6 @@ export function rebalanceStorms(
         "Client's reason": latest.clientReason,
       }),
       durationMs: Math.max(0, Math.round(nowMs - costly[0]!.fromMs)),
-      runbook: 'operate/runbooks.md#rebalance-storm',
       needs: [describeGroup(group)],
     },
   ]

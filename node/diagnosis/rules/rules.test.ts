@@ -1,12 +1,18 @@
 /** Each rule with its fault, and with a harmless twin that must stay quiet. */
+
 import assert from 'node:assert/strict'
+import { SimRandom } from '../../../base/sim/random.ts'
+import { SEED } from '../../../base/testing/test-run.ts'
 import type { RebalanceEntry } from '../../../kafka/coordinator/group/group-reads.ts'
+import { ofKind, rankOf } from '../../health/catalogue.ts'
 import { lagTrendOf } from '../lag-trend.ts'
 import { HOUR_MS, MINUTE_MS, SAMPLE_MS, Series } from '../series.ts'
 import { diskFilling, type TopicUsage } from './disk-filling.ts'
 import { hotPartitions } from './hot-partition.ts'
+import { failingHandshakes } from './node-state.ts'
 import { rebalanceStorms } from './rebalance-storm.ts'
 import { stuckConsumers } from './stuck-consumer.ts'
+import { DeletedRecords } from './unread-records.ts'
 
 const GB = 1e9
 
@@ -41,6 +47,55 @@ describe('node/diagnosis/rules', () => {
     it('does not let a group name pose as a command', () => {
       assert.doesNotMatch(examine(120_000, [], '`rm`\n')[0]!.title, /[`\n]/)
     })
+  })
+
+  it('ranks an outage before a forecast, whatever their severities', () => {
+    for (const kind of ['link-down', 'partition-not-writable', 'leader-without-clients'] as const) {
+      assert.ok(rankOf(ofKind(kind)) < rankOf(ofKind('disk-filling')), kind)
+    }
+  })
+
+  it('reports TLS handshakes that keep failing, but not one burst', () => {
+    const examine = (countAt: (minute: number) => number) =>
+      [...failingHandshakes(1, seriesOf(2, countAt), { remote: 'a:1', reason: '' })].map(
+        ({ subject }) => subject.clientHost,
+      )
+    assert.deepEqual(
+      examine((minute) => 6 * minute),
+      ['a'],
+    )
+    assert.deepEqual(
+      examine((minute) => (minute < 1.8 ? 0 : 50)),
+      [],
+    )
+  })
+
+  it('reports deleted records exactly if one of them was unread', () => {
+    for (let run = 0; run < 200; run++) {
+      const random = new SimRandom(`${SEED}-${run}`)
+      const deleted = new DeletedRecords()
+      /** False stands for a marker or an aborted record. */
+      const log: boolean[] = []
+      let [offset, startOffset, isLost] = [0, 0, false]
+      for (let step = 0; step < 12; step++) {
+        const action = random.pick(['record', 'marker', 'consume', 'delete'] as const)
+        if (action === 'consume') offset = Math.max(offset, log.lastIndexOf(true) + 1)
+        else if (action === 'delete') startOffset = log.length
+        else log.push(action === 'record')
+        isLost ||= log.slice(offset, startOffset).includes(true)
+        const lag = log.slice(Math.max(offset, startOffset)).filter(Boolean).length
+        const reading = {
+          topic: 't',
+          partition: 0,
+          offset,
+          lag,
+          startOffset,
+          endOffset: log.length,
+        }
+        const found = deleted.update('g', [reading], step * SAMPLE_MS)
+        assert.equal(found.length, Number(isLost), `seed ${SEED}-${run}, step ${step}`)
+      }
+    }
   })
 
   describe('hot partition', () => {

@@ -1,6 +1,7 @@
 /** The rule for consumers, or the workers of a queue, that have work and do not advance. */
 
 import { counted, durationText, nameText } from '../../../base/units.ts'
+import { ofKind } from '../../health/catalogue.ts'
 import type { Finding } from '../../health/findings.ts'
 import { describeGroup, describeTopic, detailsOf, type Guarded } from '../../health/visibility.ts'
 import { MINUTE_MS } from '../series.ts'
@@ -74,8 +75,7 @@ function findingOf(group: string, wait: Wait, others: readonly Wait[]): Guarded<
   const place = `${topic}-${partition}`
   const more = others.length === 0 ? '' : ` and ${counted(others.length, 'other partition')}`
   return {
-    kind: 'stuck-consumer',
-    severity: 'warning',
+    ...ofKind('stuck-consumer'),
     title: `Group ${nameText(group)} is stuck on ${place}${more}`,
     resource: place,
     subject: { group, topic, partition, ...(isCommitted && { offset: String(offset) }) },
@@ -88,7 +88,6 @@ function findingOf(group: string, wait: Wait, others: readonly Wait[]): Guarded<
       'Other stuck partitions': others.map((one) => one.partition).join(', '),
     }),
     durationMs: Math.round(waitedMs),
-    runbook: 'operate/runbooks.md#stuck-consumer',
     needs: [describeGroup(group), describeTopic(topic)],
   }
 }
@@ -125,8 +124,7 @@ export function stuckQueues(
   return waits
     .filter(({ waitedMs }) => waitedMs >= limitMs)
     .map(({ topic, partition, offset, lag, waitedMs, workers }) => ({
-      kind: 'stuck-consumer',
-      severity: 'warning',
+      ...ofKind('stuck-consumer'),
       title: `Queue ${nameText(group)} is stuck on ${topic}`,
       resource: topic,
       subject: { group, topic, partition, offset: String(offset) },
@@ -141,7 +139,6 @@ export function stuckQueues(
         'Next job': `${topic}-${partition} at offset ${offset}`,
       }),
       durationMs: Math.round(waitedMs),
-      runbook: 'operate/runbooks.md#stuck-consumer',
       needs: [describeGroup(group), describeTopic(topic)],
     }))
 }

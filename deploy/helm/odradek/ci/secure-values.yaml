@@ -14,3 +14,5 @@ external:
     - kafka-3.example.com:9094
 monitoring:
   podMonitor: true
+  verify: true
+  manualUrl: https://odradek.example.com

@@ -34,16 +34,62 @@ groups:
         expr: sum by (cluster, group, topic) (odradek_group_lag_records)
       - record: node:odradek_disk_used:ratio
         expr: 1 - odradek_disk_free_bytes / odradek_disk_size_bytes
+  - name: odradek-inputs
+    rules:
+      # The start of every runbook_url. Each node serves the runbooks, so this picks one that is up.
+      # If browsers need another address, relabel it onto odradek_findings as `url`.
+      - record: odradek:manual
+        expr: 'topk(1, group by (url) (odradek_findings{url!=""} or label_replace(odradek_findings{url=""}, "url", "http://$1/", "instance", "(.*)")))'
+      # These rules stand in for nodes that are too old to export odradek_findings.
+      - record: odradek_finding_seconds
+        expr: 'odradek_controller_offline_partitions > 0 unless on (cluster, instance) odradek_findings'
+        labels: {kind: offline-partitions, severity: critical}
+      - record: odradek_finding_seconds
+        expr: 'odradek_partitions_under_replicated > 0 unless on (cluster, instance) odradek_findings'
+        labels: {kind: under-replicated-partitions, severity: warning}
+      - record: odradek_finding_seconds
+        expr: 'increase(odradek_isr_changes_total{change="shrink"}[10m]) > 5 unless on (cluster, instance) last_over_time(odradek_findings[10m])'
+        labels: {kind: isr-flapping, severity: warning}
+      - record: odradek_finding_seconds
+        expr: 'predict_linear(odradek_disk_free_bytes[1h], 4 * 3600) < 0 unless on (cluster, instance) last_over_time(odradek_findings[1h])'
+        labels: {kind: disk-filling, severity: critical}
+      - record: odradek_finding_seconds
+        expr: 'odradek_disk_free_bytes / odradek_disk_size_bytes < 0.15 unless on (cluster, instance) odradek_findings'
+        labels: {kind: disk-filling, severity: warning}
+      - record: odradek_finding_seconds
+        expr: 'abs(odradek_clock_ahead_seconds) > 60 unless on (cluster, instance) odradek_findings'
+        labels: {kind: clock-off, severity: warning}
+      - record: odradek_finding_seconds
+        expr: 'odradek_certificate_expiry_timestamp_seconds - time() < 14 * 86400 unless on (cluster, instance) odradek_findings'
+        labels: {kind: certificate-expiring, severity: warning}
+      - record: odradek_finding_seconds
+        expr: 'odradek_group_lag_seconds > 300 unless on (cluster, instance) odradek_findings'
+        labels: {kind: consumer-stale, severity: warning}
+      - record: odradek_finding_seconds
+        expr: 'odradek_share_blocked_dead_letter_records > 0 unless on (cluster, instance) odradek_findings'
+        labels: {kind: dead-letters-blocked, severity: warning}
+      - record: odradek_finding_seconds
+        expr: 'odradek_transaction_oldest_open_seconds > 180 unless on (cluster, instance) odradek_findings'
+        labels: {kind: transaction-open-for-long, severity: warning}
+
   - name: odradek-cluster
     rules:
+      - alert: NoNodesScraped
+        expr: 'absent(up{job="odradek"})'
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Prometheus has no target in the job odradek.'
+          description: 'No other alert of the cluster can fire.'
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#nonodesscraped'
       - alert: NodeDown
-        expr: 'up{job="odradek"} == 0'
+        expr: 'up{job="odradek"} == 0 or (max by (cluster, broker) (odradek_finding_seconds{kind="node-down"}) unless on (cluster) up{job="odradek"} == 0 unless on (cluster, broker) label_replace(odradek_node_info, "broker", "$1", "node_id", "(.*)"))'
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: 'Node {{ $labels.instance }} is not responding to Prometheus scrapes.'
+          summary: 'Node {{ or $labels.instance $labels.broker }} is not responding to Prometheus scrapes.'
           description: 'A three-node cluster tolerates one node being down. If a second one fails, partitions stop accepting writes.'
-          runbook_url: docs/operate/runbooks.md#nodedown
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#nodedown'
       - alert: NoController
         expr: 'sum by (cluster) (odradek_controller_active) == 0'
         for: 15s
@@ -51,7 +97,7 @@ groups:
         annotations:
           summary: 'The cluster has no active controller.'
           description: 'Topics cannot be created or changed, and the partitions of a failed node get no new leader.'
-          runbook_url: docs/operate/runbooks.md#nocontroller
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#nocontroller'
       - alert: ManyControllers
         expr: 'sum by (cluster) (odradek_controller_active) > 1'
         for: 15s
@@ -59,7 +105,7 @@ groups:
         annotations:
           summary: '{{ $value | printf "%.0f" }} nodes report that they are the active controller.'
           description: 'Metadata changes may be rejected until the stale controller steps down.'
-          runbook_url: docs/operate/runbooks.md#manycontrollers
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#manycontrollers'
       - alert: QuorumAtRisk
         expr: 'count by (cluster) (odradek_raft_state{state!="observer"} == 1) <= floor(max by (cluster) (odradek_raft_voters) / 2) + 1 and max by (cluster) (odradek_raft_voters) > 2'
         for: 1m
@@ -67,7 +113,7 @@ groups:
         annotations:
           summary: 'Only {{ $value | printf "%.0f" }} voters of the metadata quorum are up; one more failure loses the majority.'
           description: 'Without a majority, topics cannot be changed and no partition leaders can be elected.'
-          runbook_url: docs/operate/runbooks.md#quorumatrisk
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#quorumatrisk'
       - alert: SinglePointOfFailure
         expr: 'max by (cluster) (odradek_health_warnings{kind="single-point-of-failure"}) > 0'
         for: 10m
@@ -75,7 +121,7 @@ groups:
         annotations:
           summary: 'The cluster cannot survive the failure of a node, although it has enough nodes to do so.'
           description: 'It has too few voters, or an internal topic has too few replicas.'
-          runbook_url: docs/operate/runbooks.md#singlepointoffailure
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#singlepointoffailure'
       - alert: RecordsMissing
         expr: 'max by (cluster) (odradek_health_warnings{kind="records-missing"}) > 0'
         for: 1m
@@ -83,15 +129,15 @@ groups:
         annotations:
           summary: 'Records that may have been acknowledged are missing from their partitions.'
           description: 'They are in quarantine, or a partition has continued without them.'
-          runbook_url: docs/operate/runbooks.md#recordsmissing
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#recordsmissing'
       - alert: OfflinePartitions
-        expr: 'sum by (cluster) (odradek_controller_offline_partitions) > 0'
+        expr: 'max by (cluster) (odradek_finding_seconds{kind="offline-partitions"})'
         for: 10s
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value | printf "%.0f" }} partitions have no leader.'
+          summary: 'Some partitions have no leader.'
           description: 'Clients cannot produce to or consume from these partitions.'
-          runbook_url: docs/operate/runbooks.md#offlinepartitions
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#offlinepartitions'
       - alert: MetadataStale
         expr: 'odradek_metadata_lag_entries > 100'
         for: 1m
@@ -99,7 +145,7 @@ groups:
         annotations:
           summary: 'Node {{ $labels.instance }} has not applied {{ $value | printf "%.0f" }} committed metadata log entries.'
           description: 'Its clients receive stale metadata about leaders and topics.'
-          runbook_url: docs/operate/runbooks.md#metadatastale
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#metadatastale'
       - alert: RaftPeerBehind
         expr: 'odradek_raft_peer_lag_entries > 1000'
         for: 1m
@@ -107,7 +153,7 @@ groups:
         annotations:
           summary: 'Voter {{ $labels.peer }} is {{ $value | printf "%.0f" }} entries behind the leader of the metadata quorum.'
           description: 'If another voter fails, metadata changes may stall until this one has caught up.'
-          runbook_url: docs/operate/runbooks.md#raftpeerbehind
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#raftpeerbehind'
       - alert: UncleanElection
         expr: 'sum by (cluster, instance) (increase(odradek_leader_elections_total{type="unclean"}[5m])) > 0'
         for: 0s
@@ -115,7 +161,7 @@ groups:
         annotations:
           summary: 'Controller {{ $labels.instance }} performed {{ $value | printf "%.0f" }} unclean leader elections in the last 5 minutes.'
           description: 'The affected partitions may have lost acknowledged records.'
-          runbook_url: docs/operate/runbooks.md#uncleanelection
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#uncleanelection'
       - alert: RaftLeaderChanges
         expr: 'changes((max by (cluster) (odradek_raft_term))[15m:10s]) > 3'
         for: 0s
@@ -123,7 +169,7 @@ groups:
         annotations:
           summary: 'The leader epoch of the metadata quorum changed {{ $value | printf "%.0f" }} times in the last 15 minutes.'
           description: 'Each controller election briefly delays topic changes and partition failover.'
-          runbook_url: docs/operate/runbooks.md#raftleaderchanges
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#raftleaderchanges'
 
   # One alert for each kind of finding that `odradek cluster health` reports.
   - name: odradek-health
@@ -135,7 +181,7 @@ groups:
         annotations:
           summary: 'The metadata log of {{ $labels.resource }} does not advance, as seen by {{ $labels.instance }}.'
           description: 'Topic changes and leader elections do not take effect there.'
-          runbook_url: docs/operate/runbooks.md#metadatalogstalled
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#metadatalogstalled'
       - alert: LinkDown
         expr: 'max by (cluster, from, to, cause) (max_over_time(odradek_link_down[30s]))'
         for: 90s
@@ -143,7 +189,7 @@ groups:
         annotations:
           summary: 'Node {{ $labels.from }} cannot connect to node {{ $labels.to }} ({{ $labels.cause }}).'
           description: 'Both are running. The cluster works without one of them, and tolerates one failure less.'
-          runbook_url: docs/operate/runbooks.md#linkdown
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#linkdown'
       - alert: SlowNode
         expr: 'max by (cluster, broker, cause) (odradek_node_demoted)'
         for: 1m
@@ -151,7 +197,7 @@ groups:
         annotations:
           summary: 'Node {{ $labels.broker }} is demoted because of a slow {{ $labels.cause }}.'
           description: 'The other nodes do its work, and its partitions tolerate one failure less.'
-          runbook_url: docs/operate/runbooks.md#slownode
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#slownode'
       - alert: CoordinatorUnavailable
         expr: 'odradek_health_finding_seconds{kind="coordinator-unavailable"}'
         for: 30s
@@ -159,7 +205,7 @@ groups:
         annotations:
           summary: 'The coordinator of {{ $labels.resource }} on {{ $labels.instance }} is not loaded.'
           description: 'Its groups cannot join or commit offsets, or its transactions cannot begin or end.'
-          runbook_url: docs/operate/runbooks.md#coordinatorunavailable
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#coordinatorunavailable'
       - alert: CorruptRecords
         expr: 'odradek_health_finding_seconds{kind="corrupt-records"}'
         for: 1m
@@ -167,7 +213,7 @@ groups:
         annotations:
           summary: 'Offsets {{ $labels.offsets }} of {{ $labels.resource }} are corrupt on {{ $labels.instance }}.'
           description: 'This replica cannot serve them. If no replica has them intact, consumers stop at these offsets.'
-          runbook_url: docs/operate/runbooks.md#corruptrecords
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#corruptrecords'
       - alert: LastStableOffsetStuck
         expr: 'odradek_health_finding_seconds{kind="last-stable-offset-stuck"}'
         for: 1m
@@ -175,7 +221,7 @@ groups:
         annotations:
           summary: 'The last stable offset of {{ $labels.resource }} on {{ $labels.instance }} has not moved for {{ $value | humanizeDuration }}.'
           description: 'Consumers with read_committed receive no further records from this partition.'
-          runbook_url: docs/operate/runbooks.md#laststableoffsetstuck
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#laststableoffsetstuck'
       - alert: ObjectStoreUnavailable
         expr: 'odradek_store_outage_disk_seconds'
         for: 2m
@@ -183,7 +229,7 @@ groups:
         annotations:
           summary: 'Node {{ $labels.instance }} cannot use the object store, and its disks last {{ $value | humanizeDuration }}.'
           description: 'Old records cannot be read, and tiered topics keep all their local records.'
-          runbook_url: docs/operate/runbooks.md#objectstoreunavailable
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#objectstoreunavailable'
       - alert: TierDamaged
         expr: 'odradek_health_finding_seconds{kind="tier-damaged"}'
         for: 1m
@@ -191,7 +237,7 @@ groups:
         annotations:
           summary: 'The tiered offsets {{ $labels.offsets }} of {{ $labels.resource }} cannot be read.'
           description: 'An object is missing or corrupt, so consumers stop at these offsets.'
-          runbook_url: docs/operate/runbooks.md#tierdamaged
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#tierdamaged'
       - alert: BackupOverdue
         expr: 'odradek_backup_interval_seconds unless odradek_backup_age_seconds < 2 * odradek_backup_interval_seconds'
         for: 15m
@@ -199,7 +245,7 @@ groups:
         annotations:
           summary: 'The cluster has no backup from the last two intervals of {{ $value | humanizeDuration }}.'
           description: 'A restore would lose everything since the last backup. `odradek backup list` shows why backups fail.'
-          runbook_url: docs/operate/runbooks.md#backupoverdue
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#backupoverdue'
       - alert: ObjectStoreContested
         expr: 'odradek_health_finding_seconds{kind="object-store-contested"}'
         for: 1m
@@ -207,7 +253,7 @@ groups:
         annotations:
           summary: 'Another cluster writes to the directory {{ $labels.resource }} of the object store.'
           description: 'This cluster deletes no objects and no backups until an operator claims the store.'
-          runbook_url: docs/operate/runbooks.md#objectstorecontested
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#objectstorecontested'
       - alert: BackupDamaged
         expr: 'odradek_health_finding_seconds{kind="backup-damaged"}'
         for: 1m
@@ -215,7 +261,7 @@ groups:
         annotations:
           summary: 'The newest backup of {{ $labels.resource }} cannot be read.'
           description: 'A restore would stop at the offsets {{ $labels.offsets }}. Take a new backup.'
-          runbook_url: docs/operate/runbooks.md#backupdamaged
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#backupdamaged'
       - alert: RestoreStalled
         expr: 'odradek_health_finding_seconds{kind="restore-stalled"}'
         for: 2m
@@ -223,7 +269,7 @@ groups:
         annotations:
           summary: 'The restore of {{ $labels.resource }} from a backup is stalled.'
           description: 'Clients cannot use the partition until it is restored.'
-          runbook_url: docs/operate/runbooks.md#restorestalled
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#restorestalled'
       - alert: MirrorStalled
         expr: 'odradek_health_finding_seconds{kind="mirror-stalled"}'
         for: 2m
@@ -231,7 +277,7 @@ groups:
         annotations:
           summary: 'The mirror cannot copy {{ $labels.resource }}.'
           description: 'Its topic cannot be promoted. Run odradek mirror status for the cause.'
-          runbook_url: docs/operate/runbooks.md#mirrorstalled
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#mirrorstalled'
       - alert: PartitionNotWritable
         expr: 'odradek_health_finding_seconds{kind="partition-not-writable"}'
         for: 30s
@@ -239,7 +285,7 @@ groups:
         annotations:
           summary: '{{ $labels.resource }} on {{ $labels.instance }} rejects or does not complete writes with acks=all.'
           description: 'Producers retry until their delivery timeout and then fail.'
-          runbook_url: docs/operate/runbooks.md#partitionnotwritable
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#partitionnotwritable'
       - alert: DiskFull
         expr: 'odradek_health_finding_seconds{kind="disk-full"}'
         for: 0s
@@ -247,7 +293,7 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.resource }} on {{ $labels.instance }} is full.'
           description: 'Its replicas accept no records, and metadata changes may fail.'
-          runbook_url: docs/operate/runbooks.md#diskfull
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#diskfull'
       - alert: ReplicaOffline
         expr: 'odradek_health_finding_seconds{kind="replica-offline"}'
         for: 1m
@@ -255,7 +301,7 @@ groups:
         annotations:
           summary: 'The replica of {{ $labels.resource }} on {{ $labels.instance }} is offline.'
           description: 'The partition has one replica fewer, and is unavailable if this was the last one.'
-          runbook_url: docs/operate/runbooks.md#replicaoffline
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#replicaoffline'
       - alert: FileDescriptorsExhausted
         expr: 'odradek_health_finding_seconds{kind="file-descriptors-exhausted"}'
         for: 0s
@@ -263,7 +309,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has run out of file descriptors.'
           description: 'New connections and new segments fail.'
-          runbook_url: docs/operate/runbooks.md#filedescriptorsexhausted
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#filedescriptorsexhausted'
 
   - name: odradek-replication
     rules:
@@ -274,23 +320,23 @@ groups:
         annotations:
           summary: '{{ $value | printf "%.0f" }} partitions have fewer in-sync replicas than min.insync.replicas.'
           description: 'These partitions reject writes with acks=all.'
-          runbook_url: docs/operate/runbooks.md#underminisr
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#underminisr'
       - alert: UnderReplicated
-        expr: 'sum by (cluster) (odradek_partitions_under_replicated) > 0'
+        expr: 'max by (cluster) (odradek_finding_seconds{kind="under-replicated-partitions"})'
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $value | printf "%.0f" }} partitions are under-replicated.'
+          summary: 'Some partitions are under-replicated.'
           description: 'These partitions tolerate fewer failures than their replication factor allows for.'
-          runbook_url: docs/operate/runbooks.md#underreplicated
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#underreplicated'
       - alert: IsrFlapping
-        expr: 'sum by (cluster, instance) (increase(odradek_isr_changes_total{change="shrink"}[10m])) > 5'
+        expr: 'max by (cluster, broker) (max_over_time(odradek_finding_seconds{kind="isr-flapping"}[30s]))'
         for: 0s
         labels: {severity: warning}
         annotations:
-          summary: 'Leaders on {{ $labels.instance }} shrank an ISR {{ $value | printf "%.0f" }} times in the last 10 minutes.'
+          summary: 'Replicas{{ with $labels.broker }} on node {{ . }}{{ end }} keep leaving their ISRs.'
           description: 'Writes with acks=all see latency spikes, and are rejected if an ISR falls below min.insync.replicas.'
-          runbook_url: docs/operate/runbooks.md#isrflapping
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#isrflapping'
       - alert: ReplicaBehind
         expr: 'odradek_replica_lag_seconds > 30'
         for: 1m
@@ -298,7 +344,7 @@ groups:
         annotations:
           summary: 'Follower {{ $labels.follower }} has been lagging behind its leader for {{ $value | humanizeDuration }}.'
           description: 'While it is out of sync, it cannot take over as leader and does not count towards min.insync.replicas.'
-          runbook_url: docs/operate/runbooks.md#replicabehind
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#replicabehind'
 
       - alert: LeaderLacksRecords
         expr: 'increase(odradek_leader_objections_total[10m]) > 0'
@@ -307,7 +353,7 @@ groups:
         annotations:
           summary: 'Followers on {{ $labels.instance }} reported {{ $value | printf "%.0f" }} times that their leader is missing committed records.'
           description: 'The disk of the leader lost data or was restored from an older copy. Leadership moves to a replica that has the records, if there is one.'
-          runbook_url: docs/operate/runbooks.md#leaderlacksrecords
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#leaderlacksrecords'
       - alert: RecordsSetAside
         expr: 'increase(odradek_replica_copies_aside_total[10m]) > 0'
         for: 0s
@@ -315,7 +361,7 @@ groups:
         annotations:
           summary: 'Replicas on {{ $labels.instance }} truncated committed records {{ $value | printf "%.0f" }} times and quarantined a copy.'
           description: 'Consumers can no longer read these records. Use `odradek topic append` to produce them again.'
-          runbook_url: docs/operate/runbooks.md#recordssetaside
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#recordssetaside'
       - alert: ReplicaWithoutRoom
         expr: 'odradek_replicas_without_room > 0'
         for: 0s
@@ -323,26 +369,26 @@ groups:
         annotations:
           summary: '{{ $value | printf "%.0f" }} replicas on {{ $labels.instance }} need disk space to quarantine records before truncating.'
           description: 'Their partitions are under-replicated until disk space is freed.'
-          runbook_url: docs/operate/runbooks.md#replicawithoutroom
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#replicawithoutroom'
 
   - name: odradek-storage
     rules:
       - alert: DiskLow
-        expr: 'odradek_disk_free_bytes / odradek_disk_size_bytes < 0.15'
+        expr: 'label_replace(max without (severity) (odradek_finding_seconds{kind="disk-filling"}), "dir", "$1", "resource", "(.+)")'
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.dir }} on {{ $labels.instance }} has less than 15% of its disk space free.'
+          summary: '{{ $labels.dir }} on {{ $labels.instance }} is running out of disk space.'
           description: 'When the disk is full, writes to its partitions are rejected.'
-          runbook_url: docs/operate/runbooks.md#disklow
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#disklow'
       - alert: DiskFullIn4h
-        expr: 'predict_linear(odradek_disk_free_bytes[1h], 4 * 3600) < 0'
+        expr: 'label_replace(odradek_finding_seconds{kind="disk-filling",severity="critical"}, "dir", "$1", "resource", "(.+)")'
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.dir }} on {{ $labels.instance }} is predicted to be full within four hours.'
+          summary: '{{ $labels.dir }} on {{ $labels.instance }} has less than 5% free, or is predicted to be full within four hours.'
           description: 'When the disk is full, writes to its partitions are rejected. Reads continue to work.'
-          runbook_url: docs/operate/runbooks.md#diskfullin4h
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#diskfullin4h'
       - alert: DirReadonly
         expr: 'odradek_disk_readonly > 0'
         for: 0s
@@ -350,7 +396,7 @@ groups:
         annotations:
           summary: 'Log directory {{ $labels.dir }} on {{ $labels.instance }} has had a storage failure.'
           description: 'The affected replicas are offline.'
-          runbook_url: docs/operate/runbooks.md#dirreadonly
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#dirreadonly'
       - alert: LogCorruption
         expr: 'increase(odradek_log_corruptions_total{action="refused"}[10m]) > 0'
         for: 0s
@@ -358,7 +404,7 @@ groups:
         annotations:
           summary: 'Corrupt records were detected on {{ $labels.instance }}.'
           description: 'This node does not serve them. They are repaired from another replica if one has an intact copy, and are lost otherwise.'
-          runbook_url: docs/operate/runbooks.md#logcorruption
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#logcorruption'
       - alert: LogFailed
         expr: 'odradek_log_failed > 0'
         for: 0s
@@ -366,26 +412,74 @@ groups:
         annotations:
           summary: '{{ $value | printf "%.0f" }} logs on {{ $labels.instance }} are offline after a storage failure.'
           description: 'Each affected partition has one replica fewer.'
-          runbook_url: docs/operate/runbooks.md#logfailed
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#logfailed'
       - alert: ClockOff
-        expr: 'abs(odradek_clock_ahead_seconds) > 60'
+        expr: 'odradek_finding_seconds{kind="clock-off"}'
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: 'The clock of {{ $labels.instance }} differs from those of the other nodes by {{ $value | humanizeDuration }}.'
+          summary: 'The clock of {{ $labels.instance }} differs from those of the other nodes by more than a minute.'
           description: 'Records that get their timestamp from this node may be retained for too long or deleted too early.'
-          runbook_url: docs/operate/runbooks.md#clockoff
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#clockoff'
+      - alert: CertificateExpired
+        expr: 'odradek_finding_seconds{kind="certificate-expired"} or on (instance) (last_over_time(odradek_certificate_expiry_timestamp_seconds[1d]) < time() and on (instance) up == 0)'
+        for: 0s
+        labels: {severity: critical}
+        annotations:
+          summary: 'A TLS certificate of {{ $labels.instance }} has expired.'
+          description: 'Clients and other nodes cannot open new connections to this node.'
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#certificateexpired'
       - alert: CertificateEnds
-        expr: 'odradek_certificate_expiry_timestamp_seconds - time() < 14 * 86400'
+        expr: 'odradek_finding_seconds{kind="certificate-expiring"}'
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: 'The TLS certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.'
+          summary: 'A TLS certificate of {{ $labels.instance }} expires within two weeks.'
           description: 'After it expires, clients and other nodes cannot connect to this node.'
-          runbook_url: docs/operate/runbooks.md#certificateends
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#certificateends'
 
   - name: odradek-service
     rules:
+      - alert: ClientsNotServed
+        expr: 'min by (cluster, broker) (odradek_verify_success) == 0'
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'odradek cluster verify fails{{ with $labels.broker }} on node {{ . }}{{ end }}.'
+          description: 'Clients cannot connect, write, read, commit or complete transactions there.'
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#clientsnotserved'
+      - alert: VerifyDown
+        expr: 'up{job="odradek-verify"} == 0'
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'odradek cluster verify at {{ $labels.instance }} is not responding to Prometheus scrapes.'
+          description: 'ClientsNotServed cannot fire.'
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#verifydown'
+      - alert: LeaderWithoutClients
+        expr: 'odradek_finding_seconds{kind="leader-without-clients"}'
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Node {{ $labels.broker }} leads partitions, but gets no client requests while other nodes do.'
+          description: 'If its port is blocked or its advertised address is wrong, clients cannot use these partitions.'
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#leaderwithoutclients'
+      - alert: TlsHandshakesFailing
+        expr: 'max by (cluster) (max_over_time(odradek_finding_seconds{kind="tls-handshakes-failing"}[30s]))'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'TLS handshakes keep failing.{{ range printf "topk(1, odradek_finding_seconds{kind=%q,cluster=%q})" "tls-handshakes-failing" $labels.cluster | query }} One of the clients is {{ .Labels.client }}.{{ end }}'
+          description: 'These clients cannot connect.'
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#tlshandshakesfailing'
+      - alert: HotPartition
+        expr: 'max by (cluster, topic, resource) (odradek_finding_seconds{kind="hot-partition"})'
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Partition {{ $labels.resource }} receives much more than the others of its topic.'
+          description: 'Its leader and its consumer limit the throughput of the topic.'
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#hotpartition'
       - alert: ProduceSlow
         expr: 'api:odradek_request_duration_seconds:p99_5m{api="Produce"} > 0.5'
         for: 5m
@@ -393,7 +487,7 @@ groups:
         annotations:
           summary: 'The p99 latency of Produce requests is {{ $value | humanizeDuration }}.'
           description: 'Producers may fill their buffers and block.'
-          runbook_url: docs/operate/runbooks.md#produceslow
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#produceslow'
       - alert: FetchSlow
         expr: 'api:odradek_request_duration_seconds:p99_5m{api="Fetch"} > 1'
         for: 5m
@@ -401,7 +495,7 @@ groups:
         annotations:
           summary: 'The p99 latency of Fetch requests is {{ $value | humanizeDuration }}, including the wait for new records.'
           description: 'Consumers may receive records late.'
-          runbook_url: docs/operate/runbooks.md#fetchslow
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#fetchslow'
       - alert: RequestErrors
         expr: 'sum by (cluster, api) (rate(odradek_requests_total{result="error"}[5m])) / (sum by (cluster, api) (rate(odradek_requests_total[5m])) > 1) > 0.01'
         for: 5m
@@ -409,7 +503,7 @@ groups:
         annotations:
           summary: '{{ $value | humanizePercentage }} of {{ $labels.api }} requests are failing.'
           description: 'Clients have to retry these requests or report errors to their applications.'
-          runbook_url: docs/operate/runbooks.md#requesterrors
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#requesterrors'
       - alert: EventLoopBlocked
         expr: 'nodejs_eventloop_lag_p99_seconds{job="odradek"} > 0.2'
         for: 2m
@@ -417,7 +511,7 @@ groups:
         annotations:
           summary: 'The p99 event loop lag on {{ $labels.instance }} is {{ $value | humanizeDuration }}.'
           description: 'Any request to this node can be delayed by that long.'
-          runbook_url: docs/operate/runbooks.md#eventloopblocked
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#eventloopblocked'
       - alert: HeapNearLimit
         expr: 'nodejs_heap_size_used_bytes{job="odradek"} / odradek_heap_limit_bytes > 0.9'
         for: 5m
@@ -425,42 +519,66 @@ groups:
         annotations:
           summary: 'The V8 heap of {{ $labels.instance }} is above 90% of its limit.'
           description: 'The process may run out of memory and crash. Its partitions then fail over to other replicas.'
-          runbook_url: docs/operate/runbooks.md#heapnearlimit
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#heapnearlimit'
       - alert: FdNearLimit
-        expr: 'process_open_fds{job="odradek"} / process_max_fds{job="odradek"} > 0.9'
-        for: 5m
+        expr: 'max by (cluster, job, instance) (odradek_finding_seconds{kind="connections-near-limit"}) or on (instance) process_open_fds{job="odradek"} / process_max_fds{job="odradek"} > 0.9'
+        for: 1m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} is using more than 90% of its file descriptor limit.'
+          summary: '{{ $labels.instance }} is running out of connections or file descriptors.{{ range printf "odradek_finding_seconds{kind=%q,instance=%q}" "connections-near-limit" $labels.instance | query }} The client with the most is {{ .Labels.client }}.{{ end }}'
           description: 'At the limit, the node cannot accept connections or open new segments.'
-          runbook_url: docs/operate/runbooks.md#fdnearlimit
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#fdnearlimit'
 
   - name: odradek-groups
     rules:
       - alert: ConsumerLagGrowing
-        expr: 'group:odradek_lag_records:sum > 10000 and deriv(group:odradek_lag_records:sum[10m]) > 0'
+        expr: 'last_over_time(group:odradek_lag_records:sum[1m]) > 10000 and deriv(group:odradek_lag_records:sum[10m]) > 0'
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: 'The lag of group {{ $labels.group }} on topic {{ $labels.topic }} is {{ $value | printf "%.0f" }} records and growing.'
           description: 'The group is consuming more slowly than records are produced, so its results are increasingly delayed.'
-          runbook_url: docs/operate/runbooks.md#consumerlaggrowing
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#consumerlaggrowing'
+      - alert: UnreadRecordsDeleted
+        expr: 'max by (cluster, group, topic) (max_over_time(odradek_finding_seconds{kind="unread-records-deleted"}[30s]))'
+        for: 0s
+        labels: {severity: warning}
+        annotations:
+          summary: 'Records of topic {{ $labels.topic }} were deleted before group {{ $labels.group }} read them.'
+          description: 'The group has missed these records, although its lag has fallen.'
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#unreadrecordsdeleted'
+      - alert: StuckConsumer
+        expr: 'max by (cluster, group, topic) (max_over_time(odradek_finding_seconds{kind="stuck-consumer"}[3m]))'
+        for: 0s
+        labels: {severity: warning}
+        annotations:
+          summary: 'Group {{ $labels.group }} has members, but makes no progress on topic {{ $labels.topic }}.'
+          description: 'A consumer may be failing or hanging on a record.'
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#stuckconsumer'
       - alert: ConsumerStale
-        expr: 'odradek_group_lag_seconds > 300'
+        expr: 'max by (cluster, group, topic) (max_over_time(odradek_finding_seconds{kind="consumer-stale"}[1m]))'
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: 'The oldest record of topic {{ $labels.topic }} that group {{ $labels.group }} has not committed is {{ $value | humanizeDuration }} old.'
+          summary: 'The oldest record of topic {{ $labels.topic }} that group {{ $labels.group }} has not committed is more than five minutes old.'
           description: 'The results of this group are delayed by that long.'
-          runbook_url: docs/operate/runbooks.md#consumerstale
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#consumerstale'
       - alert: GroupEmptyWithLag
-        expr: '(sum by (cluster, group) (odradek_group_members) == 0) and on (cluster, group) (sum by (cluster, group) (odradek_group_lag_records) > 0)'
+        expr: '(max by (cluster, group) (max_over_time(odradek_group_members[1m])) == 0) and on (cluster, group) (max by (cluster, group) (max_over_time(odradek_group_lag_records[1m])) > 0)'
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: 'Group {{ $labels.group }} has lag but no members.'
           description: 'No consumer is processing its records, and retention may delete them before they are read.'
-          runbook_url: docs/operate/runbooks.md#groupemptywithlag
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#groupemptywithlag'
+      - alert: RebalanceStorm
+        expr: 'max by (cluster, group) (odradek_finding_seconds{kind="rebalance-storm"})'
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Group {{ $labels.group }} keeps rebalancing.'
+          description: 'Its consumers pause during each rebalance, and may process records again.'
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#rebalancestorm'
       - alert: GroupRebalanceStuck
         expr: 'odradek_group_rebalancing_seconds > 600'
         for: 1m
@@ -468,15 +586,23 @@ groups:
         annotations:
           summary: 'Group {{ $labels.group }} has been rebalancing for {{ $value | humanizeDuration }}.'
           description: 'Some of its partitions may have no consumer, because members keep joining and leaving or do not give partitions up.'
-          runbook_url: docs/operate/runbooks.md#grouprebalancestuck
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#grouprebalancestuck'
+      - alert: JobsFailing
+        expr: 'max by (cluster, group, topic) (odradek_finding_seconds{kind="jobs-failing"})'
+        for: 0s
+        labels: {severity: warning}
+        annotations:
+          summary: 'Failed jobs {{ if $labels.group }}are discarded from{{ else }}are arriving in{{ end }} topic {{ $labels.topic }}.'
+          description: 'These jobs have used up their attempts, and do not run again by themselves.'
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#jobsfailing'
       - alert: DeadLettersBlocked
-        expr: 'sum by (cluster, group, topic) (odradek_share_blocked_dead_letter_records) > 0'
+        expr: 'max by (cluster, group, topic) (max_over_time(odradek_finding_seconds{kind="dead-letters-blocked"}[30s]))'
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: 'Share group {{ $labels.group }} cannot write failed records of topic {{ $labels.topic }} to its dead-letter topic.'
           description: 'The records are kept, but delivery stops once they fill the in-flight limit.'
-          runbook_url: docs/operate/runbooks.md#deadlettersblocked
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#deadlettersblocked'
       - alert: QueueRetentionHoldFilling
         expr: 'max by (cluster, topic) (odradek_queue_retention_hold_ratio) > 0.5'
         for: 5m
@@ -484,7 +610,7 @@ groups:
         annotations:
           summary: 'Unfinished jobs of queue {{ $labels.topic }} use {{ $value | humanizePercentage }} of its retention hold.'
           description: 'At 100%, retention deletes the oldest jobs even if they have not run.'
-          runbook_url: docs/operate/runbooks.md#queueretentionholdfilling
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#queueretentionholdfilling'
       - alert: ShareStateWritesFailing
         expr: 'increase(odradek_share_state_writes_failed_total[2m]) > 0'
         for: 5m
@@ -492,15 +618,15 @@ groups:
         annotations:
           summary: 'Node {{ $labels.instance }} cannot store the acknowledgements of share groups.'
           description: 'The affected partitions deliver no records until the share coordinator is available.'
-          runbook_url: docs/operate/runbooks.md#sharestatewritesfailing
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#sharestatewritesfailing'
       - alert: TransactionOpenForLong
-        expr: 'odradek_transaction_oldest_open_seconds > 900'
-        for: 5m
+        expr: 'max by (cluster, topic) (max_over_time(odradek_finding_seconds{kind="transaction-open-for-long"}[30s]))'
+        for: 1m
         labels: {severity: warning}
         annotations:
-          summary: 'A transaction has been open for {{ $value | humanizeDuration }}.'
+          summary: 'A transaction{{ with $labels.topic }} on topic {{ . }}{{ end }} has been open for {{ $value | humanizeDuration }}.'
           description: 'Consumers with read_committed cannot read past it in any of its partitions.'
-          runbook_url: docs/operate/runbooks.md#transactionopenforlong
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#transactionopenforlong'
 
   - name: odradek-optional
     rules:
@@ -511,4 +637,4 @@ groups:
         annotations:
           summary: 'No records are being produced, although there was traffic an hour ago.'
           description: 'The producers may be down or unable to reach the cluster.'
-          runbook_url: docs/operate/runbooks.md#notraffic
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#notraffic'

@@ -69,7 +69,7 @@ volumeMounts:
 
 {{/* The template of a pod that runs one command next to the nodes. Besides the keys of
 "odradek.container", the dict has a `name`, a `command`, and optionally a service `account`, a
-`restartPolicy` and a readiness `probe`. */}}
+`restartPolicy`, `ports` and a readiness `probe`. */}}
 {{- define "odradek.toolPod" -}}
 {{- $root := .root -}}
 {{- $resources := ($root.Values.rollout).resources | default (dict "requests" (dict "cpu" "10m" "memory" "96Mi") "limits" (dict "memory" "512Mi")) -}}
@@ -88,6 +88,9 @@ spec:
   containers:
     - name: {{ .name }}
       command: {{- toYaml .command | nindent 8 }}
+      {{- with .ports }}
+      ports: {{- toYaml . | nindent 8 }}
+      {{- end }}
       {{- with .probe }}
       readinessProbe: {{- toYaml . | nindent 8 }}
       {{- end }}

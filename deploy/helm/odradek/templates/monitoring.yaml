@@ -21,6 +21,13 @@ spec:
         # Alerts and dashboards use this label to distinguish clusters.
         - targetLabel: cluster
           replacement: {{ .Release.Namespace }}/{{ .Release.Name }}
+      {{- with .Values.monitoring.manualUrl }}
+      metricRelabelings:
+        - sourceLabels: [__name__]
+          regex: odradek_findings
+          targetLabel: url
+          replacement: {{ printf "%s/" (trimSuffix "/" .) | quote }}
+      {{- end }}
 {{- end }}
 {{- if .Values.monitoring.prometheusRule }}
 ---

@@ -153,6 +153,10 @@ export class LedPartition implements Flushable, DataWaiter {
     return this.#state?.inFlight
   }
 
+  get losses(): SharePartition['losses'] | undefined {
+    return this.#state?.losses
+  }
+
   /** True if the group has finished every record of the log, so that only a write can add work. */
   get isDrained(): boolean {
     return (this.inFlight?.startOffset ?? -1) >= this.replica.reads.readLimit('uncommitted')
@@ -418,7 +422,6 @@ export class LedPartition implements Flushable, DataWaiter {
       this.#isDeadLettering = false
       if (this.#isClosed) return
       for (const offset of written) state.archive(offset, offset)
-      this.#deps.probe.deadLettered += written.length
       if (failure === undefined) this.#deadLetterBackoff.reset()
       else this.#pauseDeadLetters(failure, settings)
       this.deadLetterFailure = failure

@@ -11,6 +11,5 @@ export class ShareProbe {
   exhausted = 0
   /** Unfinished records that retention or DeleteRecords removed. */
   deleted = 0
-  deadLettered = 0
   stateWritesFailed = 0
 }

@@ -63,6 +63,8 @@ const WAITING_MAX = 50_000
 const KEYS_PER_ACQUISITION = 4000
 
 export class SharePartition {
+  /** Records that failed without a dead-letter topic, and unfinished ones that were deleted. */
+  readonly losses = { discarded: 0, deleted: 0 }
   readonly #deps: SharePartitionDeps
   readonly #flight: InFlight
   readonly #keys: KeyOrder
@@ -334,6 +336,7 @@ export class SharePartition {
     const before = flight.unfinished + Math.max(0, logStartOffset - flight.endOffset)
     this.#archiveMissing(0, logStartOffset - 1)
     this.#deps.probe.deleted += before - flight.unfinished
+    this.losses.deleted += before - flight.unfinished
   }
 
   /** Archives offsets that are not in the log. A record that is held stays with its holder. */
@@ -512,6 +515,7 @@ export class SharePartition {
   #giveUp(range: Range, cause: number): void {
     this.#settle(range, this.#settings.deadLetterTopic === '' ? ARCHIVED : ARCHIVING)
     range.cause = cause
+    if (range.deliveryState === ARCHIVED) this.losses.discarded += sizeOf(range)
   }
 
   /** Ends the lock, if there is one, and marks the range for the next write. */

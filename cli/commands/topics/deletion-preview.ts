@@ -1,0 +1,92 @@
+/** Finds out over the Kafka protocol which records a change of topic settings would delete. */
+
+import { deletionText, RETENTION_SETTING } from '../../../http/cluster/topic-settings.ts'
+import { topicSetting } from '../../../kafka/config/topic-log-config.ts'
+import { readInheritance } from '../../../libraries/client/admin/configs.ts'
+import { lookUpEach } from '../../../libraries/client/admin/offset-lookup.ts'
+import { diskUsage } from '../../../libraries/client/admin/rebalance.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import { Cluster } from '../../../libraries/client/cluster.ts'
+import { isExpected } from '../../traffic/traffic.ts'
+
+type Changes = Readonly<Record<string, string | null>>
+
+/** Retention is often lowered during an outage, which must not hold up the change for long. */
+const TIMEOUT_MS = 3000
+const UNITS_MS: Readonly<Record<string, number>> = {
+  'log.retention.hours': 3_600_000,
+  'log.retention.minutes': 60_000,
+}
+
+const orNull = <T>(work: Promise<T>): Promise<T | null> =>
+  work.catch((error: unknown) => (isExpected(error) ? null : Promise.reject(error)))
+
+/** Returns undefined if the change deletes nothing. A null value resets its setting. */
+export async function deletionBy(
+  { deps, options }: Cluster,
+  topic: string,
+  changes: Changes,
+  timeoutMs = Math.min(options.timeoutMs, TIMEOUT_MS),
+): Promise<string | undefined> {
+  if (!Object.keys(changes).some((name) => RETENTION_SETTING.test(name))) return undefined
+  const cluster = new Cluster(deps, { ...options, timeoutMs, onIsolated: undefined })
+  const found = await orNull(measure(cluster, topic, changes)).finally(() => cluster.close())
+  const deletion = found ?? { expiredOffsets: null, excessBytes: null, startsCompaction: false }
+  const { expiredOffsets, excessBytes, startsCompaction } = deletion
+  if (expiredOffsets === 0 && excessBytes === 0 && !startsCompaction) return undefined
+  return deletionText({ deletion }).trim()
+}
+
+async function measure(cluster: Cluster, topic: string, changes: Changes) {
+  const configs = await readInheritance(remoteRequests(cluster), topic)
+  const before = (name: string) => configs.find((one) => one.name === name)
+  const after = (name: string): string => {
+    if (changes[name] !== null) return changes[name] ?? before(name)?.value ?? ''
+    const inherited = before(name)?.inherited
+    if (inherited?.value == null) return String(topicSetting(name)?.default)
+    const unitMs = UNITS_MS[inherited.name]
+    return unitMs === undefined ? inherited.value : String(unitMs * Number(inherited.value))
+  }
+  const policy = after('cleanup.policy')
+  const limit = (name: string) => (policy.includes('delete') ? Number(after(name)) : -1)
+  const [expiredOffsets, excessBytes] = await Promise.all([
+    orNull(olderThan(cluster, topic, limit('retention.ms'))),
+    orNull(largerThan(cluster, topic, limit('retention.bytes'))),
+  ])
+  const wasCompacted = before('cleanup.policy')?.value?.includes('compact')
+  return {
+    expiredOffsets,
+    excessBytes,
+    startsCompaction: policy.includes('compact') && !wasCompacted,
+  }
+}
+
+async function olderThan(cluster: Cluster, topic: string, ageMs: number): Promise<number> {
+  const keptFromMs = Math.floor(cluster.clock.nowMs() - ageMs)
+  if (!(ageMs >= 0 && keptFromMs > 0)) return 0
+  const partitions = [...(await cluster.leaders(topic)).keys()]
+  const lookUp = async (at: number | 'latest') => {
+    const found = await lookUpEach(remoteRequests(cluster), { topic, partitions, at })
+    return [...found.values()].map((offset) => {
+      if (typeof offset !== 'number') throw offset
+      return offset
+    })
+  }
+  const [oldest, kept, ends] = await Promise.all([lookUp(0), lookUp(keptFromMs), lookUp('latest')])
+  return oldest.reduce((sum, from, at) => {
+    return from < 0 ? sum : sum + Math.max(0, (kept[at]! < 0 ? ends[at]! : kept[at]!) - from)
+  }, 0)
+}
+
+async function largerThan(
+  cluster: Cluster,
+  topic: string,
+  sizeBytes: number,
+): Promise<number | null> {
+  if (!(sizeBytes >= 0)) return 0
+  const sizes = (await diskUsage(remoteRequests(cluster))).replicas.get(topic)
+  const excess = (await cluster.leaders(topic)).reduce((sum, leader, index) => {
+    return sum + Math.max(0, (sizes?.[index]?.get(leader) ?? Number.NaN) - sizeBytes)
+  }, 0)
+  return Number.isNaN(excess) ? null : excess
+}

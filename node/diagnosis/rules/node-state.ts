@@ -1,0 +1,78 @@
+/** The rules for the connections, the certificate and the clock of a node. */
+
+import { counted, durationText } from '../../../base/units.ts'
+import type { ConnectionUsage } from '../../../kafka/server/connection-limits.ts'
+import { type Kind, ofKind } from '../../health/catalogue.ts'
+import type { Finding } from '../../health/findings.ts'
+import { DESCRIBE_CLUSTER, type Guarded } from '../../health/visibility.ts'
+import { HOUR_MS, MINUTE_MS, type Series } from '../series.ts'
+
+const NEAR_LIMIT_SHARE = 0.8
+const EXPIRING_MS = 14 * 24 * HOUR_MS
+
+/** Returns the fields of a finding about a node. */
+export function ofNode(kind: Kind, node: number, clientHost?: string) {
+  const subject = { node, ...(clientHost !== undefined && { clientHost }) }
+  const needs = [DESCRIBE_CLUSTER]
+  return { ...ofKind(kind), resource: `node-${node}`, subject, details: [], durationMs: 0, needs }
+}
+
+export function* connectionsNearLimit(
+  node: number,
+  { count, limit, top }: ConnectionUsage,
+): Generator<Guarded<Finding>> {
+  if (count === 0 || count < NEAR_LIMIT_SHARE * limit) return
+  yield {
+    ...ofNode('connections-near-limit', node, top.address),
+    title: `Node ${node} is running out of connections`,
+    evidence: `Clients hold ${count} of ${limit} connections, and ${top.address} has ${top.count}.`,
+    action:
+      'Restart the client if it leaks connections. Otherwise raise the open file limit ' +
+      '(LimitNOFILE) or `max.connections`.',
+  }
+}
+
+export function* certificateExpiry(
+  node: number,
+  endsMs: number | undefined,
+  nowMs: number,
+): Generator<Guarded<Finding>> {
+  if (endsMs === undefined || endsMs - nowMs >= EXPIRING_MS) return
+  const isExpired = endsMs <= nowMs
+  yield {
+    ...ofNode(isExpired ? 'certificate-expired' : 'certificate-expiring', node),
+    title: `A certificate of node ${node} ${isExpired ? 'has expired' : 'expires soon'}`,
+    evidence: `Its certificate or CA is valid only until ${new Date(endsMs).toISOString()}.`,
+    action: 'Replace the file. The node loads it without a restart.',
+  }
+}
+
+/** Both halves of the last minute must have failures, so that a single attempt does not count. */
+export function* failingHandshakes(
+  node: number,
+  counts: Series,
+  { remote, reason }: { readonly remote: string; readonly reason: string },
+): Generator<Guarded<Finding>> {
+  const first = counts.at(counts.lastMs - MINUTE_MS)
+  const middle = counts.at(counts.lastMs - MINUTE_MS / 2)
+  if (!(first < middle && middle < counts.latest)) return
+  const host = remote.replace(/:\d+$/, '')
+  yield {
+    ...ofNode('tls-handshakes-failing', node, host),
+    title: `TLS handshakes with node ${node} keep failing`,
+    evidence:
+      `${counted(counts.latest - first, 'handshake')} failed in the last minute, most recently ` +
+      `with ${host}: ${reason.trim()}.`,
+    action: "Run `odradek doctor` with that client's settings.",
+  }
+}
+
+export function* clockOff(node: number, aheadMs: number): Generator<Guarded<Finding>> {
+  if (Math.abs(aheadMs) <= MINUTE_MS) return
+  yield {
+    ...ofNode('clock-off', node),
+    title: `The clock of node ${node} is ${aheadMs > 0 ? 'ahead' : 'behind'}`,
+    evidence: `It differs from the time of the cluster by ${durationText(Math.abs(aheadMs))}.`,
+    action: 'Synchronize the clocks with NTP.',
+  }
+}
