@@ -91,6 +91,16 @@ export const PARTS: readonly Part[] = [
     needsTools: true,
     commands: ['node dist/chaos-tests/firewalls/run.js'],
   },
+  ...Object.entries({
+    nodes: 'nodes upgrade',
+    network: 'network',
+    clients: 'applications certificates',
+  }).map(([name, stages]) => ({
+    name: `drills-${name}`,
+    description: 'Incidents on real nodes, with Prometheus, Alertmanager and the runbooks',
+    needsTools: true,
+    commands: [`node dist/chaos-tests/drills/run.js ${stages}`],
+  })),
   {
     name: 'durability',
     description: 'Real nodes under kills, power cuts, full disks and flipped bits',
