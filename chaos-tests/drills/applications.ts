@@ -179,9 +179,12 @@ async function blocked({ site, monitoring, group, send, start, has }: Applicatio
   assert.deepEqual(await monitoring.fired(`group="${group}"`), [])
 }
 
-/** librdkafka gives no reason when it leaves after a poll timeout, as if it were redeployed. */
+/**
+ * librdkafka gives no reason when it leaves after a poll timeout, as if it were redeployed. KafkaJS
+ * stays in its group, and commits nothing until the end of its batch.
+ */
 async function storm({ monitoring, group, send, start, stop, has }: Application): Promise<void> {
-  const alert = group.endsWith('librdkafka') ? 'StuckConsumer' : 'RebalanceStorm'
+  const alert = group.endsWith('java') ? 'RebalanceStorm' : 'StuckConsumer'
   await send('first')
   await start('read')
   await has('committed_offset', '== 1')

@@ -61,7 +61,9 @@ async function failLink(
     RegExp(`Node ${link.from} cannot connect to node ${link.to}`),
   )
   // The demoted node is given no partition, but only a fenced one fails the check.
-  await site.odradek('cluster verify --timeout 20s', { codes: [rules.includes(FROM_PEERS) ? 7 : 0] })
+  await site.odradek('cluster verify --timeout 20s', {
+    codes: [rules.includes(FROM_PEERS) ? 7 : 0],
+  })
   await repair(site, id)
   await monitoring.clears('LinkDown')
 }

@@ -3,7 +3,7 @@
 #
 # The summary of an alert states the condition, and its description states the impact on users.
 # If a node reports a condition as a finding, the alert fires on that finding. max_over_time keeps
-# it firing while another node takes over as the coordinator.
+# it firing after a failed scrape, and while another node takes over as the coordinator.
 groups:
   - name: odradek-inputs
     rules:
@@ -444,7 +444,7 @@ groups:
           description: 'These clients cannot connect.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#tlshandshakesfailing'
       - alert: HotPartition
-        expr: 'max by (cluster, topic, resource) (odradek_finding_seconds{kind="hot-partition"})'
+        expr: 'max by (cluster, topic, resource) (max_over_time(odradek_finding_seconds{kind="hot-partition"}[30s]))'
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -543,7 +543,7 @@ groups:
           description: 'No consumer is processing its records, and retention may delete them before they are read.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#groupemptywithlag'
       - alert: RebalanceStorm
-        expr: 'max by (cluster, group) (odradek_finding_seconds{kind="rebalance-storm"})'
+        expr: 'max by (cluster, group) (max_over_time(odradek_finding_seconds{kind="rebalance-storm"}[30s]))'
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -559,7 +559,7 @@ groups:
           description: 'Some of its partitions may have no consumer, because members keep joining and leaving or do not give partitions up.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#grouprebalancestuck'
       - alert: JobsFailing
-        expr: 'max by (cluster, group, topic) (odradek_finding_seconds{kind="jobs-failing"})'
+        expr: 'max by (cluster, group, topic) (max_over_time(odradek_finding_seconds{kind="jobs-failing"}[30s]))'
         for: 0s
         labels: {severity: warning}
         annotations:

@@ -1,6 +1,5 @@
 /** Triggers each finding with real clients on four simulated nodes, next to a harmless twin. */
 
-import { Fetcher } from '../../libraries/client/fetcher.ts'
 import assert from 'node:assert/strict'
 import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../base/security/acls.ts'
 import { SimWorld } from '../../base/sim/world.ts'
@@ -12,6 +11,7 @@ import { ANONYMOUS } from '../../kafka/client-permissions.ts'
 import { simNodeSettings } from '../../kafka/config/testing/node-settings.ts'
 import { createTopic } from '../../libraries/client/admin/setup.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
+import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { GroupMember } from '../../libraries/client/group-member.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { ShareConsumer } from '../../libraries/client/share/consumer.ts'
@@ -349,7 +349,9 @@ describe('node/diagnosis: partitions', function () {
     const producer = new Producer(client)
     for (let round = 0; round < 32; round++) {
       if (round === 25) assert.deepEqual(await found(), [])
-      await run(producer.send('skewed', [...records(2, 1, 600_000), ...records(1, 2), ...records(1)]))
+      await run(
+        producer.send('skewed', [...records(2, 1, 600_000), ...records(1, 2), ...records(1)]),
+      )
       await run(producer.send('even', [...records(2, 0, 600_000), ...records(2, 1, 600_000)]))
       await world.runFor(10_000)
     }

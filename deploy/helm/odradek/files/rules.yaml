@@ -473,7 +473,7 @@ groups:
           description: 'These clients cannot connect.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#tlshandshakesfailing'
       - alert: HotPartition
-        expr: 'max by (cluster, topic, resource) (odradek_finding_seconds{kind="hot-partition"})'
+        expr: 'max by (cluster, topic, resource) (max_over_time(odradek_finding_seconds{kind="hot-partition"}[30s]))'
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -572,7 +572,7 @@ groups:
           description: 'No consumer is processing its records, and retention may delete them before they are read.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#groupemptywithlag'
       - alert: RebalanceStorm
-        expr: 'max by (cluster, group) (odradek_finding_seconds{kind="rebalance-storm"})'
+        expr: 'max by (cluster, group) (max_over_time(odradek_finding_seconds{kind="rebalance-storm"}[30s]))'
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -588,7 +588,7 @@ groups:
           description: 'Some of its partitions may have no consumer, because members keep joining and leaving or do not give partitions up.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#grouprebalancestuck'
       - alert: JobsFailing
-        expr: 'max by (cluster, group, topic) (odradek_finding_seconds{kind="jobs-failing"})'
+        expr: 'max by (cluster, group, topic) (max_over_time(odradek_finding_seconds{kind="jobs-failing"}[30s]))'
         for: 0s
         labels: {severity: warning}
         annotations:
