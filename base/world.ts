@@ -2,6 +2,7 @@
  * All of a node's access to the outside world, injected by the composition root. `base/real`
  * provides the production implementation, and `base/sim` a deterministic one driven by a seed.
  */
+
 import type { Clock } from './clock.ts'
 import type { Disk } from './disk.ts'
 import type { KvStores } from './kv.ts'
@@ -12,6 +13,7 @@ import type { ObjectStore, StoreLocation } from './object-store.ts'
 import type { Random } from './random.ts'
 import type { TlsTrust } from './real/tls-trust.ts'
 import type { Rpc } from './rpc.ts'
+import type { Workers } from './workers.ts'
 
 export interface World {
   readonly clock: Clock
@@ -22,6 +24,8 @@ export interface World {
   readonly rpc: Rpc
   readonly logger: Logger
   readonly metrics: Metrics
+  /** Without them, all batches are validated on the event loop. */
+  readonly workers?: Workers | undefined
   /** Returns a network for connections to another cluster. Without it, `network` is used. */
   clientNetwork?(trust: TlsTrust | undefined): Network
   /** Returns a client of the object store for tiered storage. */

@@ -4,6 +4,8 @@
  * per request: results are written into objects that the caller owns and reuses.
  */
 
+import type { BatchSummary } from '../base/wire/batch/batch-summary.ts'
+import type { SummaryRules } from '../base/wire/batch/batch-validation.ts'
 import type { BackupsPort } from '../base/wire/messages/backups.ts'
 import type { MirrorPort } from '../base/wire/messages/mirror.ts'
 import type { AppendOutcome, ReadPlan } from '../storage/log/partition-log.ts'
@@ -64,6 +66,7 @@ export interface PartitionPort {
 export interface PartitionWrites {
   /** True if an append with acks=all would fail with NOT_LEADER_OR_FOLLOWER. */
   readonly isReplaced?: boolean
+  readonly rules?: SummaryRules
   /**
    * Appends the single batch in source[start, end) as the leader, and writes the result or Kafka
    * error code to `outcome`. Keeps no reference to `source`.
@@ -169,6 +172,8 @@ export interface ProduceOptions {
   acks: -1 | 0 | 1
   /** True from Produce v7 on. */
   allowsZstd: boolean
+  /** What a worker thread has found in the batch. */
+  summary?: BatchSummary | undefined
   nowMs: number
 }
 

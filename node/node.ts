@@ -299,8 +299,9 @@ export class Node {
       authorizer: member.authorizer,
       users: member.users,
     })
+    world.workers?.limit?.(() => current().number('num.io.threads'))
     this.server = new KafkaServer(
-      { network: world.network, clock, turn, logger, random },
+      { network: world.network, workers: world.workers, clock, turn, logger, random },
       broker,
       serverOptions(settings),
     )

@@ -3,6 +3,7 @@
 import type { Clock } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
 import type { Turn } from '../base/turn.ts'
+import type { BatchSummary } from '../base/wire/batch/batch-summary.ts'
 import type { PartitionLog } from '../storage/log/partition-log.ts'
 import type { RangeCopy, RangeRequest } from '../storage/log/repair/range-messages.ts'
 import type { TierAccess } from '../storage/tier/reader.ts'
@@ -132,5 +133,6 @@ export interface ReplicaDeps {
 export interface ProduceOptions {
   readonly acks: -1 | 0 | 1
   readonly allowsZstd: boolean
+  readonly summary?: BatchSummary | undefined
   readonly nowMs: number
 }

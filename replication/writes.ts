@@ -6,7 +6,9 @@
  * acks=1 response after they are in the page cache and on any announced successor. A replica whose
  * storage has failed accepts no more writes.
  */
+
 import { StorageError } from '../base/errors.ts'
+import type { SummaryRules } from '../base/wire/batch/batch-validation.ts'
 import {
   DUPLICATE_SEQUENCE_NUMBER,
   KAFKA_STORAGE_ERROR,
@@ -52,6 +54,7 @@ export class ReplicaWrites {
     origin: 'client',
     allowsZstd: true,
     isAwaited: false,
+    summary: undefined,
   }
   /** The leader epoch in which a full disk was reported to the controller. */
   #fullInEpoch = -1
@@ -97,6 +100,10 @@ export class ReplicaWrites {
     return this.#replica.leader?.isFollowed === false
   }
 
+  get rules(): SummaryRules {
+    return this.#replica.log.config
+  }
+
   get waiting(): number {
     return this.#replicated.size + this.#written.size
   }
@@ -118,7 +125,9 @@ export class ReplicaWrites {
     context.nowMs = options.nowMs
     context.allowsZstd = options.allowsZstd
     context.origin = 'client'
+    context.summary = options.summary
     this.#append(source, start, end, outcome)
+    context.summary = undefined
   }
 
   /** Appends for one of this node's coordinators, which may write markers and internal records. */

@@ -2,8 +2,10 @@
  * A deterministic simulation of machines with disks, clocks, processes and network links. The same
  * seed and the same calls reproduce a run exactly.
  */
+
 import { assert } from '../assert.ts'
 import type { World } from '../world.ts'
+import { simWorkers } from './workers.ts'
 import { SimClock } from './clock.ts'
 import { SimDisk } from './disk.ts'
 import { type SimKvCopy, SimKvStores } from './kv.ts'
@@ -36,6 +38,8 @@ class Maybes {
 export interface SimWorldOptions {
   /** The probability that `world.maybe` returns true. */
   readonly maybeProbability?: number
+  /** The longest job of a worker thread. By default, processes have no such threads. */
+  readonly workerDelayMs?: number | undefined
   /** See `World.sizeDivisor`. */
   readonly sizeDivisor?: number | undefined
   /** Makes file names case-insensitive. */
@@ -60,6 +64,7 @@ export class SimWorld {
   readonly #hosts = new Map<string, SimHost>()
   readonly #buckets: Map<string, SimBucket>
   readonly #ignoresCase: boolean
+  readonly #workerDelayMs: number | undefined
   readonly #sizeDivisor: number | undefined
   readonly maybes: Maybes
 
@@ -73,6 +78,7 @@ export class SimWorld {
     this.#fabric = new Fabric(this.scheduler, this.links)
     this.#rpc = new RpcFabric(this.#fabric)
     this.maybes = new Maybes(options.maybeProbability ?? 0)
+    this.#workerDelayMs = options.workerDelayMs
     this.#sizeDivisor = options.sizeDivisor
     this.#ignoresCase = options.ignoresCase ?? false
   }
@@ -91,6 +97,7 @@ export class SimWorld {
         rpc: this.#rpc,
         maybes: this.maybes,
         sizeDivisor: this.#sizeDivisor,
+        workerDelayMs: this.#workerDelayMs,
         bucket: (name) => this.bucket(name),
         ignoresCase: this.#ignoresCase,
       })
@@ -155,6 +162,7 @@ interface HostDeps {
   readonly rpc: RpcFabric
   readonly maybes: Maybes
   readonly sizeDivisor: number | undefined
+  readonly workerDelayMs: number | undefined
   readonly ignoresCase: boolean
   bucket(name: string): SimBucket
 }
@@ -212,6 +220,7 @@ export class SimHost {
     const random = this.#deps.random.split(`process ${this.#bootCount++}`)
     const maybes = random.split('maybe')
     const clock = this.#newClock(process)
+    const { workerDelayMs } = this.#deps
     this.#process = process
     this.#world = {
       clock,
@@ -224,6 +233,9 @@ export class SimHost {
       metrics: new SimMetrics(),
       maybe: (name) => this.#deps.maybes.ask(name, maybes),
       sizeDivisor: this.#deps.sizeDivisor,
+      workers: workerDelayMs
+        ? simWorkers(clock, random.split('workers'), workerDelayMs)
+        : undefined,
       openObjectStore: (location) =>
         this.#deps.bucket(location.kind === 's3' ? location.bucket : location.root).connect(clock),
     }

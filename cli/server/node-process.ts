@@ -1,5 +1,6 @@
 /** Runs a node in this process: sets up its I/O, its HTTP server and its signal handlers. */
 
+import { ThreadPool } from '../../base/real/thread-pool.ts'
 import { resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { messageOf, UserError } from '../../base/errors.ts'
@@ -32,6 +33,9 @@ import { cutsFileOf, type Launch, settingsOfLaunch } from './settings-file.ts'
 import { withStorageHint } from './storage-errors.ts'
 import { SystemdNotice } from './systemd.ts'
 import { transportsOf } from './transports.ts'
+
+/** Next to the bundled program is a bundled thread; see `tools/release/program.ts`. */
+const WORKER_SCRIPT = import.meta.url.endsWith('.cjs') ? 'worker-thread.cjs' : 'worker-thread.js'
 
 export interface NodeProcessOptions extends Launch {
   readonly level: LogLevel
@@ -72,6 +76,7 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   const links = profile === 'dev' ? new CutRpc(rpc, (address) => cuts.has(address)) : rpc
   const world = {
     ...realWorld({ logger, metrics, rpc: links, ...(network && { network }) }),
+    workers: new ThreadPool(logger, new URL(WORKER_SCRIPT, import.meta.url)),
     certificateEndsMs,
     tlsFailures,
   }

@@ -18,6 +18,7 @@ import type { Timer } from '../../base/clock.ts'
 import { stackOf } from '../../base/errors.ts'
 import type { Connection, ConnectionHandler } from '../../base/network.ts'
 import type { Flushable } from '../../base/turn.ts'
+import type { BatchSummaries, BatchTask } from '../../base/wire/batch/batch-summary.ts'
 import { type FrameHeader, SIZE_BYTES } from '../../base/wire/frame.ts'
 import { WireError } from '../../base/wire/reader.ts'
 import type { Api, RequestConnection } from '../api/define.ts'
@@ -33,6 +34,7 @@ import type { ProduceOwner } from './produce/produce.ts'
 import type { ClientAccount } from './quotas.ts'
 import { ResponseQueue } from './response-queue.ts'
 import { Ticket } from './ticket.ts'
+import { type WaitingRequest, WaitingRequests } from './waiting-requests.ts'
 
 /**
  * The stall timeout while other connections are waiting for memory. It is short, so that stalled
@@ -99,6 +101,8 @@ export class KafkaConnection
   readonly #responses: ResponseQueue
   readonly #onGone: (connection: KafkaConnection) => void
   readonly #out: Uint8Array[] = []
+  /** Created with the first request for a worker thread. */
+  #waiting: WaitingRequests | undefined
   #closeReason: CloseReason | undefined
   #isGone = false
   #isPaused = false
@@ -180,6 +184,7 @@ export class KafkaConnection
     this.#throttle?.cancel()
     this.#closeReason ??= error === undefined ? 'client' : 'broken'
     this.#frames.close()
+    this.#waiting?.clear()
     this.#deps.memory.forget(this)
     this.#responses.abandon()
     if (this.#softwareRow !== undefined) this.#deps.probe.onSoftwareGone(this.#softwareRow)
@@ -190,6 +195,10 @@ export class KafkaConnection
   // Frames
 
   isAccepting(): boolean {
+    return this.#canHandle() && this.#waiting?.isFull !== true
+  }
+
+  #canHandle(): boolean {
     const { options } = this.#deps
     const { unanswered, plannedBytes, readyBytes, heapBytes } = this.#responses
     const owedBytes = plannedBytes + readyBytes + heapBytes + this.#unsentBytes
@@ -212,13 +221,61 @@ export class KafkaConnection
   }
 
   onFrame(buffer: Buffer, start: number, end: number): void {
+    const tasks = this.#tasksOf(buffer, start, end)
+    if (tasks === undefined && this.#waiting?.isEmpty !== false) {
+      this.#dispatch(buffer, start, end, this.activeMs, undefined)
+      return
+    }
+    this.#waiting ??= new WaitingRequests(this.#deps.pool, this.#deps.workers!, () => {
+      this.activeMs = this.#deps.clock.monotonicMs()
+      this.#proceed()
+    })
+    this.#waiting.add(buffer.subarray(start, end), this.activeMs, tasks)
+  }
+
+  /** Returns the batches of a Produce request, if they are worth a worker thread. */
+  #tasksOf(buffer: Buffer, start: number, end: number): BatchTask[] | undefined {
+    const { workers, header, reader, slow, produce } = this.#deps
+    if (workers === undefined || end - start < workers.worthBytes) return undefined
+    try {
+      header.parse(buffer, start, end)
+      const api = header.apiKey === PRODUCE ? slow.find(PRODUCE) : undefined
+      if (!api?.serves(header.apiVersion)) return undefined
+      if (api.isFlexible(header.apiVersion)) header.skipTags(buffer, end)
+      this.#readBody(buffer, end)
+      const tasks = produce.tasksOf(this, header.apiVersion, reader, start)
+      const sizeBytes = tasks.reduce((sum, task) => sum + task.end - task.start, 0)
+      return sizeBytes >= workers.worthBytes ? tasks : undefined
+    } catch (error) {
+      // The request is rejected when its turn comes.
+      if (error instanceof WireError) return undefined
+      throw error
+    }
+  }
+
+  #readBody(buffer: Buffer, end: number): void {
+    const { reader, header } = this.#deps
+    reader.buffer = buffer
+    reader.position = header.position
+    reader.end = end
+  }
+
+  #dispatch(
+    buffer: Buffer,
+    start: number,
+    end: number,
+    receivedMs: number,
+    summaries: BatchSummaries | undefined,
+  ): void {
     const { header, hot, quotas } = this.#deps
+    hot.receivedMs = receivedMs
+    hot.summaries = summaries
     hot.account = undefined
     header.apiKey = -1
     header.apiVersion = -1
     try {
       header.parse(buffer, start, end)
-      if (this.reauthentication?.allows(header.apiKey, this.activeMs) === false) {
+      if (this.reauthentication?.allows(header.apiKey, receivedMs) === false) {
         this.#reject('denied', 'the SASL session expired without re-authentication', {})
         return
       }
@@ -279,12 +336,9 @@ export class KafkaConnection
 
   #handleHot(header: FrameHeader, buffer: Buffer, start: number, end: number): void {
     const { reader, hot } = this.#deps
-    reader.buffer = buffer
-    reader.position = header.position
-    reader.end = end
+    this.#readBody(buffer, end)
     hot.apiVersion = header.apiVersion
     hot.correlationId = header.correlationId
-    hot.receivedMs = this.activeMs
     hot.requestBytes = SIZE_BYTES + end - start
     if (header.apiKey === FETCH) {
       this.#deps.fetch.accept(this, hot, reader)
@@ -464,6 +518,11 @@ export class KafkaConnection
 
   #proceed(): void {
     if (this.isClosed) return
+    if (this.#waiting?.isEmpty === false) {
+      const handle = ({ frame, receivedMs, summaries }: WaitingRequest) =>
+        this.#dispatch(frame, 0, frame.length, receivedMs, summaries)
+      while (this.#canHandle() && this.#waiting.handleNext(handle));
+    }
     if (this.#frames.gatheredBytes > 0 && this.isAccepting()) this.#frames.proceed()
     this.#updateReading()
   }
@@ -502,7 +561,8 @@ export class KafkaConnection
     if (this.#responses.holdsChunks || this.#unsentBytes > 0) this.#settle()
     const restMs = nowMs - this.activeMs
     const { options } = this.#deps
-    const isInsideRequest = this.#frames.gatheredBytes > 0 && this.#responses.unanswered === 0
+    const isAnswered = this.#responses.unanswered === 0 && this.#waiting?.isEmpty !== false
+    const isInsideRequest = this.#frames.gatheredBytes > 0 && isAnswered
     const isWaitedFor = this.#deps.memory.waiterCount > 0
     // A paused connection cannot make progress, so it is not stalled. The exception is a throttled
     // one, which must not hold on to memory that others are waiting for.
@@ -518,7 +578,7 @@ export class KafkaConnection
           gatheredBytes: this.#frames.gatheredBytes,
         },
       )
-    } else if (restMs > options.idleMs && this.#responses.unanswered === 0) this.close('idle')
+    } else if (restMs > options.idleMs && isAnswered) this.close('idle')
   }
 
   /** Graceful close: stops accepting requests, sends pending responses, then ends the stream. */

@@ -1,8 +1,10 @@
 /** The dependencies shared by all connections of a server. */
+
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Subject } from '../../base/security/authorizer.ts'
 import type { Turn } from '../../base/turn.ts'
+import type { Workers } from '../../base/workers.ts'
 import type { FrameHeader } from '../../base/wire/frame.ts'
 import type { Reader } from '../../base/wire/reader.ts'
 import type { ClientPermissions } from '../client-permissions.ts'
@@ -22,6 +24,7 @@ export interface ServerDeps {
   readonly options: ServerOptions
   readonly memory: MemoryAccountant
   readonly pool: ConnectionBufferPool
+  readonly workers: Workers | undefined
   readonly probe: ServerProbe
   readonly misdirected: Misdirected
   readonly produce: ProduceHandler

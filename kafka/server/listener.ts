@@ -5,6 +5,7 @@
  * Invariant: after `close`, no request is accepted, no timer remains and all connections are
  * closed.
  */
+
 import { assert } from '../../base/assert.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
@@ -23,6 +24,7 @@ import type { Mechanism } from '../../base/security/mechanisms.ts'
 import { PasswordChecks } from '../../base/security/plain.ts'
 import type { TokenVerifier } from '../../base/security/tokens.ts'
 import type { Turn } from '../../base/turn.ts'
+import type { Workers } from '../../base/workers.ts'
 import { FrameHeader } from '../../base/wire/frame.ts'
 import { Reader } from '../../base/wire/reader.ts'
 import type { Api } from '../api/define.ts'
@@ -62,6 +64,7 @@ export interface KafkaServerDeps {
   readonly turn: Turn
   readonly logger: Logger
   readonly random: Random
+  readonly workers?: Workers | undefined
   /** Verifies OAUTHBEARER tokens, if that mechanism is enabled. */
   readonly tokens?: TokenVerifier | undefined
 }
@@ -172,6 +175,7 @@ export class KafkaServer {
       memory: this.memory,
       pool: this.pool,
       probe: this.probe,
+      workers: deps.workers,
       misdirected: new Misdirected(clock, logger),
       produce: new ProduceHandler({
         data,
@@ -194,6 +198,7 @@ export class KafkaServer {
         receivedMs: 0,
         requestBytes: 0,
         account: undefined,
+        summaries: undefined,
         throttleMs: 0,
       },
     }

@@ -15,11 +15,12 @@ import { deletionsBenchmark } from './broker/deletions.ts'
 import { recordSearch } from './broker/record-search.ts'
 import { registryBenchmarks } from './broker/schema-registry.ts'
 import { scrapeBenchmark } from './broker/scrape.ts'
-import type { LoadJob } from './clients/load-job.ts'
+import { LOAD, type LoadJob } from './clients/load-job.ts'
 import { nodeClientsBenchmark } from './clients/node-clients.ts'
 import { sqlBenchmark } from './clients/sql.ts'
 import { AGED_BENCHMARKS } from './cluster/aged.ts'
 import { backlogBenchmark } from './cluster/backlog.ts'
+import { BULK_BENCHMARKS } from './cluster/bulk.ts'
 import { DELIVERY_BENCHMARKS } from './cluster/delivery.ts'
 import {
   type Fault,
@@ -51,20 +52,6 @@ import { nexmarkBenchmark, type StreamsWork, streamsBenchmark } from './streams/
 import { streamsStateBenchmark } from './streams/streams-state.ts'
 import { tiersBenchmark } from './tier/tiers.ts'
 
-const LOAD: Omit<LoadJob, 'port' | 'topic' | 'seconds' | 'warmSeconds'> = {
-  kind: 'produce',
-  partitions: 1,
-  connections: 1,
-  inFlight: 5,
-  recordCount: 1,
-  valueBytes: 100,
-  codec: 'none',
-  acks: 1,
-  partitionBytes: 0,
-  fromOffset: 0,
-  toOffset: 0,
-  isOnce: false,
-}
 const KB = 1024
 const LARGE = { recordCount: 64, valueBytes: 1000 }
 /** Segments roll and are deleted during a run, so that page cache memory is reused. */
@@ -459,6 +446,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   scaleBenchmark(2, LOAD),
   ...DELIVERY_BENCHMARKS,
   ...KEYED_BENCHMARKS,
+  ...BULK_BENCHMARKS,
   ...AGED_BENCHMARKS,
   SHARE_GROUP_BENCHMARK,
   { name: 'start-3', startsOwnServers: true, runs: 3, inShort: false, run: groupStartBenchmark },

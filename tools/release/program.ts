@@ -20,9 +20,13 @@ const RULE = `\n${'-'.repeat(80)}\n\n`
 
 /**
  * Bundles that are separate, so that they do not slow down the start of every command: the process
- * that decodes records for the HTTP API, and the providers that only an IAM role needs.
+ * that decodes records for the HTTP API, the worker threads, and the providers for IAM roles.
  */
-const CHUNKS = { decoder: 'dist/http/decoder/main.js', aws: 'dist/base/real/aws-providers.js' }
+const CHUNKS = {
+  'worker-thread': 'dist/cli/server/worker-thread.js',
+  decoder: 'dist/http/decoder/main.js',
+  aws: 'dist/base/real/aws-providers.js',
+}
 const LOAD_AWS_CHUNK: Plugin = {
   name: 'load-aws-chunk',
   setup(bundler) {

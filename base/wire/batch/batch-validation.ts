@@ -6,6 +6,7 @@
  * and timestamps match its records, compressed or not. Validation is stricter than Kafka's only
  * where Kafka would store a batch that cannot be read correctly (see `batch-validation.test.ts`).
  */
+
 import { assert } from '../../assert.ts'
 import { crc32c } from '../../crc32c.ts'
 import {
@@ -51,6 +52,7 @@ import {
   writeInt32,
   writeInt64,
 } from './batch-layout.ts'
+import { type BatchSummary, INFLATED_SLACK_BYTES } from './batch-summary.ts'
 import {
   CODECS,
   type Codec,
@@ -73,8 +75,7 @@ const ZSTD_ID = 4
 const TIMESTAMP_MAX = 2 ** 52
 /** Limits the response size for a batch with many invalid records. */
 const RECORD_ERRORS_MAX = 100
-/** Decompressed bytes allowed beyond twice the topic's size limit. Kafka has no such limit. */
-const INFLATED_SLACK_BYTES = 32 * 1024 * 1024
+/** Kafka does not limit the decompressed size. */
 const INFLATED_BYTES_MAX = 1024 * 1024 * 1024
 
 export interface RecordRejection {
@@ -139,7 +140,7 @@ export class BatchVerdict {
 /**
  * Validates the batch in source[start, end) without allocating per record. Invalid input never
  * throws. Like Kafka, corrects the header's timestamp type, max timestamp and CRC in place, but
- * changes nothing if the batch is rejected.
+ * changes nothing if the batch is rejected. A `summary` saves work, and never changes the verdict.
  */
 export function checkBatch(
   source: Buffer,
@@ -148,9 +149,10 @@ export function checkBatch(
   rules: AppendRules,
   nowMs: number,
   verdict: BatchVerdict,
+  summary?: BatchSummary,
 ): void {
   if (!checkFrame(source, start, end, rules.allowsZstd, verdict)) return
-  checker.check(source, start, rules, nowMs, verdict)
+  checker.check(source, start, rules, nowMs, verdict, summary)
 }
 
 /**
@@ -253,7 +255,18 @@ function rejectSize(verdict: BatchVerdict, sizeBytes: number, rules: AppendRules
   return reject(verdict, MESSAGE_TOO_LARGE, message)
 }
 
-function codecOf(rules: AppendRules, sent: Codec): Codec {
+export type SummaryRules = Pick<AppendRules, 'recordFilter' | 'compressionType' | 'maxMessageBytes'>
+
+/** Returns the codec for the `BatchTask` of source[start, end), if a summary would save work. */
+export function summaryCodec(source: Buffer, start: number, end: number, rules: SummaryRules) {
+  const isInRange = end - start >= BATCH_HEADER_BYTES && end - start <= rules.maxMessageBytes
+  const sent = isInRange ? CODECS[attributesAt(source, start) & CODEC_MASK] : undefined
+  if (sent === undefined || rules.recordFilter !== undefined) return undefined
+  const codec = codecOf(rules, sent)
+  return sent === 'none' && codec === 'none' ? undefined : codec
+}
+
+function codecOf(rules: SummaryRules, sent: Codec): Codec {
   if (rules.compressionType === 'producer') return sent
   return rules.compressionType === 'uncompressed' ? 'none' : rules.compressionType
 }
@@ -287,13 +300,14 @@ class BatchChecker {
     rules: AppendRules,
     nowMs: number,
     verdict: BatchVerdict,
+    summary: BatchSummary | undefined,
   ): void {
     this.#source = source
     this.#start = start
     this.#rules = rules
     this.#nowMs = nowMs
     this.#verdict = verdict
-    if (this.#checkFields()) this.#checkRecords()
+    if (this.#checkFields() && !(summary && this.#takeSummary(summary))) this.#checkRecords()
     // Drop the references, so that an idle checker does not keep a receive buffer alive.
     this.#source = NOTHING
     this.#cursor.release()
@@ -373,6 +387,18 @@ class BatchChecker {
       verdict.recordErrors.push({ batchIndex: 0, message })
       return reject(verdict, INVALID_TIMESTAMP, message)
     }
+    return true
+  }
+
+  /** Returns false if the records themselves must be examined. */
+  #takeSummary({ codec, minDelta, maxDelta, hasKeyless, recompressed }: BatchSummary): boolean {
+    const end = this.#start + this.#verdict.sizeBytes
+    // The topic's settings may have changed since the summary was requested.
+    if (codec !== summaryCodec(this.#source, this.#start, end, this.#rules)) return false
+    if (this.#isSuspect(hasKeyless, minDelta, maxDelta)) return false
+    this.#setMaxTimestamp(maxDelta)
+    if (recompressed === undefined) this.#correctTimestamps()
+    else this.#replaceBody(recompressed, codec)
     return true
   }
 
@@ -465,17 +491,28 @@ class BatchChecker {
         'The batch contains more records than its header declares',
       )
     }
+    if (this.#isSuspect(keyless > 0, minDelta, maxDelta) && !this.#judge(records, from, to)) {
+      return false
+    }
+    this.#isInOrder = misplaced === 0
+    this.#setMaxTimestamp(maxDelta)
+    return true
+  }
+
+  #isSuspect(hasKeyless: boolean, minDelta: number, maxDelta: number): boolean {
     const isCreateTime = this.#rules.timestampType === 'CreateTime'
-    const isSuspect =
-      (keyless > 0 && this.#rules.requiresKey) ||
+    return (
+      (hasKeyless && this.#rules.requiresKey) ||
       isLogAppendTimeAt(this.#source, this.#start) ||
       (isCreateTime && this.#isOutside(this.#timestampOf(minDelta))) ||
       (isCreateTime && this.#isOutside(this.#timestampOf(maxDelta)))
-    if (isSuspect && !this.#judge(records, from, to)) return false
-    this.#isInOrder = misplaced === 0
+    )
+  }
+
+  #setMaxTimestamp(maxDelta: number): void {
+    const isCreateTime = this.#rules.timestampType === 'CreateTime'
     const maxTimestamp = Math.max(NO_TIMESTAMP, this.#timestampOf(maxDelta))
-    verdict.maxTimestampMs = isCreateTime ? maxTimestamp : this.#nowMs
-    return true
+    this.#verdict.maxTimestampMs = isCreateTime ? maxTimestamp : this.#nowMs
   }
 
   #timestampOf(delta: number): number {
@@ -557,11 +594,14 @@ class BatchChecker {
 
   /** Rebuilds the batch from `records`, compressed with `codec`. */
   #rewrite(records: Buffer, codec: Codec): void {
+    this.#replaceBody(compress(codec, records), codec)
+  }
+
+  #replaceBody(body: Uint8Array, codec: Codec): void {
     const verdict = this.#verdict
-    const body = compress(codec, records)
     const batch = Buffer.allocUnsafe(BATCH_HEADER_BYTES + body.length)
     this.#source.copy(batch, 0, this.#start, this.#start + BATCH_HEADER_BYTES)
-    body.copy(batch, BATCH_HEADER_BYTES)
+    batch.set(body, BATCH_HEADER_BYTES)
     writeInt32(batch, BATCH_LENGTH_AT, batch.length - LOG_OVERHEAD_BYTES)
     writeInt16(batch, ATTRIBUTES_AT, this.#attributes(codec))
     writeInt64(batch, MAX_TIMESTAMP_AT, verdict.maxTimestampMs)

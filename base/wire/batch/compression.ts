@@ -2,8 +2,7 @@
  * The five compression codecs. This is the only module that uses snappy and lz4-napi.
  *
  * Invariant: no call returns more than its limit, and memory use stays within a small multiple of
- * the limit and the input, whatever sizes the input declares. All calls are synchronous, because
- * batches are too small to be worth the thread pool.
+ * the limit and the input, whatever sizes the input declares. All calls are synchronous.
  */
 import * as zlib from 'node:zlib'
 import { assert } from '../../assert.ts'
@@ -142,7 +141,7 @@ function tooLarge(codec: Codec, limitBytes: number): DecompressionError {
 
 const GZIP_BYTES_MIN = 18
 const CHUNK_BYTES_MIN = 1024
-const CHUNK_BYTES_MAX = 256 * 1024
+const CHUNK_BYTES_MAX = 8 * 1024 * 1024
 /** Deflate expands by at most 1,032 times, so a larger declared size is invalid. */
 const GZIP_EXPANSION_MAX = 1032
 
@@ -164,7 +163,7 @@ function decodeGzip(bytes: Uint8Array, limitBytes: number): Buffer {
   const end = bytes.length
   const declared =
     bytes[end - 4]! | (bytes[end - 3]! << 8) | (bytes[end - 2]! << 16) | (bytes[end - 1]! << 24)
-  const hint = Math.min(declared >>> 0, bytes.length * GZIP_EXPANSION_MAX)
+  const hint = Math.min(declared >>> 0, bytes.length * GZIP_EXPANSION_MAX, limitBytes)
   const chunkSize = Math.max(CHUNK_BYTES_MIN, Math.min(hint + 1, CHUNK_BYTES_MAX))
   const maxOutputLength = Math.max(1, limitBytes) // zlib rejects 0
   let output: Buffer

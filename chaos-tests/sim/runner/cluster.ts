@@ -31,6 +31,7 @@ export interface ClusterOptions {
   readonly nodes: number
   /** Probability that `world.maybe` returns true. */
   readonly maybeProbability: number
+  readonly workerDelayMs?: number | undefined
   /** See `World.sizeDivisor`. */
   readonly sizeDivisor?: number | undefined
   readonly latencyUs?: Latency
@@ -152,8 +153,14 @@ export class SimCluster {
   readonly #options: ClusterOptions
 
   constructor(seed: number | string, options: ClusterOptions) {
-    const { maybeProbability, sizeDivisor, ignoresCase = false, beside } = options
-    this.sim = new SimWorld(seed, { maybeProbability, sizeDivisor, ignoresCase, beside })
+    const { maybeProbability, sizeDivisor, workerDelayMs, ignoresCase = false, beside } = options
+    this.sim = new SimWorld(seed, {
+      maybeProbability,
+      sizeDivisor,
+      workerDelayMs,
+      ignoresCase,
+      beside,
+    })
     this.#options = options
     this.usualLatencyUs = options.latencyUs ?? this.sim.links.latencyUs
     this.sim.links.latencyUs = this.usualLatencyUs

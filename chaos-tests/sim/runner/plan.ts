@@ -105,6 +105,8 @@ export interface Plan {
   /** Whether file systems are case-insensitive, as on macOS. */
   readonly ignoresCase?: boolean
   readonly maybeProbability: number
+  /** The longest job of a worker thread, if the nodes have any. */
+  readonly workerDelayMs?: number
   /** See `World.sizeDivisor`. */
   readonly sizeDivisor?: number
   readonly settings: Readonly<Record<string, string>>
@@ -197,6 +199,7 @@ export function makePlan(seed: number, random: SimRandom, options: PlanOptions =
     nodes,
     ...layout,
     maybeProbability: swarm.pick([0, 0, 0.01, 0.1]) / pace.rarity,
+    workerDelayMs: random.split('workers').pick([0, 5, 100]),
     sizeDivisor: random.split('sizes').pick([1, 64]),
     settings: {
       ...makeSettings(random.split('settings'), nodes),

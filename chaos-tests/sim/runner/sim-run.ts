@@ -133,6 +133,7 @@ class SimRun {
     this.#cluster = new SimCluster(plan.seed, {
       nodes: plan.nodes,
       maybeProbability: plan.maybeProbability,
+      workerDelayMs: plan.workerDelayMs,
       sizeDivisor: plan.sizeDivisor,
       latencyUs: LATENCIES[plan.latency],
       diskLatencyUs: DISKS[plan.disk],

@@ -55,14 +55,13 @@ the quorum uses heartbeats instead of no-op records when it is idle.
 a coordinator batches the records of one event loop turn.
   group.coordinator.append.linger.ms int -1 fixed >=-1
 
-a node is one process with one event loop; run more nodes to use more cores.
+a node does this work on its one event loop.
   group.coordinator.background.threads int 2 fixed >=1
   group.coordinator.threads int 4 fixed >=1
   share.coordinator.threads int 1 fixed >=1
   log.cleaner.threads int 1 cluster >=0
   num.recovery.threads.per.data.dir int 2 cluster >=1
   background.threads int 10 cluster >=1
-  num.io.threads int 8 cluster >=1
   num.network.threads int 3 cluster >=1
   num.replica.alter.log.dirs.threads int - fixed
   num.replica.fetchers int 1 cluster >=1

@@ -9,6 +9,7 @@
  * has a slot in it. All fields are written up front; a late failure changes only the error code in
  * its slot, as in Kafka.
  */
+
 import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
 import {
@@ -18,7 +19,8 @@ import {
   writeInt16,
   writeInt64,
 } from '../../../base/wire/batch/batch-layout.ts'
-import { isTransactionalBatch } from '../../../base/wire/batch/batch-validation.ts'
+import type { BatchSummaries, BatchTask } from '../../../base/wire/batch/batch-summary.ts'
+import { isTransactionalBatch, summaryCodec } from '../../../base/wire/batch/batch-validation.ts'
 import {
   INVALID_RECORD,
   INVALID_REQUIRED_ACKS,
@@ -71,6 +73,8 @@ export interface HotRequest {
   account: ClientAccount | undefined
   /** The throttle time for the response. */
   throttleMs: number
+  /** What worker threads have found in the batches. */
+  summaries: BatchSummaries | undefined
 }
 
 class ProduceTicket extends Ticket implements AckWaiter {
@@ -122,7 +126,7 @@ export class ProduceHandler {
   readonly #ids = new IdTable()
   readonly #free: ProduceTicket[] = []
   readonly #outcome = new AppendOutcome()
-  readonly #options: ProduceOptions = { acks: -1, allowsZstd: true, nowMs: 0 }
+  readonly #options: ProduceOptions = { acks: -1, allowsZstd: true, nowMs: 0, summary: undefined }
   // State of the current request
   #version = 0
   #isFlexible = false
@@ -136,6 +140,7 @@ export class ProduceHandler {
   #idStart = -1
   #idEnd = -1
   #ticket: ProduceTicket | undefined
+  #summaries: BatchSummaries | undefined
 
   constructor(deps: {
     data: DataPort
@@ -168,6 +173,7 @@ export class ProduceHandler {
     ticket.requestBytes = request.requestBytes
     ticket.pending = 0
     this.#ticket = ticket
+    this.#summaries = request.summaries
     const writer = this.#writer
     writer.begin(request.correlationId, this.#isFlexible)
     this.#hints.clear()
@@ -190,23 +196,53 @@ export class ProduceHandler {
     if (!needsAnswer && error !== 0) owner.closeAfterProduceError()
   }
 
-  /** Validates every length in the request. */
-  #check(reader: Reader): void {
+  /**
+   * Lists the batches that a worker thread could summarize, with their positions from `frameStart`.
+   * `reader` must be positioned after the header. Throws WireError.
+   */
+  tasksOf(owner: ProduceOwner, version: number, reader: Reader, frameStart: number): BatchTask[] {
+    this.#version = version
+    this.#isFlexible = version >= FLEXIBLE_SINCE
+    const tasks: BatchTask[] = []
+    reader.allowElements(REQUEST_ELEMENTS_MAX)
+    const acks = this.#check(reader, (topic, index, start, end) => {
+      const rules = topic.partitions[index]?.writes.rules
+      const codec = rules && summaryCodec(reader.buffer, start, end, rules)
+      if (codec === undefined || !owner.permissions.allows('write', 'topic', topic.name)) return
+      tasks.push({ start: start - frameStart, end: end - frameStart, codec })
+    })
+    // With acks=0, the client may close its connection before a worker has finished.
+    return acks === 0 ? [] : tasks
+  }
+
+  /** Validates every length in the request, and returns its `acks`. */
+  #check(
+    reader: Reader,
+    onBatch?: (topic: TopicPort, index: number, start: number, end: number) => void,
+  ): number {
     const isFlexible = this.#isFlexible
     const hasId = skipNullableText(reader, isFlexible) !== -1
     this.#hasTransactional = false
-    reader.take(6)
+    const acks = reader.int16()
+    reader.take(4)
     const topics = readCount(reader, isFlexible, 3)
     for (let t = 0; t < topics; t++) {
+      let keyBytes = UUID_BYTES
       if (this.#version >= TOPIC_IDS_SINCE) reader.take(UUID_BYTES)
-      else reader.skipText(isFlexible ? reader.compactLength() : reader.stringLength())
+      else {
+        keyBytes = isFlexible ? reader.compactLength() : reader.stringLength()
+        reader.skipText(keyBytes)
+      }
+      const topic =
+        onBatch && this.#topicAt(reader.buffer, reader.position - keyBytes, reader.position)
       const partitions = readCount(reader, isFlexible, 5)
       for (let p = 0; p < partitions; p++) {
-        reader.take(4)
+        const index = reader.int32()
         const length = isFlexible ? reader.compactLength() : reader.bytesLength()
         if (length < -1) throw new WireError(`invalid records length ${length}`)
         if (length > 0) {
           const at = reader.take(length)
+          if (topic !== undefined) onBatch!(topic, index, at, at + length)
           if (hasId && isTransactionalBatch(reader.buffer, at, at + length)) {
             this.#hasTransactional = true
           }
@@ -220,6 +256,13 @@ export class ProduceHandler {
     if (reader.position !== reader.end) {
       throw new WireError(`${reader.end - reader.position} unexpected bytes after the request`)
     }
+    return acks
+  }
+
+  #topicAt(buffer: Buffer, start: number, end: number): TopicPort | undefined {
+    return this.#version >= TOPIC_IDS_SINCE
+      ? this.#data.topicById(this.#ids.get(buffer, start, end))
+      : this.#data.topic(this.#names.get(buffer, start, end))
   }
 
   #respond(
@@ -320,6 +363,7 @@ export class ProduceHandler {
       return
     }
     const partition = topic.partitions[index]!
+    this.#options.summary = this.#summaries?.get(start)
     if (isTransactionalBatch(source, start, end) && !this.#isOpen(partition, source, start)) {
       if (this.#idStart === -1) {
         const message = 'Transactional records require a transactional ID.'

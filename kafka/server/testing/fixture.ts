@@ -1,5 +1,6 @@
 /** A server with fake dependencies, and test clients that encode requests from the API schemas. */
 
+import type { Workers } from '../../../base/workers.ts'
 import assert from 'node:assert/strict'
 import type { Random } from '../../../base/random.ts'
 import { SimLogger } from '../../../base/sim/logger.ts'
@@ -104,12 +105,18 @@ export class Fixture {
   readonly network = new FakeNetwork()
   readonly logger = new SimLogger()
   readonly data = new FakeData()
+  /** Each function ends a job of the worker threads. Only a partition with `rules` causes any. */
+  readonly jobs: (() => void)[] = []
   readonly server: KafkaServer
 
   constructor(options: Partial<ServerOptions> = {}, apis?: readonly Api[], broker?: object) {
     const { clock, turn, network, logger, data } = this
+    const workers: Workers = {
+      worthBytes: 1,
+      run: (work, bytes, input, done) => this.jobs.push(() => done(work.run(bytes, input))),
+    }
     this.server = new KafkaServer(
-      { clock, turn, network, logger, random: countingRandom() },
+      { clock, turn, network, logger, random: countingRandom(), workers },
       { data, cluster: {}, ...broker } as unknown as Broker,
       { poisonsBuffers: true, ...options },
       apis,

@@ -1,4 +1,5 @@
 /** The context and outcome of an append. Callers reuse both objects to avoid allocations. */
+import type { BatchSummary } from '../../../base/wire/batch/batch-summary.ts'
 import type { RecordError } from '../../../base/wire/batch/batch-validation.ts'
 
 /** The result of an append. `append` sets every field. */
@@ -22,6 +23,7 @@ export interface AppendContext {
   nowMs: number
   origin: 'client' | 'coordinator' | 'raft'
   allowsZstd: boolean
+  summary?: BatchSummary | undefined
   /** Followers or consumers are waiting, so even a large batch is worth keeping in memory. */
   isAwaited?: boolean
 }

@@ -119,7 +119,7 @@ export class Appender {
     const isClient = context.origin === 'client'
     this.#rules.isClient = isClient
     this.#rules.allowsZstd = context.allowsZstd
-    checkBatch(source, start, end, this.#rules, context.nowMs, verdict)
+    checkBatch(source, start, end, this.#rules, context.nowMs, verdict, context.summary)
     if (verdict.inflatedBytes > 0) state.deps.trackAllocation?.(verdict.inflatedBytes)
     outcome.error = verdict.error
     outcome.message = verdict.message

@@ -30,6 +30,21 @@ export interface LoadJob {
   isOnce: boolean
 }
 
+export const LOAD: Omit<LoadJob, 'port' | 'topic' | 'seconds' | 'warmSeconds'> = {
+  kind: 'produce',
+  partitions: 1,
+  connections: 1,
+  inFlight: 5,
+  recordCount: 1,
+  valueBytes: 100,
+  codec: 'none',
+  acks: 1,
+  partitionBytes: 0,
+  fromOffset: 0,
+  toOffset: 0,
+  isOnce: false,
+}
+
 export interface LoadResult {
   requests: number
   bytes: number

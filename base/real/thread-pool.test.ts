@@ -1,0 +1,47 @@
+import assert from 'node:assert/strict'
+import { SimLogger } from '../sim/logger.ts'
+import { until } from '../testing/until.ts'
+import { cpuQuota, ThreadPool } from './thread-pool.ts'
+
+const SOURCE = `import { parentPort } from 'node:worker_threads'
+  parentPort.on('message', ({ bytes, input }) => {
+    if (input === 'die') throw new Error('died')
+    parentPort.postMessage(bytes.byteLength)
+  })`
+const SCRIPT = new URL(`data:text/javascript,${encodeURIComponent(SOURCE)}`)
+const LENGTH = { name: 'length', run: (bytes: Buffer) => bytes.length }
+const LARGE = 600_000
+
+describe('base/real/thread-pool', () => {
+  let pool: ThreadPool
+  const run = (length: number, input = '') =>
+    new Promise((resolve) => pool.run(LENGTH, Buffer.alloc(length), input, resolve))
+  beforeEach(async () => {
+    pool = new ThreadPool(new SimLogger(), SCRIPT, 100)
+    assert.equal(await run(1), undefined, 'the first job does not wait for a thread')
+  })
+  afterEach(() => until('the idle threads have ended', () => pool.threadCount === 0))
+
+  it('lets a small job pass the large ones that wait, and keeps to its limit', async () => {
+    const ended: unknown[] = []
+    await Promise.all([LARGE, LARGE, LARGE, 10].map(async (size) => ended.push(await run(size))))
+    assert.deepEqual([ended, pool.threadCount], [[LARGE, 10, LARGE, LARGE], 1])
+  })
+
+  it('returns the running and waiting jobs of a thread that dies', async () => {
+    const results = await Promise.all([run(1, 'die'), run(LARGE), run(LARGE)])
+    assert.deepEqual(results, [undefined, undefined, undefined])
+    await until('a thread works again', async () => ((await run(5)) ?? (await run(5))) === 5)
+  })
+
+  it('finds the lowest CPU limit of the cgroups', () => {
+    const quotaOf = (files: Record<string, string>) =>
+      cpuQuota((path) => files[path.replace('/sys/fs/cgroup/', '')] ?? '')
+    const nested = { '/proc/self/cgroup': '0::/a/b\n', 'a/b/cpu.max': 'max 100000\n' }
+    const period = { 'cpu/cpu.cfs_period_us': '100000\n' }
+    assert.equal(quotaOf({ ...nested, 'a/cpu.max': '150000 100000\n' }), 1.5)
+    assert.equal(quotaOf({ '/proc/self/cgroup': '0::/\n', 'cpu.max': '200000 100000\n' }), 2)
+    assert.equal(quotaOf({ ...period, 'cpu/cpu.cfs_quota_us': '300000\n' }), 3)
+    assert.equal(quotaOf({ ...period, ...nested, 'cpu/cpu.cfs_quota_us': '-1\n' }), Infinity)
+  })
+})

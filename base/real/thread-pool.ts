@@ -1,0 +1,164 @@
+/** Runs work on worker threads, which start on demand and end when they are idle. */
+import { readFileSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
+import { dirname } from 'node:path'
+import { Worker } from 'node:worker_threads'
+import { messageOf } from '../errors.ts'
+import type { Logger } from '../logger.ts'
+import type { Work, Workers } from '../workers.ts'
+
+interface Job {
+  readonly source: Buffer
+  readonly name: string
+  readonly input: unknown
+  done(result?: unknown): void
+  /** Fair queueing: a small job passes larger ones, but none waits forever. */
+  readonly rank: number
+}
+
+interface Thread {
+  readonly worker: Worker
+  readonly jobs: Job[]
+  readonly idle: NodeJS.Timeout
+}
+
+const IDLE_MS = 30_000
+/** A thread gets further jobs up to this size, so that it does not wait for the event loop. */
+const AHEAD_BYTES = 512 * 1024
+/** Under a memory limit, there is one thread for this much of it. */
+const MEMORY_PER_THREAD_BYTES = 256 * 1024 * 1024
+
+export class ThreadPool implements Workers {
+  readonly worthBytes = 24 * 1024
+  readonly #logger: Logger
+  readonly #script: URL
+  readonly #idleMs: number
+  readonly #threads = new Set<Thread>()
+  /** In the order of their ranks. */
+  readonly #queue: Job[] = []
+  #startedRank = 0
+  #threadsMax = () => 1
+  #affordable: number | undefined
+  #failedMs = Number.NEGATIVE_INFINITY
+
+  constructor(logger: Logger, script: URL, idleMs = IDLE_MS) {
+    this.#logger = logger
+    this.#script = script
+    this.#idleMs = idleMs
+  }
+
+  get threadCount(): number {
+    return this.#threads.size
+  }
+
+  limit(threadsMax: () => number): void {
+    this.#threadsMax = threadsMax
+  }
+
+  run<I, O>({ name }: Work<I, O>, source: Buffer, input: I, done: (result?: O) => void): void {
+    if (this.#threads.size === 0) {
+      // A lone request is served sooner than a thread starts.
+      setImmediate(() => {
+        done()
+        if (this.#threads.size === 0) this.#start()
+      })
+      return
+    }
+    const rank = this.#startedRank + source.length
+    const at = this.#queue.findLastIndex((job) => job.rank <= rank) + 1
+    this.#queue.splice(at, 0, { source, name, input, done, rank })
+    this.#dispatch()
+  }
+
+  #dispatch(): void {
+    while (this.#queue.length > 0) {
+      const thread = this.#choose()
+      if (thread === undefined) return
+      const job = this.#queue.shift()!
+      const copy = Buffer.allocUnsafeSlow(job.source.length)
+      copy.set(job.source)
+      this.#startedRank = job.rank
+      thread.jobs.push(job)
+      thread.worker.postMessage({ name: job.name, bytes: copy.buffer, input: job.input }, [copy.buffer])
+    }
+  }
+
+  /** Prefers the older threads, so that the others can end. */
+  #choose(): Thread | undefined {
+    this.#affordable ??= affordableThreads()
+    const countMax = Math.min(this.#threadsMax(), this.#affordable)
+    const usable = [...this.#threads].slice(0, countMax)
+    const loads = usable.map(({ jobs }) => jobs.reduce((sum, job) => sum + job.source.length, 0))
+    const least = Math.min(...loads)
+    if (least > 0 && usable.length < countMax) this.#start()
+    return least < AHEAD_BYTES ? usable[loads.indexOf(least)] : undefined
+  }
+
+  #start(): void {
+    if (performance.now() - this.#failedMs < this.#idleMs) return
+    try {
+      const worker = new Worker(this.#script, { execArgv: [] })
+      const idle = setTimeout(() => thread.jobs.length === 0 && this.#end(thread), this.#idleMs)
+      const thread: Thread = { worker, jobs: [], idle: idle.unref() }
+      this.#threads.add(thread)
+      worker.on('message', (result: unknown) => {
+        const job = thread.jobs.shift()
+        idle.refresh()
+        this.#dispatch()
+        job?.done(result)
+      })
+      worker.on('error', (error) => this.#onFailure(error))
+      worker.on('exit', () => this.#end(thread))
+      worker.unref()
+    } catch (error) {
+      this.#onFailure(error)
+    }
+  }
+
+  /** The callers of unfinished jobs do the work themselves. */
+  #end(thread: Thread): void {
+    if (!this.#threads.delete(thread)) return
+    clearTimeout(thread.idle)
+    void thread.worker.terminate()
+    const orphans = thread.jobs
+      .splice(0)
+      .concat(this.#threads.size > 0 ? [] : this.#queue.splice(0))
+    this.#dispatch()
+    for (const { done } of orphans) done()
+  }
+
+  #onFailure(error: unknown): void {
+    this.#failedMs = performance.now()
+    this.#logger.warn('A worker thread failed, so the event loop does its work', {
+      event: 'node.worker_failed',
+      error: messageOf(error),
+    })
+  }
+}
+
+function affordableThreads(): number {
+  const byMemory = Math.floor((process.constrainedMemory() || Infinity) / MEMORY_PER_THREAD_BYTES)
+  return Math.max(1, Math.min(availableParallelism(), Math.ceil(cpuQuota(textOf)), byMemory))
+}
+
+/** Returns the cores that the cgroups allow, which `availableParallelism` ignores on Node 20. */
+export function cpuQuota(read: (path: string) => string): number {
+  const root = '/sys/fs/cgroup'
+  const limits = [
+    `${read(`${root}/cpu/cpu.cfs_quota_us`)} ${read(`${root}/cpu/cpu.cfs_period_us`)}`,
+  ]
+  const own = /^0::(.*?)\/?$/m.exec(read('/proc/self/cgroup'))?.[1] ?? ''
+  for (let path = root + own; path.startsWith(root); path = dirname(path)) {
+    limits.push(read(`${path}/cpu.max`))
+  }
+  const cores = limits.map((text) => text.split(/\s+/, 2).map(Number)).map(([a, b]) => a! / b!)
+  return Math.min(...cores.filter((count) => count > 0))
+}
+
+function textOf(path: string): string {
+  try {
+    return readFileSync(path, 'latin1')
+  } catch {
+    return ''
+  }
+}

@@ -1,0 +1,61 @@
+import assert from 'node:assert/strict'
+import { SimRandom } from '../../sim/random.ts'
+import { SEED, shortOrLong } from '../../testing/test-run.ts'
+import { INVALID_RECORD, NONE } from '../errors.ts'
+import { sealBatch } from './batch-layout.ts'
+import { type BatchSummary, SUMMARIZE } from './batch-summary.ts'
+import { type AppendRules, BatchVerdict, checkBatch, summaryCodec } from './batch-validation.ts'
+import { CODECS } from './compression.ts'
+import { encodeBatch } from './records.ts'
+
+const NOW_MS = 10_000
+const REJECT_ALL = { begin() {}, check: () => ({ error: INVALID_RECORD, message: 'no' }) }
+
+function rulesOf(random: SimRandom): AppendRules {
+  return {
+    recordFilter: random.chance(0.1) ? REJECT_ALL : undefined,
+    maxMessageBytes: random.pick([150, 10_000, 10_000]),
+    timestampType: random.pick(['CreateTime', 'LogAppendTime'] as const),
+    timestampBeforeMaxMs: random.pick([80, 1000]),
+    timestampAfterMaxMs: random.pick([80, 1000]),
+    requiresKey: random.chance(0.3),
+    compressionType: random.pick(['producer', 'producer', 'uncompressed', 'gzip', 'lz4'] as const),
+    allowsZstd: random.chance(0.9),
+    isClient: true,
+  }
+}
+
+function batchOf(random: SimRandom): Buffer {
+  const records = Array.from({ length: 1 + random.below(4) }, () => ({
+    timestampMs: NOW_MS - 100 + random.below(200),
+    key: random.chance(0.2) ? null : Buffer.from('k'),
+    value: Buffer.alloc(random.below(30)),
+  }))
+  const batch = encodeBatch(records, { compression: random.pick(CODECS) })
+  if (random.chance(0.5)) batch[random.below(batch.length)]! ^= 1 << random.below(8)
+  if (random.chance(0.9)) sealBatch(batch, 0, batch.length)
+  return batch
+}
+
+function resultOf(batch: Buffer, rules: AppendRules, summary?: BatchSummary) {
+  const [stored, verdict] = [Buffer.from(batch), new BatchVerdict()]
+  checkBatch(stored, 0, stored.length, rules, NOW_MS, verdict, summary)
+  return { ...verdict, stored }
+}
+
+describe('base/wire/batch/batch-summary', () => {
+  it('saves the decompression, and changes neither the verdict nor the stored bytes', () => {
+    const random = new SimRandom(SEED)
+    let savedCount = 0
+    for (let run = 0; run < shortOrLong(2000, 100_000); run++) {
+      const [batch, before] = [batchOf(random), rulesOf(random)]
+      const codec = summaryCodec(batch, 0, batch.length, before)
+      const summary = codec && SUMMARIZE.run(batch, [{ start: 0, end: batch.length, codec }]).get(0)
+      const rules = random.chance(0.3) ? rulesOf(random) : before
+      const [inline, helped] = [resultOf(batch, rules), resultOf(batch, rules, summary)]
+      assert.deepEqual({ ...helped, inflatedBytes: inline.inflatedBytes }, inline)
+      if (inline.error === NONE && helped.inflatedBytes < inline.inflatedBytes) savedCount++
+    }
+    assert.ok(savedCount > 100, `${savedCount}`)
+  })
+})

@@ -1,0 +1,74 @@
+import assert from 'node:assert/strict'
+import { SimRandom } from '../../base/sim/random.ts'
+import { SEED } from '../../base/testing/test-run.ts'
+import type { ApiSchema } from '../../base/wire/api-schema.ts'
+import { decodeBatch, encodeBatch } from '../../base/wire/batch/records.ts'
+import { NOT_LEADER_OR_FOLLOWER } from '../../base/wire/errors.ts'
+import type { ProduceResponse } from '../../base/wire/messages/00-produce.ts'
+import { produce } from '../api/00-produce.ts'
+import { Fixture } from './testing/fixture.ts'
+
+const PRODUCE = produce as unknown as ApiSchema
+
+async function connected() {
+  const fixture = new Fixture()
+  await fixture.start()
+  const topic = fixture.data.add('t', 1)
+  const rules = { compressionType: 'producer', maxMessageBytes: 1000 }
+  const partition = Object.assign(topic.partitions[0]!, { rules })
+  const client = fixture.client()
+  const send = (timestampMs: number, compression: 'none' | 'gzip', acks = 1, version = 9) => {
+    const records = encodeBatch([{ timestampMs, key: null, value: null }], { compression })
+    const topicData = [{ name: 't', topicId: topic.id, partitionData: [{ index: 0, records }] }]
+    client.send(PRODUCE, version, { transactionalId: null, acks, timeoutMs: 1000, topicData })
+  }
+  const appended = () => partition.batches.map((batch) => [...decodeBatch(batch)][0]!.timestampMs)
+  return { ...fixture, topic, partition, client, send, appended }
+}
+
+describe('kafka/server/waiting-requests', () => {
+  it('appends in the order of the requests, in whichever order their jobs end', async () => {
+    const { jobs, send, appended } = await connected()
+    const random = new SimRandom(SEED)
+    const endOne = () => jobs.splice(random.below(jobs.length), 1)[0]!()
+    const all = Array.from({ length: 80 }, (_, at) => at)
+    for (const at of all) {
+      send(at, random.pick(['none', 'gzip'] as const))
+      if (jobs.length > 0 && random.chance(0.4)) endOne()
+    }
+    while (jobs.length > 0) endOne()
+    assert.deepEqual(appended(), all)
+  })
+
+  it('passes the summary to the log, and does not let acks=0 wait', async () => {
+    const { jobs, send, partition } = await connected()
+    for (const version of [3, 9, 13]) {
+      send(0, 'gzip', 1, version)
+      jobs.pop()!()
+      assert.equal(partition.lastOptions!.summary?.codec, 'gzip')
+      send(0, 'gzip', 0, version)
+      assert.deepEqual([jobs.length, partition.lastOptions!.summary], [0, undefined])
+    }
+  })
+
+  it('checks the leadership after the wait', async () => {
+    const { jobs, send, topic, client, clock } = await connected()
+    send(0, 'gzip')
+    topic.partitions[0] = undefined
+    jobs.pop()!()
+    clock.endTurn()
+    const { responses } = client.answer(PRODUCE, 9).body as ProduceResponse
+    assert.equal(responses[0]!.partitionResponses[0]!.errorCode, NOT_LEADER_OR_FOLLOWER)
+  })
+
+  it('stops reading, and counts the waiting bytes until their jobs have ended', async () => {
+    const { jobs, send, client, server, appended } = await connected()
+    const before = server.memory.usedBytes
+    for (let at = 0; at < 8; at++) send(at, at === 1 ? 'none' : 'gzip')
+    assert.deepEqual([jobs.length, client.connection.isPaused], [4, true])
+    client.connection.finish()
+    assert.ok(server.memory.usedBytes > before)
+    for (const end of jobs) end()
+    assert.deepEqual([server.memory.usedBytes, appended()], [before, []])
+  })
+})

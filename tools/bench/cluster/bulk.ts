@@ -1,0 +1,122 @@
+/** Bulk producers of large JSON batches, beside a small service on another topic. */
+import { readFileSync } from 'node:fs'
+import type { Codec } from '../../../base/wire/batch/compression.ts'
+import { connect, json, topic } from '../../../libraries/client/client.ts'
+import { until } from '../../../base/testing/until.ts'
+import { ServerGroup } from '../../rig/server-group.ts'
+import { LOAD } from '../clients/load-job.ts'
+import { quantile } from '../clients/paced-sender.ts'
+import { sampleBatch } from '../clients/sample-batches.ts'
+import { alternating, type Benchmark, type Results } from '../harness/benchmark.ts'
+import { runLoadProcess } from '../harness/measure.ts'
+import { FRESH_WARM_SECONDS, usageOf, warmUp } from '../harness/warm-up.ts'
+import { makeReplicatedTopic } from './failover.ts'
+
+/** Partitions and connections are those of each node. */
+export interface BulkShape {
+  readonly nodes: number
+  readonly partitions: number
+  readonly connections: number
+  readonly recordCount: number
+  readonly codec: Codec
+  readonly acks: number
+  readonly servicePeriodMs: number
+}
+
+/** Batches of 256 KB, and of 4 MB. */
+export const ONE_NODE = { nodes: 1, partitions: 6, connections: 6, recordCount: 1350, acks: 1, servicePeriodMs: 10 }
+export const BACKFILL = { nodes: 3, partitions: 4, connections: 16, recordCount: 21_000, acks: -1, servicePeriodMs: 20 }
+const SHORT_LIVED = { 'segment.bytes': '33554432', 'retention.bytes': '67108864' }
+const PROPERTIES = { 'log.retention.check.interval.ms': '2000', 'log.segment.delete.delay.ms': '1000' }
+const SERVICE = topic('service', { value: json<number>() })
+
+export const BULK_BENCHMARKS: readonly Benchmark[] = [
+  ...(['gzip', 'zstd', 'lz4', 'snappy'] as const).map((codec) => bulk(`bulk-${codec}`, { ...ONE_NODE, codec })),
+  bulk('backfill-gzip', { ...BACKFILL, codec: 'gzip' }),
+  bulk('backfill-plain', { ...BACKFILL, codec: 'none', recordCount: 3500 }),
+]
+
+function bulk(name: string, shape: BulkShape): Benchmark {
+  return alternating({
+    name,
+    prepare: async ({ target: { options }, seconds }) => {
+      const properties = { ...options.properties, ...PROPERTIES }
+      const group = await ServerGroup.start({ ...options, properties, count: shape.nodes })
+      try {
+        await createBulkTopics(group, shape, options.peer === 'odradek')
+        const usage = usageOf(group.nodes.map(({ pid }) => pid))
+        await warmUp(usage, FRESH_WARM_SECONDS[options.peer], (time) => measureBulk(group, shape, time))
+      } catch (error) {
+        await group.remove()
+        throw error
+      }
+      return { measure: () => measureBulk(group, shape, seconds), close: () => group.remove() }
+    },
+  })
+}
+
+/** Each node leads one bulk topic. With acks=1, nothing is fsynced. */
+export async function createBulkTopics(group: ServerGroup, { nodes, partitions, acks }: BulkShape, isOurs: boolean): Promise<void> {
+  const configs = { ...SHORT_LIVED, ...(isOurs && acks === 1 && { flush: 'none' }) }
+  for (const first of group.nodes.keys()) {
+    const brokerIds = group.nodes.map((_, at) => 1 + ((first + at) % nodes))
+    await makeReplicatedTopic(group, `bulk-${first}`, { partitions, configs, brokerIds })
+  }
+  const placement = nodes === 1 ? { brokerIds: [1] } : { isSpread: true }
+  await makeReplicatedTopic(group, SERVICE.name, { partitions: nodes, configs, ...placement })
+}
+
+/** Rates count uncompressed bytes. */
+export async function measureBulk(group: ServerGroup, shape: BulkShape, seconds: number): Promise<Results> {
+  const job = { ...LOAD, ...shape, isJson: true, seconds, warmSeconds: 1 }
+  const batchBytes = sampleBatch({ ...job, codec: 'none', port: 0, topic: '' }).length
+  const pids = group.nodes.map(({ pid }) => pid)
+  const stopService = await startService(group, shape)
+  const [usage, loopBefore] = [usageOf(pids), mainThreadSeconds(pids)]
+  const { totalSeconds } = usage()
+  const runs = await Promise.all(
+    group.nodes.map(({ pid, ports }, at) => runLoadProcess({ ...job, port: ports.kafka, topic: `bulk-${at}` }, [pid])),
+  )
+  const loopShare = (mainThreadSeconds(pids) - loopBefore) / (usage().totalSeconds - totalSeconds)
+  const latencies = await stopService(seconds)
+  for (const { error } of runs) if (error !== undefined) throw new Error(error)
+  const gigabytes = runs.reduce((sum, { requests }) => sum + (requests * batchBytes) / 1e9, 0)
+  const cpu = runs.reduce((sum, { cpuSeconds }) => sum + cpuSeconds, 0) / gigabytes
+  return {
+    'MB/s': (gigabytes * 1000) / runs[0]!.seconds,
+    'CPU s/GB': cpu,
+    'event loop s/GB': cpu * loopShare,
+    'service p50 ms': quantile(latencies, 0.5),
+    'service p99 ms': quantile(latencies, 0.99),
+    'peak MB': Math.max(...runs.map(({ peakBytes }) => peakBytes)) / 1e6,
+  }
+}
+
+function mainThreadSeconds(pids: readonly number[]): number {
+  const read = (pid: number) => readFileSync(`/proc/${pid}/task/${pid}/schedstat`, 'latin1')
+  return pids.reduce((sum, pid) => sum + Number.parseInt(read(pid), 10) / 1e9, 0)
+}
+
+/** The result stops the service, and returns the delivery latencies of its last seconds. */
+async function startService(group: ServerGroup, { nodes, servicePeriodMs }: BulkShape) {
+  const client = await connect({ brokers: group.bootstrap, handleSignals: false, log: () => {} })
+  const latencies = new Map<number, number>()
+  const options = { group: `service-${Date.now()}`, from: 'latest' } as const
+  await client.consume(SERVICE, options, ({ value }) => {
+    latencies.set(value!, performance.now() - value!)
+  })
+  const sent: Promise<unknown>[] = []
+  let dueMs = performance.now()
+  const timer = setInterval(() => {
+    for (; dueMs <= performance.now(); dueMs += servicePeriodMs) {
+      sent.push(client.send(SERVICE, { value: dueMs, partition: sent.length % nodes }))
+    }
+  }, 1)
+  return async (seconds: number): Promise<number[]> => {
+    clearInterval(timer)
+    await Promise.all(sent)
+    await until('the service has its records', () => latencies.size === sent.length)
+    await client.close()
+    return [...latencies].flatMap(([atMs, ms]) => (atMs > dueMs - seconds * 1000 ? [ms] : []))
+  }
+}
