@@ -1,3 +1,7 @@
+/**
+ * Obtains a range of offsets from the other replicas of a partition, and accepts it only if it
+ * belongs to the same history as this log.
+ */
 import {
   baseOffsetAt,
   batchSizeAt,

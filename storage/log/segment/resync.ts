@@ -1,3 +1,7 @@
+/**
+ * Finds the next intact batch after corrupt bytes. A plausible header proves nothing, so a
+ * candidate is accepted only if its CRC is valid and its offsets fit the segment.
+ */
 import {
   baseOffsetAt,
   batchSizeAt,

@@ -1,3 +1,7 @@
+/**
+ * Scans a segment in large chunks on the thread pool, validating each batch as crash recovery
+ * requires: its format, CRC, offsets and leader epoch.
+ */
 import {
   baseOffsetAt,
   batchSizeAt,

@@ -1,3 +1,14 @@
+/**
+ * Replaces a log with its copy in another log directory. The steps, each durable before the next:
+ *
+ * 1. The log is closed and leaves the journal, so its segments are complete by themselves.
+ * 2. The copy is completed, and the target's checkpoints get the log's offsets.
+ * 3. The copy takes the log's name, and is opened and checked.
+ * 4. The original is renamed for deletion.
+ *
+ * Invariant: no record is appended while both directories may have the log's name. After a crash,
+ * startup therefore finds one complete log, or two equal ones (see `newestCopies`).
+ */
 import { StorageError } from '../../../base/errors.ts'
 import { removedStem } from '../files/names.ts'
 import type { PartitionLog } from '../partition-log.ts'

@@ -303,6 +303,7 @@ export class Appender {
   ): void {
     const state = this.#state
     const { active } = state
+    assert(firstOffset >= state.offsets.end, 'no batch is written below the log end offset')
     assert(leaderEpoch >= state.epochs.latest, 'leader epochs never decrease')
     const recent = this.#recent
     const fits = size <= state.shared.recent.largestBytes
