@@ -266,8 +266,9 @@ export class FetchPlanner {
     entry.wantedBytes = wantedBytes
     this.recordBytes += wantedBytes
     if (wantedBytes > 0 && isCold) this.isCold = true
-    // Only the cached part of a tier is counted, so waiting for `minBytes` would gain nothing.
-    if (this.#isFull || (wantedBytes > 0 && isInTier)) this.isUrgent = true
+    // Waiting for `minBytes` would throttle a backlog. Of a tier, only the cached part is counted.
+    const isBehind = entry.readableBytes > wantedBytes || (wantedBytes > 0 && isInTier)
+    if (this.#isFull || isBehind) this.isUrgent = true
   }
 }
 

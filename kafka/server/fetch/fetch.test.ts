@@ -175,6 +175,14 @@ describe('kafka/server/fetch/fetch', () => {
     assert.deepEqual(first.records, partition().batches[0])
   })
 
+  it("does not wait for the minimum size while a partition's limit leaves a backlog", () => {
+    fill(0, batchOf(1, 500), batchOf(1, 500))
+    for (const idle of [[], [{ index: 1 }]]) {
+      const body = fetched(11, [{ maxBytes: 700 }, ...idle], { minBytes: 5000, maxWaitMs: 3000 })
+      assert.deepEqual(partsOf(body)[0].records, partition().batches[0])
+    }
+  })
+
   it('fills a response up to its limit, partition by partition', () => {
     const batches = Array.from({ length: 10 }, () => batchOf(1, 900))
     const { length } = batches[0]!
