@@ -90,5 +90,16 @@ describe('chaos-tests/mirror: applications that are stopped too late', function 
     assert.match(await here.must('mirror', 'back', ...HURRY), /later positions .*: billing/)
   })
 
+  it('ends with a recreated topic that it has left behind, and with a remedy', async () => {
+    await here.must('topic', 'delete', 'newer', '--yes')
+    await here.create('newer')
+    await here.send('newer', textRecords(5))
+    const ending = /^not moved back: newer\. .*delete the topics there.*\nthen start/m
+    assert.match(await here.must('mirror', 'back', ...HURRY), ending)
+    await source.must('topic', 'delete', 'newer', '--yes')
+    assert.doesNotMatch(await here.must('mirror', 'back', ...HURRY), ending)
+    await assertSame(source, here, ['newer'], true)
+  })
+
   it('ignores a new topic that is excluded', () => backDuring(() => here.create('local')))
 })

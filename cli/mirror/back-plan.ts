@@ -136,7 +136,9 @@ export async function planBack(sides: Sides, status: MirrorStatus, options: Back
     plan.warnings.push('no schema is moved back, so the two registries can issue the same IDs')
   await compareAccess(sides, moving, plan)
   const schemas = chosen.length > 0 ? await planSchemaReturn(sides, topics, plan) : undefined
-  return { plan, schemas, moving, groups, seen: { ends, groups: allGroups } }
+  const left = new Set(namesOf(stranded))
+  const leftBehind = topics.filter(({ name }) => left.has(name))
+  return { plan, schemas, moving, leftBehind, groups, seen: { ends, groups: allGroups } }
 }
 
 const cannotReturn = (reason: string) =>

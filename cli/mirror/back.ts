@@ -81,8 +81,21 @@ export async function back(
   if (renumbered.length > 0) printStatus(`offsets differ in: ${renumbered.join(', ')}`)
   const recordCount = [...results.values()].reduce((sum, one) => sum + one.writtenCount, 0)
   const moved = `${counted(recordCount, 'record')} and ${counted(groups.length, 'group')}`
-  const text = `moved back ${moved}; start the applications with ${definition.bootstrap}`
-  printResult({ recordCount, groupCount: groups.length, renumbered }, format, text)
+  const start = `start the applications with ${definition.bootstrap}`
+  const steps = remainingSteps(planned)
+  const text = `moved back ${moved}${steps.length === 0 ? ';' : `\n${steps.join('\n')}\nthen`} ${start}`
+  const leftBehind = steps.length > 0 && { leftBehind: namesOf(planned.leftBehind) }
+  printResult({ recordCount, groupCount: groups.length, renumbered, ...leftBehind }, format, text)
+}
+
+/** An application whose topic has stayed here would start on stale or missing records. */
+function remainingSteps({ leftBehind }: BackPlan): string[] {
+  return [...groupBy(leftBehind, ({ theirs }) => theirs !== undefined)].map(([isStale, topics]) => {
+    const remedy = isStale
+      ? 'The source has other records under these names; if those are stale, delete the topics there'
+      : 'If the applications need them, select them with `odradek mirror create --topics`'
+    return `not moved back: ${namesOf(topics).join(', ')}. ${remedy}, and run this command again`
+  })
 }
 
 /** Returns a plan that the user has seen, and that was computed while its topics were quiet. */
