@@ -9,9 +9,6 @@ export const HEADLINE_SECONDS = 60
 
 const ROWS = [
   ['20 producers and 3 groups, in records/s', 'delivery-services', 'records/s'],
-  ['Fan-out to 20 groups', 'delivery-fan-out', 'records/s'],
-  ['100 partitions and 2 groups', 'delivery-pipeline', 'records/s'],
-  ['The same with TLS, SCRAM and Java clients', 'delivery-secured', 'records/s'],
   ['Producers alone, at any latency (5 MB segments)', 'keyed-max-100p', 'records/s'],
   ['Reading a cached backlog (5 MB segments)', 'keyed-consume-100p', 'records/s'],
   ['Broker cores at 100 records/s', 'delivery-quiet', 'cores'],

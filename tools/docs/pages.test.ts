@@ -86,12 +86,14 @@ describe('tools/docs/pages', () => {
   })
 
   it('pages in the package link to and run only files in the package', () => {
+    // The README is also the repository's front page.
+    const forClones = /^(CONTRIBUTING|docs\/internals\/(architecture|benchmarks))\.md$/
     for (const page of [...PAGES, 'README.md', 'CHANGELOG.md', 'SECURITY.md'].filter(isPacked)) {
       const links = [...read(page).matchAll(/\]\((?!https?:)([^)#]+)/g)]
       const used = read(page).match(/\bdeploy\/[\w/.-]+/g) ?? []
       const paths = [...links.map(([, to]) => posix.join(page, '..', to!)), ...used]
       assert.deepEqual(
-        paths.filter((path) => !isPacked(path)),
+        paths.filter((path) => !isPacked(path) && !(page === 'README.md' && forClones.test(path))),
         [],
         page,
       )
