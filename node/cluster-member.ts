@@ -13,6 +13,7 @@ import { registrationRequest } from '../kafka/metadata/brokers/broker-registrati
 import { HANG_MS } from '../kafka/metadata/brokers/slowness.ts'
 import { Controller } from '../kafka/metadata/controller/controller.ts'
 import type { Claim } from '../kafka/metadata/identity/meta-properties.ts'
+import { demotedNodes } from '../kafka/metadata/image/demoted-nodes.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../kafka/metadata/image/image.ts'
 import { snapshotRecords } from '../kafka/metadata/image/snapshot-records.ts'
 import {
@@ -325,16 +326,17 @@ export class ClusterMember {
     const { session, meter } = this
     const nowMs = this.#deps.world.clock.monotonicMs()
     const expiredMs = nowMs - session.lease.untilMs
-    if (meter.hasHungDisk ? expiredMs > 0 : expiredMs > HANG_MS && !this.#isIndispensable()) {
+    if (meter.hasHungDisk ? expiredMs > 0 : expiredMs > HANG_MS && this.#mayGiveWay()) {
       this.#staleAtMs = nowMs
     }
     return session.isDemoted && nowMs - this.#staleAtMs < STALE_FOR_MS
   }
 
-  /** Whether this node is the only in-sync replica of a partition, whose clients need it. */
-  #isIndispensable(): boolean {
+  /** Commands need a node whose links have failed, and clients need a partition's only replica. */
+  #mayGiveWay(): boolean {
     const { nodeId } = this.self
-    return [...this.quorum.image.topics.values()].some(({ partitions }) =>
+    if (demotedNodes(this.quorum.image).get(nodeId)?.failure !== undefined) return false
+    return ![...this.quorum.image.topics.values()].some(({ partitions }) =>
       partitions.some(({ isr }) => isr.length === 1 && isr[0] === nodeId),
     )
   }

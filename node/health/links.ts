@@ -18,7 +18,8 @@ const CAUSES: Readonly<Record<LinkCause, readonly [observed: string, suspects: s
   timeout: ['connections time out', 'the firewalls and routes between the two nodes'],
   refused: [
     'connections are refused',
-    'the firewalls, and this address in controller.quorum.voters or listeners',
+    'that the node is running, the firewalls, and this address in controller.quorum.voters or ' +
+      'listeners',
   ],
   'no-route': ['there is no route to the host', 'the firewalls and routes between the two nodes'],
   reset: [
@@ -38,14 +39,12 @@ export function reportedLinks(nodeId: number, image: MetadataImage, mesh: Mesh):
   const { reports } = mesh.peers
   const past = [...demotedNodes(image).values()].flatMap(({ failure }) => failure ?? [])
   // A failed handshake shows that a process is running, even if no node can hear it.
-  // A node that is cut off hears nobody, so it reports its links to all nodes that may be running.
-  const isCutOff = mesh.contact() === 'cut-off'
-  const unheard = reports
-    .ownFailures()
-    .filter(({ to }) => image.brokers.has(to))
-    .filter(({ to, cause }) => cause === 'tls' || (isCutOff && mesh.isUnreachable(to)))
+  // A node without a controller cannot tell stopped peers from a firewall, so it reports all links.
+  const isAlone = mesh.contact() !== 'current'
+  const own = reports.ownFailures().filter(({ to }) => image.brokers.has(to))
+  const unheard = own.filter(({ cause }) => cause === 'tls' || isAlone)
   const all = [
-    ...past.map((failure) => ({ ...failure, isDown: false })),
+    ...past.map((failure) => ({ ...failure, isDown: own.some(({ to }) => involves(failure, to)) })),
     ...[...unheard, ...reports.graph.lasting].map((failure) => ({ ...failure, isDown: true })),
   ]
   const isOwn = ({ from, to }: LinkFailure) =>

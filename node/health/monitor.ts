@@ -202,7 +202,7 @@ function* metadataSymptoms(nodeId: number, { quorum, mesh }: ClusterMember): Gen
             `its metadata ends at offset ${highWatermark}.`,
           ...mesh.peers.reports.ownFailures().map(describeFailure),
         ].join(' '),
-        action: 'Start a majority of the voters, and check that this node can reach them.',
+        action: 'Check that this node can reach the voters, and start them if most are stopped.',
       }),
     }
   } else if (nextOffset > highWatermark) {

@@ -344,6 +344,23 @@ describe('chaos-tests/sim/scenarios/failed-links', () => {
     assert.equal(all.node(3).running!.partitions.find('led-3', 0)!.lease.isHeld, false)
   })
 
+  for (const [rule, pauseMs] of variants([
+    ['tcp reset', 0],
+    ['drop', 5000],
+  ] as const)) {
+    scenario(`names both links of an isolated node: ${rule}, ${pauseMs} ms apart`, async (all) => {
+      block(all, '2>3 3>2', rule)
+      await all.runFor(pauseMs)
+      block(all, '1>3 3>1', rule)
+      await all.runFor(20_000)
+      const { findings } = await all.withClient(healthOf)
+      const links = findings.filter(({ kind }) => kind !== 'metadata-log-stalled')
+      const own = links.filter(({ node }) => node === 3).map(({ resource }) => resource)
+      assert.deepEqual(own.sort(), ['node-3-to-1', 'node-3-to-2'])
+      for (const { evidence } of links) assert.match(evidence, /cannot connect/)
+    })
+  }
+
   scenario('gives the consumers of an isolated node no reason to stay', async (all) => {
     const client = all.connect()
     await all.ask(client.metadata([]))

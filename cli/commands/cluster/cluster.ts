@@ -146,8 +146,10 @@ export async function healthOf(cluster: Cluster): Promise<ClusterHealth> {
   const checked = brokers.map(async (broker): Promise<NodeHealth> => {
     const isIsolated = broker.isFenced && (await cutOff).includes(broker.brokerId)
     if (!isIsolated) return healthOfNode(cluster, broker)
-    // Only the node itself knows why its links fail.
-    return { ...(await healthOfNode(cluster, { ...broker, isFenced: false })), status: 'isolated' }
+    // Only the node itself knows why its links fail, but others have taken over its partitions.
+    const own = await healthOfNode(cluster, { ...broker, isFenced: false })
+    const findings = own.findings.filter(({ kind }) => kind !== 'partition-not-writable')
+    return { ...own, findings, status: 'isolated' }
   })
   const nodes = [...(await Promise.all(checked)), ...unlistedNodes.map(healthOfUnlistedNode)]
   const isolated = await cutOff
