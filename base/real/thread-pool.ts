@@ -79,7 +79,9 @@ export class ThreadPool implements Workers {
       copy.set(job.source)
       this.#startedRank = job.rank
       thread.jobs.push(job)
-      thread.worker.postMessage({ name: job.name, bytes: copy.buffer, input: job.input }, [copy.buffer])
+      thread.worker.postMessage({ name: job.name, bytes: copy.buffer, input: job.input }, [
+        copy.buffer,
+      ])
     }
   }
 

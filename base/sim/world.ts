@@ -5,7 +5,6 @@
 
 import { assert } from '../assert.ts'
 import type { World } from '../world.ts'
-import { simWorkers } from './workers.ts'
 import { SimClock } from './clock.ts'
 import { SimDisk } from './disk.ts'
 import { type SimKvCopy, SimKvStores } from './kv.ts'
@@ -17,6 +16,7 @@ import { SimBucket } from './object-store.ts'
 import { SimRandom } from './random.ts'
 import { RpcFabric, SimRpc } from './rpc.ts'
 import { Scheduler } from './scheduler.ts'
+import { simWorkers } from './workers.ts'
 
 /** Decides the results of `world.maybe`, and records which call sites were triggered. */
 class Maybes {

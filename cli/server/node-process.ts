@@ -1,6 +1,5 @@
 /** Runs a node in this process: sets up its I/O, its HTTP server and its signal handlers. */
 
-import { ThreadPool } from '../../base/real/thread-pool.ts'
 import { resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { messageOf, UserError } from '../../base/errors.ts'
@@ -12,6 +11,7 @@ import { PrometheusMetrics } from '../../base/real/exposition.ts'
 import { standardLogOutput } from '../../base/real/log-output.ts'
 import { type LogLevel, realLogger } from '../../base/real/logger.ts'
 import { realNames, useNamesByDefault } from '../../base/real/names.ts'
+import { ThreadPool } from '../../base/real/thread-pool.ts'
 import { realWorld } from '../../base/real/world.ts'
 import { clusterApi } from '../../http/cluster-api.ts'
 import { readinessOf } from '../../http/readiness.ts'

@@ -2,7 +2,11 @@
  * The requests of one connection that wait for worker threads, and those that arrived after them.
  * Nothing of a request is decided until it leaves this queue, which it does in order.
  */
-import { type BatchSummaries, type BatchTask, SUMMARIZE } from '../../base/wire/batch/batch-summary.ts'
+import {
+  type BatchSummaries,
+  type BatchTask,
+  SUMMARIZE,
+} from '../../base/wire/batch/batch-summary.ts'
 import type { Workers } from '../../base/workers.ts'
 import type { ConnectionBufferPool } from './memory.ts'
 

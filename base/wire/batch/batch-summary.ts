@@ -38,7 +38,10 @@ export interface BatchSummary {
 /** Keyed by `BatchTask.start`. */
 export type BatchSummaries = ReadonlyMap<number, BatchSummary>
 
-export const SUMMARIZE: Work<readonly BatchTask[], BatchSummaries> = { name: 'summarize', run: summarize }
+export const SUMMARIZE: Work<readonly BatchTask[], BatchSummaries> = {
+  name: 'summarize',
+  run: summarize,
+}
 
 /** Recompression can enlarge records, so a job ends once its results have this size. */
 const RESULT_BYTES_MAX = 4 * 1024 * 1024

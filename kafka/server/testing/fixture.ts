@@ -1,6 +1,5 @@
 /** A server with fake dependencies, and test clients that encode requests from the API schemas. */
 
-import type { Workers } from '../../../base/workers.ts'
 import assert from 'node:assert/strict'
 import type { Random } from '../../../base/random.ts'
 import { SimLogger } from '../../../base/sim/logger.ts'
@@ -11,6 +10,7 @@ import type { ProduceResponse } from '../../../base/wire/messages/00-produce.ts'
 import type { FetchResponse } from '../../../base/wire/messages/01-fetch.ts'
 import { requestFrame } from '../../../base/wire/request-frame.ts'
 import { responseHeaderCodecs } from '../../../base/wire/testing/response-header.ts'
+import type { Workers } from '../../../base/workers.ts'
 import { produce } from '../../api/00-produce.ts'
 import { fetch } from '../../api/01-fetch.ts'
 import type { Api } from '../../api/define.ts'

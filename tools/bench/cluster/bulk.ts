@@ -1,8 +1,8 @@
 /** Bulk producers of large JSON batches, beside a small service on another topic. */
 import { readFileSync } from 'node:fs'
+import { until } from '../../../base/testing/until.ts'
 import type { Codec } from '../../../base/wire/batch/compression.ts'
 import { connect, json, topic } from '../../../libraries/client/client.ts'
-import { until } from '../../../base/testing/until.ts'
 import { ServerGroup } from '../../rig/server-group.ts'
 import { LOAD } from '../clients/load-job.ts'
 import { quantile } from '../clients/paced-sender.ts'
@@ -24,14 +24,33 @@ export interface BulkShape {
 }
 
 /** Batches of 256 KB, and of 4 MB. */
-export const ONE_NODE = { nodes: 1, partitions: 6, connections: 6, recordCount: 1350, acks: 1, servicePeriodMs: 10 }
-export const BACKFILL = { nodes: 3, partitions: 4, connections: 16, recordCount: 21_000, acks: -1, servicePeriodMs: 20 }
+export const ONE_NODE = {
+  nodes: 1,
+  partitions: 6,
+  connections: 6,
+  recordCount: 1350,
+  acks: 1,
+  servicePeriodMs: 10,
+}
+export const BACKFILL = {
+  nodes: 3,
+  partitions: 4,
+  connections: 16,
+  recordCount: 21_000,
+  acks: -1,
+  servicePeriodMs: 20,
+}
 const SHORT_LIVED = { 'segment.bytes': '33554432', 'retention.bytes': '67108864' }
-const PROPERTIES = { 'log.retention.check.interval.ms': '2000', 'log.segment.delete.delay.ms': '1000' }
+const PROPERTIES = {
+  'log.retention.check.interval.ms': '2000',
+  'log.segment.delete.delay.ms': '1000',
+}
 const SERVICE = topic('service', { value: json<number>() })
 
 export const BULK_BENCHMARKS: readonly Benchmark[] = [
-  ...(['gzip', 'zstd', 'lz4', 'snappy'] as const).map((codec) => bulk(`bulk-${codec}`, { ...ONE_NODE, codec })),
+  ...(['gzip', 'zstd', 'lz4', 'snappy'] as const).map((codec) =>
+    bulk(`bulk-${codec}`, { ...ONE_NODE, codec }),
+  ),
   bulk('backfill-gzip', { ...BACKFILL, codec: 'gzip' }),
   bulk('backfill-plain', { ...BACKFILL, codec: 'none', recordCount: 3500 }),
 ]
@@ -45,7 +64,9 @@ function bulk(name: string, shape: BulkShape): Benchmark {
       try {
         await createBulkTopics(group, shape, options.peer === 'odradek')
         const usage = usageOf(group.nodes.map(({ pid }) => pid))
-        await warmUp(usage, FRESH_WARM_SECONDS[options.peer], (time) => measureBulk(group, shape, time))
+        await warmUp(usage, FRESH_WARM_SECONDS[options.peer], (time) =>
+          measureBulk(group, shape, time),
+        )
       } catch (error) {
         await group.remove()
         throw error
@@ -56,7 +77,11 @@ function bulk(name: string, shape: BulkShape): Benchmark {
 }
 
 /** Each node leads one bulk topic. With acks=1, nothing is fsynced. */
-export async function createBulkTopics(group: ServerGroup, { nodes, partitions, acks }: BulkShape, isOurs: boolean): Promise<void> {
+export async function createBulkTopics(
+  group: ServerGroup,
+  { nodes, partitions, acks }: BulkShape,
+  isOurs: boolean,
+): Promise<void> {
   const configs = { ...SHORT_LIVED, ...(isOurs && acks === 1 && { flush: 'none' }) }
   for (const first of group.nodes.keys()) {
     const brokerIds = group.nodes.map((_, at) => 1 + ((first + at) % nodes))
@@ -67,7 +92,11 @@ export async function createBulkTopics(group: ServerGroup, { nodes, partitions, 
 }
 
 /** Rates count uncompressed bytes. */
-export async function measureBulk(group: ServerGroup, shape: BulkShape, seconds: number): Promise<Results> {
+export async function measureBulk(
+  group: ServerGroup,
+  shape: BulkShape,
+  seconds: number,
+): Promise<Results> {
   const job = { ...LOAD, ...shape, isJson: true, seconds, warmSeconds: 1 }
   const batchBytes = sampleBatch({ ...job, codec: 'none', port: 0, topic: '' }).length
   const pids = group.nodes.map(({ pid }) => pid)
@@ -75,7 +104,9 @@ export async function measureBulk(group: ServerGroup, shape: BulkShape, seconds:
   const [usage, loopBefore] = [usageOf(pids), mainThreadSeconds(pids)]
   const { totalSeconds } = usage()
   const runs = await Promise.all(
-    group.nodes.map(({ pid, ports }, at) => runLoadProcess({ ...job, port: ports.kafka, topic: `bulk-${at}` }, [pid])),
+    group.nodes.map(({ pid, ports }, at) =>
+      runLoadProcess({ ...job, port: ports.kafka, topic: `bulk-${at}` }, [pid]),
+    ),
   )
   const loopShare = (mainThreadSeconds(pids) - loopBefore) / (usage().totalSeconds - totalSeconds)
   const latencies = await stopService(seconds)
