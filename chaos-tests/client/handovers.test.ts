@@ -45,7 +45,7 @@ async function groupOn(all: Operated, protocol: 'consumer' | 'classic') {
       handled.sort((a, b) => keyOf(a) - keyOf(b)),
       VALUES,
     )
-  return { client, handled, consume, expectEachOnce }
+  return { client, cluster, handled, consume, expectEachOnce }
 }
 
 function scenario(name: string, play: (all: Operated) => Promise<void>, settings = {}) {
@@ -54,6 +54,19 @@ function scenario(name: string, play: (all: Operated) => Promise<void>, settings
 }
 
 describe('chaos-tests/client/handovers', () => {
+  scenario('finishes a drain in which single calls are slow', async (all) => {
+    const { client, cluster, handled } = await groupOn(all, 'consumer')
+    const consumer = await all.ask(
+      client.consume(uploads, { group: 'g', concurrency: 16 }, async ({ value }) => {
+        await delay(cluster.clock, value === 8 || value === 12 ? 5000 : 10)
+        if (handled.push(value!) === 5) void consumer.close()
+      }),
+    )
+    await all.ask(consumer.done)
+    assert.ok(handled.includes(60))
+    assert.equal(handled.length, Math.max(...handled) + 1)
+  })
+
   for (const protocol of variants(['consumer', 'classic'] as const)) {
     scenario(
       `abandons a drain that is too long, and repeats nothing (${protocol})`,
