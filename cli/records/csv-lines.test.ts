@@ -1,6 +1,7 @@
 /** Tests CSV in the forms in which spreadsheets save it, and the fields that are taken from it. */
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
+import { parseSchema } from '../../libraries/schemas/formats.ts'
 import { type CsvOptions, csvLinesOf } from './csv-lines.ts'
 import { withFields } from './record-fields.ts'
 
@@ -76,6 +77,24 @@ describe('cli/records/csv-lines', () => {
     assert.match((await read('a,a\n1,2')).problem, /two columns/)
     for (const file of ['Sales\na,b\n1,2', 'Sales,\na,b\n1,2', 'Sales\na;b\n1;2'])
       assert.match((await read(file)).problem, /^line 2: .*title/)
+  })
+
+  it('reads optional enums and numbers, and the timestamps of spreadsheets', async () => {
+    const size = ['null', { type: 'enum', name: 'Size', symbols: ['S'] }]
+    const at = { type: 'long', logicalType: 'timestamp-millis' }
+    const fields = [
+      { name: 'a', type: size },
+      { name: 'b', type: at },
+    ]
+    const optional = { anyOf: [{ type: 'integer' }, { type: 'null' }] }
+    for (const [format, schema, cell, json] of [
+      ['AVRO', { type: 'record', name: 'R', fields }, '2026-01-02 9:15', '"2026-01-02 09:15"'],
+      ['JSON', { properties: { a: optional, b: optional } }, '3', '3'],
+    ] as const) {
+      const parsed = parseSchema({ format, text: JSON.stringify(schema), imports: [] })
+      const { rows } = await read(`a,b\n,${cell}`, { type: parsed.valueType(undefined) })
+      assert.deepEqual(rows, [`{"b":${json}}`])
+    }
   })
 
   it('takes timestamps only in forms that have one meaning', () => {

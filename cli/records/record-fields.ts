@@ -40,13 +40,15 @@ export function withFields(
   }
 }
 
+/** Spreadsheets omit the hour's leading zero, and PostgreSQL the minutes of the offset. */
+const isoOf = (text: string): string =>
+  text.replace(/ (\d:)/, ' 0$1').replace(/(:[\d.]+[+-]\d\d)$/, '$1:00')
+
 /** Numbers of other lengths may be days, compact dates or microseconds. */
 function timeMsOf(text: string): number {
   if (/^\d{12,13}$/.test(text)) return Number(text)
   if (/^\d{9,10}(\.\d+)?$/.test(text)) return Math.round(Number(text) * 1000)
-  // Spreadsheets omit the hour's leading zero, and PostgreSQL the minutes of the offset.
-  const iso = text.replace(/ (\d:)/, ' 0$1').replace(/(:[\d.]+[+-]\d\d)$/, '$1:00')
-  const nanos = timeCount(iso, 9)
+  const nanos = timeCount(isoOf(text), 9)
   if (nanos !== undefined && nanos >= 0) return Number(nanos / 1_000_000n)
   throw new UserError(
     `the timestamp ${shown(text)} must have the form 2026-12-31 or 2026-12-31T23:59:00+01:00, ` +
@@ -59,6 +61,7 @@ function timeMsOf(text: string): number {
  * that does not fit stays a string, so that the schema reports it.
  */
 export function jsonOfText(whole: string, type: ValueType | undefined): string | undefined {
+  if (type?.cell !== undefined) return jsonOfText(whole, type.cell)
   if (type === undefined || type.kind === 'string') return JSON.stringify(whole)
   const { kind, meaning } = type
   const text = whole.trim()
@@ -68,6 +71,7 @@ export function jsonOfText(whole: string, type: ValueType | undefined): string |
     const [, sign = '', digits, rest] = NUMBER.exec(text) ?? []
     if (digits !== undefined) return sign + digits.replace(/^0+(?=\d)/, '') + rest
   }
+  if (kind.includes('timestamp')) return JSON.stringify(isoOf(text))
   const isNested = kind === 'list' || kind === 'map' || kind === 'record'
   if (isNested && attemptJson(() => text) !== undefined) return text
   return JSON.stringify(kind === 'json' || kind === 'unknown' ? whole : text)

@@ -30,6 +30,8 @@ export type ScalarKind =
 export type ValueType = {
   /** What the values stand for, if they do not sort by it in this form. */
   readonly meaning?: 'duration' | 'number' | 'mixed'
+  /** The type as which to read a cell of CSV, if it is another. */
+  readonly cell?: ValueType
 } & (
   | { readonly kind: ScalarKind | 'json' | 'unknown' }
   | { readonly kind: 'decimal'; readonly precision: number; readonly scale: number }
@@ -68,6 +70,8 @@ function recordType<F extends AvroField | Field>(
 /** A schema can use one definition many times per level, so the size of a type is limited. */
 const PARTS_MAX = 10_000
 const UNKNOWN: ValueType = { kind: 'unknown' }
+/** The empty string is no symbol. */
+const ENUM: ValueType = { kind: 'string', cell: UNKNOWN }
 
 /** Describes a part of a schema. A part that contains itself, or exceeds the limit, is `json`. */
 function describe<T>(root: T, typeOf: (part: T, inner: (part: T) => ValueType) => ValueType) {
@@ -120,7 +124,7 @@ export function avroValueType(root: AvroType): ValueType {
       case 'map':
         return { kind: type.kind === 'map' ? 'map' : 'list', items: inner(type.items) }
       case 'enum':
-        return { kind: 'string' }
+        return ENUM
       case 'fixed':
         return { kind: 'bytes' }
       case 'null':
@@ -175,7 +179,7 @@ function asDeclared(field: Field): Field {
 }
 
 function scalarTypeOf({ type, target }: Field): ValueType {
-  if (target !== undefined) return { kind: 'string' }
+  if (target !== undefined) return ENUM
   if (type === 'uint64' || type === 'fixed64') return { kind: 'decimal', precision: 20, scale: 0 }
   if (type.endsWith('64') || type === 'uint32' || type === 'fixed32') return { kind: 'long' }
   if (type.endsWith('32')) return { kind: 'int' }
@@ -193,7 +197,11 @@ export function jsonValueType(schema: JsonSchema): ValueType {
     if (type === 'string' || type === 'boolean') return { kind: type }
     if (type === 'integer' || type === 'number') return { kind: 'long' }
     if (type === 'array') return { kind: 'list', items: inner(node['items']) }
-    if (!isObject(node['properties'])) return { kind: 'unknown' }
+    if (!isObject(node['properties'])) {
+      const branches = [node['anyOf'] ?? node['oneOf'] ?? []].flat()
+      const [only, second] = branches.filter((one) => isObject(one) && one['type'] !== 'null')
+      return only && !second ? { kind: 'unknown', cell: inner(only) } : UNKNOWN
+    }
     const fields = Object.entries(node['properties']).map(
       ([name, one]) => [name, inner(one)] as const,
     )
