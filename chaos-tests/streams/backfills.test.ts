@@ -5,6 +5,7 @@ import { Site } from './backlog/site.ts'
 
 const numbers = (name: string) => topic(name, { key: string, value: json<number>() })
 const DAY_MS = 86_400_000
+const UNLISTED = Array.from({ length: 30 }, (_, at) => `unlisted-${at}`)
 const OUTPUTS = {
   plain: {},
   unlimited: { 'retention.ms': '-1' },
@@ -41,10 +42,13 @@ describe('backfills', () => {
   ] as const) {
     it(name, () =>
       Site.play('lookup', async (site) => {
-        for (const one of ['sales', 'catalog', 'priced']) await site.create(one, 2)
+        for (const one of ['sales', 'catalog', 'priced']) await site.create(one, 1)
         await site.write('catalog', [{ key: 'tea', value: 5 }])
         const timestampMs = site.client.clock.nowMs() - DAY_MS
-        await site.write('sales', [{ key, value: 1, timestampMs }])
+        await site.write(
+          'sales',
+          [...UNLISTED, key, key, key, key].map((key) => ({ key, value: 1, timestampMs })),
+        )
         const pricer = app('pricer', (t) => {
           const catalog = t.table('catalog', numbers('catalog'), options)
           t.stream(numbers('sales'))
@@ -52,7 +56,7 @@ describe('backfills', () => {
             .to(numbers('priced'))
         })
         await site.start('a', () => pricer)
-        assert.deepEqual(await site.read('priced', 1), [[key, price]])
+        assert.deepEqual((await site.read('priced', UNLISTED.length + 4)).at(-1), [key, price])
         assert.deepEqual(logged(site, 'streams.lookup_before_row', 'store'), warned)
       }),
     )

@@ -7,16 +7,18 @@ import { JUMP_MS } from '../time/partition-clock.ts'
 import type { EventMs, ProgressMs, WallMs } from '../time/stamp.ts'
 import { durationText } from './warnings.ts'
 
-/** The number of missing keys that a task follows for each table. */
-const SAMPLE_KEYS = 16
+/** The gaps between sampled misses grow by this factor, so a billion give about 200 samples. */
+const SPACING = 1.1
 
 export class MissedRows {
   readonly #samples = new Map<Store, Map<string, { timestampMs: EventMs; atMs: WallMs }>>()
+  #missCount = 0
+  #sampledAt = 0
 
   add(table: Store, key: unknown, timestampMs: EventMs, atMs: WallMs): void {
-    if (atMs - timestampMs <= JUMP_MS) return
+    if (atMs - timestampMs <= JUMP_MS || ++this.#missCount < this.#sampledAt * SPACING) return
+    this.#sampledAt = this.#missCount
     const sample = this.#samples.get(table) ?? new Map()
-    if (sample.size === SAMPLE_KEYS) return
     this.#samples.set(table, sample.set(textOf(table.key.encode(key)), { timestampMs, atMs }))
   }
 
