@@ -83,7 +83,8 @@ export async function back(
   const moved = `${counted(recordCount, 'record')} and ${counted(groups.length, 'group')}`
   const start = `start the applications with ${definition.bootstrap}`
   const steps = remainingSteps(planned)
-  const text = `moved back ${moved}${steps.length === 0 ? ';' : `\n${steps.join('\n')}\nthen`} ${start}`
+  const ending = steps.length === 0 ? `; ${start}` : ['', ...steps, `then ${start}`].join('\n')
+  const text = `moved back ${moved}${ending}`
   const leftBehind = steps.length > 0 && { leftBehind: namesOf(planned.leftBehind) }
   printResult({ recordCount, groupCount: groups.length, renumbered, ...leftBehind }, format, text)
 }
@@ -92,7 +93,7 @@ export async function back(
 function remainingSteps({ leftBehind }: BackPlan): string[] {
   return [...groupBy(leftBehind, ({ theirs }) => theirs !== undefined)].map(([isStale, topics]) => {
     const remedy = isStale
-      ? 'The source has other records under these names; if those are stale, delete the topics there'
+      ? 'The source has other records in them; if those are stale, delete the topics there'
       : 'If the applications need them, select them with `odradek mirror create --topics`'
     return `not moved back: ${namesOf(topics).join(', ')}. ${remedy}, and run this command again`
   })

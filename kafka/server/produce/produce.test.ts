@@ -92,6 +92,7 @@ describe('kafka/server/produce/produce', () => {
       assert.deepEqual(partition().lastOptions, {
         acks: 1,
         allowsZstd: version >= 7,
+        summary: undefined,
         nowMs: fixture.clock.nowMs(),
       })
     })
