@@ -89,6 +89,7 @@ describe('cli/records/csv-lines', () => {
     const optional = { anyOf: [{ type: 'integer' }, { type: 'null' }] }
     for (const [format, schema, cell, json] of [
       ['AVRO', { type: 'record', name: 'R', fields }, '2026-01-02 9:15', '"2026-01-02 09:15"'],
+      ['AVRO', { type: 'record', name: 'R', fields }, '1798708500', '"2026-12-31T09:15:00.000Z"'],
       ['JSON', { properties: { a: optional, b: optional } }, '3', '3'],
     ] as const) {
       const parsed = parseSchema({ format, text: JSON.stringify(schema), imports: [] })
@@ -103,8 +104,18 @@ describe('cli/records/csv-lines', () => {
         .timestampMs
     const ms = Date.UTC(2026, 1, 3, 4)
     const forms = ['2026-02-03 4:00', '2026-02-03 05:00:00.000001+01', '2026-02-03T04:00:00Z']
-    for (const at of [...forms, ms, `${ms}`, ms / 1000]) assert.equal(timeOf(at), ms)
-    for (const at of ['02/03/2026', 46_056, 20_260_203, '2026-02-30', '1.77009E+12', '', undefined])
+    for (const at of [...forms, '2026-02-03 04:00:00 UTC', ms, `${ms}`, ms / 1000])
+      assert.equal(timeOf(at), ms)
+    for (const at of [
+      '02/03/2026',
+      46_056,
+      20_260_203,
+      202_602_030_400,
+      '2026-02-30',
+      '1.77009E+12',
+      '',
+      undefined,
+    ])
       assert.throws(() => timeOf(at), { name: 'UserError' })
   })
 })

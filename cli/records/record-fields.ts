@@ -13,6 +13,7 @@ export interface FieldOptions {
 
 const UTF8 = new TextDecoder('utf-8', { fatal: true })
 const NUMBER = /^(?:\+|(-))?(\d+)((?:\.\d+)?(?:e[+-]?\d+)?)$/i
+const SECONDS = /^\d{9,10}(\.\d+)?$/
 const NUMERIC_KINDS = /^(int|long|float|double|.*timestamp.*)$/
 
 /** `keyType` is set if the keys have a schema, and must therefore be JSON. Throws UserError. */
@@ -42,12 +43,15 @@ export function withFields(
 
 /** Spreadsheets omit the hour's leading zero, and PostgreSQL the minutes of the offset. */
 const isoOf = (text: string): string =>
-  text.replace(/ (\d:)/, ' 0$1').replace(/(:[\d.]+[+-]\d\d)$/, '$1:00')
+  text
+    .replace(/ UTC$/, 'Z')
+    .replace(/ (\d:)/, ' 0$1')
+    .replace(/(:[\d.]+[+-]\d\d)$/, '$1:00')
 
-/** Numbers of other lengths may be days, compact dates or microseconds. */
+/** Other numbers may be days, compact dates or microseconds. */
 function timeMsOf(text: string): number {
-  if (/^\d{12,13}$/.test(text)) return Number(text)
-  if (/^\d{9,10}(\.\d+)?$/.test(text)) return Math.round(Number(text) * 1000)
+  if (/^(\d{13}|[3-9]\d{11})$/.test(text)) return Number(text)
+  if (SECONDS.test(text)) return Math.round(Number(text) * 1000)
   const nanos = timeCount(isoOf(text), 9)
   if (nanos !== undefined && nanos >= 0) return Number(nanos / 1_000_000n)
   throw new UserError(
@@ -67,6 +71,7 @@ export function jsonOfText(whole: string, type: ValueType | undefined): string |
   const text = whole.trim()
   if (text === '') return undefined
   if (kind === 'boolean' && /^(true|false)$/i.test(text)) return text.toLowerCase()
+  if (kind === 'timestamp' && SECONDS.test(text)) return JSON.stringify(new Date(timeMsOf(text)))
   if (NUMERIC_KINDS.test(kind) || (kind === 'json' && meaning === 'number')) {
     const [, sign = '', digits, rest] = NUMBER.exec(text) ?? []
     if (digits !== undefined) return sign + digits.replace(/^0+(?=\d)/, '') + rest

@@ -159,7 +159,7 @@ export class Queries {
     }
     const range = async (key: unknown, fromMs: number, toMs: number) => {
       if ([fromMs, toMs].some((ms) => typeof ms !== 'number' || Number.isNaN(ms))) {
-        throw new UserError(`range() needs two times in milliseconds, not ${fromMs} and ${toMs}`)
+        throw new UserError('range() needs its times as numbers of milliseconds')
       }
       return this.#windows(view, key, { from: dueText(fromMs), to: dueText(toMs) })
     }
