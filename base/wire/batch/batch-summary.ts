@@ -1,6 +1,6 @@
 /**
  * The costly part of a batch's validation, which depends only on its bytes, so that a worker thread
- * can do it (decision 49). Only a flawless batch has a summary. `checkBatch` examines every other
+ * can do it (decision 44). Only a flawless batch has a summary. `checkBatch` examines every other
  * one itself, so errors do not depend on the thread.
  */
 import type { Work } from '../../workers.ts'
