@@ -31,6 +31,8 @@ describe('base/real/aws-roles', () => {
   let failure: [status: number, body: string] | 'hang' | undefined
   let failsOnce: boolean
   let isStoreRejecting: boolean
+  /** Runs before S3 responds. */
+  let beforeStore: (() => Promise<void>) | undefined
   /** The connections that have asked for credentials. */
   let sockets: Socket[]
   let skippedMs = 0
@@ -109,6 +111,7 @@ describe('base/real/aws-roles', () => {
     failure = undefined
     failsOnce = false
     isStoreRejecting = false
+    beforeStore = undefined
     sockets = []
     server = createServer(async (request, response) => {
       const body = await text(request)
@@ -116,6 +119,7 @@ describe('base/real/aws-roles', () => {
       request.url = request.url!.replace(/^\/proxy/, '')
       const isForStore = request.url!.startsWith('/logs/')
       if (!isForStore) sockets.push(request.socket)
+      else await beforeStore?.()
       const failed = isForStore ? undefined : failure
       if (failsOnce) failure = undefined
       if (failed === 'hang') return
@@ -206,6 +210,24 @@ describe('base/real/aws-roles', () => {
       assert.equal(await used(), 'KEY1 token')
     })
   }
+
+  it('retries a request whose expired credentials are renewed while it is in flight', async () => {
+    const used = open(sources['a web identity']!(), false)
+    await used()
+    Date.now = () => wallNow() + 2 * lifetimeMs
+    failure = [503, '']
+    passReloadInterval()
+    await used()
+    failure = undefined
+    passReloadInterval()
+    beforeStore = async () => {
+      beforeStore = undefined
+      await until('they are renewed', async () => (await used()) === 'KEY2 token')
+      isStoreRejecting = true
+    }
+    await assert.rejects(used(), { code: 'unavailable' })
+    await assert.rejects(used(), { code: 'rejected' })
+  })
 
   it('leaves no connection to STS open', async () => {
     const used = open(sources['a web identity']!(), false)

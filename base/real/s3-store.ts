@@ -170,6 +170,8 @@ export class S3Store implements ObjectStore {
       },
     }
     const credentials = await this.#credentials.current()
+    // A renewal may succeed while this request is in flight.
+    const { areOverdue } = this.#credentials
     const headers = signedHeaders(unsigned, credentials, this.#region, Date.now())
     const path = unsigned.query === '' ? unsigned.path : `${unsigned.path}?${unsigned.query}`
     const response = await this.#exchange({ method, path, headers }, request.body).catch(
@@ -188,7 +190,7 @@ export class S3Store implements ObjectStore {
     const reason = `HTTP ${status} ${code}`.trim() + this.#advice(code, response)
     const message = `Cannot ${action} ${this.name}: ${reason}`
     // The next attempt gets new credentials, or reports why there are none.
-    const isTemporary = isRetried || this.#credentials.areOverdue
+    const isTemporary = isRetried || areOverdue || this.#credentials.areOverdue
     throw new ObjectStoreError(isTemporary ? 'unavailable' : 'rejected', message)
   }
 
