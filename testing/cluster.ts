@@ -14,7 +14,7 @@
 import { assert } from '../base/assert.ts'
 import { UserError } from '../base/errors.ts'
 import type { ObjectStore, StoreLocation } from '../base/object-store.ts'
-import { realClock } from '../base/real/clock.ts'
+import { realClock, testDateMs } from '../base/real/clock.ts'
 import { RealDisk } from '../base/real/disk.ts'
 import { HeldPorts } from '../base/real/held-ports.ts'
 import { realNetwork } from '../base/real/network.ts'
@@ -157,7 +157,7 @@ export class TestCluster {
       throw new UserError(`the cluster did not become ready; its last log lines are:${lines}`)
     }
     const { nowMs } = this.#world.scheduler
-    for (const node of this.nodes) node.setClock(realClock.nowMs(), nowMs)
+    for (const node of this.nodes) node.setClock(testDateMs(), nowMs)
     this.#pump.start()
     await starts
     for (const node of this.nodes) await node.serveRegistry()
@@ -223,8 +223,8 @@ export class TestNode {
     this.name = name
     this.#deps = deps
     this.#host = world.host(name)
-    // Cluster time would ignore a later jump to the real date, so that nothing would expire.
-    this.#host.setClock(realClock.nowMs() - SIM_EPOCH_MS)
+    // Cluster time would ignore a later jump to this date, so that nothing would expire.
+    this.#host.setClock(testDateMs() - SIM_EPOCH_MS)
     const onRefused = (remote: string, reason: string) => {
       if (!this.isRunning) return
       this.#host.world.logger.warn('TLS handshake with a client failed', {

@@ -24,7 +24,7 @@ const WITHOUT_EFFECT: readonly (readonly [names: RegExp, advice: string])[] = [
     'pass { schemaRegistry: true }, and use cluster.schemaRegistryUrl',
   ],
   [/^http\./, 'use `odradek dev` for the console and the HTTP API'],
-  [/^ssl\./, 'pass { tls: true }, or use `odradek start` for your own certificates'],
+  [/^ssl\./, 'the option tls takes no settings, so use `odradek start` to test them'],
   [
     /^(sasl\.oauthbearer|telemetry\.otlp)\./,
     'its nodes send no HTTP requests; use `odradek start`',

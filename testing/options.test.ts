@@ -92,18 +92,27 @@ describe('testing/options', () => {
     }
   })
 
-  it("does not use the test's timers", () => {
+  it("starts at the test's date, and does not use its timers", () => {
     const script = `
       const { startCluster } = require('./testing.cjs')
-      require('node:test').mock.timers.enable()
-      startCluster({ nodes: 1, topics: ['t'] }).then(async (cluster) => {
+      const { timers } = require('node:test').mock
+      const now = Date.now() + 86_400_000
+      timers.enable({ now })
+      startCluster({ nodes: 1, topics: ['t'], tls: true }).then(async (cluster) => {
         await cluster.nodes[0].kill()
         await cluster.nodes[0].start()
+        timers.reset()
+        const { Kafka } = require('kafkajs')
+        const access = { brokers: cluster.brokers, ssl: { ca: cluster.ca } }
+        const producer = new Kafka({ ...access, logLevel: 0, connectionTimeout: 60_000 }).producer()
+        await producer.connect()
+        await producer.send({ topic: 't', messages: [{ value: 'v', timestamp: now }] })
+        await producer.disconnect()
         await cluster.stop()
         console.log('stopped')
       })`
     const cwd = fileURLToPath(new URL('../node', import.meta.url))
-    const { stdout } = spawnSync(process.execPath, ['-e', script], { cwd, timeout: 60_000 })
-    assert.equal(String(stdout), 'stopped\n')
+    const { stdout, stderr } = spawnSync(process.execPath, ['-e', script], { cwd, timeout: 60_000 })
+    assert.equal(String(stdout), 'stopped\n', String(stderr))
   })
 })

@@ -46,3 +46,9 @@ export const realClock: Clock = {
     setImmediate(run)
   },
 }
+
+/**
+ * Returns the date that a test in this process sees, and that its clients put on their records. It
+ * may be fake, whereas a plain `Date` in the program's bundle is the real one.
+ */
+export const testDateMs = (): number => globalThis.Date.now()
