@@ -37,8 +37,8 @@ describe('cli/dev/dev-command', function () {
       (pid) => /^\d+$/.test(pid) && systemText(`/proc/${pid}/environ`)?.includes(temporary),
     )
 
-  function dev(words: readonly string[], wrapper: readonly string[] = []) {
-    const own = `dev --ephemeral --nodes 2 --port ${port}`.split(' ')
+  function dev(words: readonly string[], wrapper: readonly string[] = [], nodes = 2) {
+    const own = `dev --ephemeral --nodes ${nodes} --port ${port}`.split(' ')
     const [program, ...args] = [...wrapper, ...ODRADEK, ...own, ...words]
     const variables = { TMPDIR: temporary, RUN: ODRADEK.join(' '), KAFKA_COMPRESSION_TYPE: 'none' }
     const child = spawn(program!, args, { env: { ...process.env, ...variables } })
@@ -113,12 +113,39 @@ describe('cli/dev/dev-command', function () {
   })
 
   it('survives SIGHUP under nohup, and so do its nodes', async () => {
-    const script = `trap "" HUP; echo on; read line; ${ROUND_TRIP}`
-    const { child, prints, endsWith } = dev(['--', 'sh', '-c', script], ['nohup'])
-    await prints('on')
+    const script = `exec >&2; trap "" HUP; echo running; read line; ${ROUND_TRIP}`
+    const nohup = ['sh', '-c', 'exec nohup "$@" 2>&1 >/dev/null', 'sh']
+    const { child, prints, endsWith } = dev(['--', 'sh', '-c', script], nohup)
+    await prints('running')
     for (const pid of processes()) process.kill(Number(pid), 'SIGHUP')
     child.stdin.end('\n')
-    assert.equal(await endsWith(0), 'on\nhello\n')
+    assert.match(await endsWith(0), /^hello$/m)
+  })
+
+  it('stops on SIGHUP if another program reads its output', async () => {
+    const { child, prints, endsWith } = dev(['--', 'sh', '-c', 'echo on; exec sleep 10'])
+    await prints('on')
+    child.kill('SIGHUP')
+    await endsWith(129)
+  })
+
+  it("keeps its addresses and files despite the command's variables", async () => {
+    const variables = [
+      `KAFKA_LISTENERS=SASL_SSL://127.0.0.1:${port + 100},CONTROLLER://127.0.0.1:${port + 1}`,
+      `KAFKA_LOG_DIRS=${temporary}/logs`,
+      `KAFKA_METADATA_LOG_DIR=${temporary}/metadata`,
+      'KAFKA_SSL_TRUSTSTORE_LOCATION=application.jks',
+      'KAFKA_SSL_KEY_PASSWORD=secret',
+    ]
+    const words = ['--secure', '--', 'sh', '-c', ROUND_TRIP]
+    assert.equal(await dev(words, ['env', ...variables], 1).endsWith(0), 'hello\n')
+  })
+
+  it('does not pass on the URL of another registry if its own port is in use', async () => {
+    await using other = createServer((socket) => socket.destroy()).listen(port + 2, '127.0.0.1')
+    await once(other, 'listening')
+    const words = ['--', 'sh', '-c', 'echo "[$SCHEMA_REGISTRY_URL]"']
+    assert.equal(await dev(words, ['env', 'SCHEMA_REGISTRY_URL=other'], 1).endsWith(0), '[]\n')
   })
 
   for (const flags of ['gateway.test', '192.0.2.1 --secure']) {

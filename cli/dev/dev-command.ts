@@ -73,7 +73,6 @@ const quotedForWindows = (word: string): string =>
 function variablesOf(nodes: readonly DevNode[]): NodeJS.ProcessEnv {
   const brokers = nodes.map(({ plan }) => plan.kafka).join(',')
   const external = nodes.flatMap(({ plan }) => plan.external?.advertised ?? []).join(',')
-  const registry = nodes.find((node) => node.registryUrl !== undefined)?.registryUrl
   return {
     KAFKA_BROKERS: brokers,
     KAFKA_BOOTSTRAP_SERVERS: brokers,
@@ -81,6 +80,16 @@ function variablesOf(nodes: readonly DevNode[]): NodeJS.ProcessEnv {
     // An inherited file would hold the credentials of another cluster.
     ODRADEK_COMMAND_CONFIG: nodes[0]!.plan.security?.clientFile,
     ...(external !== '' && { KAFKA_EXTERNAL_BROKERS: external }),
-    ...(registry !== undefined && { SCHEMA_REGISTRY_URL: registry }),
+    SCHEMA_REGISTRY_URL: registryUrlOf(nodes),
   }
+}
+
+/** The command inherits the variable only if `--set` has left the registry to the user. */
+function registryUrlOf(nodes: readonly DevNode[]): string | undefined {
+  const url = nodes.find((node) => node.registryUrl !== undefined)?.registryUrl
+  if (url !== undefined) return url
+  const port = nodes[0]!.plan.takenRegistryPort
+  if (port === undefined) return process.env['SCHEMA_REGISTRY_URL']
+  printStatus(`SCHEMA_REGISTRY_URL is not set, because port ${port} is in use; try another --port`)
+  return undefined
 }

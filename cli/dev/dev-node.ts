@@ -158,10 +158,16 @@ function isTaken(port: number): Promise<boolean> {
   })
 }
 
-/** Throws UserError if one of `names` is a setting that `odradek dev` chooses for each node. */
-export function expectShared(names: readonly string[], plans: readonly DevPlan[]): void {
+/** Returns the names of the settings that `odradek dev` does not leave to the user. */
+export function ownSettings(plans: readonly DevPlan[]): ReadonlySet<string> {
   const chosen = new Set([...Object.keys(chosenFor(plans[0]!, plans)), 'log.dir'])
   chosen.delete('sasl.enabled.mechanisms')
+  return chosen
+}
+
+/** Throws UserError if one of `names` is a setting that `odradek dev` chooses for each node. */
+export function expectShared(names: readonly string[], plans: readonly DevPlan[]): void {
+  const chosen = ownSettings(plans)
   const name = names.find((one) => chosen.has(one))
   if (name === undefined) return
   const instead = 'see --nodes, --port and --data, or run the nodes yourself with odradek start'

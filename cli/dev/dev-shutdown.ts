@@ -1,6 +1,6 @@
 /** Ends the processes of `odradek dev` on a signal, and when this process exits. */
 import { printStatus } from '../output.ts'
-import { isAttachedToTerminal } from '../server/hangup.ts'
+import { endsOnHangup } from '../server/hangup.ts'
 import type { DevCluster } from './dev-cluster.ts'
 import type { DevCommand } from './dev-command.ts'
 
@@ -22,7 +22,7 @@ export class DevShutdown {
         else if (performance.now() - this.#signalledAtMs > COPY_MS) this.kill()
       })
     }
-    const isAttached = isAttachedToTerminal()
+    const isAttached = endsOnHangup()
     process.on('SIGHUP', () => isAttached && this.#stop('SIGHUP'))
     // A terminal or a pipe that has been closed must not interrupt the shutdown.
     process.stderr.on('error', () => {})

@@ -6,10 +6,11 @@ import { loadSettings } from '../../kafka/config/load.ts'
 import { isUnsafeToIgnore, settingName } from '../../kafka/config/mistakes.ts'
 import { Problems } from '../../kafka/config/problems.ts'
 import { brokerSetting } from '../../kafka/config/settings.ts'
-import { chosenFor, type DevPlan, fileOf } from './dev-node.ts'
+import { chosenFor, type DevPlan, fileOf, ownSettings } from './dev-node.ts'
 
 const PREFIX = /^KAFKA_(CFG_)?(?=[A-Z0-9_]+$)/
 const LISTENERS = /^((advertised\.)?listeners|listener\.security\.protocol\.map)$/
+const FILES = /^(metadata\.log\.dir$|ssl\.(key|trust))/
 
 const settingOf = (variable: string): string => settingName(variable.replace(PREFIX, ''))
 
@@ -18,6 +19,7 @@ export function sortVariables(
   environment: Readonly<Record<string, string | undefined>>,
   plans: readonly DevPlan[],
   flags: Readonly<Record<string, string>>,
+  hasCommand = false,
 ): { applied: string[]; ignored: string[] } {
   const all = Object.keys(environment).filter((variable) => {
     const name = settingOf(variable)
@@ -33,7 +35,7 @@ export function sortVariables(
     }
   }
   const areValid = (variables: readonly string[]) => new Problems().check(() => load(variables))
-  const candidates = all.filter((variable) => !isReserved(settingOf(variable), plans))
+  const candidates = all.filter((variable) => !isReserved(settingOf(variable), plans, hasCommand))
   let applied = candidates
   if (!areValid(candidates)) {
     applied = []
@@ -47,7 +49,11 @@ export function sortVariables(
 }
 
 /** Whether any value for all nodes would contradict the options of `odradek dev`. */
-function isReserved(name: string, plans: readonly DevPlan[]): boolean {
+function isReserved(name: string, plans: readonly DevPlan[], hasCommand: boolean): boolean {
+  // A command gets the planned addresses and credentials, so the nodes must keep to the plan.
+  if (hasCommand && (ownSettings(plans).has(name) || LISTENERS.test(name) || FILES.test(name))) {
+    return true
+  }
   if (plans[0]!.external !== undefined && LISTENERS.test(name)) return true
   if (plans.length > 1 && name === 'controller.quorum.voters') return true
   return new Set(plans.map((plan) => chosenFor(plan, plans)[name])).size > 1

@@ -91,7 +91,7 @@ async function dev(words: readonly string[], options: DevOptions): Promise<void>
   const root = options.ephemeral === true ? temporaryRoot() : options.data
   const plans = await planCluster(root, count, options)
   const settings = [...storeFlags(root, options), ...(options.set ?? [])]
-  const hiddenVariables = reportVariables(plans, settings)
+  const hiddenVariables = reportVariables(plans, settings, words.length > 0)
   const cluster = new DevCluster(
     root,
     plans.map((plan) => ({ ...plan, hiddenVariables })),
@@ -139,8 +139,12 @@ async function planCluster(
 }
 
 /** Returns the variables to hide from the nodes. Throws UserError for invalid settings. */
-function reportVariables(plans: readonly DevPlan[], settings: readonly string[]): string[] {
-  const { applied, ignored } = sortVariables(process.env, plans, splitFlags(settings))
+function reportVariables(
+  plans: readonly DevPlan[],
+  settings: readonly string[],
+  hasCommand: boolean,
+): string[] {
+  const { applied, ignored } = sortVariables(process.env, plans, splitFlags(settings), hasCommand)
   if (applied.length > 0) printStatus(`the nodes take broker settings from ${applied.join(', ')}`)
   if (ignored.length > 0) {
     printStatus(`the nodes ignore ${ignored.join(', ')}, which they cannot use as broker settings`)

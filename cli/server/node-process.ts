@@ -25,7 +25,7 @@ import { openFilesFinding, systemText } from '../commands/support/doctor-checks.
 import { lineOf } from '../output.ts'
 import { watchForBlocking } from './block-watch.ts'
 import { devChannel } from './dev-channel.ts'
-import { isAttachedToTerminal } from './hangup.ts'
+import { endsOnHangup } from './hangup.ts'
 import { listenForHttp, listenForRegistry, warnOfAnonymousAccess } from './http-listeners.ts'
 import { withOwner } from './resource-holder.ts'
 import { expectNodeJs } from './runtime.ts'
@@ -64,7 +64,7 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   useNamesByDefault()
   const signals = new StartupSignals()
   // A node under `nohup` outlives its terminal.
-  if (!isAttachedToTerminal()) process.on('SIGHUP', () => {})
+  if (!endsOnHangup()) process.on('SIGHUP', () => {})
   const { file, profile } = options
   const settings = settingsOfLaunch(options)
   const metrics = new PrometheusMetrics(realClock, { hasProcess: true })
