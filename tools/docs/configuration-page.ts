@@ -31,6 +31,7 @@ An unknown name or an invalid value stops the node from starting, with an error 
 such setting came from. Unknown \`KAFKA_\` variables, such as \`KAFKA_HEAP_OPTS\`, are logged and
 ignored. \`odradek dev\` also ignores the \`KAFKA_\` variables that its nodes cannot use, because
 they may be meant for your application. It prints which ones it applies and which it ignores.
+When it runs a command, they also cannot replace the listeners, directories or certificates.
 Some of Kafka's settings [have no effect](#broker-settings-that-have-no-effect), and a few are
 [rejected](#broker-settings-that-are-rejected).
 
