@@ -203,8 +203,8 @@ describe('cli/commands', () => {
   })
 
   it('produce times out with a hint when too few nodes are left', async () => {
-    await nodes.nodes[1]!.kill()
-    await nodes.nodes[2]!.kill()
+    // If one died first, the other two could still fence it.
+    await Promise.all([nodes.nodes[1]!.kill(), nodes.nodes[2]!.kill()])
     const { code, err } = await run('produce orders --timeout 4000', 'a\n')
     assert.notEqual(code, 0)
     assert.match(err, /waiting for orders .*`odradek cluster health`/)
