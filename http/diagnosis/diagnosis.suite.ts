@@ -377,6 +377,19 @@ describe('node/diagnosis: partitions', function () {
     assert.deepEqual(await write(0), ['leader-without-clients node-2'])
   })
 
+  it('reports a replica that keeps leaving its ISR, but not many that leave once', async () => {
+    await run(createTopic(client, 'wide', 12, {}))
+    const victim = IDS.find((id) => id !== nodes.get(1)!.node.quorum.leaderId)!
+    for (let round = 0; round < 4; round++) {
+      assert.deepEqual(await found(), [])
+      world.host(`node-${victim}`).freeze()
+      await world.runFor(10_000)
+      world.host(`node-${victim}`).thaw()
+      await world.runFor(60_000)
+    }
+    assert.deepEqual(await found(), [`isr-flapping node-${victim}`])
+  })
+
   it('forecasts a full disk, but not where retention will stop the growth', async () => {
     await createOn('endless', [1], -1)
     await createOn('capped', [2], 3_000_000)
