@@ -11,6 +11,7 @@ const uploads = topic('uploads', { key: string, value: json<number>() })
 const VALUES = Array.from({ length: 1200 }, (_, at) => at)
 const keyOf = (value: number) => Math.floor(value / 60)
 const SLOW_MS = 700
+const CLOSE_MS = 6000
 
 async function groupOn(all: Operated, protocol: 'consumer' | 'classic') {
   const cluster = all.connect()
@@ -26,9 +27,11 @@ async function groupOn(all: Operated, protocol: 'consumer' | 'classic') {
   /** Consumes for a while, slows the handler, and returns how long `close()` takes. */
   const consume = async (forMs: number, slowMs = SLOW_MS) => {
     let callMs = 35
+    const options = { group: 'g', concurrency: 16, protocol, closeTimeout: CLOSE_MS }
     const consumer = await all.ask(
-      client.consume(uploads, { group: 'g', concurrency: 16, protocol }, async ({ value }) => {
+      client.consume(uploads, options, async ({ value }, { signal }) => {
         await delay(cluster.clock, callMs)
+        signal.throwIfAborted()
         handled.push(value!)
       }),
     )
@@ -54,11 +57,11 @@ function scenario(name: string, play: (all: Operated) => Promise<void>, settings
 }
 
 describe('chaos-tests/client/handovers', () => {
-  scenario('finishes a drain in which single calls are slow', async (all) => {
+  scenario('finishes a drain in which a few calls are slow', async (all) => {
     const { client, cluster, handled } = await groupOn(all, 'consumer')
     const consumer = await all.ask(
       client.consume(uploads, { group: 'g', concurrency: 16 }, async ({ value }) => {
-        await delay(cluster.clock, value === 8 || value === 12 ? 5000 : 10)
+        await delay(cluster.clock, value! >= 8 && value! < 12 ? 5000 : 10)
         if (handled.push(value!) === 5) void consumer.close()
       }),
     )
@@ -72,7 +75,7 @@ describe('chaos-tests/client/handovers', () => {
       `abandons a drain that is too long, and repeats nothing (${protocol})`,
       async (all) => {
         const { consume, expectEachOnce } = await groupOn(all, protocol)
-        assert.ok((await consume(100)) < 4 * SLOW_MS)
+        assert.ok((await consume(100)) < CLOSE_MS + SLOW_MS)
         for (const forMs of [0, 500, 9000]) await consume(forMs)
         expectEachOnce()
       },

@@ -79,8 +79,6 @@ interface Lane {
   pace: KeyPace | undefined
   /** Whether the key returns after its first run of records. Undefined while that run is short. */
   isHot: boolean | undefined
-  /** The consecutive calls of a drain at whose speed the key's records would not finish. */
-  slowCalls: number
 }
 
 /** The jobs of one claim that have been read and not started. */
@@ -100,8 +98,6 @@ const AHEAD_PER_HANDLER = 16
 const JOB_MS_MIN = 1500
 /** After starting handlers for this long, yield to the event loop for heartbeats and fetches. */
 const TURN_MS_MAX = 20
-/** Fewer slow calls in a row are a hiccup, and do not end a drain. */
-const SLOW_CALLS_MAX = 3
 const SWEEP_MS_MAX = 1000
 /** An outage concerns an attempt if one of its calls takes this part of its timeout. */
 const OWN_DELAY = 0.1
@@ -570,18 +566,6 @@ export class Dispatcher {
     this.#end(job, false)
   }
 
-  /** Leaves the waiting records to the next owner if the handler has become too slow to finish. */
-  #limitDrain(claim: Claim, lane: Lane, tookMs: number): void {
-    const left = lane.waiting?.filter(({ ticket }) => claim.canStart(ticket)).length ?? 0
-    lane.slowCalls = left * tookMs > this.#options.closeTimeoutMs ? lane.slowCalls + 1 : 0
-    if (lane.slowCalls < SLOW_CALLS_MAX || !this.#subscription.canList(claim)) return
-    claim.halt()
-    const { topic, partition, position: offset } = claim
-    const text = `leaving records of ${topic}-${partition} from offset ${offset} to its next owner`
-    const fields = { event: 'client.handlers_aborted', topic, partition, offset }
-    this.#options.log(`${text}, because they would outlast closeTimeout`, fields)
-  }
-
   #end(job: Job, isFinished: boolean): void {
     const { queue, lane } = job
     this.#removePending(job)
@@ -593,7 +577,6 @@ export class Dispatcher {
       const next = lane.waiting?.shift()
       if (next === undefined) queue.lanes.delete(lane.key)
       else queue.ready.push(next)
-      if (job.claim.state === 'draining') this.#limitDrain(job.claim, lane, tookMs)
     }
     job.claim.end(job.ticket, isFinished)
     this.#pump()
@@ -605,7 +588,7 @@ function isTimeout(error: unknown): boolean {
 }
 
 function newLane(key: string): Lane {
-  return { key, waiting: undefined, pace: undefined, isHot: undefined, slowCalls: 0 }
+  return { key, waiting: undefined, pace: undefined, isHot: undefined }
 }
 
 function newJob(claim: Claim, queue: Queue, item: Item, lane: Lane | undefined): Job {

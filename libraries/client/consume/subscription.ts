@@ -439,7 +439,7 @@ export class Subscription {
   }
 
   /** Whether a commit can list the claim's finished records, so that none is repeated. */
-  canList(claim: Claim): boolean {
+  #canList(claim: Claim): boolean {
     if (!this.#topicIds.has(claim.topic)) return false
     return claim.finished === undefined || this.#listOf(claim) !== undefined
   }
@@ -465,7 +465,7 @@ export class Subscription {
     }
     for (const claim of claims) {
       const { topic, partition, position: offset, overtakenTo } = claim
-      if (overtakenTo === undefined || this.canList(claim)) continue
+      if (overtakenTo === undefined || this.#canList(claim)) continue
       const text = `${topic}-${partition} offset ${offset} is unfinished`
       const fields = { event: 'client.records_repeated', topic, partition, offset }
       log(`${text}, so the records up to offset ${overtakenTo} will run again`, fields)

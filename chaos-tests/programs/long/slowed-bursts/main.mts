@@ -13,15 +13,13 @@ await client.send(uploads, Array.from({ length: 1200 }, (_, at) => ({ key: `${Ma
 let callMs = 35
 const handled: number[] = []
 const consume = () =>
-  client.consume(uploads, { group: 'store', concurrency: 16 }, async ({ value }) => {
-    await sleep(callMs)
+  client.consume(uploads, { group: 'store', concurrency: 16, closeTimeout: '10s' }, async ({ value }, { signal }) => {
+    await sleep(callMs, undefined, { signal })
     if (handled.push(value!) === 10) callMs = 700
   })
 const first = await consume()
 await until('some records are handled', () => handled.length >= 10)
-const before = handled.length
 await first.close()
-console.log('close() waits for fewer than 30 calls:', handled.length - before < 30)
 
 callMs = 0
 const second = await consume()
