@@ -178,6 +178,12 @@ export class KafkaConnection
   }
 
   onClose(error: Error | undefined): void {
+    // A client need not wait for the responses to the records that it has sent.
+    for (const { frame, receivedMs, summaries } of this.#waiting?.requests ?? []) {
+      const isProduce = frame.length > 2 && frame.readInt16BE() === PRODUCE
+      if (isProduce && this.#canHandle())
+        this.#dispatch(frame, 0, frame.length, receivedMs, summaries)
+    }
     this.#isGone = true
     this.requestConnection.target = undefined
     this.requestConnection.notify(true)

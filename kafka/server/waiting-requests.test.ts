@@ -6,6 +6,7 @@ import { decodeBatch, encodeBatch } from '../../base/wire/batch/records.ts'
 import { NOT_LEADER_OR_FOLLOWER } from '../../base/wire/errors.ts'
 import type { ProduceResponse } from '../../base/wire/messages/00-produce.ts'
 import { produce } from '../api/00-produce.ts'
+import { roundUp } from './memory.ts'
 import { Fixture } from './testing/fixture.ts'
 
 const PRODUCE = produce as unknown as ApiSchema
@@ -63,12 +64,12 @@ describe('kafka/server/waiting-requests', () => {
 
   it('stops reading, and counts the waiting bytes until their jobs have ended', async () => {
     const { jobs, send, client, server, appended } = await connected()
-    const before = server.memory.usedBytes
     for (let at = 0; at < 8; at++) send(at, at === 1 ? 'none' : 'gzip')
     assert.deepEqual([jobs.length, client.connection.isPaused], [4, true])
     client.connection.finish()
-    assert.ok(server.memory.usedBytes > before)
+    const held = server.memory.usedBytes
     for (const end of jobs) end()
-    assert.deepEqual([server.memory.usedBytes, appended()], [before, []])
+    assert.equal(held - server.memory.usedBytes, jobs.length * roundUp(1))
+    assert.deepEqual(appended(), [0, 1, 2, 3, 4], 'a close does not drop the waiting requests')
   })
 })

@@ -71,6 +71,10 @@ export class WaitingRequests {
     return true
   }
 
+  get requests(): readonly WaitingRequest[] {
+    return [...this.#entries]
+  }
+
   /** Drops the requests. One that a worker has keeps its memory until the job ends. */
   clear(): void {
     for (const entry of this.#entries.splice(0)) if (entry.summaries) this.#release(entry)
