@@ -50,7 +50,7 @@ describe('backfills', () => {
           [...UNLISTED, key, key, key, key].map((key) => ({ key, value: 1, timestampMs })),
         )
         const pricer = app('pricer', (t) => {
-          const catalog = t.table('catalog', numbers('catalog'), options)
+          const catalog = t.table('rows', numbers('catalog'), options).map('catalog', (row) => row)
           t.stream(numbers('sales'))
             .leftLookup(catalog, (_, row) => row ?? -1)
             .to(numbers('priced'))

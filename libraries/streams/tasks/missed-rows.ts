@@ -31,8 +31,8 @@ export class MissedRows {
         if (rowMs === undefined || rowMs > atMs || rowMs - timestampMs <= JUMP_MS) continue
         warnOnce(
           `a lookup in ${name} found no row, because it sees the table as of its record's time, ` +
-            `and the row is ${durationText(rowMs - timestampMs)} newer; if the rows apply to ` +
-            'earlier records too, pass { time: () => 0 } to t.table',
+            `and the row is ${durationText(rowMs - timestampMs)} newer; if the rows come from a ` +
+            't.table and apply to earlier records too, give it the option { time: () => 0 }',
           { event: 'streams.lookup_before_row', store: name, timestampMs, rowMs },
         )
       }

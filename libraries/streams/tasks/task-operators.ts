@@ -260,7 +260,7 @@ export class Operators {
         clock!.plan.eventMsAt(this.#host.lanes.get(plan.stageOf(node).lane)!.passedMs),
       isOutlier: (ms) => !hasKafkaTime && isAheadOfClock(ms, steps.moment.ms),
       checkRowTime: (table, key, row, timestampMs) => {
-        if (row.value === undefined && table.store!.isCopy && !isUnordered(table)) {
+        if (row.value === undefined && !isUnordered(table)) {
           this.#missed.add(table.store!, key, timestampMs, this.#deps.wallClock.nowMs())
         }
         this.#checkRowTime(node, table, row, timestampMs)
