@@ -90,6 +90,13 @@ describe('cli/records/csv-lines', () => {
     for (const [format, schema, cell, json] of [
       ['AVRO', { type: 'record', name: 'R', fields }, '2026-01-02 9:15', '"2026-01-02 09:15"'],
       ['AVRO', { type: 'record', name: 'R', fields }, '1798708500', '"2026-12-31T09:15:00.000Z"'],
+      [
+        'AVRO',
+        { type: 'record', name: 'R', fields },
+        '1798708500000',
+        '"2026-12-31T09:15:00.000Z"',
+      ],
+      ['JSON', { properties: { a: { type: 'string', enum: ['S'] } } }, '3', '"3"'],
       ['JSON', { properties: { a: optional, b: optional } }, '3', '3'],
     ] as const) {
       const parsed = parseSchema({ format, text: JSON.stringify(schema), imports: [] })

@@ -13,6 +13,7 @@ export interface FieldOptions {
 
 const UTF8 = new TextDecoder('utf-8', { fatal: true })
 const NUMBER = /^(?:\+|(-))?(\d+)((?:\.\d+)?(?:e[+-]?\d+)?)$/i
+const MILLISECONDS = /^(\d{13}|[3-9]\d{11})$/
 const SECONDS = /^\d{9,10}(\.\d+)?$/
 const NUMERIC_KINDS = /^(int|long|float|double|.*timestamp.*)$/
 
@@ -50,7 +51,7 @@ const isoOf = (text: string): string =>
 
 /** Other numbers may be days, compact dates or microseconds. */
 function timeMsOf(text: string): number {
-  if (/^(\d{13}|[3-9]\d{11})$/.test(text)) return Number(text)
+  if (MILLISECONDS.test(text)) return Number(text)
   if (SECONDS.test(text)) return Math.round(Number(text) * 1000)
   const nanos = timeCount(isoOf(text), 9)
   if (nanos !== undefined && nanos >= 0) return Number(nanos / 1_000_000n)
@@ -71,7 +72,9 @@ export function jsonOfText(whole: string, type: ValueType | undefined): string |
   const text = whole.trim()
   if (text === '') return undefined
   if (kind === 'boolean' && /^(true|false)$/i.test(text)) return text.toLowerCase()
-  if (kind === 'timestamp' && SECONDS.test(text)) return JSON.stringify(new Date(timeMsOf(text)))
+  if (kind.includes('timestamp') && (SECONDS.test(text) || MILLISECONDS.test(text))) {
+    return JSON.stringify(new Date(timeMsOf(text)))
+  }
   if (NUMERIC_KINDS.test(kind) || (kind === 'json' && meaning === 'number')) {
     const [, sign = '', digits, rest] = NUMBER.exec(text) ?? []
     if (digits !== undefined) return sign + digits.replace(/^0+(?=\d)/, '') + rest

@@ -194,6 +194,8 @@ export function jsonValueType(schema: JsonSchema): ValueType {
     if (target !== undefined) return inner(target)
     const [type, other] = [node['type']].flat().filter((one) => one !== 'null')
     if (other !== undefined) return { kind: 'unknown' }
+    const symbols = [node['enum'] ?? []].flat().filter((one) => one !== null)
+    if (type === 'string' && symbols.length > 0 && !symbols.includes('')) return ENUM
     if (type === 'string' || type === 'boolean') return { kind: type }
     if (type === 'integer' || type === 'number') return { kind: 'long' }
     if (type === 'array') return { kind: 'list', items: inner(node['items']) }
