@@ -34,6 +34,8 @@ import { prepareSecurity } from './dev-security.ts'
 import { DevShutdown } from './dev-shutdown.ts'
 import { sortVariables } from './dev-variables.ts'
 
+const AUTHORIZER_VARIABLES = ['KAFKA_AUTHORIZER_CLASS_NAME', 'KAFKA_CFG_AUTHORIZER_CLASS_NAME']
+
 interface DevOptions {
   readonly nodes: string
   readonly data: string
@@ -135,7 +137,10 @@ async function planCluster(
   const plans = options.secure === true ? secured(root, open, host) : open
   if (options.secure === true) expectShared(names, plans)
   // With its own address or its own security, the user also decides about the registry.
-  return names.some((name) => OWN_REGISTRY.test(name)) ? plans : withRegistry(plans)
+  const hasAuthorizer = !options.secure && AUTHORIZER_VARIABLES.some((name) => process.env[name])
+  return hasAuthorizer || names.some((name) => OWN_REGISTRY.test(name))
+    ? plans
+    : withRegistry(plans)
 }
 
 /** Returns the variables to hide from the nodes. Throws UserError for invalid settings. */
