@@ -68,7 +68,7 @@ export class DeadLetterWriter {
           deadLetterTopic: deadLetter,
         })
         // A rejection would make the broker write a second dead letter.
-        return this.#support.mayWriteDeadLetters ? 'accept' : 'reject'
+        return this.#support.mayWriteDeadLetters ? 'fail' : 'reject'
       } catch (error) {
         if (lock.isLost) break
         this.#logFailure(text, error, fields)

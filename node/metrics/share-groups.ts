@@ -41,7 +41,7 @@ export const SHARE_GROUP_FAMILIES: readonly Family[] = [
     type: 'counter',
     help:
       'Acknowledged records of share groups, by type: accept, release, reject, renew or gap. ' +
-      'A worker also accepts a failed job, once it has written the dead letter.',
+      'A job that a worker has dead-lettered counts as rejected.',
     collect(source, emit) {
       for (const [type, count] of Object.entries(probeOf(source).acknowledged))
         emit({ type }, count)

@@ -43,6 +43,8 @@ const request = struct({
         isPostponed: bool({ tag: 10_001, default: false }),
         /** Odradek's own: a release of those records in the range that the member holds, if any. */
         isDisowned: bool({ tag: 10_002, default: false }),
+        /** Odradek's own: accepts failed records whose dead letters the member has written. */
+        isFailed: bool({ tag: 10_003, default: false }),
       }),
     }),
   }),

@@ -12,13 +12,14 @@ import { RECONNECT_MS } from '../../../base/wire/queue/share-topics.ts'
 import type { ConsumedRecord } from '../fetched-batches.ts'
 
 /** The acknowledgement types of KIP-932 and KIP-1222. Disowning is a kind of release. */
-const TYPES = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4, disown: 2 } as const
+const TYPES = { gap: 0, accept: 1, fail: 1, release: 2, reject: 3, renew: 4, disown: 2 } as const
 
 /** How long the member may need to notice a closed connection, and an expired lock. */
 const NOTICE_MS = 250
 const OFFSET_LIMIT = Number.MAX_SAFE_INTEGER
 
-export type Outcome = 'accept' | 'release' | 'reject'
+/** `fail` accepts a record whose dead letter the consumer has written. */
+export type Outcome = 'accept' | 'release' | 'reject' | 'fail'
 
 /** Changes what a release does. Only a broker that keeps locks applies it. */
 export interface Release {
@@ -350,6 +351,7 @@ interface AcknowledgementBatch {
   readonly releaseDelayMs: number
   readonly isPostponed: boolean
   readonly isDisowned: boolean
+  readonly isFailed: boolean
 }
 
 /** Converts sorted acknowledgements to the wire format, merging neighbours of the same type. */
@@ -358,12 +360,14 @@ export function batchesOf(acknowledgements: readonly Acknowledgement[]) {
   for (const { firstOffset, lastOffset, type, release } of acknowledgements) {
     const { delayMs: releaseDelayMs = -1, isPostponed = false } = release ?? {}
     const isDisowned = type === 'disown'
+    const isFailed = type === 'fail'
     const last = batches.at(-1)
     const isAlike =
       last?.acknowledgeTypes[0] === TYPES[type] &&
       last.releaseDelayMs === releaseDelayMs &&
       last.isPostponed === isPostponed &&
-      last.isDisowned === isDisowned
+      last.isDisowned === isDisowned &&
+      last.isFailed === isFailed
     if (isAlike && last.lastOffset === firstOffset - 1) last.lastOffset = lastOffset
     else {
       const acknowledgeTypes = [TYPES[type]]
@@ -374,6 +378,7 @@ export function batchesOf(acknowledgements: readonly Acknowledgement[]) {
         releaseDelayMs,
         isPostponed,
         isDisowned,
+        isFailed,
       })
     }
   }

@@ -17,6 +17,8 @@ export interface Acknowledgement {
   readonly isPostponed?: boolean
   /** For a release, whether the member knows of no lock in the range, and gives up any it has. */
   readonly isDisowned?: boolean
+  /** For an accept, whether the records have failed. The metrics then count them as rejected. */
+  readonly isFailed?: boolean
 }
 
 export interface AcknowledgementBatch {
@@ -28,6 +30,7 @@ export interface AcknowledgementBatch {
   readonly releaseDelayMs: number
   readonly isPostponed: boolean
   readonly isDisowned: boolean
+  readonly isFailed: boolean
 }
 
 /** `allowsRenewal` is the request's `isRenewAck` (KIP-1222). */
@@ -45,7 +48,7 @@ export function parseAcknowledgements(
     if (count !== 1 && count !== sizeOf(batch)) {
       return invalid('An acknowledgement batch must have one type, or one type for each offset.')
     }
-    const { releaseDelayMs, isPostponed, isDisowned } = batch
+    const { releaseDelayMs, isPostponed, isDisowned, isFailed } = batch
     const delayMs = releaseDelayMs < 0 ? undefined : releaseDelayMs
     let firstOffset = batch.firstOffset
     for (const code of batch.acknowledgeTypes) {
@@ -61,9 +64,11 @@ export function parseAcknowledgements(
         last?.type === type &&
         last.delayMs === delayMs &&
         last.isPostponed === isPostponed &&
-        last.isDisowned === isDisowned
+        last.isDisowned === isDisowned &&
+        last.isFailed === isFailed
       if (isAlike && last.lastOffset === firstOffset - 1) last.lastOffset = lastOffset
-      else parsed.push({ firstOffset, lastOffset, type, delayMs, isPostponed, isDisowned })
+      else
+        parsed.push({ firstOffset, lastOffset, type, delayMs, isPostponed, isDisowned, isFailed })
       firstOffset++
     }
   }

@@ -359,13 +359,14 @@ export class SharePartition {
       if (message !== undefined) return { errorCode: INVALID_RECORD_STATE, message }
     }
     const lockedUntilMs = this.#deps.clock.monotonicMs() + this.#settings.lockDurationMs
-    for (const { firstOffset, lastOffset, type, delayMs, isPostponed, isDisowned } of all) {
+    for (const one of all) {
+      const { firstOffset, lastOffset, type, delayMs, isPostponed, isDisowned, isFailed } = one
       if (isDisowned) {
         this.#disown(memberId, firstOffset, Math.min(lastOffset, this.#flight.endOffset - 1))
         continue
       }
       this.#flight.update(firstOffset, lastOffset, ACQUIRED, (range) => {
-        this.#deps.probe.acknowledged[type] += sizeOf(range)
+        this.#deps.probe.acknowledged[isFailed ? 'reject' : type] += sizeOf(range)
         if (type === 'accept') this.#settle(range, ACKNOWLEDGED)
         else if (type === 'gap') this.#settle(range, ARCHIVED)
         else if (type === 'reject') this.#giveUp(range, REJECTED)
