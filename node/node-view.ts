@@ -41,6 +41,8 @@ export interface NodeView {
     HealthMonitor,
     'report' | 'warnings' | 'findings' | 'demotions' | 'isOutdated'
   >
+  readonly replicationProbe: { readonly objections: number }
+  readonly backups?: { readonly ageMs: number | undefined; readonly intervalMs: number | undefined }
   readonly lags: Pick<ClusterLags, 'measure' | 'highWatermarks'>
   readonly throughput: Pick<ClusterThroughput, 'read'>
   readonly schemas: SchemaRegistry

@@ -5,6 +5,7 @@
 
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
 import { appendFileSync } from 'node:fs'
 import { Kafka, logLevel } from 'kafkajs'
 import { type Client, string } from '../../libraries/client/client.ts'
@@ -35,6 +36,7 @@ const INCIDENTS = { stuck, uncommitted, deleted, blocked, storm }
 
 export const APPLICATIONS: Stage = {
   isConcurrent: true,
+  quiet: ['FetchSlow', 'LeaderWithoutClients'],
   async prepare(site, monitoring) {
     // A stall of the busy test machine must not move the coordinators, which keep the samples.
     const settings = ['broker.session.timeout.ms=9000', 'broker.slow.threshold.ms=0']
@@ -50,6 +52,9 @@ export const APPLICATIONS: Stage = {
     return [
       ...ofConsumers,
       { name: 'all jobs fail', run: () => failingJobs(scene) },
+      { name: 'dead letters are blocked', run: () => blockedDeadLetters(scene) },
+      { name: 'a queue is stuck', run: () => stuckQueue(scene) },
+      { name: 'jobs outlast their retention', run: () => heldJobs(scene) },
       { name: 'a hot partition', run: () => hotPartition(scene) },
       { name: 'a disk fills slowly', critical: ['DiskFullIn4h'], run: () => fillingDisk(scene) },
     ]
@@ -166,7 +171,7 @@ async function blocked({ site, monitoring, group, send, start, has }: Applicatio
   await (await producer.transaction()).send({ topic: group, messages: [{ value: 'abandoned' }] })
   await producer.disconnect()
   await send('waiting')
-  await monitoring.notifies('TransactionOpenForLong', { topic: group })
+  await monitoring.notifies('TransactionOpenForLong', { topic: group, job: 'odradek' })
   await has('lag_records', '== 2')
   await has('lag_seconds', '> 60')
   await site.odradek('cluster health')
@@ -205,12 +210,53 @@ async function failingJobs({ site, monitoring }: Scene): Promise<void> {
     done++
   })
   await Promise.all(Array.from({ length: 100 }, () => mails.add('mail')))
-  await monitoring.notifies('JobsFailing')
-  await monitoring.holds('sum(odradek_share_dead_letters_total) == 100')
+  await monitoring.notifies('JobsFailing', { topic: 'dlq.mails' })
+  // The drill of blocked dead letters adds one.
+  await monitoring.holds('sum(odradek_share_dead_letters_total) >= 100 <= 101')
+  await monitoring.holds('sum(odradek_share_acknowledgements_total{type="reject"}) >= 100 <= 101')
   isFixed = true
   assert.match(await site.follow('JobsFailing', { QUEUE: 'mails' }), /no mail server/)
-  await monitoring.clears('JobsFailing')
+  await monitoring.clears('JobsFailing', { topic: 'dlq.mails' })
   assert.equal(done, 100)
+}
+
+/** Neither the worker nor the broker can write a dead letter. */
+async function blockedDeadLetters({ site, monitoring }: Scene): Promise<void> {
+  const scans = queue('scans', string, { brokers: BOOTSTRAP, log() {} })
+  await scans.work({ attempts: 1 }, () => {
+    throw new Error('no scanner')
+  })
+  await site.odradek('topic alter dlq.scans --config max.message.bytes=100')
+  await scans.add('scan')
+  await monitoring.notifies('DeadLettersBlocked', { topic: 'scans' })
+  await site.follow('DeadLettersBlocked', { TOPIC: 'dlq.scans' })
+  await monitoring.clears('DeadLettersBlocked')
+  await monitoring.fires('JobsFailing', { topic: 'dlq.scans' })
+}
+
+async function stuckQueue({ monitoring }: Scene): Promise<void> {
+  const reports = queue('reports', string, { brokers: BOOTSTRAP, log() {} })
+  const hung = await reports.work({}, (_job, { signal }) =>
+    once(signal, 'abort').then(() => signal.throwIfAborted()),
+  )
+  await Promise.all(Array.from({ length: 10 }, () => reports.add('report')))
+  await monitoring.notifies('StuckConsumer', { topic: 'reports' })
+  await hung.close()
+  await reports.work({}, () => {})
+  await monitoring.holds('odradek_group_lag_records{topic="reports"} == 0')
+  await monitoring.clears('StuckConsumer', { topic: 'reports' })
+}
+
+async function heldJobs({ site, monitoring }: Scene): Promise<void> {
+  const limits = 'retention.ms=1000 segment.ms=1000 queue.retention.hold.bytes=100000'
+  await site.odradek(`topic create videos --partitions 1 --config ${limits}`)
+  const videos = queue('videos', string, { brokers: BOOTSTRAP, log() {} })
+  await (await videos.work({}, () => {})).close()
+  await videos.add(randomBytes(60_000).toString('base64'))
+  await monitoring.notifies('QueueRetentionHoldFilling', { topic: 'videos' })
+  assert.match(await site.follow('QueueRetentionHoldFilling'), /videos/)
+  await videos.work({}, () => {})
+  await monitoring.clears('QueueRetentionHoldFilling')
 }
 
 /** Repeats `step` every second until `work` has ended. */
@@ -235,8 +281,12 @@ async function fillingDisk({ site, monitoring }: Scene): Promise<void> {
   const grow = () => appendFileSync(`${site.diskOf(3)}/ballast`, Buffer.alloc(150_000))
   await repeating(
     grow,
-    monitoring.notifies('DiskFullIn4h', { broker: '3', dir: `${site.diskOf(3)}/data` }),
+    monitoring.notifies('DiskFullIn4h', {
+      instance: '10.0.0.3:9644',
+      dir: `${site.diskOf(3)}/data`,
+    }),
   )
+  assert.deepEqual(await monitoring.fired('alertname="DiskLow"'), [])
   await site.follow('DiskFullIn4h', { HOST: '10.0.0.3', PORT: '9644' })
   site.resizeDisk(3, DISK_SIZE)
   await monitoring.clears('DiskFullIn4h')

@@ -161,7 +161,8 @@ export class Monitoring {
   }
 
   /** Checks that no other critical alerts have fired, and that they have paged at most once. */
-  async expectOnly(critical: readonly string[]): Promise<void> {
+  async expectOnly(critical: readonly string[], quiet: readonly string[] = []): Promise<void> {
+    assert.deepEqual(await this.fired(`alertname=~"${quiet.join('|')}"`), [])
     const others = (await this.fired('severity="critical"')).filter(
       (name) => !critical.includes(name),
     )

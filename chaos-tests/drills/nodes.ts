@@ -71,7 +71,8 @@ async function healthy(site: Site, monitoring: Monitoring): Promise<void> {
 async function rollingRestart(site: Site, monitoring: Monitoring, client: Client): Promise<void> {
   await leaveStaleGroup(site, client, 'retired')
   await whileVerifying(site, monitoring, async () => {
-    const { activeAt } = await monitoring.fires('ConsumerStale', { group: 'retired' })
+    const { activeAt, labels } = await monitoring.fires('ConsumerStale', { group: 'retired' })
+    assert.ok(labels['instance'] && labels['job'])
     for (const id of IDS) await site.restart(id)
     await sleep(15_000)
     assert.equal((await monitoring.fires('ConsumerStale', { group: 'retired' })).activeAt, activeAt)

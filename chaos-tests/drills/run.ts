@@ -43,7 +43,7 @@ async function runStage(stage: Stage, only: RegExp): Promise<boolean> {
       isRepaired = false
       await run()
       isRepaired = true
-      await monitoring.expectOnly(critical)
+      await monitoring.expectOnly(critical, stage.quiet)
       const fired = stage.isConcurrent
         ? ''
         : `: ${(await monitoring.fired()).join(', ') || 'no alerts'}`

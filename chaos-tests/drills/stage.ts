@@ -14,6 +14,8 @@ export interface Drill {
 export interface Stage {
   /** True if the drills do not disturb each other. Otherwise each gets a new Prometheus. */
   readonly isConcurrent?: boolean
+  /** Warnings that would be false in every drill. */
+  readonly quiet?: readonly string[]
   /** Starts the nodes, and returns the drills. */
   prepare(site: Site, monitoring: Monitoring): Promise<readonly Drill[]>
 }

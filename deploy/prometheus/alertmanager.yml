@@ -39,9 +39,12 @@ inhibit_rules:
   - source_matchers: ['alertname=~"CertificateExpired|FileDescriptorsExhausted"']
     target_matchers: ['alertname=~"ClientsNotServed|LeaderWithoutClients|TlsHandshakesFailing"']
     equal: [cluster]
-  # A full disk replaces its forecasts.
+  # A full disk and an expired certificate replace their forecasts.
   - source_matchers: ['alertname=~"DiskFull"']
     target_matchers: ['alertname=~"DiskFullIn4h|DiskLow|ReplicaWithoutRoom|ReplicaOffline"']
+    equal: [cluster, instance]
+  - source_matchers: ['alertname=~"CertificateExpired"']
+    target_matchers: ['alertname=~"CertificateEnds"']
     equal: [cluster, instance]
   # A forecast replaces the milder warning.
   - source_matchers: ['alertname=~"DiskFullIn4h"']

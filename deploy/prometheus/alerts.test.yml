@@ -1384,3 +1384,51 @@ tests:
       - expr: count(ALERTS{alertname="NodeDown", alertstate="firing"}) > bool 0
         eval_time: 400s
         exp_samples: []
+  - name: FetchSlow, with long polls, stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_request_duration_seconds_bucket{api="Fetch",le="8.192"}'
+        values: '0+10x50'
+      - series: 'odradek_request_duration_seconds_bucket{api="Fetch",le="+Inf"}'
+        values: '0+10x50'
+      - series: 'odradek_requests_total{api="Fetch"}'
+        values: '0+10x50'
+      - series: 'odradek_slow_fetches_total'
+        values: '0+0x50'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="FetchSlow", alertstate="firing"}) > bool 0
+        eval_time: 500s
+        exp_samples: []
+  - name: FetchSlow, with long polls, fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_request_duration_seconds_bucket{api="Fetch",le="8.192"}'
+        values: '0+10x50'
+      - series: 'odradek_request_duration_seconds_bucket{api="Fetch",le="+Inf"}'
+        values: '0+10x50'
+      - series: 'odradek_requests_total{api="Fetch"}'
+        values: '0+10x50'
+      - series: 'odradek_slow_fetches_total'
+        values: '0+1x50'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="FetchSlow", alertstate="firing"}) > bool 0
+        eval_time: 500s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: DiskFullIn4h, without a forecast, stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="disk-filling",condition="low",severity="critical"}'
+        values: '0x50'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="DiskFullIn4h", alertstate="firing"}) > bool 0
+        eval_time: 500s
+        exp_samples: []
+  - name: ConsumerStale, once the group has caught up, stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="consumer-stale",group="g",topic="t"}'
+        values: '0x35 stale'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ConsumerStale", alertstate="firing"}) > bool 0
+        eval_time: 500s
+        exp_samples: []

@@ -68,13 +68,14 @@ function api(id: number, principal = ANONYMOUS) {
     assert.equal(violation(schema.json, response, 'response'), undefined)
     return response
   }
-  const { findings, lagTrend, timeline } = diagnosis.handlers
+  const { findings, monitoredFindings, lagTrend, timeline } = diagnosis.handlers
   return {
     // Several tests create topics with one replica, so that they can take a partition offline.
     findings: async () =>
       (await checked(Findings, findings({}, context))).findings.filter(
         ({ kind }) => kind !== 'too-few-replicas',
       ),
+    monitored: () => checked(Findings, monitoredFindings({}, context)),
     trend: (group: string) => checked(LagTrend, lagTrend({ group }, context)),
     timeline: (request: RequestOf<'timeline'>) => checked(Timeline, timeline(request, context)),
   }
@@ -375,6 +376,9 @@ describe('node/diagnosis: partitions', function () {
     assert.deepEqual(await write(0, 1), [])
     assert.deepEqual(await write(), [])
     assert.deepEqual(await write(0), ['leader-without-clients node-2'])
+    // One of these groups has node 2 as its coordinator.
+    for (const group of 'abcd') await join(group, 'unused', 0)
+    assert.deepEqual(await write(0), [])
   })
 
   it('reports a replica that keeps leaving its ISR, but not many that leave once', async () => {
@@ -432,6 +436,9 @@ describe('node/diagnosis: partitions', function () {
     const values = async (user?: string) =>
       (await api(2, user).findings()).flatMap(({ details }) => details.map(({ value }) => value))
     assert.deepEqual(await values(), ['999', '0', 'blocked'])
+    const monitored = JSON.stringify((await api(2).monitored()).findings)
+    assert.match(monitored, /hanging-transaction/)
+    assert.doesNotMatch(monitored, /\b999\b|blocked/)
     assert.deepEqual(await values('User:ann'), [])
     await allowAnn('topic', 'orders')
     assert.deepEqual(await values('User:ann'), ['999', '0'])

@@ -4,9 +4,10 @@ import { partitionOf } from '../../base/wire/coordinator-partition.ts'
 import { GROUP_ID_NOT_FOUND } from '../../base/wire/errors.ts'
 import type { World } from '../../base/world.ts'
 import { NO_TREND } from '../../node/diagnosis/lag-trend.ts'
-import { Sampler } from '../../node/diagnosis/sampler.ts'
+import { HEALTH_KINDS, Sampler } from '../../node/diagnosis/sampler.ts'
+import { HANGING_TRANSACTION } from '../../node/health/catalogue.ts'
 import type { NodeView } from '../../node/node-view.ts'
-import type { LagTrend } from '../api/diagnosis.ts'
+import type { Finding, LagTrend } from '../api/diagnosis.ts'
 import { GROUP_DETAIL } from '../cluster/group-queries.ts'
 import { type NodeQuery, OFFSETS_TOPIC, serveQueries } from '../cluster/user-cluster.ts'
 import type { RecordReader } from '../records/record-reader.ts'
@@ -46,10 +47,9 @@ export function startDiagnosis(node: NodeView, world: World, reader: RecordReade
     sampler,
     handlers: {
       findings: (_request, context) => findings.gather(context),
-      // The details can name record keys and members, which the metrics do not reveal.
       async monitoredFindings(_request, context) {
         const all = await findings.gather({ ...context, showsRecords: false })
-        return { ...all, findings: all.findings.map((one) => ({ ...one, details: [] })) }
+        return { ...all, findings: all.findings.map(asMonitored) }
       },
       timeline: (request, { cluster }) => timelineOf(cluster, events, request),
       async lagTrend({ group }, { cluster }) {
@@ -65,4 +65,15 @@ export function startDiagnosis(node: NodeView, world: World, reader: RecordReade
     },
     close: () => sampler.close(),
   }
+}
+
+/**
+ * Removes the names that the metrics do not reveal. Details contain record keys and members, and
+ * the text of a health finding quotes transactional IDs, buckets and the errors of other systems.
+ */
+function asMonitored(finding: Finding): Finding {
+  const { transactionalId: _, ...subject } = finding.subject
+  const shown = { ...finding, subject, details: [] }
+  if (finding.kind !== HANGING_TRANSACTION && !HEALTH_KINDS.includes(finding.kind)) return shown
+  return { ...shown, evidence: '', action: 'Run `odradek cluster health` for the evidence.' }
 }

@@ -23,6 +23,8 @@ export class ApiCounters {
   failed = 0
   /** Requests that got no response because the connection closed. */
   dropped = 0
+  /** Requests that took `SLOW_MS` longer than their allowed wait. */
+  slow = 0
   /** Count by error code. */
   readonly errors = new Map<number, number>()
   /** Time from receiving the whole request to writing its response to the socket. */
@@ -41,6 +43,7 @@ export class ApiCounters {
 const SOFTWARE_NAMES_MAX = 20
 /** Odd, so that two alternating kinds of request are both sampled. */
 const PHASES_EVERY = 17
+const SLOW_MS = 1000
 const OTHER = 'other'
 
 export class ServerProbe {
@@ -81,6 +84,7 @@ export class ServerProbe {
       increment(api.errors, ticket.error)
     }
     api.seconds.observe((nowMs - ticket.receivedMs) / 1000)
+    if (nowMs - ticket.receivedMs > ticket.allowedWaitMs + SLOW_MS) api.slow++
     if (ticket.localMs > 0) {
       api.localSeconds.observe((ticket.localMs - ticket.receivedMs) / 1000)
       api.waitSeconds.observe(Math.max(0, nowMs - ticket.localMs) / 1000)

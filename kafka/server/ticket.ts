@@ -31,6 +31,8 @@ export class Ticket extends Deadline {
   receivedMs = 0
   /** When local processing finished, if the request is sampled for timing. Otherwise 0. */
   localMs = 0
+  /** For a fetch that has waited for records, the longest wait that its client allows. */
+  allowedWaitMs = 0
   requestBytes = 0
   /** Estimated heap use until the response is sent. Set only where it can be large. */
   heapBytes = 0
@@ -63,6 +65,7 @@ export class Ticket extends Deadline {
     this.plannedBytes = 0
     this.throttleMs = 0
     this.localMs = 0
+    this.allowedWaitMs = 0
     this.chunk = undefined
     this.partedBytes = 0
     this.isDone = false

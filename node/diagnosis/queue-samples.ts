@@ -52,6 +52,9 @@ export class QueueSamples {
       if (losses.discarded > discarded) this.#failed.add(place, losses.discarded - discarded, atMs)
       if (losses.deleted > deleted) this.#deleted.add(place, losses.deleted - deleted, atMs)
     }
+    for (const { replica, heldBytes, hold } of this.#node.coordinators.shares.queues.all()) {
+      if (heldBytes > hold.bytesMax / 2) yield holdFilling(replica.topic)
+    }
     const node = this.#node.settings.nodeId
     const lost = [
       ...this.#failed.list(atMs).map(jobsFailing),
@@ -79,13 +82,24 @@ function jobsFailing({ group, topic, count }: RecentCount): Guarded<Finding> {
   return {
     ...ofKind('jobs-failing'),
     title: `Failed jobs are arriving in ${topic}`,
-    resource: topic,
-    subject: { topic },
+    ...ofTopic(topic),
     evidence: `${failed}.`,
     action: 'Fix the error that the dead letters name, and then replay them.',
-    details: [],
-    durationMs: 0,
-    needs: [describeTopic(topic)],
+  }
+}
+
+function ofTopic(topic: string) {
+  const needs = [describeTopic(topic)]
+  return { resource: topic, subject: { topic }, details: [], durationMs: 0, needs }
+}
+
+function holdFilling(topic: string): Guarded<Finding> {
+  return {
+    ...ofKind('retention-hold-filling'),
+    ...ofTopic(topic),
+    title: `Retention may soon delete unfinished jobs of ${topic}`,
+    evidence: 'In one of its partitions, they use over half of `queue.retention.hold.bytes`.',
+    action: 'Start the workers of the group that `odradek queue list` shows as behind.',
   }
 }
 

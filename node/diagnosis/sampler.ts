@@ -21,15 +21,18 @@ import { diskFilling } from './rules/disk-filling.ts'
 import { IsrDepartures } from './rules/isr-flapping.ts'
 import { longTransactions } from './rules/long-transaction.ts'
 import {
+  backupOverdue,
   certificateExpiry,
   clockOff,
   connectionsNearLimit,
   failingHandshakes,
+  leaderLacksRecords,
+  shareStateWritesFailing,
 } from './rules/node-state.ts'
 import { MINUTE_MS, SAMPLE_MS, Series } from './series.ts'
 import { TrafficComparison } from './traffic-comparison.ts'
 
-const HEALTH_KINDS: readonly string[] = [...FINDING_KINDS, ...WARNING_KINDS]
+export const HEALTH_KINDS: readonly string[] = [...FINDING_KINDS, ...WARNING_KINDS]
 
 type SampledWorld = Pick<World, 'disk' | 'logger' | 'certificateEndsMs' | 'tlsFailures'>
 
@@ -45,6 +48,9 @@ export class Sampler {
   readonly #world: SampledWorld
   readonly #departures: IsrDepartures
   readonly #tlsFailures = new Series(MINUTE_MS)
+  readonly #objections = new Series(10 * MINUTE_MS)
+  readonly #shareFailures = new Series(2 * MINUTE_MS)
+  readonly #backupAges = new Series(MINUTE_MS)
   readonly #unsubscribe: () => void
   readonly #startedMs: number
   #timer: Timer | undefined
@@ -148,6 +154,13 @@ export class Sampler {
     yield* connectionsNearLimit(nodeId, server.counts.usage())
     yield* certificateExpiry(nodeId, this.#world.certificateEndsMs?.(), nowMs)
     yield* clockOff(nodeId, member.mesh.time.aheadMs)
+    const { replicationProbe, coordinators, backups } = this.#node
+    this.#objections.add(atMs, replicationProbe.objections)
+    yield* leaderLacksRecords(nodeId, this.#objections)
+    this.#shareFailures.add(atMs, coordinators.shares.fetches.partitions.probe.stateWritesFailed)
+    yield* shareStateWritesFailing(nodeId, this.#shareFailures)
+    this.#backupAges.add(atMs, (backups?.ageMs ?? Infinity) / (backups?.intervalMs ?? Number.NaN))
+    yield* backupOverdue(nodeId, this.#backupAges)
     // Every node keeps this history, so that it survives a change of the controller.
     const flapping = this.#departures.findings(atMs)
     if (this.#isController) yield* flapping

@@ -29,6 +29,11 @@ export class Series {
     return this.#points.at(-1) ?? Number.NaN
   }
 
+  /** The change over the whole history. */
+  get increase(): number {
+    return this.latest - this.at(this.#lastMs - this.spanMs)
+  }
+
   /** NaN records that the value is unknown. */
   add(atMs: number, value: number): void {
     const points = this.#points

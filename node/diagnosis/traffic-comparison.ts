@@ -12,7 +12,7 @@ import type { NodeView } from '../node-view.ts'
 import { InflowSamples } from './inflow-samples.ts'
 import { hotPartitions, type Inflow, isBusy } from './rules/hot-partition.ts'
 import { ofNode } from './rules/node-state.ts'
-import { MINUTE_MS, SAMPLE_MS } from './series.ts'
+import { MINUTE_MS, SAMPLE_MS, Series } from './series.ts'
 
 /** No HTTP route leads to this service, so it applies no ACLs. */
 const SERVICE = 'client-traffic'
@@ -21,6 +21,8 @@ const QUIET_MS = MINUTE_MS
 const TOPICS_MAX = 1000
 /** A client that only bootstraps from a node sends none of these. */
 const LEADER_APIS = ['Produce', 'Fetch', 'ShareFetch', 'QueueJobs']
+/** These also prove that the advertised address works, even while the consumers fetch nothing. */
+const MEMBER_APIS = ['Heartbeat', 'ConsumerGroupHeartbeat', 'ShareGroupHeartbeat']
 
 interface PeerTraffic {
   /** Whether the node has just served a producer or a consumer. */
@@ -38,6 +40,7 @@ export class TrafficComparison {
   readonly #inflows: InflowSamples
   readonly #consumedTopics: () => Iterable<string>
   #requests = { count: 0, changedMs: Number.NEGATIVE_INFINITY }
+  readonly #heartbeats = new Series(QUIET_MS)
   #quietMs = Number.POSITIVE_INFINITY
 
   constructor(node: NodeView, consumedTopics: () => Iterable<string>) {
@@ -53,13 +56,17 @@ export class TrafficComparison {
   async sample(atMs: number): Promise<Guarded<Finding>[]> {
     const { server, partitions } = this.#node
     this.#inflows.sample(partitions.all(), atMs)
-    const count = server.probe.apis.reduce(
-      (sum, api) => sum + (api && LEADER_APIS.includes(api.name) ? api.succeeded + api.failed : 0),
-      0,
-    )
+    const countOf = (names: readonly string[]) =>
+      server.probe.apis.reduce(
+        (sum, api) => sum + (api && names.includes(api.name) ? api.succeeded + api.failed : 0),
+        0,
+      )
+    const count = countOf(LEADER_APIS)
+    this.#heartbeats.add(atMs, countOf(MEMBER_APIS))
     if (count !== this.#requests.count) this.#requests = { count, changedMs: atMs }
     this.#quietMs = atMs - this.#requests.changedMs
-    const unused = this.#quietMs >= QUIET_MS ? this.#inflows.ledTopics(QUIET_MS) : new Set<string>()
+    const isQuiet = this.#quietMs >= QUIET_MS && this.#heartbeats.rate(atMs - QUIET_MS, atMs) === 0
+    const unused = isQuiet ? this.#inflows.ledTopics(QUIET_MS) : new Set<string>()
     const busy = new Set([...this.#inflows.inflows()].filter(isBusy).map(({ topic }) => topic))
     const all = unused.size + busy.size === 0 ? [] : await this.#askAll([...busy])
     return [...this.#withoutClients(unused, all), ...this.#hotPartitions(all)]

@@ -3,7 +3,8 @@
  * names are an interface: they appear in JSON, in metric labels and in alert rules.
  *
  * The order is that of harm, and is the order in which findings are shown. A problem of one
- * application is never critical.
+ * application is never critical. A third value is the severity of an alert that pages nobody,
+ * although its finding needs a repair and fails `odradek doctor`.
  */
 
 export type Severity = 'critical' | 'warning' | 'info'
@@ -28,12 +29,14 @@ export const CATALOGUE = {
   'tier-damaged': ['critical', 'TierDamaged'],
   'leader-without-clients': ['warning', 'LeaderWithoutClients'],
   'tls-handshakes-failing': ['warning', 'TlsHandshakesFailing'],
+  'share-state-writes-failing': ['warning', 'ShareStateWritesFailing'],
   'records-missing': ['warning', 'RecordsMissing'],
-  'restore-stalled': ['warning', 'RestoreStalled'],
+  'restore-stalled': ['critical', 'RestoreStalled', 'warning'],
   // The cluster tolerates fewer failures.
-  'replica-offline': ['warning', 'ReplicaOffline'],
+  'replica-offline': ['critical', 'ReplicaOffline', 'warning'],
   'under-replicated-partitions': ['warning', 'UnderReplicated'],
   'isr-flapping': ['warning', 'IsrFlapping'],
+  'leader-lacks-records': ['warning', 'LeaderLacksRecords'],
   // An application does not work.
   'unread-records-deleted': ['warning', 'UnreadRecordsDeleted'],
   'transaction-open-for-long': ['warning', 'TransactionOpenForLong'],
@@ -41,22 +44,24 @@ export const CATALOGUE = {
   'jobs-failing': ['warning', 'JobsFailing'],
   'stuck-consumer': ['warning', 'StuckConsumer'],
   'rebalance-storm': ['warning', 'RebalanceStorm'],
-  'mirror-stalled': ['warning', 'MirrorStalled'],
+  'mirror-stalled': ['critical', 'MirrorStalled', 'warning'],
   // No client has failed yet.
   'disk-filling': ['critical', 'DiskFullIn4h'],
   'connections-near-limit': ['warning', 'FdNearLimit'],
   'certificate-expiring': ['warning', 'CertificateEnds'],
+  'retention-hold-filling': ['warning', 'QueueRetentionHoldFilling'],
   'consumer-stale': ['warning', 'ConsumerStale'],
   'clock-off': ['warning', 'ClockOff'],
-  'object-store-contested': ['warning', 'ObjectStoreContested'],
-  'backup-damaged': ['warning', 'BackupDamaged'],
+  'object-store-contested': ['critical', 'ObjectStoreContested', 'warning'],
+  'backup-damaged': ['critical', 'BackupDamaged', 'warning'],
+  'backup-overdue': ['warning', 'BackupOverdue'],
   'single-point-of-failure': ['warning', 'SinglePointOfFailure'],
   'hot-partition': ['warning', 'HotPartition'],
   'too-few-replicas': ['info', null],
   'uneven-placement': ['info', null],
   'mirror-lag': ['info', null],
   'node-leaving': ['info', null],
-} as const satisfies Record<string, readonly [Severity, alert: string | null]>
+} as const satisfies Record<string, readonly [Severity, alert: string | null, ofAlert?: Severity]>
 
 export type Kind = keyof typeof CATALOGUE
 

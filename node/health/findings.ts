@@ -25,6 +25,7 @@ export interface Finding {
   /** A partition (`orders-0`), a group, a directory, a node (`node-2`) or a link. */
   readonly resource: string
   readonly subject: Subject
+  readonly conditions?: readonly string[] | undefined
   readonly evidence: string
   readonly action: string
   readonly details: readonly { readonly label: string; readonly value: string }[]

@@ -21,10 +21,12 @@ export const HEALTH_FAMILIES: readonly Family[] = [
     type: 'gauge',
     help:
       'Duration of each finding, or 0 if it is unknown, by kind, severity and resource, and by ' +
-      `broker, topic, group and client where they apply. At most ${SERIES_PER_KIND_MAX} of a kind.`,
+      'broker, topic, group, client and condition where they apply. ' +
+      `At most ${SERIES_PER_KIND_MAX} of a kind.`,
     collect({ diagnosis }, emit) {
       const seen = new Map<string, Set<string>>()
-      for (const { kind, severity, resource, subject, durationMs } of diagnosis?.exported() ?? []) {
+      for (const finding of diagnosis?.exported() ?? []) {
+        const { kind, severity, resource, subject, conditions, durationMs } = finding
         const { node, topic, group, clientHost } = subject
         const labels = {
           kind,
@@ -38,7 +40,8 @@ export const HEALTH_FAMILIES: readonly Family[] = [
         const [key, keys] = [JSON.stringify(labels), seen.get(kind) ?? new Set<string>()]
         if (keys.has(key) || keys.size === SERIES_PER_KIND_MAX) continue
         seen.set(kind, keys.add(key))
-        emit(labels, durationMs / 1000)
+        if (conditions === undefined) emit(labels, durationMs / 1000)
+        else for (const condition of conditions) emit({ ...labels, condition }, durationMs / 1000)
       }
     },
   },

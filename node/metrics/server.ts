@@ -36,6 +36,12 @@ const REQUESTS: readonly Family[] = [
     'Time from receiving a request until its response is written to the socket.',
     (api) => api.seconds,
   ),
+  single(
+    'odradek_slow_fetches_total',
+    'counter',
+    'Fetch requests that took over a second, plus fetch.max.wait.ms if they waited for records.',
+    ({ node }) => node.server.probe.apis.find((api) => api?.name === 'Fetch')?.slow ?? 0,
+  ),
   {
     name: 'odradek_request_phase_seconds',
     type: 'histogram',

@@ -105,6 +105,7 @@ export async function checkCompose(report: Report, image: string, name: string):
     await report.check('compose: internal and external listeners', () => bothListeners(cluster))
     await report.check('compose: kcat on the host', () => kcat(cluster))
     await report.check('compose: the demo', () => demo(cluster))
+    await report.check('compose: continuous verification', () => verify(cluster))
     await checkWatched(report, 'compose', {
       bootstrap: cluster.bootstrap,
       httpPorts: cluster.httpPorts,
@@ -163,6 +164,7 @@ export function checkSecuredCompose(report: Report, image: string, name: string)
     const cluster: Compose = compose
     if (isUp) {
       await report.check(`${form}: the demo, on the internal listener`, () => demo(cluster))
+      await report.check(`${form}: continuous verification`, () => verify(cluster))
       await checkSecured(report, form, {
         secrets,
         bootstraps: [`localhost:${cluster.kafkaPorts[0]}`],
@@ -241,4 +243,19 @@ async function killOne(compose: Compose): Promise<string> {
   await compose.healthy()
   const seconds = ((performance.now() - startedMs) / 1000).toFixed(1)
   return `healthy ${seconds} s after its start; acks=all worked without it`
+}
+
+/** Scrapes the service from another container, as Prometheus does. */
+async function verify(compose: Compose): Promise<undefined> {
+  const scrape =
+    "fetch('http://verify:9645/metrics').then((r) => r.text(), String).then(console.log)"
+  await compose.do('--profile', 'verify', 'up', '-d', '--no-build', 'verify')
+  try {
+    await eventually('all five steps succeed on every node', READY_MS, async () => {
+      const text = await compose.do('exec', '-T', 'node1', 'node', '-e', scrape)
+      return text.match(/^odradek_verify_success.* 1$/gm)?.length === 5 * NODES.length || undefined
+    })
+  } finally {
+    await compose.do('--profile', 'verify', 'rm', '-s', '-f', 'verify')
+  }
 }

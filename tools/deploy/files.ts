@@ -1,8 +1,10 @@
 /** Checks that need no cluster: the systemd unit, the scripts and the Prometheus files. */
+
 import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { readCertificates } from '../../proto/certificates.ts'
+import { checkReleasedAlerts } from './released-alerts.ts'
 import type { Report } from './report.ts'
 import { must, need, ROOT } from './tools.ts'
 
@@ -26,6 +28,7 @@ export async function checkFiles(report: Report): Promise<void> {
     await must(promtool, ['test', 'rules', 'alerts.test.yml'], { cwd })
     return undefined
   })
+  await report.check('prometheus: released alerts', () => inTemporary(checkReleasedAlerts))
   await report.check('compose: the Prometheus configuration', () => inTemporary(composeRules))
 }
 

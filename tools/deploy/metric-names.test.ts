@@ -54,7 +54,7 @@ describe('tools/deploy/metric-names', () => {
     const rules = ['recording.yml', 'alerts.yml'].map((file) => read(`prometheus/${file}`)).join('')
     for (const [, expression] of rules.matchAll(/^\s+expr: (.*)$/gm)) {
       for (const [, grouping] of expression!.matchAll(sums)) {
-        assert.match(grouping!, /^ by \(cluster\b|^ without \(severity$/, expression)
+        assert.match(grouping!, /^ by \(cluster\b|^ without \((?!.*cluster)/, expression)
       }
     }
   })
@@ -89,10 +89,11 @@ describe('tools/deploy/metric-names', () => {
     // These families have one series per finding, with further labels or a more useful value.
     const families: Record<string, string> = {
       'link-down': 'odradek_link_down',
+      'consumer-stale': 'odradek:consumer_stale',
       'slow-node': 'odradek_node_demoted',
       'object-store-unavailable': 'odradek_store_outage_disk_seconds',
     }
-    for (const [kind, [severity, alert]] of Object.entries(CATALOGUE)) {
+    for (const [kind, [own, alert, severity = own]] of Object.entries(CATALOGUE)) {
       // A node is unreachable only for one request of the console.
       if (alert === null || kind === 'node-unreachable') continue
       const rule = rules.find((one) => one.startsWith(`${alert}\n`)) ?? ''
@@ -101,6 +102,21 @@ describe('tools/deploy/metric-names', () => {
     }
     for (const [, kind] of rules.join().matchAll(/kind(?:="|: )([\w-]+)/g))
       assert.ok(kind! in CATALOGUE, kind)
+  })
+
+  it('of alerts belong to a finding, unless there is a reason', () => {
+    const exceptions = [
+      // These combine several nodes, or need an observer outside the process.
+      'NoNodesScraped NoController ManyControllers QuorumAtRisk RaftLeaderChanges ClientsNotServed',
+      'VerifyDown ProduceSlow FetchSlow RequestErrors NoTraffic EventLoopBlocked HeapNearLimit',
+      // These released alerts select one case of a broader finding, by their own threshold.
+      'UnderMinIsr ReplicaBehind MetadataStale RaftPeerBehind UncleanElection RecordsSetAside',
+      'DiskLow DirReadonly LogFailed ReplicaWithoutRoom LogCorruption',
+      'ConsumerLagGrowing GroupEmptyWithLag GroupRebalanceStuck',
+    ].flatMap((line) => line.split(' '))
+    const ofFindings: unknown[] = Object.values(CATALOGUE).map(([, alert]) => alert)
+    const alerts = read('prometheus/alerts.yml').match(/(?<=- alert: )\w+/g)!
+    assert.deepEqual(alerts.filter((one) => !ofFindings.includes(one)).sort(), exceptions.sort())
   })
 
   it("of alerts in Alertmanager's rules exist", () => {

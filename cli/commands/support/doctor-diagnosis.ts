@@ -3,16 +3,11 @@
 import { messageOf, UserError } from '../../../base/errors.ts'
 import type { Finding as Diagnosed, Findings } from '../../../http/api/diagnosis.ts'
 import type { Session } from '../../../http/api/session.ts'
-import { FINDING_KINDS } from '../../../node/health/findings.ts'
 import { HttpClient, isCertificateError, isMonitoringOnly } from '../../client/http-client.ts'
 import { type Finding, finding } from './doctor-checks.ts'
 
 const CHECK = 'diagnosis'
 const VERDICTS = { critical: 'fail', warning: 'warn', info: 'ok' } as const
-/** These findings fail the check even if they page nobody, because they need a repair. */
-const FAULTS: readonly string[] = FINDING_KINDS.filter(
-  (kind) => kind !== 'slow-node' && kind !== 'link-down',
-)
 const MONITORING_ONLY = 'serves only metrics to other machines; run this command on the node'
 
 export interface DiagnosisOptions {
@@ -94,8 +89,8 @@ function withConsequences(cause: Diagnosed): Finding[] {
 
 function rowOf({ kind, severity, title, evidence, action, details }: Diagnosed): Finding {
   const facts = details.map(({ label, value }) => `${label}: ${value}.`)
-  const says = [`${title}.`, evidence, ...facts, action].join(' ')
+  const says = [`${title}.`, evidence, ...facts, action].filter(Boolean).join(' ')
   // Clients choose some of this text, and must not be able to control the terminal with it.
   const safe = says.replace(/[\p{Cc}\p{Cf}]/gu, '\ufffd')
-  return finding(kind, FAULTS.includes(kind) ? 'fail' : VERDICTS[severity], safe)
+  return finding(kind, VERDICTS[severity], safe)
 }

@@ -459,6 +459,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
 
   #beginDelay(ticket: FetchTicket): void {
     this.#deps.probe.waitingFetches++
+    ticket.allowedWaitMs = ticket.waitsUntilMs - ticket.receivedMs
     this.#deps.wheel.add(ticket, ticket.waitsUntilMs)
     const watch = ticket.session?.watch
     if (watch !== undefined) {

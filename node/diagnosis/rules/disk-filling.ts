@@ -53,14 +53,14 @@ export function diskFilling(disk: DiskFacts): Guarded<Finding>[] | 'unknown' {
   const leftMs = hasTrend ? timeUntilFull(freeBytes, sustainedRate(usedBytes), growths) : undefined
   if (leftMs === undefined && !(share < LOW_SHARE)) return hasTrend ? [] : 'unknown'
   const fastest = growths.sort((a, b) => b.bytesPerMs - a.bytesPerMs).slice(0, NAMED_TOPICS)
-  const isCritical = share < CRITICAL_SHARE || leftMs !== undefined
+  const isCritical = share < CRITICAL_SHARE || (leftMs ?? HORIZON_MS) < HOUR_MS
   const left = leftMs === undefined ? undefined : durationText(leftMs)
   const forecast = left === undefined ? '' : ` At the current rate it will be full in ${left}.`
   return [
     {
       ...ofKind('disk-filling'),
-      // The alert DiskLow covers this milder case.
       ...(!isCritical && { severity: 'warning' }),
+      conditions: [...(share < LOW_SHARE ? ['low'] : []), ...(left ? ['forecast'] : [])],
       title: `The disk of node ${node} is ${left === undefined ? 'nearly full' : 'filling up'}`,
       resource: directory,
       subject: { node },

@@ -1,4 +1,4 @@
-/** The rules for the connections, the certificate and the clock of a node. */
+/** The rules for the state of one node, such as its connections, its certificate and its clock. */
 
 import { counted, durationText } from '../../../base/units.ts'
 import type { ConnectionUsage } from '../../../kafka/server/connection-limits.ts'
@@ -74,5 +74,41 @@ export function* clockOff(node: number, aheadMs: number): Generator<Guarded<Find
     title: `The clock of node ${node} is ${aheadMs > 0 ? 'ahead' : 'behind'}`,
     evidence: `It differs from the time of the cluster by ${durationText(Math.abs(aheadMs))}.`,
     action: 'Synchronize the clocks with NTP.',
+  }
+}
+
+export function* leaderLacksRecords(node: number, objections: Series): Generator<Guarded<Finding>> {
+  if (!(objections.increase > 0)) return
+  yield {
+    ...ofNode('leader-lacks-records', node),
+    title: `Followers on node ${node} had committed records that their leader lacked`,
+    evidence: `They have recently reported that ${counted(objections.increase, 'time')}.`,
+    action: 'Check the disk of the node that the log event controller.leader_removed names.',
+  }
+}
+
+export function* shareStateWritesFailing(
+  node: number,
+  failures: Series,
+): Generator<Guarded<Finding>> {
+  if (!(failures.increase > 0)) return
+  yield {
+    ...ofNode('share-state-writes-failing', node),
+    title: `Node ${node} cannot store the acknowledgements of share groups`,
+    evidence: `${counted(failures.increase, 'write')} to the share coordinator failed recently.`,
+    action: 'Check that every partition of __share_group_state is writable.',
+  }
+}
+
+/** `ages` counts in intervals. A new controller has a minute to find a backup. */
+export function* backupOverdue(node: number, ages: Series): Generator<Guarded<Finding>> {
+  if (!(ages.latest >= 2 && ages.at(ages.lastMs - MINUTE_MS) >= 2)) return
+  yield {
+    ...ofNode('backup-overdue', node),
+    resource: 'cluster',
+    subject: {},
+    title: 'The cluster has no recent backup',
+    evidence: 'No backup has completed within twice `backup.interval.ms`.',
+    action: 'Remove the cause that `odradek backup list` prints.',
   }
 }

@@ -9,7 +9,7 @@ import { lagTrendOf } from '../lag-trend.ts'
 import { HOUR_MS, MINUTE_MS, SAMPLE_MS, Series } from '../series.ts'
 import { diskFilling, type TopicUsage } from './disk-filling.ts'
 import { hotPartitions } from './hot-partition.ts'
-import { failingHandshakes } from './node-state.ts'
+import { backupOverdue, failingHandshakes, leaderLacksRecords } from './node-state.ts'
 import { rebalanceStorms } from './rebalance-storm.ts'
 import { stuckConsumers } from './stuck-consumer.ts'
 import { DeletedRecords } from './unread-records.ts'
@@ -122,6 +122,29 @@ describe('node/diagnosis/rules', () => {
     })
   })
 
+  it('reports an objection until it has left the history', () => {
+    const count = (minutes: number) =>
+      [
+        ...leaderLacksRecords(
+          1,
+          seriesOf(minutes, (minute) => (minute < 2 ? 3 : 4)),
+        ),
+      ].length
+    assert.deepEqual([1, 2, 61, 62].map(count), [0, 1, 1, 0])
+  })
+
+  it('reports an overdue backup after a minute, if backups are scheduled', () => {
+    const count = (minutes: number, age: number) =>
+      [
+        ...backupOverdue(
+          1,
+          seriesOf(minutes, () => age),
+        ),
+      ].length
+    assert.deepEqual([count(1, 2), count(1, Infinity)], [1, 1])
+    assert.deepEqual([count(0.5, Infinity), count(5, 1.9), count(5, Number.NaN)], [0, 0, 0])
+  })
+
   describe('disk filling', () => {
     const examine = (minutes: number, gbAt: (minute: number) => number, limits = {}) => {
       const sizeBytes = seriesOf(minutes, (minute) => GB * gbAt(minute))
@@ -159,6 +182,26 @@ describe('node/diagnosis/rules', () => {
         examine(30, (minute) => (minute < 25 ? 10 : 70)),
         [],
       )
+    })
+
+    it('is critical below 5% or an hour, and tells low space from a forecast', () => {
+      for (const [gb, perMinute, ...expected] of [
+        [90, 0, 'warning', 'low'],
+        [96, 0, 'critical', 'low'],
+        [10, 0.5, 'warning', 'forecast'],
+        [60, 1, 'critical', 'low', 'forecast'],
+      ] as const) {
+        const usedBytes = seriesOf(30, (minute) => GB * (gb + perMinute * minute))
+        const found = diskFilling({
+          node: 1,
+          directory: '/',
+          sizeBytes: 100 * GB,
+          usedBytes,
+          topics: [],
+        })
+        assert.ok(found !== 'unknown')
+        assert.deepEqual([found[0]!.severity, ...found[0]!.conditions!], expected)
+      }
     })
 
     it('needs history for a forecast, but not for a nearly full disk', () => {

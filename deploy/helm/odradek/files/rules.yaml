@@ -52,10 +52,10 @@ groups:
         labels: {kind: isr-flapping, severity: warning}
       - record: odradek_finding_seconds
         expr: 'predict_linear(odradek_disk_free_bytes[1h], 4 * 3600) < 0 unless on (cluster, instance) last_over_time(odradek_findings[1h])'
-        labels: {kind: disk-filling, severity: critical}
+        labels: {kind: disk-filling, condition: forecast, severity: critical}
       - record: odradek_finding_seconds
         expr: 'odradek_disk_free_bytes / odradek_disk_size_bytes < 0.15 unless on (cluster, instance) odradek_findings'
-        labels: {kind: disk-filling, severity: warning}
+        labels: {kind: disk-filling, condition: low, severity: warning}
       - record: odradek_finding_seconds
         expr: 'abs(odradek_clock_ahead_seconds) > 60 unless on (cluster, instance) odradek_findings'
         labels: {kind: clock-off, severity: warning}
@@ -71,6 +71,22 @@ groups:
       - record: odradek_finding_seconds
         expr: 'odradek_transaction_oldest_open_seconds > 180 unless on (cluster, instance) odradek_findings'
         labels: {kind: transaction-open-for-long, severity: warning}
+      - record: odradek_finding_seconds
+        expr: 'odradek_backup_interval_seconds unless odradek_backup_age_seconds < 2 * odradek_backup_interval_seconds unless on (cluster, instance) odradek_findings'
+        labels: {kind: backup-overdue, severity: warning}
+      - record: odradek_finding_seconds
+        expr: 'increase(odradek_leader_objections_total[10m]) > 0 unless on (cluster, instance) last_over_time(odradek_findings[10m])'
+        labels: {kind: leader-lacks-records, severity: warning}
+      - record: odradek_finding_seconds
+        expr: 'increase(odradek_share_state_writes_failed_total[2m]) > 0 unless on (cluster, instance) last_over_time(odradek_findings[2m])'
+        labels: {kind: share-state-writes-failing, severity: warning}
+      - record: odradek_finding_seconds
+        expr: 'odradek_queue_retention_hold_ratio > 0.5 unless on (cluster, instance) odradek_findings'
+        labels: {kind: retention-hold-filling, severity: warning}
+      # Keeps the labels of the coordinator that first reported a group, so that the alert does not
+      # start again when the group moves.
+      - record: odradek:consumer_stale
+        expr: '(odradek:consumer_stale and on (cluster, group, topic) max_over_time(odradek_finding_seconds{kind="consumer-stale"}[1m])) or on (cluster, group, topic) max without (kind, severity, resource) (odradek_finding_seconds{kind="consumer-stale"})'
 
   - name: odradek-cluster
     rules:
@@ -83,11 +99,11 @@ groups:
           description: 'No other alert of the cluster can fire.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#nonodesscraped'
       - alert: NodeDown
-        expr: 'up{job="odradek"} == 0 or (max by (cluster, broker) (odradek_finding_seconds{kind="node-down"}) unless on (cluster) up{job="odradek"} == 0 unless on (cluster, broker) label_replace(odradek_node_info, "broker", "$1", "node_id", "(.*)"))'
+        expr: 'up{job="odradek"} == 0 or (max without (pod) (label_replace(odradek_finding_seconds{kind="node-down"}, "instance", "$1", "resource", "(.+)")) unless on (cluster) up{job="odradek"} == 0 unless on (cluster, broker) label_replace(odradek_node_info, "broker", "$1", "node_id", "(.*)"))'
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: 'Node {{ or $labels.instance $labels.broker }} is not responding to Prometheus scrapes.'
+          summary: 'Node {{ or $labels.broker $labels.instance }} is not responding to Prometheus scrapes.'
           description: 'A three-node cluster tolerates one node being down. If a second one fails, partitions stop accepting writes.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#nodedown'
       - alert: NoController
@@ -239,11 +255,11 @@ groups:
           description: 'An object is missing or corrupt, so consumers stop at these offsets.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#tierdamaged'
       - alert: BackupOverdue
-        expr: 'odradek_backup_interval_seconds unless odradek_backup_age_seconds < 2 * odradek_backup_interval_seconds'
+        expr: 'odradek_finding_seconds{kind="backup-overdue"}'
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: 'The cluster has no backup from the last two intervals of {{ $value | humanizeDuration }}.'
+          summary: 'The cluster has no backup from the last two intervals.'
           description: 'A restore would lose everything since the last backup. `odradek backup list` shows why backups fail.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#backupoverdue'
       - alert: ObjectStoreContested
@@ -330,7 +346,7 @@ groups:
           description: 'These partitions tolerate fewer failures than their replication factor allows for.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#underreplicated'
       - alert: IsrFlapping
-        expr: 'max by (cluster, broker) (max_over_time(odradek_finding_seconds{kind="isr-flapping"}[30s]))'
+        expr: 'max by (cluster, instance, broker) (max_over_time(odradek_finding_seconds{kind="isr-flapping"}[30s]))'
         for: 0s
         labels: {severity: warning}
         annotations:
@@ -347,11 +363,11 @@ groups:
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#replicabehind'
 
       - alert: LeaderLacksRecords
-        expr: 'increase(odradek_leader_objections_total[10m]) > 0'
+        expr: 'odradek_finding_seconds{kind="leader-lacks-records"}'
         for: 0s
         labels: {severity: warning}
         annotations:
-          summary: 'Followers on {{ $labels.instance }} reported {{ $value | printf "%.0f" }} times that their leader is missing committed records.'
+          summary: 'Followers on {{ $labels.instance }} reported that their leader is missing committed records.'
           description: 'The disk of the leader lost data or was restored from an older copy. Leadership moves to a replica that has the records, if there is one.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#leaderlacksrecords'
       - alert: RecordsSetAside
@@ -374,19 +390,19 @@ groups:
   - name: odradek-storage
     rules:
       - alert: DiskLow
-        expr: 'label_replace(max without (severity) (odradek_finding_seconds{kind="disk-filling"}), "dir", "$1", "resource", "(.+)")'
+        expr: 'max without (kind, severity, resource, broker, condition) (label_replace(odradek_finding_seconds{kind="disk-filling",condition="low"}, "dir", "$1", "resource", "(.+)"))'
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.dir }} on {{ $labels.instance }} is running out of disk space.'
+          summary: '{{ $labels.dir }} on {{ $labels.instance }} has less than 15% of its disk space free.'
           description: 'When the disk is full, writes to its partitions are rejected.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#disklow'
       - alert: DiskFullIn4h
-        expr: 'label_replace(odradek_finding_seconds{kind="disk-filling",severity="critical"}, "dir", "$1", "resource", "(.+)")'
+        expr: 'max without (kind, severity, resource, broker, condition) (label_replace(odradek_finding_seconds{kind="disk-filling",condition="forecast"}, "dir", "$1", "resource", "(.+)"))'
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.dir }} on {{ $labels.instance }} has less than 5% free, or is predicted to be full within four hours.'
+          summary: '{{ $labels.dir }} on {{ $labels.instance }} is predicted to be full within four hours.'
           description: 'When the disk is full, writes to its partitions are rejected. Reads continue to work.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#diskfullin4h'
       - alert: DirReadonly
@@ -430,7 +446,7 @@ groups:
           description: 'Clients and other nodes cannot open new connections to this node.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#certificateexpired'
       - alert: CertificateEnds
-        expr: 'odradek_finding_seconds{kind="certificate-expiring"}'
+        expr: 'max without (kind, severity) (odradek_finding_seconds{kind="certificate-expiring"} or odradek_finding_seconds{kind="certificate-expired"})'
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -489,7 +505,7 @@ groups:
           description: 'Producers may fill their buffers and block.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#produceslow'
       - alert: FetchSlow
-        expr: 'api:odradek_request_duration_seconds:p99_5m{api="Fetch"} > 1'
+        expr: 'api:odradek_request_duration_seconds:p99_5m{api="Fetch"} > 1 unless on (cluster) sum by (cluster) (rate(odradek_slow_fetches_total[5m])) <= 0.01 * sum by (cluster) (rate(odradek_requests_total{api="Fetch"}[5m]))'
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -521,7 +537,7 @@ groups:
           description: 'The process may run out of memory and crash. Its partitions then fail over to other replicas.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#heapnearlimit'
       - alert: FdNearLimit
-        expr: 'max by (cluster, job, instance) (odradek_finding_seconds{kind="connections-near-limit"}) or on (instance) process_open_fds{job="odradek"} / process_max_fds{job="odradek"} > 0.9'
+        expr: 'max without (kind, severity, resource, broker, client) (odradek_finding_seconds{kind="connections-near-limit"} or process_open_fds{job="odradek"} / process_max_fds{job="odradek"} > 0.9)'
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -556,7 +572,7 @@ groups:
           description: 'A consumer may be failing or hanging on a record.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#stuckconsumer'
       - alert: ConsumerStale
-        expr: 'max by (cluster, group, topic) (max_over_time(odradek_finding_seconds{kind="consumer-stale"}[1m]))'
+        expr: 'odradek:consumer_stale'
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -604,15 +620,15 @@ groups:
           description: 'The records are kept, but delivery stops once they fill the in-flight limit.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#deadlettersblocked'
       - alert: QueueRetentionHoldFilling
-        expr: 'max by (cluster, topic) (odradek_queue_retention_hold_ratio) > 0.5'
+        expr: 'max by (cluster, topic) (odradek_finding_seconds{kind="retention-hold-filling"})'
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: 'Unfinished jobs of queue {{ $labels.topic }} use {{ $value | humanizePercentage }} of its retention hold.'
+          summary: 'Unfinished jobs of queue {{ $labels.topic }} use more than half of its retention hold.'
           description: 'At 100%, retention deletes the oldest jobs even if they have not run.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#queueretentionholdfilling'
       - alert: ShareStateWritesFailing
-        expr: 'increase(odradek_share_state_writes_failed_total[2m]) > 0'
+        expr: 'odradek_finding_seconds{kind="share-state-writes-failing"}'
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -620,7 +636,7 @@ groups:
           description: 'The affected partitions deliver no records until the share coordinator is available.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#sharestatewritesfailing'
       - alert: TransactionOpenForLong
-        expr: 'max by (cluster, topic) (max_over_time(odradek_finding_seconds{kind="transaction-open-for-long"}[30s]))'
+        expr: 'max_over_time(odradek_finding_seconds{kind="transaction-open-for-long"}[30s])'
         for: 1m
         labels: {severity: warning}
         annotations:
