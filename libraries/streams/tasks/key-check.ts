@@ -64,7 +64,7 @@ export class KeyCheck {
   /** The shape of the last key that had the first order of its properties. */
   #shape = ''
   /** The partitions of structured keys that have passed, because encoding them again is slow. */
-  #passed = { keys: new Map<string, number>(), offeredBytes: 0, partitionCount: 0 }
+  #passed = { keys: new Map<string, number>(), hitCount: 0, offeredBytes: 0, partitionCount: 0 }
 
   constructor(nodes: readonly Node[], declared: Source['partitioner'], deps: KeyCheckDeps) {
     this.topic = nodes[0]!.source!.topic.name
@@ -117,16 +117,20 @@ export class KeyCheck {
     const partitionCount = this.#deps.facts.partitionCount(this.topic)
     const isOld = this.#passed.offeredBytes > PASSED_BYTES_MAX * PASSED_TURNOVER
     if (isOld || partitionCount !== this.#passed.partitionCount) {
-      this.#passed = { keys: new Map(), offeredBytes: 0, partitionCount }
+      this.#passed = { keys: new Map(), hitCount: 0, offeredBytes: 0, partitionCount }
     }
-    const { keyText } = input.record
-    if (this.#passed.keys.get(keyText) === input.partition) return undefined
+    const passed = this.#passed
+    const isFull = passed.offeredBytes > PASSED_BYTES_MAX
+    // If keys rarely recur, looking them up costs more than it saves.
+    const text = isFull && passed.hitCount < passed.keys.size ? undefined : input.record.keyText
+    if (text !== undefined && passed.keys.get(text) === input.partition) {
+      passed.hitCount++
+      return undefined
+    }
     const fault = this.#faultOf(input, source)
-    if (fault !== undefined) return fault
-    this.#passed.offeredBytes += keyText.length + PASSED_ENTRY_BYTES
-    if (this.#passed.offeredBytes <= PASSED_BYTES_MAX)
-      this.#passed.keys.set(keyText, input.partition)
-    return undefined
+    passed.offeredBytes += (text?.length ?? 0) + PASSED_ENTRY_BYTES
+    if (fault === undefined && !isFull) passed.keys.set(text!, input.partition)
+    return fault
   }
 
   #faultOf(input: Input, { topic, handler }: Source): string | undefined {
