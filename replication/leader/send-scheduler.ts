@@ -2,6 +2,7 @@
  * Decides which partition of a replication stream sends next, without any I/O or clock. Partitions
  * take turns round-robin within a lane, and the lanes are served in this order:
  *
+ * - `light`: like `live`, but with so few bytes that it passes the partitions that wait there.
  * - `live`: the follower is in the ISR, so producers may be waiting.
  * - `behind`: the backlog is small, or not known yet.
  * - `cold`: the backlog is small, but had to wait for the stream's one disk read.
@@ -10,7 +11,9 @@
 import { BoundedQueue } from '../../base/queue.ts'
 
 export const CATCH_UP_LANES = ['behind', 'cold', 'far'] as const
-export type Lane = 'live' | (typeof CATCH_UP_LANES)[number]
+export type Lane = 'light' | 'live' | (typeof CATCH_UP_LANES)[number]
+
+export const isLiveLane = (lane: Lane): boolean => lane === 'live' || lane === 'light'
 
 /** The length of a turn in `far`. Long turns save seeks here and fsyncs on the follower. */
 const FAR_SHARE_BYTES = 8 * 1024 * 1024
@@ -34,7 +37,7 @@ export class SendScheduler<T extends Scheduled> {
   constructor(sizeDivisor: number) {
     // A partition is queued only once, so the lanes need no limit of their own.
     const queue = () => new BoundedQueue<T>(Number.MAX_SAFE_INTEGER)
-    this.#lanes = { live: queue(), behind: queue(), cold: queue(), far: queue() }
+    this.#lanes = { light: queue(), live: queue(), behind: queue(), cold: queue(), far: queue() }
     this.#farFromBytes = FAR_SHARE_BYTES / sizeDivisor
   }
 
@@ -47,9 +50,9 @@ export class SendScheduler<T extends Scheduled> {
   }
 
   /** Queues a partition, or promotes it to `live`. Returns undefined if it keeps its place. */
-  add(one: T): Lane | undefined {
-    if (one.lane === 'live' || (one.lane !== undefined && !one.isLive)) return undefined
-    this.put(one, this.#laneFor(one))
+  add(one: T, isLight = false): Lane | undefined {
+    if (one.lane !== undefined && (isLiveLane(one.lane) || !one.isLive)) return undefined
+    this.put(one, isLight ? 'light' : this.#laneFor(one))
     return one.lane
   }
 

@@ -32,7 +32,7 @@ import {
   writeDataHeader,
 } from '../stream/messages.ts'
 import { isBeforeAll } from './admission.ts'
-import { CATCH_UP_LANES, type Lane, SendScheduler } from './send-scheduler.ts'
+import { CATCH_UP_LANES, isLiveLane, type Lane, SendScheduler } from './send-scheduler.ts'
 import { MESSAGE_BYTES, SendWindow } from './send-window.ts'
 import { type FeedStream, Subscription } from './subscription.ts'
 import type { Pacer, RebalanceRates } from './throttle.ts'
@@ -42,6 +42,8 @@ import { WatermarkUpdates } from './watermark-updates.ts'
 const QUIET_MS = 50
 /** Maximum bytes for one partition before the next one gets its turn. */
 const SHARE_BYTES = 256 * 1024
+/** A partition with at most this much to send does not wait behind bulk records. */
+const LIGHT_BYTES = 16 * 1024
 /**
  * A catch-up read is this many times as large as the data sent to in-sync followers since the
  * previous read, so that the lagging follower gains on the producers.
@@ -117,6 +119,11 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   #liveBytesAtRead = 0
   /** Catch-up data has already been sent in this turn. */
   #hasSentBehind = false
+  /**
+   * The bytes that may pass the partitions in `live`, and exceed the window, until one of those
+   * has sent again. This is 0 while none of them has to wait.
+   */
+  #lightSpaceBytes = 0
   #isBlocked = false
   #isClosed = false
   #throttleTimer: Timer | undefined
@@ -309,11 +316,21 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   }
 
   queue(subscription: Subscription): void {
-    const lane = this.#scheduler.add(subscription)
+    const lane = this.#scheduler.add(subscription, this.#takeLightSpace(subscription))
     if (lane === 'live' && (this.#scheduler.length(lane) === 1 || !this.queued)) {
       this.#liveMs = this.#deps.clock.monotonicMs()
     }
     if (lane !== undefined) this.#wake()
+  }
+
+  /** Returns true if the partition may pass those that wait. */
+  #takeLightSpace(subscription: Subscription): boolean {
+    if (this.#lightSpaceBytes <= 0 || subscription.lane !== undefined) return false
+    if (!subscription.isLive) return false
+    const sizeBytes = this.#tailBytes(subscription, SHARE_BYTES)
+    if (sizeBytes === 0 || sizeBytes > LIGHT_BYTES) return false
+    this.#lightSpaceBytes -= sizeBytes
+    return true
   }
 
   /**
@@ -342,13 +359,18 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     if (this.#isClosed) return
     this.#hasSentBehind = false
     while (!this.#isBlocked && this.#buildMessage()) {}
+    if (this.#scheduler.length('live') === 0) this.#lightSpaceBytes = 0
     // Yield to the event loop before the next catch-up message.
     if (this.#hasSentBehind && this.#scheduler.catchUpCount > 0)
       this.#deps.clock.soon(() => this.#wake())
   }
 
   #buildMessage(): boolean {
-    let recordBytes = this.#choose('live', this.#window.liveSpaceBytes, 0)
+    let recordBytes = this.#choose('light', MESSAGE_BYTES, 0)
+    if (recordBytes === 0) {
+      recordBytes = this.#choose('live', this.#window.liveSpaceBytes, 0)
+      if (recordBytes > 0) this.#lightSpaceBytes = SHARE_BYTES
+    }
     if (!this.#hasSentBehind) recordBytes = this.#chooseBehind(recordBytes)
     if (this.#chosen.length > 0) {
       this.watermarks.onRecords()
@@ -377,14 +399,14 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
       if (scheduler.waitsForDisk(lane)) break
       const subscription = scheduler.take(lane)
       if (subscription === undefined) continue
-      if (lane !== 'live' && this.#isThrottled(subscription)) continue
+      if (!isLiveLane(lane) && this.#isThrottled(subscription)) continue
       const shareBytes = Math.min(SHARE_BYTES, limitBytes - recordBytes)
       let wantedBytes = this.#tailBytes(subscription, shareBytes)
       const isInTail = wantedBytes > 0
       const { plan } = subscription
       if (isInTail) subscription.backlogBytes = 0
       else {
-        if (lane !== 'live' && this.#prefetch(subscription)) continue
+        if (!isLiveLane(lane) && this.#prefetch(subscription)) continue
         if (!this.#locate(subscription)) continue
         subscription.backlogBytes = plan.availableBytes
         if (scheduler.demoteIfFar(subscription, lane)) continue
