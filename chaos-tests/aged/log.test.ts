@@ -240,6 +240,31 @@ describe('an aged log', function () {
     }
   })
 
+  for (const [pauseMs, tripsMax, readsMax] of [
+    [0, 20, 2.3],
+    [1000, 200, 2.3],
+    [6000, 200, 1.1],
+  ]) {
+    it(`reads ahead at little cost for a consumer that fetches 16 KB every ${pauseMs} ms`, async () => {
+      const bench = await Bench.of({ ...SMALL, valueBytes: 8000, batches: 500 })
+      await bench.restart()
+      const { log, disk } = bench
+      const [plan, target, before] = [new ReadPlan(), Buffer.alloc(16_384), disk.readBytes]
+      let trips = 0
+      disk.beforeRead = async () => void trips++
+      for (let offset = 0; offset < 400; offset += 2) {
+        log.reader.locate(offset, 500, plan)
+        plan.limitTo(target.length)
+        if (plan.isCold) await bench.run(log.reader.copyAsync(plan, 500, target, 0, target.length))
+        else log.reader.copy(plan, 500, target, 0, target.length)
+        assert.deepEqual([baseOffsetAt(target, 0), plan.nextOffset], [offset, offset + 2])
+        await bench.scheduler.runFor(pauseMs!)
+      }
+      assert.ok(trips >= 6 && trips <= tripsMax!, `${trips} trips to the thread pool`)
+      assert.ok(disk.readBytes - before < readsMax! * 200 * target.length)
+    })
+  }
+
   it('returns no record whose transaction index retention removed during the read', async () => {
     for (let reads = 1; reads <= 4; reads++) {
       const bench = await Bench.of({ ...SMALL, batches: 20, producers: 1, segmentBytes: 160 })

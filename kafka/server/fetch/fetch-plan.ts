@@ -148,6 +148,7 @@ export class FetchPlanner {
     this.#lastTopic = undefined
     if (wantedBytes > 0 && entry.readableBytes > 0 && entry.plan!.firstBatchBytes <= wantedBytes) {
       entry.wantedBytes = wantedBytes
+      entry.plan!.limitTo(wantedBytes)
     }
   }
 
@@ -257,7 +258,7 @@ export class FetchPlanner {
     }
     locate(entry)
     if (entry.readableBytes === 0) return
-    const { firstBatchBytes, isCold, isInTier } = entry.plan!
+    const { firstBatchBytes, isInTier } = entry.plan!
     const takesFirst = this.recordBytes === 0
     const limitBytes = Math.max(0, Math.min(entry.maxBytes, maxBytes - this.recordBytes))
     let wantedBytes = Math.min(entry.readableBytes, limitBytes)
@@ -265,7 +266,8 @@ export class FetchPlanner {
     this.#isFull = this.recordBytes + Math.max(wantedBytes, firstBatchBytes) >= maxBytes
     entry.wantedBytes = wantedBytes
     this.recordBytes += wantedBytes
-    if (wantedBytes > 0 && isCold) this.isCold = true
+    entry.plan!.limitTo(wantedBytes)
+    if (wantedBytes > 0 && entry.plan!.isCold) this.isCold = true
     // Waiting for `minBytes` would throttle a backlog. Of a tier, only the cached part is counted.
     const isBehind = entry.readableBytes > wantedBytes || (wantedBytes > 0 && isInTier)
     if (this.#isFull || isBehind) this.isUrgent = true

@@ -177,6 +177,7 @@ const FETCH = 1
 const SMALL_BYTES = 4096
 /** Under memory pressure, a response shrinks to this size before it waits for memory. */
 const SHORT_BYTES = 64 * 1024
+const UNSTREAMED_BYTES_MAX = 8 * 1024 * 1024
 /** After a read fails mid-response, the partition's records are not streamed for this long. */
 const STREAM_BACKOFF_MS = 60_000
 /** Consumers can displace the lookups of one another, so a fetch waits only this often. */
@@ -572,6 +573,9 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     const promised: number[] = []
     for (let i = 0; i < this.#planner.included.count; i++) {
       const entry = this.#planner.entryAt(i, limits)
+      // Sizing a small piece of old records opens its index, which costs more than streaming saves.
+      const isReadAhead = entry.wantedBytes > 0 && entry.plan!.cachedBytes > 0
+      if (isReadAhead && this.#planner.recordBytes <= UNSTREAMED_BYTES_MAX) return undefined
       const bytes = entry.wantedBytes > 0 ? this.#wholeBytes(entry) : 0
       if (entry.wantedBytes > 0 && bytes === 0) return undefined
       if (bytes > 0 && ticket.isolation === 'committed' && mayHaveAborted(entry)) return undefined

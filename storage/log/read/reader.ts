@@ -33,6 +33,7 @@ import type { AbortedEntry } from '../producers/transaction-index.ts'
 import { Found, RELATIVE_OFFSET_MAX, Segment } from '../segment/segment.ts'
 import { ignoreStorageError } from '../shortage.ts'
 import type { LogState } from '../state/log-state.ts'
+import { CachedRanges } from './cached-ranges.ts'
 
 /** From this size, streaming one segment per fetch is faster than buffering several. */
 const SMALL_SEGMENT_BYTES = 131_072
@@ -52,6 +53,8 @@ export class ReadPlan {
   availableBytes = 0
   /** The data is probably not in the page cache and should be read with `copyAsync`. */
   isCold = false
+  /** The bytes at the start of cold data that are known to be in the page cache. */
+  cachedBytes = 0
   /** Set only by the log's owner, if it has the data in memory and no file read is needed. */
   isInTail = false
   /** Set only by the log's owner, if the data is in the object store. */
@@ -73,10 +76,16 @@ export class ReadPlan {
     this.firstBatchBytes = 0
     this.availableBytes = 0
     this.isCold = false
+    this.cachedBytes = 0
     this.isInTail = false
     this.isInTier = false
     this.loading = undefined
     this.nextOffset = fromOffset
+  }
+
+  /** Declares that at most this much will be read, which may not need the thread pool. */
+  limitTo(sizeBytes: number): void {
+    if (sizeBytes <= this.cachedBytes) this.isCold = false
   }
 }
 
@@ -110,6 +119,7 @@ export class LogReader {
   #hints: (Hint | undefined)[] | undefined = undefined
   #nextHint = 0
   #prefetchedOffset = -1
+  #cached: CachedRanges | undefined = undefined
   #found: Found | undefined = undefined
   /** Corrupt positions that have already been logged. Allocated lazily. */
   #logged: Set<string> | undefined = undefined
@@ -279,6 +289,8 @@ export class LogReader {
     plan.nextOffset = Math.max(fromOffset, found.baseOffset)
     plan.availableBytes = Math.max(1, this.#estimate(segment, found.position, fromOffset, limit))
     plan.isCold = this.#isCold(segment, found.position, fromOffset) || deps.maybe('log.cold')
+    if (plan.isCold && this.#cached !== undefined)
+      plan.cachedBytes = this.#cached.bytesAt(segment, found.position, deps.clock.monotonicMs())
   }
 
   /** Returns a valid hint for `offset`, discarding stale ones along the way. */
@@ -312,6 +324,7 @@ export class LogReader {
 
   forgetHints(): void {
     this.#hints = undefined
+    this.#cached = undefined
   }
 
   /** Counts the bytes up to `limit`, interpolating if the limit falls inside a segment. */
@@ -422,6 +435,8 @@ export class LogReader {
       visited.push([segment, segment.cuts])
       const start = at + copied
       let length: number
+      const ahead = copied === 0 ? this.#readAhead(segment, plan, limitBytes) : undefined
+      if (ahead !== undefined) await ahead
       try {
         length = await (plan.isFromDevice
           ? segment.readFromDevice(target.subarray(start, start + wanted), plan.position)
@@ -443,6 +458,13 @@ export class LogReader {
       // A follower must learn of removed tombstones before it gets the compacted records.
       if (this.#state.rewrites.compactions !== compactions) return copied
     }
+  }
+
+  #readAhead(segment: Segment, plan: ReadPlan, limitBytes: number): Promise<void> | undefined {
+    if (plan.isFromDevice) return undefined
+    this.#cached ??= new CachedRanges()
+    const nowMs = this.#state.deps.clock.monotonicMs()
+    return this.#cached.extend(segment, plan.position, limitBytes, nowMs)
   }
 
   /** Reports a file that was truncated or removed externally, unless the log is being truncated. */

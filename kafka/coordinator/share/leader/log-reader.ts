@@ -182,6 +182,7 @@ export function readBytes(
   if (plan.firstBatchBytes === 0) return 'gap'
   const sizeBytes = Math.max(plan.firstBatchBytes, Math.min(wantedBytes, plan.availableBytes))
   const target = Buffer.allocUnsafe(sizeBytes)
+  plan.limitTo(sizeBytes)
   if (plan.isCold) {
     return replica.reads.copyAsync(plan, upTo, target, 0, sizeBytes).then(
       (copied) => target.subarray(0, copied),
