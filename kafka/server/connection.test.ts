@@ -84,6 +84,47 @@ describe('kafka/server/connection', () => {
   const lastLine = () => fixture.logger.lines.at(-1)
   const whole = (name = 'now', correlationId = 9) => frame(ask.api, 0, correlationId, { name })
 
+  describe('fairness', () => {
+    const records = batchOf(1, 250_000)
+    const bulk = (acks: number) => ({
+      ...produceRequest(acks),
+      topicData: [{ name: 'orders', partitionData: [{ index: 0, records }] }],
+    })
+
+    it('reads bulk connections in turn, and a small one always', () => {
+      const senders = Array.from({ length: 12 }, () => ({ one: fixture.client(), count: 0 }))
+      const turns: (() => void)[] = []
+      fixture.clock.soon = (run) => void turns.push(run)
+      for (let turn = 0; turn < 24; turn++) {
+        let reads = 0
+        for (const sender of senders) {
+          for (let i = 0; i < 8 && !sender.one.connection.isPaused; i++, reads++, sender.count++)
+            sender.one.send(produce, 9, bulk(0), false)
+        }
+        assert.ok(turn === 0 || reads <= 6, `${reads} reads in one turn`)
+        client.send(produce, 9, produceRequest(0), false)
+        assert.equal(client.connection.isPaused, false)
+        for (const run of turns.splice(0)) run()
+      }
+      assert.ok(senders.every(({ count }) => count >= 6))
+    })
+
+    it('makes a bulk producer wait for its own responses only while the node is busy', () => {
+      const waiting = () => partition().replicated.length
+      for (let i = 0; i < 35; i++) client.send(produce, 9, bulk(-1))
+      assert.deepEqual([waiting(), client.connection.isPaused], [34, true])
+      fixture.client().send(produce, 9, bulk(-1))
+      const small = fixture.client()
+      for (let i = 0; i < 5; i++) small.send(produce, 9, produceRequest(-1))
+      assert.equal(waiting(), 40)
+      partition().commit()
+      fixture.clock.endTurn()
+      assert.deepEqual([waiting(), client.connection.isPaused], [1, false])
+      client.connection.finish()
+      assert.equal(fixture.server.probe.inFlightBytes, 0)
+    })
+  })
+
   describe('frames', () => {
     it('parses requests however the stream is fragmented', () => {
       const stream = Buffer.concat([

@@ -43,6 +43,13 @@ import { type WaitingRequest, WaitingRequests } from './waiting-requests.ts'
 const STALL_MS_SHORT = 3000
 /** Must be at least the socket's write buffer limit, so that `onDrain` is sure to follow. */
 const CONGESTED_BYTES = 128 * 1024
+/**
+ * Backpressure: while the node's unanswered requests have `BUSY_BYTES`, a connection with
+ * `SHARE_BYTES` of them waits for its own responses. Further requests would only lengthen the
+ * queues of the disk and of replication.
+ */
+const BUSY_BYTES = 8 * 1024 * 1024
+const SHARE_BYTES = 128 * 1024
 /** A command may look at a node without a controller, but a client that asks this much is stuck. */
 const OUTDATED_COUNT = 3
 const OUTDATED_FOR_MS = 1000
@@ -168,7 +175,12 @@ export class KafkaConnection
     this.activeMs = deps.clock.monotonicMs()
     deps.probe.bytesIn += end - start
     this.#frames.feed(slab, start, end)
-    if (this.#frames.gatheredBytes > 0 || this.#isPaused) this.#updateReading()
+    const mustYield = deps.readTurns.onRead(this, end - start)
+    if (mustYield || this.#frames.gatheredBytes > 0 || this.#isPaused) this.#updateReading()
+  }
+
+  onTurn(): void {
+    this.#updateReading()
   }
 
   onDrain(): void {
@@ -201,7 +213,9 @@ export class KafkaConnection
   // Frames
 
   isAccepting(): boolean {
-    return this.#canHandle() && this.#waiting?.isFull !== true
+    const isOverShare =
+      this.#responses.requestBytes >= SHARE_BYTES && this.#deps.probe.inFlightBytes >= BUSY_BYTES
+    return !isOverShare && this.#canHandle() && this.#waiting?.isFull !== true
   }
 
   #canHandle(): boolean {
@@ -535,10 +549,11 @@ export class KafkaConnection
 
   #updateReading(): void {
     if (this.isClosed) return
-    const { memory } = this.#deps
+    const { memory, readTurns } = this.#deps
     const gatheredBytes = this.#frames.gatheredBytes
     if (gatheredBytes === 0) memory.settle(this)
     if (this.#throttle !== undefined) this.#pause()
+    else if (readTurns.isWaiting(this) && !this.#isDraining) this.#pause()
     else if (gatheredBytes > 0 && !this.isAccepting()) this.#pause()
     else if (gatheredBytes > 0 && !memory.mayReceive(this)) {
       memory.wait(this)

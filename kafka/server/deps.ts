@@ -16,6 +16,7 @@ import type { ServerOptions } from './options.ts'
 import type { ServerProbe } from './probe.ts'
 import type { HotRequest, ProduceHandler } from './produce/produce.ts'
 import type { ClientQuotas } from './quotas.ts'
+import type { ReadTurns } from './read-turns.ts'
 
 export interface ServerDeps {
   readonly clock: Clock
@@ -25,6 +26,7 @@ export interface ServerDeps {
   readonly memory: MemoryAccountant
   readonly pool: ConnectionBufferPool
   readonly workers: Workers | undefined
+  readonly readTurns: ReadTurns
   readonly probe: ServerProbe
   readonly misdirected: Misdirected
   readonly produce: ProduceHandler

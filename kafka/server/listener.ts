@@ -50,6 +50,7 @@ import { DEFAULT_SERVER_OPTIONS, type ServerOptions } from './options.ts'
 import { ServerProbe } from './probe.ts'
 import { ProduceHandler } from './produce/produce.ts'
 import { ClientQuotas } from './quotas.ts'
+import { ReadTurns } from './read-turns.ts'
 import { ResponseWriter } from './response-writer.ts'
 
 const SESSION_PARTITIONS_MAX = 500_000
@@ -176,6 +177,7 @@ export class KafkaServer {
       pool: this.pool,
       probe: this.probe,
       workers: deps.workers,
+      readTurns: new ReadTurns(clock),
       misdirected: new Misdirected(clock, logger),
       produce: new ProduceHandler({
         data,

@@ -48,6 +48,7 @@ const OTHER = 'other'
 
 export class ServerProbe {
   inFlight = 0
+  inFlightBytes = 0
   bytesIn = 0
   bytesOut = 0
   /** By listener. */
@@ -76,6 +77,7 @@ export class ServerProbe {
 
   onAnswered(ticket: Ticket, nowMs: number): void {
     this.inFlight--
+    this.inFlightBytes -= ticket.requestBytes
     const api = this.apis[ticket.apiKey]
     if (api === undefined) return
     if (ticket.error === 0) api.succeeded++
@@ -96,6 +98,7 @@ export class ServerProbe {
 
   onUnanswered(ticket: Ticket): void {
     this.inFlight--
+    this.inFlightBytes -= ticket.requestBytes
     const api = this.apis[ticket.apiKey]
     if (api !== undefined) api.dropped++
   }

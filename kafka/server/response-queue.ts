@@ -12,6 +12,8 @@ import type { Ticket } from './ticket.ts'
 export class ResponseQueue {
   /** Number of accepted requests whose response has not been written to the socket. */
   unanswered = 0
+  /** The size of those requests. */
+  requestBytes = 0
   /** Bytes of complete responses that are waiting for an earlier one. */
   readyBytes = 0
   /** Bytes of responses that are still being built. */
@@ -45,7 +47,9 @@ export class ResponseQueue {
     this.#last = ticket
     this.unanswered++
     this.heapBytes += ticket.heapBytes
+    this.requestBytes += ticket.requestBytes
     this.#probe.inFlight++
+    this.#probe.inFlightBytes += ticket.requestBytes
   }
 
   onPlanned(ticket: Ticket): void {
@@ -120,6 +124,7 @@ export class ResponseQueue {
     this.#first = ticket.nextInLine
     if (this.#first === undefined) this.#last = undefined
     this.unanswered--
+    this.requestBytes -= ticket.requestBytes
     this.heapBytes -= ticket.heapBytes
     this.#probe.onAnswered(ticket, nowMs)
     ticket.recycle()
@@ -163,6 +168,7 @@ export class ResponseQueue {
       ticket = next
     }
     this.unanswered = 0
+    this.requestBytes = 0
     this.plannedBytes = 0
     this.heapBytes = 0
     this.readyBytes = 0
