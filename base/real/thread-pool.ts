@@ -57,11 +57,9 @@ export class ThreadPool implements Workers {
 
   run<I, O>({ name }: Work<I, O>, source: Buffer, input: I, done: (result?: O) => void): void {
     if (this.#threads.size === 0) {
-      // A lone request is served sooner than a thread starts.
-      setImmediate(() => {
-        done()
-        if (this.#threads.size === 0) this.#start()
-      })
+      // The first request is served sooner than a thread starts.
+      setImmediate(() => done())
+      this.#start()
       return
     }
     const rank = this.#startedRank + source.length

@@ -39,11 +39,14 @@ export function trackAllocation(bytes: number): void {
   if (spentBytes < SPENT_BYTES) return
   spentBytes = 0
   collect ??= collector()
-  collect({ type: 'minor' })
+  collect?.({ type: 'minor' })
 }
 
-/** Returns V8's `gc` function, which the flag exposes only in contexts created afterwards. */
-function collector(): Collect {
+/**
+ * Returns V8's `gc` function, which the flag exposes only in contexts created afterwards. Returns
+ * undefined if another thread has reset the flag meanwhile.
+ */
+function collector(): Collect | undefined {
   // Helper threads take longer to wake than the work takes, and V8 accounts for the memory that
   // they free too late.
   setFlagsFromString('--no-parallel-scavenge --no-concurrent-array-buffer-sweeping')
@@ -51,5 +54,5 @@ function collector(): Collect {
   setFlagsFromString('--expose-gc')
   const found: unknown = runInNewContext('globalThis.gc')
   setFlagsFromString('--no-expose-gc') // do not expose it to other contexts
-  return typeof found === 'function' ? (found as Collect) : () => {}
+  return typeof found === 'function' ? (found as Collect) : undefined
 }

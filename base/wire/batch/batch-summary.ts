@@ -3,6 +3,7 @@
  * can do it (decision 44). Only a flawless batch has a summary. `checkBatch` examines every other
  * one itself, so errors do not depend on the thread.
  */
+import { freeBuffer } from '../../free-buffer.ts'
 import type { Work } from '../../workers.ts'
 import { attributesAt, batchSizeAt, CODEC_MASK, RECORDS_AT, recordCountAt } from './batch-layout.ts'
 import {
@@ -81,5 +82,7 @@ function summaryOf(batch: Buffer, codec: Codec): BatchSummary | undefined {
   if (!cursor.isAtEnd()) return undefined
   // The copy detaches the result from buffers that the codecs reuse.
   const recompressed = codec === sent ? undefined : new Uint8Array(compress(codec, records))
+  // zlib's handle would keep its output until a full garbage collection.
+  if (sent === 'gzip' && records.length > Buffer.poolSize) freeBuffer(Buffer.from(records.buffer))
   return { codec, minDelta, maxDelta, hasKeyless, recompressed }
 }

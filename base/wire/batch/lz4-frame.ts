@@ -1,9 +1,9 @@
 /**
  * The LZ4 frame format. The blocks in a frame are compressed and decompressed by a native codec.
  *
- * Invariant: the output buffer of a block has the block's exact size, which is within the frame's
- * block size and the caller's limit. Block and content checksums are skipped, because the record
- * batch has its own CRC. The header checksum is verified, because other readers require it.
+ * Invariant: the output buffer of a block is within the frame's block size and the caller's limit.
+ * Block and content checksums are skipped, because the record batch has its own CRC. The header
+ * checksum is verified, because other readers require it.
  */
 import { DecompressionError } from './decompression-error.ts'
 
@@ -23,6 +23,8 @@ const STORED_BIT = 0x80000000
 /** A length nibble of this value is continued in the following bytes. */
 const LONG_LENGTH = 15
 const MATCH_BYTES_MIN = 4
+/** A block that is this much smaller than the frame allows is measured before it is decoded. */
+const LIKELY_RATIO_MAX = 8
 /** Version 1, independent blocks of up to 64 KB, no checksums. Every Kafka client reads this. */
 const HEADER = Buffer.from([0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82])
 const END_MARK = Buffer.alloc(4)
@@ -134,7 +136,10 @@ class Decoder {
   }
 
   #decode(block: Uint8Array, frame: Frame): Uint8Array {
-    const sizeBytes = decodedSize(block)
+    const { blockBytesMax } = frame
+    const isLikelyFull =
+      block.length * LIKELY_RATIO_MAX >= blockBytesMax && this.#total + blockBytesMax <= this.#limit
+    const sizeBytes = isLikelyFull ? blockBytesMax : decodedSize(block)
     if (sizeBytes > frame.blockBytesMax) throw corrupt('invalid block')
     if (this.#total + sizeBytes > this.#limit) throw this.#tooLarge()
     try {
