@@ -15,11 +15,12 @@ import {
   POSITIVE,
   whole,
 } from '../../base/testing/flags.ts'
-import { type Peer, type ServerOptions, type ServerProcess, startServer } from '../rig/processes.ts'
+import { PREVIOUS_RELEASE } from '../../chaos-tests/upgrade/releases.ts'
+import { type ServerOptions, type ServerProcess, startServer } from '../rig/processes.ts'
 import type { ServerGroup } from '../rig/server-group.ts'
-import { prepareKafkaLibs, prepareNode } from '../rig/toolchains.ts'
+import { prepareKafkaLibs, prepareNode, prepareRelease } from '../rig/toolchains.ts'
 import { BENCHMARKS } from './benchmarks.ts'
-import type { Benchmark, BenchmarkContext, Measured } from './harness/benchmark.ts'
+import type { Benchmark, BenchmarkContext, Measured, System } from './harness/benchmark.ts'
 import { calibrate } from './harness/measure.ts'
 import { fillPageCache, flushPageCache } from './harness/page-cache.ts'
 import { repeat } from './harness/repeat.ts'
@@ -30,11 +31,13 @@ import {
   HEADLINE_SECONDS,
   headlineTable,
 } from './headlines.ts'
+import { latencyPlot } from './latency-plot.ts'
 
 const HELP = `Usage: npm run bench -- [NAME or prefix...] [flags]
 
   --headlines      Measure the README's table, beside Kafka and on Node.js ${HEADLINE_NODE}
   --peer kafka     Also run each benchmark against Apache Kafka, from its published jars
+  --peer previous  Also run it against the nodes of the previous release, built from git
   --node MAJOR     Run Odradek on this version of Node.js, which is installed from npm
   --only-peer      Run against the peer only
   --seconds S      Duration of each run (default: 4, or ${HEADLINE_SECONDS} with --headlines)
@@ -58,7 +61,7 @@ const print = (line: string): void => {
 function parseFlags() {
   const { values, positionals } = checkedArgs(
     {
-      peer: oneOf(['kafka']),
+      peer: oneOf(['kafka', 'previous']),
       seconds: POSITIVE,
       node: whole(20),
       runs: whole(1),
@@ -117,16 +120,17 @@ function parseFlags() {
   }
 }
 
-function peersOf(peer: string | undefined, isAlone: boolean): Peer[] {
+function peersOf(peer: string | undefined, isAlone: boolean): System[] {
   if (peer === undefined && isAlone) exitWithUsage('--only-peer requires --peer')
   if (peer === undefined) return ['odradek']
-  return isAlone ? ['kafka'] : ['odradek', 'kafka']
+  return isAlone ? [peer as System] : ['odradek', peer as System]
 }
 
-async function optionsOf(peer: Peer, nodeMajor: number): Promise<ServerOptions> {
+async function optionsOf(peer: System, nodeMajor: number): Promise<ServerOptions> {
   const properties = { 'log.retention.check.interval.ms': '2000' }
-  if (peer === 'odradek') return { peer, properties, node: await prepareNode(nodeMajor) }
-  return { peer, properties, kafkaLibs: await prepareKafkaLibs() }
+  if (peer === 'kafka') return { peer, properties, kafkaLibs: await prepareKafkaLibs() }
+  const release = peer === 'previous' && { program: await prepareRelease(PREVIOUS_RELEASE.commit) }
+  return { peer: 'odradek', properties, node: await prepareNode(nodeMajor), ...release }
 }
 
 function show(value: number): string {
@@ -139,11 +143,16 @@ function printMeasured({ row: benchmark, peer, figures, error }: Measured): void
     print(`${benchmark.padEnd(20)} ${peer.padEnd(8)} failed: ${error}`)
     return
   }
-  const cells = Object.entries(figures).map(([name, { median, min, max }]) => {
+  const lines = new Map<string, string[]>()
+  for (const [key, { median, min, max }] of Object.entries(figures)) {
+    const label = /^.*: /.exec(key)?.[0] ?? ''
     const range = min === max ? '' : ` (${show(min)} to ${show(max)})`
-    return `${name} ${show(median)}${range}`
-  })
-  print(`${benchmark.padEnd(20)} ${peer.padEnd(8)} ${cells.join(', ')}`)
+    const cell = `${key.slice(label.length)} ${show(median)}${range}`
+    lines.set(label, [...(lines.get(label) ?? []), cell])
+  }
+  for (const [label, cells] of lines) {
+    print(`${benchmark.padEnd(20)} ${peer.padEnd(8)} ${label}${cells.join(', ')}`)
+  }
 }
 
 async function printCalibration(when: string): Promise<unknown> {
@@ -170,7 +179,7 @@ async function main(): Promise<void> {
   const needsServer = flags.benchmarks.some((benchmark) => !benchmark.startsOwnServers)
   const servers: ServerProcess[] = []
   const contexts: BenchmarkContext[] = []
-  const clusters = new Map<Peer, ServerGroup>()
+  const clusters = new Map<System, ServerGroup>()
   const removeClusters = async () => {
     for (const cluster of clusters.values()) await cluster.remove()
     clusters.clear()
@@ -217,7 +226,9 @@ async function main(): Promise<void> {
   const calibration = { before, after }
   writeFileSync(file, `${JSON.stringify({ machine, calibration, results }, undefined, 2)}\n`)
   if (flags.hasHeadlines) print(`\n${headlineTable(results)}\n`)
-  print(`written to ${file}`)
+  const plot = latencyPlot(results)
+  if (plot !== undefined) writeFileSync(`${file}.svg`, plot)
+  print(`written to ${file}${plot === undefined ? '' : ` and ${file}.svg`}`)
   const failed = results.filter((result) => result.error !== undefined).length
   print(`${results.length - failed} passed, ${failed} failed`)
   process.exit(failed > 0 ? 1 : 0)

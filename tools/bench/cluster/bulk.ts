@@ -7,8 +7,9 @@ import { ServerGroup } from '../../rig/server-group.ts'
 import { LOAD } from '../clients/load-job.ts'
 import { quantile } from '../clients/paced-sender.ts'
 import { sampleBatch } from '../clients/sample-batches.ts'
-import { alternating, type Benchmark, type Results } from '../harness/benchmark.ts'
+import { alternating, type Benchmark, casesOf, type Results } from '../harness/benchmark.ts'
 import { runLoadProcess } from '../harness/measure.ts'
+import { watchStalls } from '../harness/stalls.ts'
 import { FRESH_WARM_SECONDS, usageOf, warmUp } from '../harness/warm-up.ts'
 import { makeReplicatedTopic } from './failover.ts'
 
@@ -45,33 +46,46 @@ const PROPERTIES = {
   'log.retention.check.interval.ms': '2000',
   'log.segment.delete.delay.ms': '1000',
 }
+/** The bulk producers stop at slightly different times, so the service's last records do not count. */
+const ENDING_MS = 500
 const SERVICE = topic('service', { value: json<number>() })
 
 export const BULK_BENCHMARKS: readonly Benchmark[] = [
-  ...(['gzip', 'zstd', 'lz4', 'snappy'] as const).map((codec) =>
-    bulk(`bulk-${codec}`, { ...ONE_NODE, codec }),
+  bulk(
+    'bulk',
+    (['gzip', 'zstd', 'lz4', 'snappy'] as const).map((codec) => ({ ...ONE_NODE, codec })),
   ),
-  bulk('backfill-gzip', { ...BACKFILL, codec: 'gzip' }),
-  bulk('backfill-plain', { ...BACKFILL, codec: 'none', recordCount: 3500 }),
+  bulk('backfill', [
+    { ...BACKFILL, codec: 'gzip' },
+    { ...BACKFILL, codec: 'none', recordCount: 3500 },
+  ]),
 ]
 
-function bulk(name: string, shape: BulkShape): Benchmark {
+/** The shapes differ only in their batches. */
+function bulk(name: string, shapes: readonly BulkShape[]): Benchmark {
+  const shape = shapes[0]!
+  const cases = shapes.map((one) => [one.codec, one] as const)
   return alternating({
     name,
     prepare: async ({ target: { options }, seconds }) => {
       const properties = { ...options.properties, ...PROPERTIES }
       const group = await ServerGroup.start({ ...options, properties, count: shape.nodes })
+      const measure = (time: number) => casesOf(cases, (one) => measureBulk(group, one, time))
       try {
         await createBulkTopics(group, shape, options.peer === 'odradek')
         const usage = usageOf(group.nodes.map(({ pid }) => pid))
         await warmUp(usage, FRESH_WARM_SECONDS[options.peer], (time) =>
-          measureBulk(group, shape, time),
+          measure(time / cases.length),
         )
       } catch (error) {
         await group.remove()
         throw error
       }
-      return { measure: () => measureBulk(group, shape, seconds), close: () => group.remove() }
+      return {
+        resume: () => measure(1),
+        measure: () => measure(seconds),
+        close: () => group.remove(),
+      }
     },
   })
 }
@@ -100,6 +114,7 @@ export async function measureBulk(
   const job = { ...LOAD, ...shape, isJson: true, seconds, warmSeconds: 1 }
   const batchBytes = sampleBatch({ ...job, codec: 'none', port: 0, topic: '' }).length
   const pids = group.nodes.map(({ pid }) => pid)
+  const stalls = await watchStalls(group)
   const stopService = await startService(group, shape)
   const [usage, loopBefore] = [usageOf(pids), mainThreadSeconds(pids)]
   const { totalSeconds } = usage()
@@ -120,6 +135,7 @@ export async function measureBulk(
     'service p50 ms': quantile(latencies, 0.5),
     'service p99 ms': quantile(latencies, 0.99),
     'peak MB': Math.max(...runs.map(({ peakBytes }) => peakBytes)) / 1e6,
+    ...(await stalls()),
   }
 }
 
@@ -148,6 +164,9 @@ async function startService(group: ServerGroup, { nodes, servicePeriodMs }: Bulk
     await Promise.all(sent)
     await until('the service has its records', () => latencies.size === sent.length)
     await client.close()
-    return [...latencies].flatMap(([atMs, ms]) => (atMs > dueMs - seconds * 1000 ? [ms] : []))
+    const endMs = dueMs - ENDING_MS
+    return [...latencies].flatMap(([atMs, ms]) =>
+      atMs > endMs - seconds * 1000 && atMs < endMs ? [ms] : [],
+    )
   }
 }

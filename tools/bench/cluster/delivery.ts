@@ -12,6 +12,7 @@ import {
   alternating,
   type Benchmark,
   type BenchmarkContext,
+  casesOf,
   type Prepared,
   type Results,
 } from '../harness/benchmark.ts'
@@ -21,19 +22,12 @@ import { compilingShare, STEP_SECONDS, usageOf, warmUp } from '../harness/warm-u
 import { makeReplicatedTopic } from './failover.ts'
 import { deleteTopic, startWarmedUp } from './keyed.ts'
 
-const P99_MS_MAX = 100
-/** The search for the highest rate changes it by this factor, which is also its precision. */
-const RATE_STEP = 1.25
-const RATE_MIN = 10
-/** A rate gets a whole run only after it has passed for this long. */
-const TRIAL_SECONDS = 5
+const RESUME_SECONDS = 5
 
 interface Workload {
   readonly partitions: number
-  /** Records per second. */
-  readonly rate: number
-  /** Searches for the highest rate that meets the latency limit, beginning at `rate`. */
-  readonly isSearched?: boolean
+  /** Records per second. A run measures each, and the middle one warms the servers up. */
+  readonly rates: readonly number[]
   readonly producers: number
   readonly lingerMs: number
   readonly groups: number
@@ -44,25 +38,6 @@ interface Workload {
 }
 
 type Step = (rate: number, seconds: number) => Promise<Results>
-
-const isMet = (results: Results): boolean =>
-  results['p99 ms']! < P99_MS_MAX && results['unsent records'] === 0
-
-/** Raises the rate until a trial fails, and lowers it until a whole run passes. */
-async function search(step: Step, firstRate: number, seconds: number): Promise<Results> {
-  // One stall of the machine fails a short trial, so a rate gets two.
-  const passes = async (rate: number) =>
-    isMet(await step(rate, TRIAL_SECONDS)) || isMet(await step(rate, TRIAL_SECONDS))
-  let rate = firstRate
-  for (const factor of [RATE_STEP ** 4, RATE_STEP]) {
-    while (await passes(rate * factor)) rate *= factor
-  }
-  for (; rate >= RATE_MIN; rate /= RATE_STEP) {
-    const results = (await passes(rate)) ? await step(rate, seconds) : undefined
-    if (results !== undefined && isMet(results)) return results
-  }
-  throw new Error(`the p99 latency exceeds ${P99_MS_MAX} ms at every rate`)
-}
 
 async function commandOf(group: ServerGroup, topic: string, workload: Workload): Promise<string[]> {
   const job = JSON.stringify({ ...workload, topic })
@@ -110,17 +85,14 @@ async function prepare(
       ...(await stalls()),
     }
   }
-  let { rate } = workload
+  const { rates } = workload
+  const rate = rates[rates.length >> 1]!
+  const cases = rates.map((one) => [`${one}/s`, one] as const)
   const pids = [child.pid!, ...group.nodes.map(({ pid }) => pid)]
   await warmUp(usageOf(pids), STEP_SECONDS, (seconds) => step(rate, seconds))
   return {
-    resume: () => step(rate, TRIAL_SECONDS),
-    async measure() {
-      if (!workload.isSearched) return step(rate, context.seconds)
-      const results = await search(step, rate, context.seconds)
-      rate = results['records/s']!
-      return results
-    },
+    resume: () => step(rate, RESUME_SECONDS),
+    measure: () => casesOf(cases, (one) => step(one, context.seconds)),
     async close() {
       child.stdin.end()
       await exited
@@ -129,21 +101,27 @@ async function prepare(
   }
 }
 
-const SINGLE = { partitions: 12, rate: 100, producers: 1, lingerMs: 0, groups: 1, members: 1 }
-const SEARCHED = { ...SINGLE, isSearched: true, rate: 300, producers: 2, lingerMs: 5 }
-const PIPELINE = { ...SEARCHED, partitions: 100, rate: 3000, groups: 2, members: 2 }
+const SINGLE = { partitions: 12, rates: [100], producers: 1, lingerMs: 0, groups: 1, members: 1 }
+const LINGERING = { ...SINGLE, producers: 2, lingerMs: 5 }
+const PIPELINE = {
+  ...LINGERING,
+  partitions: 100,
+  rates: [1500, 3000, 6000, 12_000],
+  groups: 2,
+  members: 2,
+}
 
 const WORKLOADS: Readonly<Record<string, Workload>> = {
   'delivery-quiet': { ...SINGLE, producers: 2, members: 2 },
   'delivery-services': {
-    ...SEARCHED,
+    ...SINGLE,
+    rates: [100, 300, 1000, 3000],
     producers: 20,
-    lingerMs: 0,
     groups: 3,
     members: 3,
     commitsEachPoll: true,
   },
-  'delivery-fan-out': { ...SEARCHED, groups: 20 },
+  'delivery-fan-out': { ...LINGERING, rates: [100, 300, 1000], groups: 20 },
   'delivery-pipeline': PIPELINE,
   'delivery-secured': { ...PIPELINE, isSecured: true },
   'delivery-12p': SINGLE,

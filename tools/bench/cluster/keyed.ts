@@ -57,7 +57,7 @@ interface Load extends Workload {
   readonly records?: number
 }
 
-async function load(group: ServerGroup, job: Load): Promise<Results> {
+export async function load(group: ServerGroup, job: Load): Promise<Results> {
   const stalls = await watchStalls(group)
   const command = job.records === undefined ? 'load' : 'reread'
   const child = spawn(await prepareGo(), [command, JSON.stringify(job)], {
@@ -133,7 +133,8 @@ export async function startWarmedUp({ target }: BenchmarkContext): Promise<Serve
   const job = { topic: 'warm-up', partitions: 100, warmSeconds: 0 }
   try {
     await createTopic(group, job.topic, job)
-    await warmUpWith(group, { ...job, seconds: FRESH_WARM_SECONDS[target.options.peer] })
+    // Each benchmark then waits for the compilers under its own load.
+    await load(group, { ...job, seconds: FRESH_WARM_SECONDS[target.options.peer] })
     await deleteTopic(group, job.topic)
   } catch (error) {
     await group.remove()

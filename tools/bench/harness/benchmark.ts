@@ -21,11 +21,27 @@ export interface BenchmarkContext {
 /** Named measurements of one run. The names are keys in the JSON output. */
 export type Results = Record<string, number>
 
+/** Measures each case in turn. A result is named `CASE: MEASUREMENT`. */
+export async function casesOf<T>(
+  cases: readonly (readonly [string, T])[],
+  measure: (settings: T) => Promise<Results>,
+): Promise<Results> {
+  const all: Results = {}
+  for (const [label, settings] of cases) {
+    for (const [name, value] of Object.entries(await measure(settings)))
+      all[`${label}: ${name}`] = value
+  }
+  return all
+}
+
+/** A peer, or the previous release of Odradek. */
+export type System = Peer | 'previous'
+
 /** The runs of one benchmark on one system, summarized. */
 export interface Measured {
   /** The name of the benchmark. */
   row: string
-  peer: Peer
+  peer: System
   figures: Record<string, { median: number; min: number; max: number }>
   error?: string
 }

@@ -52,7 +52,8 @@ export async function repeat(
   for (let i = 0; i < count; i++) await inTurn(async (side) => side.seen.push(await run(side)))
   for (const side of sides) await attempt(side, async ({ prepared }) => prepared?.close())
   return sides.map(({ context, seen, error }) => {
-    const { peer } = context.target.options
+    const { options } = context.target
+    const peer = options.program === undefined ? options.peer : 'previous'
     if (error !== undefined) return { row, peer, figures: {}, error }
     const names = Object.keys(seen[0] ?? {})
     const figures = names.map((name) => [name, spread(seen.map((run) => run[name]!))])

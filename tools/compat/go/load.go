@@ -4,6 +4,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -125,14 +126,25 @@ func runLoad(text string) {
 }
 
 // Reads the topic's first `Records` records again and again, each time with a new consumer that has
-// franz-go's default settings.
+// franz-go's default settings, unless the job has others.
 func runReread(text string) {
 	var job struct {
 		loadJob
-		Records int `json:"records"`
+		Records                            int
+		MinBytes, MaxBytes, PartitionBytes int32
+		IsCommitted                        bool
+		ClientID                           string
 	}
 	if err := json.Unmarshal([]byte(text), &job); err != nil {
 		panic(err)
+	}
+	options := []kgo.Opt{
+		kgo.SeedBrokers(bootstrap), kgo.ConsumeTopics(job.Topic), kgo.ClientID(cmp.Or(job.ClientID, "kgo")),
+		kgo.FetchMinBytes(max(1, job.MinBytes)), kgo.FetchMaxBytes(cmp.Or(job.MaxBytes, 50<<20)),
+		kgo.FetchMaxPartitionBytes(cmp.Or(job.PartitionBytes, 1<<20)),
+	}
+	if job.IsCommitted {
+		options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
 	var records, valueBytes int
 	read := func(seconds float64) {
@@ -141,7 +153,7 @@ func runReread(text string) {
 		defer cancel()
 		records, valueBytes = 0, 0
 		for ctx.Err() == nil {
-			client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap), kgo.ConsumeTopics(job.Topic))
+			client, err := kgo.NewClient(options...)
 			if err != nil {
 				panic(err)
 			}
