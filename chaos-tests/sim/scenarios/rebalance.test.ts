@@ -4,7 +4,8 @@ import assert from 'node:assert/strict'
 import { variants } from '../../../base/testing/test-run.ts'
 import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import { healthOf, summaryOf } from '../../../cli/commands/cluster/cluster.ts'
-import { rebalance } from '../../../cli/commands/placement/rebalance.ts'
+import { followRebalance } from '../../../cli/commands/placement/progress.ts'
+import { rebalance, rebalanceGoal } from '../../../cli/commands/placement/rebalance.ts'
 import { addNodes, emptyNodes, removeNodes } from '../../../cli/commands/placement/resize.ts'
 import { silenceOutput } from '../../../cli/testing/silence.ts'
 import { COPIES_PER_NODE_MAX } from '../../../kafka/metadata/rebalance/decisions.ts'
@@ -82,6 +83,29 @@ describe('rebalancing and resizing', () => {
       assert.deepEqual(replicaCounts(all, [4]), [24])
     }
     await Operated.play('lifted', play, FOURTH_LATER)
+  })
+
+  it('has added a node whose moves were replaced, whatever the partitions weigh by then', async () => {
+    const play = async (all: Operated) => {
+      // The replicas do not divide evenly, so the sizes decide which node has one more.
+      await create(all, 'orders', 9, 3)
+      await all.start(4)
+      await all.withClient((one) => addNodes(one, 'text', [4], NOW))
+      const others = partitionsOf(all).filter(({ replicas }) => !replicas.includes(4))
+      const records = others.map(({ index }) => ({
+        value: Buffer.alloc(900_000),
+        partition: index,
+      }))
+      await all.withClient((one) => new Producer(one).send('orders', records))
+      const replaced = {
+        topic: 'orders',
+        partition: others[0]!.index,
+        from: [1, 2, 3],
+        to: [4, 2, 3],
+      }
+      await all.withClient((one) => followRebalance(one, [replaced], rebalanceGoal([4], {})))
+    }
+    await Operated.play('reweighed', play, FOURTH_LATER)
   })
 
   it('fails to add a node if its moves are cancelled', async () => {

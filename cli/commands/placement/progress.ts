@@ -6,6 +6,7 @@ import type { RebalanceChange, RebalanceStatus } from '../../../base/wire/messag
 import {
   diskUsage,
   type Goal,
+  planByCounts,
   rebalanceStatus,
   tryPlanning,
 } from '../../../libraries/client/admin/rebalance.ts'
@@ -137,7 +138,9 @@ async function expectMoved(
     )
     await cluster.pause(POLL_MS)
   }
-  const { moves, obstacle } = await tryPlanning(remoteRequests(cluster), goal)
+  // Sizes keep changing, so they do not decide whether a node has its share.
+  const plan = goal.joiningNodes.length > 0 ? planByCounts : tryPlanning
+  const { moves, obstacle } = await plan(remoteRequests(cluster), goal)
   if (isSettled && obstacle === '' && isReached(goal, moves)) return
   throw new UserError(
     `${missed.length} of ${counted(planned.length, 'move')} were cancelled or replaced by ` +
@@ -145,7 +148,7 @@ async function expectMoved(
   )
 }
 
-/** A new plan may still exchange replicas by size once the goal's nodes have the right number. */
+/** A new plan may still exchange replicas once the goal's nodes have the right number. */
 function isReached({ joiningNodes, leavingNodes }: Goal, moves: RebalanceChange['moves']): boolean {
   const ids = [...joiningNodes, ...leavingNodes]
   if (ids.length === 0 || moves.some(({ from, to }) => to.length > from.length)) {

@@ -48,6 +48,11 @@ export async function tryPlanning(requests: AdminRequests, goal: Goal): Promise<
   return supported((await list(requests, { plan: { ...goal, sizes, disks } })).plan)
 }
 
+/** Like `tryPlanning`, but as if all partitions were empty. */
+export async function planByCounts(requests: AdminRequests, goal: Goal): Promise<RebalancePlan> {
+  return supported((await list(requests, { plan: { ...goal, sizes: [], disks: [] } })).plan)
+}
+
 /** Returns a status without moves if the cluster does not support rebalancing. */
 export async function rebalanceStatus(requests: AdminRequests): Promise<RebalanceStatus> {
   return (await list(requests, { includeRebalance: true })).rebalance
