@@ -123,12 +123,16 @@ async function uncommitted({
   has,
 }: Application): Promise<void> {
   await start('read')
-  await has('lag_records', '== 0')
+  const commits = group.endsWith('java')
+  const metric = commits ? 'lag_records' : 'uncommitted_records'
+  await has(metric, '== 0')
   await send('poison', 'last')
-  await has('lag_records', '== 2')
-  await has('lag_seconds', '> 30')
-  if (!group.endsWith('java')) await has('uncommitted_records', '== 2')
-  await monitoring.notifies('StuckConsumer', { group })
+  await has(metric, '== 2')
+  const { labels } = await monitoring.notifies('StuckConsumer', { group })
+  assert.equal(labels['condition'], commits ? undefined : 'uncommitted')
+  // A group that keeps its offsets elsewhere looks the same, and must not raise alerts on lag.
+  const ages = await monitoring.query(`odradek_group_lag_seconds{group="${group}"}`)
+  assert.equal(ages.length, commits ? 1 : 0)
   await stop()
   await monitoring.clears('StuckConsumer', { group })
 }
@@ -180,6 +184,7 @@ async function blocked({ site, monitoring, group, send, start, has }: Applicatio
     RegExp(`${group} .*Ongoing`),
   )
   await has('committed_offset', '>= 3')
+  assert.doesNotMatch(await site.odradek('transaction list --open 1'), RegExp(group))
   await monitoring.clears('TransactionOpenForLong', { topic: group })
   assert.deepEqual(await monitoring.fired(`group="${group}"`), [])
 }

@@ -1113,6 +1113,8 @@ tests:
     input_series:
       - series: 'odradek_topic_records_in_total{job="odradek",instance="n1",topic="t"}'
         values: '0+100x130 13000x620'
+      - series: 'odradek_topic_records_in_total{job="odradek",instance="n1",topic="odradek-verify-watch"}'
+        values: '0+8x750'
     promql_expr_test:
       - expr: count(ALERTS{alertname="NoTraffic", alertstate="firing"}) > bool 0
         eval_time: 4800s
@@ -1431,4 +1433,37 @@ tests:
     promql_expr_test:
       - expr: count(ALERTS{alertname="ConsumerStale", alertstate="firing"}) > bool 0
         eval_time: 500s
+        exp_samples: []
+  - name: TransactionOpenForLong, after its coordinator has moved, fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="transaction-open-for-long",instance="n1",topic="t"}'
+        values: '180+10x12 stale'
+      - series: 'odradek_finding_seconds{kind="transaction-open-for-long",instance="n2",topic="t"}'
+        values: '_x15 330+10x10'
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TransactionOpenForLong"})
+        eval_time: 220s
+        exp_samples: [{labels: '{instance="n1",alertstate="firing"}', value: 1}]
+  - name: GroupEmptyWithLag, for a replay, stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_group_members{group="q.replay.q"}'
+        values: '0x70'
+      - series: 'odradek_group_lag_records{group="q.replay.q",topic="dlq.q"}'
+        values: '5x70'
+    promql_expr_test:
+      - expr: ALERTS{alertname="GroupEmptyWithLag", alertstate="firing"}
+        eval_time: 650s
+        exp_samples: []
+  - name: GroupEmptyWithLag, for a consumer that uses assign(), stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_group_members{group="g"}'
+        values: '0x70'
+      - series: 'odradek_group_lag_records{group="g",topic="t"}'
+        values: '5x30 0 5x40'
+    promql_expr_test:
+      - expr: ALERTS{alertname="GroupEmptyWithLag", alertstate="firing"}
+        eval_time: 650s
         exp_samples: []

@@ -54,10 +54,10 @@ groups:
       - record: odradek_finding_seconds
         expr: 'odradek_queue_retention_hold_ratio > 0.5 unless on (cluster, instance) odradek_findings'
         labels: {kind: retention-hold-filling, severity: warning}
-      # Keeps the labels of the coordinator that first reported a group, so that the alert does not
-      # start again when the group moves.
-      - record: odradek:consumer_stale
-        expr: '(odradek:consumer_stale and on (cluster, group, topic) max_over_time(odradek_finding_seconds{kind="consumer-stale"}[1m])) or on (cluster, group, topic) max without (kind, severity, resource) (odradek_finding_seconds{kind="consumer-stale"})'
+      # These findings move with a coordinator or the controller. They keep the labels of the node
+      # that first reported them, so that their alerts do not start again.
+      - record: odradek:moving_finding
+        expr: '(odradek:moving_finding * 0 + on (cluster, kind, group, topic, broker) group_left max by (cluster, kind, group, topic, broker) (max_over_time(odradek_finding_seconds{kind=~"consumer-stale|transaction-open-for-long|isr-flapping"}[1m]))) or on (cluster, kind, group, topic, broker) odradek_finding_seconds{kind=~"consumer-stale|transaction-open-for-long|isr-flapping"}'
 
   - name: odradek-cluster
     rules:
@@ -317,7 +317,7 @@ groups:
           description: 'These partitions tolerate fewer failures than their replication factor allows for.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#underreplicated'
       - alert: IsrFlapping
-        expr: 'max by (cluster, instance, broker) (max_over_time(odradek_finding_seconds{kind="isr-flapping"}[30s]))'
+        expr: 'max by (cluster, instance, broker) (odradek:moving_finding{kind="isr-flapping"})'
         for: 0s
         labels: {severity: warning}
         annotations:
@@ -535,23 +535,24 @@ groups:
           description: 'The group has missed these records, although its lag has fallen.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#unreadrecordsdeleted'
       - alert: StuckConsumer
-        expr: 'max by (cluster, group, topic) (max_over_time(odradek_finding_seconds{kind="stuck-consumer"}[3m]))'
+        expr: 'max by (cluster, group, topic, condition) (max_over_time(odradek_finding_seconds{kind="stuck-consumer"}[3m]))'
         for: 0s
         labels: {severity: warning}
         annotations:
-          summary: 'Group {{ $labels.group }} has members, but makes no progress on topic {{ $labels.topic }}.'
+          summary: 'Group {{ $labels.group }} has members, but {{ if $labels.condition }}has committed nothing{{ else }}makes no progress{{ end }} on topic {{ $labels.topic }}.'
           description: 'A consumer may be failing or hanging on a record.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#stuckconsumer'
       - alert: ConsumerStale
-        expr: 'odradek:consumer_stale'
+        expr: 'max without (kind, severity, resource) (odradek:moving_finding{kind="consumer-stale"})'
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: 'The oldest record of topic {{ $labels.topic }} that group {{ $labels.group }} has not committed is more than five minutes old.'
           description: 'The results of this group are delayed by that long.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#consumerstale'
+      # A group that records the progress of `queue replay` has no application.
       - alert: GroupEmptyWithLag
-        expr: '(max by (cluster, group) (max_over_time(odradek_group_members[1m])) == 0) and on (cluster, group) (max by (cluster, group) (max_over_time(odradek_group_lag_records[1m])) > 0)'
+        expr: '(max by (cluster, group) (max_over_time(odradek_group_members[1m])) == 0) and on (cluster, group) (max by (cluster, group) (last_over_time(odradek_group_lag_records[1m]) unless odradek_group_lag_records{group=~".+[.]replay[.].+",topic=~"dlq[.].+"}) > 0)'
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -607,8 +608,8 @@ groups:
           description: 'The affected partitions deliver no records until the share coordinator is available.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#sharestatewritesfailing'
       - alert: TransactionOpenForLong
-        expr: 'max_over_time(odradek_finding_seconds{kind="transaction-open-for-long"}[30s])'
-        for: 1m
+        expr: 'odradek:moving_finding{kind="transaction-open-for-long"}'
+        for: 90s
         labels: {severity: warning}
         annotations:
           summary: 'A transaction{{ with $labels.topic }} on topic {{ . }}{{ end }} has been open for {{ $value | humanizeDuration }}.'
@@ -618,7 +619,7 @@ groups:
   - name: odradek-optional
     rules:
       - alert: NoTraffic
-        expr: 'odradek:records_in:rate1m == 0 and odradek:records_in:rate1m offset 1h > 0'
+        expr: 'sum by (cluster) (topic:odradek_records_in:rate1m{topic!~"odradek-verify-.*|__.*"}) == 0 and sum by (cluster) (topic:odradek_records_in:rate1m{topic!~"odradek-verify-.*|__.*"} offset 1h) > 0'
         for: 10m
         labels: {severity: info}
         annotations:

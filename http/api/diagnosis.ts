@@ -35,7 +35,9 @@ export const Finding = named('Finding', {
   title: text('The problem, in one line.'),
   resource: text('A partition (`orders-0`), a group, a directory or a node (`node-2`).'),
   subject: Subject,
-  conditions: optional(list(text(), 'For `disk-filling`: `low`, `forecast` or both.')),
+  conditions: optional(
+    list(text(), '`low` or `forecast` for a disk, and `uncommitted` for a stuck consumer.'),
+  ),
   evidence: text('What was observed.'),
   action: text('What to do about it.'),
   details: list(object({ label: text(), value: text() })),

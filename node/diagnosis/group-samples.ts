@@ -45,11 +45,6 @@ interface Measured extends Reading {
   readonly finishedCount?: number
 }
 
-/** An assigned partition without a committed offset. Its lag counts from the assignment. */
-export interface Uncommitted extends Pick<Measured, 'topic' | 'partition' | 'lag' | 'ageMs'> {
-  readonly lagAtMost: number
-}
-
 function ageOf(lag: number, timestampMs: number, nowMs: number): number | undefined {
   if (lag === 0) return 0
   return timestampMs < 0 ? undefined : Math.max(0, nowMs - timestampMs)
@@ -64,7 +59,7 @@ class GroupHistory {
   assignedTopics: readonly string[] = []
   /** Where each assigned partition without a committed offset ended when it was first seen. */
   baselines = new Map<string, Position>()
-  uncommitted: readonly Uncommitted[] = []
+  uncommitted: readonly Measured[] = []
   readonly #deleted = new DeletedRecords()
   #offsets = new Map<string, number>()
   readonly #waits = new Waits()
@@ -77,9 +72,7 @@ class GroupHistory {
     this.assignedTopics = [...new Set(assigned.map(({ topic }) => topic))]
     const committed = offsets.filter(({ isCommitted }) => isCommitted)
     this.#addProgress(committed, atMs)
-    this.uncommitted = offsets
-      .filter(({ isCommitted, lag }) => !isCommitted && lag >= 0)
-      .map((one) => ({ ...one, lagAtMost: one.lag + Math.max(0, one.offset - one.startOffset) }))
+    this.uncommitted = offsets.filter(({ isCommitted, lag }) => !isCommitted && lag >= 0)
     // The coordinator keeps too few causes to cover the storm of a large group.
     const forgotten = this.#rebalances.filter((one) => one.atMs < (rebalances[0]?.atMs ?? 0))
     this.#rebalances = [...forgotten.map(ended), ...rebalances]
@@ -87,7 +80,7 @@ class GroupHistory {
       .slice(-REBALANCES_MAX)
     this.findings = [
       ...this.#deleted.update(groupId, committed, atMs),
-      ...staleConsumers(groupId, offsets),
+      ...staleConsumers(groupId, committed),
       ...(group.kind === 'share'
         ? this.#stuckQueues(group, offsets, atMs)
         : this.#stuckConsumers(group, offsets, atMs, wallMs)),
@@ -289,8 +282,14 @@ export class GroupSamples {
     for (const { findings } of this.#histories.values()) yield* findings
   }
 
-  uncommitted(group: string): readonly Uncommitted[] {
-    return this.#histories.get(group)?.uncommitted ?? []
+  /** Counts the records of the assigned partitions in which a group has no committed offset. */
+  *uncommitted(): Generator<{ group: string; topic: string; records: number }> {
+    for (const [group, { uncommitted }] of this.#histories) {
+      for (const [topic, some] of groupBy(uncommitted, (one) => one.topic)) {
+        const counts = some.map((one) => one.lag + Math.max(0, one.offset - one.startOffset))
+        yield { group, topic, records: counts.reduce((sum, count) => sum + count) }
+      }
+    }
   }
 
   /** The topics that are assigned to the members of groups. */

@@ -1,9 +1,10 @@
 /** Metrics for the consumer groups that this node coordinates, including their lag. */
 import type { Labels } from '../../base/metrics.ts'
 import { errorName } from '../../base/wire/errors.ts'
+import type { GroupStats } from '../../kafka/coordinator/group/group-reads.ts'
 import { MISMATCHES } from '../../kafka/coordinator/snapshots/log-table.ts'
 import { STORE_OPERATIONS } from '../../kafka/coordinator/timed-kv.ts'
-import { type Emit, type Family, type Source, single } from './source.ts'
+import { type Family, type Source, single } from './source.ts'
 
 /** With more committed offsets than this, lag is reported per topic instead of per partition. */
 const OFFSET_SERIES_MAX = 10_000
@@ -133,7 +134,7 @@ const LAG: readonly Family[] = [
     help: 'Committed offset of the group, which is the next offset that it will consume.',
     collect(source, emit) {
       if (!hasPartitionSeries(source)) return
-      for (const one of committed(source)) emit(labelsOf(one), one.offset)
+      for (const { labels, offset } of committed(source)) emit(labels, offset)
     },
   },
   {
@@ -142,16 +143,16 @@ const LAG: readonly Family[] = [
     help:
       'Consumer lag: records between the committed offset of the group and the last stable ' +
       'offset, or the high watermark if the group is past that or a transaction has blocked it ' +
-      'for a minute; 0 if only transaction markers and aborted records remain. Before the first ' +
-      'commit, the records since the assignment. For a share group, the unfinished records.',
+      'for a minute; 0 if only transaction markers and aborted records remain. For a share ' +
+      'group, the unfinished records of each topic.',
     collect(source, emit) {
       if (source.level === 'none') return
       for (const { labels, records } of shareLags(source)) emit(labels, records)
       if (hasPartitionSeries(source)) {
-        for (const one of positions(source)) if (one.lag !== undefined) emit(labelsOf(one), one.lag)
+        for (const { labels, lag } of committed(source)) if (lag !== undefined) emit(labels, lag)
         return
       }
-      byTopic(positions(source), ({ lag }) => lag, add, emit)
+      for (const [labels, lag] of sumsByTopic(source)) emit(labels, lag)
     },
   },
   {
@@ -161,61 +162,46 @@ const LAG: readonly Family[] = [
     collect(source, emit) {
       if (source.level === 'none') return
       for (const { labels, ageMs } of shareLags(source)) emit(labels, ageMs / 1000)
-      byTopic(positions(source), ({ ageMs }) => ageMs && ageMs / 1000, Math.max, emit)
+      for (const group of source.node.groups.stats()) {
+        for (const topic of group.offsets.keys()) {
+          const ageMs = oldestMs(source, group, topic)
+          if (ageMs !== undefined) emit({ group: group.groupId, topic }, ageMs / 1000)
+        }
+      }
     },
   },
   {
     name: 'odradek_group_uncommitted_records',
     type: 'gauge',
     help:
-      'Records in the assigned partitions in which the group has no committed offset. It may ' +
-      'have read or skipped any number of them.',
-    collect(source, emit) {
-      if (source.level !== 'none') byTopic(uncommitted(source), (one) => one.lagAtMost, add, emit)
+      'Upper bound of the lag in assigned partitions without a committed offset. The group may ' +
+      'have read or skipped any number of these records.',
+    collect({ level, diagnosis }, emit) {
+      if (level === 'none') return
+      for (const { records, ...labels } of diagnosis?.groups.uncommitted() ?? [])
+        emit(labels, records)
     },
   },
 ]
 
 export const GROUP_FAMILIES: readonly Family[] = [...GROUPS, ...COORDINATOR, ...LAG]
 
-/** The lag and the age are undefined if no replica of the partition has responded. */
-interface Position {
-  readonly group: string
-  readonly topic: string
-  readonly partition: number
+interface Committed {
+  readonly labels: Labels
+  readonly offset: number
+  /** Undefined if no replica of the partition has responded. */
   readonly lag: number | undefined
-  readonly ageMs: number | undefined
 }
 
-const add = (a: number, b: number): number => a + b
-
-function labelsOf({ group, topic, partition }: Omit<Position, 'lag' | 'ageMs'>): Labels {
-  return { group, topic, partition: String(partition) }
-}
-
-function* committed({ node }: Source) {
+function* committed({ node, lags }: Source): Generator<Committed> {
   for (const { groupId: group, offsets } of node.groups.stats()) {
     for (const [topic, partitions] of offsets) {
-      for (const [partition, { offset }] of partitions) yield { group, topic, partition, offset }
+      for (const [index, { offset }] of partitions) {
+        const labels = { group, topic, partition: String(index) }
+        yield { labels, offset, lag: lags.records(group, topic, index, offset) }
+      }
     }
   }
-}
-
-function* uncommitted({ node, diagnosis }: Source) {
-  for (const { groupId: group, offsets } of node.groups.stats()) {
-    for (const one of diagnosis?.groups.uncommitted(group) ?? []) {
-      if (offsets.get(one.topic)?.has(one.partition) !== true) yield { ...one, group }
-    }
-  }
-}
-
-function* positions(source: Source): Generator<Position> {
-  for (const { group, topic, partition, offset } of committed(source)) {
-    const lag = source.lags.records(group, topic, partition, offset)
-    const ageMs = lag && source.lags.ageMs(group, topic, partition, offset)
-    yield { group, topic, partition, lag, ageMs }
-  }
-  yield* uncommitted(source)
 }
 
 function* shareLags({ lags, clock }: Source) {
@@ -240,21 +226,29 @@ function hasPartitionSeries(source: Source): boolean {
   return count <= OFFSET_SERIES_MAX
 }
 
-/** Emits one series for each group and topic in which a value is known. */
-function byTopic<T extends Position>(
-  rows: Iterable<T>,
-  read: (row: T) => number | undefined,
-  combine: (a: number, b: number) => number,
-  emit: Emit,
-): void {
-  const groups = new Map<string, Map<string, number>>()
-  for (const row of rows) {
-    const value = read(row)
-    if (value === undefined) continue
-    const topics = groups.get(row.group) ?? new Map<string, number>()
-    groups.set(row.group, topics.set(row.topic, combine(topics.get(row.topic) ?? 0, value)))
+function* sumsByTopic({ node, lags }: Source): Generator<[Labels, number]> {
+  for (const { groupId: group, offsets } of node.groups.stats()) {
+    for (const [topic, partitions] of offsets) {
+      let sum: number | undefined
+      for (const [index, { offset }] of partitions) {
+        const lag = lags.records(group, topic, index, offset)
+        if (lag !== undefined) sum = (sum ?? 0) + lag
+      }
+      if (sum !== undefined) yield [{ group, topic }, sum]
+    }
   }
-  for (const [group, topics] of groups) {
-    for (const [topic, value] of topics) emit({ group, topic }, value)
+}
+
+/** Returns the age of the oldest unread record: 0 if there is none, undefined if unknown. */
+function oldestMs(
+  { lags }: Source,
+  { groupId, offsets }: GroupStats,
+  topic: string,
+): number | undefined {
+  let oldest: number | undefined
+  for (const [index, { offset }] of offsets.get(topic) ?? []) {
+    const ageMs = lags.ageMs(groupId, topic, index, offset)
+    if (ageMs !== undefined && (oldest === undefined || ageMs > oldest)) oldest = ageMs
   }
+  return oldest
 }

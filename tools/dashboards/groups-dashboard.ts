@@ -14,10 +14,12 @@ export const GROUPS: DashboardPlan = {
       kind: 'timeseries',
       unit: 'short',
       width: 12,
-      description: 'Records between the committed offset and the last stable offset.',
+      description:
+        'Records between the committed offset and the last stable offset, or all before a commit.',
       queries: [
         query(
-          'sum by (group, topic) (odradek_group_lag_records{group=~"$group"})',
+          'sum by (group, topic) (odradek_group_lag_records{group=~"$group"}) or ' +
+            'sum by (group, topic) (odradek_group_uncommitted_records{group=~"$group"})',
           '{{group}} {{topic}}',
         ),
       ],

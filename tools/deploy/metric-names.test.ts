@@ -89,7 +89,6 @@ describe('tools/deploy/metric-names', () => {
     // These families have one series per finding, with further labels or a more useful value.
     const families: Record<string, string> = {
       'link-down': 'odradek_link_down',
-      'consumer-stale': 'odradek:consumer_stale',
       'slow-node': 'odradek_node_demoted',
       'object-store-unavailable': 'odradek_store_outage_disk_seconds',
     }

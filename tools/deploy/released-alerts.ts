@@ -17,24 +17,32 @@ export async function checkReleasedAlerts(directory: string): Promise<string> {
     .match(/(?<=commit: ')\w+/g)!
     .at(-1)
   const released = (name: string) => must('git', ['show', `${commit}:deploy/prometheus/${name}`])
-  const rules = (await released('alerts.yml')).replace(/- (alert|name): /g, '$&Released')
+  const before = rulesOf(await released('alerts.yml'))
+  const present = ['recording.yml', 'alerts.yml'].flatMap((name) =>
+    rulesOf(readFileSync(join(ROOT, 'deploy/prometheus', name), 'utf8')),
+  )
   const cases = (await released('alerts.test.yml')).split(/^(?= {2}- name: )/m)
-  const tests = rules.match(/(?<=- alert: Released)\w+/g)!.flatMap((alert) => {
+  const alerts = before.flatMap((rule) => alertOf(rule) ?? [])
+  for (const alert of alerts) {
     const [firing, quiet] = ['fires', 'stays quiet'].map((outcome) =>
       withTargetLabels(cases.find((one) => one.startsWith(`  - name: ${alert} ${outcome}\n`))!),
     )
-    return [firing + comparison(alert, firing!), quiet]
-  })
-  const present = ['recording.yml', 'alerts.yml'].map((one) => join(ROOT, 'deploy/prometheus', one))
-  const files = JSON.stringify([...present, 'released.yml'])
-  writeFileSync(join(directory, 'released.yml'), rules)
-  writeFileSync(
-    join(directory, 'test.yml'),
-    `rule_files: ${files}\nevaluation_interval: 10s\ntests:\n${tests.join('')}`,
-  )
-  await must(promtool, ['test', 'rules', 'test.yml'], { cwd: directory })
-  return `${tests.length / 2} alerts`
+    // Other alerts are left out, because evaluating them takes most of the time.
+    const rules = [
+      ...present.filter((rule) => (alertOf(rule) ?? alert) === alert),
+      before.find((rule) => alertOf(rule) === alert)!.replace('alert: ', '$&Released'),
+    ].join('')
+    const tests = `${firing}${comparison(alert, firing!)}${quiet}`
+    const head = `rule_files: [rules.yml]\nevaluation_${/interval: \w+/.exec(tests)![0]}`
+    writeFileSync(join(directory, 'rules.yml'), `groups:\n  - name: all\n    rules:\n${rules}`)
+    writeFileSync(join(directory, 'test.yml'), `${head}\ntests:\n${tests}`)
+    await must(promtool, ['test', 'rules', 'test.yml'], { cwd: directory })
+  }
+  return `${alerts.length} alerts`
 }
+
+const rulesOf = (text: string): string[] => text.match(/^ {6}- .*\n( {8}.*\n)+/gm)!
+const alertOf = (rule: string): string | undefined => /- alert: (\w+)/.exec(rule)?.[1]
 
 function withTargetLabels(test: string): string {
   const missing = Object.entries(TARGET_LABELS).filter(([name]) => !test.includes(`${name}="`))

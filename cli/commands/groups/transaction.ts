@@ -175,7 +175,9 @@ async function list(cluster: Cluster, open: string | undefined, format: Format):
     open === undefined ? undefined : durationIn(open, '--open', 's', 0, Number.MAX_SAFE_INTEGER)
   const found = await fromEachNode(cluster, 'transactions', async (node) => {
     const listed = await transactionsOfNode(remoteRequests(cluster), node, { openForMs })
-    return listed.map(({ transactionalId: id, state, producerId: producer }) => {
+    // As in Kafka, the broker's filter also passes transactions that have ended.
+    const shown = listed.filter(({ state }) => !open || /^(Ongoing|Prepare)/.test(state))
+    return shown.map(({ transactionalId: id, state, producerId: producer }) => {
       return { id, state, producer, node }
     })
   })

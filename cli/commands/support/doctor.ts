@@ -307,10 +307,11 @@ async function clusterFindings(
     const verdict = options.bootstrap === undefined ? 'warn' : 'fail'
     const security = own && settings?.securityOf(own.name)
     const isSecured = security && (security.isEncrypted || security.mechanisms.length > 0)
+    const advice = options.http === undefined ? 'start one, or pass' : 'to check one, pass'
     const says =
       isSecured && !options.commandConfig
         ? `the listener at ${bootstrap} is secured; pass --command-config with a client's settings`
-        : `cannot reach a broker at ${bootstrap}; start one, or pass --bootstrap HOST:PORT`
+        : `cannot reach a broker at ${bootstrap}; ${advice} --bootstrap HOST:PORT`
     findings.push(finding('cluster', verdict, rejectedCertificate(error) ?? says))
   }
   const isRequired = options.http !== undefined

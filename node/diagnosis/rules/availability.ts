@@ -82,7 +82,7 @@ function nodeDown(node: number, isFenced: boolean, durationMs: number): Finding 
     evidence: isFenced
       ? 'The controller has fenced it, so it serves no clients.'
       : 'It did not report its findings. It may be down or overloaded.',
-    action: `Check that node ${node} is running, and that the other nodes can reach it.`,
+    action: `Check that node ${node} is running and not drained, and that its peers can reach it.`,
     details: [],
     durationMs: Math.round(durationMs),
   }

@@ -79,6 +79,7 @@ function findingOf(group: string, wait: Wait, others: readonly Wait[]): Guarded<
     title: `Group ${nameText(group)} is stuck on ${place}${more}`,
     resource: place,
     subject: { group, topic, partition, ...(isCommitted && { offset: String(offset) }) },
+    ...([wait, ...others].every((one) => !one.isCommitted) && { conditions: ['uncommitted'] }),
     ...explanationOf(place, wait),
     details: detailsOf({
       Member: owner?.memberId,
