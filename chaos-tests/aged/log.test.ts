@@ -245,7 +245,7 @@ describe('an aged log', function () {
     [1000, 200, 2.3],
     [6000, 200, 1.1],
   ]) {
-    it(`reads ahead at little cost for a consumer that fetches 16 KB every ${pauseMs} ms`, async () => {
+    it(`reads ahead cheaply for a consumer that fetches 16 KB every ${pauseMs} ms`, async () => {
       const bench = await Bench.of({ ...SMALL, valueBytes: 8000, batches: 500 })
       await bench.restart()
       const { log, disk } = bench

@@ -40,8 +40,9 @@ function panel(series: readonly Measured[]): string[] {
       const { name, color } = SYSTEMS[one.peer]
       const line = pointsOf(one).map(({ rate, median }) => `${x(rate)} ${y(median)}`)
       const bars = pointsOf(one).map(({ rate, min, max }) => `M${x(rate)} ${y(min)}V${y(max)}`)
+      const path = `M${line.join('L')}${bars.join('')}`
       return [
-        `<path d="M${line.join('L')}${bars.join('')}" fill="none" stroke="${color}" stroke-width="2"/>`,
+        `<path d="${path}" fill="none" stroke="${color}" stroke-width="2"/>`,
         `<g fill="${color}">${label(right, bottom - 8 - 16 * at, name, 'end')}</g>`,
       ]
     }),

@@ -85,7 +85,7 @@ describe('rebalancing and resizing', () => {
     await Operated.play('lifted', play, FOURTH_LATER)
   })
 
-  it('has added a node whose moves were replaced, whatever the partitions weigh by then', async () => {
+  it('has added a node whose moves were replaced, whatever the partition sizes', async () => {
     const play = async (all: Operated) => {
       // The replicas do not divide evenly, so the sizes decide which node has one more.
       await create(all, 'orders', 9, 3)

@@ -46,7 +46,7 @@ const PROPERTIES = {
   'log.retention.check.interval.ms': '2000',
   'log.segment.delete.delay.ms': '1000',
 }
-/** The bulk producers stop at slightly different times, so the service's last records do not count. */
+/** The bulk producers stop at different times, so the service's last records do not count. */
 const ENDING_MS = 500
 const SERVICE = topic('service', { value: json<number>() })
 
