@@ -38,6 +38,6 @@ export function metricsPage(): string {
   const ofVerify = verifyFamilies(() => undefined).map(
     ({ name, help }) => `- \`${name}\`: ${help}\n`,
   )
-  const lead = '[`odradek cluster verify --watch`](../operate/verify.md) serves these gauges:'
+  const lead = '[`odradek cluster verify --watch`](verify.md) serves these gauges:'
   return `${HEAD}${rows.join('')}\n${lead}\n\n${ofVerify.join('')}`
 }
