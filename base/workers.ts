@@ -12,7 +12,7 @@ export interface Workers {
   readonly worthBytes: number
   /**
    * Calls `done` once, in a later turn, until which `bytes` must not change. Jobs end in any order.
-   * The result is undefined if no thread could do the job, so that the caller must.
+   * The result is undefined if no thread has done the job, so that the caller must.
    */
   run<I, O>(work: Work<I, O>, bytes: Buffer, input: I, done: (result?: O) => void): void
   /** Sets the upper bound on the number of threads. */

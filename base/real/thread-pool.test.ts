@@ -18,7 +18,7 @@ describe('base/real/thread-pool', () => {
     new Promise((resolve) => pool.run(LENGTH, Buffer.alloc(length), input, resolve))
   beforeEach(async () => {
     pool = new ThreadPool(new SimLogger(), SCRIPT, 100)
-    assert.equal(await run(1), undefined, 'the first job does not wait for a thread')
+    assert.equal(await run(LARGE), undefined, 'the first job does not wait for a thread')
   })
   afterEach(() => until('the idle threads have ended', () => pool.threadCount === 0))
 
@@ -31,7 +31,15 @@ describe('base/real/thread-pool', () => {
   it('returns the running and waiting jobs of a thread that dies', async () => {
     const results = await Promise.all([run(1, 'die'), run(LARGE), run(LARGE)])
     assert.deepEqual(results, [undefined, undefined, undefined])
-    await until('a thread works again', async () => ((await run(5)) ?? (await run(5))) === 5)
+    await until(
+      'a thread works again',
+      async () => ((await run(LARGE)) ?? (await run(LARGE))) === LARGE,
+    )
+  })
+
+  it('returns a small job that has no company, because a thread would only delay it', async () => {
+    assert.equal(await run(5), undefined)
+    assert.deepEqual(await Promise.all([run(5), run(6), run(7)]), [5, 6, 7])
   })
 
   it('finds the lowest CPU limit of the cgroups', () => {

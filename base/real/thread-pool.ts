@@ -25,6 +25,8 @@ interface Thread {
 const IDLE_MS = 30_000
 /** A thread gets further jobs up to this size, so that it does not wait for the event loop. */
 const AHEAD_BYTES = 512 * 1024
+/** A thread would only delay a job below this size that has no company. */
+const LONE_BYTES = 256 * 1024
 /** Under a memory limit, there is one thread for this much of it. */
 const MEMORY_PER_THREAD_BYTES = 256 * 1024 * 1024
 
@@ -56,16 +58,25 @@ export class ThreadPool implements Workers {
   }
 
   run<I, O>({ name }: Work<I, O>, source: Buffer, input: I, done: (result?: O) => void): void {
-    if (this.#threads.size === 0) {
+    const rank = this.#startedRank + source.length
+    const at = this.#queue.findLastIndex((job) => job.rank <= rank) + 1
+    const job = { source, name, input, done, rank }
+    const isIdle = this.#queue.length === 0 && [...this.#threads].every((one) => !one.jobs.length)
+    const isLone = isIdle && source.length < LONE_BYTES
+    if (!isLone && this.#threads.size === 0) {
       // The first request is served sooner than a thread starts.
       setImmediate(() => done())
       this.#start()
       return
     }
-    const rank = this.#startedRank + source.length
-    const at = this.#queue.findLastIndex((job) => job.rank <= rank) + 1
-    this.#queue.splice(at, 0, { source, name, input, done, rank })
-    this.#dispatch()
+    this.#queue.splice(at, 0, job)
+    if (isLone) setImmediate(() => this.#giveBack(job))
+    else this.#dispatch()
+  }
+
+  #giveBack(job: Job): void {
+    const at = this.#queue.indexOf(job)
+    if (at >= 0) this.#queue.splice(at, 1)[0]!.done()
   }
 
   #dispatch(): void {

@@ -109,6 +109,30 @@ describe('kafka/server/connection', () => {
       assert.ok(senders.every(({ count }) => count >= 6))
     })
 
+    it('bounds the time per turn of small requests that are costly, and drops none', () => {
+      const turns: (() => void)[] = []
+      fixture.clock.soon = (run) => void turns.push(run)
+      const append = partition().append.bind(partition())
+      partition().append = (...all) => {
+        fixture.clock.spend(3)
+        append(...all)
+      }
+      const partitionData = [{ index: 0, records: batchOf(1, 1100) }]
+      const request = { ...produceRequest(0), topicData: [{ name: 'orders', partitionData }] }
+      const ten = Buffer.concat(Array(10).fill(frame(produce, 9, 0, request)))
+      const senders = Array.from({ length: 30 }, () => fixture.client().connection)
+      for (const sender of senders) sender.send(ten)
+      const { batches } = partition()
+      assert.ok(batches.length <= 15, `${batches.length} requests in the first turn`)
+      senders[0]!.finish()
+      while (turns.length > 0) {
+        const before = batches.length
+        for (const run of turns.splice(0)) run()
+        assert.ok(batches.length - before <= 6)
+      }
+      assert.equal(batches.length, 300)
+    })
+
     it('makes a bulk producer wait for its own responses only while the node is busy', () => {
       const waiting = () => partition().replicated.length
       for (let i = 0; i < 35; i++) client.send(produce, 9, bulk(-1))

@@ -50,6 +50,8 @@ const CONGESTED_BYTES = 128 * 1024
  */
 const BUSY_BYTES = 8 * 1024 * 1024
 const SHARE_BYTES = 128 * 1024
+/** A smaller request is not timed, so that an interruption of the process cannot cost it a turn. */
+const TIMED_BYTES = 1024
 /** A command may look at a node without a controller, but a client that asks this much is stuck. */
 const OUTDATED_COUNT = 3
 const OUTDATED_FOR_MS = 1000
@@ -117,6 +119,8 @@ export class KafkaConnection
   #drainReason: CloseReason = 'stopping'
   /** True while a request other than Produce or Fetch is in progress. */
   #isBusy = false
+  /** True while requests must wait for the connection's next turn. */
+  #isYielding = false
   #unsentBytes = 0
   /** The client's quota account. Set only while quotas are enabled. */
   #account: ClientAccount | undefined
@@ -174,13 +178,15 @@ export class KafkaConnection
     const deps = this.#deps
     this.activeMs = deps.clock.monotonicMs()
     deps.probe.bytesIn += end - start
+    if (end - start >= TIMED_BYTES && deps.readTurns.defers(this)) this.#isYielding = true
     this.#frames.feed(slab, start, end)
     const mustYield = deps.readTurns.onRead(this, end - start)
     if (mustYield || this.#frames.gatheredBytes > 0 || this.#isPaused) this.#updateReading()
   }
 
   onTurn(): void {
-    this.#updateReading()
+    this.#isYielding = false
+    this.#proceed()
   }
 
   onDrain(): void {
@@ -190,13 +196,12 @@ export class KafkaConnection
   }
 
   onClose(error: Error | undefined): void {
-    // A client need not wait for the responses to the records that it has sent.
-    for (const { frame, receivedMs, summaries } of this.#waiting?.requests ?? []) {
-      const isProduce = frame.length > 2 && frame.readInt16BE() === PRODUCE
-      if (isProduce && this.#canHandle())
-        this.#dispatch(frame, 0, frame.length, receivedMs, summaries)
-    }
     this.#isGone = true
+    // A client need not wait for its responses, so requests that only await their turn still count.
+    for (const { frame, receivedMs, summaries } of this.#waiting?.requests ?? []) {
+      if (this.#canHandle()) this.#dispatch(frame, 0, frame.length, receivedMs, summaries)
+    }
+    this.#frames.proceed()
     this.requestConnection.target = undefined
     this.requestConnection.notify(true)
     this.#throttle?.cancel()
@@ -215,7 +220,8 @@ export class KafkaConnection
   isAccepting(): boolean {
     const isOverShare =
       this.#responses.requestBytes >= SHARE_BYTES && this.#deps.probe.inFlightBytes >= BUSY_BYTES
-    return !isOverShare && this.#canHandle() && this.#waiting?.isFull !== true
+    const awaitsTurn = isOverShare || this.#isYielding || this.#waiting?.isFull === true
+    return (this.#isGone || !awaitsTurn) && this.#canHandle()
   }
 
   #canHandle(): boolean {
@@ -242,7 +248,7 @@ export class KafkaConnection
 
   onFrame(buffer: Buffer, start: number, end: number): void {
     const tasks = this.#tasksOf(buffer, start, end)
-    if (tasks === undefined && this.#waiting?.isEmpty !== false) {
+    if (this.#isGone || (tasks === undefined && this.#waiting?.isEmpty !== false)) {
       this.#dispatch(buffer, start, end, this.activeMs, undefined)
       return
     }
@@ -355,18 +361,21 @@ export class KafkaConnection
   }
 
   #handleHot(header: FrameHeader, buffer: Buffer, start: number, end: number): void {
-    const { reader, hot } = this.#deps
+    const { reader, hot, clock, readTurns } = this.#deps
     this.#readBody(buffer, end)
     hot.apiVersion = header.apiVersion
     hot.correlationId = header.correlationId
     hot.requestBytes = SIZE_BYTES + end - start
     if (header.apiKey === FETCH) {
-      this.#deps.fetch.accept(this, hot, reader)
+      if (!this.#isGone) this.#deps.fetch.accept(this, hot, reader)
       return
     }
     const throttleMs = hot.account === undefined ? 0 : hot.account.produce(hot.requestBytes)
     hot.throttleMs = throttleMs
+    const isTimed = end - start >= TIMED_BYTES
+    const startedMs = isTimed ? clock.monotonicMs() : 0
     this.#deps.produce.accept(this, hot, reader)
+    if (isTimed) this.#isYielding = readTurns.onWork(this, clock.monotonicMs() - startedMs)
     if (throttleMs > 0) this.throttle(throttleMs)
   }
 
@@ -541,7 +550,7 @@ export class KafkaConnection
     if (this.#waiting?.isEmpty === false) {
       const handle = ({ frame, receivedMs, summaries }: WaitingRequest) =>
         this.#dispatch(frame, 0, frame.length, receivedMs, summaries)
-      while (this.#canHandle() && this.#waiting.handleNext(handle));
+      while (!this.#isYielding && this.#canHandle() && this.#waiting.handleNext(handle));
     }
     if (this.#frames.gatheredBytes > 0 && this.isAccepting()) this.#frames.proceed()
     this.#updateReading()

@@ -175,6 +175,15 @@ describe('kafka/server/quotas', () => {
     assert.equal([...third.responses!].length, 1)
   })
 
+  it('charges a fetch for the bytes that it returns, and not for its limit', () => {
+    for (let i = 0; i < 2; i++) partition().store(batchOf(510, 1000))
+    partition().commit()
+    limit(EVERY_CLIENT, { consumer_byte_rate: 300_000 })
+    let served = 0
+    while (served < 9 && client.fetch(12, reading()).throttleTimeMs === 0) served++
+    assert.equal(served, 4)
+  })
+
   it('throttles by request time, for at most one second', async () => {
     const features = () => {
       fixture.clock.spend(400)

@@ -82,6 +82,10 @@ export class ClientAccount {
     return this.#report('fetch', this.#fetch?.tryToUse(bytes, this.#clock.monotonicMs()) ?? 0)
   }
 
+  refundFetch(bytes: number): void {
+    this.#fetch?.use(-bytes, this.#clock.monotonicMs())
+  }
+
   /** Unlike `fetch`, always charges the bytes, because their records are already acquired. */
   shareFetch(bytes: number): number {
     return this.#report('fetch', this.#fetch?.use(bytes, this.#clock.monotonicMs()) ?? 0)

@@ -1,12 +1,15 @@
 /**
- * Bounds the bulk data that all connections read in one turn of the event loop. Node would read
- * megabytes from each socket, while small requests and heartbeats wait.
+ * Bounds the bulk data that all connections read and process in one turn of the event loop. Node
+ * would read megabytes from each socket, while small requests and heartbeats wait.
  */
 import type { Clock } from '../../base/clock.ts'
 
 /** A smaller read has emptied its socket. This is the size of a full TLS record. */
 const BULK_BYTES = 16 * 1024
 const TURN_BYTES = 512 * 1024
+const TURN_MS = 8
+/** The cost of a new request is unknown, so it waits only if a burst has taken this long. */
+const BURST_MS = 30
 
 export interface TurnTaker {
   /** Called when the connection may be read again. */
@@ -15,9 +18,11 @@ export interface TurnTaker {
 
 export class ReadTurns {
   readonly #clock: Clock
-  /** In the order in which they were paused, with the size of their last read. */
+  /** In the order in which they were paused, with the cost of their last step in bytes. */
   readonly #waiting = new Map<TurnTaker, number>()
   #readBytes = 0
+  /** The time of the costly requests since the waiting connections had their turns. */
+  #workMs = 0
   #isScheduled = false
 
   constructor(clock: Clock) {
@@ -30,8 +35,20 @@ export class ReadTurns {
     this.#schedule()
     this.#readBytes += sizeBytes
     if (this.#readBytes < TURN_BYTES) return false
-    this.#waiting.set(taker, sizeBytes)
+    this.#waiting.set(taker, sizeBytes + (this.#waiting.get(taker) ?? 0))
     return true
+  }
+
+  /** Counts the time of a request, since a few compressed bytes can be much work. */
+  onWork(taker: TurnTaker, elapsedMs: number): boolean {
+    const costBytes = (TURN_BYTES * elapsedMs) / TURN_MS
+    if (costBytes >= BULK_BYTES) this.#workMs += elapsedMs
+    return this.onRead(taker, costBytes)
+  }
+
+  /** Returns true if the connection must keep what it has just read until `onTurn`. */
+  defers(taker: TurnTaker): boolean {
+    return this.#workMs >= BURST_MS && this.onRead(taker, BULK_BYTES)
   }
 
   isWaiting(taker: TurnTaker): boolean {
@@ -46,11 +63,13 @@ export class ReadTurns {
       this.#readBytes = 0
       let leftBytes = TURN_BYTES
       for (const [taker, sizeBytes] of this.#waiting) {
-        if (leftBytes <= 0) return this.#schedule()
+        if (leftBytes <= 0 || this.#readBytes >= TURN_BYTES) break
         leftBytes -= sizeBytes
         this.#waiting.delete(taker)
         taker.onTurn()
       }
+      this.#workMs = 0
+      if (this.#waiting.size > 0) this.#schedule()
     })
   }
 }

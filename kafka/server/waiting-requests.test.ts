@@ -70,6 +70,6 @@ describe('kafka/server/waiting-requests', () => {
     const held = server.memory.usedBytes
     for (const end of jobs) end()
     assert.equal(held - server.memory.usedBytes, jobs.length * roundUp(1))
-    assert.deepEqual(appended(), [0, 1, 2, 3, 4], 'a close does not drop the waiting requests')
+    assert.deepEqual(appended(), [0, 1, 2, 3, 4, 5, 6, 7], 'a close drops no received request')
   })
 })

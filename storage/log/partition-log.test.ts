@@ -356,6 +356,19 @@ describe('storage/log/partition-log', () => {
     assert.ok(bench.log.integrity.has('truncated'))
   })
 
+  it('says whether the records below a limit continue in another segment', async () => {
+    const bench = new Bench(4)
+    await bench.open()
+    for (let i = 0; i < 100; i++) bench.append(1, 100)
+    bench.log.write()
+    const plan = new ReadPlan()
+    const spans = (from: number, to: number) => {
+      bench.log.reader.locate(from, to, plan)
+      return plan.spansSegments
+    }
+    assert.deepEqual([spans(0, 100), spans(0, 1), spans(99, 100)], [true, false, false])
+  })
+
   it('deletes old segments by size, and advances the log start offset', async () => {
     const bench = new Bench(4, { retentionBytes: 5000 })
     await bench.open()

@@ -258,7 +258,7 @@ export class FetchPlanner {
     }
     locate(entry)
     if (entry.readableBytes === 0) return
-    const { firstBatchBytes, isInTier } = entry.plan!
+    const { firstBatchBytes, isInTier, spansSegments } = entry.plan!
     const takesFirst = this.recordBytes === 0
     const limitBytes = Math.max(0, Math.min(entry.maxBytes, maxBytes - this.recordBytes))
     let wantedBytes = Math.min(entry.readableBytes, limitBytes)
@@ -268,8 +268,10 @@ export class FetchPlanner {
     this.recordBytes += wantedBytes
     entry.plan!.limitTo(wantedBytes)
     if (wantedBytes > 0 && entry.plan!.isCold) this.isCold = true
-    // Waiting for `minBytes` would throttle a backlog. Of a tier, only the cached part is counted.
-    const isBehind = entry.readableBytes > wantedBytes || (wantedBytes > 0 && isInTier)
+    // Waiting for `minBytes` would throttle a backlog. Of a tier, only the cached part is counted,
+    // and a streamed response ends with its segment.
+    const isBehind =
+      entry.readableBytes > wantedBytes || spansSegments || (wantedBytes > 0 && isInTier)
     if (this.#isFull || isBehind) this.isUrgent = true
   }
 }

@@ -183,6 +183,13 @@ describe('kafka/server/fetch/fetch', () => {
     }
   })
 
+  it('does not wait for the minimum size while later segments have records', () => {
+    fill(0, batchOf(1, 500))
+    partition().spansSegments = true
+    const body = fetched(11, [{}], { minBytes: 5000, maxWaitMs: 3000 })
+    assert.deepEqual(partsOf(body)[0].records, partition().batches[0])
+  })
+
   it('fills a response up to its limit, partition by partition', () => {
     const batches = Array.from({ length: 10 }, () => batchOf(1, 900))
     const { length } = batches[0]!

@@ -105,6 +105,8 @@ class FetchTicket extends Ticket implements DataWaiter, MemoryWaiter, SessionUse
   isDue = false
   /** The client's quota account, or undefined if no quotas are configured. */
   account: ClientAccount | undefined = undefined
+  /** The planned size, which the quota is charged until the real one is known. */
+  chargedBytes = 0
 
   constructor(handler: FetchTicketListener) {
     super()
@@ -425,6 +427,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
   /** Sends an empty response with a throttle time if the fetch exceeds the quota (KIP-219). */
   #isThrottled(ticket: FetchTicket, account: ClientAccount): boolean {
     const waitMs = account.fetch(this.#planner.responseBytes)
+    ticket.chargedBytes = waitMs === 0 ? this.#planner.responseBytes : 0
     if (waitMs === 0) return false
     this.#respondEmpty(ticket, { ...this.#frame(ticket), throttleMs: waitMs })
     ;(ticket.owner as FetchOwner).throttle(waitMs)
@@ -663,6 +666,10 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     if (session?.user === ticket) session.user = undefined
     ticket.lookups = undefined
     ticket.lookupRounds = 0
+    const sentBytes = ticket.chunk === undefined ? ticket.partedBytes : ticket.end - ticket.start
+    if (ticket.chargedBytes > sentBytes)
+      ticket.account!.refundFetch(ticket.chargedBytes - sentBytes)
+    ticket.chargedBytes = 0
     ticket.done()
   }
 }

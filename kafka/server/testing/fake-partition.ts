@@ -74,6 +74,7 @@ export class FakePartition implements PartitionPort {
   lastOptions: ProduceOptions | undefined
   readonly #verdict = new BatchVerdict()
   isCold = false
+  spansSegments = false
   isCorrupt = false
   readerError = 0
   isFollower = false
@@ -173,6 +174,7 @@ export class FakePartition implements PartitionPort {
     plan.availableBytes = 0
     plan.firstBatchBytes = 0
     plan.isCold = this.isCold
+    plan.spansSegments = this.spansSegments
     if (fromOffset < this.logStartOffset || fromOffset > this.logEndOffset) {
       plan.error = 1
       return

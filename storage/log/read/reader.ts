@@ -51,6 +51,8 @@ export class ReadPlan {
   firstBatchBytes = 0
   /** Estimated bytes below the limit. At least 1 if there is something to read. */
   availableBytes = 0
+  /** Some of those bytes are in later segments. */
+  spansSegments = false
   /** The data is probably not in the page cache and should be read with `copyAsync`. */
   isCold = false
   /** The bytes at the start of cold data that are known to be in the page cache. */
@@ -75,6 +77,7 @@ export class ReadPlan {
     this.position = 0
     this.firstBatchBytes = 0
     this.availableBytes = 0
+    this.spansSegments = false
     this.isCold = false
     this.cachedBytes = 0
     this.isInTail = false
@@ -288,6 +291,7 @@ export class LogReader {
     plan.firstBatchBytes = found.sizeBytes
     plan.nextOffset = Math.max(fromOffset, found.baseOffset)
     plan.availableBytes = Math.max(1, this.#estimate(segment, found.position, fromOffset, limit))
+    plan.spansSegments = segment.nextOffset < limit
     plan.isCold = this.#isCold(segment, found.position, fromOffset) || deps.maybe('log.cold')
     if (plan.isCold && this.#cached !== undefined)
       plan.cachedBytes = this.#cached.bytesAt(segment, found.position, deps.clock.monotonicMs())

@@ -46,6 +46,12 @@ const CASES = {
   committed: { topic: 'aborts', isCommitted: true },
   'committed, 32 KB': { topic: 'aborts', isCommitted: true, ...SMALL },
   'byte quota': { topic: 'wide', clientId: 'bytes', seconds: QUOTA_SECONDS },
+  'byte quota, small segments': {
+    topic: 'segments',
+    clientId: 'bytes',
+    seconds: QUOTA_SECONDS,
+    ...LARGE,
+  },
   'request quota': { topic: 'one', clientId: 'requests', seconds: QUOTA_SECONDS },
 }
 
