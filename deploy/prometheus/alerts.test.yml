@@ -379,6 +379,33 @@ tests:
       - expr: count(ALERTS{alertname="ManyControllers", alertstate="firing"}) > bool 0
         eval_time: 1150s
         exp_samples: []
+  - name: The last samples of a node that stopped while Prometheus was down are ignored
+    interval: 10s
+    input_series:
+      - {series: 'up{job="odradek",instance="n1"}', values: '1 0x12'}
+      - {series: 'odradek_findings{instance="n1"}', values: '0'}
+      - {series: 'odradek_controller_active{instance="n1"}', values: '1'}
+      - {series: 'odradek_raft_state{instance="n1",state="leader"}', values: '1'}
+      - {series: 'odradek_findings{instance="n2"}', values: '0x12'}
+      - {series: 'odradek_controller_active{instance="n2"}', values: '0 1x12'}
+      - {series: 'odradek_raft_state{instance="n2",state="leader"}', values: '1x12'}
+      - {series: 'odradek_raft_state{instance="n3",state="follower"}', values: '1x12'}
+      - {series: 'odradek_raft_voters{instance="n2"}', values: '3x12'}
+    promql_expr_test:
+      - expr: count by (alertname, url) (ALERTS{alertstate="firing"} or odradek:manual)
+        eval_time: 110s
+        exp_samples:
+          - {labels: '{alertname="NodeDown"}', value: 1}
+          - {labels: '{alertname="QuorumAtRisk"}', value: 1}
+          - {labels: '{url="http://n2/"}', value: 1}
+  - name: VerifyDown fires for a target that discovery has dropped
+    interval: 1m
+    input_series:
+      - {series: 'up{job="odradek-verify",instance="v"}', values: '1 1 stale'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="VerifyDown", alertstate="firing"})
+        eval_time: 8m
+        exp_samples: [{labels: '{}', value: 1}]
   - name: ManyControllers fires
     interval: 10s
     input_series:

@@ -7,6 +7,7 @@ import { encodeBatch } from '../../base/wire/batch/records.ts'
 import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { createAcls } from '../../kafka/api/30-create-acls.ts'
+import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
 import { ANONYMOUS } from '../../kafka/client-permissions.ts'
 import { simNodeSettings } from '../../kafka/config/testing/node-settings.ts'
 import { createTopic } from '../../libraries/client/admin/setup.ts'
@@ -248,7 +249,7 @@ describe('node/diagnosis: consumers', function () {
     assert.deepEqual(await found(), [])
   })
 
-  it('reports a queue that finishes no job, but not a long job or stopped workers', async () => {
+  it('reports a queue that finishes no job, but not a slow, stopped or held one', async () => {
     /** Starts a worker that never finishes the jobs that `hangs` selects. */
     const work = async (group: string, topic: string, hangs: (offset: number) => boolean) => {
       const worker = new ShareConsumer(client, {
@@ -270,12 +271,29 @@ describe('node/diagnosis: consumers', function () {
     await work('hung', 'orders', () => true)
     await work('one-slow', 'orders', (offset) => offset === 0)
     await work('one-long', 'reports', () => true)
+    for (const [group, settings] of Object.entries({
+      paused: { 'share.paused': 'true' },
+      delayed: { 'share.delivery.delay.ms': '600000' },
+      limited: { 'share.rate.limit.records': '1', 'share.rate.limit.interval.ms': '600000' },
+    })) {
+      await work(group, 'orders', () => false)
+      await world.runFor(5000)
+      const configs = Object.entries(settings).map(([name, value]) => ({
+        name,
+        value,
+        configOperation: 0,
+      }))
+      const resources = [{ resourceType: 32, resourceName: group, configs }]
+      await run(
+        client.request(undefined, incrementalAlterConfigs, { resources, validateOnly: false }),
+      )
+    }
     const stopped = await work('stopped', 'orders', () => true)
     await world.runFor(10_000)
     await run(stopped.close())
     const producer = new Producer(client)
     await run(producer.send('reports', records(1)))
-    for (let round = 0; round < 11; round++) {
+    for (let round = 0; round < 13; round++) {
       if (round === 9) assert.deepEqual(await found(), [])
       await run(producer.send('orders', records(2)))
       await world.runFor(30_000)
@@ -294,6 +312,18 @@ describe('node/diagnosis: consumers', function () {
       await world.runFor(12_000)
     }
     assert.deepEqual(await found(), ['stuck-consumer orders-0 restarting'])
+  })
+
+  it('reports deleted unread records, but not of a topic that a live group has left', async () => {
+    await run(createTopic(client, 'reports', 1, {}))
+    for (const group of ['stopped', 'moved']) await run((await join(group, 'orders', 0)).close())
+    await join('moved', 'reports')
+    await run(new Producer(client).send('orders', records(5)))
+    const topics = [{ name: 'orders', partitions: [{ partitionIndex: 0, offset: 5 }] }]
+    const { leaderId } = await run(client.leader('orders', 0))
+    await run(client.request(leaderId, deleteRecords, { topics, timeoutMs: 5000 }))
+    await world.runFor(20_000)
+    assert.deepEqual(await found(), ['unread-records-deleted orders stopped'])
   })
 
   it('reports the discarded and the deleted jobs of a queue', async () => {

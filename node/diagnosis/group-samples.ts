@@ -4,7 +4,9 @@ import type { Clock } from '../../base/clock.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { NONE } from '../../base/wire/errors.ts'
 import { isReplayGroup } from '../../base/wire/queue/replay-groups.ts'
+import { groupSettingValue } from '../../kafka/config/group-values.ts'
 import type { GroupSnapshot, RebalanceEntry } from '../../kafka/coordinator/group/group-reads.ts'
+import { overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
 import type { Finding } from '../health/findings.ts'
 import type { Guarded } from '../health/visibility.ts'
 import type { NodeView } from '../node-view.ts'
@@ -43,6 +45,8 @@ interface Measured extends Reading {
   readonly isCommitted: boolean
   /** The jobs after a share group's start offset that are finished. */
   readonly finishedCount?: number
+  /** How long a share group's own settings may keep its jobs from the workers. */
+  readonly withheldMs?: number
 }
 
 function ageOf(lag: number, timestampMs: number, nowMs: number): number | undefined {
@@ -61,6 +65,8 @@ class GroupHistory {
   baselines = new Map<string, Position>()
   uncommitted: readonly Measured[] = []
   readonly #deleted = new DeletedRecords()
+  /** The topics that the members read when they last had a complete assignment. */
+  #readTopics: readonly string[] = []
   #offsets = new Map<string, number>()
   readonly #waits = new Waits()
   #rebalances: readonly RebalanceEntry[] = []
@@ -71,6 +77,10 @@ class GroupHistory {
     const assigned = group.members.flatMap(({ assignment }) => assignment ?? [])
     this.assignedTopics = [...new Set(assigned.map(({ topic }) => topic))]
     const committed = offsets.filter(({ isCommitted }) => isCommitted)
+    if (group.state === 'Stable' && group.kind !== 'share') this.#readTopics = this.assignedTopics
+    // The offsets of a topic that the members no longer subscribe to stay until they expire.
+    const isRead = ({ topic }: Measured) =>
+      this.#readTopics.length === 0 || this.#readTopics.includes(topic)
     this.#addProgress(committed, atMs)
     this.uncommitted = offsets.filter(({ isCommitted, lag }) => !isCommitted && lag >= 0)
     // The coordinator keeps too few causes to cover the storm of a large group.
@@ -79,7 +89,7 @@ class GroupHistory {
       .filter((one) => one.atMs + (one.durationMs ?? Infinity) > wallMs - STORM_WINDOW_MS)
       .slice(-REBALANCES_MAX)
     this.findings = [
-      ...this.#deleted.update(groupId, committed, atMs),
+      ...this.#deleted.update(groupId, committed.filter(isRead), atMs),
       ...staleConsumers(groupId, committed),
       ...(group.kind === 'share'
         ? this.#stuckQueues(group, offsets, atMs)
@@ -139,7 +149,8 @@ class GroupHistory {
       const mark = partitions.reduce((sum, one) => sum + one.offset + (one.finishedCount ?? 0), 0)
       const largest = partitions.reduce((most, one) => (one.lag > most.lag ? one : most))
       // Up to one job per worker may be a long job with nothing waiting behind it.
-      const isWaiting = workers.length > 0 && lag > workers.length
+      const isWaiting =
+        workers.length > 0 && lag > workers.length && largest.withheldMs !== Infinity
       return { ...largest, key, workers, lag, mark, isWaiting }
     })
     return stuckQueues(groupId, this.#waits.update(observed, atMs), this.#waits.delaysMs)
@@ -186,13 +197,13 @@ function uncommittedOf(
 }
 
 export class GroupSamples {
-  readonly #node: Pick<NodeView, 'groups' | 'lags' | 'quorum'>
+  readonly #node: Pick<NodeView, 'groups' | 'lags' | 'quorum' | 'settings'>
   readonly #clock: Clock
   readonly #histories = new Map<string, GroupHistory>()
   /** The groups that have not had their turn in this round. */
   #due: string[] = []
 
-  constructor(node: Pick<NodeView, 'groups' | 'lags' | 'quorum'>, clock: Clock) {
+  constructor(node: Pick<NodeView, 'groups' | 'lags' | 'quorum' | 'settings'>, clock: Clock) {
     this.#node = node
     this.#clock = clock
   }
@@ -270,12 +281,22 @@ export class GroupSamples {
       const { topic, partition, startOffset, finishedCount, lag, errorCode } = position
       const ageMs = ageOf(lag, position.oldestTimestampMs, this.#clock.nowMs())
       const log = { startOffset: logs[at]?.startOffset ?? 0, endOffset: logs[at]?.endOffset ?? 0 }
-      const place = { topic, partition, ageMs, isCommitted: true, ...log }
+      const withheldMs = this.#withheldMs(groupId, topic)
+      const place = { topic, partition, ageMs, withheldMs, isCommitted: true, ...log }
       if (errorCode !== NONE) return [{ ...place, offset: Number.NaN, lag: Number.NaN }]
       // No member has fetched from a partition without a start offset.
       if (startOffset < 0) return []
       return [{ ...place, offset: startOffset, finishedCount, lag: lag < 0 ? Number.NaN : lag }]
     })
+  }
+
+  #withheldMs(groupId: string, topic: string): number {
+    const overrides = overridesOf(this.#node.quorum.image, RESOURCE.group, groupId)
+    const text = (name: string) => groupSettingValue(name, overrides, this.#node.settings, topic)
+    if (text('share.paused').toLowerCase() === 'true') return Infinity
+    const isLimited = Number(text('share.rate.limit.records')) > 0
+    const intervalMs = isLimited ? Number(text('share.rate.limit.interval.ms')) : 0
+    return Math.max(intervalMs, Number(text('share.delivery.delay.ms')))
   }
 
   *findings(): Generator<Guarded<Finding>> {

@@ -47,6 +47,8 @@ export interface QueueWait {
   readonly offset: number
   readonly lag: number
   readonly waitedMs: number
+  /** The part of the wait that the queue's delay or rate limit explains. */
+  readonly withheldMs?: number
   readonly workers: readonly Owner[]
 }
 
@@ -123,7 +125,7 @@ export function stuckQueues(
 ): Guarded<Finding>[] {
   const limitMs = limitMsOf(QUEUE_STUCK_MS, finishDelaysMs)
   return waits
-    .filter(({ waitedMs }) => waitedMs >= limitMs)
+    .filter(({ waitedMs, withheldMs = 0 }) => waitedMs >= limitMs + withheldMs)
     .map(({ topic, partition, offset, lag, waitedMs, workers }) => ({
       ...ofKind('stuck-consumer'),
       title: `Queue ${nameText(group)} is stuck on ${topic}`,

@@ -39,7 +39,7 @@ groups:
       # The start of every runbook_url. Each node serves the runbooks, so this picks one that is up.
       # If browsers need another address, relabel it onto odradek_findings as `url`.
       - record: odradek:manual
-        expr: 'topk(1, group by (url) (odradek_findings{url!=""} or label_replace(odradek_findings{url=""}, "url", "http://$1/", "instance", "(.*)")))'
+        expr: 'topk(1, group by (url) ((odradek_findings{url!=""} or label_replace(odradek_findings{url=""}, "url", "http://$1/", "instance", "(.*)")) unless on (cluster, instance) up == 0))'
       # These rules stand in for nodes that are too old to export odradek_findings.
       - record: odradek_finding_seconds
         expr: 'odradek_controller_offline_partitions > 0 unless on (cluster, instance) odradek_findings'
@@ -107,7 +107,7 @@ groups:
           description: 'A three-node cluster tolerates one node being down. If a second one fails, partitions stop accepting writes.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#nodedown'
       - alert: NoController
-        expr: 'sum by (cluster) (odradek_controller_active) == 0'
+        expr: 'sum by (cluster) (odradek_controller_active unless on (cluster, instance) up == 0) == 0'
         for: 15s
         labels: {severity: critical}
         annotations:
@@ -115,7 +115,7 @@ groups:
           description: 'Topics cannot be created or changed, and the partitions of a failed node get no new leader.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#nocontroller'
       - alert: ManyControllers
-        expr: 'sum by (cluster) (odradek_controller_active) > 1'
+        expr: 'sum by (cluster) (odradek_controller_active unless on (cluster, instance) up == 0) > 1'
         for: 15s
         labels: {severity: critical}
         annotations:
@@ -123,7 +123,7 @@ groups:
           description: 'Metadata changes may be rejected until the stale controller steps down.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#manycontrollers'
       - alert: QuorumAtRisk
-        expr: 'count by (cluster) (odradek_raft_state{state!="observer"} == 1) <= floor(max by (cluster) (odradek_raft_voters) / 2) + 1 and max by (cluster) (odradek_raft_voters) > 2'
+        expr: 'count by (cluster) (odradek_raft_state{state!="observer"} == 1 unless on (cluster, instance) up == 0) <= floor(max by (cluster) (odradek_raft_voters) / 2) + 1 and max by (cluster) (odradek_raft_voters) > 2'
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -465,7 +465,7 @@ groups:
           description: 'Clients cannot connect, write, read, commit or complete transactions there.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#clientsnotserved'
       - alert: VerifyDown
-        expr: 'up{job="odradek-verify"} == 0'
+        expr: 'up{job="odradek-verify"} == 0 or (last_over_time(up{job="odradek-verify"}[1h]) unless on (cluster) up{job="odradek-verify"})'
         for: 5m
         labels: {severity: warning}
         annotations:
