@@ -94,8 +94,21 @@ async function nodeDown(site: Site, monitoring: Monitoring): Promise<void> {
 }
 
 async function blockedPort(site: Site, monitoring: Monitoring): Promise<void> {
-  site.filter(2, 'tcp dport 9092 drop;')
+  // A continuous check that has another route to the node must not hide the incident.
+  const words = `cluster verify --watch --metrics ${VERIFY_ADDRESS} -b ${BOOTSTRAP}`.split(' ')
+  const verify = site.spawn('verify', [
+    'ip',
+    'netns',
+    'exec',
+    'n1',
+    process.execPath,
+    PROGRAM,
+    ...words,
+  ])
+  site.filter(2, 'ip saddr != 10.0.0.1 tcp dport 9092 drop;')
   await monitoring.notifies('LeaderWithoutClients', { broker: '2' })
+  assert.equal(verify.exitCode, null)
+  await end(verify)
   assert.deepEqual(await monitoring.fired('alertname="LeaderWithoutClients",broker!="2"'), [])
   assert.match(await site.follow('ClientsNotServed', {}, { on: 2 }), /connect failed on node 2/)
   await monitoring.clears('LeaderWithoutClients')

@@ -7,6 +7,7 @@ import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { realRandom } from '../../base/real/random.ts'
 import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
+import { VERIFY_PREFIX } from '../../base/wire/topic-names.ts'
 import { adminOf } from '../../libraries/client/admin/admin.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { type ConsumedRecord, Fetcher } from '../../libraries/client/fetcher.ts'
@@ -14,7 +15,7 @@ import { Producer } from '../../libraries/client/producer.ts'
 import { PROGRAM } from '../../node/version.ts'
 import { startCluster, type TestCluster } from '../../testing/cluster.ts'
 import { EXIT, withCluster } from '../client/session.ts'
-import { PREFIX, type Report } from './report.ts'
+import type { Report } from './report.ts'
 import { Verification } from './verification.ts'
 
 const REJECTS_TRANSACTIONS = { 'transaction.max.timeout.ms': 1 }
@@ -164,7 +165,7 @@ describe('cli/verify: the command', () => {
     ] as const
     const principal = 'User:ANONYMOUS'
     const acls = needs.map(([operation, resource]) => {
-      return { principal, operation, resource, name: PREFIX, pattern: 'prefixed' } as const
+      return { principal, operation, resource, name: VERIFY_PREFIX, pattern: 'prefixed' } as const
     })
     await using nodes = await startCluster({ nodes: 1, settings })
     await withClient(nodes, async (client) => {

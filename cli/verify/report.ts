@@ -1,15 +1,14 @@
 /** The result of `odradek cluster verify`. Its field names appear in JSON, so they are stable. */
+
 import {
   CLUSTER_AUTHORIZATION_FAILED,
   GROUP_AUTHORIZATION_FAILED,
   TOPIC_AUTHORIZATION_FAILED,
   TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
 } from '../../base/wire/errors.ts'
+import { VERIFY_PREFIX } from '../../base/wire/topic-names.ts'
 import { ClientError, KafkaError } from '../../libraries/client/errors.ts'
 import { isExpected } from '../traffic/traffic.ts'
-
-/** The prefix of the topic, the groups and the transactional IDs of every run. */
-export const PREFIX = 'odradek-verify-'
 
 export const NODE_STEPS = ['connect', 'write', 'read', 'commit', 'transaction'] as const
 export type NodeStep = (typeof NODE_STEPS)[number]
@@ -75,7 +74,7 @@ export function problemIn(step: Step, node: number | null, error: unknown): Prob
       node,
       step,
       isDenied: true,
-      message: `this user needs ${acl} with the prefix ${PREFIX}`,
+      message: `this user needs ${acl} with the prefix ${VERIFY_PREFIX}`,
     }
   }
   const isDenied = error instanceof ClientError && error.code === 'denied'

@@ -11,6 +11,7 @@ import {
   TOPIC_ALREADY_EXISTS,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../base/wire/errors.ts'
+import { VERIFY_PREFIX } from '../../base/wire/topic-names.ts'
 import { deleteGroup } from '../../libraries/client/admin/groups.ts'
 import {
   type ClusterDescription,
@@ -28,7 +29,6 @@ import { NodeProbe } from './node-probe.ts'
 import {
   type NodeReport,
   type NodeStep,
-  PREFIX,
   type Problem,
   problemIn,
   type Report,
@@ -52,7 +52,7 @@ export interface VerifyOptions {
 }
 
 /** A watch keeps its topic, so that a process that crashes repeatedly leaves only one. */
-export const WATCH_TOPIC = `${PREFIX}watch`
+export const WATCH_TOPIC = `${VERIFY_PREFIX}watch`
 const REPLICAS_MAX = 3
 /** The cluster's defaults must not remove records that the run still expects. */
 const CONFIGS = {
@@ -146,7 +146,8 @@ export class Verification {
 
   #clientOf(bootstrap: readonly string[]): Cluster {
     const { deps, options } = this.#cluster
-    return new Cluster(deps, { ...options, bootstrap, onIsolated: undefined })
+    const clientId = `${VERIFY_PREFIX}cli`
+    return new Cluster(deps, { ...options, clientId, bootstrap, onIsolated: undefined })
   }
 
   get #verdict(): Report['verdict'] {

@@ -1326,6 +1326,17 @@ tests:
       - expr: count(ALERTS{alertname="StuckConsumer", alertstate="firing"}) > bool 0
         eval_time: 400s
         exp_samples: [{labels: '{}', value: 1}]
+  - name: StuckConsumer outlasts a move of the coordinator while the group stays behind
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="stuck-consumer",group="g",instance="n1"}'
+        values: '0+10x10 stale'
+      - series: 'odradek_finding_seconds{kind="consumer-stale",group="g",instance="n2"}'
+        values: '_x12 0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="StuckConsumer", alertstate="firing"})
+        eval_time: 400s
+        exp_samples: [{labels: '{}', value: 1}]
   - name: StuckConsumer stays quiet
     interval: 10s
     input_series:

@@ -535,8 +535,9 @@ groups:
           summary: 'Records of topic {{ $labels.topic }} were deleted before group {{ $labels.group }} read them.'
           description: 'The group has missed these records, although its lag has fallen.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#unreadrecordsdeleted'
+      # A new coordinator needs minutes to see it again, so the alert lasts while the group is stale.
       - alert: StuckConsumer
-        expr: 'max by (cluster, group, topic, condition) (max_over_time(odradek_finding_seconds{kind="stuck-consumer"}[3m]))'
+        expr: 'max by (cluster, group, topic, condition) (max_over_time(odradek_finding_seconds{kind="stuck-consumer"}[3m]) or (max_over_time(odradek_finding_seconds{kind="stuck-consumer"}[10m]) and on (cluster, group, topic) odradek:moving_finding{kind="consumer-stale"}))'
         for: 0s
         labels: {severity: warning}
         annotations:

@@ -396,8 +396,14 @@ describe('node/diagnosis: partitions', function () {
     await createOn('used', [1, 2], -1)
     await createOn('unused', [3], -1)
     const producer = new Producer(client)
+    // Continuous verification neither hides the finding nor causes it.
+    await createOn('odradek-verify-watch', IDS, -1)
+    const verify = new Producer(
+      new Cluster(client.deps, { ...client.options, clientId: 'odradek-verify-cli' }),
+    )
     const write = async (...partitions: number[]) => {
       for (let round = 0; round < 9; round++) {
+        for (const id of IDS) await run(verify.send('odradek-verify-watch', records(1, id - 1)))
         for (const partition of partitions) await run(producer.send('used', records(1, partition)))
         await world.runFor(10_000)
       }

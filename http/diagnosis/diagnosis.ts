@@ -75,5 +75,9 @@ function asMonitored(finding: Finding): Finding {
   const { transactionalId: _, ...subject } = finding.subject
   const shown = { ...finding, subject, details: [] }
   if (finding.kind !== HANGING_TRANSACTION && !HEALTH_KINDS.includes(finding.kind)) return shown
-  return { ...shown, evidence: '', action: 'Run `odradek doctor` on a node for the evidence.' }
+  return {
+    ...shown,
+    evidence: '',
+    action: 'Run `odradek doctor FILE.properties` on a node for the evidence.',
+  }
 }

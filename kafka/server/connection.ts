@@ -21,6 +21,7 @@ import type { Flushable } from '../../base/turn.ts'
 import type { BatchSummaries, BatchTask } from '../../base/wire/batch/batch-summary.ts'
 import { type FrameHeader, SIZE_BYTES } from '../../base/wire/frame.ts'
 import { WireError } from '../../base/wire/reader.ts'
+import { VERIFY_PREFIX } from '../../base/wire/topic-names.ts'
 import type { Api, RequestConnection } from '../api/define.ts'
 import { ANONYMOUS, type ClientPermissions } from '../client-permissions.ts'
 import { API_VERSIONS, FETCH, type Peer, PRODUCE } from './api-dispatch.ts'
@@ -129,6 +130,7 @@ export class KafkaConnection
   #throttledUntilMs = 0
   #outdated: { readonly sinceMs: number; count: number } | undefined
   #softwareRow: string | undefined
+  #isVerifier: boolean | undefined
   readonly remote: string
   software: { readonly name: string; readonly version: string } | undefined = undefined
 
@@ -340,6 +342,12 @@ export class KafkaConnection
     const { apiKey, apiVersion } = header
     const api = slow.find(apiKey)
     if (api === undefined) return false
+    const { clientIdStart, clientIdEnd } = header
+    this.#isVerifier ??= buffer
+      .toString('latin1', clientIdStart, clientIdEnd)
+      .startsWith(VERIFY_PREFIX)
+    const counters = this.#deps.probe.apis[apiKey]
+    if (counters !== undefined && !this.#isVerifier) counters.fromApplications++
     if (apiKey !== API_VERSIONS && this.requestConnection.firstUsedMs > this.activeMs) {
       this.requestConnection.firstUsedMs = this.activeMs
     }

@@ -25,6 +25,8 @@ export class ApiCounters {
   dropped = 0
   /** Requests that took `SLOW_MS` longer than their allowed wait. */
   slow = 0
+  /** Requests that have arrived from any client but `odradek cluster verify`. */
+  fromApplications = 0
   /** Count by error code. */
   readonly errors = new Map<number, number>()
   /** Time from receiving the whole request to writing its response to the socket. */

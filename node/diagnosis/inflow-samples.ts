@@ -1,6 +1,6 @@
 /** Samples the bytes that producers write to the partitions that this node leads. */
 
-import { isInternalTopic } from '../../base/wire/topic-names.ts'
+import { isInternalTopic, VERIFY_PREFIX } from '../../base/wire/topic-names.ts'
 import type { Flow } from '../monitoring/throughput.ts'
 import { HOT_MINUTES, type Inflow } from './rules/hot-partition.ts'
 import { MINUTE_MS, Series } from './series.ts'
@@ -18,6 +18,7 @@ export class InflowSamples {
     this.#series = new Map()
     for (const replica of replicas) {
       if (!replica.isLeader || isInternalTopic(replica.topic)) continue
+      if (replica.topic.startsWith(VERIFY_PREFIX)) continue
       const series = known.get(replica) ?? new Series(HOT_MINUTES * MINUTE_MS)
       series.add(atMs, replica.traffic.bytesIn)
       this.#series.set(replica, series)

@@ -58,7 +58,7 @@ export class TrafficComparison {
     this.#inflows.sample(partitions.all(), atMs)
     const countOf = (names: readonly string[]) =>
       server.probe.apis.reduce(
-        (sum, api) => sum + (api && names.includes(api.name) ? api.succeeded + api.failed : 0),
+        (sum, api) => sum + (api && names.includes(api.name) ? api.fromApplications : 0),
         0,
       )
     const count = countOf(LEADER_APIS)

@@ -4,6 +4,7 @@ import { type Command, Option } from 'commander'
 import type { Address } from '../../../base/address.ts'
 import { UserError } from '../../../base/errors.ts'
 import { realRandom } from '../../../base/real/random.ts'
+import { VERIFY_PREFIX } from '../../../base/wire/topic-names.ts'
 import {
   durationIn,
   EXIT,
@@ -18,7 +19,6 @@ import {
   NODE_STEPS,
   type NodeReport,
   type NodeStep,
-  PREFIX,
   type Problem,
   type Report,
   type Round,
@@ -65,7 +65,7 @@ async function verify(options: VerifyFlags): Promise<void> {
   const address = metricsAddress(options)
   const durationMs =
     options.for === undefined ? 0 : durationIn(options.for, '--for', 's', 1000, DURATION_MS_MAX)
-  const name = `${PREFIX}${realRandom.bytes(6).toString('hex')}`
+  const name = `${VERIFY_PREFIX}${realRandom.bytes(6).toString('hex')}`
   const end = new AbortController()
   // Every remaining step has a timeout. A second signal is ignored, because npx repeats the first.
   const interrupt = () => {
