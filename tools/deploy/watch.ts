@@ -79,10 +79,19 @@ async function metricsText(httpPorts: readonly number[]): Promise<string> {
     : 'promtool found no problems'
 }
 
+/** JobsFailing may fire, because `withStuckGroups` has left a dead letter. */
+async function noAlerts(prometheus: Prometheus): Promise<void> {
+  let names: string[] = []
+  await eventually('no alert fires', ALERT_MS, async () => {
+    names = [...(await prometheus.firing())].filter((name) => name !== 'JobsFailing')
+    return names.length === 0 || undefined
+  }).catch((error: Error) => {
+    throw new Error(`${error.message}: ${names.join(', ')}`)
+  })
+}
+
 async function alerts(cluster: WatchedCluster, prometheus: Prometheus): Promise<string> {
-  await eventually('no alert fires', ALERT_MS, async () =>
-    (await prometheus.firing()).size === 0 ? true : undefined,
-  )
+  await noAlerts(prometheus)
   await cluster.kill()
   await eventually(EXPECTED_ALERTS.join(', '), ALERT_MS, async () => {
     const firing = await prometheus.firing()
@@ -90,9 +99,7 @@ async function alerts(cluster: WatchedCluster, prometheus: Prometheus): Promise<
   })
   const others = [...(await prometheus.firing())].filter((name) => !EXPECTED_ALERTS.includes(name))
   await cluster.restart()
-  await eventually('the alerts clear', ALERT_MS, async () =>
-    (await prometheus.firing()).size === 0 ? true : undefined,
-  )
+  await noAlerts(prometheus)
   return [...EXPECTED_ALERTS, ...others].join(', ')
 }
 
