@@ -5,6 +5,8 @@ export interface Work<I, O> {
   /** Identifies the function in `cli/server/worker-thread.ts`. */
   readonly name: string
   run(bytes: Buffer, input: I): O
+  /** True if a thread would only delay the job, unless other jobs can run meanwhile. */
+  isCheap(bytes: Buffer, input: I): boolean
 }
 
 export interface Workers {

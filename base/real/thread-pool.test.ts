@@ -9,7 +9,11 @@ const SOURCE = `import { parentPort } from 'node:worker_threads'
     parentPort.postMessage(bytes.byteLength)
   })`
 const SCRIPT = new URL(`data:text/javascript,${encodeURIComponent(SOURCE)}`)
-const LENGTH = { name: 'length', run: (bytes: Buffer) => bytes.length }
+const LENGTH = {
+  name: 'length',
+  run: (bytes: Buffer) => bytes.length,
+  isCheap: (bytes: Buffer) => bytes.length < 100,
+}
 const LARGE = 600_000
 
 describe('base/real/thread-pool', () => {

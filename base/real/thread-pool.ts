@@ -25,8 +25,6 @@ interface Thread {
 const IDLE_MS = 30_000
 /** A thread gets further jobs up to this size, so that it does not wait for the event loop. */
 const AHEAD_BYTES = 512 * 1024
-/** A thread would only delay a job below this size that has no company. */
-const LONE_BYTES = 256 * 1024
 /** Under a memory limit, there is one thread for this much of it. */
 const MEMORY_PER_THREAD_BYTES = 256 * 1024 * 1024
 
@@ -57,12 +55,12 @@ export class ThreadPool implements Workers {
     this.#threadsMax = threadsMax
   }
 
-  run<I, O>({ name }: Work<I, O>, source: Buffer, input: I, done: (result?: O) => void): void {
+  run<I, O>(work: Work<I, O>, source: Buffer, input: I, done: (result?: O) => void): void {
     const rank = this.#startedRank + source.length
     const at = this.#queue.findLastIndex((job) => job.rank <= rank) + 1
-    const job = { source, name, input, done, rank }
+    const job = { source, name: work.name, input, done, rank }
     const isIdle = this.#queue.length === 0 && [...this.#threads].every((one) => !one.jobs.length)
-    const isLone = isIdle && source.length < LONE_BYTES
+    const isLone = isIdle && work.isCheap(source, input)
     if (!isLone && this.#threads.size === 0) {
       // The first request is served sooner than a thread starts.
       setImmediate(() => done())

@@ -1,7 +1,7 @@
 /** Topic name validation (as in Kafka's Topic.validate), and the names of internal topics. */
 
 export const TOPIC_LENGTH_MAX = 249
-/** Begins the topic, the groups and the IDs of `odradek cluster verify`. */
+/** The prefix of the topic, the groups and the IDs of `odradek cluster verify`. */
 export const VERIFY_PREFIX = 'odradek-verify-'
 const PATTERN = /^[a-zA-Z0-9._-]+$/
 

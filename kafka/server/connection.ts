@@ -187,6 +187,8 @@ export class KafkaConnection
   }
 
   onTurn(): void {
+    // The wait was not a stall of the client.
+    this.activeMs = this.#deps.clock.monotonicMs()
     this.#isYielding = false
     this.#proceed()
   }

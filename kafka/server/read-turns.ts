@@ -10,6 +10,7 @@ const TURN_BYTES = 512 * 1024
 const TURN_MS = 8
 /** The cost of a new request is unknown, so it waits only if a burst has taken this long. */
 const BURST_MS = 30
+const LIGHT_RATIO = 4
 
 export interface TurnTaker {
   /** Called when the connection may be read again. */
@@ -58,18 +59,28 @@ export class ReadTurns {
   #schedule(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
-    this.#clock.soon(() => {
-      this.#isScheduled = false
-      this.#readBytes = 0
-      let leftBytes = TURN_BYTES
-      for (const [taker, sizeBytes] of this.#waiting) {
-        if (leftBytes <= 0 || this.#readBytes >= TURN_BYTES) break
-        leftBytes -= sizeBytes
-        this.#waiting.delete(taker)
-        taker.onTurn()
-      }
-      this.#workMs = 0
-      if (this.#waiting.size > 0) this.#schedule()
-    })
+    this.#clock.soon(() => this.#startTurn())
+  }
+
+  /** The first in line always gets its turn, and much lighter connections pass it. */
+  #startTurn(): void {
+    this.#isScheduled = false
+    this.#readBytes = 0
+    const [firstBytes = 0] = this.#waiting.values()
+    this.#release(firstBytes / LIGHT_RATIO)
+    this.#release(Infinity)
+    this.#workMs = 0
+    if (this.#waiting.size > 0) this.#schedule()
+  }
+
+  #release(belowBytes: number): void {
+    let leftBytes = TURN_BYTES
+    for (const [taker, sizeBytes] of this.#waiting) {
+      if (sizeBytes >= belowBytes) continue
+      leftBytes -= sizeBytes
+      this.#waiting.delete(taker)
+      taker.onTurn()
+      if (leftBytes <= 0 || this.#readBytes >= TURN_BYTES) return
+    }
   }
 }

@@ -42,7 +42,13 @@ export type BatchSummaries = ReadonlyMap<number, BatchSummary>
 export const SUMMARIZE: Work<readonly BatchTask[], BatchSummaries> = {
   name: 'summarize',
   run: summarize,
+  isCheap: (source, tasks) =>
+    source.length < CHEAP_BYTES &&
+    tasks.every(({ start, codec }) => codecAt(source, start) === codec),
 }
+
+const CHEAP_BYTES = 128 * 1024
+const codecAt = (source: Buffer, at: number) => CODECS[attributesAt(source, at) & CODEC_MASK]
 
 /** Recompression can enlarge records, so a job ends once its results have this size. */
 const RESULT_BYTES_MAX = 4 * 1024 * 1024
@@ -65,7 +71,7 @@ function summarize(source: Buffer, tasks: readonly BatchTask[]): BatchSummaries 
 
 function summaryOf(batch: Buffer, codec: Codec): BatchSummary | undefined {
   if (batch.length < RECORDS_AT || batchSizeAt(batch, 0) !== batch.length) return undefined
-  const sent = CODECS[attributesAt(batch, 0) & CODEC_MASK]
+  const sent = codecAt(batch, 0)
   if (sent === undefined) return undefined
   const body = batch.subarray(RECORDS_AT)
   const records = decompressNew(sent, body, INFLATED_SLACK_BYTES)
