@@ -145,6 +145,12 @@ describe('cli/commands', () => {
     assert.match((await run('group list')).out, /billing +Stable +\d +consumer/)
     assert.match((await run('group describe billing')).out, /invoices +0 +- +1 +1 +odradek/)
     assert.match((await run('group describe billing --members')).out, /one .* consumer +2 /)
+    const subscribed = await run('group delete billing --topic invoices --yes')
+    assert.match(subscribed.err, /GROUP_SUBSCRIBED_TO_TOPIC/)
+    await run('group reset shop --topic invoices --to beginning --yes')
+    assert.match((await run('group describe shop')).out, /invoices/)
+    assert.equal((await run('group delete shop --topic invoices --yes')).code, 0)
+    assert.match((await run('group describe shop')).out, /^(?!.*invoices).*orders/s)
   })
 
   it('commands that take several names report the outcome for each', async () => {

@@ -386,6 +386,7 @@ tests:
       - {series: 'odradek_findings{instance="n1"}', values: '0'}
       - {series: 'odradek_controller_active{instance="n1"}', values: '1'}
       - {series: 'odradek_raft_state{instance="n1",state="leader"}', values: '1'}
+      - {series: 'up{job="other",instance="n2"}', values: '0x12'}
       - {series: 'odradek_findings{instance="n2"}', values: '0x12'}
       - {series: 'odradek_controller_active{instance="n2"}', values: '0 1x12'}
       - {series: 'odradek_raft_state{instance="n2",state="leader"}', values: '1x12'}

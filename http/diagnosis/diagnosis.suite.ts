@@ -314,7 +314,7 @@ describe('node/diagnosis: consumers', function () {
     assert.deepEqual(await found(), ['stuck-consumer orders-0 restarting'])
   })
 
-  it('reports deleted unread records, but not of a topic that a live group has left', async () => {
+  it('reports deleted unread records, also if the members read another topic', async () => {
     await run(createTopic(client, 'reports', 1, {}))
     for (const group of ['stopped', 'moved']) await run((await join(group, 'orders', 0)).close())
     await join('moved', 'reports')
@@ -323,7 +323,10 @@ describe('node/diagnosis: consumers', function () {
     const { leaderId } = await run(client.leader('orders', 0))
     await run(client.request(leaderId, deleteRecords, { topics, timeoutMs: 5000 }))
     await world.runFor(20_000)
-    assert.deepEqual(await found(), ['unread-records-deleted orders stopped'])
+    assert.deepEqual((await found()).sort(), [
+      'unread-records-deleted orders moved',
+      'unread-records-deleted orders stopped',
+    ])
   })
 
   it('reports the discarded and the deleted jobs of a queue', async () => {

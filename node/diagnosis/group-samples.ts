@@ -45,8 +45,9 @@ interface Measured extends Reading {
   readonly isCommitted: boolean
   /** The jobs after a share group's start offset that are finished. */
   readonly finishedCount?: number
-  /** How long a share group's own settings may keep its jobs from the workers. */
-  readonly withheldMs?: number
+  /** The age at which a share group's jobs become due, which is infinite during a pause. */
+  readonly delayMs?: number
+  readonly rateIntervalMs?: number
 }
 
 function ageOf(lag: number, timestampMs: number, nowMs: number): number | undefined {
@@ -65,8 +66,6 @@ class GroupHistory {
   baselines = new Map<string, Position>()
   uncommitted: readonly Measured[] = []
   readonly #deleted = new DeletedRecords()
-  /** The topics that the members read when they last had a complete assignment. */
-  #readTopics: readonly string[] = []
   #offsets = new Map<string, number>()
   readonly #waits = new Waits()
   #rebalances: readonly RebalanceEntry[] = []
@@ -77,10 +76,6 @@ class GroupHistory {
     const assigned = group.members.flatMap(({ assignment }) => assignment ?? [])
     this.assignedTopics = [...new Set(assigned.map(({ topic }) => topic))]
     const committed = offsets.filter(({ isCommitted }) => isCommitted)
-    if (group.state === 'Stable' && group.kind !== 'share') this.#readTopics = this.assignedTopics
-    // The offsets of a topic that the members no longer subscribe to stay until they expire.
-    const isRead = ({ topic }: Measured) =>
-      this.#readTopics.length === 0 || this.#readTopics.includes(topic)
     this.#addProgress(committed, atMs)
     this.uncommitted = offsets.filter(({ isCommitted, lag }) => !isCommitted && lag >= 0)
     // The coordinator keeps too few causes to cover the storm of a large group.
@@ -89,7 +84,7 @@ class GroupHistory {
       .filter((one) => one.atMs + (one.durationMs ?? Infinity) > wallMs - STORM_WINDOW_MS)
       .slice(-REBALANCES_MAX)
     this.findings = [
-      ...this.#deleted.update(groupId, committed.filter(isRead), atMs),
+      ...this.#deleted.update(groupId, committed, atMs),
       ...staleConsumers(groupId, committed),
       ...(group.kind === 'share'
         ? this.#stuckQueues(group, offsets, atMs)
@@ -148,9 +143,9 @@ class GroupHistory {
       const lag = partitions.reduce((sum, one) => sum + one.lag, 0)
       const mark = partitions.reduce((sum, one) => sum + one.offset + (one.finishedCount ?? 0), 0)
       const largest = partitions.reduce((most, one) => (one.lag > most.lag ? one : most))
+      const isDue = partitions.some(({ ageMs = 0, delayMs = 0 }) => ageMs >= delayMs)
       // Up to one job per worker may be a long job with nothing waiting behind it.
-      const isWaiting =
-        workers.length > 0 && lag > workers.length && largest.withheldMs !== Infinity
+      const isWaiting = workers.length > 0 && lag > workers.length && isDue
       return { ...largest, key, workers, lag, mark, isWaiting }
     })
     return stuckQueues(groupId, this.#waits.update(observed, atMs), this.#waits.delaysMs)
@@ -281,8 +276,8 @@ export class GroupSamples {
       const { topic, partition, startOffset, finishedCount, lag, errorCode } = position
       const ageMs = ageOf(lag, position.oldestTimestampMs, this.#clock.nowMs())
       const log = { startOffset: logs[at]?.startOffset ?? 0, endOffset: logs[at]?.endOffset ?? 0 }
-      const withheldMs = this.#withheldMs(groupId, topic)
-      const place = { topic, partition, ageMs, withheldMs, isCommitted: true, ...log }
+      const pace = this.#paceOf(groupId, topic)
+      const place = { topic, partition, ageMs, isCommitted: true, ...log, ...pace }
       if (errorCode !== NONE) return [{ ...place, offset: Number.NaN, lag: Number.NaN }]
       // No member has fetched from a partition without a start offset.
       if (startOffset < 0) return []
@@ -290,13 +285,13 @@ export class GroupSamples {
     })
   }
 
-  #withheldMs(groupId: string, topic: string): number {
+  #paceOf(groupId: string, topic: string): Pick<Measured, 'delayMs' | 'rateIntervalMs'> {
     const overrides = overridesOf(this.#node.quorum.image, RESOURCE.group, groupId)
     const text = (name: string) => groupSettingValue(name, overrides, this.#node.settings, topic)
-    if (text('share.paused').toLowerCase() === 'true') return Infinity
+    if (text('share.paused').toLowerCase() === 'true') return { delayMs: Infinity }
     const isLimited = Number(text('share.rate.limit.records')) > 0
-    const intervalMs = isLimited ? Number(text('share.rate.limit.interval.ms')) : 0
-    return Math.max(intervalMs, Number(text('share.delivery.delay.ms')))
+    const rateIntervalMs = isLimited ? Number(text('share.rate.limit.interval.ms')) : 0
+    return { rateIntervalMs, delayMs: Number(text('share.delivery.delay.ms')) }
   }
 
   *findings(): Generator<Guarded<Finding>> {

@@ -1,7 +1,12 @@
 /** odradek group list|describe|reset|delete */
 
 import type { Command } from 'commander'
-import { deleteGroup, describeGroup, groupsOfNode } from '../../../libraries/client/admin/groups.ts'
+import {
+  deleteGroup,
+  deleteOffsets,
+  describeGroup,
+  groupsOfNode,
+} from '../../../libraries/client/admin/groups.ts'
 import { groupLag } from '../../../libraries/client/admin/lag.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { MemberDescription, TopicPartition } from '../../../libraries/client/admin/types.ts'
@@ -146,9 +151,18 @@ function addDelete(group: Command): void {
       .command('delete <name...>')
       .description('Delete consumer groups and their committed offsets'),
   )
+    .option('--topic <topic>', 'Delete only the offsets of this topic, which no member may read')
     .option('--yes', 'Do not ask for confirmation')
-    .action((names: string[], options: SharedOptions & { yes?: boolean }) =>
+    .action((names: string[], options: SharedOptions & { topic?: string; yes?: boolean }) =>
       withCluster(options, async (cluster) => {
+        const { topic } = options
+        if (topic !== undefined) {
+          const { partitions } = await cluster.topic(topic)
+          await ask(`delete the offsets of ${topic} in ${names.join(', ')}?`, options.yes === true)
+          return forEach(names, `deleted the offsets of ${topic} in group`, (name) =>
+            deleteOffsets(remoteRequests(cluster), name, topic, partitions.length),
+          )
+        }
         await ask(`delete ${names.join(', ')} and their committed offsets?`, options.yes === true)
         await forEach(names, 'deleted group', (name) => deleteGroup(remoteRequests(cluster), name))
       }),

@@ -4,6 +4,7 @@ import { GROUP_ID_NOT_FOUND, UNSUPPORTED_VERSION } from '../../../base/wire/erro
 import { describeGroups } from '../../../base/wire/messages/15-describe-groups.ts'
 import { listGroups } from '../../../base/wire/messages/16-list-groups.ts'
 import { deleteGroups } from '../../../base/wire/messages/42-delete-groups.ts'
+import { offsetDelete } from '../../../base/wire/messages/47-offset-delete.ts'
 import { consumerGroupDescribe } from '../../../base/wire/messages/69-consumer-group-describe.ts'
 import { shareGroupDescribe } from '../../../base/wire/messages/77-share-group-describe.ts'
 import { type Assigned, decodeAssignment } from '../assignor.ts'
@@ -134,6 +135,21 @@ export async function deleteGroup(requests: AdminRequests, name: string): Promis
     ({ results }) => void succeeded(results[0], `group ${name}`),
     ifMissing(GROUP_ID_NOT_FOUND),
   )
+}
+
+/** Deletes a group's offsets of a topic to which no member subscribes. */
+export function deleteOffsets(
+  requests: AdminRequests,
+  group: string,
+  topic: string,
+  partitionCount: number,
+): Promise<void> {
+  const partitions = Array.from({ length: partitionCount }, (_, at) => ({ partitionIndex: at }))
+  const body = { groupId: group, topics: [{ name: topic, partitions }] }
+  return ask(requests, { to: { group }, api: offsetDelete, body }, (response) => {
+    for (const result of succeeded(response, `group ${group}`).topics)
+      for (const one of result.partitions) succeeded(one, `topic ${topic} of group ${group}`)
+  })
 }
 
 /** A broker that lacks a type of group has no group of that type. */

@@ -47,8 +47,8 @@ export interface QueueWait {
   readonly offset: number
   readonly lag: number
   readonly waitedMs: number
-  /** The part of the wait that the queue's delay or rate limit explains. */
-  readonly withheldMs?: number
+  /** The part of the wait that the queue's rate limit can explain. */
+  readonly rateIntervalMs?: number
   readonly workers: readonly Owner[]
 }
 
@@ -125,7 +125,7 @@ export function stuckQueues(
 ): Guarded<Finding>[] {
   const limitMs = limitMsOf(QUEUE_STUCK_MS, finishDelaysMs)
   return waits
-    .filter(({ waitedMs, withheldMs = 0 }) => waitedMs >= limitMs + withheldMs)
+    .filter(({ waitedMs, rateIntervalMs = 0 }) => waitedMs >= limitMs + rateIntervalMs)
     .map(({ topic, partition, offset, lag, waitedMs, workers }) => ({
       ...ofKind('stuck-consumer'),
       title: `Queue ${nameText(group)} is stuck on ${topic}`,

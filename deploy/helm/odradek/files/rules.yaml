@@ -39,7 +39,7 @@ groups:
       # The start of every runbook_url. Each node serves the runbooks, so this picks one that is up.
       # If browsers need another address, relabel it onto odradek_findings as `url`.
       - record: odradek:manual
-        expr: 'topk(1, group by (url) ((odradek_findings{url!=""} or label_replace(odradek_findings{url=""}, "url", "http://$1/", "instance", "(.*)")) unless on (cluster, instance) up == 0))'
+        expr: 'topk(1, group by (url) ((odradek_findings{url!=""} or label_replace(odradek_findings{url=""}, "url", "http://$1/", "instance", "(.*)")) unless on (cluster, instance) up{job="odradek"} == 0))'
       # These rules stand in for nodes that are too old to export odradek_findings.
       - record: odradek_finding_seconds
         expr: 'odradek_controller_offline_partitions > 0 unless on (cluster, instance) odradek_findings'
@@ -107,7 +107,7 @@ groups:
           description: 'A three-node cluster tolerates one node being down. If a second one fails, partitions stop accepting writes.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#nodedown'
       - alert: NoController
-        expr: 'sum by (cluster) (odradek_controller_active unless on (cluster, instance) up == 0) == 0'
+        expr: 'sum by (cluster) (odradek_controller_active unless on (cluster, instance) up{job="odradek"} == 0) == 0'
         for: 15s
         labels: {severity: critical}
         annotations:
@@ -115,7 +115,7 @@ groups:
           description: 'Topics cannot be created or changed, and the partitions of a failed node get no new leader.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#nocontroller'
       - alert: ManyControllers
-        expr: 'sum by (cluster) (odradek_controller_active unless on (cluster, instance) up == 0) > 1'
+        expr: 'sum by (cluster) (odradek_controller_active unless on (cluster, instance) up{job="odradek"} == 0) > 1'
         for: 15s
         labels: {severity: critical}
         annotations:
@@ -123,7 +123,7 @@ groups:
           description: 'Metadata changes may be rejected until the stale controller steps down.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#manycontrollers'
       - alert: QuorumAtRisk
-        expr: 'count by (cluster) (odradek_raft_state{state!="observer"} == 1 unless on (cluster, instance) up == 0) <= floor(max by (cluster) (odradek_raft_voters) / 2) + 1 and max by (cluster) (odradek_raft_voters) > 2'
+        expr: 'count by (cluster) (odradek_raft_state{state!="observer"} == 1 unless on (cluster, instance) up{job="odradek"} == 0) <= floor(max by (cluster) (odradek_raft_voters) / 2) + 1 and max by (cluster) (odradek_raft_voters) > 2'
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -438,7 +438,7 @@ groups:
           description: 'Records that get their timestamp from this node may be retained for too long or deleted too early.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#clockoff'
       - alert: CertificateExpired
-        expr: 'odradek_finding_seconds{kind="certificate-expired"} or on (instance) (last_over_time(odradek_certificate_expiry_timestamp_seconds[1d]) < time() and on (instance) up == 0)'
+        expr: 'odradek_finding_seconds{kind="certificate-expired"} or on (instance) (last_over_time(odradek_certificate_expiry_timestamp_seconds[1d]) < time() and on (job, instance) up == 0)'
         for: 0s
         labels: {severity: critical}
         annotations:
