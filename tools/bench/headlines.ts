@@ -29,7 +29,7 @@ export function headlineTable(results: readonly Measured[]): string {
     const cells = ['odradek', 'kafka'].map((peer) => {
       const found = results.find((one) => one.row === name && one.peer === peer)?.figures[figure]
       if (found === undefined) return 'failed'
-      if (found.min === found.max) return rounded(found.median)
+      if (rounded(found.min) === rounded(found.max)) return rounded(found.median)
       return `${rounded(found.median)} (${rounded(found.min)} to ${rounded(found.max)})`
     })
     return `| ${label} | ${cells.join(' | ')} |`
