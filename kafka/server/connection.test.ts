@@ -92,7 +92,7 @@ describe('kafka/server/connection', () => {
     })
 
     it('reads bulk connections in turn, and a small one always', () => {
-      const senders = Array.from({ length: 12 }, () => ({ one: fixture.client(), count: 0 }))
+      const senders = Array.from({ length: 36 }, () => ({ one: fixture.client(), count: 0 }))
       const turns: (() => void)[] = []
       fixture.clock.soon = (run) => void turns.push(run)
       for (let turn = 0; turn < 24; turn++) {
@@ -101,7 +101,7 @@ describe('kafka/server/connection', () => {
           for (let i = 0; i < 8 && !sender.one.connection.isPaused; i++, reads++, sender.count++)
             sender.one.send(produce, 9, bulk(0), false)
         }
-        assert.ok(turn === 0 || reads <= 6, `${reads} reads in one turn`)
+        assert.ok(turn === 0 || reads <= 18, `${reads} reads in one turn`)
         client.send(produce, 9, produceRequest(0), false)
         assert.equal(client.connection.isPaused, false)
         for (const run of turns.splice(0)) run()

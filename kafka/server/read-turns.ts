@@ -6,8 +6,10 @@ import type { Clock } from '../../base/clock.ts'
 
 /** A smaller read has emptied its socket. This is the size of a full TLS record. */
 const BULK_BYTES = 16 * 1024
-const TURN_BYTES = 512 * 1024
+/** Shorter turns cost more CPU per byte, because each ends with its own writes. */
+const TURN_BYTES = 2 * 1024 * 1024
 const TURN_MS = 8
+const COSTLY_MS = 0.25
 /** The cost of a new request is unknown, so it waits only if a burst has taken this long. */
 const BURST_MS = 30
 const LIGHT_RATIO = 4
@@ -42,9 +44,9 @@ export class ReadTurns {
 
   /** Counts the time of a request, since a few compressed bytes can be much work. */
   onWork(taker: TurnTaker, elapsedMs: number): boolean {
-    const costBytes = (TURN_BYTES * elapsedMs) / TURN_MS
-    if (costBytes >= BULK_BYTES) this.#workMs += elapsedMs
-    return this.onRead(taker, costBytes)
+    if (elapsedMs < COSTLY_MS) return false
+    this.#workMs += elapsedMs
+    return this.onRead(taker, (TURN_BYTES * elapsedMs) / TURN_MS)
   }
 
   /** Returns true if the connection must keep what it has just read until `onTurn`. */
