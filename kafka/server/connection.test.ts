@@ -133,6 +133,22 @@ describe('kafka/server/connection', () => {
       assert.equal(batches.length, 300)
     })
 
+    it('does not count the wait for a turn as a stall of the client', async () => {
+      await prepare({ stallMs: 10_000 })
+      const append = partition().append.bind(partition())
+      partition().append = (...all) => {
+        fixture.clock.spend(10)
+        append(...all)
+      }
+      const request = frame(produce, 9, 0, bulk(0))
+      client.connection.send(Buffer.concat([request, request, request.subarray(0, 100)]))
+      assert.equal(partition().batches.length, 1)
+      fixture.clock.spend(20_000)
+      fixture.clock.advance(9000)
+      assert.equal(partition().batches.length, 2)
+      assert.equal(client.connection.isDestroyed, false)
+    })
+
     it('makes a bulk producer wait for its own responses only while the node is busy', () => {
       const waiting = () => partition().replicated.length
       for (let i = 0; i < 35; i++) client.send(produce, 9, bulk(-1))
