@@ -98,9 +98,9 @@ export class Prometheus {
     return (await this.query(expression))[0]?.value ?? Number.NaN
   }
 
-  /** Returns the names of the alerts that are firing. */
-  async firing(): Promise<ReadonlySet<string>> {
-    const samples = await this.query('ALERTS{alertstate="firing"}')
+  /** Returns the names of the firing alerts, without those that the label matchers select. */
+  async firing(except = 'alertname=""'): Promise<ReadonlySet<string>> {
+    const samples = await this.query(`ALERTS{alertstate="firing"} unless ALERTS{${except}}`)
     return new Set(samples.map(({ metric }) => metric['alertname']!))
   }
 

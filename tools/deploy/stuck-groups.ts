@@ -18,7 +18,7 @@ export const SHARE_GROUP = 'stuck-workers'
 /** The number of records that the share group holds. It has rejected one more. */
 export const HELD_RECORDS = 2
 const TOPIC = 'stuck'
-const DEAD_LETTERS = 'dlq.stuck'
+export const DEAD_LETTERS = 'dlq.stuck'
 const LIMIT_MS = 30_000
 
 /**

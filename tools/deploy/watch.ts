@@ -5,7 +5,7 @@
 import { Load } from './load.ts'
 import { Prometheus } from './prometheus.ts'
 import type { Report } from './report.ts'
-import { withStuckGroups } from './stuck-groups.ts'
+import { DEAD_LETTERS, withStuckGroups } from './stuck-groups.ts'
 import { eventually, find, must, pause } from './tools.ts'
 
 /** A cluster that the caller has started. */
@@ -83,7 +83,7 @@ async function metricsText(httpPorts: readonly number[]): Promise<string> {
 async function noAlerts(prometheus: Prometheus): Promise<void> {
   let names: string[] = []
   await eventually('no alert fires', ALERT_MS, async () => {
-    names = [...(await prometheus.firing())].filter((name) => name !== 'JobsFailing')
+    names = [...(await prometheus.firing(`alertname="JobsFailing",topic="${DEAD_LETTERS}"`))]
     return names.length === 0 || undefined
   }).catch((error: Error) => {
     throw new Error(`${error.message}: ${names.join(', ')}`)

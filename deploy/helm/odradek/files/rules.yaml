@@ -569,7 +569,7 @@ groups:
         for: 0s
         labels: {severity: warning}
         annotations:
-          summary: 'Group {{ $labels.group }} has members, but {{ if $labels.condition }}has committed nothing{{ else }}makes no progress{{ end }} on topic {{ $labels.topic }}.'
+          summary: 'Group {{ $labels.group }} {{ if $labels.condition }}has committed nothing{{ else }}makes no progress{{ end }} on topic {{ $labels.topic }}.'
           description: 'A consumer may be failing or hanging on a record.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#stuckconsumer'
       - alert: ConsumerStale
