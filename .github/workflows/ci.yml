@@ -22,11 +22,7 @@ jobs:
         with:
           node-version: 20
           cache: npm
-      # Real Kafka clients in Java and Python run against the broker.
-      - uses: actions/setup-java@v4
-        with:
-          distribution: temurin
-          java-version: 17
+      # librdkafka's Python client runs against the broker.
       - uses: actions/setup-python@v5
         with:
           python-version: '3.11'
