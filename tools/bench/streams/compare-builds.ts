@@ -1,6 +1,6 @@
 /**
- * Compares the CPU time of the streams library with that of another build, such as the last
- * release. The builds take turns, so that a change in the machine's speed affects both.
+ * Compares the CPU time of the libraries with that of another build, such as the last release.
+ * The builds take turns, so that a change in the machine's speed affects both.
  *
  *     node dist/tools/bench/streams/compare-builds.js DIRECTORY [--runs N] [--cases json,fill]
  *
@@ -14,9 +14,11 @@ import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs, promisify } from 'node:util'
+import { startServer } from '../../rig/processes.ts'
+import type { LibraryWork } from '../clients/library-work.ts'
 import { spread } from '../harness/measure.ts'
 import { QUERIES, type Query } from './nexmark-queries.ts'
-import { measureNexmark } from './streams.ts'
+import { measureNexmark, onOneCore } from './streams.ts'
 import { fillCpuSeconds } from './streams-state.ts'
 
 interface Case {
@@ -33,7 +35,7 @@ const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))
 const RATIO_MIN = 0.9
 const KEYS = 1_000_000
 const NEXMARK_SECONDS = 6
-const DEFAULT_CASES = 'import,json,count,each,fill'
+const LIBRARY_WORK = fileURLToPath(new URL('../clients/library-work.js', import.meta.url))
 /** Import by package name, as an application would. */
 const PACKAGE = 'odradek/streams'
 /** A small module of every build. It starts Node's loader, as an application's own code would. */
@@ -70,6 +72,22 @@ function nexmarkCase(query: Query): Case {
   return { unit: 'µs/record', repeats: 1, isConcurrent: true, measure }
 }
 
+/** The same program uses each build's libraries, against a node of this build. */
+function libraryCase(work: LibraryWork): Case {
+  const measure = async (root: string) => {
+    const properties = { 'num.partitions': '6', 'group.initial.rebalance.delay.ms': '0' }
+    const server = await startServer({ peer: 'odradek', properties })
+    try {
+      const command = [process.execPath, LIBRARY_WORK, root, server.bootstrap, work]
+      const [name, ...args] = onOneCore(command)
+      return Number((await promisify(execFile)(name!, args, { cwd: server.directory })).stdout)
+    } finally {
+      await server.remove()
+    }
+  }
+  return { unit: 'µs/record', repeats: 1, isConcurrent: true, measure }
+}
+
 const CASES: Readonly<Record<string, Case>> = {
   import: {
     unit: 'ms',
@@ -84,12 +102,18 @@ const CASES: Readonly<Record<string, Case>> = {
     repeats: 1,
     measure: (root) => fillCpuSeconds(programIn(root, 'streams-program.js'), KEYS),
   },
+  send: libraryCase('send'),
+  consume: libraryCase('consume'),
+  'small-fetches': libraryCase('small-fetches'),
+  queue: libraryCase('queue'),
+  'keys-1000': libraryCase('keys-1000'),
+  'keys-75000': libraryCase('keys-75000'),
   ...Object.fromEntries(Object.keys(QUERIES).map((query) => [query, nexmarkCase(query as Query)])),
 }
 
 function textOf(times: readonly number[], unit: string): string {
   const { median, min, max } = spread(times)
-  return `${median.toFixed(1)} ${unit} (${min.toFixed(1)} to ${max.toFixed(1)})`.padEnd(34)
+  return `${median.toFixed(1)} ${unit} (${min.toFixed(1)} to ${max.toFixed(1)})`.padEnd(38)
 }
 
 const { values, positionals } = parseArgs({
@@ -97,7 +121,7 @@ const { values, positionals } = parseArgs({
   options: { runs: { type: 'string', default: '5' }, cases: { type: 'string' } },
 })
 const runs = Number(values.runs)
-const names = (values.cases ?? DEFAULT_CASES).split(',')
+const names = values.cases?.split(',') ?? Object.keys(CASES).filter((name) => !(name in QUERIES))
 const isValid = Number.isInteger(runs) && runs > 0 && names.every((n) => Object.hasOwn(CASES, n))
 if (positionals.length !== 1 || !isValid) {
   const cases = Object.keys(CASES).join(',')
@@ -105,7 +129,7 @@ if (positionals.length !== 1 || !isValid) {
   process.exit(2)
 }
 
-process.stdout.write(`${'case'.padEnd(8)}${'this build'.padEnd(34)}${'other'.padEnd(34)}ratio\n`)
+process.stdout.write(`${'case'.padEnd(15)}${'this build'.padEnd(38)}${'other'.padEnd(38)}ratio\n`)
 for (const name of names) {
   const { unit, repeats, isConcurrent = false, measure } = CASES[name]!
   const own = { root: ROOT, times: [] as number[] }
@@ -119,5 +143,5 @@ for (const name of names) {
   const ratio = spread(own.times.map((time, run) => other.times[run]! / time)).median
   if (ratio < RATIO_MIN) process.exitCode = 1
   const columns = [own, other].map(({ times }) => textOf(times, unit)).join('')
-  process.stdout.write(`${name.padEnd(8)}${columns}${ratio.toFixed(2)}\n`)
+  process.stdout.write(`${name.padEnd(15)}${columns}${ratio.toFixed(2)}\n`)
 }

@@ -204,10 +204,14 @@ async function javaCommand(main: string): Promise<string[]> {
   return ['java', '-Xmx1G', '-Dlog4j2.level=WARN', '-cp', await prepareJava(), main]
 }
 
-/** Starts the application, pinned to one core if `taskset` is available. */
-async function start(command: readonly string[]): Promise<ChildProcess> {
+/** Pins a command to one core if `taskset` is available. */
+export function onOneCore(command: readonly string[]): readonly string[] {
   const canPin = spawnSync('taskset', ['--version']).status === 0
-  const [name, ...rest] = [...(canPin ? ['taskset', '-c', '0'] : []), ...command]
+  return canPin ? ['taskset', '-c', '0', ...command] : command
+}
+
+async function start(command: readonly string[]): Promise<ChildProcess> {
+  const [name, ...rest] = onOneCore(command)
   return spawn(name!, rest, { stdio: ['ignore', 'ignore', 'inherit'] })
 }
 
