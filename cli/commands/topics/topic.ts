@@ -19,6 +19,7 @@ import {
 import { ask } from '../../confirm.ts'
 import { forEach } from '../../outcomes.ts'
 import { print, printRows, printStatus, yamlOf } from '../../output.ts'
+import { wasTyped } from '../../typed-command.ts'
 import { type Move, movesOf, progressOf } from '../placement/reassignments.ts'
 import { deletionBy } from './deletion-preview.ts'
 import { removeTopics } from './remove-topics.ts'
@@ -193,7 +194,7 @@ function addAlter(topic: Command): void {
     .option('-p, --partitions <n>', 'Increase the number of partitions to this total')
     .option('-c, --config <key=value...>', 'Topic settings to add or change')
     .option('-d, --delete-config <key...>', 'Topic settings to reset to their defaults')
-    .option('--yes', 'Do not ask on a terminal before a change that deletes records')
+    .option('--yes', 'Do not ask before a change that deletes records; scripts are not asked')
     .action(
       (
         name: string,
@@ -234,7 +235,7 @@ async function alter(
     // A change that the cluster rejects deletes nothing.
     await alterConfigs(requests, { topic }, changes, true)
     printStatus(`warning: ${deletion}`)
-    if (process.stdin.isTTY && process.stderr.isTTY) await ask(`alter ${topic}?`, isConfirmed)
+    if (wasTyped()) await ask(`alter ${topic}?`, isConfirmed)
   }
   await alterConfigs(requests, { topic }, changes)
 }
