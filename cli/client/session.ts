@@ -3,7 +3,12 @@
 import { type Command, Option } from 'commander'
 import { UserError } from '../../base/errors.ts'
 import { realClock } from '../../base/real/clock.ts'
-import { isRetriableCode, THROTTLING_QUOTA_EXCEEDED } from '../../base/wire/errors.ts'
+import {
+  isRetriableCode,
+  NOT_CONTROLLER,
+  REQUEST_TIMED_OUT,
+  THROTTLING_QUOTA_EXCEEDED,
+} from '../../base/wire/errors.ts'
 import { certificateProblem } from '../../libraries/client/certificate-problem.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
 import { ClientError, KafkaError } from '../../libraries/client/errors.ts'
@@ -40,6 +45,8 @@ const TIMEOUT_MS_MAX = 1_000_000_000
 const ADDRESS = /^(\[[0-9a-fA-F:]+\]|[^\s:]+):\d{1,5}$/
 const DURATION = /^\d+(\.\d+)?(ms|s|m|h|d)$/
 const NOT_FOUND_ERRORS: ReadonlySet<number> = new Set([3, 69, 91, 100])
+/** NOT_CONTROLLER is retried, so it remains only if no controller was found in time. */
+const TIMEOUT_ERRORS: ReadonlySet<number> = new Set([REQUEST_TIMED_OUT, NOT_CONTROLLER])
 const DENIED_ERRORS: ReadonlySet<number> = new Set([29, 30, 31, 53, 58])
 
 export const commandConfigOption = () =>
@@ -226,7 +233,7 @@ export function exitCodeOf(error: unknown): number {
   if (error instanceof KafkaError) {
     if (NOT_FOUND_ERRORS.has(error.code)) return EXIT.notFound
     if (DENIED_ERRORS.has(error.code)) return EXIT.denied
-    return error.code === 7 ? EXIT.timeout : EXIT.failure
+    return TIMEOUT_ERRORS.has(error.code) ? EXIT.timeout : EXIT.failure
   }
   return EXIT.failure
 }

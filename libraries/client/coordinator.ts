@@ -1,6 +1,7 @@
 /** Finds group and transaction coordinators, and fetches committed offsets in any API version. */
 
 import type { ApiSchema } from '../../base/wire/api-schema.ts'
+import { COORDINATOR_NOT_AVAILABLE } from '../../base/wire/errors.ts'
 import { offsetFetch } from '../../base/wire/messages/09-offset-fetch.ts'
 import { findCoordinator } from '../../base/wire/messages/10-find-coordinator.ts'
 import type { Infer, Struct, Written } from '../../base/wire/schema.ts'
@@ -36,8 +37,17 @@ export async function lookUpCoordinator(
     const isMany = connection.version(findCoordinator as never) >= MANY_KEYS_SINCE
     return { keyType, ...(isMany ? { coordinatorKeys: [key] } : { key }) }
   }
-  const response = await cluster.askAny(findCoordinator, bodyFor, exceptId)
-  return response.coordinators[0] ?? response
+  try {
+    const response = await cluster.askAny(findCoordinator, bodyFor, exceptId)
+    return response.coordinators[0] ?? response
+  } catch (error) {
+    if (!(error instanceof ClientError) || error.code !== 'closed' || cluster.isClosed) throw error
+    // A node without a controller disconnects instead of responding. Unlike one that requires
+    // SASL, it still serves metadata.
+    await cluster.metadata([], { timeoutMs: 0 })
+    const errorCode = COORDINATOR_NOT_AVAILABLE
+    return { errorCode, errorMessage: null, nodeId: -1, host: '', port: -1 }
+  }
 }
 
 /** Delay before asking other nodes whether an unresponsive coordinator has been replaced. */

@@ -39,6 +39,8 @@ export class ScriptedBroker {
   /** The error code with which Produce requests are rejected. */
   produceError = 0
   produceRequests = 0
+  /** The keys of the APIs whose requests end the connection. */
+  disconnectsAt: readonly number[] = []
   readonly #logs = new Map<string, NewRecord[]>()
   readonly #routes = new Map<number, Route>()
 
@@ -137,6 +139,7 @@ export class ScriptedBroker {
       rest = Buffer.concat([rest, slab.subarray(start, end)])
       while (rest.length >= 4 && rest.length >= 4 + rest.readInt32BE()) {
         const frame = rest.subarray(0, 4 + rest.readInt32BE())
+        if (this.disconnectsAt.includes(frame.readInt16BE(4))) return connection.destroy()
         const route = this.#routes.get(frame.readInt16BE(4))!
         rest = rest.subarray(frame.length)
         responded = responded.then(async () => connection.write([await route.respond(frame)]))
