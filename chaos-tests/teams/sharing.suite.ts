@@ -234,7 +234,9 @@ function roleTests(): void {
       await queue(name, string, pauser).pause()
       await queue(name, string, pauser).resume()
       for (const command of ['replay', 'discard']) {
+        nodes.log = ''
         await failOneJob(worker, name)
+        assert.doesNotMatch(nodes.log, /audit.access_denied.*User:worker.*alterConfigs/)
         assert.equal((await queue(name, string, viewer).counts()).failed, 1)
         nodes.log = ''
         assert.match((await nodes.run('replayer', `queue ${command} ${name}`)).output, /ed 1 dead/)

@@ -13,6 +13,7 @@ import {
 import type { Cluster } from '../cluster.ts'
 import { hasCode } from '../errors.ts'
 import { isTransient } from '../retry.ts'
+import { allows, groupOperations } from './authorized-operations.ts'
 import { alterConfigs, type ListChange, readConfigs } from './configs.ts'
 import { type ShareOffset, shareOffsets } from './offsets.ts'
 import { type AdminRequests, ask, once, remoteRequests, succeeded } from './requests.ts'
@@ -58,6 +59,8 @@ export async function declareQueue(
 ): Promise<boolean> {
   const isNew = !isDeclared(queue, current)
   try {
+    // A denied request would appear in the audit log.
+    if (!isNew && !allows(await groupOperations(requests, group), 'alterConfigs')) return false
     await alterConfigs(requests, { group }, { [SHARE_TOPICS]: { list: 'append', item: queue } })
   } catch (error) {
     // Only the first worker depends on AlterConfigs and on a working controller.
