@@ -147,9 +147,13 @@ export class TestCluster {
   async start(): Promise<void> {
     for (const node of this.nodes) await node.listen()
     const deps = { clock: this.#world.host('outside').world.clock, pump: this.#pump }
-    const starts = Promise.all(this.nodes.map((node) => node.boot())).then((running) =>
-      provision(running as Node[], this.#options, deps),
+    const running: Node[] = []
+    const boots = this.nodes.map((node, at) =>
+      node.boot((ready) => {
+        running[at] = ready as Node
+      }),
     )
+    const starts = Promise.all(boots).then(() => provision(running, this.#options, deps))
     // No client is connected yet, so virtual time can run ahead unless a real disk is in use.
     const isInMemory = this.#options.directory === undefined
     if (isInMemory && !(await this.#pump.runAhead(starts, READY_WITHIN_MS))) {
@@ -321,8 +325,8 @@ export class TestNode {
     return this.#bridge.open()
   }
 
-  /** Internal: starts a new process. Resolves with its node when that serves clients. */
-  async boot(): Promise<unknown> {
+  /** Internal: starts a new process, and passes its node to `onReady` when that serves clients. */
+  async boot(onReady?: (node: unknown) => void): Promise<void> {
     this.#failure = undefined
     const world = this.#host.boot()
     const disk = this.#makeDisk()
@@ -345,7 +349,7 @@ export class TestNode {
       onFatal,
     )
     if (this.#failure !== undefined) throw this.#failure
-    return this.#node
+    onReady?.(this.#node)
   }
 
   /** Internal: sets the wall clock to show `wallMs` at the virtual time `virtualMs`. */

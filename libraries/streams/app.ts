@@ -99,7 +99,7 @@ export type {
 export { calendar, hopping, session, sliding, tumbling } from './flow/windows/windows.ts'
 export type { RecordInfo } from './graph/graph.ts'
 export type { AppHealth, Running, StartOptions } from './running.ts'
-export type { Row, SessionRows, TableRows, WindowRows } from './tasks/queries.ts'
+export type { Row, SessionRows, TableRows, WindowRangeRows, WindowRows } from './tasks/queries.ts'
 export type { CalendarUnit } from './time/calendar.ts'
 
 /** Declares the topology of an application. */

@@ -47,6 +47,10 @@ export interface TableRows<K, V> extends Queryable<K, V, V | null> {
 export interface WindowRows<K, A> extends Queryable<Windowed<K>, A, A> {
   /** Returns the aggregate of one window. Throws if the key's partition is not on this instance. */
   get(key: K, startMs: number): Promise<A | undefined>
+}
+
+/** What `stores` has for a windowed table: `WindowRows` and queries by time. */
+export interface WindowRangeRows<K, A> extends WindowRows<K, A> {
   /**
    * Returns a key's windows that start at or after `fromMs` and before `toMs`, in time order.
    * Throws if the key's partition is not on this instance.
@@ -69,7 +73,7 @@ export type StoresOf<R> = R extends object
 
 type RowsOf<T> =
   T extends WindowedTable<infer K, infer _V, infer A>
-    ? WindowRows<K, A>
+    ? WindowRangeRows<K, A>
     : T extends SessionTable<infer K, infer _V, infer A>
       ? SessionRows<K, A>
       : T extends
