@@ -1091,6 +1091,15 @@ tests:
       - expr: count(ALERTS{alertname="DeadLettersBlocked", alertstate="firing"}) > bool 0
         eval_time: 20m
         exp_samples: [{labels: '{}', value: 1}]
+  - name: DeadLettersBlocked fires with one scrape a minute, between the evaluations
+    interval: 20s
+    input_series:
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="dead-letters-blocked",group="g",topic="t"}'
+        values: '_ 1 _ _ 1 _ _ 1 _ _ 1 _ _ 1 _ _ 1 _ _ 1 _'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="DeadLettersBlocked", alertstate="firing"}) > bool 0
+        eval_time: 7m
+        exp_samples: [{labels: '{}', value: 1}]
   - name: DeadLettersBlocked stays quiet
     interval: 1m
     input_series:

@@ -4,6 +4,7 @@
 # The summary of an alert states the condition, and its description states the impact on users.
 # If a node reports a condition as a finding, the alert fires on that finding. max_over_time keeps
 # it firing after a failed scrape, and while another node takes over as the coordinator.
+# A short window is followed by `or` and its series, because the scrape interval may be longer.
 # Rules that count nodes check `up`, because samples outlive a node that stops while Prometheus is down.
 groups:
   - name: odradek-inputs
@@ -171,7 +172,7 @@ groups:
           description: 'Topic changes and leader elections do not take effect there.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#metadatalogstalled'
       - alert: LinkDown
-        expr: 'max by (cluster, from, to, cause) (max_over_time(odradek_link_down[30s]))'
+        expr: 'max by (cluster, from, to, cause) (max_over_time(odradek_link_down[30s]) or odradek_link_down)'
         for: 90s
         labels: {severity: warning}
         annotations:
@@ -453,7 +454,7 @@ groups:
           description: 'If its port is blocked or its advertised address is wrong, clients cannot use these partitions.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#leaderwithoutclients'
       - alert: TlsHandshakesFailing
-        expr: 'max by (cluster) (max_over_time(odradek_finding_seconds{kind="tls-handshakes-failing"}[30s]))'
+        expr: 'max by (cluster) (max_over_time(odradek_finding_seconds{kind="tls-handshakes-failing"}[30s]) or odradek_finding_seconds{kind="tls-handshakes-failing"})'
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -461,7 +462,7 @@ groups:
           description: 'These clients cannot connect.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#tlshandshakesfailing'
       - alert: HotPartition
-        expr: 'max by (cluster, topic, resource) (max_over_time(odradek_finding_seconds{kind="hot-partition"}[30s]))'
+        expr: 'max by (cluster, topic, resource) (max_over_time(odradek_finding_seconds{kind="hot-partition"}[30s]) or odradek_finding_seconds{kind="hot-partition"})'
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -520,7 +521,7 @@ groups:
   - name: odradek-groups
     rules:
       - alert: ConsumerLagGrowing
-        expr: 'last_over_time(group:odradek_lag_records:sum[1m]) > 10000 and deriv(group:odradek_lag_records:sum[10m]) > 0'
+        expr: '(last_over_time(group:odradek_lag_records:sum[1m]) or group:odradek_lag_records:sum) > 10000 and deriv(group:odradek_lag_records:sum[10m]) > 0'
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -528,7 +529,7 @@ groups:
           description: 'The group is consuming more slowly than records are produced, so its results are increasingly delayed.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#consumerlaggrowing'
       - alert: UnreadRecordsDeleted
-        expr: 'max by (cluster, group, topic) (max_over_time(odradek_finding_seconds{kind="unread-records-deleted"}[30s]))'
+        expr: 'max by (cluster, group, topic) (max_over_time(odradek_finding_seconds{kind="unread-records-deleted"}[30s]) or odradek_finding_seconds{kind="unread-records-deleted"})'
         for: 0s
         labels: {severity: warning}
         annotations:
@@ -554,7 +555,7 @@ groups:
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#consumerstale'
       # A group that records the progress of `queue replay` has no application.
       - alert: GroupEmptyWithLag
-        expr: '(max by (cluster, group) (max_over_time(odradek_group_members[1m])) == 0) and on (cluster, group) (max by (cluster, group) (last_over_time(odradek_group_lag_records[1m]) unless odradek_group_lag_records{group=~".+[.]replay[.].+",topic=~"dlq[.].+"}) > 0)'
+        expr: '(max by (cluster, group) (max_over_time(odradek_group_members[1m]) or odradek_group_members) == 0) and on (cluster, group) (max by (cluster, group) ((last_over_time(odradek_group_lag_records[1m]) or odradek_group_lag_records) unless odradek_group_lag_records{group=~".+[.]replay[.].+",topic=~"dlq[.].+"}) > 0)'
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -562,7 +563,7 @@ groups:
           description: 'No consumer is processing its records, and retention may delete them before they are read.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#groupemptywithlag'
       - alert: RebalanceStorm
-        expr: 'max by (cluster, group) (max_over_time(odradek_finding_seconds{kind="rebalance-storm"}[30s]))'
+        expr: 'max by (cluster, group) (max_over_time(odradek_finding_seconds{kind="rebalance-storm"}[30s]) or odradek_finding_seconds{kind="rebalance-storm"})'
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -578,7 +579,7 @@ groups:
           description: 'Some of its partitions may have no consumer, because members keep joining and leaving or do not give partitions up.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#grouprebalancestuck'
       - alert: JobsFailing
-        expr: 'max by (cluster, group, topic) (max_over_time(odradek_finding_seconds{kind="jobs-failing"}[30s]))'
+        expr: 'max by (cluster, group, topic) (max_over_time(odradek_finding_seconds{kind="jobs-failing"}[30s]) or odradek_finding_seconds{kind="jobs-failing"})'
         for: 0s
         labels: {severity: warning}
         annotations:
@@ -586,7 +587,7 @@ groups:
           description: 'These jobs have used up their attempts, and do not run again by themselves.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#jobsfailing'
       - alert: DeadLettersBlocked
-        expr: 'max by (cluster, group, topic) (max_over_time(odradek_finding_seconds{kind="dead-letters-blocked"}[30s]))'
+        expr: 'max by (cluster, group, topic) (max_over_time(odradek_finding_seconds{kind="dead-letters-blocked"}[30s]) or odradek_finding_seconds{kind="dead-letters-blocked"})'
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -8,6 +8,7 @@ export const CLUSTER: DashboardPlan = {
   variables: [],
   panels: [
     {
+      id: 14,
       title: 'Findings',
       kind: 'table',
       unit: 's',
@@ -18,6 +19,7 @@ export const CLUSTER: DashboardPlan = {
       ],
     },
     {
+      id: 15,
       title: 'Verified nodes',
       kind: 'state-timeline',
       unit: 'none',
@@ -25,6 +27,7 @@ export const CLUSTER: DashboardPlan = {
       queries: [query('min by (broker) (odradek_verify_success)', 'node {{broker}}')],
     },
     {
+      id: 16,
       title: 'Verified latency',
       kind: 'timeseries',
       unit: 's',
@@ -32,6 +35,7 @@ export const CLUSTER: DashboardPlan = {
       queries: [query('max by (broker) (odradek_verify_latency_seconds)', 'node {{broker}}')],
     },
     {
+      id: 17,
       title: 'Consumer delay',
       kind: 'timeseries',
       unit: 's',
@@ -39,6 +43,7 @@ export const CLUSTER: DashboardPlan = {
       queries: [query('topk(10, max by (group) (odradek_group_lag_seconds))', '{{group}}')],
     },
     {
+      id: 11,
       title: 'Request errors',
       kind: 'timeseries',
       unit: 'ops',
@@ -48,6 +53,7 @@ export const CLUSTER: DashboardPlan = {
       ],
     },
     {
+      id: 12,
       title: 'Produce latency (p50 and p99)',
       kind: 'timeseries',
       unit: 's',
@@ -55,6 +61,7 @@ export const CLUSTER: DashboardPlan = {
       queries: quantiles('Produce'),
     },
     {
+      id: 13,
       title: 'Fetch latency (p50 and p99)',
       kind: 'timeseries',
       unit: 's',
@@ -62,6 +69,7 @@ export const CLUSTER: DashboardPlan = {
       queries: quantiles('Fetch'),
     },
     {
+      id: 18,
       title: 'Transactions per second',
       kind: 'timeseries',
       unit: 'ops',
@@ -76,6 +84,7 @@ export const CLUSTER: DashboardPlan = {
       ],
     },
     {
+      id: 19,
       title: 'Oldest open transaction',
       kind: 'timeseries',
       unit: 's',
@@ -84,6 +93,7 @@ export const CLUSTER: DashboardPlan = {
       queries: [query('max(odradek_transaction_oldest_open_seconds)', 'age')],
     },
     {
+      id: 1,
       title: 'Nodes up',
       kind: 'stat',
       unit: 'none',
@@ -92,6 +102,7 @@ export const CLUSTER: DashboardPlan = {
       queries: [query('count(odradek_node_info)')],
     },
     {
+      id: 2,
       title: 'Active controllers',
       kind: 'stat',
       unit: 'none',
@@ -101,6 +112,7 @@ export const CLUSTER: DashboardPlan = {
       queries: [query('sum(odradek_controller_active)')],
     },
     {
+      id: 3,
       title: 'Offline partitions',
       kind: 'stat',
       unit: 'none',
@@ -110,6 +122,7 @@ export const CLUSTER: DashboardPlan = {
       queries: [query('sum(odradek_controller_offline_partitions)')],
     },
     {
+      id: 4,
       title: 'Under-replicated',
       kind: 'stat',
       unit: 'none',
@@ -119,6 +132,7 @@ export const CLUSTER: DashboardPlan = {
       queries: [query('sum(odradek_partitions_under_replicated)')],
     },
     {
+      id: 5,
       title: 'Below min.insync.replicas',
       kind: 'stat',
       unit: 'none',
@@ -128,6 +142,7 @@ export const CLUSTER: DashboardPlan = {
       queries: [query('sum(odradek_partitions_under_min_isr)')],
     },
     {
+      id: 6,
       title: 'Connections',
       kind: 'stat',
       unit: 'none',
@@ -136,6 +151,7 @@ export const CLUSTER: DashboardPlan = {
       queries: [query('sum(odradek_connections)')],
     },
     {
+      id: 7,
       title: 'Records produced per second, by topic',
       kind: 'timeseries',
       unit: 'ops',
@@ -145,6 +161,7 @@ export const CLUSTER: DashboardPlan = {
       queries: [query('sum by (topic) (rate(odradek_topic_records_in_total[1m]))', '{{topic}}')],
     },
     {
+      id: 8,
       title: 'Bytes in and out',
       kind: 'timeseries',
       unit: 'Bps',
@@ -156,6 +173,7 @@ export const CLUSTER: DashboardPlan = {
       ],
     },
     {
+      id: 9,
       title: 'Replication bytes per byte produced',
       kind: 'timeseries',
       unit: 'none',
@@ -170,6 +188,7 @@ export const CLUSTER: DashboardPlan = {
       ],
     },
     {
+      id: 10,
       title: 'Disk usage',
       kind: 'timeseries',
       unit: 'percentunit',

@@ -10,6 +10,8 @@ export interface Query {
 }
 
 export interface PanelPlan {
+  /** Saved links name a panel by this ID, so it must not change. The default is the position. */
+  readonly id?: number
   readonly title: string
   readonly kind: 'timeseries' | 'stat' | 'table' | 'heatmap' | 'state-timeline'
   readonly unit: Unit
@@ -123,7 +125,7 @@ function placed(plans: readonly PanelPlan[]): object[] {
     const gridPos = { x, y, w, h }
     x += w
     rowHeight = Math.max(rowHeight, h)
-    return panel(plan, at + 1, gridPos)
+    return panel(plan, plan.id ?? at + 1, gridPos)
   })
 }
 

@@ -59,6 +59,14 @@ describe('tools/deploy/metric-names', () => {
     }
   })
 
+  it('in alerts are not read only through a window that a scrape can miss', () => {
+    const windows = /_over_time\(([^()]+)\[(?:\d+s|1m)\]\)/g
+    for (const rule of read('prometheus/alerts.yml').split('- alert: ').slice(1)) {
+      for (const [window, series] of rule.matchAll(windows))
+        assert.ok(rule.includes(`${window} or ${series}`), window)
+    }
+  })
+
   it('of recorded series in alerts have a recording rule', () => {
     const recording = read('prometheus/recording.yml')
     const recorded = new Set([...recording.matchAll(/record: (\S+)/g)].map((match) => match[1]!))
@@ -143,6 +151,8 @@ describe('tools/deploy/metric-names', () => {
     for (const plan of DASHBOARDS) {
       const file = JSON.parse(read(`grafana/dashboards/${plan.uid}.json`))
       assert.deepEqual(file, JSON.parse(JSON.stringify(renderDashboard(plan))), plan.uid)
+      const ids = file.panels.map(({ id }: { id: number }) => id)
+      assert.deepEqual(ids, [...new Set(ids)], plan.uid)
     }
   })
 })
