@@ -6,47 +6,74 @@ import type { LogState } from '../state/log-state.ts'
 /** How long a deletion is postponed if compaction is swapping segments. */
 const SWAP_RETRY_MS = 100
 
-/** Deletes a log's files after a delay, because readers and tools may still have them open. */
+/**
+ * Deletes a log's files after a delay, because readers and tools may still have them open. One swap
+ * can add many thousands, so only the oldest has a timer or waits for the disk.
+ */
 export class DelayedRemovals {
   readonly #state: LogState
-  /** Keyed by path. Allocated lazily. */
-  #timers: Map<string, Timer> | undefined = undefined
-  #isStopped = false
+  /** The monotonic time at which each path was added, oldest first. Allocated lazily. */
+  #addedMs: Map<string, number> | undefined = undefined
+  #delayMs = 0
+  #timer: Timer | undefined = undefined
+  #phase: 'idle' | 'waiting' | 'removing' | 'stopped' = 'idle'
 
   constructor(state: LogState) {
     this.#state = state
   }
 
-  readonly add = (path: string, delayMs = this.#state.config.fileDeleteDelayMs): void => {
-    if (this.#isStopped) return // The next startup removes it.
-    const { deps, shared } = this.#state
-    const { clock, disk } = deps
-    const timer = clock.after(delayMs, () => {
-      const removal = shared.delayedUnlinks.run(async () => {
-        // The name may have passed to a newer file or log while this removal was queued.
-        if (this.#isStopped || this.#timers?.get(path) !== timer) return
-        // Replaced segments serve reads until the swap ends, and a removal would truncate them.
-        if (this.#state.rewrites.swappedOut.length > 0) return this.add(path, SWAP_RETRY_MS)
-        this.#timers.delete(path)
-        await disk.remove(path, { isGradual: true })
-      })
-      removal.catch(ignoreStorageError) // The next startup removes it.
-    })
-    this.#timers ??= new Map()
-    this.#timers.get(path)?.cancel() // An earlier file may have had the same name.
-    this.#timers.set(path, timer)
+  /** A changed delay also applies to the files that are already waiting. */
+  readonly add = (path: string): void => {
+    if (this.#phase === 'stopped') return // The next startup removes it.
+    const { config, deps } = this.#state
+    const isSooner = config.fileDeleteDelayMs < this.#delayMs
+    this.#delayMs = config.fileDeleteDelayMs
+    this.#addedMs ??= new Map()
+    this.#addedMs.delete(path) // An earlier file may have had the same name.
+    this.#addedMs.set(path, deps.clock.monotonicMs())
+    if (this.#phase === 'idle' || (this.#phase === 'waiting' && isSooner)) this.#wait(this.#delayMs)
+  }
+
+  #wait(waitMs: number): void {
+    this.#phase = 'waiting'
+    this.#timer?.cancel()
+    this.#timer = this.#state.deps.clock.after(waitMs, () => void this.#removeDue())
+  }
+
+  async #removeDue(): Promise<void> {
+    const { deps, shared, rewrites } = this.#state
+    const paths = this.#addedMs!
+    const entries = paths.entries()
+    const step = async (): Promise<void> => {
+      if (this.#phase === 'stopped') return
+      const { done, value } = entries.next()
+      if (done) {
+        this.#phase = 'idle'
+        return
+      }
+      const [path, addedMs] = value
+      const leftMs = addedMs + this.#delayMs - deps.clock.monotonicMs()
+      if (leftMs > 0) return this.#wait(Math.ceil(leftMs))
+      // Replaced segments serve reads until the swap ends, and a removal would truncate them.
+      if (rewrites.swappedOut.length > 0) return this.#wait(SWAP_RETRY_MS)
+      paths.delete(path)
+      // After a failure, the next startup removes it.
+      await deps.disk.remove(path, { isGradual: true }).catch(ignoreStorageError)
+    }
+    this.#phase = 'removing'
+    while (this.#phase === 'removing') await shared.delayedUnlinks.run(step)
   }
 
   stop(): void {
-    this.#isStopped = true
-    for (const timer of this.#timers?.values() ?? []) timer.cancel()
+    this.#phase = 'stopped'
+    this.#timer?.cancel()
   }
 
   /** Performs the delayed deletions until the shutdown's deadline. Must be called after `stop`. */
   async removeNow(): Promise<void> {
-    assert(this.#isStopped, 'no further deletions are scheduled')
-    const paths = [...(this.#timers?.keys() ?? [])]
-    this.#timers = undefined
+    assert(this.#phase === 'stopped', 'no further deletions are scheduled')
+    const paths = [...(this.#addedMs?.keys() ?? [])]
+    this.#addedMs = undefined
     const { deps, shared } = this.#state
     const remove = async (path: string) => {
       if (deps.clock.monotonicMs() >= shared.removalDeadlineMs) return
