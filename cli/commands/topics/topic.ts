@@ -19,7 +19,6 @@ import {
 import { ask } from '../../confirm.ts'
 import { forEach } from '../../outcomes.ts'
 import { print, printRows, printStatus, yamlOf } from '../../output.ts'
-import { wasTyped } from '../../typed-command.ts'
 import { type Move, movesOf, progressOf } from '../placement/reassignments.ts'
 import { deletionBy } from './deletion-preview.ts'
 import { removeTopics } from './remove-topics.ts'
@@ -194,7 +193,8 @@ function addAlter(topic: Command): void {
     .option('-p, --partitions <n>', 'Increase the number of partitions to this total')
     .option('-c, --config <key=value...>', 'Topic settings to add or change')
     .option('-d, --delete-config <key...>', 'Topic settings to reset to their defaults')
-    .option('--yes', 'Do not ask before a change that deletes records; scripts are not asked')
+    .option('--ask', 'Ask before a change that deletes records, instead of only warning')
+    .option('--yes', 'Do not ask, even with --ask')
     .action(
       (
         name: string,
@@ -202,6 +202,7 @@ function addAlter(topic: Command): void {
           partitions?: string
           config?: string[]
           deleteConfig?: string[]
+          ask?: boolean
           yes?: boolean
         },
       ) => {
@@ -213,7 +214,12 @@ function addAlter(topic: Command): void {
           const resets = (options.deleteConfig ?? []).map((key) => [key, null] as const)
           const changes = [...(options.config ?? []).map(splitSetting), ...resets]
           if (changes.length > 0)
-            await alter(cluster, name, Object.fromEntries(changes), options.yes === true)
+            await alter(
+              cluster,
+              name,
+              Object.fromEntries(changes),
+              options.ask === true && !options.yes,
+            )
           if (options.partitions !== undefined) {
             await growTopic(requests, name, int32(options.partitions, '--partitions'))
           }
@@ -227,7 +233,7 @@ async function alter(
   cluster: Cluster,
   topic: string,
   changes: Record<string, string | null>,
-  isConfirmed: boolean,
+  asks: boolean,
 ): Promise<void> {
   const requests = remoteRequests(cluster)
   const deletion = await deletionBy(cluster, topic, changes)
@@ -235,7 +241,7 @@ async function alter(
     // A change that the cluster rejects deletes nothing.
     await alterConfigs(requests, { topic }, changes, true)
     printStatus(`warning: ${deletion}`)
-    if (wasTyped()) await ask(`alter ${topic}?`, isConfirmed)
+    if (asks) await ask(`alter ${topic}?`, false)
   }
   await alterConfigs(requests, { topic }, changes)
 }

@@ -2,27 +2,24 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { startCluster } from '../testing/start-cluster.ts'
+import { startCluster } from '../../../testing/start-cluster.ts'
 
-const ROOT = fileURLToPath(new URL('../../', import.meta.url))
-const ALTER = 'topic alter notes --config cleanup.policy=compact -b $BROKERS'
-const typed = (line: string) => `bash --norc -ic '${line}; true'`
+const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))
+const ALTER = 'node cli/bin.cjs topic alter notes --config cleanup.policy=compact -b $BROKERS'
 
 describe('topic alter on a terminal', function () {
   this.timeout(60_000)
-  for (const [how, line, asks] of [
-    ['typed', typed(`node cli/bin.cjs ${ALTER}`), true],
-    ['typed with npx', typed(`npx odradek ${ALTER}`), true],
-    ['typed with --yes', typed(`node cli/bin.cjs ${ALTER} --yes`), false],
-    ['in a script', typed(`sh -c "node cli/bin.cjs ${ALTER}; true"`), false],
-    ['in a script with npx', typed(`sh -c "npx odradek ${ALTER}; true"`), false],
-    ['alone, as with ssh -t', `exec node cli/bin.cjs ${ALTER}`, false],
+  for (const [flags, asks] of [
+    ['', false],
+    ['--ask', true],
+    ['--ask --yes', false],
   ] as const) {
-    it(`${asks ? 'asks' : 'only warns'} if it is ${how}`, async function () {
+    it(`${asks ? 'asks' : 'only warns'} with ${flags || 'no flag'}`, async function () {
       // The options of `script` differ on other systems.
       if (process.platform !== 'linux') this.skip()
       await using nodes = await startCluster({ nodes: 1, topics: ['notes'] })
       const env = { ...process.env, BROKERS: nodes.brokers[0] }
+      const line = `${ALTER} ${flags}`
       const running = promisify(execFile)('script', ['-qc', line, '/dev/null'], { cwd: ROOT, env })
       const { stdin, stdout } = running.child
       stdout!.on('data', (text: string) => text.includes('[y/N]') && stdin!.write('n\n'))
