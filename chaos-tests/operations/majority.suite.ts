@@ -2,11 +2,13 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { until } from '../../base/testing/until.ts'
 import { ServerGroup } from '../../tools/rig/server-group.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
+const TIMED_OUT = 5
 const UNHEALTHY = 7
 
 describe('operations/majority', () => {
@@ -38,6 +40,21 @@ describe('operations/majority', () => {
     await Promise.all(others.map((node) => node.start()))
     await until('ready again', async () => (await readyz()).status === 200)
     await until('healthy again', () => health().status === 0)
+  })
+
+  it('tells commands that the cluster is at fault while the other nodes are silent', async () => {
+    const [survivor, ...others] = group.nodes
+    const run = (line: string) => {
+      const args = [PROGRAM, ...line.split(' '), '-b', survivor!.bootstrap, '--timeout', '5s']
+      return spawnSync(process.execPath, args, { encoding: 'utf8' })
+    }
+    for (const node of others) node.signal('SIGSTOP')
+    await sleep(12_000)
+    const [created, described] = [run('topic create late'), run('group describe late')]
+    for (const node of others) node.signal('SIGCONT')
+    assert.equal(created.status, TIMED_OUT, created.stderr)
+    assert.match(described.stderr, /odradek cluster health/)
+    await until('healthy again', () => run('cluster health').status === 0, { timeoutMs: 120_000 })
   })
 
   it('recovers from the only surviving disk when the other disks are lost', async () => {

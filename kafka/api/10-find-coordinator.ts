@@ -63,10 +63,11 @@ export const findCoordinator = defineApi(schema, {
 
 /** A node that is cut off can vouch only for itself, and for the nodes beyond the cut. */
 function mayMislead(
-  { broker: { cluster } }: HandlerContext,
+  { broker: { cluster }, clientId }: HandlerContext,
   { coordinators = [] }: FindCoordinatorResponse,
 ): boolean {
-  if (cluster.contact?.() !== 'cut-off') return false
+  // Commands look for the majority themselves, and report the response if there is none.
+  if (cluster.contact?.() !== 'cut-off' || clientId === 'odradek-cli') return false
   return coordinators.some(
     ({ nodeId }) => nodeId !== cluster.nodeId && !cluster.isUnreachable?.(nodeId),
   )
