@@ -106,7 +106,10 @@ async function playEvents(site: Site, random: SimRandom) {
   const ask = (run: Run, query: Promise<unknown>) => {
     pendingCount += Number(run === site.running.get('first'))
     void query
-      .catch((error) => (run.isClosed && error.code === 'closed') || failures.push(error))
+      .catch((error) => {
+        const isClosed = error.name === 'ClientError' && error.code === 'closed'
+        if (!run.isClosed || !isClosed) failures.push(error)
+      })
       .then(() => {
         pendingCount -= Number(run === site.running.get('first'))
       })

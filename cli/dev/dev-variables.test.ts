@@ -21,6 +21,13 @@ describe('cli/dev/dev-variables', () => {
     })
   })
 
+  it('lets a variable turn off the registries, but not give them one address', () => {
+    const nodes = plans.map((plan) => ({ ...plan, registryPort: 8080 + plan.id }))
+    const count = (value: string) =>
+      sortVariables({ KAFKA_SCHEMA_REGISTRY_ADDRESS: value }, nodes, {}).applied.length
+    assert.deepEqual([count(''), count('127.0.0.1:8081')], [1, 0])
+  })
+
   it('rejects an invalid setting that can only be meant for the nodes', () => {
     assert.throws(() => sortVariables({ ODRADEK_COMPRESSION_TYPE: 'none' }, plans, {}), /ODRADEK_/)
     assert.throws(() => sortVariables({}, plans, { 'compression.type': 'none' }), /--set/)

@@ -35,7 +35,11 @@ export function sortVariables(
     }
   }
   const areValid = (variables: readonly string[]) => new Problems().check(() => load(variables))
-  const candidates = all.filter((variable) => !isReserved(settingOf(variable), plans, hasCommand))
+  const candidates = all.filter((variable) => {
+    const name = settingOf(variable)
+    const turnsOff = name === 'schema.registry.address' && environment[variable] === ''
+    return (turnsOff && !hasCommand) || !isReserved(name, plans, hasCommand)
+  })
   let applied = candidates
   if (!areValid(candidates)) {
     applied = []

@@ -1,5 +1,7 @@
 /** Warns of records that are already older than their topic's retention when they are written. */
 import type { Cluster } from '../cluster.ts'
+import { allows, topicOperations } from './authorized-operations.ts'
+import { remoteRequests } from './requests.ts'
 import { readConfigs } from './setup.ts'
 
 /** Only a record of at least this age makes it worth reading the topic's settings. */
@@ -21,7 +23,7 @@ export class ExpiredRecords {
     const ageMs = this.#cluster.clock.nowMs() - timestampMs
     if (timestampMs < 0 || ageMs <= (this.#limitsMs.get(topic) ?? OLD_MS)) return
     this.#limitsMs.set(topic, Infinity)
-    const retentionMs = await this.#retentionMs(topic)
+    const retentionMs = await this.#retentionMs(topic).catch(() => Infinity)
     if (ageMs <= retentionMs) {
       this.#limitsMs.set(topic, retentionMs)
       return
@@ -35,9 +37,11 @@ export class ExpiredRecords {
   }
 
   async #retentionMs(name: string): Promise<number> {
-    // A producer need not have the permission to read the settings.
-    const configs = await readConfigs(this.#cluster, { type: 'topic', name }).catch(() => undefined)
-    const setting = (key: string) => configs?.get(key)?.value ?? ''
+    // A producer need not have this permission, and a denied request would appear in the audit log.
+    const operations = await topicOperations(remoteRequests(this.#cluster), [name])
+    if (!allows(operations.get(name), 'describeConfigs')) return Infinity
+    const configs = await readConfigs(this.#cluster, { type: 'topic', name })
+    const setting = (key: string) => configs.get(key)?.value ?? ''
     const retentionMs = Number(setting('retention.ms') || -1)
     const isLimited = retentionMs >= 0 && setting('cleanup.policy').includes('delete')
     const isRestamped = setting('message.timestamp.type') === 'LogAppendTime'

@@ -2,6 +2,7 @@
 
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import { UserError } from '../../../base/errors.ts'
+import { ClientError } from '../../client/errors.ts'
 import {
   type GlobalTable,
   type HandlerState,
@@ -285,7 +286,7 @@ export class Queries {
     const checkOpen = () => {
       if (!this.#isClosed) return
       const text = `cannot query ${store.name}, because the application is closed`
-      throw new UserError(text, 1, { code: 'closed' })
+      throw new ClientError('closed', text, { isFinal: true })
     }
     checkOpen()
     if (remote !== undefined) return remote(store, partition).finally(checkOpen)
