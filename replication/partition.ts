@@ -463,6 +463,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
+    this.#handover.close()
     this.remedies.close()
     this.tier.close()
     this.#syncs.close()

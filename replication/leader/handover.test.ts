@@ -81,6 +81,24 @@ describe('replication/leader: a leader that may lack records', () => {
     }
   })
 
+  it('leaves no timer if it closes before or after an offer is rejected', async () => {
+    for (const isRejectedFirst of [false, true]) {
+      let reject = (): void => {}
+      const onYield = () => new Promise<boolean>((resolve) => (reject = () => resolve(false)))
+      const fixture = new ReplicaFixture(await logOf('a1'), { ...CRASHED, onYield })
+      const { clock } = fixture.storage.host.world
+      fixture.lead({ isr: [0], eligible: [1] }).subscribe(1, 2, { lastEpoch: 1 })
+      await fixture.run(10)
+      const before = clock.pendingTimers
+      const steps = [() => fixture.partition.close(), reject]
+      for (const step of isRejectedFirst ? steps.reverse() : steps) {
+        step()
+        await fixture.run(10)
+      }
+      assert.equal(clock.pendingTimers, before)
+    }
+  })
+
   it('does not take the rejection of an earlier offer for that of the present one', async () => {
     const responses: ((isDone: boolean) => void)[] = []
     const onYield = () => new Promise<boolean>((resolve) => responses.push(resolve))

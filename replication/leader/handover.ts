@@ -14,6 +14,7 @@
  */
 
 import { assert } from '../../base/assert.ts'
+import type { Timer } from '../../base/clock.ts'
 import type { Leadership, Replica, ReplicaDeps } from '../role.ts'
 import type { Subscribe } from '../stream/messages.ts'
 
@@ -36,7 +37,7 @@ export class Handover {
   #epoch = -1
   readonly #asked = new Set<number>()
   /** The followers whose offer was just rejected. The others get their turn meanwhile. */
-  readonly #backingOff = new Set<number>()
+  readonly #backingOff = new Map<number, Timer>()
   #isInProgress = false
   /** The epoch in which a consumer first asked for an offset past the log end. */
   #questionedEpoch = -1
@@ -171,6 +172,10 @@ export class Handover {
     this.#offer(followerId, offset)
   }
 
+  close(): void {
+    for (const timer of this.#backingOff.values()) timer.cancel()
+  }
+
   #offer(followerId: number, endOffset?: number): void {
     const { leaderEpoch } = this.#owner
     if (this.#epoch !== leaderEpoch) this.#asked.clear()
@@ -184,12 +189,13 @@ export class Handover {
       if (isDone || this.#epoch !== leaderEpoch) return
       this.#isInProgress = false
       this.#givenUpEpoch = undefined
-      if (this.#awaited?.ids.has(followerId)) {
-        this.#backingOff.add(followerId)
-        this.#deps.clock.after(OFFER_BACKOFF_MS, () => {
+      if (this.#awaited?.ids.has(followerId) && this.#owner.state !== 'closed') {
+        this.#backingOff.get(followerId)?.cancel()
+        const timer = this.#deps.clock.after(OFFER_BACKOFF_MS, () => {
           this.#backingOff.delete(followerId)
           reconsider()
         })
+        this.#backingOff.set(followerId, timer)
       }
       reconsider()
     })
