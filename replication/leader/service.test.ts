@@ -1,6 +1,10 @@
 /** The leader's end of a replication stream, message by message. */
 import assert from 'node:assert/strict'
-import { KAFKA_STORAGE_ERROR, OFFSET_OUT_OF_RANGE } from '../../base/wire/errors.ts'
+import {
+  FENCED_LEADER_EPOCH,
+  KAFKA_STORAGE_ERROR,
+  OFFSET_OUT_OF_RANGE,
+} from '../../base/wire/errors.ts'
 import { TINY } from '../../storage/log/write/testing/log-fixture.ts'
 import { MessageWriter } from '../stream/messages.ts'
 import { TOPIC_ID } from '../testing/cluster.ts'
@@ -97,6 +101,16 @@ describe('replication/leader/service', () => {
         assert.deepEqual([fixture.partition.highWatermark, fixture.proposals], [0, []])
       }
     }
+  })
+
+  it('sends no records to a follower of an earlier leader epoch', async () => {
+    const fixture = await ReplicaFixture.leading('a1')
+    const follower = fixture.subscribe(1, 0, { leaderEpoch: EPOCH - 1 })
+    await fixture.run()
+    assert.deepEqual(
+      [handlesOf(follower), follower.take('onEnded').map(([, code]) => code)],
+      [[], [FENCED_LEADER_EPOCH]],
+    )
   })
 
   it('sends nothing on a closed stream or for an ended subscription', async () => {

@@ -74,7 +74,7 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     name: 'a follower of an earlier leader epoch is admitted',
     file: 'replication/leader/admission.js',
     mutation: never,
-    faults: FAILOVER,
+    test: 'replication/leader/service.test.js',
   },
   {
     id: 'new-leader-exposes-tail',
