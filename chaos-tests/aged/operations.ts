@@ -278,10 +278,17 @@ async function replaceDisk(cluster: AgedCluster): Promise<Figures> {
 async function backUp(cluster: AgedCluster): Promise<Figures> {
   const url = `http://127.0.0.1:${nodeOf(cluster, 1).ports.http}/api/v1/cluster/backups`
   const headers = { 'content-type': 'application/json', 'x-odradek-request': '1' }
-  const response = await fetch(url, { method: 'POST', headers, body: '{}' })
-  assert.ok(response.ok, await response.text())
+  const writtenBytes = async (): Promise<number> => {
+    // A backup ends if the controller changes, and only two voters are left.
+    const { isRunning } = (await (await fetch(url)).json()) as { isRunning?: boolean }
+    if (isRunning === false) {
+      const response = await fetch(url, { method: 'POST', headers, body: '{}' })
+      assert.ok(response.ok, await response.text())
+    }
+    return metricOf(cluster, 1, 'odradek_store_written_bytes_total')
+  }
   // The counter moves once per object, and an object of the topic `long` spans all its segments.
-  return rateOf(() => metricOf(cluster, 1, 'odradek_store_written_bytes_total'), 400 * MIB)
+  return rateOf(writtenBytes, 400 * MIB)
 }
 
 async function remove(cluster: AgedCluster): Promise<void> {
