@@ -90,22 +90,21 @@ describe('chaos-tests/sim/scenarios/handovers', () => {
     assert.equal(timeoutCount(all), 1)
   })
 
-  scenario('promptly replaces a demoted leader that cannot reach its successor', async (all) => {
-    all.cluster.sim.links.cut('n1', 'n2')
-    await all.runFor(20)
-    const brokerEpoch = all.image!.brokers.get(1)!.epoch
-    const demotion = {
-      brokerEpoch,
-      cause: 'link',
-      where: '2',
-      delayMs: 1,
-      peerMs: 0,
-      probationMs: 1,
-    } as const
-    void all.node(3).running!.member.controller.decide((view) => {
-      const records = withRepairs(view, demotionRecords(view.image, new Map([[1, demotion]])))
-      return { records, result: undefined }
+  for (const [name, cause, where, successorId, timeouts] of [
+    ['promptly replaces a demoted leader that cannot reach its successor', 'disk', '/data', 2, 1],
+    ['passes over a successor at the other end of the slow link', 'link', '2', 3, 0],
+  ] as const) {
+    scenario(name, async (all) => {
+      all.cluster.sim.links.cut('n1', 'n2')
+      await all.runFor(20)
+      const brokerEpoch = all.image!.brokers.get(1)!.epoch
+      const demotion = { brokerEpoch, cause, where, delayMs: 1, peerMs: 0, probationMs: 1 }
+      void all.node(3).running!.member.controller.decide((view) => {
+        const records = withRepairs(view, demotionRecords(view.image, new Map([[1, demotion]])))
+        return { records, result: undefined }
+      })
+      await untilLeader(all, successorId, DEMOTED_WAIT_MS + 100)
+      assert.equal(timeoutCount(all), timeouts)
     })
-    await untilLeader(all, 2, DEMOTED_WAIT_MS + 100)
-  })
+  }
 })
