@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { skip } from '../../../base/testing/skip.ts'
 import { startCluster } from '../../../testing/start-cluster.ts'
 
 const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))
@@ -15,8 +16,7 @@ describe('topic alter on a terminal', function () {
     ['--ask --yes', false],
   ] as const) {
     it(`${asks ? 'asks' : 'only warns'} with ${flags || 'no flag'}`, async function () {
-      // The options of `script` differ on other systems.
-      if (process.platform !== 'linux') this.skip()
+      if (process.platform !== 'linux') skip(this, 'the options of script are those of Linux')
       await using nodes = await startCluster({ nodes: 1, topics: ['notes'] })
       const env = { ...process.env, BROKERS: nodes.brokers[0] }
       const line = `${ALTER} ${flags}`
