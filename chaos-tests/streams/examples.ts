@@ -3,15 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import {
-  copyFileSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  writeFileSync,
-} from 'node:fs'
-import { join } from 'node:path'
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join, parse } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
@@ -35,17 +28,10 @@ const OPTIONS = [
 
 /** Returns a new folder with a file for each example, such as `analytics.mjs`. */
 export function compileExamples(): string {
-  mkdirSync(PLACE, { recursive: true })
-  const folder = mkdtempSync(join(PLACE, 'streams-'))
   const page = readFileSync(PAGE, 'utf8')
   const examples = [...page.matchAll(/```ts\n([\s\S]*?)```/g)].map((match) => match[1]!)
   assert.equal(examples.length, PROGRAMS.length)
-  const files = PROGRAMS.map((name) => join(folder, `${name}.mts`))
-  examples.forEach((text, i) => {
-    writeFileSync(files[i]!, text.replace("'localhost:9092'", 'process.argv[2]!'))
-  })
-  compile(files)
-  return folder
+  return compile(examples.map((text, i) => [PROGRAMS[i]!, text]))
 }
 
 /** Returns the shell commands that load the files of the first example. */
@@ -53,23 +39,24 @@ export function loadingCommands(): string {
   return /```sh\n([\s\S]*?)```/.exec(readFileSync(PAGE, 'utf8'))![1]!
 }
 
-/** Returns a new folder with an `.mjs` file for each program in docs/examples/streams. */
-export function compileExampleFiles(): string {
-  mkdirSync(PLACE, { recursive: true })
-  const folder = mkdtempSync(join(PLACE, 'streams-'))
-  const source = join(REPOSITORY, 'docs/examples/streams')
-  const files = readdirSync(source).map((name) => {
-    const file = join(folder, name.replace(/\.ts$/, '.mts'))
-    copyFileSync(join(source, name), file)
-    return file
-  })
-  compile(files)
-  return folder
+/** Returns a new folder with an `.mjs` file for each matching program in `source`. */
+export function compileExampleFiles(source = 'docs/examples/streams', matching = /./): string {
+  const names = readdirSync(join(REPOSITORY, source)).filter((name) => matching.test(name))
+  const read = (name: string) => readFileSync(join(REPOSITORY, source, name), 'utf8')
+  return compile(names.map((name) => [parse(name).name, read(name)]))
 }
 
-function compile(files: readonly string[]): void {
+function compile(programs: readonly (readonly [name: string, text: string])[]): string {
+  mkdirSync(PLACE, { recursive: true })
+  const folder = mkdtempSync(join(PLACE, 'streams-'))
+  const files = programs.map(([name, text]) => {
+    const file = join(folder, `${name}.mts`)
+    writeFileSync(file, text.replace("brokers: 'localhost:9092'", 'brokers: process.argv[2]!'))
+    return file
+  })
   const tsc = join(REPOSITORY, 'node_modules/typescript/bin/tsc')
   const args = [tsc, ...OPTIONS, ...files]
   const { status, stdout } = spawnSync(process.execPath, args, { encoding: 'utf8' })
   assert.equal(status, 0, stdout)
+  return folder
 }

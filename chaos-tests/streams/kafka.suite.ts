@@ -1,7 +1,4 @@
-/**
- * Runs two examples of docs/build/streams.md on Apache Kafka, in two processes, one of which is
- * killed.
- */
+/** Runs two released programs on Apache Kafka, in two processes, one of which is killed. */
 import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
 import { rmSync } from 'node:fs'
@@ -12,7 +9,7 @@ import { until } from '../../base/testing/until.ts'
 import { type ServerProcess, startServer } from '../../tools/rig/processes.ts'
 import { prepareKafkaLibs, run, Unavailable } from '../../tools/rig/toolchains.ts'
 import { Client, type Pair } from './client.ts'
-import { compileExamples } from './examples.ts'
+import { compileExampleFiles } from './examples.ts'
 import { Programs } from './programs.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
@@ -25,7 +22,7 @@ const PROPERTIES = {
   'transaction.state.log.num.partitions': '2',
 }
 
-describe('docs/build/streams.md on Apache Kafka', function () {
+describe('stream applications on Apache Kafka', function () {
   this.timeout('10m')
   let kafkaLibs: string
   let folder: string | undefined
@@ -40,7 +37,7 @@ describe('docs/build/streams.md on Apache Kafka', function () {
       if (!(error instanceof Unavailable)) throw error
       skip(this, error.message)
     }
-    folder = compileExamples()
+    folder = compileExampleFiles('chaos-tests/programs/quick/streams-guide', /^(shop|spend)\./)
   })
   after(() => folder && rmSync(folder, { recursive: true }))
 
