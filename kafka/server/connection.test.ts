@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { defineApiSchema } from '../../base/wire/api-schema.ts'
+import { encodeBatch } from '../../base/wire/batch/records.ts'
 import { int16, string, struct } from '../../base/wire/schema.ts'
 import { produce as produceApi } from '../api/00-produce.ts'
 import { fetch as fetchApi } from '../api/01-fetch.ts'
@@ -85,8 +86,11 @@ describe('kafka/server/connection', () => {
   const whole = (name = 'now', correlationId = 9) => frame(ask.api, 0, correlationId, { name })
 
   describe('fairness', () => {
-    const records = batchOf(1, 250_000)
-    const bulk = (acks: number) => ({
+    const inflatingTo = (sizeBytes: number) =>
+      encodeBatch([{ timestampMs: 1, key: null, value: Buffer.alloc(sizeBytes) }], {
+        compression: 'gzip',
+      })
+    const bulk = (acks: number, records = batchOf(1, 250_000)) => ({
       ...produceRequest(acks),
       topicData: [{ name: 'orders', partitionData: [{ index: 0, records }] }],
     })
@@ -109,17 +113,20 @@ describe('kafka/server/connection', () => {
       assert.ok(senders.every(({ count }) => count >= 6))
     })
 
-    it('bounds the time per turn of small requests that are costly, and drops none', () => {
-      const turns: (() => void)[] = []
-      fixture.clock.soon = (run) => void turns.push(run)
+    it('does not end a turn because the process was interrupted', () => {
       const append = partition().append.bind(partition())
       partition().append = (...all) => {
-        fixture.clock.spend(3)
+        fixture.clock.spend(50)
         append(...all)
       }
-      const partitionData = [{ index: 0, records: batchOf(1, 1100) }]
-      const request = { ...produceRequest(0), topicData: [{ name: 'orders', partitionData }] }
-      const ten = Buffer.concat(Array(10).fill(frame(produce, 9, 0, request)))
+      client.connection.send(Buffer.concat(Array(5).fill(frame(produce, 9, 0, bulk(0)))))
+      assert.deepEqual([partition().batches.length, client.connection.isPaused], [5, false])
+    })
+
+    it('bounds the work per turn of small requests that are costly, and drops none', () => {
+      const turns: (() => void)[] = []
+      fixture.clock.soon = (run) => void turns.push(run)
+      const ten = Buffer.concat(Array(10).fill(frame(produce, 9, 0, bulk(0, inflatingTo(750_000)))))
       const senders = Array.from({ length: 30 }, () => fixture.client().connection)
       for (const sender of senders) sender.send(ten)
       const { batches } = partition()
@@ -135,12 +142,7 @@ describe('kafka/server/connection', () => {
 
     it('does not count the wait for a turn as a stall of the client', async () => {
       await prepare({ stallMs: 10_000 })
-      const append = partition().append.bind(partition())
-      partition().append = (...all) => {
-        fixture.clock.spend(10)
-        append(...all)
-      }
-      const request = frame(produce, 9, 0, bulk(0))
+      const request = frame(produce, 9, 0, bulk(0, inflatingTo(2_500_000)))
       client.connection.send(Buffer.concat([request, request, request.subarray(0, 100)]))
       assert.equal(partition().batches.length, 1)
       fixture.clock.spend(20_000)

@@ -51,8 +51,8 @@ const CONGESTED_BYTES = 128 * 1024
  */
 const BUSY_BYTES = 8 * 1024 * 1024
 const SHARE_BYTES = 128 * 1024
-/** A smaller request is not timed, so that an interruption of the process cannot cost it a turn. */
-const TIMED_BYTES = 1024
+/** A smaller read, such as a heartbeat, is handled even during a burst. */
+const DEFERRED_BYTES = 1024
 /** A command may look at a node without a controller, but a client that asks this much is stuck. */
 const OUTDATED_COUNT = 3
 const OUTDATED_FOR_MS = 1000
@@ -180,7 +180,7 @@ export class KafkaConnection
     const deps = this.#deps
     this.activeMs = deps.clock.monotonicMs()
     deps.probe.bytesIn += end - start
-    if (end - start >= TIMED_BYTES && deps.readTurns.defers(this)) this.#isYielding = true
+    if (end - start >= DEFERRED_BYTES && deps.readTurns.defers(this)) this.#isYielding = true
     this.#frames.feed(slab, start, end)
     const mustYield = deps.readTurns.onRead(this, end - start)
     if (mustYield || this.#frames.gatheredBytes > 0 || this.#isPaused) this.#updateReading()
@@ -371,7 +371,7 @@ export class KafkaConnection
   }
 
   #handleHot(header: FrameHeader, buffer: Buffer, start: number, end: number): void {
-    const { reader, hot, clock, readTurns } = this.#deps
+    const { reader, hot, readTurns } = this.#deps
     this.#readBody(buffer, end)
     hot.apiVersion = header.apiVersion
     hot.correlationId = header.correlationId
@@ -382,10 +382,7 @@ export class KafkaConnection
     }
     const throttleMs = hot.account === undefined ? 0 : hot.account.produce(hot.requestBytes)
     hot.throttleMs = throttleMs
-    const isTimed = end - start >= TIMED_BYTES
-    const startedMs = isTimed ? clock.monotonicMs() : 0
-    this.#deps.produce.accept(this, hot, reader)
-    if (isTimed) this.#isYielding = readTurns.onWork(this, clock.monotonicMs() - startedMs)
+    this.#isYielding = readTurns.onWork(this, this.#deps.produce.accept(this, hot, reader))
     if (throttleMs > 0) this.throttle(throttleMs)
   }
 

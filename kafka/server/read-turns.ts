@@ -1,6 +1,7 @@
 /**
  * Bounds the bulk data that all connections read and process in one turn of the event loop. Node
- * would read megabytes from each socket, while small requests and heartbeats wait.
+ * would read megabytes from each socket, while small requests and heartbeats wait. Work is counted
+ * in bytes, because a clock would also count the time that other processes take.
  */
 import type { Clock } from '../../base/clock.ts'
 
@@ -8,10 +9,8 @@ import type { Clock } from '../../base/clock.ts'
 const BULK_BYTES = 16 * 1024
 /** Shorter turns cost more CPU per byte, because each ends with its own writes. */
 const TURN_BYTES = 2 * 1024 * 1024
-const TURN_MS = 8
-const COSTLY_MS = 0.25
-/** The cost of a new request is unknown, so it waits only if a burst has taken this long. */
-const BURST_MS = 30
+/** The cost of a new request is unknown, so it waits only after this much codec work in a burst. */
+const BURST_BYTES = 4 * TURN_BYTES
 const LIGHT_RATIO = 4
 
 export interface TurnTaker {
@@ -24,8 +23,8 @@ export class ReadTurns {
   /** In the order in which they were paused, with the cost of their last step in bytes. */
   readonly #waiting = new Map<TurnTaker, number>()
   #readBytes = 0
-  /** The time of the costly requests since the waiting connections had their turns. */
-  #workMs = 0
+  /** The codec work since the waiting connections had their turns. */
+  #codecBytes = 0
   #isScheduled = false
 
   constructor(clock: Clock) {
@@ -42,16 +41,15 @@ export class ReadTurns {
     return true
   }
 
-  /** Counts the time of a request, since a few compressed bytes can be much work. */
-  onWork(taker: TurnTaker, elapsedMs: number): boolean {
-    if (elapsedMs < COSTLY_MS) return false
-    this.#workMs += elapsedMs
-    return this.onRead(taker, (TURN_BYTES * elapsedMs) / TURN_MS)
+  /** Counts a request's `BatchVerdict.codecBytes`, since a small batch can be much work. */
+  onWork(taker: TurnTaker, codecBytes: number): boolean {
+    if (codecBytes >= BULK_BYTES) this.#codecBytes += codecBytes
+    return this.onRead(taker, codecBytes)
   }
 
   /** Returns true if the connection must keep what it has just read until `onTurn`. */
   defers(taker: TurnTaker): boolean {
-    return this.#workMs >= BURST_MS && this.onRead(taker, BULK_BYTES)
+    return this.#codecBytes >= BURST_BYTES && this.onRead(taker, BULK_BYTES)
   }
 
   isWaiting(taker: TurnTaker): boolean {
@@ -71,7 +69,7 @@ export class ReadTurns {
     const [firstBytes = 0] = this.#waiting.values()
     this.#release(firstBytes / LIGHT_RATIO)
     this.#release(Infinity)
-    this.#workMs = 0
+    this.#codecBytes = 0
     if (this.#waiting.size > 0) this.#schedule()
   }
 

@@ -77,6 +77,8 @@ const TIMESTAMP_MAX = 2 ** 52
 const RECORD_ERRORS_MAX = 100
 /** Kafka does not limit the decompressed size. */
 const INFLATED_BYTES_MAX = 1024 * 1024 * 1024
+/** Compressing with gzip takes about this many times as long as decompressing. */
+const GZIP_COST = 8
 
 export interface RecordRejection {
   readonly error: number
@@ -135,6 +137,8 @@ export class BatchVerdict {
   rewritten: Buffer | undefined = undefined
   /** The number of bytes that were decompressed only for validation and can now be collected. */
   inflatedBytes = 0
+  /** The work of the codecs as a number of decompressed bytes. Also set for a rejected batch. */
+  codecBytes = 0
 }
 
 /**
@@ -241,6 +245,7 @@ function reset(verdict: BatchVerdict): void {
   verdict.isControl = false
   verdict.rewritten = undefined
   verdict.inflatedBytes = 0
+  verdict.codecBytes = 0
 }
 
 function reject(verdict: BatchVerdict, error: number, message: string): false {
@@ -440,6 +445,7 @@ class BatchChecker {
     try {
       const records = decompressNew(codec, bytes, Math.min(most, INFLATED_BYTES_MAX))
       this.#verdict.inflatedBytes = isReusedOutput(records) ? 0 : records.length
+      this.#verdict.codecBytes = records.length
       if (isReadableByAll(codec, bytes)) return records
       reject(
         this.#verdict,
@@ -448,6 +454,7 @@ class BatchChecker {
       )
     } catch (error) {
       if (!(error instanceof DecompressionError)) throw error
+      this.#verdict.codecBytes = most
       // In Kafka a decompression failure is an IOException, which has no specific error code.
       const code = error.fault === 'corrupt' ? UNKNOWN_SERVER_ERROR : INVALID_RECORD
       reject(this.#verdict, code, error.message)
@@ -594,6 +601,7 @@ class BatchChecker {
 
   /** Rebuilds the batch from `records`, compressed with `codec`. */
   #rewrite(records: Buffer, codec: Codec): void {
+    this.#verdict.codecBytes += records.length * (codec === 'gzip' ? GZIP_COST : 1)
     this.#replaceBody(compress(codec, records), codec)
   }
 

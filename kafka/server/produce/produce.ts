@@ -141,6 +141,7 @@ export class ProduceHandler {
   #idEnd = -1
   #ticket: ProduceTicket | undefined
   #summaries: BatchSummaries | undefined
+  #codecBytes = 0
 
   constructor(deps: {
     data: DataPort
@@ -157,8 +158,11 @@ export class ProduceHandler {
     this.#transactional = new TransactionalAppends(deps.transactions)
   }
 
-  /** `reader` must be positioned after the header. Throws WireError before appending anything. */
-  accept(owner: ProduceOwner, request: HotRequest, reader: Reader): void {
+  /**
+   * Returns the sum of the batches' `codecBytes`. `reader` must be positioned after the header.
+   * Throws WireError before appending anything.
+   */
+  accept(owner: ProduceOwner, request: HotRequest, reader: Reader): number {
     this.#version = request.apiVersion
     this.#isFlexible = request.apiVersion >= FLEXIBLE_SINCE
     const bodyStart = reader.position
@@ -174,6 +178,7 @@ export class ProduceHandler {
     ticket.pending = 0
     this.#ticket = ticket
     this.#summaries = request.summaries
+    this.#codecBytes = 0
     const writer = this.#writer
     writer.begin(request.correlationId, this.#isFlexible)
     this.#hints.clear()
@@ -194,6 +199,7 @@ export class ProduceHandler {
     if (this.#probe.timesPhases()) ticket.localMs = this.#clock.monotonicMs()
     if (ticket.pending === 0) ticket.done()
     if (!needsAnswer && error !== 0) owner.closeAfterProduceError()
+    return this.#codecBytes
   }
 
   /**
@@ -373,6 +379,7 @@ export class ProduceHandler {
     }
     const outcome = this.#outcome
     partition.writes.append(source, start, end, this.#options, outcome)
+    this.#codecBytes += outcome.codecBytes
     if (outcome.error !== 0) this.#writeError(topic, index, outcome.error, outcome)
     else this.#writeAppended(partition, index)
   }

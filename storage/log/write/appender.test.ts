@@ -7,6 +7,7 @@ import {
   LAST_OFFSET_DELTA_AT,
   LEADER_EPOCH_AT,
   MAGIC_AT,
+  RECORDS_AT,
 } from '../../../base/wire/batch/batch-layout.ts'
 import { placeholderBatch } from '../../../base/wire/batch/empty-batch.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
@@ -44,6 +45,21 @@ describe('storage/log/write/appender', () => {
     assert.equal(fixture.log.logEndOffset, 1)
     assert.equal(fixture.append('b', { leaderEpoch: 0 }).error, KAFKA_STORAGE_ERROR)
   })
+
+  for (const [compression, compressionType, times] of [
+    ['none', 'producer', 0],
+    ['gzip', 'producer', 1],
+    ['zstd', 'producer', 1],
+    ['none', 'lz4', 1],
+    ['snappy', 'gzip', 9],
+  ] as const) {
+    it(`reports the codec work of ${compression} stored as ${compressionType}`, async () => {
+      const fixture = await LogFixture.of('', { compressionType, segmentBytes: 100_000 })
+      const outcome = fixture.append(fixture.batch('a', { compression }))
+      const recordBytes = fixture.batch('a').length - RECORDS_AT
+      assert.deepEqual([outcome.error, outcome.codecBytes], [0, times * recordBytes])
+    })
+  }
 
   it('appends the batches of an idempotent producer once and in order', async () => {
     const fixture = await LogFixture.of('')
