@@ -123,22 +123,33 @@ describe('kafka/server/connection', () => {
       assert.deepEqual([partition().batches.length, client.connection.isPaused], [5, false])
     })
 
-    it('bounds the work per turn of small requests that are costly, and drops none', () => {
-      const turns: (() => void)[] = []
-      fixture.clock.soon = (run) => void turns.push(run)
-      const ten = Buffer.concat(Array(10).fill(frame(produce, 9, 0, bulk(0, inflatingTo(750_000)))))
-      const senders = Array.from({ length: 30 }, () => fixture.client().connection)
-      for (const sender of senders) sender.send(ten)
-      const { batches } = partition()
-      assert.ok(batches.length <= 15, `${batches.length} requests in the first turn`)
-      senders[0]!.finish()
-      while (turns.length > 0) {
-        const before = batches.length
-        for (const run of turns.splice(0)) run()
-        assert.ok(batches.length - before <= 6)
-      }
-      assert.equal(batches.length, 300)
-    })
+    for (const [shape, records, batchCount, requestCount, perTurn] of [
+      ['batches that inflate', inflatingTo(750_000), 1, 10, 3],
+      ['many tiny gzip requests', inflatingTo(10), 1, 100, 180],
+      ['many gzip batches in a request', inflatingTo(10), 40, 4, 160],
+      ['many uncompressed batches in a request', batchOf(1), 40, 10, 560],
+    ] as const) {
+      it(`bounds the work per turn of ${shape}, and drops none`, () => {
+        const turns: (() => void)[] = []
+        fixture.clock.soon = (run) => void turns.push(run)
+        const partitionData = Array(batchCount).fill({ index: 0, records })
+        const request = { ...produceRequest(0), topicData: [{ name: 'orders', partitionData }] }
+        const all = Buffer.concat(Array(requestCount).fill(frame(produce, 9, 0, request)))
+        const senders = Array.from({ length: 30 }, () => fixture.client().connection)
+        for (const sender of senders) sender.send(all)
+        const { batches } = partition()
+        assert.ok(batches.length <= 5 * perTurn, `${batches.length} batches in the first turn`)
+        for (let i = 0; i < 5; i++) client.send(produce, 9, bulk(0, inflatingTo(10)), false)
+        assert.equal(client.connection.isPaused, false)
+        senders[0]!.finish()
+        while (turns.length > 0) {
+          const before = batches.length
+          for (const run of turns.splice(0)) run()
+          assert.ok(batches.length - before <= 2 * perTurn)
+        }
+        assert.equal(batches.length, 30 * requestCount * batchCount + 5)
+      })
+    }
 
     it('does not count the wait for a turn as a stall of the client', async () => {
       await prepare({ stallMs: 10_000 })

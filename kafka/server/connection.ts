@@ -33,6 +33,7 @@ import type { MemoryWaiter } from './memory.ts'
 import type { CloseReason } from './probe.ts'
 import type { ProduceOwner } from './produce/produce.ts'
 import type { ClientAccount } from './quotas.ts'
+import { BULK_BYTES } from './read-turns.ts'
 import { ResponseQueue } from './response-queue.ts'
 import { Ticket } from './ticket.ts'
 import { type WaitingRequest, WaitingRequests } from './waiting-requests.ts'
@@ -122,6 +123,8 @@ export class KafkaConnection
   #isBusy = false
   /** True while requests must wait for the connection's next turn. */
   #isYielding = false
+  /** The work for the current read that has yet to be counted towards a turn. */
+  #workBytes = 0
   #unsentBytes = 0
   /** The client's quota account. Set only while quotas are enabled. */
   #account: ClientAccount | undefined
@@ -181,6 +184,7 @@ export class KafkaConnection
     this.activeMs = deps.clock.monotonicMs()
     deps.probe.bytesIn += end - start
     if (end - start >= DEFERRED_BYTES && deps.readTurns.defers(this)) this.#isYielding = true
+    this.#workBytes = 0
     this.#frames.feed(slab, start, end)
     const mustYield = deps.readTurns.onRead(this, end - start)
     if (mustYield || this.#frames.gatheredBytes > 0 || this.#isPaused) this.#updateReading()
@@ -382,7 +386,11 @@ export class KafkaConnection
     }
     const throttleMs = hot.account === undefined ? 0 : hot.account.produce(hot.requestBytes)
     hot.throttleMs = throttleMs
-    this.#isYielding = readTurns.onWork(this, this.#deps.produce.accept(this, hot, reader))
+    this.#workBytes += this.#deps.produce.accept(this, hot, reader)
+    if (this.#workBytes >= BULK_BYTES) {
+      this.#isYielding = readTurns.onWork(this, this.#workBytes)
+      this.#workBytes = 0
+    }
     if (throttleMs > 0) this.throttle(throttleMs)
   }
 

@@ -9,14 +9,14 @@ describe('kafka/server/read-turns', () => {
     clock.soon = (run) => void ends.push(run)
     const turns = new ReadTurns(clock)
     const served = new Set<number>()
-    for (const [id, codecBytes] of [...Array(20).fill(2_500_000), 130_000].entries()) {
+    for (const [id, workBytes] of [...Array(20).fill(2_500_000), 130_000].entries()) {
       const taker = {
         onTurn() {
           served.add(id)
-          while (!turns.onWork(taker, codecBytes));
+          while (!turns.onWork(taker, workBytes));
         },
       }
-      turns.onWork(taker, codecBytes)
+      turns.onWork(taker, workBytes)
     }
     ends.pop()!()
     assert.deepEqual([...served], [20, 0])

@@ -6,10 +6,10 @@
 import type { Clock } from '../../base/clock.ts'
 
 /** A smaller read has emptied its socket. This is the size of a full TLS record. */
-const BULK_BYTES = 16 * 1024
+export const BULK_BYTES = 16 * 1024
 /** Shorter turns cost more CPU per byte, because each ends with its own writes. */
 const TURN_BYTES = 2 * 1024 * 1024
-/** The cost of a new request is unknown, so it waits only after this much codec work in a burst. */
+/** The cost of a new request is unknown, so it waits only after this much work in a burst. */
 const BURST_BYTES = 4 * TURN_BYTES
 const LIGHT_RATIO = 4
 
@@ -23,8 +23,8 @@ export class ReadTurns {
   /** In the order in which they were paused, with the cost of their last step in bytes. */
   readonly #waiting = new Map<TurnTaker, number>()
   #readBytes = 0
-  /** The codec work since the waiting connections had their turns. */
-  #codecBytes = 0
+  /** The work since the waiting connections had their turns. */
+  #workBytes = 0
   #isScheduled = false
 
   constructor(clock: Clock) {
@@ -41,15 +41,15 @@ export class ReadTurns {
     return true
   }
 
-  /** Counts a request's `BatchVerdict.codecBytes`, since a small batch can be much work. */
-  onWork(taker: TurnTaker, codecBytes: number): boolean {
-    if (codecBytes >= BULK_BYTES) this.#codecBytes += codecBytes
-    return this.onRead(taker, codecBytes)
+  /** Like `onRead`, for the work that requests have caused beyond their size. */
+  onWork(taker: TurnTaker, workBytes: number): boolean {
+    this.#workBytes += workBytes
+    return this.onRead(taker, workBytes)
   }
 
   /** Returns true if the connection must keep what it has just read until `onTurn`. */
   defers(taker: TurnTaker): boolean {
-    return this.#codecBytes >= BURST_BYTES && this.onRead(taker, BULK_BYTES)
+    return this.#workBytes >= BURST_BYTES && this.onRead(taker, BULK_BYTES)
   }
 
   isWaiting(taker: TurnTaker): boolean {
@@ -69,7 +69,7 @@ export class ReadTurns {
     const [firstBytes = 0] = this.#waiting.values()
     this.#release(firstBytes / LIGHT_RATIO)
     this.#release(Infinity)
-    this.#codecBytes = 0
+    this.#workBytes = 0
     if (this.#waiting.size > 0) this.#schedule()
   }
 

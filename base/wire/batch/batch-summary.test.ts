@@ -53,8 +53,8 @@ describe('base/wire/batch/batch-summary', () => {
       const summary = codec && SUMMARIZE.run(batch, [{ start: 0, end: batch.length, codec }]).get(0)
       const rules = random.chance(0.3) ? rulesOf(random) : before
       const [inline, helped] = [resultOf(batch, rules), resultOf(batch, rules, summary)]
-      const { inflatedBytes, codecBytes } = inline
-      assert.deepEqual({ ...helped, inflatedBytes, codecBytes }, inline)
+      const { inflatedBytes, workBytes } = inline
+      assert.deepEqual({ ...helped, inflatedBytes, workBytes }, inline)
       if (inline.error === NONE && helped.inflatedBytes < inline.inflatedBytes) savedCount++
     }
     assert.ok(savedCount > 100, `${savedCount}`)

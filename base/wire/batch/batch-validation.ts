@@ -79,6 +79,8 @@ const RECORD_ERRORS_MAX = 100
 const INFLATED_BYTES_MAX = 1024 * 1024 * 1024
 /** Compressing with gzip takes about this many times as long as decompressing. */
 const GZIP_COST = 8
+/** The fixed cost of calling a codec is about that of decompressing this many bytes. */
+const CODEC_CALL_BYTES = 12 * 1024
 
 export interface RecordRejection {
   readonly error: number
@@ -138,7 +140,7 @@ export class BatchVerdict {
   /** The number of bytes that were decompressed only for validation and can now be collected. */
   inflatedBytes = 0
   /** The work of the codecs as a number of decompressed bytes. Also set for a rejected batch. */
-  codecBytes = 0
+  workBytes = 0
 }
 
 /**
@@ -245,7 +247,7 @@ function reset(verdict: BatchVerdict): void {
   verdict.isControl = false
   verdict.rewritten = undefined
   verdict.inflatedBytes = 0
-  verdict.codecBytes = 0
+  verdict.workBytes = 0
 }
 
 function reject(verdict: BatchVerdict, error: number, message: string): false {
@@ -445,7 +447,7 @@ class BatchChecker {
     try {
       const records = decompressNew(codec, bytes, Math.min(most, INFLATED_BYTES_MAX))
       this.#verdict.inflatedBytes = isReusedOutput(records) ? 0 : records.length
-      this.#verdict.codecBytes = records.length
+      this.#verdict.workBytes = CODEC_CALL_BYTES + records.length
       if (isReadableByAll(codec, bytes)) return records
       reject(
         this.#verdict,
@@ -454,7 +456,7 @@ class BatchChecker {
       )
     } catch (error) {
       if (!(error instanceof DecompressionError)) throw error
-      this.#verdict.codecBytes = most
+      this.#verdict.workBytes = most
       // In Kafka a decompression failure is an IOException, which has no specific error code.
       const code = error.fault === 'corrupt' ? UNKNOWN_SERVER_ERROR : INVALID_RECORD
       reject(this.#verdict, code, error.message)
@@ -601,7 +603,8 @@ class BatchChecker {
 
   /** Rebuilds the batch from `records`, compressed with `codec`. */
   #rewrite(records: Buffer, codec: Codec): void {
-    this.#verdict.codecBytes += records.length * (codec === 'gzip' ? GZIP_COST : 1)
+    this.#verdict.workBytes +=
+      CODEC_CALL_BYTES + records.length * (codec === 'gzip' ? GZIP_COST : 1)
     this.#replaceBody(compress(codec, records), codec)
   }
 

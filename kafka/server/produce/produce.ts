@@ -54,6 +54,8 @@ const ADDS_PARTITIONS_SINCE = 12
 const KNOWS_ABORTABLE_SINCE = 11
 const LOG_START_SINCE = 5
 const UUID_BYTES = 16
+/** The fixed cost of a batch is about that of this many bytes. */
+const BATCH_WORK_BYTES = 4 * 1024
 const ERROR_MESSAGE_CHARACTERS_MAX = 1000
 
 export interface ProduceOwner extends TicketOwner {
@@ -141,7 +143,7 @@ export class ProduceHandler {
   #idEnd = -1
   #ticket: ProduceTicket | undefined
   #summaries: BatchSummaries | undefined
-  #codecBytes = 0
+  #workBytes = 0
 
   constructor(deps: {
     data: DataPort
@@ -159,8 +161,8 @@ export class ProduceHandler {
   }
 
   /**
-   * Returns the sum of the batches' `codecBytes`. `reader` must be positioned after the header.
-   * Throws WireError before appending anything.
+   * Returns the work in bytes beyond that of one uncompressed batch. `reader` must be positioned
+   * after the header. Throws WireError before appending anything.
    */
   accept(owner: ProduceOwner, request: HotRequest, reader: Reader): number {
     this.#version = request.apiVersion
@@ -178,7 +180,7 @@ export class ProduceHandler {
     ticket.pending = 0
     this.#ticket = ticket
     this.#summaries = request.summaries
-    this.#codecBytes = 0
+    this.#workBytes = 0
     const writer = this.#writer
     writer.begin(request.correlationId, this.#isFlexible)
     this.#hints.clear()
@@ -199,7 +201,7 @@ export class ProduceHandler {
     if (this.#probe.timesPhases()) ticket.localMs = this.#clock.monotonicMs()
     if (ticket.pending === 0) ticket.done()
     if (!needsAnswer && error !== 0) owner.closeAfterProduceError()
-    return this.#codecBytes
+    return Math.max(0, this.#workBytes - BATCH_WORK_BYTES)
   }
 
   /**
@@ -353,6 +355,7 @@ export class ProduceHandler {
     start: number,
     end: number,
   ): void {
+    this.#workBytes += BATCH_WORK_BYTES
     const refusal = this.#errorOf(topic, index)
     if (refusal !== 0) {
       this.#writeError(topic, index, refusal, null)
@@ -379,7 +382,7 @@ export class ProduceHandler {
     }
     const outcome = this.#outcome
     partition.writes.append(source, start, end, this.#options, outcome)
-    this.#codecBytes += outcome.codecBytes
+    this.#workBytes += outcome.workBytes
     if (outcome.error !== 0) this.#writeError(topic, index, outcome.error, outcome)
     else this.#writeAppended(partition, index)
   }

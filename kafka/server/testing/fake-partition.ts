@@ -116,7 +116,7 @@ export class FakePartition implements PartitionPort {
       return
     }
     checkBatch(source, start, end, RULES, options.nowMs, this.#verdict)
-    outcome.codecBytes = this.#verdict.codecBytes
+    outcome.workBytes = this.#verdict.workBytes
     if (this.#verdict.error !== 0) {
       outcome.error = this.#verdict.error
       return

@@ -16,8 +16,8 @@ export class AppendOutcome {
   isDuplicate = false
   recordCount = 0
   sizeBytes = 0
-  /** See `BatchVerdict.codecBytes`. */
-  codecBytes = 0
+  /** See `BatchVerdict.workBytes`. */
+  workBytes = 0
 }
 
 export interface AppendContext {
@@ -42,5 +42,5 @@ export function rejectAppend(outcome: AppendOutcome, error: number, logStartOffs
   outcome.isDuplicate = false
   outcome.recordCount = 0
   outcome.sizeBytes = 0
-  outcome.codecBytes = 0
+  outcome.workBytes = 0
 }

@@ -46,18 +46,21 @@ describe('storage/log/write/appender', () => {
     assert.equal(fixture.append('b', { leaderEpoch: 0 }).error, KAFKA_STORAGE_ERROR)
   })
 
-  for (const [compression, compressionType, times] of [
-    ['none', 'producer', 0],
-    ['gzip', 'producer', 1],
-    ['zstd', 'producer', 1],
-    ['none', 'lz4', 1],
-    ['snappy', 'gzip', 9],
+  for (const [compression, compressionType, calls, times] of [
+    ['none', 'producer', 0, 0],
+    ['gzip', 'producer', 1, 1],
+    ['zstd', 'producer', 1, 1],
+    ['none', 'lz4', 1, 1],
+    ['snappy', 'gzip', 2, 9],
   ] as const) {
     it(`reports the codec work of ${compression} stored as ${compressionType}`, async () => {
       const fixture = await LogFixture.of('', { compressionType, segmentBytes: 100_000 })
       const outcome = fixture.append(fixture.batch('a', { compression }))
       const recordBytes = fixture.batch('a').length - RECORDS_AT
-      assert.deepEqual([outcome.error, outcome.codecBytes], [0, times * recordBytes])
+      assert.deepEqual(
+        [outcome.error, outcome.workBytes],
+        [0, calls * 12_288 + times * recordBytes],
+      )
     })
   }
 

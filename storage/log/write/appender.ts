@@ -126,7 +126,7 @@ export class Appender {
     outcome.recordErrors = verdict.recordErrors
     outcome.recordCount = verdict.recordCount
     outcome.sizeBytes = verdict.sizeBytes
-    outcome.codecBytes = verdict.codecBytes
+    outcome.workBytes = verdict.workBytes
     outcome.logStartOffset = state.offsets.start
     outcome.isDuplicate = false
     outcome.firstOffset = -1

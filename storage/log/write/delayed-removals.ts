@@ -22,7 +22,7 @@ export class DelayedRemovals {
     this.#state = state
   }
 
-  /** A changed delay also applies to the files that are already waiting. */
+  /** A changed delay takes effect here, also for the files that are already waiting. */
   readonly add = (path: string): void => {
     if (this.#phase === 'stopped') return // The next startup removes it.
     const { config, deps } = this.#state
