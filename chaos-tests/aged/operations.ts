@@ -287,8 +287,9 @@ async function backUp(cluster: AgedCluster): Promise<Figures> {
     }
     return metricOf(cluster, 1, 'odradek_store_written_bytes_total')
   }
-  // The counter moves once per object, and an object of the topic `long` spans all its segments.
-  return rateOf(writtenBytes, 400 * MIB)
+  // The counter moves once per object, and an object of the topic `long` spans thousands of
+  // segments. Those objects can occupy all uploads during the first two rounds of 256 MiB.
+  return rateOf(writtenBytes, 800 * MIB)
 }
 
 async function remove(cluster: AgedCluster): Promise<void> {
