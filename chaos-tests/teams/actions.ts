@@ -93,7 +93,7 @@ function wordsFor(path: string, { nodes, user, name, group }: Target): Record<st
 
 export async function commandsOf(target: Target): Promise<Action[]> {
   const leaves = leavesOf(await makeProgram()).filter(([path]) => !LOCAL.test(path))
-  return leaves.map(([path, { registeredArguments, options }]) => {
+  return leaves.flatMap(([path, { registeredArguments, options }]) => {
     const values = wordsFor(path, target)
     const words = path.split(' ')
     for (const one of registeredArguments) {
@@ -104,7 +104,10 @@ export async function commandsOf(target: Target): Promise<Action[]> {
       if (values[long]) words.push(long, values[long])
       else if (['--yes', '--exit', '--once', '--from-beginning'].includes(long)) words.push(long)
     }
-    return [words.join(' '), () => runInProcess(words)]
+    // With --topic, this command deletes only offsets.
+    const forms = [words]
+    if (path === 'group delete') forms.push(words.toSpliced(words.indexOf('--topic'), 2))
+    return forms.map((form): Action => [form.join(' '), () => runInProcess(form)])
   })
 }
 
