@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { SimRandom } from '../../sim/random.ts'
 import { SEED, shortOrLong } from '../../testing/test-run.ts'
 import { INVALID_RECORD, NONE } from '../errors.ts'
-import { sealBatch } from './batch-layout.ts'
+import { RECORDS_AT, sealBatch } from './batch-layout.ts'
 import { type BatchSummary, SUMMARIZE } from './batch-summary.ts'
 import { type AppendRules, BatchVerdict, checkBatch, summaryCodec } from './batch-validation.ts'
 import { CODECS } from './compression.ts'
@@ -58,5 +58,17 @@ describe('base/wire/batch/batch-summary', () => {
       if (inline.error === NONE && helped.inflatedBytes < inline.inflatedBytes) savedCount++
     }
     assert.ok(savedCount > 100, `${savedCount}`)
+  })
+
+  it('counts the work for a batch that cannot be decompressed, and so has no summary', () => {
+    const rules = { ...rulesOf(new SimRandom(SEED)), maxMessageBytes: 10_000, allowsZstd: true }
+    const records = [{ timestampMs: NOW_MS, key: null, value: Buffer.alloc(100) }]
+    for (const compression of CODECS.filter((codec) => codec !== 'none')) {
+      const batch = encodeBatch(records, { compression }).fill(0xff, RECORDS_AT)
+      sealBatch(batch, 0, batch.length)
+      const { error, workBytes } = resultOf(batch, rules)
+      assert.notEqual(error, NONE)
+      assert.ok(workBytes >= rules.maxMessageBytes, compression)
+    }
   })
 })
