@@ -15,9 +15,8 @@ const ENTRIES = [
   'dist/libraries/streams/app.js',
   'dist/libraries/streams/testing/driver.js',
 ]
-/** The limit on CPU time. The fastest of several runs counts, since the machine may be busy. */
-const LOAD_MS_MAX = { [PACKAGE]: 100, 'odradek/client': 30 }
-const RUNS = 5
+/** The code that an import compiles. The rest is loaded on first use. */
+const LOADED_CHARACTERS_MAX = { [PACKAGE]: 200_000, 'odradek/client': 40_000 }
 const BROKER = /^dist\/(base\/security\/|(?!(base|libraries)\/))/
 /** The security modules that a client needs, for authentication and the types of the ACL APIs. */
 const CLIENT_SECURITY =
@@ -53,16 +52,20 @@ describe('tools/release: the libraries', () => {
     assert.equal(new Set(codecs).size, 1)
   })
 
-  for (const [name, limitMs] of Object.entries(LOAD_MS_MAX))
-    it(`loads ${name} quickly`, () => {
-      const program = `const before = process.cpuUsage()
-      await import(${JSON.stringify(name)})
-      const { user, system } = process.cpuUsage(before)
-      console.log((user + system) / 1000)`
-      const words = ['--input-type=module', '--eval', program]
-      const costs = Array.from({ length: RUNS }, () => {
-        return Number(execFileSync(process.execPath, words, { cwd: REPOSITORY, encoding: 'utf8' }))
+  for (const [name, limit] of Object.entries(LOADED_CHARACTERS_MAX))
+    it(`loads little code when ${name} is imported`, () => {
+      const program = `import { Session } from 'node:inspector'
+      import ${JSON.stringify(name)}
+      const session = new Session()
+      let count = 0
+      session.connect()
+      session.on('Debugger.scriptParsed', ({ params }) => {
+        if (params.url.startsWith('file:')) count += params.length
       })
-      assert.ok(Math.min(...costs) < limitMs, `${costs} ms`)
+      session.post('Debugger.enable')
+      process.stdout.write(String(count))`
+      const words = ['--input-type=module', '--eval', program]
+      const count = Number(execFileSync(process.execPath, words, { cwd: REPOSITORY }))
+      assert.ok(count > program.length && count < limit, `${count} characters`)
     })
 })
