@@ -71,6 +71,18 @@ async function plain(release: HelmRelease): Promise<undefined> {
   await release.expectKept()
 }
 
+async function verify(release: HelmRelease): Promise<undefined> {
+  await release.kubectl('exec odradek-0 -- odradek cluster verify')
+  await release.upgrade('monitoring.verify=true')
+  const address = await release.kubectl(
+    'get pods -l app.kubernetes.io/name=odradek-verify -o jsonpath={.items[0].status.podIP}',
+  )
+  await release.until('all five steps succeed on three nodes', async () => {
+    const { stdout } = await run('curl', ['-s', `http://${address}:9645/metrics`])
+    return stdout.match(/^odradek_verify_success.* 1$/gm)?.length === 5 * 3
+  })
+}
+
 async function checkSecure(report: Report, release: HelmRelease, secrets: string): Promise<void> {
   const form = 'secured chart'
   const service = `odradek.${release.namespace}.svc`
@@ -99,6 +111,7 @@ async function checkSecure(report: Report, release: HelmRelease, secrets: string
     return undefined
   })
   if (!isUp) return
+  await report.check(`${form}: verified once and continuously`, () => verify(release))
   await withForwardedPorts(hosts, 9644, (httpPorts) =>
     checkSecured(report, form, {
       secrets,
