@@ -359,32 +359,6 @@ describe('console', () => {
       await tab.sees('Its transaction was aborted')
     })
 
-    test('Which jobs failed?', async () => {
-      await shop.createTopic('mails')
-      const worker = startMailWorker(cluster.brokers, markup('reason'))
-      try {
-        await tab.visit('queues')
-        await tab.page.locator('a[href$="mails/failed"]', { hasText: '1' }).click()
-        await tab.seesRow('mails-0 · 0', 'user@example.com', markup('reason'))
-        await tab.assertAccessible()
-        await tab.press('Replay')
-        await tab.press('Replay')
-        await until(
-          () => worker.output,
-          () => worker.output.includes('sent to user@example.com'),
-        )
-        await tab.seesRow('mails-0 · 0', 'Replayed')
-        await tab.press('Pause')
-        await tab.press('Pause')
-        await tab.sees('Paused')
-        await tab.press('Replay all')
-        await tab.press('Replay all')
-        await tab.sees('Replayed 0 of 0 jobs')
-      } finally {
-        await worker.stop()
-      }
-    })
-
     test('renders markup, invisible characters and invalid UTF-8 as text', async () => {
       await shop.createTopic('hostile')
       const headers = { [markup('name')]: markup('header') }
@@ -439,25 +413,6 @@ describe('console', () => {
       await tab.assertAccessible()
       await keyboard.press('Enter')
       await tab.page.getByRole('heading', { name: 'payments' }).waitFor()
-    })
-
-    test('is accessible in the dark theme, and fits a narrow screen', async () => {
-      const viewport = { width: 390, height: 800 }
-      await reopen(cluster.nodes[1]!.url, { colorScheme: 'dark', viewport })
-      for (const path of [...SECTIONS.map(({ path }) => path), 'topics/orders', 'groups/billing']) {
-        await tab.visit(path)
-        await tab.page.locator('main .card').first().waitFor()
-        await tab.page.locator('.skeleton').first().waitFor({ state: 'detached' })
-        assert.equal(await tab.page.evaluate('document.documentElement.scrollWidth'), 390, path)
-        await tab.assertAccessible()
-      }
-      await tab.visit('topics/orders')
-      const first = await tab.page.locator('[data-row]').first().boundingBox()
-      assert.ok(first!.y + first!.height <= 600, `the first record is at ${first!.y} px`)
-      await tab.visit('topics/orders/settings')
-      await tab.seesRow('retention.ms')
-      const table = await tab.page.getByRole('table').boundingBox()
-      assert.ok(table!.x + table!.width <= 390, `the settings are ${table!.width} px wide`)
     })
 
     test('Can I restart this node?', async () => {
@@ -535,6 +490,52 @@ describe('console', () => {
         await tab.seesRow(/Lost records\s*0/)
       })
     }
+
+    // From here on, the overview reports the failed job as a problem.
+    test('Which jobs failed?', async () => {
+      await shop.createTopic('mails')
+      const worker = startMailWorker(cluster.brokers, markup('reason'))
+      try {
+        await tab.visit('queues')
+        await tab.page.locator('a[href$="mails/failed"]', { hasText: '1' }).click()
+        await tab.seesRow('mails-0 · 0', 'user@example.com', markup('reason'))
+        await tab.assertAccessible()
+        await tab.press('Replay')
+        await tab.press('Replay')
+        await until(
+          () => worker.output,
+          () => worker.output.includes('sent to user@example.com'),
+        )
+        await tab.seesRow('mails-0 · 0', 'Replayed')
+        await tab.press('Pause')
+        await tab.press('Pause')
+        await tab.sees('Paused')
+        await tab.press('Replay all')
+        await tab.press('Replay all')
+        await tab.sees('Replayed 0 of 0 jobs')
+      } finally {
+        await worker.stop()
+      }
+    })
+
+    test('is accessible in the dark theme, and fits a narrow screen', async () => {
+      const viewport = { width: 390, height: 800 }
+      await reopen(cluster.nodes[1]!.url, { colorScheme: 'dark', viewport })
+      for (const path of [...SECTIONS.map(({ path }) => path), 'topics/orders', 'groups/billing']) {
+        await tab.visit(path)
+        await tab.page.locator('main .card').first().waitFor()
+        await tab.page.locator('.skeleton').first().waitFor({ state: 'detached' })
+        assert.equal(await tab.page.evaluate('document.documentElement.scrollWidth'), 390, path)
+        await tab.assertAccessible()
+      }
+      await tab.visit('topics/orders')
+      const first = await tab.page.locator('[data-row]').first().boundingBox()
+      assert.ok(first!.y + first!.height <= 600, `the first record is at ${first!.y} px`)
+      await tab.visit('topics/orders/settings')
+      await tab.seesRow('retention.ms')
+      const table = await tab.page.getByRole('table').boundingBox()
+      assert.ok(table!.x + table!.width <= 390, `the settings are ${table!.width} px wide`)
+    })
   })
 
   describe('when things go wrong', () => {
