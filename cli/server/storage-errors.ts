@@ -19,8 +19,9 @@ function messageOf({ code, path, message }: StorageError): string {
       return `${path} is on a read-only file system; mount it read-write, or change log.dirs`
     case 'EACCES':
       return `no permission to write ${path}; change its owner or mode, or change log.dirs`
-    case 'ENOTDIR':
     case 'EISDIR':
+      return `cannot use ${path}: found a directory instead of a file; move it out of log.dirs`
+    case 'ENOTDIR':
       return `cannot use ${path}: found a file instead of a directory; change log.dirs`
     case 'ENOENT':
       return `cannot create ${path}; change log.dirs`
