@@ -414,6 +414,36 @@ describe('node/replicas/partitions', () => {
       await fixture.stop()
     })
 
+    const unopened = (['EIO', 'EMFILE'] as const).flatMap((code) =>
+      ['before', 'after'].flatMap((when) => [0, 60_000].map((waitMs) => ({ code, when, waitMs }))),
+    )
+    for (const { code, when, waitMs } of unopened) {
+      it(`goes with its topic ${waitMs} ms after ${code}, if moved ${when} the start`, async () => {
+        const fixture = new Fixture(4)
+        await fixture.start()
+        await fixture.register(5)
+        await fixture.apply(topicRecord('t', T), partitionRecord(T, 0, { ...three, leader: 2 }))
+        fill(fixture.partitions.find('t', 0)!.log, 5)
+        await fixture.stop()
+        const { disk } = fixture.world.host('n1')
+        disk.fault = (_, path) => (path.endsWith('.log') ? code : undefined)
+        if (when === 'before') await fixture.apply(partitionChangeRecord(T, 0, away))
+        await fixture.start()
+        await fixture.register(9)
+        assert.equal(fixture.store.failedLogs().length, 1)
+        if (when === 'after') await fixture.apply(partitionChangeRecord(T, 0, away))
+        disk.fault = () => undefined
+        fixture.store.startMaintenance(() => 0)
+        await fixture.world.runFor(waitMs)
+        await fixture.apply({ type: 'RemoveTopicRecord', topicId: T })
+        const left = fixture.logs
+        await fixture.apply(topicRecord('t', idOf(2)), partitionRecord(idOf(2), 0))
+        assert.equal(fixture.partitions.find('t', 0)?.log.logEndOffset, 0)
+        assert.deepEqual(left, [])
+        await fixture.stop()
+      })
+    }
+
     it('is deleted immediately with its topic', async () => {
       const fixture = await moved(24)
       await fixture.apply({ type: 'RemoveTopicRecord', topicId: T })

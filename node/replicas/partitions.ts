@@ -785,8 +785,10 @@ export class Partitions implements DataPort {
     }
   }
 
-  /** Whether the log of a partition that is not assigned here is kept, or is about to be. */
+  /** Whether a partition that is not assigned here has a log, or is about to have one. */
   #hasLog({ id, name }: HostedTopic, index: number): boolean {
+    // Until the registration, the logs found at startup are left to `removeStrays`.
+    if (this.isRegistered && this.#deps.store.has(name, index)) return true
     return this.#slots.get(id, index).state === 'kept' || this.#queues.has(`${name}-${index}`)
   }
 

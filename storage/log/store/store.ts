@@ -308,6 +308,12 @@ export class LogStore {
     return this.#logs.active(`${topic}-${partition}`)?.log
   }
 
+  /** Whether the log is in service or has failed to open. */
+  has(topic: string, partition: number): boolean {
+    const name = `${topic}-${partition}`
+    return this.#logs.active(name) !== undefined || this.#opener.failure(name) !== undefined
+  }
+
   logs(): Iterable<PartitionLog> {
     return this.#logs.activeLogs()
   }
