@@ -257,6 +257,25 @@ describe('kafka/metadata/partitions/partition-change', () => {
     assert.equal(brief(done), 'leader 1.6 isr 1,2 elr  last ')
   })
 
+  it('gives up a replica for a demoted one only if that stays in the ISR', () => {
+    const ids = [1, 2, 3, 4]
+    const subsets = Array.from({ length: 16 }, (_, bits) => ids.filter((_, i) => (bits >> i) & 1))
+    for (const wanted of subsets.slice(1)) {
+      const moving = after(partition({ isr: [1] }), { wanted })
+      if (moving.removingReplicas.length === 0) continue
+      for (const demoted of subsets) {
+        for (const minInsyncReplicas of [1, 2, 3]) {
+          const rules = { minInsyncReplicas, isDemoted: (id: number) => demoted.includes(id) }
+          const next = after(moving, { isr: moving.replicas }, rules)
+          const isDone = wanted.length <= minInsyncReplicas || !wanted.some(rules.isDemoted)
+          const context = JSON.stringify({ wanted, demoted, minInsyncReplicas })
+          assert.deepEqual(next.replicas, isDone ? wanted : moving.replicas, context)
+          if (isDone) assert.deepEqual(next.isr, wanted, context)
+        }
+      }
+    }
+  })
+
   it('completes a reassignment that only adds replicas while others are offline', () => {
     const more = after(partition({ isr: [1, 2] }), { wanted: [1, 2, 3, 4] }, { active: [1, 2, 4] })
     assert.deepEqual(more.addingReplicas, [4])

@@ -4,7 +4,7 @@
  * through this module, so these invariants hold for every record:
  *
  * - The leader is -1 or in the ISR. The ISR and ELR are disjoint subsets of the replicas.
- * - A replica is removed only once all target replicas are in sync and active. As an exception,
+ * - A replica is removed only once all targets are active and stay in sync. As an exception,
  *   cancelling a reassignment immediately drops partial copies if enough replicas are complete
  *   without them.
  * - An inactive replica leaves the ISR, unless it is the partition's only replica, or it is in
@@ -370,10 +370,12 @@ class PartitionChange {
       addingReplicas: this.#adding,
       removingReplicas: this.#removing,
     }
-    const isInSync = (id: number) => this.#isr.includes(id) && this.#isActive(id)
+    const wanted = wantedReplicas(reassignment)
+    const active = this.#isr.filter((id) => wanted.includes(id) && this.#isActive(id))
+    const inSync = this.#withoutDemoted(active, this.#rules.minInsyncReplicas)
     // Mutation test: early-reassignment-end
-    if (!awaitedReplicas(reassignment).every(isInSync)) return
-    this.#replicas = wantedReplicas(reassignment)
+    if (!awaitedReplicas(reassignment).every((id) => inSync.includes(id))) return
+    this.#replicas = wanted
     this.#isr = this.#isr.filter((id) => this.#replicas.includes(id))
     this.#adding = []
     this.#removing = []
@@ -384,20 +386,20 @@ class PartitionChange {
     if (this.#isSole() || this.#isr.length === 0) return
     const active = this.#isr.filter((id) => this.#isActive(id))
     const serving = this.#isr.filter((id) => this.#isServing(id))
-    if (active.length >= this.#minIsr()) this.#isr = this.#withoutDemoted(active)
+    if (active.length >= this.#minIsr()) this.#isr = this.#withoutDemoted(active, this.#minIsr())
     else if (serving.length > 0) this.#isr = serving
     else if (this.#rules.isElrEnabled) this.#isr = []
   }
 
   /** Keeps as many demoted members as acks=all and the leadership need, the leader first. */
-  #withoutDemoted(active: readonly number[]): readonly number[] {
+  #withoutDemoted(active: readonly number[], minIsr: number): readonly number[] {
     const isLeader = (id: number) => Number(id === this.#before.leader)
     const fittest = this.#fittest(active)
     const leading = fittest.find(isLeader) ?? fittest[0]
     const leaving = active
       .filter((id) => this.#rules.isDemoted(id) && id !== leading)
       .sort((a, b) => isLeader(a) - isLeader(b))
-      .slice(0, active.length - Math.max(1, this.#minIsr()))
+      .slice(0, Math.max(0, active.length - Math.max(1, minIsr)))
     return active.filter((id) => !leaving.includes(id))
   }
 
