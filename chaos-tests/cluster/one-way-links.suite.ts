@@ -66,7 +66,8 @@ describe('chaos-tests/cluster: partial network partitions', function () {
   let group: ServerGroup
   let cluster: Cluster
 
-  before(async () => {
+  /** Each observation needs a new cluster, because a repeated demotion lasts twice as long. */
+  async function start(): Promise<void> {
     group = await ServerGroup.prepare({ peer: 'odradek', count: 3, isLinked: true })
     await group.start()
     const bootstrap = group.nodes.map((node) => node.bootstrap)
@@ -78,12 +79,12 @@ describe('chaos-tests/cluster: partial network partitions', function () {
       timeoutMs: SYNC_TIMEOUT_MS,
       validateOnly: false,
     })
-  })
+  }
 
-  after(async () => {
+  async function stop(): Promise<void> {
     await cluster?.close()
     await group?.remove()
-  })
+  }
 
   async function currentLeader(): Promise<Quorum> {
     for (const untilMs = performance.now() + SYNC_TIMEOUT_MS; ; await sleep(POLL_MS)) {
@@ -96,6 +97,7 @@ describe('chaos-tests/cluster: partial network partitions', function () {
   }
 
   async function observePartition(directions: readonly Direction[]): Promise<Seen> {
+    await start()
     await waitUntilInSync(cluster, null, SYNC_TIMEOUT_MS)
     const before = await currentLeader()
     const ids = [before.leader, ...[1, 2, 3].filter((id) => id !== before.leader)]
@@ -134,13 +136,15 @@ describe('chaos-tests/cluster: partial network partitions', function () {
     group.mesh!.heal()
     isOver = true
     await writing
+    await waitUntilInSync(cluster, null, SYNC_TIMEOUT_MS)
     return { terms, stableAfterMs, starvedMs, acknowledged }
   }
 
   for (const [name, directions] of CUTS) {
     it(`${name}: a stable leader`, async function () {
       for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
-        const { terms, stableAfterMs, starvedMs, acknowledged } = await observePartition(directions)
+        const seen = await observePartition(directions).finally(stop)
+        const { terms, stableAfterMs, starvedMs, acknowledged } = seen
         const summary =
           `${terms.size} elections, the last after ${stableAfterMs.toFixed(0)} ms, ` +
           `${acknowledged} records`
