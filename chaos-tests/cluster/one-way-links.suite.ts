@@ -14,6 +14,8 @@ import { type ServerProcess, sleep } from '../../tools/rig/processes.ts'
 import { ServerGroup, waitUntilInSync } from '../../tools/rig/server-group.ts'
 
 const TOPIC = 'halves'
+/** For this long after a node has registered, the controller demotes it more readily. */
+const SETTLE_MS = 5000
 const CUT_MS = 10_000
 const STABLE_WITHIN_MS = 5000
 const ELECTIONS_MAX = 1
@@ -98,6 +100,7 @@ describe('chaos-tests/cluster: partial network partitions', function () {
 
   async function observePartition(directions: readonly Direction[]): Promise<Seen> {
     await start()
+    await sleep(SETTLE_MS)
     await waitUntilInSync(cluster, null, SYNC_TIMEOUT_MS)
     const before = await currentLeader()
     const ids = [before.leader, ...[1, 2, 3].filter((id) => id !== before.leader)]
