@@ -306,6 +306,8 @@ export interface Fewer {
   /** The remaining replicas. */
   readonly replicas: readonly number[]
   readonly isr: readonly number[]
+  /** Demoted replicas, which may leave the ISR in this change if no removed one was in it. */
+  readonly exempt?: readonly number[]
   readonly atMs: number
 }
 

@@ -30,7 +30,10 @@ export function membersWithoutDisk(history: History): Violation[] {
  */
 export function prematureReplicaRemovals(history: History): Violation[] {
   return entriesOf(history, 'fewer')
-    .filter(({ replicas, isr }) => !replicas.every((node) => isr.includes(node)))
+    .filter(
+      ({ replicas, isr, exempt = [] }) =>
+        !replicas.every((node) => isr.includes(node) || exempt.includes(node)),
+    )
     .map(({ scope, gone, replicas, isr, atMs }) => {
       const message =
         `${scope}: replicas [${gone.join(', ')}] were removed at ${atMs} ms, leaving replicas ` +

@@ -5,6 +5,7 @@
  */
 
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
+import { demotedNodes } from '../../../kafka/metadata/image/demoted-nodes.ts'
 import {
   type MetadataImage,
   type PartitionImage,
@@ -91,7 +92,9 @@ export class InSync {
       if (gone.length === 0) continue
       const atMs = this.#recorder.nowMs
       const scope = `${after!.name}-${index}`
-      this.#recorder.add({ op: 'fewer', scope, gone, replicas, isr, atMs })
+      const dropsInSync = gone.some((id) => old.isr.includes(id))
+      const exempt = dropsInSync ? [] : replicas.filter((id) => demotedNodes(image).has(id))
+      this.#recorder.add({ op: 'fewer', scope, gone, replicas, isr, exempt, atMs })
     }
   }
 

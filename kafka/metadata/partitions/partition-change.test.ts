@@ -276,6 +276,25 @@ describe('kafka/metadata/partitions/partition-change', () => {
     }
   })
 
+  it('does not wait for a demoted node unless that keeps a replica in sync', () => {
+    for (const wanted of [
+      [1, 2, 4],
+      [1, 2, 3, 4],
+      [1, 2, 4, 5],
+    ]) {
+      const active = wanted.filter((id) => id !== 3)
+      const moving = after(partition({ isr: [1, 2] }), { wanted }, { active })
+      for (const demoted of active) {
+        for (const minInsyncReplicas of [1, 2, 3]) {
+          const rules = { active, minInsyncReplicas, isDemoted: (id: number) => id === demoted }
+          const next = after(moving, { isr: active }, rules)
+          const context = JSON.stringify({ wanted, demoted, minInsyncReplicas })
+          assert.deepEqual([next.replicas, next.addingReplicas], [wanted, []], context)
+        }
+      }
+    }
+  })
+
   it('completes a reassignment that only adds replicas while others are offline', () => {
     const more = after(partition({ isr: [1, 2] }), { wanted: [1, 2, 3, 4] }, { active: [1, 2, 4] })
     assert.deepEqual(more.addingReplicas, [4])

@@ -4,9 +4,9 @@
  * through this module, so these invariants hold for every record:
  *
  * - The leader is -1 or in the ISR. The ISR and ELR are disjoint subsets of the replicas.
- * - A replica is removed only once all targets are active and stay in sync. As an exception,
- *   cancelling a reassignment immediately drops partial copies if enough replicas are complete
- *   without them.
+ * - A replica is removed only once all targets are active and in sync, and an in-sync replica only
+ *   if they also stay in the ISR. As an exception, cancelling a reassignment immediately drops
+ *   partial copies if enough replicas are complete without them.
  * - An inactive replica leaves the ISR, unless it is the partition's only replica, or it is in
  *   controlled shutdown and producers would be rejected without it.
  * - A demoted replica leaves the ISR if enough active replicas remain, and leads only if no other
@@ -372,7 +372,9 @@ class PartitionChange {
     }
     const wanted = wantedReplicas(reassignment)
     const active = this.#isr.filter((id) => wanted.includes(id) && this.#isActive(id))
-    const inSync = this.#withoutDemoted(active, this.#rules.minInsyncReplicas)
+    const dropsInSync = this.#removing.some((id) => this.#isr.includes(id))
+    const { minInsyncReplicas } = this.#rules
+    const inSync = dropsInSync ? this.#withoutDemoted(active, minInsyncReplicas) : active
     // Mutation test: early-reassignment-end
     if (!awaitedReplicas(reassignment).every((id) => inSync.includes(id))) return
     this.#replicas = wanted
