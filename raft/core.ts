@@ -32,6 +32,11 @@ export class RaftCore {
   readonly state: RaftState
   #follower: Follower
   #election: Election | undefined = undefined
+  /**
+   * This member's real election in the current term. Its votes still count during later pre-votes,
+   * because a slow disk can delay every vote beyond the timeout.
+   */
+  #candidacy: Election | undefined = undefined
   #leader: Leader | undefined = undefined
   #deadlineMs: number
   /** The last known leader of this term. */
@@ -138,6 +143,7 @@ export class RaftCore {
     this.#leader = undefined
     if (this.#election?.isPreVote === false) this.#endings.lost++
     this.#election = undefined
+    this.#candidacy = undefined
     const isNewTerm = term > state.term
     if (isNewTerm) {
       state.enterTerm(term)
@@ -171,7 +177,10 @@ export class RaftCore {
     const { state } = this
     this.#election = new Election(state, { isPreVote, isTransfer })
     this.#follower = new Follower(state)
-    if (!isPreVote) this.#lastLeaderId = NO_MEMBER_ID
+    if (!isPreVote) {
+      this.#candidacy = this.#election
+      this.#lastLeaderId = NO_MEMBER_ID
+    }
     // A real vote waits for an fsync, which may be slow. Timing out early would waste it.
     const delayMs = Math.ceil(state.timing.electionTimeoutMinMs / 3)
     const waitMs = isPreVote ? this.#retryMs() : delayMs + state.random.below(delayMs)
@@ -186,7 +195,7 @@ export class RaftCore {
   }
 
   #decide(): void {
-    const election = this.#election
+    const election = this.#candidacy?.outcome === 'won' ? this.#candidacy : this.#election
     if (election === undefined) return
     const { outcome } = election
     if (outcome === 'won') {
@@ -207,6 +216,7 @@ export class RaftCore {
     assert(state.voted?.nodeId === state.self.nodeId, 'a leader has voted for itself')
     assert(state.log.truncation === undefined, 'a leader never truncates its log')
     this.#election = undefined
+    this.#candidacy = undefined
     this.#setLeader(state.self.nodeId)
     this.#leader = new Leader(state)
     this.#leader.tick()
@@ -314,7 +324,7 @@ export class RaftCore {
 
   #voteResponse(message: VoteResponseMessage): void {
     const { state } = this
-    const election = this.#election
+    const election = message.isPreVote ? this.#election : this.#candidacy
     const isGrantedInAdvance = message.isPreVote && message.isGranted
     if (message.term > state.term && !isGrantedInAdvance) {
       this.#follow(message.term, NO_MEMBER_ID)
@@ -327,7 +337,7 @@ export class RaftCore {
     if (election === undefined || election.isPreVote !== message.isPreVote) return
     if (message.term !== (isGrantedInAdvance ? state.term + 1 : state.term)) return
     election.onResponse(message)
-    if (message.refusal === 'voted') {
+    if (message.refusal === 'voted' && election === this.#election) {
       // The vote is split, so retry soon instead of waiting for the remaining responses.
       this.#deadlineMs = Math.min(this.#deadlineMs, state.nowMs + this.#retryMs())
     }

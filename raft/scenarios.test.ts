@@ -25,6 +25,47 @@ function led(...learners: number[]): Group {
 }
 
 describe('raft: slow fsyncs during an election', () => {
+  /** Advances the clock while each member takes the given time to save a vote. */
+  function elapseSaving(group: Group, durationMs: number, saveMs: (id: number) => number): void {
+    const dueMs = new Map<number, number>()
+    for (const member of group.members.values()) member.hold()
+    for (let ms = 0; ms < durationMs; ms += 20) {
+      group.elapse(20)
+      for (const { id, heldVote } of group.members.values()) {
+        if (heldVote !== undefined && !dueMs.has(id)) dueMs.set(id, ms + saveMs(id))
+        if (ms < (dueMs.get(id) ?? 0)) continue
+        dueMs.delete(id)
+        group.act(id, (member) => member.store())
+      }
+    }
+  }
+
+  it('the survivors elect a leader however long they take to save a vote', () => {
+    const delays = [0, 300, 800, 1400, 5000]
+    for (const saveMs of delays.flatMap((one) => delays.map((other) => [one, other]))) {
+      for (const start of ['silence', 'proof of death', 'split vote']) {
+        const group = led()
+        group.stop(1)
+        for (const id of [2, 3]) {
+          if (start === 'proof of death') group.act(id, ({ core }) => core.peerIsDead(1))
+          if (start === 'split vote') group.campaign(id)
+        }
+        elapseSaving(group, 3000 + 4 * Math.max(...saveMs), (id) => saveMs[id - 2]!)
+        assert.ok(group.leaderOrNone()?.core.leader?.isEstablished, `${start}, ${saveMs} ms`)
+      }
+    }
+  })
+
+  it('a late vote does not count once the candidate has entered another term', () => {
+    const group = new Group({ voters: [1, 2, 3] })
+    group.campaign(1)
+    const [late] = group.responsesTo(group.network[0]!)
+    group.drop()
+    group.elect(2)
+    group.step(late!)
+    assert.equal(group.get(1).core.role, 'follower')
+  })
+
   it('a candidate does not lead if its own vote becomes durable after it has lost', () => {
     const group = new Group({ voters: [1, 2, 3] })
     group.get(1).hold()
