@@ -306,7 +306,7 @@ export interface Fewer {
   /** The remaining replicas. */
   readonly replicas: readonly number[]
   readonly isr: readonly number[]
-  /** Demoted replicas, which may leave the ISR in this change if no removed one was in it. */
+  /** Demoted replicas, which need not be in the ISR if no removed one was in the ISR or ELR. */
   readonly exempt?: readonly number[]
   readonly atMs: number
 }

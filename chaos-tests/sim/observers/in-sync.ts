@@ -92,8 +92,8 @@ export class InSync {
       if (gone.length === 0) continue
       const atMs = this.#recorder.nowMs
       const scope = `${after!.name}-${index}`
-      const dropsInSync = gone.some((id) => old.isr.includes(id))
-      const exempt = dropsInSync ? [] : replicas.filter((id) => demotedNodes(image).has(id))
+      const dropsEligible = gone.some((id) => mayLead(id, old))
+      const exempt = dropsEligible ? [] : replicas.filter((id) => demotedNodes(image).has(id))
       this.#recorder.add({ op: 'fewer', scope, gone, replicas, isr, exempt, atMs })
     }
   }
