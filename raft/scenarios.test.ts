@@ -40,7 +40,7 @@ describe('raft: slow fsyncs during an election', () => {
     }
   }
 
-  it('the survivors elect a leader however long they take to save a vote', () => {
+  it('two survivors of three elect a leader however long they take to save a vote', () => {
     const delays = [0, 300, 800, 1400, 5000]
     for (const saveMs of delays.flatMap((one) => delays.map((other) => [one, other]))) {
       for (const start of ['silence', 'proof of death', 'split vote']) {
@@ -52,6 +52,18 @@ describe('raft: slow fsyncs during an election', () => {
         }
         elapseSaving(group, 3000 + 4 * Math.max(...saveMs), (id) => saveMs[id - 2]!)
         assert.ok(group.leaderOrNone()?.core.leader?.isEstablished, `${start}, ${saveMs} ms`)
+      }
+    }
+  })
+
+  it('four survivors of five elect a leader, whichever two of them save votes slowly', () => {
+    for (const saveMs of [400, 800, 1400, 3000]) {
+      for (const slowBits of [0b0011, 0b0101, 0b0110, 0b1001, 0b1010, 0b1100]) {
+        const group = new Group({ voters: [1, 2, 3, 4, 5] })
+        group.elect(1)
+        group.stop(1)
+        elapseSaving(group, 3000 + 10 * saveMs, (id) => ((slowBits >> (id - 2)) & 1) * saveMs)
+        assert.ok(group.leaderOrNone()?.core.leader?.isEstablished, `${slowBits}, ${saveMs} ms`)
       }
     }
   })

@@ -38,6 +38,9 @@ export class Voting {
 
   asked(message: VoteMessage): void {
     const state = this.#state
+    // Responses wait until the vote is durable. Rival candidates would then receive their grants
+    // together, which defeats the random timeout.
+    if (message.isPreVote && !state.isVoteDurable) return
     const isLeading = this.#voter.isLeading()
     const refusal = judgeVote(state, message, isLeading)
     if (refusal === 'lease') {
