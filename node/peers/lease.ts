@@ -8,6 +8,8 @@
  * confirmed its leadership, so its successor is elected at least an election timeout later, and
  * gives every broker a new session. The exception is the previous controller's own broker, which
  * the successor may fence immediately; its lease therefore lasts only an election timeout.
+ * One case shortens the interval: a voter that learns of a later term from a delayed pre-vote
+ * rejection leaves its leader immediately, so a successor can be elected before that lease ends.
  *
  * A broker whose process is known to be dead is fenced without waiting.
  *
