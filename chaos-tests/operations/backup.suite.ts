@@ -193,6 +193,8 @@ describe('chaos-tests/operations: backup and restore', function () {
   })
 
   it('takes backups while an application runs and a transaction is open', async () => {
+    // A partition that is compacted between two backups is uploaded again.
+    await until('the prices are compacted', async () => (await read(prices)).length <= 21)
     const running = await startCounter()
     let isOver = false
     const feed = async () => {
@@ -216,7 +218,8 @@ describe('chaos-tests/operations: backup and restore', function () {
       await running.close()
     }
     const [newest, first] = (await client.admin.listBackups()).backups
-    assert.ok(newest!.uploadedBytes < first!.uploadedBytes / 4, 'the backup is incremental')
+    const isIncremental = newest!.uploadedBytes < first!.uploadedBytes / 4
+    assert.ok(isIncremental, `the backup is incremental: ${JSON.stringify([first, newest])}`)
     assert.match(await odradek('backup verify'), /is intact/)
     assert.equal((await nodesReporting(/^odradek_backup_age_seconds/m)).length, 1)
     const listed = await get(
