@@ -155,13 +155,12 @@ describe('base/real/aws-roles', () => {
       await until('the renewal hangs', () => paths.length > 1)
       failure = undefined
       lifetimeMs = 3_600_000
-      await until('they are renewed', async () => {
-        if (issued === 1) passReloadInterval()
-        return (await used()) !== 'KEY1 token'
-      })
+      passReloadInterval()
+      await until('they are renewed', async () => (await used()) !== 'KEY1 token')
       const count = issued
       passReloadInterval()
-      await used()
+      // A needless renewal would run in the background, and take up to three round trips.
+      for (let trip = 0; trip < 10; trip++) await used()
       assert.equal(issued, count)
     })
 
