@@ -187,8 +187,8 @@ const displaced = (found: readonly string[]): Entry => {
   return { op: 'displaced', scope: 't-0', node: 2, directory: 'old', found, atMs: tick() }
 }
 
-const fewer = (isr: readonly number[]): Entry => {
-  return { op: 'fewer', scope: 't-0', gone: [1], replicas: [2, 3], isr, atMs: tick() }
+const fewer = (isr: readonly number[], exempt: readonly number[] = []): Entry => {
+  return { op: 'fewer', scope: 't-0', gone: [1], replicas: [2, 3], isr, exempt, atMs: tick() }
 }
 
 const memory = (usedBytes: number): Entry => {
@@ -551,6 +551,11 @@ describe('chaos-tests/checkers', () => {
       const [found] = checkAll([...writes, table(rows)])
       assert.match(found!.message, /key x was written at 1/)
     }
+  })
+
+  it('accepts a removal only if each remaining replica is in sync or exempt', () => {
+    assert.deepEqual(checkAll([fewer([2], [3])]), [])
+    assert.equal(checkAll([fewer([2], [2])])[0]?.checker, 'replica-given-up')
   })
 
   it('parses a serialized history', () =>
