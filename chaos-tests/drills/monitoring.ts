@@ -169,11 +169,10 @@ export class Monitoring {
     assert.deepEqual(others, [], `unrelated critical alerts: ${others}`)
     const pages = this.notifications.filter(({ receiver }) => receiver === 'pager')
     assert.ok(pages.length <= 1, `${pages.length} pages`)
-    const { groups } = await this.#get<{ groups: { rules: { lastError?: string }[] }[] }>('rules')
-    assert.deepEqual(
-      groups.flatMap(({ rules }) => rules.flatMap((one) => one.lastError ?? [])),
-      [],
-    )
+    const metrics = await (await fetch(`http://${PROMETHEUS}/metrics`)).text()
+    for (const failures of metrics.match(/^prometheus_rule_evaluation_failures_total.*/gm)!) {
+      assert.match(failures, / 0$/)
+    }
   }
 
   async #firing(): Promise<Alert[]> {

@@ -1423,6 +1423,17 @@ tests:
       - expr: count(ALERTS{alertname="NodeDown", alertstate="firing"}) > bool 0
         eval_time: 400s
         exp_samples: [{labels: '{}', value: 1}]
+  - name: NodeDown fires once for a node that two controllers report
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="node-down",instance="n1",broker="3",resource="node-3"}'
+        values: '0+10x10'
+      - series: 'odradek_finding_seconds{kind="node-down",instance="n2",broker="3",resource="node-3"}'
+        values: '0+10x10'
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="NodeDown", alertstate="firing"})
+        eval_time: 100s
+        exp_samples: [{labels: '{instance="node-3"}', value: 1}]
   - name: NodeDown, for a fenced node that is no target, stays quiet
     interval: 10s
     input_series:

@@ -72,7 +72,7 @@ groups:
           description: 'No other alert of the cluster can fire.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#nonodesscraped'
       - alert: NodeDown
-        expr: 'up{job="odradek"} == 0 or (max without (pod) (label_replace(odradek_finding_seconds{kind="node-down"}, "instance", "$1", "resource", "(.+)")) unless on (cluster) up{job="odradek"} == 0 unless on (cluster, broker) label_replace(odradek_node_info, "broker", "$1", "node_id", "(.*)"))'
+        expr: 'up{job="odradek"} == 0 or (label_replace(max without (instance, pod) (odradek_finding_seconds{kind="node-down"}), "instance", "$1", "resource", "(.+)") unless on (cluster) up{job="odradek"} == 0 unless on (cluster, broker) label_replace(odradek_node_info, "broker", "$1", "node_id", "(.*)"))'
         for: 1m
         labels: {severity: critical}
         annotations:

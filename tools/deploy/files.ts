@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { readCertificates } from '../../proto/certificates.ts'
 import { checkReleasedAlerts } from './released-alerts.ts'
 import type { Report } from './report.ts'
+import { checkRuleCollisions } from './rule-collisions.ts'
 import { must, need, ROOT } from './tools.ts'
 
 const UNIT = 'deploy/systemd/odradek.service'
@@ -21,6 +22,7 @@ export async function checkFiles(report: Report): Promise<void> {
     return /Overall exposure level .*: (\S+ \S+)/.exec(text)?.[1]
   })
   await report.check('local: certs.sh', () => inTemporary(certificates))
+  await report.check('prometheus: similar series', () => inTemporary(checkRuleCollisions))
   await report.check('prometheus: rules and their tests', async () => {
     const promtool = need('promtool')
     const cwd = join(ROOT, 'deploy/prometheus')
