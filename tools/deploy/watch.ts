@@ -5,7 +5,7 @@
 import { Load } from './load.ts'
 import { Prometheus } from './prometheus.ts'
 import type { Report } from './report.ts'
-import { DEAD_LETTERS, withStuckGroups } from './stuck-groups.ts'
+import { DEAD_LETTERS, REBALANCING_GROUP, withStuckGroups } from './stuck-groups.ts'
 import { eventually, find, must, pause } from './tools.ts'
 
 /** A cluster that the caller has started. */
@@ -29,9 +29,10 @@ const TOLERANCE = 0.1
 /** Alerts wait for a minute before they fire. */
 const ALERT_MS = 150_000
 const EXPECTED_ALERTS = ['NodeDown', 'QuorumAtRisk', 'UnderReplicated']
-/** Has a result once Prometheus has scraped both of the stuck groups. */
-const STUCK =
-  'odradek_group_rebalancing_seconds and on () (odradek_share_blocked_dead_letter_records > 0)'
+/** Matches once both stuck groups are scraped. An older sample may be of a finished rebalance. */
+const stuckSince = (timeMs: number): string =>
+  `timestamp(odradek_group_rebalancing_seconds{group="${REBALANCING_GROUP}"}) > ${timeMs / 1000} ` +
+  'and on () (odradek_share_blocked_dead_letter_records > 0)'
 const STUCK_MS = 30_000
 const TOPIC = 'check-rates'
 
@@ -120,8 +121,9 @@ async function knownLoad(
     )
     await report.check(`${where}: each panel has data`, async () => {
       const { full, empty } = await withStuckGroups(cluster.bootstrap.split(','), async () => {
+        const stuck = stuckSince(Date.now())
         await eventually('the stuck groups are scraped', STUCK_MS, async () =>
-          (await prometheus.query(STUCK)).length > 0 ? true : undefined,
+          (await prometheus.query(stuck)).length > 0 ? true : undefined,
         )
         return prometheus.panels()
       })
