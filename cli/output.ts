@@ -95,12 +95,6 @@ export function printStatus(line: string): void {
   process.stderr.write(lineOf(line))
 }
 
-/** Quotes a shell argument, preferring double quotes because cmd.exe supports no others. */
-export function shellWord(text: string): string {
-  if (/^[\w./:-]+$/.test(text)) return text
-  return /["$`!]|\\(\\|$)/.test(text) ? `'${text.replaceAll("'", "'\\''")}'` : `"${text}"`
-}
-
 const dim = (text: string): string => (process.stdout.isTTY ? colors.dim(text) : text)
 
 /** Prints rows as a table or in a machine-readable format. */

@@ -4,6 +4,8 @@ import { isInternalTopic } from '../base/wire/topic-names.ts'
 import type { ClientPermissions } from '../kafka/client-permissions.ts'
 import { brokerSetting } from '../kafka/config/settings.ts'
 import type { GroupSnapshot } from '../kafka/coordinator/group/group-reads.ts'
+import { type Finding, findingOfWarning } from '../node/health/findings.ts'
+import { visible } from '../node/health/visibility.ts'
 import type { NodeView } from '../node/node-view.ts'
 import { VERSION } from '../node/version.ts'
 import { expectPermission, HttpError } from './server/errors.ts'
@@ -26,13 +28,18 @@ export const nodeStateHandlers = (node: Source) => ({
 
 function clusterHandlers(node: Source) {
   return {
-    localHealth() {
+    localHealth(_request: object, { permissions }: Caller) {
       const { nodeId, findings: all, counts } = node.health.report()
-      const findings = all.map(({ kind, resource, durationMs, offsets, evidence, action }) => {
-        return { kind, resource, durationMs, offsets, evidence, action }
-      })
-      const warnings = node.health.warnings()
-      return { isHealthy: findings.length === 0, nodeId, findings, counts, warnings }
+      const findings = visible<Finding & { offsets: string }>(all, permissions).map(
+        ({ kind, resource, durationMs, offsets, evidence, action }) => {
+          return { kind, resource, durationMs, offsets, evidence, action }
+        },
+      )
+      const warnings = visible<Finding>(
+        node.health.warnings().map(findingOfWarning),
+        permissions,
+      ).map(({ kind, resource, evidence, action }) => ({ kind, resource, evidence, action }))
+      return { isHealthy: all.length === 0, nodeId, findings, counts, warnings }
     },
 
     localCluster() {

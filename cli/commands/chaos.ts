@@ -3,11 +3,13 @@
  * data directory. No other process is affected: signals go to the process that holds a node's lock,
  * and a network partition is a file that the two nodes poll.
  */
+
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
 import { holderOf } from '../../base/real/lock.ts'
+import { commandOf } from '../../base/shell-command.ts'
 import { EXIT, wholeNumber } from '../client/session.ts'
 import { print } from '../output.ts'
 import { cutsFileOf } from '../server/settings-file.ts'
@@ -56,7 +58,7 @@ const DONE = { SIGKILL: 'killed', SIGSTOP: 'paused', SIGCONT: 'running' } as con
 function send(signal: keyof typeof DONE, id: number, options: ChaosOptions): void {
   if (!existsSync(settingsFile(options.data, id))) throw noNode(options.data, id)
   if (signal === 'SIGSTOP' && !CAN_PAUSE) {
-    const instead = `isolate the node instead with \`odradek chaos cut ${id}\``
+    const instead = `isolate the node instead with \`${commandOf('odradek chaos cut', [id])}\``
     throw new UserError(`processes cannot be paused on Windows; ${instead}`)
   }
   const pid = pidOf(options.data, id)
@@ -112,7 +114,10 @@ function heal({ data }: ChaosOptions): void {
     if (pidOf(data, id) !== undefined) {
       if (CAN_PAUSE) send('SIGCONT', id, { data })
     } else {
-      print(`node ${id} is not running; restart it with: npx odradek start ${file} --profile dev`)
+      print(
+        `node ${id} is not running; restart it with: ` +
+          `${commandOf('npx odradek start', [file], ['--profile', 'dev'])}`,
+      )
     }
   }
   if (ids.length === 0) {

@@ -2,7 +2,9 @@
  * odradek demo: produces orders at a steady rate, consumes them with a group of three, and prints
  * the counts every second while the user kills nodes.
  */
+
 import type { Command } from 'commander'
+import { commandOf } from '../../base/shell-command.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { createTopic } from '../../libraries/client/admin/setup.ts'
 import { deleteTopic } from '../../libraries/client/admin/topics.ts'
@@ -121,7 +123,9 @@ async function demo(options: DemoOptions): Promise<void> {
       process.exitCode = EXIT.unhealthy
     }
     if (isKept) return
-    leftover = `; remove the demo's topic later with \`odradek topic delete ${run.topic}\``
+    leftover =
+      `; remove the demo's topic later with ` +
+      `\`${commandOf('odradek topic delete', [run.topic])}\``
     await run.remove().catch((error: unknown) => {
       if (!isExpected(error)) throw error
       printStatus(`odradek: ${(error as Error).message}${leftover}`)

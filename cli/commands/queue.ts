@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
+import { commandOf } from '../../base/shell-command.ts'
 import { type ConsumedLetter, DeadLetters } from '../../libraries/client/admin/dead-letters.ts'
 import { groupsOfNode, readShareGroup } from '../../libraries/client/admin/groups.ts'
 import { startOffsetsOf, untilApplied } from '../../libraries/client/admin/queue-settings.ts'
@@ -215,7 +216,8 @@ async function replay(cluster: Cluster, queue: string, options: QueueOptions): P
   )
   if (held === 0) return
   printStatus(
-    `${held} cannot be verified; check them with \`odradek queue dead ${queue}\`, and if you ` +
+    `${held} cannot be verified; check them with ` +
+      `\`${commandOf('odradek queue dead', [queue])}\`, and if you ` +
       'trust them, replay them with --allow-unverified',
   )
 }

@@ -2,10 +2,12 @@
  * The chart's operator. It replaces outdated pods when the cluster can do without them, and
  * makes the voters, the replicas and the volumes match the size of the StatefulSet.
  */
+
 import { rmSync, writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
+import { commandOf } from '../../base/shell-command.ts'
 import type { KubernetesApi } from './kubernetes-api.ts'
 import { type Membership, surplusNodes } from './pod-cluster.ts'
 import { Release } from './release.ts'
@@ -151,7 +153,7 @@ export class Operator {
       this.#command = command
       void this.#runCommand(release, command)
     }
-    return `running \`odradek ${this.#command}\``
+    return `running \`${commandOf(`odradek ${this.#command}`, [])}\``
   }
 
   async #runCommand(release: Release, command: string): Promise<void> {

@@ -1,8 +1,10 @@
 /** The cluster that runs in the pods of a release. It can outlive their StatefulSet. */
+
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { UserError } from '../../base/errors.ts'
+import { commandOf } from '../../base/shell-command.ts'
 import { rebalanceStatus } from '../../libraries/client/admin/rebalance.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
@@ -73,7 +75,7 @@ export class PodCluster {
     const words = [fileURLToPath(PROGRAM), ...command.split(' '), '-b', this.#bootstrap]
     const child = spawn(process.execPath, words, { stdio: ['ignore', 'inherit', 'inherit'] })
     const [code] = await once(child, 'exit')
-    if (code !== 0) throw new UserError(`\`odradek ${command}\` failed`)
+    if (code !== 0) throw new UserError(`\`${commandOf(`odradek ${command}`, [])}\` failed`)
   }
 
   async #ask<T>(question: (cluster: Cluster) => Promise<T>): Promise<T> {

@@ -2,7 +2,9 @@
  * The chart's hook before an upgrade or a rollback. It does what must precede the change of the
  * StatefulSet. If it fails, Helm leaves the release as it is.
  */
+
 import { messageOf, UserError } from '../../base/errors.ts'
+import { commandOf } from '../../base/shell-command.ts'
 import { loadSettings } from '../../kafka/config/load.ts'
 import { bytesOf, type KubernetesApi } from './kubernetes-api.ts'
 import { nodeIdOf, PodCluster, surplusNodes } from './pod-cluster.ts'
@@ -80,7 +82,8 @@ async function removeNodes(api: KubernetesApi, { name, nodes }: Upgrade, replica
 
 const volumeError = (name: string, problem: string) =>
   new UserError(
-    `storage.size: ${problem}. To replace the volumes instead, run \`kubectl delete statefulset ` +
-      `${name} --cascade=orphan\`, which keeps the pods, and repeat the upgrade. Then follow ` +
+    `storage.size: ${problem}. To replace the volumes instead, run ` +
+      `\`${commandOf('kubectl delete statefulset', [name], ['--cascade=orphan'])}\`, ` +
+      'which keeps the pods, and repeat the upgrade. Then follow ' +
       '"Replace a volume" in docs/operate/deploy-kubernetes.md for one node at a time',
   )

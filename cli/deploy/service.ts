@@ -1,4 +1,5 @@
 /** odradek service install: installs, reconfigures or upgrades nodes under systemd. */
+
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -7,6 +8,7 @@ import type { Command } from 'commander'
 import { type Address, hostPort } from '../../base/address.ts'
 import { messageOf, UserError } from '../../base/errors.ts'
 import { RealDisk } from '../../base/real/disk.ts'
+import { commandOf } from '../../base/shell-command.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
 import { rejectForeignDirectories } from '../../kafka/metadata/identity/foreign-directories.ts'
 import { checkOwners } from '../../kafka/metadata/identity/meta-properties.ts'
@@ -323,6 +325,7 @@ const property = (unit: string, name: string): string =>
 
 function systemctl(...words: string[]): string {
   const { status, stdout, stderr } = spawnSync('systemctl', words, { encoding: 'utf8' })
-  if (status !== 0) throw new UserError(`systemctl ${words.join(' ')} failed: ${stderr.trim()}`)
+  if (status !== 0)
+    throw new UserError(`${commandOf('systemctl', [], words)} failed: ${stderr.trim()}`)
   return stdout.trim()
 }

@@ -2,7 +2,7 @@
  * The configuration snippets that `odradek dev --secure` prints for each client. `npm run interop
  * -- --secured` runs them exactly as printed.
  */
-import { shellWord } from '../output.ts'
+import { commandOf } from '../../base/shell-command.ts'
 import { type DevSecurity, MECHANISM } from './dev-security.ts'
 
 export interface ClientLines {
@@ -12,24 +12,21 @@ export interface ClientLines {
 
 export function clientLines(bootstrap: string, security: DevSecurity): ClientLines[] {
   const first = bootstrap.split(',')[0]!
-  const ours = `-b ${bootstrap} --command-config ${shellWord(security.clientFile)}`
+  const ours = ['-b', bootstrap, '--command-config', security.clientFile]
   const lines = [
-    `npx odradek produce greetings hello ${ours}`,
-    `npx odradek consume greetings --from-beginning ${ours}`,
+    commandOf('npx odradek produce greetings hello', [], ours),
+    commandOf('npx odradek consume greetings --from-beginning', [], ours),
   ]
   const languages = [shell, java, go, python, javaScript]
   return [{ client: 'odradek', lines }, ...languages.flatMap((linesOf) => linesOf(first, security))]
 }
 
 function shell(address: string, security: DevSecurity): ClientLines[] {
-  const file = shellWord(security.clientFile)
-  const flags = librdkafkaSettings(security).map(([name, text]) => `-X ${name}=${shellWord(text)}`)
+  const options = ['--bootstrap-server', address, '--command-config', security.clientFile, '--list']
+  const flags = librdkafkaSettings(security).flatMap(([name, text]) => ['-X', `${name}=${text}`])
   return [
-    {
-      client: "Kafka's tools",
-      lines: [`kafka-topics.sh --bootstrap-server ${address} --command-config ${file} --list`],
-    },
-    { client: 'kcat', lines: [`kcat -b ${address} ${flags.join(' ')} -L`] },
+    { client: "Kafka's tools", lines: [commandOf('kafka-topics.sh', [], options)] },
+    { client: 'kcat', lines: [commandOf('kcat', [], ['-b', address, ...flags, '-L'])] },
   ]
 }
 

@@ -2,12 +2,13 @@
  * The nodes of `odradek dev`, and the faults that their consoles may inject. A node's state is read
  * from the system each time, because `odradek chaos` and `kill` change it too.
  */
+
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { realClock } from '../../base/real/clock.ts'
 import { holderOf } from '../../base/real/lock.ts'
+import { commandOf } from '../../base/shell-command.ts'
 import type { FaultAction, Faults } from '../../http/api/diagnosis.ts'
-import { commandOf } from '../../http/cluster/wording.ts'
 import type { Fault, FaultOutcome } from '../../http/dev-faults.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
 import { accessOf } from '../client/client-properties.ts'
@@ -122,7 +123,8 @@ export class DevCluster {
       if (action === 'kill') await node.gone
     }
     const data = ['--data', this.#root]
-    const command = chaos === undefined ? '' : commandOf(`chaos ${chaos}`, [String(id)], data)
+    const command =
+      chaos === undefined ? '' : commandOf(`odradek chaos ${chaos}`, [String(id)], data)
     return { summary: `Node ${id} ${what}.`, command }
   }
 

@@ -1,4 +1,5 @@
 /** One node of `odradek dev`: its ports, its configuration file and its process. */
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { connect, createServer, isIP } from 'node:net'
@@ -6,6 +7,7 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { hostPort } from '../../base/address.ts'
 import { UserError } from '../../base/errors.ts'
+import { commandOf } from '../../base/shell-command.ts'
 import type { Fault } from '../../http/dev-faults.ts'
 import { parseProperties } from '../../kafka/config/properties.ts'
 import { PROGRAM } from '../../node/version.ts'
@@ -262,7 +264,7 @@ export class DevNode {
   }
 
   get startCommand(): string {
-    return `npx odradek start ${this.file} --profile dev`
+    return commandOf('npx odradek start', [this.file], ['--profile', 'dev'])
   }
 
   /** Starts a controlled shutdown, in which the node moves leadership away and closes its logs. */

@@ -6,6 +6,7 @@ import { join, resolve } from 'node:path'
 import { type Command, Option } from 'commander'
 import { UserError } from '../../base/errors.ts'
 import { RealDisk } from '../../base/real/disk.ts'
+import { commandOf } from '../../base/shell-command.ts'
 import { localStoreSettings } from '../../kafka/config/object-store.ts'
 import {
   rejectForeignDirectories,
@@ -262,6 +263,9 @@ function printTable(nodes: readonly DevNode[], controller: number): void {
     }
     return
   }
-  print(`  try: npx odradek produce greetings hello -b ${bootstrap}`)
-  print(`       npx odradek consume greetings --from-beginning -b ${bootstrap}`)
+  print(`  try: ${commandOf('npx odradek produce greetings hello', [], ['-b', bootstrap])}`)
+  print(
+    `       ` +
+      `${commandOf('npx odradek consume greetings', [], ['--from-beginning', '-b', bootstrap])}`,
+  )
 }

@@ -1,4 +1,5 @@
 /** The ACLs of one cluster, and the part of them that concerns only the resources that move. */
+
 import { groupBy } from '../../base/group-by.ts'
 import {
   type Acl,
@@ -12,13 +13,13 @@ import {
   type Resource,
   WILDCARD,
 } from '../../base/security/acls.ts'
+import { commandOf as shellCommandOf } from '../../base/shell-command.ts'
 import { SECURITY_DISABLED } from '../../base/wire/errors.ts'
 import { validationError } from '../../kafka/metadata/security/acls.ts'
 import { findAcls } from '../../libraries/client/admin/acls.ts'
 import { readConfigs } from '../../libraries/client/admin/configs.ts'
 import { readMetadata } from '../../libraries/client/admin/topics.ts'
 import { hasCode } from '../../libraries/client/errors.ts'
-import { shellWord } from '../output.ts'
 import { isRejection, type Side } from './sides.ts'
 
 export const ALLOW_EVERYONE = 'allow.everyone.if.no.acl.found'
@@ -85,12 +86,12 @@ export function commandOf(acl: Acl): string {
   const [, type, user] = /^(User|Role):(.+)$/.exec(principal) ?? []
   if (!type || isOn('user', 'delegationToken')(acl)) return describeAcl(acl)
   const options = [
-    `--${type.toLowerCase()}=${shellWord(user!)}`,
-    resource === 'cluster' ? '--cluster' : `--${resource.replace('Id', '-id')}=${shellWord(name)}`,
+    `--${type.toLowerCase()}=${user}`,
+    resource === 'cluster' ? '--cluster' : `--${resource.replace('Id', '-id')}=${name}`,
   ]
   if (pattern === 'prefixed') options.push('--prefix')
-  if (host !== WILDCARD) options.push(`--host=${shellWord(host)}`)
-  return `odradek acl ${permission} ${operation} ${options.join(' ')}`
+  if (host !== WILDCARD) options.push(`--host=${host}`)
+  return shellCommandOf('odradek acl', [permission, operation], options) || describeAcl(acl)
 }
 
 export class AclSet {

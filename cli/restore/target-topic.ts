@@ -1,6 +1,7 @@
 /** Checks the topic that a restore writes to, and explains how to create or change it. */
 
 import { UserError } from '../../base/errors.ts'
+import { commandOf } from '../../base/shell-command.ts'
 import {
   CLUSTER_AUTHORIZATION_FAILED,
   TOPIC_AUTHORIZATION_FAILED,
@@ -47,7 +48,7 @@ export async function assess(cluster: Cluster, source: Source, to: Target): Prom
   const partitionCount = topics[0]!.partitions.length
   if (partition >= partitionCount) {
     const count = Math.max(source.original.partitionCount, partition + 1)
-    const command = `odradek topic alter ${topic} --partitions ${count}`
+    const command = commandOf('odradek topic alter', [topic], ['--partitions', count])
     const message = `partition ${topic}:${partition} does not exist; create it with: ${command}`
     throw new UserError(message, EXIT.notFound)
   }
@@ -155,10 +156,11 @@ async function creationAdvice(
   )
   for (const { fix } of obstacles) if (fix !== undefined) wanted.set(...fix)
   const count = Math.max(partitionCount, partition + 1)
-  const replicas = stored && ` --replicas ${Math.min(stored.replicationFactor, brokerCount)}`
-  const options = `--partitions ${stored ? count : 'COUNT'}${replicas ?? ''}${configOption(wanted)}`
+  const replicas = stored ? ['--replicas', Math.min(stored.replicationFactor, brokerCount)] : []
+  const options = ['--partitions', stored ? count : 'COUNT', ...replicas, ...configOption(wanted)]
+  const create = commandOf('odradek topic create', [topic], options)
   return [
-    `topic ${topic} does not exist; create it with: odradek topic create ${topic} ${options}`,
+    `topic ${topic} does not exist; create it with: ${create}`,
     stored
       ? 'The partition count and the settings are those of the original topic.'
       : `Use the partition count of the original topic, which had at least ${count}, and add its ` +
@@ -178,10 +180,8 @@ async function defaults(cluster: Cluster, name: string): Promise<Settings> {
   }
 }
 
-/** Formats settings for `topic create` and `topic alter`, with a leading space. */
-export function configOption(settings: Iterable<readonly [string, string]>): string {
-  const quoted = (word: string) =>
-    /^[\w.,=-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`
-  const words = [...settings].map(([name, value]) => quoted(`${name}=${value}`))
-  return words.length === 0 ? '' : ` --config ${words.join(' ')}`
+/** Returns the words that pass settings to `topic create` and `topic alter`. */
+export function configOption(settings: Iterable<readonly [string, string]>): string[] {
+  const words = [...settings].map(([name, value]) => `${name}=${value}`)
+  return words.length === 0 ? [] : ['--config', ...words]
 }

@@ -1,12 +1,14 @@
 /**
  * Loads DuckDB, which is an optional dependency, and opens a database that leaves nothing behind.
  */
+
 import { mkdtempSync, rmSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { availableParallelism, homedir, tmpdir, totalmem } from 'node:os'
 import { join } from 'node:path'
 import type * as DuckDb from '@duckdb/node-api'
 import { messageOf, UserError } from '../../base/errors.ts'
+import { commandOf } from '../../base/shell-command.ts'
 import { EXIT } from '../client/session.ts'
 
 export const DUCKDB_PACKAGE = '@duckdb/node-api'
@@ -51,7 +53,7 @@ function load(): typeof DuckDb {
   }
   throw new UserError(
     `this command needs DuckDB ${MAJOR_VERSION_MIN} or later. Install it with:\n` +
-      `  npm install --prefix "${own}" ${DUCKDB_PACKAGE}@${DUCKDB_VERSION}`,
+      `  ${commandOf('npm install --prefix', [own, `${DUCKDB_PACKAGE}@${DUCKDB_VERSION}`])}`,
   )
 }
 

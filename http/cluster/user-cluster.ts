@@ -5,9 +5,11 @@
  * Changes and record reads are ordinary Kafka requests. State that Kafka's protocol does not expose
  * comes from a `NodeQuery`, which the node that holds the state runs with the user's permissions.
  */
+
 import { type Clock, delay } from '../../base/clock.ts'
 import type { Operation } from '../../base/security/acls.ts'
 import type { Subject } from '../../base/security/authorizer.ts'
+import { commandOf } from '../../base/shell-command.ts'
 import type { ApiSchema } from '../../base/wire/api-schema.ts'
 import { partitionOf } from '../../base/wire/coordinator-partition.ts'
 import {
@@ -24,7 +26,6 @@ import { leaderOf, type MetadataImage, type TopicImage } from '../../kafka/metad
 import type { NodeView } from '../../node/node-view.ts'
 import { KAFKA_SERVICE } from '../../node/relay/relay.ts'
 import { expectPermission, HttpError, kafkaError, unreachable } from '../server/errors.ts'
-import { commandOf } from './wording.ts'
 
 export const OFFSETS_TOPIC = '__consumer_offsets'
 /** The client ID of all requests, for quotas and logs. */
@@ -106,7 +107,11 @@ export class UserCluster {
   command(subcommand: string, names: readonly string[], options: readonly string[] = []): string {
     const ids = [this.node.settings.nodeId, ...this.liveNodes]
     const address = ids.map((id) => this.address(id)).find((one) => one !== null)
-    return commandOf(subcommand, names, address ? [...options, '-b', address] : options)
+    return commandOf(
+      `odradek ${subcommand}`,
+      names,
+      address ? [...options, '-b', address] : options,
+    )
   }
 
   /** The advertised address of a node's first listener for clients, or null if it has none. */

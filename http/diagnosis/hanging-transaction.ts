@@ -3,13 +3,13 @@
  * whether a last stable offset is stuck; this rule names the transaction and the blocked groups.
  */
 
+import { commandOf } from '../../base/shell-command.ts'
 import { counted, nameText } from '../../base/units.ts'
 import { HANGING_TRANSACTION, ofKind } from '../../node/health/catalogue.ts'
 import { detailsOf } from '../../node/health/visibility.ts'
 import type { NodeView } from '../../node/node-view.ts'
 import type { Transaction } from '../api/cluster.ts'
 import type { Finding } from '../api/diagnosis.ts'
-import { commandOf } from '../cluster/wording.ts'
 
 /** A partition with the health finding `last-stable-offset-stuck`. */
 export interface Stall {
@@ -95,6 +95,6 @@ function explain(blocking: Transaction | undefined, topic: string, partition: nu
   const options = ['--hanging', '--topic', topic, '--partition', String(partition)]
   return {
     cause: `No coordinator knows the transaction of producer ${blocking.producerId}.`,
-    action: `Abort it with \`${commandOf('transaction abort', [], options)}\`.`,
+    action: `Abort it with \`${commandOf('odradek transaction abort', [], options)}\`.`,
   }
 }

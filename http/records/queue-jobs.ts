@@ -43,7 +43,10 @@ export const queueJobHandlers = (reader: RecordReader): Handlers => ({
     return {
       isApplied: !dryRun && topics.length > 0,
       summary: `${isPaused ? 'Stop' : 'Resume'} delivering the jobs of ${topics.join(', ')}.`,
-      command: topics.map((queue) => `odradek queue ${verb} ${queue} --group ${group}`).join('\n'),
+      command: topics
+        .map((queue) => cluster.command(`queue ${verb}`, [queue], [`--group=${group}`]))
+        .join('\n')
+        .trim(),
     }
   },
 

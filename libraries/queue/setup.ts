@@ -1,5 +1,7 @@
 /** Creates a queue's topics, and applies a worker's options as the settings of its share group. */
+
 import { UserError } from '../../base/errors.ts'
+import { commandOf } from '../../base/shell-command.ts'
 import {
   CLUSTER_AUTHORIZATION_FAILED,
   GROUP_AUTHORIZATION_FAILED,
@@ -133,10 +135,10 @@ async function prepareTopic(
     await createTopic(cluster, name, partitions, configs)
   } catch (error) {
     if (!hasCode(error, DENIED)) throw error
-    const flags = Object.entries(configs).map(([key, value]) => ` --config ${key}=${value}`)
+    const flags = Object.entries(configs).flatMap(([key, value]) => ['--config', `${key}=${value}`])
     const text =
       `this client may not access topic ${name}, or may not create it; grant the ACLs, ` +
-      `and if the topic is missing, run: npx odradek topic create ${name}${flags.join('')}`
+      `and if the topic is missing, run: ${commandOf('npx odradek topic create', [name], flags)}`
     throw new UserError(text, 1, { code: 'unauthorized', cause: error })
   }
 }
@@ -448,7 +450,8 @@ export async function prepareDeadLetters(
     if (!hasCode(error, DENIED)) throw error
     const text =
       `the worker needs the ACL DescribeConfigs on its dead-letter topic ${name}, which must ` +
-      `have opted in: npx odradek topic alter ${name} --config ${TAKES_DEAD_LETTERS}=true`
+      `have opted in: ` +
+      `${commandOf('npx odradek topic alter', [name], ['--config', `${TAKES_DEAD_LETTERS}=true`])}`
     throw new UserError(text, 1, { code: 'unauthorized', cause: error })
   }
 }

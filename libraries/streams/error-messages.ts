@@ -1,5 +1,7 @@
 /** User-facing error messages for missing topics, denied access and unreachable brokers. */
+
 import { messageOf, UserError } from '../../base/errors.ts'
+import { commandOf } from '../../base/shell-command.ts'
 import { MESSAGE_TOO_LARGE, UNKNOWN_TOPIC_OR_PARTITION } from '../../base/wire/errors.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { KafkaError } from '../client/errors.ts'
@@ -16,7 +18,8 @@ export function missingTopic(topic: string, cluster: Cluster, why: string): User
   const at = cluster.options.bootstrap.join(',')
   return new UserError(
     `topic ${topic}, ${why}, does not exist at ${at}. ` +
-      `Create it and restart: npx odradek topic create ${topic} --bootstrap ${at}`,
+      `Create it and restart: ` +
+      `${commandOf('npx odradek topic create', [topic], ['--bootstrap', at])}`,
     1,
     { code: 'missing' },
   )
@@ -26,7 +29,7 @@ export function missingTopic(topic: string, cluster: Cluster, why: string): User
 export function unwritable(topic: string, error: unknown): unknown {
   if (isUnknownTopic(error)) {
     const text = `output topic ${topic} does not exist, and automatic topic creation is disabled`
-    return new UserError(`${text}; run npx odradek topic create ${topic}`, 1, {
+    return new UserError(`${text}; run ${commandOf('npx odradek topic create', [topic])}`, 1, {
       code: 'missing',
       cause: error,
     })
@@ -45,7 +48,7 @@ export function logRecreated(log: Log, { name }: Definition, topic: string): voi
   log(
     `topic ${topic} has a new ID, so it was recreated or restored. A table that reads it from ` +
       'offset 0 drops the rows that it lacks, and other state is not corrected; to rebuild all ' +
-      `state, run: npx odradek streams reset ${name}`,
+      `state, run: ${commandOf('npx odradek streams reset', [name])}`,
     { event: 'streams.topic_recreated', topic },
   )
 }
@@ -66,7 +69,10 @@ export function slowCommitMessage(
   const text = `a commit of ${name} has been waiting for ${forMs / 1000} s`
   const missing = [...topics].find((topic) => cluster.known(topic) === undefined)
   if (missing === undefined) return `${text}; check the health of the brokers`
-  return `${text}; if the topic ${missing} does not exist, run npx odradek topic create ${missing}`
+  return (
+    `${text}; if the topic ${missing} does not exist, run ` +
+    `${commandOf('npx odradek topic create', [missing])}`
+  )
 }
 
 /** Adds an explanation for the user to an error, or returns it unchanged if there is none. */

@@ -1,5 +1,7 @@
 /** Creates or checks a changelog or repartition topic, whatever the broker's defaults are. */
+
 import { UserError } from '../../base/errors.ts'
+import { commandOf } from '../../base/shell-command.ts'
 import {
   CLUSTER_AUTHORIZATION_FAILED,
   INVALID_CONFIG,
@@ -68,10 +70,10 @@ async function create(
     if (!hasCode(error, DENIED)) throw error
     // Without the Describe ACL, this throws, because the topic may exist.
     if (await topicExists(cluster, name)) return false
-    const flags = `--partitions ${partitions} ${flagsOf(configs)}`
+    const flags = ['--partitions', partitions, ...flagsOf(configs)]
     throw new UserError(
       `the internal topic ${name} does not exist, and the application may not create it. ` +
-        `Grant it the Create ACL, or run: npx odradek topic create ${name} ${flags}`,
+        `Grant it the Create ACL, or run: ${commandOf('npx odradek topic create', [name], flags)}`,
       1,
       { code: 'unauthorized', cause: error },
     )
@@ -109,7 +111,7 @@ async function correct(cluster: Cluster, name: string, configs: Configs, log: Lo
     const actual = wrong.map(([setting]) => `${setting}=${found.get(setting)!.value}`).join(' and ')
     return (
       `the internal topic ${name} has ${actual}, which ${effect}. ` +
-      `Run: npx odradek topic alter ${name} ${flagsOf(Object.fromEntries(wrong))}`
+      `Run: ${commandOf('npx odradek topic alter', [name], flagsOf(Object.fromEntries(wrong)))}`
     )
   }
   if (harmful.length > 0)
@@ -144,8 +146,6 @@ function isHarmful(setting: string, actual: string, wanted: string): boolean {
   return wanted.includes('compact') !== actual.includes('compact')
 }
 
-function flagsOf(configs: Configs): string {
-  return Object.entries(configs)
-    .map(([setting, value]) => `--config ${setting}=${value}`)
-    .join(' ')
+function flagsOf(configs: Configs): string[] {
+  return Object.entries(configs).flatMap(([setting, value]) => ['--config', `${setting}=${value}`])
 }

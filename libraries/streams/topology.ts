@@ -2,7 +2,9 @@
  * The description of an application's state, which is stored in the cluster so that a release can
  * be compared with the one before it.
  */
+
 import { UserError } from '../../base/errors.ts'
+import { commandOf } from '../../base/shell-command.ts'
 import type { Log } from '../client/observe/log.ts'
 import { ROW_CHANGES } from './flow/tables/table.ts'
 import { Dataflow, reachable } from './graph/dataflow.ts'
@@ -111,7 +113,7 @@ export async function checkLeftovers(
     throw conflict(
       `${app.name} no longer reads ${topic}, which has records that were never processed. ` +
         'Run the previous program in one process with start({ drain: true }) until it finishes, ' +
-        `or discard the records with: npx odradek topic delete ${topic}`,
+        `or discard the records with: ${commandOf('npx odradek topic delete', [topic])}`,
     )
   }
   for (const [name, { holdsWork, isRemoved }] of Object.entries(stored)) {
@@ -121,7 +123,8 @@ export async function checkLeftovers(
     if (!(await left.hasEntries(changelog))) continue
     throw conflict(
       `${app.name} no longer has the store ${name}, whose entries its results depend on. ` +
-        `${holdsWork.remedy}. To discard the entries, run: npx odradek topic delete ${changelog}`,
+        `${holdsWork.remedy}. To discard the entries, run: ` +
+        `${commandOf('npx odradek topic delete', [changelog])}`,
     )
   }
 }
@@ -202,7 +205,7 @@ function logMissedRecords(app: string, flow: Dataflow, added: Node, comparison: 
   log(
     `${store.name} is new, and ${app} has already read ${names}${until}, so its totals and first ` +
       `windows lack those records; to process all input again, run: ` +
-      `npx odradek streams reset ${app}`,
+      `${commandOf('npx odradek streams reset', [app])}`,
     { event: 'streams.partial_state', operator: store.name, untilMs },
   )
 }

@@ -4,7 +4,13 @@
  * rules in `node/diagnosis` add findings that need a history of samples.
  */
 import { ofKind, type Severity } from './catalogue.ts'
-import { DESCRIBE_CLUSTER, describeTopic, detailsOf, type Guarded } from './visibility.ts'
+import {
+  DESCRIBE_CLUSTER,
+  describeTopic,
+  detailsOf,
+  type Guarded,
+  type Permission,
+} from './visibility.ts'
 
 /** The resources that a finding or an event concerns. */
 export interface Subject {
@@ -81,6 +87,8 @@ export interface Warning extends Omit<Explanation, 'offsets'> {
 export interface Explanation {
   /** A description of the problem that the node observed. */
   readonly evidence: string
+  /** The permissions for the other resources that the evidence names. */
+  readonly evidenceNeeds?: readonly Permission[]
   /** The recommended action for the operator. */
   readonly action: string
   /** The affected offsets as inclusive ranges, such as `60-79,150`. */
@@ -163,12 +171,11 @@ function nameOf(resource: Affected): string {
 
 function findingOf(symptom: Symptom, node: number, durationMs: number): HealthFinding {
   const { kind, resource } = symptom
-  const { evidence, action, offsets = '' } = symptom.explain()
+  const { offsets = '', ...explanation } = symptom.explain()
   const isPartition = 'topic' in resource
   return {
     ...ofKind(kind),
-    evidence,
-    action,
+    ...explanation,
     offsets,
     durationMs,
     title: TITLES[kind](nameOf(resource), node),

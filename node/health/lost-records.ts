@@ -2,11 +2,13 @@
  * Warns about records that may have been acknowledged, and that no partition serves any more. The
  * evidence is on disk, so a warning outlasts restarts and ends when the operator deletes it.
  */
+
 import type { Clock } from '../../base/clock.ts'
 import type { Disk } from '../../base/disk.ts'
 import { ignoreStorageError } from '../../storage/log/shortage.ts'
 import type { Warning } from './findings.ts'
 import { listOf } from './placement.ts'
+import { describeTopic } from './visibility.ts'
 
 /** A large directory is listed less often, so that listings take a constant share of the time. */
 const PAUSE_MS_PER_ENTRY = 2
@@ -70,6 +72,7 @@ export class LostRecords {
       yield {
         ...shared,
         evidence: `Node ${nodeId} has records in quarantine: ${listOf(this.#folders)}.`,
+        evidenceNeeds: this.#folders.map(permissionFor),
         action: 'Run `odradek topic append FOLDER` if you need them, and then delete the folder.',
       }
     }
@@ -81,6 +84,7 @@ export class LostRecords {
       evidence:
         'These partitions have continued after an unclean election or the loss of their only ' +
         `copy: ${listOf(partitions)}.`,
+      evidenceNeeds: partitions.map(permissionFor),
       action:
         'Restore a backup or produce the records again if you need them, and then delete ' +
         `${this.#path} on node ${nodeId}.`,
@@ -106,3 +110,7 @@ export class LostRecords {
     }
   }
 }
+
+/** Takes the name of a partition, or the path of its quarantine folder. */
+const permissionFor = (name: string) =>
+  describeTopic(name.replace(/^.*\/|-\d+(\.[^.]*-stray)?$/g, ''))

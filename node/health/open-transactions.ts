@@ -8,6 +8,7 @@
 
 import type { Clock } from '../../base/clock.ts'
 import { RpcError, type RpcPeer } from '../../base/rpc.ts'
+import { commandOf } from '../../base/shell-command.ts'
 import { TRANSACTIONS_TOPIC } from '../../kafka/coordinator/transaction/records.ts'
 import type { TransactionCoordinator } from '../../kafka/coordinator/transaction/transaction-coordinator.ts'
 import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
@@ -205,18 +206,18 @@ function explain(blocked: Blocked): Explanation {
       evidence:
         `${stuck}: the transaction of ${producer} (ID ${id}) is overdue in state ` +
         `${owner.state}.`,
+      evidenceNeeds: [['describe', 'transactionalId', owner.transactionalId]],
       action:
         `Run \`odradek transaction describe ID\`; its partitions and its coordinator must ` +
         `be writable.`,
     }
   }
+  const place = ['--topic', replica.topic, '--partition', replica.index]
   return {
     evidence:
       owner === 'none'
         ? `${stuck}: no coordinator knows the open transaction of ${producer}.`
         : `${stuck}: the transaction of ${producer} is older than transaction.max.timeout.ms.`,
-    action:
-      `Abort it with \`odradek transaction abort --hanging --topic ${replica.topic} ` +
-      `--partition ${replica.index}\`.`,
+    action: `Abort it with \`${commandOf('odradek transaction abort --hanging', [], place)}\`.`,
   }
 }

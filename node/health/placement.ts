@@ -5,6 +5,7 @@
 
 import type { Clock } from '../../base/clock.ts'
 import { groupBy } from '../../base/group-by.ts'
+import { commandOf } from '../../base/shell-command.ts'
 import { Slices } from '../../base/slices.ts'
 import { replicationFactorOf, SINGLE_REPLICA_RISK } from '../../base/wire/replication-factor.ts'
 import { isInternalTopic } from '../../base/wire/topic-names.ts'
@@ -24,6 +25,7 @@ import {
 } from '../../kafka/metadata/rebalance/planning.ts'
 import { storedPlan } from '../../kafka/metadata/rebalance/stored-plan.ts'
 import type { Warning } from './findings.ts'
+import { describeTopic } from './visibility.ts'
 
 /** The smallest quorum that survives a failure. */
 const VOTERS_MIN = 3
@@ -122,7 +124,7 @@ function voterWarnings(nodes: readonly PlacementNode[], voterIds: readonly numbe
       evidence:
         `The cluster has ${staying.length} nodes, but only ${voterIds.length} can vote ` +
         `(${voterIds.join(', ')}), so it stops if a voter fails.`,
-      action: `Run \`odradek node add ${added.join(' ')}\`.`,
+      action: `Run \`${commandOf('odradek node add', added)}\`.`,
     },
   ]
 }
@@ -168,7 +170,7 @@ function replicationWarnings(
     if (topics.length === 0) return []
     const needed = topics.reduce((most, topic) => Math.max(most, topic.needed), 0)
     const isConfigured = topics.every((one) => (internalReplicas(one.name) ?? 0) >= one.needed)
-    const option = isConfigured ? '' : ` --replication-factor ${needed}`
+    const option = isConfigured ? [] : ['--replication-factor', needed]
     const risk = topics.some(({ isSingle }) => isSingle) ? ` ${SINGLE_REPLICA_RISK}` : ''
     const consequence = isInternal
       ? 'groups or transactions stop'
@@ -180,7 +182,8 @@ function replicationWarnings(
         evidence:
           `These topics have too few replicas, so ${consequence} if one node fails: ` +
           `${listOf(topics.map(({ name }) => name).sort())}.${risk}`,
-        action: `Run \`odradek cluster rebalance${option}\`.`,
+        evidenceNeeds: isInternal ? [] : topics.map(({ name }) => describeTopic(name)),
+        action: `Run \`${commandOf('odradek cluster rebalance', [], option)}\`.`,
       },
     ]
   })
@@ -230,12 +233,14 @@ function leavingWarnings(
     .filter(({ state }) => state === 'leaving')
     .map(({ id }) => {
       const isNeeded = voterIds.includes(id) || hasReplicas(image, id)
-      const next = isNeeded ? `Run \`odradek node remove ${id}\` again` : 'Stop the node'
+      const next = isNeeded
+        ? `Run \`${commandOf('odradek node remove', [id])}\` again`
+        : 'Stop the node'
       return {
         kind: 'node-leaving',
         resource: `node-${id}`,
         evidence: `Node ${id} is being removed, and receives no replicas.`,
-        action: `${next}, or run \`odradek node add ${id}\` to keep it.`,
+        action: `${next}, or run \`${commandOf('odradek node add', [id])}\` to keep it.`,
       }
     })
 }

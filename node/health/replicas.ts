@@ -1,6 +1,7 @@
 /** Checks every replica that the metadata assigns to this node, and the coordinators on them. */
 
 import { messageOf } from '../../base/errors.ts'
+import { commandOf } from '../../base/shell-command.ts'
 import { errorName, NONE } from '../../base/wire/errors.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { Doubt } from '../../storage/log/integrity/doubts.ts'
@@ -54,8 +55,8 @@ function notOpen(doubt: Doubt | undefined, topic: string, index: number): Sympto
       return {
         evidence: 'The directory of the log is missing.',
         action:
-          `Restore it and restart the node, or give up its records with \`odradek partition ` +
-          `elect --unclean ${topic}:${index}\`.`,
+          `Restore it and restart the node, or give up its records with ` +
+          `\`${commandOf('odradek partition elect --unclean', [`${topic}:${index}`])}\`.`,
       }
     }
     if (doubt?.kind === 'unreadable' && doubt.bytes > 0) {
@@ -66,7 +67,7 @@ function notOpen(doubt: Doubt | undefined, topic: string, index: number): Sympto
         action:
           'Bring all replicas online; the node then replaces the records by itself. Otherwise ' +
           'repair the disk and restart the node, or give up the records with ' +
-          `\`odradek partition elect --unclean ${topic}:${index}\`.`,
+          `\`${commandOf('odradek partition elect --unclean', [`${topic}:${index}`])}\`.`,
       }
     }
     return {
@@ -158,6 +159,11 @@ function corruption(replica: Partition, ranges: readonly CorruptRange[]): Sympto
     const skipped = formatRange(log.integrity.firstSkippable ?? ranges[0]!)
     const offsets = listed.join(',') + (ranges.length > listed.length ? ',...' : '')
     const subject = /^\d+$/.test(offsets) ? `Offset ${offsets} is` : `Offsets ${offsets} are`
+    const skip = commandOf(
+      'odradek partition skip-corrupt',
+      [`${topic}:${index}`],
+      ['--offsets', skipped],
+    )
     const advice = log.integrity.has('hidden-epochs')
       ? 'A leader change may be hidden, so a copy may be uncommitted. If this finding remains ' +
         'with all replicas online, accept such a copy, or the loss if there is none, with'
@@ -168,7 +174,7 @@ function corruption(replica: Partition, ranges: readonly CorruptRange[]): Sympto
       evidence: `${subject} corrupt or missing in ${log.directory}.`,
       action:
         'The repair is automatic; bring all replicas online so that it can use their copies. ' +
-        `${advice} \`odradek partition skip-corrupt ${topic}:${index} --offsets ${skipped}\`.`,
+        `${advice} \`${skip}\`.`,
     }
   }
   return { kind: 'corrupt-records', resource: replica, graceMs: 0, explain }
@@ -201,8 +207,8 @@ function blockedWrites(replica: Partition): Symptom | undefined {
         'The metadata names this node as the leader, but it rejects acks=all with ' +
         `${errorName(error)} (replica state: ${replica.state}).`,
       action:
-        `Check this node's log and its connection to the controller; see \`odradek topic ` +
-        `describe ${topic}\`.`,
+        `Check this node's log and its connection to the controller; see ` +
+        `\`${commandOf('odradek topic describe', [topic])}\`.`,
     })
     return { kind, resource: replica, graceMs: STALL_MS, explain }
   }

@@ -1,4 +1,5 @@
 /** Detects a failing or contested object store, unreadable objects, and stalled restores. */
+
 import type { Clock } from '../../base/clock.ts'
 import { isObjectError } from '../../base/object-store.ts'
 import { NO_STORE } from '../../kafka/config/object-store.ts'
@@ -6,6 +7,7 @@ import type { Partition } from '../../replication/partition.ts'
 import type { Damage } from '../../storage/tier/scrubber.ts'
 import type { NodeTier } from '../tier/node-tier.ts'
 import type { Symptom } from './findings.ts'
+import { describeTopic, type Permission } from './visibility.ts'
 
 /** Retries hide a short failure from clients. */
 const STORE_GRACE_MS = 10_000
@@ -44,6 +46,7 @@ export class TierHealth {
   *symptoms(partitions: Iterable<Partition>): Generator<Symptom> {
     const { nodeId, clock, tier, appendedBytes } = this.#deps
     let message = tier?.bucket.failure?.message
+    let evidenceNeeds: Permission[] = []
     const obstacle = tier?.obstacle
     let effect = 'Tiered topics keep all their local records.'
     const rivalKey = tier?.rivalKey
@@ -53,8 +56,10 @@ export class TierHealth {
       const { restoring, isMirroring } = partition.tier
       if (partition.log.config.tier === undefined && (!restoring || isMirroring)) continue
       if (partition.tier.isOutdated) effect = AFTER_RECOVERY
-      if (tier === undefined) message = `Topic ${partition.topic} needs the store, but ${NO_STORE}`
-      else yield* partitionSymptoms(partition, tier)
+      if (tier === undefined) {
+        message = `Topic ${partition.topic} needs the store, but ${NO_STORE}`
+        evidenceNeeds = [describeTopic(partition.topic)]
+      } else yield* partitionSymptoms(partition, tier)
       if (partition.log.config.tier !== undefined) message ??= obstacle
     }
     if (message === undefined) {
@@ -68,6 +73,7 @@ export class TierHealth {
       graceMs: STORE_GRACE_MS,
       explain: () => ({
         evidence: `${message}. ${effect} ${this.#forecast()}`,
+        evidenceNeeds,
         action:
           'Fix the store or its settings; `odradek doctor` tests it. Add disk space if needed.',
       }),

@@ -13,6 +13,7 @@ export interface Detail {
 
 export type Guarded<T> = Omit<T, 'details'> & {
   readonly needs: readonly Permission[]
+  readonly evidenceNeeds?: readonly Permission[]
   readonly details: readonly Detail[]
 }
 
@@ -20,18 +21,21 @@ export const DESCRIBE_CLUSTER: Permission = ['describe', 'cluster']
 export const describeTopic = (topic: string): Permission => ['describe', 'topic', topic]
 export const describeGroup = (group: string): Permission => ['describe', 'group', group]
 
-/** Leaves out the items and the details that the user may not see. */
+const HIDDEN_EVIDENCE = 'The evidence names resources that you may not describe.'
+
+/** Leaves out the items, the details and the evidence that the user may not see. */
 export function visible<T extends { readonly details: readonly Detail[] }>(
   items: Iterable<Guarded<T>>,
   permissions: Pick<ClientPermissions, 'allows'>,
 ): T[] {
   const isAllowed = (needs: readonly Permission[] = []) =>
     needs.every(([operation, resource, name]) => permissions.allows(operation, resource, name))
-  return [...items].flatMap(({ needs, details: all, ...rest }) => {
+  return [...items].flatMap(({ needs, evidenceNeeds, details: all, ...rest }) => {
     if (!isAllowed(needs)) return []
     const shown = all.filter((detail) => isAllowed(detail.needs))
     const details = shown.map(({ label, value }) => ({ label, value }))
-    return [{ ...rest, details } as unknown as T]
+    const hidden = !isAllowed(evidenceNeeds) && { evidence: HIDDEN_EVIDENCE }
+    return [{ ...rest, ...hidden, details } as unknown as T]
   })
 }
 

@@ -57,11 +57,17 @@ export const HEALTH_FAMILIES: readonly Family[] = [
     name: 'odradek_health_finding_seconds',
     type: 'gauge',
     help:
-      `Duration of each health finding, by kind and resource, for up to ${LISTED_PER_KIND_MAX} ` +
-      'findings of a kind. The label offsets lists corrupt ranges.',
+      `Duration of each health finding, by kind, resource and topic, for up to ` +
+      `${LISTED_PER_KIND_MAX} findings of a kind. The label offsets lists corrupt ranges.`,
     collect({ node }, emit) {
-      for (const { kind, resource, offsets, durationMs } of node.health.report().findings) {
-        emit({ kind, resource, ...(offsets !== '' && { offsets }) }, durationMs / 1000)
+      for (const { kind, resource, subject, offsets, durationMs } of node.health.report()
+        .findings) {
+        // The label topic is what hides a partition from those who may not describe it.
+        const { topic } = subject
+        emit(
+          { kind, resource, ...(topic && { topic }), ...(offsets && { offsets }) },
+          durationMs / 1000,
+        )
       }
     },
   },

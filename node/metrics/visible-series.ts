@@ -7,6 +7,8 @@ import type { ClientPermissions } from '../../kafka/client-permissions.ts'
 /** A quote inside a label value is escaped, so this cannot match within a value. */
 const RESOURCE_LABEL = /[{,](topic|group|consumergroup)="((?:[^"\\]|\\.)*)"/g
 
+const HEALTH_FINDING = /^(odradek_health_finding_seconds\{kind="[^"]*").* (\S+)$/
+
 export interface VisibleSeries {
   readonly pieces: readonly Buffer[]
   /** The number of series that were removed. */
@@ -37,11 +39,20 @@ export async function visibleSeries(
   }
   const pieces: Buffer[] = []
   let hidden = 0
+  const hiddenKinds = new Set<string>()
+  /** One series without a name remains of each kind of health finding, so that its alert fires. */
+  const hide = (line: string) => {
+    hidden++
+    const [, head, value] = HEALTH_FINDING.exec(line) ?? []
+    if (head === undefined || hiddenKinds.has(head)) return []
+    hiddenKinds.add(head)
+    return `${head},resource="a hidden partition"} ${value}`
+  }
   for (const piece of rendered) {
     const lines = piece.toString().split('\n')
-    const visible = lines.filter(isVisible)
-    hidden += lines.length - visible.length
-    pieces.push(visible.length === lines.length ? piece : Buffer.from(visible.join('\n')))
+    const before = hidden
+    const visible = lines.flatMap((line) => (isVisible(line) ? line : hide(line)))
+    pieces.push(hidden === before ? piece : Buffer.from(visible.join('\n')))
     await nextTurn(clock)
   }
   return { pieces, hidden }

@@ -2,6 +2,7 @@
 
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
+import { commandOf } from '../../base/shell-command.ts'
 import { RECORDS_AT } from '../../base/wire/batch/batch-layout.ts'
 import type { RecordFilter } from '../../base/wire/batch/batch-validation.ts'
 import { RecordCursor } from '../../base/wire/batch/record-cursor.ts'
@@ -84,7 +85,8 @@ const notAQueue = (topic: string): Failure => ({
   errorCode: POLICY_VIOLATION,
   message:
     `Topic ${topic} is not marked as a queue. To protect its jobs and their ordering by key, ` +
-    `have an administrator run \`odradek topic alter ${topic} --config ${ENABLE}=true\`.`,
+    `have an administrator run ` +
+    `\`${commandOf('odradek topic alter', [topic], ['--config', `${ENABLE}=true`])}\`.`,
 })
 
 export class Queues implements QueuesPort {

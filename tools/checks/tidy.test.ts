@@ -21,6 +21,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['base/sim/scheduler.ts', 'setImmediate process', 'settles promises between events'],
   ['base/sim/world.test.ts', 'process.cpuUsage', 'compares virtual time with real time'],
   ['base/testing/flags.ts', 'node:util process.stderr process.exit', 'parses a command line'],
+  ['base/shell-command.test.ts', 'node:child_process', 'checks the quoting with a real shell'],
   ['base/testing/driver.ts', 'setTimeout performance', 'waits in real time'],
   ['base/testing/compiler-flags.ts', 'node:v8', 'tunes the processes that run tests'],
   ['base/testing/test-run.ts', 'process.env', 'reads the options of the test runner'],
@@ -617,6 +618,17 @@ function shapeTests(findings: Findings): void {
         return isLong ? [`${path}:${index + 1}: ${length} columns`] : []
       }),
     )
+  })
+
+  it('inserts values into a printed command only with commandOf', () => {
+    const product = /^(base|cli|http|kafka|libraries|node|raft|replication|storage|testing)\//
+    const command =
+      /(?<!commandOf\(\s*`)\b(odradek|kubectl|systemctl|kcat|npm|\.sh) [^`'\n,;]*\$\{/g
+    findings(({ path, uncommented }) => {
+      if (!product.test(path) || /\.(test|suite)\.|\/testing\//.test(path)) return []
+      const joined = uncommented.replace(/['`"] \+\s+['`"]/g, '')
+      return [...joined.matchAll(command)].map(([text]) => `${path}: ${text}`)
+    })
   })
 
   it('does not spread an object literal to pack fields into a line', () => {

@@ -4,6 +4,7 @@ import { type Command, Option } from 'commander'
 import type { Address } from '../../../base/address.ts'
 import { UserError } from '../../../base/errors.ts'
 import { realRandom } from '../../../base/real/random.ts'
+import { commandOf } from '../../../base/shell-command.ts'
 import { VERIFY_PREFIX } from '../../../base/wire/topic-names.ts'
 import {
   durationIn,
@@ -157,7 +158,7 @@ function printReport({ verdict, nodes, traffic, problems, leftovers }: Report): 
   if (traffic !== null) print(trafficLine(traffic))
   for (const line of new Set(problems.map(problemLine))) print(line)
   for (const { type, name } of leftovers)
-    print(`to clean up, run \`odradek ${type} delete ${name}\``)
+    print(`to clean up, run \`${commandOf('odradek', [type, 'delete', name])}\``)
   print(`${verdict}: ${VERDICTS[verdict][1]}`)
 }
 

@@ -1,5 +1,7 @@
 /** Finds the internal topics of stream applications. */
+
 import { UserError } from '../../../base/errors.ts'
+import { commandOf } from '../../../base/shell-command.ts'
 import { groupOffsets } from '../../../libraries/client/admin/offsets.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import { topicExists } from '../../../libraries/client/admin/setup.ts'
@@ -92,7 +94,8 @@ export async function provenTopics(cluster: Cluster, app: string, groups: readon
   if (topology === undefined && (await hasRecords(cluster, unproven))) {
     throw new UserError(
       `application ${app} has no stored topology that shows whether it owns ${list}; delete ` +
-        `its own topics with \`odradek topic delete\`, and run \`odradek group delete ${app}\``,
+        `its own topics with \`odradek topic delete\`, and run ` +
+        `\`${commandOf('odradek group delete', [app])}\``,
     )
   }
   printStatus(`warning: keeping ${list}, which the topology of ${app} does not name`)

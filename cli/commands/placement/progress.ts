@@ -1,6 +1,7 @@
 /** Follows a rebalance to its end, and reports the progress and the time that is left. */
 
 import { UserError } from '../../../base/errors.ts'
+import { commandOf } from '../../../base/shell-command.ts'
 import { bytesText, counted, durationText } from '../../../base/units.ts'
 import type { RebalanceChange, RebalanceStatus } from '../../../base/wire/messages/rebalance.ts'
 import {
@@ -99,9 +100,9 @@ async function remainingWork(cluster: Cluster, { moves }: RebalanceStatus) {
     await expectNotIsolated(cluster, lostIds)
     throw new UserError(
       `${counted(moves.length, 'partition')} cannot be copied without a leader; start the nodes ` +
-        `that are down (${lostIds.join(', ')}). If their disks are permanently lost, \`odradek ` +
-        `partition elect --unclean --lost ${lostIds.join(',')}\` brings the partitions back ` +
-        'without their records',
+        `that are down (${lostIds.join(', ')}). If their disks are permanently lost, ` +
+        `\`${commandOf('odradek partition elect --unclean --lost', [lostIds.join(',')])}\` ` +
+        'brings the partitions back without their records',
     )
   }
   const copies = moves.flatMap((move): Copy[] => {

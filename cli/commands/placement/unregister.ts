@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
+import { commandOf } from '../../../base/shell-command.ts'
 import { unregisterNode } from '../../../libraries/client/admin/nodes.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
@@ -52,9 +53,14 @@ async function expectRemovable(cluster: Cluster, nodeId: number): Promise<void> 
     [!broker.isFenced, `node ${nodeId} is running; stop it first`],
     [
       currentVoters.some(({ replicaId }) => replicaId === nodeId),
-      `node ${nodeId} is a voter; run \`odradek cluster remove-voter ${nodeId}\` first`,
+      `node ${nodeId} is a voter; run ` +
+        `\`${commandOf('odradek cluster remove-voter', [nodeId])}\` first`,
     ],
-    [held > 0, `node ${nodeId} has ${held} replicas; run \`odradek node empty ${nodeId}\` first`],
+    [
+      held > 0,
+      `node ${nodeId} has ${held} replicas; run ` +
+        `\`${commandOf('odradek node empty', [nodeId])}\` first`,
+    ],
   ] as const
   const found = wrong.find(([isWrong]) => isWrong)
   if (found !== undefined) throw new UserError(found[1], EXIT.usage)

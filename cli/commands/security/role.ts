@@ -4,6 +4,7 @@
  * A role is a principal, `Role:NAME`, that has ACLs like any other. A principal that is allowed all
  * operations on the user resource of that name is a member and has the role's permissions.
  */
+
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import {
@@ -17,6 +18,7 @@ import {
   WILDCARD,
 } from '../../../base/security/acls.ts'
 import { ROLE } from '../../../base/security/authorizer.ts'
+import { commandOf } from '../../../base/shell-command.ts'
 import { addAcls, findAcls, removeAcls } from '../../../libraries/client/admin/acls.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
@@ -50,7 +52,8 @@ export function addRoleCommands(program: Command): void {
       const acls = await findAcls(remoteRequests(cluster), [{ ...ALL, principal: ROLE + role }])
       if (acls.length > 0) return
       printStatus(
-        `the role has no ACLs yet; for example: odradek acl allow read --role ${role} --topic NAME`,
+        `the role has no ACLs yet; for example: ` +
+          `${commandOf('odradek acl allow read', [], ['--role', role, '--topic', 'NAME'])}`,
       )
     }),
   )

@@ -1,8 +1,10 @@
 /** odradek user list|add|delete */
+
 import { readFileSync } from 'node:fs'
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import { realRandom } from '../../../base/real/random.ts'
+import { commandOf } from '../../../base/shell-command.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import { deleteUser, listUsers, setPassword } from '../../../libraries/client/admin/users.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
@@ -46,7 +48,8 @@ export function addUserCommands(program: Command): void {
         await deleteUser(remoteRequests(cluster), name)
         printStatus(`deleted user ${name}; existing connections stay open`)
         printStatus(
-          `its ACLs and roles remain; to revoke them, run \`odradek acl delete --user ${name}\``,
+          `its ACLs and roles remain; to revoke them, run ` +
+            `\`${commandOf('odradek acl delete', [], ['--user', name])}\``,
         )
       }),
     )

@@ -7,6 +7,7 @@ import { basename, resolve } from 'node:path'
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import { realRandom } from '../../../base/real/random.ts'
+import { commandOf } from '../../../base/shell-command.ts'
 import { counted } from '../../../base/units.ts'
 import { TOPIC_AUTHORIZATION_FAILED } from '../../../base/wire/errors.ts'
 import { lookUpRange } from '../../../libraries/client/admin/offset-lookup.ts'
@@ -96,7 +97,7 @@ export function summaryOf(folder: string, target: Target, options: RestoreOption
   if (original.stored !== undefined) {
     const { partitionCount, replicationFactor, overrides } = original.stored
     const shape = `--partitions ${partitionCount} --replicas ${replicationFactor}`
-    lines.push(`The original topic had ${shape}${configOption(overrides)}`)
+    lines.push(`The original topic had ${commandOf(shape, [], configOption(overrides))}`)
   }
   return lines.join('\n')
 }
@@ -185,10 +186,11 @@ async function sendTimers(cluster: Cluster, log: StoredLog, target: Target, sent
 
 function rejectionOf(target: Target, obstacles: readonly Obstacle[], canForce: boolean): string {
   const fixes = configOption(obstacles.flatMap(({ fix }) => (fix === undefined ? [] : [fix])))
+  const alter = commandOf('odradek topic alter', [target.topic], fixes)
   return [
     `sent nothing, because ${nameOf(target)} would not keep all records as they are:`,
     ...obstacles.map(({ reason }) => `  ${reason}`),
-    ...(fixes === '' ? [] : [`Change the topic with: odradek topic alter ${target.topic}${fixes}`]),
+    ...(fixes.length === 0 ? [] : [`Change the topic with: ${alter}`]),
     ...(canForce ? ['To send the records anyway, add --force.'] : []),
   ].join('\n')
 }

@@ -1,6 +1,7 @@
 /** Draws each partition as a tile in its leader's colour, above one bar for each replica. */
 
 import { useState } from 'preact/hooks'
+import { commandOf } from '../../../base/shell-command.ts'
 import { isInternalTopic } from '../../../base/wire/topic-names.ts'
 import type { Overview, OverviewPartition } from '../../api/cluster.ts'
 import { count, plural, rate } from '../format.ts'
@@ -99,7 +100,7 @@ function Tile({ partition: one }: { partition: OverviewPartition }) {
 }
 
 function NoTopics({ address }: { address: string | undefined }) {
-  const bootstrap = address === undefined ? '' : ` -b ${address}`
+  const bootstrap = address === undefined ? [] : ['-b', address]
   return (
     <Card isFlush>
       <Empty icon="topics" title="No topics yet">
@@ -107,7 +108,7 @@ function NoTopics({ address }: { address: string | undefined }) {
           <a href={href(['topics'])}>Create a topic</a>, or produce a first record and watch it
           appear here.
         </p>
-        <Command text={`npx odradek produce greetings hello${bootstrap}`} />
+        <Command text={commandOf('npx odradek produce greetings hello', [], bootstrap)} />
       </Empty>
     </Card>
   )

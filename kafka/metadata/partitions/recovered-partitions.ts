@@ -12,8 +12,10 @@
  * Invariant: no leader is elected until every broker that was asked has responded, unless an
  * operator forces an election. The work is derived from the image, and a new controller asks again.
  */
+
 import type { Clock } from '../../../base/clock.ts'
 import type { Logger } from '../../../base/logger.ts'
+import { commandOf } from '../../../base/shell-command.ts'
 import type { Decision, Decisions, View } from '../controller/decision.ts'
 import {
   isActive,
@@ -207,8 +209,8 @@ export class RecoveredPartitions {
       reason:
         'no replica is known to be complete after a metadata recovery or a restore from ' +
         'backup. Start the listed nodes, repair disks with unreadable logs, and replace lost ' +
-        'disks with empty ones. To continue without these nodes, run: odradek partition ' +
-        `elect --unclean --lost ${[...silent, ...unreadable].join(',')}`,
+        'disks with empty ones. To continue without these nodes, run: ' +
+        commandOf('odradek partition elect --unclean --lost', [[...silent, ...unreadable].join()]),
       nodes: inOrder(silent),
       ...(unreadable.size > 0 && { cannotRead: inOrder(unreadable) }),
     })

@@ -1,5 +1,6 @@
 /** Plans a rebalance, or the emptying of nodes, for a metadata image. */
 
+import { commandOf } from '../../../base/shell-command.ts'
 import type { RebalancePlan, RebalancePlanRequest } from '../../../base/wire/messages/rebalance.ts'
 import type { Settings } from '../../config/settings.ts'
 import { demotedNodes } from '../image/demoted-nodes.ts'
@@ -100,13 +101,13 @@ function obstacleOf(
   if (down !== undefined && demotedNodes(image).has(down)) {
     return (
       `node ${down} is demoted, so the result would not be even; see ` +
-      `\`odradek cluster health\`, or run \`odradek node remove ${down}\``
+      `\`odradek cluster health\`, or run \`${commandOf('odradek node remove', [down])}\``
     )
   }
   if (down !== undefined) {
     return (
       `node ${down} is down or shutting down, so the result would not be even; start it, or ` +
-      `run \`odradek node remove ${down}\` if it is gone`
+      `run \`${commandOf('odradek node remove', [down])}\` if it is gone`
     )
   }
   const count = nodes.filter(({ state }) => state === 'available').length

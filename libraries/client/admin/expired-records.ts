@@ -1,4 +1,5 @@
 /** Warns of records that are already older than their topic's retention when they are written. */
+import { commandOf } from '../../../base/shell-command.ts'
 import type { Cluster } from '../cluster.ts'
 import { allows, topicOperations } from './authorized-operations.ts'
 import { remoteRequests } from './requests.ts'
@@ -31,7 +32,8 @@ export class ExpiredRecords {
     this.#warn(
       `records in ${topic} have timestamps from ${new Date(timestampMs).toISOString()}, which is ` +
         `beyond its retention.ms of ${retentionMs}, so the next retention check can delete them; ` +
-        `to keep them, run \`odradek topic alter ${topic} --config retention.ms=-1\``,
+        `to keep them, run ` +
+        `\`${commandOf('odradek topic alter', [topic], ['--config', 'retention.ms=-1'])}\``,
       topic,
     )
   }

@@ -1,5 +1,6 @@
 /** The rule for a transaction that is within its timeout, but keeps consumers waiting. */
 
+import { commandOf } from '../../../base/shell-command.ts'
 import { durationText } from '../../../base/units.ts'
 import type { UnfinishedTransaction } from '../../coordination/transaction-views.ts'
 import { ofKind } from '../../health/catalogue.ts'
@@ -32,8 +33,9 @@ export function* longTransactions(
           `It began ${durationText(nowMs - startedMs)} ago, and has a timeout of ` +
           `${durationText(timeoutMs)}. Consumers with read_committed wait until it ends.`,
         action:
-          `Find it with \`odradek transaction list --open ${LONG_MS / 1000}\`, and abort it if ` +
-          'its application has abandoned it.',
+          `Find it with ` +
+          `\`${commandOf('odradek transaction list', [], ['--open', LONG_MS / 1000])}\`, ` +
+          'and abort it if its application has abandoned it.',
         details: [
           { label: 'Transactional ID', value: id, needs: [['describe', 'transactionalId', id]] },
         ],
