@@ -436,9 +436,8 @@ export class RaftCore {
     state.reads = []
     state.suspects = []
     state.losses = []
-    // Appends in the same turn may have committed entries past the end of the snapshot. Installing
-    // the snapshot would then discard those entries.
-    const isOvertaken = this.#install !== undefined && this.#install.endOffset <= log.commit
+    // Appends may have delivered the snapshot's entries since its last chunk arrived.
+    const isOvertaken = this.#install !== undefined && log.covers(this.#install)
     const install = isOvertaken ? undefined : this.#install
     this.#install = undefined
     return {
@@ -523,9 +522,7 @@ export class RaftCore {
     const { snapshot, membership } = message
     assert(position <= snapshot.sizeBytes, 'the position does not exceed the available data')
     state.send(message.from, { type: 'snapshot-response', snapshot, position })
-    const isWhole = position === snapshot.sizeBytes
-    if (isWhole && snapshot.endOffset > state.log.commit)
-      this.#install = { ...snapshot, membership }
+    if (position === snapshot.sizeBytes) this.#install = { ...snapshot, membership }
   }
 
   /**

@@ -89,6 +89,14 @@ export class EntryLog {
   }
 
   /**
+   * Whether this log already has every entry of a snapshot. Such a snapshot must not be installed,
+   * because that discards the later entries, which may have been acknowledged (Raft section 7).
+   */
+  covers({ endOffset, term }: Pick<Snapshot, 'endOffset' | 'term'>): boolean {
+    return endOffset <= this.commit || this.termAt(endOffset) === term
+  }
+
+  /**
    * Returns the last position at or below `position` whose term is at most `term`. That is the last
    * point where this log can match one that has `term` at `position`. The result is never below the
    * log start offset.

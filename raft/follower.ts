@@ -90,8 +90,15 @@ export class Follower {
   snapshot(message: SnapshotMessage): void {
     assert(message.snapshot.term <= message.term, 'no term exceeds the term of the leader')
     const { log } = this.#state
-    if (message.snapshot.endOffset <= log.commit) this.#isResponseDue = true
-    else this.incoming = message
+    if (!log.covers(message.snapshot)) {
+      this.incoming = message
+      return
+    }
+    // A snapshot holds only committed entries, so it proves that the same entries here are too.
+    const { endOffset } = message.snapshot
+    this.#verifiedEnd = Math.max(this.#verifiedEnd, endOffset)
+    this.#leaderCommit = Math.max(this.#leaderCommit, endOffset)
+    this.#isResponseDue = true
   }
 
   /** Called once the received snapshot has been installed. */

@@ -174,7 +174,7 @@ describe('raft: stale messages', () => {
       group.step(append)
       group.act(3, ({ core }) => {
         core.step(chunk)
-        if (isChunkStored) core.received(core.ready().incoming!, chunk.snapshot.sizeBytes)
+        if (isChunkStored) core.received(chunk, chunk.snapshot.sizeBytes)
         core.step({ ...append, commit: chunk.snapshot.endOffset })
       })
       assert.deepEqual(group.get(3).applied, ['one', 'two', 'three'])
@@ -184,5 +184,33 @@ describe('raft: stale messages', () => {
   it('a snapshot differs from an earlier one if any field does', () => {
     const id = { endOffset: 1, term: 1, sizeBytes: 1, checksum: 1 }
     for (const key of Object.keys(id)) assert.equal(isSameSnapshot({ ...id, [key]: 2 }, id), false)
+  })
+
+  it('a follower keeps the entries after a snapshot whose last entry it already has', () => {
+    for (const isChunkFirst of [false, true]) {
+      const group = new Group({ voters: [1, 2, 3] })
+      group.elect(1)
+      leaveBehind(group)
+      group.elapse(150, false)
+      while (group.network[0]!.type !== 'snapshot') group.step(group.network.shift()!)
+      const chunk = sent(group, 'snapshot').at(-1)!
+      group.isolate(3)
+      group.propose(1, 'four')
+      group.deliver()
+      const entries = group.get(2).allEntries().slice(1)
+      const first = sent(group, 'append').find(({ to }) => to === 3)!
+      group.act(3, ({ core, storage }) => {
+        if (isChunkFirst) {
+          storage.receive(chunk.snapshot, 0, chunk.data)
+          core.received(chunk, chunk.snapshot.sizeBytes)
+        }
+        core.step({ ...first, prevEnd: 1, prevTerm: 1, entries })
+      })
+      group.heal()
+      const [response] = group.responsesTo(chunk)
+      assert.deepEqual(group.get(3).applied, ['one', 'two', 'three'])
+      assert.deepEqual(group.get(3).allEntries().slice(1), entries)
+      assert.equal(response?.type, 'append-response')
+    }
   })
 })
