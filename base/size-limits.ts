@@ -29,6 +29,12 @@ export const METADATA_BATCH_BYTES_MAX = 4 * METADATA_CHANGE_BYTES_MAX
  */
 export const SNAPSHOT_BATCH_BYTES = METADATA_CHANGE_BYTES_MAX / 16
 
+/**
+ * The HTTP/2 flow-control window between nodes, which is the most that a connection carries in one
+ * round trip. Raft's heartbeats wait behind its entries, so the largest entry must take only a few.
+ */
+export const RPC_WINDOW_BYTES = METADATA_CHANGE_BYTES_MAX / 4
+
 /** The largest gRPC message from a caller, which includes Raft frames and forwarded requests. */
 export const RPC_REQUEST_BYTES_MAX = 8 * METADATA_CHANGE_BYTES_MAX
 

@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict'
+import { connect } from 'node:http2'
 import { UserError } from '../base/errors.ts'
 import type { Connection } from '../base/network.ts'
 import { realClock } from '../base/real/clock.ts'
 import { RealNetwork } from '../base/real/network.ts'
 import { RpcError, type RpcService, type RpcStreamHandler } from '../base/rpc.ts'
+import { RPC_WINDOW_BYTES } from '../base/size-limits.ts'
 import { realDriver } from '../base/testing/driver.ts'
 import { skipWithoutIpv6 } from '../base/testing/ipv6.ts'
 import { rpcSuite } from '../base/testing/rpc-suite.ts'
@@ -48,6 +50,17 @@ describe('proto/rpc', () => {
     peer.close()
     await proxy.close()
     await server.close()
+  })
+
+  it('lets a distant caller send megabytes within one round trip', async () => {
+    const server = await newRpc().serve({ host, port: 0 }, echo)
+    const session = connect(`http://${host}:${server.port}`)
+    await new Promise((resolve) => session.once('remoteSettings', resolve))
+    await new Promise((resolve) => session.ping(resolve))
+    const windows = [session.remoteSettings.initialWindowSize, session.state.remoteWindowSize]
+    await new Promise<void>((resolve) => session.close(resolve))
+    await server.close()
+    assert.deepEqual(windows, [RPC_WINDOW_BYTES, RPC_WINDOW_BYTES])
   })
 
   it('listens on IPv4 and IPv6 by default', async function () {

@@ -1,12 +1,12 @@
 /**
  * Implements `Rpc` on grpc-js, with the methods of the .proto files. Messages are passed through as
- * bytes, because callers encode them. The receiver of bulk data should be the gRPC client, because
- * only a client can enlarge its flow-control window. Methods that carry records use plain sockets
- * on the same port where they can (bulk-sockets.ts).
+ * bytes, because callers encode them. Methods that carry records use plain sockets on the same port
+ * where they can (bulk-sockets.ts).
  *
  * A server that loses its client sees the code 'cancelled', whatever the cause.
  */
 
+import type { Http2Server } from 'node:http2'
 import * as grpc from '@grpc/grpc-js'
 import { type Address, hostPort } from '../base/address.ts'
 import { assert } from '../base/assert.ts'
@@ -22,7 +22,11 @@ import {
   type RpcStream,
   type RpcStreamHandler,
 } from '../base/rpc.ts'
-import { RPC_REQUEST_BYTES_MAX, RPC_RESPONSE_BYTES_MAX } from '../base/size-limits.ts'
+import {
+  RPC_REQUEST_BYTES_MAX,
+  RPC_RESPONSE_BYTES_MAX,
+  RPC_WINDOW_BYTES,
+} from '../base/size-limits.ts'
 import { type AuthenticationDeps, authenticator } from './authentication.ts'
 import { BulkClient, BulkServer, PREFACE_START } from './bulk-sockets.ts'
 import { identityIn, type NodeCertificates, rejectionReason } from './certificates.ts'
@@ -39,7 +43,6 @@ import { orPlain, TLS_HANDSHAKE } from './mixed-links.ts'
 import { channelTo } from './name-resolver.ts'
 import { ChannelSockets } from './sockets.ts'
 
-const FLOW_CONTROL_WINDOW_BYTES = 4 * 1024 * 1024
 /** The keepalive interval and timeout together detect an unresponsive peer within a second. */
 const KEEP_ALIVE_AFTER_MS = 400
 const KEEP_ALIVE_WITHIN_MS = 400
@@ -196,6 +199,7 @@ export class GrpcRpc implements Rpc {
     const other = this.#isMixed
       ? server.createConnectionInjector(serverCredentials(undefined))
       : own
+    widenWindows(server)
     return (socket) => {
       socket.once('readable', () => {
         const chunks: Buffer[] = []
@@ -239,7 +243,7 @@ export class GrpcRpc implements Rpc {
         ...channel.options,
         'grpc.max_receive_message_length': RPC_RESPONSE_BYTES_MAX,
         'grpc.max_send_message_length': this.#messageBytesMax,
-        'grpc-node.flow_control_window': FLOW_CONTROL_WINDOW_BYTES,
+        'grpc-node.flow_control_window': RPC_WINDOW_BYTES,
         'grpc.initial_reconnect_backoff_ms': RECONNECT_AFTER_MS,
         'grpc.max_reconnect_backoff_ms': RECONNECT_AFTER_MS_MAX,
         'grpc.use_local_subchannel_pool': 1,
@@ -437,6 +441,20 @@ class GrpcPeer implements RpcPeer {
     const path = this.#paths.get(keyOf(method, isStream))
     assert(path !== undefined, `${method} is a known RPC method`)
     return path
+  }
+}
+
+/**
+ * Enlarges the flow-control windows of streams and connections from HTTP/2's default of 64 KiB.
+ * grpc-js has an option for this only on clients, so this uses its private list of HTTP/2 servers.
+ */
+function widenWindows(server: grpc.Server): void {
+  const servers: ReadonlyMap<Http2Server, unknown> = server['http2Servers']
+  for (const http2Server of servers.keys()) {
+    http2Server.updateSettings({ initialWindowSize: RPC_WINDOW_BYTES })
+    http2Server.on('session', (session) => {
+      if (!session.destroyed) session.setLocalWindowSize(RPC_WINDOW_BYTES)
+    })
   }
 }
 

@@ -92,6 +92,7 @@ export class Links {
   readonly random: SimRandom
   readonly #cut = new Set<string>()
   readonly #blocked = new Map<string, Blocking>()
+  readonly #roundTripsUs = new Map<string, number>()
   readonly #onSilence: (() => void)[] = []
 
   constructor(random: SimRandom) {
@@ -137,8 +138,18 @@ export class Links {
     return this.#cut.size > 0 && this.#cut.has(key(from, to))
   }
 
+  /** Sets the distance between two machines, which adds to `latencyUs` and is never healed. */
+  setRoundTrip(a: string, b: string, roundTripMs: number): void {
+    for (const one of [key(a, b), key(b, a)]) this.#roundTripsUs.set(one, roundTripMs * 1000)
+  }
+
+  roundTripUs(from: string, to: string): number {
+    return this.#roundTripsUs.size > 0 ? (this.#roundTripsUs.get(key(from, to)) ?? 0) : 0
+  }
+
   drawDelayUs(from: string, to: string): number {
-    return from === to ? LOOPBACK_US : this.latencyUs(this.random, from, to)
+    if (from === to) return LOOPBACK_US
+    return this.latencyUs(this.random, from, to) + this.roundTripUs(from, to) / 2
   }
 
   /** Decides at random whether a message is lost. */
@@ -166,6 +177,8 @@ export interface WireOptions {
   onGiveUp(): void
   /** Whether a firewall holds back the packets of this connection. */
   isBlocked?(): boolean
+  /** The flow-control window, which is the most that the wire carries in one round trip. */
+  readonly windowBytes?: number
 }
 
 /**
@@ -205,6 +218,9 @@ export class Wire {
     const delayUs = this.#links.drawDelayUs(this.#from.name, this.#to.name)
     this.#lastAtUs = Math.max(this.#lastAtUs, this.#scheduler.nowUs + delayUs)
     if (bytesPerSecond > 0) this.#lastAtUs += Math.ceil((sizeBytes * 1_000_000) / bytesPerSecond)
+    const { windowBytes = Number.POSITIVE_INFINITY } = this.#options
+    const roundTripUs = this.#links.roundTripUs(this.#from.name, this.#to.name)
+    this.#lastAtUs += Math.floor((sizeBytes / windowBytes) * roundTripUs)
     this.#items.push({ atUs: this.#lastAtUs, arrive })
     this.#schedule(this.#lastAtUs)
   }

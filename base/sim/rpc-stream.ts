@@ -1,5 +1,6 @@
 /** One end of a simulated stream of messages between nodes. */
 import { RpcError, type RpcStream, type RpcStreamHandler } from '../rpc.ts'
+import { RPC_WINDOW_BYTES } from '../size-limits.ts'
 import {
   type Blocking,
   type Links,
@@ -60,6 +61,7 @@ export class StreamEnd implements RpcStream {
       { from: process.machine, to: to.machine },
       {
         label: 'rpc',
+        windowBytes: RPC_WINDOW_BYTES,
         giveUpUs: SILENCE_US,
         onGiveUp: () => this.close(this.#unavailable()),
         isBlocked: () => to.verdict() === 'stalled',

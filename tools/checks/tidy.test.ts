@@ -67,6 +67,8 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
     'node:crypto Date',
     'generates keys; formats a time that is passed in',
   ],
+  ['proto/rpc.ts', 'node:http2', "the type of gRPC's servers"],
+  ['proto/rpc.test.ts', 'node:http2', "reads the server's flow-control windows"],
   ['proto/mixed-links.ts', 'node:net', 'connects again without TLS'],
   ['proto/bulk-sockets.ts', 'node:net node:tls', 'opens the sockets that carry records'],
   ['proto/bulk-sockets.test.ts', 'node:net', 'drops and silences connections'],

@@ -39,12 +39,16 @@ const OPTIONS = {
 }
 
 describe('chaos-tests/sim: large metadata changes', () => {
-  it('replicates a change just below the limit, and the changes after it', async () => {
+  it('replicates a change just below the limit over 80 ms, without an election', async () => {
     const scenario = async (all: Operated) => {
+      for (const id of [1, 2]) all.setDistance(id, 80)
+      const { quorum } = all.cluster.controller()!.running!
+      const { leaderEpoch } = quorum
       const followerId = (all.cluster.controller()!.id % 3) + 1
       const results = await createLongAcls(all, followerId, METADATA_CHANGE_BYTES_MAX - 131_072)
       assert.deepEqual(new Set(results.map(({ errorCode }) => errorCode)), new Set([NONE]))
       await all.make('orders', [1, 2, 3])
+      assert.equal(quorum.leaderEpoch, leaderEpoch)
     }
     await Operated.play('large change', scenario, OPTIONS)
   })

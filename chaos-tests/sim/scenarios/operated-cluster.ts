@@ -120,6 +120,14 @@ export class Operated {
     this.boot(id)
   }
 
+  /** Sets the round trip between a node and each of the others. */
+  setDistance(id: number, roundTripMs: number): void {
+    const { nodes, sim } = this.cluster
+    for (const other of nodes) {
+      if (other.id !== id) sim.links.setRoundTrip(this.node(id).name, other.name, roundTripMs)
+    }
+  }
+
   /** Makes the node the controller. */
   async giveControl(id: number): Promise<void> {
     await this.ask(this.cluster.controller()!.running!.quorum.transferLeadership(id))
