@@ -38,6 +38,30 @@ describe('replication/leader: the ISR', () => {
     }
   })
 
+  it('delays the watermark briefly for a follower that keeps up and may join', async () => {
+    for (const state of ['keeps up', 'unproven', 'demoted', 'gone', 'stalled']) {
+      const deps = { isDemoted: (id: number) => id === 2 && state === 'demoted' }
+      const fixture = await ReplicaFixture.leading('a1', { isr: [0, 1] }, deps)
+      const near = fixture.subscribe(1, 1)
+      const append = async () => {
+        send(fixture.partition, ['x'])
+        await fixture.run()
+        near.write((writer) => writer.position(1, fixture.partition.logEndOffset, 0))
+        await fixture.run()
+      }
+      await append()
+      const far = fixture.subscribe(2, 1)
+      await append()
+      if (state !== 'unproven') far.write((writer) => writer.position(1, 2, 0))
+      await append()
+      if (state === 'gone') far.handler.onClose(undefined)
+      if (state === 'stalled') await fixture.run(1000)
+      watch(fixture)
+      await fixture.run()
+      assert.equal(fixture.partition.highWatermark, state === 'keeps up' ? 3 : 4, state)
+    }
+  })
+
   it('admits no follower that is gone, fenced, demoted or has deleted records', async () => {
     for (const obstacle of ['none', 'gone', 'fenced', 'demoted', 'deleted']) {
       const fixture = await ReplicaFixture.leading(

@@ -29,6 +29,8 @@ const DISCONNECTED_MAX_MS = 5000
  * leader and one follower.
  */
 const TWO = 2
+/** The longest that writes wait for a follower that is about to join the ISR. */
+const JOINING_LAG_MS_MAX = 1000
 
 export interface LeaderDeps {
   readonly clock: Clock
@@ -90,6 +92,8 @@ export class Leader {
   /** An AlterPartition request is in flight. */
   #isAltering = false
   #isWatched = false
+  /** The high watermark was last held back by a follower outside the ISR. */
+  #awaitsJoining = false
   #leavers: { readonly nodeId: number; readonly tell: () => void }[] = []
 
   constructor(term: LeaderTerm, led: Led, deps: LeaderDeps) {
@@ -162,7 +166,22 @@ export class Leader {
       // Mutation test: watermark-ignores-followers
       if (remote.position < lowest && this.isr.counts(remote.nodeId)) lowest = remote.position
     }
+    const inSync = lowest
+    for (const remote of this.#remotes) {
+      if (remote.position < lowest && this.#isJoining(remote)) lowest = remote.position
+    }
+    this.#awaitsJoining = lowest < inSync
     return Math.max(current, lowest)
+  }
+
+  /**
+   * Whether a follower outside the ISR keeps up and lacks only the high watermark, which then waits
+   * for it. A distant follower would never reach one that nearer ones advance (KAFKA-4485).
+   */
+  #isJoining(remote: RemoteReplica): boolean {
+    if (!this.#isCandidate(remote)) return false
+    const { clock, lagMaxMs } = this.#deps
+    return remote.keepsUp(clock.monotonicMs(), Math.min(lagMaxMs(), JOINING_LAG_MS_MAX))
   }
 
   /** Called at the end of a turn in which the log may have grown. */
@@ -265,6 +284,13 @@ export class Leader {
   }
 
   #mayJoin(remote: RemoteReplica): boolean {
+    return (
+      // Mutation test: early-isr-join
+      remote.position >= this.#led.highWatermark && this.#isCandidate(remote)
+    )
+  }
+
+  #isCandidate(remote: RemoteReplica): boolean {
     // Mutation test: join-before-replicas-return
     if (this.#led.isHandoverPending()) return false
     return (
@@ -272,8 +298,6 @@ export class Leader {
       !remote.isFailed &&
       remote.brokerEpoch >= 0 &&
       remote.position >= this.startOffset &&
-      // Mutation test: early-isr-join
-      remote.position >= this.#led.highWatermark &&
       // Deleted records must not reappear if this replica becomes the leader.
       remote.logStartOffset >= this.#led.logStartOffset &&
       this.#deps.isEligible(remote.nodeId) &&
@@ -311,6 +335,8 @@ export class Leader {
   /** Shrinks or expands the ISR as needed. Called periodically for as long as it returns true. */
   watch(nowMs: number): boolean {
     if (this.#isOver) return false
+    // A follower for which the high watermark waits may have stopped or disconnected.
+    if (this.#awaitsJoining) this.#led.wake()
     this.#resendLogStart()
     this.#propose(nowMs)
     this.#isWatched = this.#needsWatch()

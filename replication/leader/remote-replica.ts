@@ -30,6 +30,8 @@ export class RemoteReplica {
   #isAtEnd = false
   /** When the follower was last fully caught up. */
   #caughtUpMs = 0
+  /** The follower has caught up at least once in its present subscription. */
+  #hasCaughtUp = false
   /** When the follower disconnected in this epoch. Undefined if it is connected or never was. */
   #detachedMs: number | undefined
   /** Reaching this offset proves that the follower was caught up as of `#targetMs`. */
@@ -63,6 +65,7 @@ export class RemoteReplica {
     this.brokerEpoch = brokerEpoch
     this.isFailed = false
     this.#detachedMs = undefined
+    this.#hasCaughtUp = false
   }
 
   /** Records that the follower has disconnected and may miss later appends. */
@@ -80,6 +83,7 @@ export class RemoteReplica {
     assert(position >= 0 && logStartOffset >= 0, 'offsets are not negative')
     this.#position = position
     this.#logStartOffset = logStartOffset
+    this.#hasCaughtUp ||= position >= Math.min(endOffset, this.#targetOffset)
     if (position === endOffset) {
       this.#isAtEnd = true
       this.#caughtUpMs = nowMs
@@ -100,6 +104,11 @@ export class RemoteReplica {
     this.#caughtUpMs = nowMs
     this.#targetOffset = endOffset
     this.#targetMs = nowMs
+  }
+
+  /** Whether the follower has proved that it has everything that is older than `lagMaxMs`. */
+  keepsUp(nowMs: number, lagMaxMs: number): boolean {
+    return this.#hasCaughtUp && !this.isOutOfSync(nowMs, lagMaxMs)
   }
 
   isOutOfSync(nowMs: number, lagMaxMs: number): boolean {
