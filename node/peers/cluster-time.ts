@@ -33,6 +33,8 @@ const GATHERING_MS = 60_000
 const JUMP_THRESHOLD_MS = 3_600_000
 /** How long a jump is ignored, so that an operator can correct the clock. */
 const JUMP_WAIT_MS = 86_400_000
+/** A local clock that is at most this far ahead of the median is more exact than the median. */
+const MEDIAN_ERROR_MS = 1000
 
 interface Moment {
   readonly wallMs: number
@@ -50,6 +52,8 @@ export class ClusterTime {
   /** Brokers whose clock skew has been logged. */
   readonly #skewed = new Set<number>()
   #agreed: Moment | undefined
+  /** Differs from the agreed time only while a jump is ignored. */
+  #lastMedian: Moment | undefined
   /** Monotonic times at which this node became the controller and last responded to a heartbeat. */
   #leadsSinceMs = 0
   #respondedAtMs = Number.NEGATIVE_INFINITY
@@ -96,10 +100,33 @@ export class ClusterTime {
     }
   }
 
-  /** Records the time in the controller's heartbeat response. */
-  onControllerTime(wallMs: number): void {
+  /**
+   * Returns a clock for deciding what is due. It follows the median if the local clock is ahead, so
+   * one wrong clock runs no job early. Unlike cluster time, it follows a jump of most clocks within
+   * a heartbeat, as after a laptop has slept.
+   */
+  asScheduleClock(): Clock {
+    const clock = this.asClock()
+    const nowMs = () => {
+      const ownMs = clock.nowMs()
+      const medianMs = this.medianMs()
+      return medianMs !== NO_TIME && ownMs - medianMs > MEDIAN_ERROR_MS ? medianMs : ownMs
+    }
+    return { ...clock, nowMs }
+  }
+
+  /** The median of the nodes' clocks, as heartbeat responses carry it. */
+  medianMs(): number {
+    const median = this.#lastMedian
+    return median === undefined ? NO_TIME : Math.floor(at(median, this.#deps.clock.monotonicMs()))
+  }
+
+  /** Records the times in the controller's heartbeat response. */
+  onControllerTime(wallMs: number, medianMs = NO_TIME): void {
     if (wallMs === NO_TIME) return
-    this.#agreed = { wallMs, monotonicMs: this.#deps.clock.monotonicMs() }
+    const monotonicMs = this.#deps.clock.monotonicMs()
+    this.#agreed = { wallMs, monotonicMs }
+    this.#lastMedian = medianMs === NO_TIME ? undefined : { wallMs: medianMs, monotonicMs }
     // Forget any clock jump that this node saw as the controller. Only the current controller knows
     // whether it has been corrected since.
     this.#jumpedAtMs = undefined
@@ -142,8 +169,9 @@ export class ClusterTime {
     if (nowMs - this.#respondedAtMs > SILENT_MS) this.#leadsSinceMs = nowMs
     this.#respondedAtMs = nowMs
     const wallMs = this.#median(nowMs)
-    if (wallMs !== undefined && this.#isPlausible(wallMs, nowMs)) {
-      this.#agreed = { wallMs, monotonicMs: nowMs }
+    if (wallMs !== undefined) {
+      this.#lastMedian = { wallMs, monotonicMs: nowMs }
+      if (this.#isPlausible(wallMs, nowMs)) this.#agreed = this.#lastMedian
     }
     return this.#agreed === undefined ? NO_TIME : Math.floor(at(this.#agreed, nowMs))
   }

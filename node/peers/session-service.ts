@@ -76,6 +76,7 @@ export class SessionService {
       answer = {
         ...heartbeatResponseOf(sequence, response, metadataOffset),
         clusterTimeMs,
+        medianTimeMs: this.#deps.time.medianMs(),
         isDemoted: this.#deps.isDemoted?.(remote.nodeId) ?? false,
       }
     } catch (error) {
@@ -143,7 +144,6 @@ export function heartbeatResponseOf(
   metadataOffset: number,
 ): HeartbeatResult {
   const { errorCode, isCaughtUp, isFenced = true, shouldShutDown } = response
-  const clusterTimeMs = 0
   return {
     sequence,
     errorCode,
@@ -152,6 +152,7 @@ export function heartbeatResponseOf(
     shouldShutDown,
     isDemoted: false,
     metadataOffset,
-    clusterTimeMs,
+    clusterTimeMs: 0,
+    medianTimeMs: 0,
   }
 }

@@ -369,7 +369,7 @@ export class BrokerSession {
     if (errorCode !== NONE) return
     this.#unansweredSinceMs = undefined
     this.isDemoted = answer.isDemoted
-    if (!isOwn) this.#deps.time.onControllerTime(answer.clusterTimeMs)
+    if (!isOwn) this.#deps.time.onControllerTime(answer.clusterTimeMs, answer.medianTimeMs)
     if (isFenced) this.lease.end()
     else {
       // Mutation test: unhandled-lease-failure

@@ -36,12 +36,14 @@ export class Shares {
   readonly queues: Queues
 
   constructor(deps: SharesDeps) {
-    const { clock, turn, logger, partitions, member, controller } = deps
+    const { turn, logger, partitions, member, controller } = deps
+    const clock = member.mesh.time.asScheduleClock()
     const image = () => partitions.image
     const settings = () => member.settings()
     const number = (name: string) => settings().number(name)
     this.coordinator = new ShareCoordinator({
       ...deps,
+      clock,
       hasTopic: (topicId) => deps.cluster.topicById(topicId) !== undefined,
       options: {
         updatesPerSnapshot: number('share.coordinator.snapshot.update.records.per.snapshot'),
@@ -74,7 +76,8 @@ export class Shares {
       sessionsMax: number('group.share.max.share.sessions'),
       fetchBytesMax: number('fetch.max.bytes'),
     })
-    this.queues = new Queues({ ...deps, settings, states: calls, led: this.fetches.partitions })
+    const led = this.fetches.partitions
+    this.queues = new Queues({ ...deps, clock, settings, states: calls, led })
   }
 
   close(): void {

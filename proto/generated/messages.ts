@@ -206,6 +206,7 @@ export interface HeartbeatResult {
   readonly metadataOffset: number
   readonly clusterTimeMs: number
   readonly isDemoted: boolean
+  readonly medianTimeMs: number
 }
 
 export interface ForwardRequest {

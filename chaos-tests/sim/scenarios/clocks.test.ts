@@ -1,9 +1,11 @@
-/** Checks that retention and offset expiry are unaffected by a node with a wrong wall clock. */
+/** Checks that retention, offset expiry and queues are unaffected by a wrong wall clock. */
 import assert from 'node:assert/strict'
 import { variants } from '../../../base/testing/test-run.ts'
+import { playQueues, SimQueue } from '../share/sim-queue.ts'
 import { Operated } from './operated-cluster.ts'
 
 const IDS = [1, 2, 3]
+const HOUR_MS = 3_600_000
 const MONTH_MS = 30 * 86_400_000
 const GROUP = 'readers'
 /** Short check intervals, so that a wrong clock would delete data within seconds. */
@@ -84,4 +86,26 @@ describe('chaos-tests/sim: clocks', () => {
       assert.deepEqual(await all.read('orders'), values)
     },
   )
+
+  for (const nodes of [1, 3]) {
+    const outcome = nodes === 1 ? 'follows the only clock' : "ignores its leader's clock"
+    it(`a queue ${outcome} when it jumps ahead by two hours`, () => {
+      const play = async (all: Operated) => {
+        const queue = await SimQueue.open(all)
+        const jobs: string[] = []
+        await queue.work({}, (job) => void jobs.push(job))
+        await all.ask(queue.add('later', { delay: HOUR_MS }))
+        await all.ask(queue.adder.schedule('tick', { everyMs: 2000 }, { value: Buffer.from('t') }))
+        const { host } = all.node(all.partition('jobs')!.leader)
+        host.setClock(2 * HOUR_MS)
+        await all.runFor(8000)
+        assert.equal(jobs.includes('later'), nodes === 1)
+        if (nodes > 1) host.setClock(0)
+        jobs.length = 0
+        await all.runFor(6500)
+        assert.ok(jobs.length >= 3, `${jobs.length} ticks`)
+      }
+      return playQueues('clock', play, { nodes })
+    })
+  }
 })
