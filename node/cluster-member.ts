@@ -409,6 +409,7 @@ export class ClusterMember {
       endpoints: [...this.#advertised(), ...this.#ownAddress()],
       directoryIds: claim.logDirectoryIds,
       previousEpoch: -1,
+      leaseMs: this.session.timeoutMs,
       keyIds: this.vault?.().keyIds,
       servesRegistry: settings.address('schema.registry.address') !== undefined,
     })

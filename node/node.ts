@@ -20,6 +20,7 @@ import { topicLogConfig } from '../kafka/config/topic-log-config.ts'
 import type { GroupCoordinator } from '../kafka/coordinator/group/group-coordinator.ts'
 import type { Tables } from '../kafka/coordinator/snapshots/table-store.ts'
 import type { TransactionCoordinator } from '../kafka/coordinator/transaction/transaction-coordinator.ts'
+import { longestLeaseMs } from '../kafka/metadata/brokers/lease-lengths.ts'
 import { rejectForeignDirectories } from '../kafka/metadata/identity/foreign-directories.ts'
 import {
   adoptClusterId,
@@ -198,7 +199,7 @@ export class Node {
         moveRate: () => current().number('replica.alter.log.dirs.io.max.bytes.per.second'),
         isRackAware: () => settings.optionalText('replica.selector.class') !== null,
         leaseUntilMs: () => member.session.lease.untilMs,
-        leaseMs: () => settings.number('broker.session.timeout.ms'),
+        leaseMs: () => longestLeaseMs(quorum.image, member.session.timeoutMs),
         lagMaxMs: () => {
           return world.maybe('isr.lag') ? 0 : current().number('replica.lag.time.max.ms')
         },

@@ -11,6 +11,8 @@
  * One case shortens the interval: a voter that learns of a later term from a delayed pre-vote
  * rejection leaves its leader immediately, so a successor can be elected before that lease ends.
  *
+ * If the settings differ, the shorter of the controller's and the broker's session timeout applies.
+ *
  * A broker whose process is known to be dead is fenced without waiting.
  *
  * Leadership can also move away from an unfenced broker. A heartbeat therefore extends the lease
@@ -23,6 +25,7 @@
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
+import { LEASE_MS_MAX } from '../../kafka/metadata/brokers/lease-lengths.ts'
 
 /** Shortens the lease by 5% to allow for clock drift between machines. */
 const CLOCK_RATE = 0.95
@@ -62,7 +65,7 @@ export class Lease {
   ) {
     assert(sessionTimeoutMs > 0, 'the session timeout must be positive')
     this.#clock = clock
-    this.#lengthMs = sessionTimeoutMs * CLOCK_RATE
+    this.#lengthMs = Math.min(sessionTimeoutMs, LEASE_MS_MAX) * CLOCK_RATE
     this.#appliedOffset = appliedOffset
   }
 

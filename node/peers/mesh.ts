@@ -211,6 +211,7 @@ export class Mesh {
       controller,
       isConfirmed: (canWait) => this.#confirmed(canWait),
       metadataOffset: () => quorum.nextOffset - 1,
+      leaseMs: () => this.#session?.timeoutMs,
       isDemoted: (nodeId) => demotedNodes(quorum.image).has(nodeId),
       time: this.time,
     })

@@ -28,6 +28,8 @@ export interface SessionServiceDeps {
   isConfirmed(canWait: boolean): Promise<boolean>
   /** The last offset of the local metadata log, committed or not. */
   metadataOffset(): number
+  /** The controller's session timeout, which limits the leases that it grants. */
+  leaseMs?(): number | undefined
   isDemoted?(nodeId: number): boolean
   readonly time: ClusterTime
 }
@@ -77,6 +79,7 @@ export class SessionService {
         ...heartbeatResponseOf(sequence, response, metadataOffset),
         clusterTimeMs,
         medianTimeMs: this.#deps.time.medianMs(),
+        leaseMs: this.#deps.leaseMs?.() ?? 0,
         isDemoted: this.#deps.isDemoted?.(remote.nodeId) ?? false,
       }
     } catch (error) {
@@ -154,5 +157,6 @@ export function heartbeatResponseOf(
     metadataOffset,
     clusterTimeMs: 0,
     medianTimeMs: 0,
+    leaseMs: 0,
   }
 }

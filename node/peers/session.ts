@@ -80,6 +80,7 @@ const REGISTER_AGAIN_AFTER_MS = 50
 const UNANSWERED_MAX = 20
 const UNANSWERED_FOR_MS_MAX = 2000
 const SESSION_TIMEOUT_MS = 1200
+const HEARTBEATS_PER_LEASE = 4
 /** A heartbeat this late means that the process was paused, not merely busy. */
 const PAUSE_THRESHOLD_MS = 1000
 
@@ -89,6 +90,10 @@ export class BrokerSession {
   /** As another node has last reported it as the controller. */
   isDemoted = false
   readonly lease: Lease
+  /** This node's `broker.session.timeout.ms`. */
+  readonly timeoutMs: number
+  /** The heartbeat interval for the present lease. */
+  #heartbeatMs: number
   readonly #deps: BrokerSessionDeps
   readonly #waiters = new Set<() => void>()
   #wantsFence = true
@@ -110,7 +115,9 @@ export class BrokerSession {
   constructor(deps: BrokerSessionDeps) {
     this.#deps = deps
     const appliedOffset = () => deps.quorum.image.offset
-    this.lease = new Lease(deps.clock, deps.sessionTimeoutMs ?? SESSION_TIMEOUT_MS, appliedOffset)
+    this.timeoutMs = deps.sessionTimeoutMs ?? SESSION_TIMEOUT_MS
+    this.#heartbeatMs = deps.heartbeatMs
+    this.lease = new Lease(deps.clock, this.timeoutMs, appliedOffset)
   }
 
   get unansweredForMs(): number {
@@ -239,7 +246,7 @@ export class BrokerSession {
       else if (leaderId >= 0) isSent = this.#sendRemotely(leaderId)
     }
     const isUrgent = !isSent || this.isFenced || this.#wantsShutdown
-    const afterMs = isUrgent ? URGENT_HEARTBEAT_MS : this.#deps.heartbeatMs
+    const afterMs = isUrgent ? URGENT_HEARTBEAT_MS : this.#heartbeatMs
     this.#dueMs = clock.monotonicMs() + afterMs
     this.#timer = clock.after(afterMs, () => this.#sendHeartbeat())
   }
@@ -342,10 +349,9 @@ export class BrokerSession {
    * majority, because an isolated controller would still respond to its own broker.
    */
   async #extend(answer: HeartbeatResult, isOwn: boolean): Promise<void> {
-    const { sequence, metadataOffset } = answer
     if (!isOwn) {
       this.lease.isEndless = false
-      this.lease.acknowledged(sequence, { metadataOffset })
+      this.#accept(answer, answer.leaseMs || this.timeoutMs)
       return
     }
     // If the lease has expired, confirm immediately instead of waiting for a heartbeat.
@@ -354,8 +360,19 @@ export class BrokerSession {
     )
     if (!isConfirmed || this.isFenced) return
     this.lease.isEndless = this.#deps.isAlone()
-    const { electionTimeoutMs: atMostMs = DEFAULT_TIMING.electionTimeoutMinMs } = this.#deps
+    this.#accept(answer, this.#deps.electionTimeoutMs ?? DEFAULT_TIMING.electionTimeoutMinMs)
+  }
+
+  /** A lease that is shorter than this node's settings assume needs more frequent heartbeats. */
+  #accept({ sequence, metadataOffset }: HeartbeatResult, atMostMs: number): void {
     this.lease.acknowledged(sequence, { metadataOffset, atMostMs })
+    const beforeMs = this.#heartbeatMs
+    const { heartbeatMs } = this.#deps
+    const isShort = atMostMs < this.timeoutMs && !this.lease.isEndless
+    this.#heartbeatMs = isShort
+      ? Math.min(heartbeatMs, atMostMs / HEARTBEATS_PER_LEASE)
+      : heartbeatMs
+    if (this.#heartbeatMs < beforeMs) this.nudge()
   }
 
   #onResponse(answer: HeartbeatResult, isOwn: boolean): void {

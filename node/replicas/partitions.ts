@@ -93,7 +93,7 @@ export interface PartitionsDeps extends Omit<ReplicaContext, 'image' | 'brokerEp
   isRackAware?(): boolean
   /** When this node's leadership lease expires; see `PartitionDeps`. */
   leaseUntilMs(): number
-  /** `broker.session.timeout.ms`, the upper bound on any other node's lease. */
+  /** The upper bound on any other node's lease. */
   leaseMs(): number
   /**
    * The broker epoch of this process, or -1 until the image contains its registration. Earlier

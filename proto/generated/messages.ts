@@ -207,6 +207,7 @@ export interface HeartbeatResult {
   readonly clusterTimeMs: number
   readonly isDemoted: boolean
   readonly medianTimeMs: number
+  readonly leaseMs: number
 }
 
 export interface ForwardRequest {

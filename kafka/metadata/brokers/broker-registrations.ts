@@ -36,6 +36,7 @@ import {
   type PartitionTarget,
 } from '../partitions/partition-change.ts'
 import { keyFeature } from '../security/secrets.ts'
+import { leaseFeature } from './lease-lengths.ts'
 
 /** The information that a starting broker sends to the controller. */
 export interface Registration {
@@ -57,6 +58,8 @@ export interface Registration {
   /** The IDs of the keys in the broker's `secrets.key.file`. */
   readonly keyIds?: readonly string[] | undefined
   readonly servesRegistry?: boolean
+  /** The longest lease that the broker will use. */
+  readonly leaseMs?: number
 }
 
 const PLAINTEXT = 0
@@ -64,6 +67,7 @@ const PLAINTEXT = 0
 export function registrationRequest(registration: Registration): BrokerRegistrationRequest {
   const features = [...SUPPORTED_FEATURES, ...(registration.keyIds ?? []).map(keyFeature)]
   if (registration.servesRegistry === true) features.push(REGISTRY_FEATURE)
+  if (registration.leaseMs !== undefined) features.push(leaseFeature(registration.leaseMs))
   return {
     brokerId: registration.nodeId,
     clusterId: registration.clusterId,

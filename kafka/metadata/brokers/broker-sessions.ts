@@ -37,6 +37,7 @@ import {
   type Step,
   stepRecords,
 } from './broker-states.ts'
+import { leaseMsOf } from './lease-lengths.ts'
 import { Liveness } from './liveness.ts'
 
 export interface BrokerSessionsDeps {
@@ -101,7 +102,10 @@ export class BrokerSessions {
   begin(silent: ReadonlyMap<number, number>): void {
     this.#departures.clear()
     this.#fencing.clear()
-    this.#liveness.begin(this.#image.brokers.values(), this.#nowMs(), silent)
+    const brokers = [...this.#image.brokers.values()].map((broker) => {
+      return { ...broker, leaseMs: leaseMsOf(broker, this.#deps.sessionTimeoutMs) }
+    })
+    this.#liveness.begin(brokers, this.#nowMs(), silent)
     this.check()
     this.settle()
   }

@@ -20,6 +20,8 @@ interface Contact {
   /** True if this node has heard from the broker since becoming leader. */
   isHeard: boolean
   heardAtMs: number
+  /** The end of the longest lease that an earlier controller may have granted. */
+  readonly leasedUntilMs?: number
   progress: number
   /** The metadata offset that the broker has applied, or -1 if unknown. */
   metadataOffset: number
@@ -61,15 +63,15 @@ export class Liveness {
    * for which it is already known to have been `silent`. Known process exits are kept.
    */
   begin(
-    brokers: Iterable<LivenessBroker>,
+    brokers: Iterable<LivenessBroker & { readonly leaseMs?: number }>,
     nowMs: number,
     silent: ReadonlyMap<number, number> = new Map(),
   ): void {
     this.#contacts.clear()
-    for (const { id, epoch } of brokers) {
+    for (const { id, epoch, leaseMs = 0 } of brokers) {
       const heardAtMs = nowMs - (silent.get(id) ?? 0)
       const contact = { epoch, isHeard: false, heardAtMs, progress: -1, metadataOffset: -1 }
-      this.#contacts.set(id, contact)
+      this.#contacts.set(id, { ...contact, leasedUntilMs: heardAtMs + leaseMs })
     }
   }
 
@@ -145,7 +147,9 @@ export class Liveness {
   isAlive({ id, epoch }: LivenessBroker, nowMs: number): boolean {
     if (this.isKnownDead({ id, epoch })) return false
     const contact = this.#contacts.get(id)
-    return contact?.epoch === epoch && nowMs - contact.heardAtMs < this.#sessionTimeoutMs
+    if (contact?.epoch !== epoch) return false
+    const { heardAtMs, leasedUntilMs = heardAtMs } = contact
+    return nowMs < Math.max(heardAtMs + this.#sessionTimeoutMs, leasedUntilMs)
   }
 
   /** Returns the time since the last heartbeat, in session timeouts. */

@@ -1,0 +1,70 @@
+/** A broker's lease must end before the controller fences the broker (decision 4). */
+import assert from 'node:assert/strict'
+import { Operated } from './operated-cluster.ts'
+
+const IDS = [1, 2, 3]
+const KAFKA_DEFAULTS = {
+  'broker.session.timeout.ms': '9000',
+  'broker.heartbeat.interval.ms': '2000',
+}
+
+function leaseLeftMs(all: Operated, id: number): number {
+  const { running, host } = all.node(id)
+  return running!.member.session.lease.untilMs - host.world.clock.monotonicMs()
+}
+
+function isolate(all: Operated, id: number): void {
+  for (const other of IDS) if (other !== id) all.cluster.sim.links.cut(`n${id}`, `n${other}`)
+}
+
+async function expectFencedAfterLease(all: Operated, id: number, limitMs: number): Promise<void> {
+  const isFenced = () => all.image?.brokers.get(id)?.isFenced === true
+  await all.until(`node ${id} is fenced`, isFenced, limitMs)
+  assert.ok(leaseLeftMs(all, id) <= 0, `${leaseLeftMs(all, id)} ms of the lease are left`)
+}
+
+/** Node 1 is the controller, and the nodes in `longIds` have Kafka's long sessions. */
+function scenario(name: string, longIds: number[], play: (all: Operated) => Promise<void>): void {
+  const settingsOf = (id: number) => (longIds.includes(id) ? KAFKA_DEFAULTS : {})
+  const run = async (all: Operated) => {
+    if (all.cluster.controller()!.id !== 1) await all.giveControl(1)
+    await all.runFor(10_000)
+    await play(all)
+  }
+  it(name, () => Operated.play(name, run, { nodes: 3, isEven: true, settingsOf }))
+}
+
+describe('chaos-tests/sim: leases', () => {
+  scenario("a lease is no longer than the controller's session timeout", [3], async (all) => {
+    for (let i = 0; i < 50; i++) {
+      await all.runFor(100)
+      assert.ok(leaseLeftMs(all, 3) > 0 && !all.image!.brokers.get(3)!.isFenced)
+    }
+    isolate(all, 3)
+    await expectFencedAfterLease(all, 3, 1500)
+  })
+
+  scenario('a controller with rare heartbeats keeps its own lease', IDS, async (all) => {
+    for (let i = 0; i < 30; i++) {
+      await all.runFor(100)
+      assert.ok(leaseLeftMs(all, 1) > 0)
+    }
+  })
+
+  scenario('a controller honours the longer leases of its predecessor', [1, 3], async (all) => {
+    isolate(all, 3)
+    await all.giveControl(2)
+    await expectFencedAfterLease(all, 3, 9500)
+  })
+
+  scenario('a partition leader waits for the longer lease of another', [1, 3], async (all) => {
+    await all.make('orders', [3, 2])
+    await all.write('orders', 1)
+    isolate(all, 3)
+    await all.moved('orders', [2])
+    await all.runFor(100)
+    const replica = all.node(2).running!.partitions.find('orders', 0)!
+    await all.until('the high watermark may advance', () => !replica.watermarkDelay.isOn)
+    assert.ok(leaseLeftMs(all, 3) <= 0, `${leaseLeftMs(all, 3)} ms of the lease are left`)
+  })
+})

@@ -1,0 +1,27 @@
+/**
+ * A broker declares in its registration the longest lease that it will use (decision 4). Whoever
+ * must outwait a lease that another node has granted reads that length, so the nodes' settings may
+ * differ. It is stored as a feature that is never finalized, which earlier releases keep unread.
+ */
+import type { FeatureRange } from '../../control.ts'
+import { rangeOf } from '../image/features.ts'
+import type { BrokerImage, MetadataImage } from '../image/image.ts'
+
+const FEATURE = 'odradek.lease.length'
+const MS_PER_LEVEL = 100
+/** A feature level is an int16. */
+export const LEASE_MS_MAX = 0x7fff * MS_PER_LEVEL
+
+export function leaseFeature(leaseMs: number): FeatureRange {
+  const maxVersion = Math.ceil(Math.min(leaseMs, LEASE_MS_MAX) / MS_PER_LEVEL)
+  return { name: FEATURE, minVersion: 0, maxVersion }
+}
+
+/** `assumedMs` applies to a broker of a release that declares no length. */
+export function leaseMsOf(broker: BrokerImage, assumedMs: number): number {
+  return rangeOf(broker, FEATURE)[1] * MS_PER_LEVEL || assumedMs
+}
+
+export function longestLeaseMs({ brokers }: MetadataImage, assumedMs: number): number {
+  return Math.max(assumedMs, ...[...brokers.values()].map((one) => leaseMsOf(one, assumedMs)))
+}
