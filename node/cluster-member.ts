@@ -157,7 +157,7 @@ export class ClusterMember {
       ignoresCase: deps.ignoresCase,
       ownDelays: () => this.meter.delays(),
       links: () => this.mesh.peers.reports.graph,
-      silentFor: () => this.mesh.peers.silentFor(),
+      silentFor: () => (this.quorum.overlapsLease ? new Map() : this.mesh.peers.silentFor()),
       runningAs: (id) => (id === self.nodeId ? self.incarnationId : this.mesh.peers.runningAs(id)),
       askLogEnds: (id, places) => this.logEnds.ask(id, places),
       announceHandovers: this.#serveHandovers().announce,

@@ -200,7 +200,7 @@ export class RaftCore {
     const { outcome } = election
     if (outcome === 'won') {
       if (election.isPreVote) this.#elect(false, false)
-      else this.#lead()
+      else this.#lead(election)
     } else if (outcome === 'lost') {
       if (election.isPreVote) this.#endings.preVoteDenied++
       else this.#endings.lost++
@@ -210,7 +210,7 @@ export class RaftCore {
     }
   }
 
-  #lead(): void {
+  #lead({ overlapsLease }: Election): void {
     const { state } = this
     assert(state.isVoteDurable && state.isVoter, 'a leader has its own vote')
     assert(state.voted?.nodeId === state.self.nodeId, 'a leader has voted for itself')
@@ -218,7 +218,7 @@ export class RaftCore {
     this.#election = undefined
     this.#candidacy = undefined
     this.#setLeader(state.self.nodeId)
-    this.#leader = new Leader(state)
+    this.#leader = new Leader(state, overlapsLease)
     this.#leader.tick()
   }
 
@@ -324,6 +324,8 @@ export class RaftCore {
 
   #voteResponse(message: VoteResponseMessage): void {
     const { state } = this
+    // A delayed response must not make this member leave a leader that it has found since.
+    if (message.isPreVote && (this.#leader?.hasQuorum ?? state.isInLease)) return
     const election = message.isPreVote ? this.#election : this.#candidacy
     const isGrantedInAdvance = message.isPreVote && message.isGranted
     if (message.term > state.term && !isGrantedInAdvance) {

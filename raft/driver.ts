@@ -102,6 +102,8 @@ export interface DriverStatus {
   readonly membership: Membership
   /** The voters at the time this member was elected, or undefined if it is not the leader. */
   readonly electorate: Membership | undefined
+  /** See `Leader.overlapsLease`. */
+  readonly overlapsLease: boolean
   /**
    * The voters that prevent this member, whose log is empty, from bootstrapping a new cluster.
    * Undefined once the member has records or a leader.
@@ -183,6 +185,7 @@ export class RaftDriver {
       applied: log.applied,
       membership: log.membership,
       electorate: leader?.electorate,
+      overlapsLease: leader?.overlapsLease ?? true,
       founding: this.#core.founding,
     }
   }

@@ -35,6 +35,8 @@ interface VoteResponse {
 
 export class Election {
   readonly isPreVote: boolean
+  /** Whether any voter has reported that an earlier leader's lease may still be running. */
+  overlapsLease: boolean
   readonly #state: RaftState
   readonly #responses = new Map<number, VoteResponse>()
 
@@ -43,6 +45,7 @@ export class Election {
     assert(state.isVoter, 'only a voter asks for votes')
     this.#state = state
     this.isPreVote = options.isPreVote
+    this.overlapsLease = state.backsLease
     if (!this.isPreVote) {
       state.enterTerm(state.term + 1)
       state.voteFor(state.self)
@@ -70,6 +73,7 @@ export class Election {
     const { from, directoryId, isGranted, refusal } = response
     assert(from !== this.#state.self.nodeId, 'the response is from another member')
     assert(isGranted === (refusal === ''), 'a rejected vote has a reason')
+    this.overlapsLease ||= response.backsLease
     if (this.#responses.get(from)?.isGranted === true) return
     this.#responses.set(from, { member: { nodeId: from, directoryId }, isGranted, refusal })
   }

@@ -44,6 +44,11 @@ export class Leader {
   readonly sender: Sender
   /** The voters at the time this leader was elected. */
   readonly electorate: Membership
+  /**
+   * False if every earlier leader's lease had ended by the election. The majority behind such a
+   * lease shares a voter with the one that elected this leader.
+   */
+  readonly overlapsLease: boolean
   /** The target of the leadership transfer in progress, or -1 if there is none. */
   transferTo = NO_MEMBER_ID
   readonly #state: RaftState
@@ -59,7 +64,8 @@ export class Leader {
   /** Set once this leader has been removed from the voters and has to step down. */
   #mustResign = false
 
-  constructor(state: RaftState) {
+  constructor(state: RaftState, overlapsLease: boolean) {
+    this.overlapsLease = overlapsLease
     this.#state = state
     const { log, nowMs, self } = state
     assert(log.lastTerm < state.term, 'a member becomes leader at most once per term')
@@ -417,5 +423,6 @@ export class Leader {
   /** Called on stepping down, after a new term has begun or the quorum was lost. */
   end(): void {
     this.#reads.refuse()
+    this.#state.leaderHeardMs = this.#state.nowMs
   }
 }

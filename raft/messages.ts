@@ -93,6 +93,8 @@ export interface VoteResponseMessage extends Addressed {
   readonly isPreVote: boolean
   readonly isGranted: boolean
   readonly refusal: VoteRefusal
+  /** See `RaftState.backsLease`. */
+  readonly backsLease: boolean
 }
 
 export interface AppendMessage extends Addressed {

@@ -213,4 +213,39 @@ describe('raft: stale messages', () => {
       assert.equal(response?.type, 'append-response')
     }
   })
+
+  it("a delayed pre-vote rejection does not end a leader's lease", () => {
+    for (const to of [1, 2]) {
+      const group = new Group({ voters: [1, 2, 3] })
+      group.elect(1)
+      const vote = sent(group, 'vote-response').find(({ from }) => from === 3)!
+      group.step({ ...vote, to, term: 5, isPreVote: true, isGranted: false, refusal: 'term' })
+      assert.equal(group.get(to).core.state.leaderId, 1)
+    }
+  })
+
+  it("a new leader knows whether its predecessor's lease may still be running", () => {
+    const cases: Record<string, (group: Group) => unknown> = {
+      'late timeout-now': () => {},
+      'restarted voter': (group) => group.restart(2),
+      'vote of the predecessor': () => {},
+      'restarted candidate': (group) => {
+        group.elapse(1000)
+        group.restart(3)
+      },
+      expired: (group) => group.elapse(1000),
+    }
+    for (const [name, prepare] of Object.entries(cases)) {
+      const group = new Group({ voters: [1, 2, 3] })
+      group.elect(1)
+      group.isolate(3)
+      group.elapse(3000)
+      group.isolate(1)
+      prepare(group)
+      group.drop()
+      group.heal()
+      group.isolate(name === 'vote of the predecessor' ? 2 : 1)
+      assert.equal(group.elect(3).core.leader!.overlapsLease, name !== 'expired', name)
+    }
+  })
 })

@@ -36,8 +36,8 @@ export class RaftState {
   /** The term and vote that are known to be durable. */
   saved: Vote
   leaderId = NO_MEMBER_ID
-  /** The time of the last message from the leader. */
-  leaderHeardMs = Number.NEGATIVE_INFINITY
+  /** The last time at which this member may have followed a leader, or been one. */
+  leaderHeardMs: number
   /**
    * The leader of `deadTerm`, if its process is known to have exited. Messages from it that are
    * still in flight are ignored until `deadUntilMs`.
@@ -63,6 +63,7 @@ export class RaftState {
 
   constructor(options: RaftOptions, nowMs: number) {
     this.nowMs = nowMs
+    this.leaderHeardMs = nowMs // the previous process may have just acknowledged a heartbeat
     const { member, storage, voters } = options
     this.self = member
     this.timing = options.timing
@@ -174,7 +175,14 @@ export class RaftState {
 
   /** True if this follower has heard from its leader within the minimum election timeout. */
   get isInLease(): boolean {
-    if (this.leaderId === NO_MEMBER_ID) return false
+    return this.leaderId !== NO_MEMBER_ID && this.backsLease
+  }
+
+  /**
+   * True if a leader may still count on this member for its lease. The member can vote all the
+   * same, in a transfer, after a restart or in a later term, and then tells the candidate.
+   */
+  get backsLease(): boolean {
     return this.nowMs - this.leaderHeardMs < this.timing.electionTimeoutMinMs
   }
 

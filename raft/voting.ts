@@ -66,7 +66,8 @@ export class Voting {
     const term = isGranted ? message.term : this.#state.term
     const votedId = this.#state.voted?.nodeId
     assert(!isGranted || isPreVote || votedId === from, 'a granted vote was recorded')
-    this.#state.send(from, { type: 'vote-response', isPreVote, isGranted, refusal }, term)
+    const body = { isPreVote, isGranted, refusal, backsLease: this.#state.backsLease }
+    this.#state.send(from, { type: 'vote-response', ...body }, term)
   }
 
   /**

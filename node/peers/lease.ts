@@ -5,11 +5,10 @@
  * expires, because others may have taken over and acknowledged newer requests.
  *
  * A controller change does not break this. A controller responds only after a majority has
- * confirmed its leadership, so its successor is elected at least an election timeout later, and
- * gives every broker a new session. The exception is the previous controller's own broker, which
- * the successor may fence immediately; its lease therefore lasts only an election timeout.
- * One case shortens the interval: a voter that learns of a later term from a delayed pre-vote
- * rejection leaves its leader immediately, so a successor can be elected before that lease ends.
+ * confirmed its leadership, so its successor is elected later, and gives every broker a new
+ * session. The exception is the previous controller's own broker, whose lease lasts only an
+ * election timeout. The successor may fence it immediately, provided that none of its voters had
+ * followed a leader for that long (`Leader.overlapsLease`).
  *
  * If the settings differ, the shorter of the controller's and the broker's session timeout applies.
  *

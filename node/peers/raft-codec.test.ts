@@ -39,6 +39,7 @@ const contents: Readonly<Record<MessageType, Record<string, fc.Arbitrary<unknown
   'vote-response': {
     isPreVote: fc.boolean(),
     isGranted: fc.boolean(),
+    backsLease: fc.boolean(),
     refusal: fc.constantFrom('', 'lease', 'log', 'voted', 'term', 'stranger', 'mute'),
   },
   append: {
@@ -99,7 +100,7 @@ describe('node/peers/raft-codec', () => {
       data: Buffer.alloc(0),
     }
     const append = { prevEnd: 0, prevTerm: 0, commit: 0, entries: [empty] }
-    const vote = { isPreVote: true, isGranted: false, refusal: 'mood' }
+    const vote = { isPreVote: true, isGranted: false, refusal: 'mood', backsLease: false }
     for (const message of [
       whole,
       { ...whole, term: 2 ** 60, timeoutNow: {} },

@@ -118,9 +118,9 @@ export function fromProto(message: RaftMessage): Message {
     }
   }
   if (voteResponse) {
-    const { isPreVote, isGranted } = voteResponse
+    const { isPreVote, isGranted, backsLease } = voteResponse
     const refusal = refusalIn(voteResponse.refusal)
-    return { type: 'vote-response', ...head, isPreVote, isGranted, refusal }
+    return { type: 'vote-response', ...head, isPreVote, isGranted, refusal, backsLease }
   }
   if (snapshot) {
     const { voters, outgoing, data } = snapshot

@@ -63,6 +63,7 @@ export interface RaftVoteResponse {
   readonly isPreVote: boolean
   readonly isGranted: boolean
   readonly refusal: string
+  readonly backsLease: boolean
 }
 
 export interface RaftAppend {

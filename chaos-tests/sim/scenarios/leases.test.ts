@@ -67,4 +67,16 @@ describe('chaos-tests/sim: leases', () => {
     await all.until('the high watermark may advance', () => !replica.watermarkDelay.isOn)
     assert.ok(leaseLeftMs(all, 3) <= 0, `${leaseLeftMs(all, 3)} ms of the lease are left`)
   })
+
+  scenario("a delayed timeout-now does not cut the controller's lease short", [], async (all) => {
+    const { quorum, identity, member } = all.node(3).running!
+    all.cluster.sim.links.cut('n1', 'n3')
+    await all.runFor(950)
+    isolate(all, 1)
+    const { directoryId } = member.self
+    const head = { from: 1, to: 3, term: quorum.leaderEpoch, directoryId }
+    quorum.receive(1, { type: 'timeout-now', ...head }, identity.clusterId, '')
+    await all.until('node 3 is elected', () => all.cluster.controller()?.id === 3, 100)
+    await expectFencedAfterLease(all, 1, 3000)
+  })
 })

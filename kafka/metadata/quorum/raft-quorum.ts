@@ -206,6 +206,11 @@ export class RaftQuorum implements MetadataQuorum {
     })
   }
 
+  /** Whether the previous leader may still have held its lease when this node was elected. */
+  get overlapsLease(): boolean {
+    return this.#driver?.status.overlapsLease ?? true
+  }
+
   /**
    * The voter sets that elected this node, each by a majority. There are two during joint
    * consensus, and none if this node is not the leader.

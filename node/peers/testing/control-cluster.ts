@@ -72,7 +72,7 @@ export class ControlNode {
       logger,
       settings: () => settings,
       links: () => mesh.peers.reports.graph,
-      silentFor: () => mesh.peers.silentFor(),
+      silentFor: () => (quorum.overlapsLease ? new Map() : mesh.peers.silentFor()),
     })
     mesh.join({ quorum, controller: this.controller, state: () => 'running' })
     this.session = mesh.openSession({
