@@ -1,6 +1,8 @@
 /** Clusters whose nodes are at unequal distances from each other. */
 import { variants } from '../../../base/testing/test-run.ts'
+import { demotedNodes } from '../../../kafka/metadata/image/demoted-nodes.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
+import { slowDown } from '../faults/slowness.ts'
 import { Operated } from './operated-cluster.ts'
 
 const IDS = [1, 2, 3]
@@ -39,6 +41,20 @@ describe('chaos-tests/sim: distances', () => {
         })
       }
       return Operated.play('restart', play, OPTIONS)
+    })
+  }
+
+  for (const slowness of variants(['stalling disk', 'slow link'] as const)) {
+    it(`a node at 80 ms is trusted again after a ${slowness}`, () => {
+      const play = async (all: Operated) => {
+        const isDemoted = () => all.image && demotedNodes(all.image).has(3)
+        all.setDistance(3, 80)
+        const heal = slowDown(all.cluster, all.node(3), slowness)
+        await all.until('node 3 is demoted', () => isDemoted() === true)
+        heal()
+        await all.until('the demotion has ended', () => isDemoted() === false, 40_000)
+      }
+      return Operated.play('probation', play, OPTIONS)
     })
   }
 })

@@ -130,11 +130,13 @@ export class Comparison {
 
   /**
    * Returns the longest delay that keeps a demoted node from returning, or 0 if it is well. The
-   * limits are half of those for a demotion, so that a node at the limit does not flap.
+   * limits are half of those for a demotion, so that a node at the limit does not flap. A link
+   * gets the whole threshold, because a distant node can never get below its round trip.
    */
   ailmentMs(nodeId: number): number {
     const delayOf = ({ recurringMs, pendingMs }: Delay) => Math.max(recurringMs, pendingMs)
-    const isSuspect = (delay: Delay) => delayOf(delay) >= this.#deps.thresholdMs / 2
+    const isSuspect = (delay: Delay, cause: SlowCause) =>
+      delayOf(delay) >= this.#deps.thresholdMs / (cause === 'link' ? 1 : 2)
     const ailments = this.#contrasts(nodeId, isSuspect).filter(
       ({ own, peers }) => delayOf(own) > (SLOW_FACTOR / 2) * (peers?.recurringMs ?? 0),
     )
@@ -142,12 +144,12 @@ export class Comparison {
   }
 
   /** Compares a node's suspect delays. A disk comes first, as it can block the loop. */
-  #contrasts(nodeId: number, isSuspect: (delay: Delay) => boolean): Contrast[] {
+  #contrasts(nodeId: number, isSuspect: (delay: Delay, cause: SlowCause) => boolean): Contrast[] {
     const { reports, isDemoted } = this.#deps
     const { loop, cpuPercent, disks } = reports.get(nodeId)!
     const contrasts: Contrast[] = []
     const add = (cause: SlowCause, where: string, own: Delay, ofPeer: OfPeer) => {
-      if (isSuspect(own))
+      if (isSuspect(own, cause))
         contrasts.push({ cause, where, own, peers: this.#ofPeers(nodeId, ofPeer) })
     }
     for (const disk of disks) {
