@@ -12,6 +12,17 @@ export function nextTurn(clock: Clock): Promise<void> {
   return new Promise((resolve) => clock.soon(resolve))
 }
 
+/** Long work that yields wherever it may be interrupted. */
+export type Steps<T> = Generator<void, T, void>
+
+/** Runs all steps without interruption. */
+export function finish<T>(steps: Steps<T>): T {
+  for (;;) {
+    const next = steps.next()
+    if (next.done === true) return next.value
+  }
+}
+
 /** Times a loop. Workers that share an instance yield together and then share the next slice. */
 export class Slices {
   readonly #clock: Clock
@@ -33,6 +44,15 @@ export class Slices {
   async each<T>(items: Iterable<T>, visit: (item: T) => void): Promise<void> {
     for (const item of items) {
       visit(item)
+      if (this.isOver()) await this.rest()
+    }
+  }
+
+  /** Runs the first step immediately, and yields to the event loop whenever a slice is over. */
+  async finish<T>(steps: Steps<T>): Promise<T> {
+    for (;;) {
+      const next = steps.next()
+      if (next.done === true) return next.value
       if (this.isOver()) await this.rest()
     }
   }

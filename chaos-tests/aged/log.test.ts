@@ -353,7 +353,7 @@ describe('an aged log', function () {
   it('does not recover expired producers from a segment that is still being written', async () => {
     const bench = await Bench.of({ ...SMALL, batches: 400, producers: 200 })
     await bench.scheduler.runFor(3 * DAY_MS)
-    bench.log.upkeep.expireProducers()
+    await bench.log.upkeep.expireProducers()
     await bench.run(bench.log.upkeep.checkpoint())
     const batch = [...batchesOf({ ...SMALL, batches: 401 }, SIM_EPOCH_MS)].at(-1)!
     bench.log.appendAsFollower(batch, 0, batch.length)

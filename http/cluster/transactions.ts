@@ -58,12 +58,12 @@ export const OPEN_RANGES: NodeQuery<object, OpenRange[]> = {
       const endOffset = replica.highWatermark
       if (replica.lastStableOffset >= endOffset) return []
       if (!permissions.allows('describe', 'topic', topic)) return []
-      return replica.log.producers.describe().flatMap((producer) => {
+      return replica.log.producers.describeOpen().map((producer) => {
         const { producerId, producerEpoch, coordinatorEpoch, lastTimestampMs } = producer
         const firstOffset = producer.currentTransactionStartOffset
         const lastWriteAgeMs = lastTimestampMs < 0 ? null : Math.max(0, nowMs - lastTimestampMs)
         const range = { topic, partition, firstOffset, endOffset, lastWriteAgeMs }
-        return firstOffset < 0 ? [] : [{ ...range, producerId, producerEpoch, coordinatorEpoch }]
+        return { ...range, producerId, producerEpoch, coordinatorEpoch }
       })
     })
   },

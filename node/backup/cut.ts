@@ -190,9 +190,9 @@ export class Cut {
       if (!isCurrentLeader(partition) || !led.term.isCurrent()) continue
       this.#ends.push({ ...start, endOffset })
       this.#covered.push(key)
-      const producers = partition.lastStableOffset < endOffset ? log.producers.describe() : []
+      const producers = partition.lastStableOffset < endOffset ? log.producers.describeOpen() : []
       for (const { producerId, currentTransactionStartOffset: offset } of producers) {
-        if (offset < 0 || offset >= endOffset) continue
+        if (offset >= endOffset) continue
         this.#report.openTransactions.push({ producerId, partition: `${topic}-${index}` })
       }
     }

@@ -188,7 +188,7 @@ export class OpenTransactions {
  * undefined if the transaction has ended and its marker is not replicated yet.
  */
 function blockingProducer({ replica, offset }: Blocked) {
-  return replica.log.producers.describe().find(({ currentTransactionStartOffset: start }) => {
+  return replica.log.producers.describeOpen().find(({ currentTransactionStartOffset: start }) => {
     return start >= 0 && start <= offset
   })
 }

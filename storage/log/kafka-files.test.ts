@@ -6,6 +6,7 @@ import { SimClock } from '../../base/sim/clock.ts'
 import { SimDisk } from '../../base/sim/disk.ts'
 import { SimRandom } from '../../base/sim/random.ts'
 import { Scheduler } from '../../base/sim/scheduler.ts'
+import { finish } from '../../base/slices.ts'
 import { decodeBatches } from '../../base/wire/batch/records.ts'
 import { DEFAULT_LOG_CONFIG } from './config.ts'
 import { PartitionLog, ReadPlan } from './partition-log.ts'
@@ -96,13 +97,13 @@ describe("log over Kafka's files", () => {
     ] as const) {
       const bytes = kafkaFile(directory, name)
       const producers = new Producers()
-      assert.ok(decodeSnapshot(bytes, producers, 0), name)
+      assert.ok(finish(decodeSnapshot(bytes, producers, 0)), name)
       assert.equal(producers.size, 1)
-      assert.equal(encodeSnapshot(producers).toString('hex'), bytes.toString('hex'))
+      assert.equal(finish(encodeSnapshot(producers)).toString('hex'), bytes.toString('hex'))
       for (let bit = 0; bit < bytes.length * 8; bit++) {
         const flipped = Buffer.from(bytes)
         flipped[bit >> 3]! ^= 1 << (bit & 7)
-        assert.ok(!decodeSnapshot(flipped, new Producers(), 0), `bit ${bit}`)
+        assert.ok(!finish(decodeSnapshot(flipped, new Producers(), 0)), `bit ${bit}`)
       }
     }
   })

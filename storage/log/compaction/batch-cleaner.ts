@@ -85,7 +85,7 @@ export interface BatchSink {
 
 export class BatchCleaner {
   /** Keyed by producer ID. */
-  lastOfProducers: ReadonlyMap<number, LastOfProducer> = new Map()
+  lastOfProducers: Pick<ReadonlyMap<number, LastOfProducer>, 'get'> = new Map()
   /** The batch that ends here is never removed, because readers need it to reach the log end. */
   logEndOffset = -1
   /** The offset after the last expired tombstone or marker that was removed, or 0 if none was. */

@@ -99,7 +99,7 @@ export interface CleanableSegments {
   /** All closed segments in offset order. Object identity implies identical files. */
   closedSegments(): readonly CleanableSegment[]
   /** The producers whose state must survive compaction, keyed by producer ID. */
-  lastOfProducers(): ReadonlyMap<number, LastOfProducer>
+  lastOfProducers(): Pick<ReadonlyMap<number, LastOfProducer>, 'get'>
   /** Creates the `.cleaned` files, overwriting those of an earlier attempt. Throws StorageError. */
   startCleaned(baseOffset: number): CleanedSegment
   /**

@@ -4,9 +4,11 @@
  * replaying the log reproduces it, and a snapshot file only saves time.
  *
  * Invariants: a retried batch is recognised as a duplicate while it is among its producer's last
- * five. The sequence numbers of one producer and epoch have no gaps.
+ * five. The sequence numbers of one producer and epoch have no gaps. A producer is in exactly
+ * one of three places: open, recent or packed.
  */
 import { assert } from '../../../base/assert.ts'
+import type { Steps } from '../../../base/slices.ts'
 import {
   baseSequenceAt,
   isControlAt,
@@ -23,47 +25,18 @@ import {
   OUT_OF_ORDER_SEQUENCE_NUMBER,
   TRANSACTION_COORDINATOR_FENCED,
 } from '../../../base/wire/errors.ts'
+import { PackedProducers } from './packed-producers.ts'
+import { CACHED_BATCHES, type CachedBatch, Producer } from './producer.ts'
 import { type AbortedEntry, type Marker, readMarker } from './transaction-index.ts'
 
-export const CACHED_BATCHES = 5
 const SEQUENCE_MAX = 2_147_483_647
-const NO_SEQUENCE = -1
-
-export interface CachedBatch {
-  lastSequence: number
-  lastOffset: number
-  offsetDelta: number
-  timestampMs: number
-}
-
-export class Producer {
-  readonly producerId: number
-  epoch = -1
-  coordinatorEpoch = -1
-  /** The largest timestamp in the producer's last batch, as in Kafka. */
-  lastTimestampMs = -1
-  /** The producer was last active at or before this time, whatever its record timestamps are. */
-  seenMs: number
-  /** Offset of the producer's last transaction marker seen by this process, or -1. */
-  lastMarkerOffset = -1
-  /** First offset of its open transaction; -1 when there is none. */
-  transactionStart = -1
-  /** Oldest first, at most five. */
-  readonly batches: CachedBatch[] = []
-
-  constructor(producerId: number, seenMs: number) {
-    this.producerId = producerId
-    this.seenMs = seenMs
-  }
-
-  get last(): CachedBatch | undefined {
-    return this.batches[this.batches.length - 1]
-  }
-
-  get lastSequence(): number {
-    return this.last?.lastSequence ?? NO_SEQUENCE
-  }
-}
+/** The range of the number of producers that a log keeps unpacked. */
+const RECENT_MIN = 8
+const RECENT_MAX = 4096
+/** The heap size of an unpacked producer with five batches. */
+const UNPACKED_BYTES = 700
+/** A snapshot is built in memory, and takes about this much for each producer. */
+const SNAPSHOT_BYTES = 46
 
 /** The header fields of a data batch that validation and replay need. The log reuses the object. */
 export interface ProducerBatch {
@@ -93,26 +66,81 @@ export interface ActiveProducer {
   readonly currentTransactionStartOffset: number
 }
 
+function described(producer: Producer): ActiveProducer {
+  return {
+    producerId: producer.producerId,
+    producerEpoch: producer.epoch,
+    lastSequence: producer.lastSequence,
+    lastTimestampMs: producer.lastTimestampMs,
+    coordinatorEpoch: producer.coordinatorEpoch,
+    currentTransactionStartOffset: producer.transactionStart,
+  }
+}
+
+function copyOf(producers: ReadonlyMap<number, Producer>): Map<number, Producer> {
+  const copies = new Map<number, Producer>()
+  for (const [producerId, producer] of producers) {
+    const batches = producer.batches.map((batch) => ({ ...batch }))
+    copies.set(producerId, Object.assign(new Producer(producerId, 0), producer, { batches }))
+  }
+  return copies
+}
+
 export class Producers {
-  #byId = new Map<number, Producer>()
-  /** The result of the last lookup. Each append looks its producer up several times. */
-  #found: Producer | undefined = undefined
-  /** Open transactions in the order of their first offsets. */
+  /** Producers with an open transaction, in the order of their first offsets. */
   #open = new Map<number, Producer>()
+  /** The latest other producers, oldest first. */
+  #recent = new Map<number, Producer>()
+  /** Grows whenever a packed producer returns, so that steady producers stay unpacked. */
+  #recentMax = RECENT_MIN
+  #packed = new PackedProducers()
+  /** The last lookup and its result. Each append looks its producer up several times. */
+  #foundId = -1
+  #found: Producer | undefined = undefined
+  /** The highest offset of an expired producer. All earlier batches are at least as old. */
+  #expiredToOffset = 0
   /** Ended transactions whose markers may be above the high watermark, in marker order. */
   #undecided: { readonly firstOffset: number; readonly lastOffset: number }[] = []
 
   get size(): number {
-    return this.#byId.size
+    return this.#open.size + this.#recent.size + this.#packed.size
   }
 
+  /** The memory of the state, of its snapshot, and of the copy that a truncation rebuilds. */
+  get sizeBytes(): number {
+    const unpackedBytes = (this.#open.size + this.#recent.size) * UNPACKED_BYTES
+    return unpackedBytes + 2 * this.#packed.sizeBytes + this.#packed.size * SNAPSHOT_BYTES
+  }
+
+  /** No packed producer has been idle since before this time. */
+  get idleSinceMs(): number {
+    return this.#packed.lowerBound('idleSinceMs')
+  }
+
+  /** The caller must not change the result, or keep it across an append. */
   get(producerId: number): Producer | undefined {
-    if (this.#found?.producerId !== producerId) this.#found = this.#byId.get(producerId)
+    if (this.#foundId !== producerId) {
+      this.#foundId = producerId
+      this.#found =
+        this.#recent.get(producerId) ?? this.#open.get(producerId) ?? this.#packed.get(producerId)
+    }
     return this.#found
   }
 
-  values(): Iterable<Producer> {
-    return this.#byId.values()
+  /** The state must not change during the iteration; use `copy` if it may. */
+  *values(): Generator<Producer> {
+    yield* this.#packed.values()
+    yield* this.#recent.values()
+    yield* this.#open.values()
+  }
+
+  /** Returns the producers as they are now. The packed ones are shared, and not copied. */
+  copy(): Pick<Producers, 'size' | 'get' | 'values'> {
+    const copy = new Producers()
+    copy.#open = copyOf(this.#open)
+    copy.#recent = copyOf(this.#recent)
+    copy.#packed = this.#packed.copy()
+    return copy
   }
 
   has(producerId: number): boolean {
@@ -124,15 +152,18 @@ export class Producers {
     return this.#open.get(producerId)
   }
 
+  /** The producers that have an open transaction, oldest first. */
+  allInTransaction(): Producer[] {
+    return [...this.#open.values()]
+  }
+
   describe(): ActiveProducer[] {
-    return Array.from(this.#byId.values(), (producer) => ({
-      producerId: producer.producerId,
-      producerEpoch: producer.epoch,
-      lastSequence: producer.lastSequence,
-      lastTimestampMs: producer.lastTimestampMs,
-      coordinatorEpoch: producer.coordinatorEpoch,
-      currentTransactionStartOffset: producer.transactionStart,
-    }))
+    return Array.from(this.values(), described)
+  }
+
+  /** Like `describe`, for the producers that have an open transaction. */
+  describeOpen(): ActiveProducer[] {
+    return Array.from(this.#open.values(), described)
   }
 
   /** First offset of the oldest open transaction. */
@@ -173,8 +204,10 @@ export class Producers {
     const kept = this.#undecided.filter(({ lastOffset }) => {
       return lastOffset >= startOffset && lastOffset < replayedFrom
     })
-    this.#byId = rebuilt.#byId
-    this.#found = undefined
+    this.#recent = rebuilt.#recent
+    this.#packed = rebuilt.#packed
+    this.#expiredToOffset = Math.min(this.#expiredToOffset, endOffset)
+    this.#forgetLookup()
     this.#open = rebuilt.#open
     this.#undecided = kept.concat(rebuilt.#undecided)
   }
@@ -239,6 +272,7 @@ export class Producers {
     producer.lastTimestampMs = batch.maxTimestampMs
     if (batch.isTransactional && producer.transactionStart < 0) {
       producer.transactionStart = firstOffset
+      this.#recent.delete(batch.producerId)
       this.#open.set(batch.producerId, producer)
     }
   }
@@ -250,10 +284,12 @@ export class Producers {
     producer.coordinatorEpoch = marker.coordinatorEpoch
     producer.lastMarkerOffset = offset
     producer.lastTimestampMs = marker.timestampMs
-    if (producer.transactionStart < 0) return undefined
     const firstOffset = producer.transactionStart
     producer.transactionStart = -1
+    producer.dateByMarker()
+    if (firstOffset < 0) return undefined
     this.#open.delete(producerId)
+    this.#addRecent(producer)
     this.#undecided.push({ firstOffset, lastOffset: offset })
     assert(firstOffset < offset, 'a transaction begins before its marker')
     if (!marker.isAbort) return undefined
@@ -261,20 +297,35 @@ export class Producers {
     return { producerId, firstOffset, lastOffset: offset, lastStableOffset }
   }
 
-  /** Applies `expireOne` to all producers, and returns how many were removed. */
-  expire(expiredToMs: number): number {
-    const { size } = this
-    for (const producerId of this.#byId.keys()) this.expireOne(producerId, expiredToMs)
-    return size - this.size
+  /**
+   * Applies `expireOne` to all producers, and returns how many were removed. It also packs the
+   * recent ones, some of which are no longer steady.
+   */
+  *expire(expiredToMs: number): Steps<number> {
+    let count = 0
+    const onRemoved = ({ last }: Producer) => {
+      this.#expiredToOffset = Math.max(this.#expiredToOffset, last?.lastOffset ?? 0)
+      this.#forgetLookup()
+      count++
+    }
+    this.#recentMax = RECENT_MIN
+    this.#packExcess()
+    for (const producer of this.#recent.values()) {
+      if (producer.idleSinceMs > expiredToMs) continue
+      this.#recent.delete(producer.producerId)
+      onRemoved(producer)
+    }
+    yield* this.#packed.expire(expiredToMs, onRemoved)
+    return count
   }
 
   /** Removes a producer that has been idle since `expiredToMs` and has no open transaction. */
   expireOne(producerId: number, expiredToMs: number): void {
     const producer = this.get(producerId)
     if (producer === undefined || producer.transactionStart >= 0) return
-    if (Math.max(producer.seenMs, producer.lastTimestampMs) > expiredToMs) return
-    this.#byId.delete(producerId)
-    this.#found = undefined
+    if (producer.idleSinceMs > expiredToMs) return
+    if (!this.#recent.delete(producerId)) this.#packed.delete(producerId)
+    this.#forgetLookup()
   }
 
   /**
@@ -282,42 +333,66 @@ export class Producers {
    * replica that copies earlier batches can expire their producers by the timestamps alone.
    */
   liveFrom(logEndOffset: number): number {
-    let offset = logEndOffset
-    for (const { batches, seenMs } of this.#byId.values()) {
-      const [first] = batches
-      if (first === undefined || batches.every(({ timestampMs }) => timestampMs > seenMs)) continue
-      offset = Math.min(offset, first.lastOffset - first.offsetDelta)
-    }
-    return offset
+    let offset = this.#packed.lowerBound('liveFrom')
+    for (const { liveFrom } of this.#recent.values()) offset = Math.min(offset, liveFrom)
+    for (const { liveFrom } of this.#open.values()) offset = Math.min(offset, liveFrom)
+    return Math.min(logEndOffset, Math.max(offset, this.#expiredToOffset))
   }
 
   clear(): void {
-    this.#byId.clear()
-    this.#found = undefined
     this.#open.clear()
+    this.#recent.clear()
+    this.#packed = new PackedProducers()
+    this.#expiredToOffset = 0
     this.#undecided = []
+    this.#forgetLookup()
   }
 
   /** Adds a producer from a snapshot. Call `orderTransactions` after the last one. */
   restore(producer: Producer): void {
-    assert(!this.#byId.has(producer.producerId), 'a snapshot names a producer once')
-    this.#byId.set(producer.producerId, producer)
-    this.#found = undefined
+    assert(!this.has(producer.producerId), 'a snapshot names a producer once')
+    this.#forgetLookup()
+    if (producer.transactionStart >= 0) this.#open.set(producer.producerId, producer)
+    else if (this.#recent.size < RECENT_MIN) this.#addRecent(producer)
+    else this.#packed.add(producer)
   }
 
-  /** Rebuilds the ordered map of open transactions after all producers have been restored. */
+  /** Orders the open transactions after all producers have been restored. */
   orderTransactions(): void {
-    const open = [...this.#byId.values()].filter((producer) => producer.transactionStart >= 0)
-    open.sort((a, b) => a.transactionStart - b.transactionStart)
+    const open = this.allInTransaction().sort((a, b) => a.transactionStart - b.transactionStart)
     this.#open.clear()
     for (const producer of open) this.#open.set(producer.producerId, producer)
   }
 
+  #forgetLookup(): void {
+    this.#foundId = -1
+    this.#found = undefined
+  }
+
+  #addRecent(producer: Producer): void {
+    this.#recent.set(producer.producerId, producer)
+    this.#packExcess()
+  }
+
+  #packExcess(): void {
+    for (const producer of this.#recent.values()) {
+      if (this.#recent.size <= this.#recentMax) return
+      this.#recent.delete(producer.producerId)
+      this.#packed.add(producer)
+    }
+  }
+
+  /** Returns the unpacked producer, which the caller may change. */
   #enter(producerId: number, epoch: number, nowMs: number): Producer {
     let producer = this.get(producerId)
     if (producer === undefined) {
       producer = new Producer(producerId, nowMs)
-      this.#byId.set(producerId, producer)
+      this.#found = producer
+      this.#addRecent(producer)
+    } else if (producer.transactionStart < 0 && !this.#recent.has(producerId)) {
+      this.#packed.delete(producerId)
+      this.#recentMax = Math.min(this.#recentMax + 1, RECENT_MAX)
+      this.#addRecent(producer)
     }
     if (producer.epoch !== epoch) {
       producer.epoch = epoch

@@ -26,6 +26,7 @@ import {
   saveActiveIndexes,
   saveSealedOrLater,
   sayFull,
+  snapshotOf,
   snapshotPath,
   trimIndexes,
   writeSnapshot,
@@ -77,8 +78,9 @@ export async function recoverTail(
   }
   for (const offset of listing.snapshots) {
     // The next checkpoint would fsync a torn snapshot, whereas it rebuilds a missing one.
-    const isTorn = () => offset >= recoveryPoint && !loadSnapshot(state, offset, new Producers())
-    if (offset > endOffset || (isKnown && isTorn()))
+    const isTorn = async () =>
+      offset >= recoveryPoint && !(await loadSnapshot(state, offset, new Producers()))
+    if (offset > endOffset || (isKnown && (await isTorn())))
       await removeIfThere(state, snapshotPath(state, offset))
   }
   const mustRewrite = options.hasFailedSync === true || hasFailedSync(state)
@@ -129,7 +131,7 @@ async function restoreProducers(
   snapshots: readonly number[],
 ): Promise<number> {
   const near = snapshots.filter((offset) => offset > start.offset && offset <= start.savedOffset)
-  for (const offset of near.toReversed()) if (loadSnapshot(state, offset)) return offset
+  for (const offset of near.toReversed()) if (await loadSnapshot(state, offset)) return offset
   await producersAt(state, start.offset, state.producers, snapshots)
   return start.offset
 }
@@ -209,7 +211,7 @@ class Tail {
       position = 0
       if (next === undefined) return offset
       releaseEntries(segment)
-      this.#state.expireProducers()
+      await this.#state.expireProducers()
       if (offset === next.baseOffset) {
         // The snapshot written when the segment rolled may not have survived the crash.
         await saveSnapshot(this.#state, offset)
@@ -346,7 +348,7 @@ function releaseEntries({ indexes }: Segment): void {
 /** Writes a producer snapshot to speed up later recoveries. It is skipped if the disk is full. */
 async function saveSnapshot(state: LogState, offset: number): Promise<void> {
   try {
-    writeSnapshot(state, offset)
+    writeSnapshot(state, offset, await snapshotOf(state))
   } catch (error) {
     if (!isFull(error)) throw error
     sayFull(state, error)

@@ -76,7 +76,7 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
   const savedStarts = startsOf(state.epochs.entries, savedTo)
   await findMissingSegments(state, options, slices)
   const isClean = options.isCleanShutdown && !hasFailedSync(state)
-  let endOffset = isClean ? openClean(state, listing, options) : undefined
+  let endOffset = isClean ? await openClean(state, listing, options) : undefined
   if (endOffset === undefined) {
     const startedMs = clock.monotonicMs()
     try {
@@ -111,7 +111,7 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
   hideEpochsOfHoles(state, savedTo)
   await loadSalvage(state)
   if (lacksAnEnd(state)) state.integrity.report({ kind: 'short' })
-  state.expireProducers()
+  await state.expireProducers()
   state.checkOrder()
 }
 
@@ -234,7 +234,11 @@ async function dropNeverSynced(state: LogState, options: LogOptions): Promise<vo
 }
 
 /** Loads the files of a clean shutdown. Returns the log end offset, if they are sufficient. */
-function openClean(state: LogState, listing: Listing, options: LogOptions): number | undefined {
+async function openClean(
+  state: LogState,
+  listing: Listing,
+  options: LogOptions,
+): Promise<number | undefined> {
   const { active } = state
   const { clock, disk } = state.deps
   let endOffset = active.baseOffset
@@ -255,7 +259,7 @@ function openClean(state: LogState, listing: Listing, options: LogOptions): numb
   if (endOffset < Math.max(options.recoveryPoint, active.baseOffset)) return undefined
   active.nextOffset = endOffset
   const newest = listing.snapshots.at(-1)
-  const isKnown = newest === endOffset && loadSnapshot(state, newest)
+  const isKnown = newest === endOffset && (await loadSnapshot(state, newest))
   if (!isKnown && endOffset > 0) return undefined
   state.names.markDirty() // A file may be newer than the last fsync of the directory.
   if (isKnown) state.snapshots.onSaved(endOffset, 'kept')

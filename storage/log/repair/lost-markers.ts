@@ -12,7 +12,8 @@ import {
   writeInt32,
   writeInt64,
 } from '../../../base/wire/batch/batch-layout.ts'
-import { type Producer, Producers } from '../producers/producer-state.ts'
+import type { Producer } from '../producers/producer.ts'
+import { Producers } from '../producers/producer-state.ts'
 import { type AbortedEntry, encodeMarker, readMarker } from '../producers/transaction-index.ts'
 import type { CorruptRange } from '../segment/corrupt-ranges.ts'
 import { scanIntact } from '../segment/scan.ts'
@@ -30,12 +31,12 @@ export async function lostMarkers(
   range: CorruptRange,
   before: Producers,
 ): Promise<Buffer> {
-  const open = [...before.values()].filter(({ transactionStart }) => transactionStart >= 0)
+  const open = before.allInTransaction()
   if (open.length === 0) return Buffer.alloc(0)
   const later = state.segmentsFrom(segment.baseOffset)
   const committing = await committedNext(later, range.toOffset, open)
   const atEnd = new Producers()
-  loadSnapshot(state, segment.nextOffset, atEnd)
+  await loadSnapshot(state, segment.nextOffset, atEnd)
   const markers: { producer: Producer; isAbort: boolean }[] = []
   for (const producer of open.sort((a, b) => a.producerId - b.producerId)) {
     const { producerId, transactionStart } = producer

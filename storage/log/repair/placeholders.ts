@@ -3,9 +3,11 @@
  * Being batches, they reach every replica and survive a rebuild of the producer state.
  */
 
+import { Slices } from '../../../base/slices.ts'
 import { NO_TIMESTAMP } from '../../../base/wire/batch/batch-layout.ts'
 import { placeholderBatch } from '../../../base/wire/batch/empty-batch.ts'
 import type { BatchOptions } from '../../../base/wire/batch/records.ts'
+import type { Producer } from '../producers/producer.ts'
 import { Producers } from '../producers/producer-state.ts'
 import type { CorruptRange } from '../segment/corrupt-ranges.ts'
 import type { Segment } from '../segment/segment.ts'
@@ -26,20 +28,24 @@ export function placeholderAt(
 
 /**
  * Returns the batches to write for a skipped range of `segment`. Recreated transaction markers
- * occupy the range's offsets below `freeOffset`. Throws StorageError.
+ * occupy the range's offsets below `freeOffset`. Rejects with StorageError.
  */
-export function placeholders(
+export async function placeholders(
   state: LogState,
   segment: Segment,
   { fromOffset, toOffset }: CorruptRange,
   freeOffset: number,
-): Buffer {
+): Promise<Buffer> {
   // Without its last sequence number, a producer's next batch would be out of order.
   const atEnd = new Producers()
-  const producers = loadSnapshot(state, segment.nextOffset, atEnd) ? atEnd : state.producers
-  const affected = [...producers.values()]
-    .filter(({ last }) => last && last.lastOffset >= fromOffset && last.lastOffset < toOffset)
-    .sort((one, other) => one.last!.lastOffset - other.last!.lastOffset)
+  const isLoaded = await loadSnapshot(state, segment.nextOffset, atEnd)
+  const producers = isLoaded ? atEnd : state.producers.copy()
+  const affected: Producer[] = []
+  await new Slices(state.deps.clock).each(producers.values(), (producer) => {
+    const { last } = producer
+    if (last && last.lastOffset >= fromOffset && last.lastOffset < toOffset) affected.push(producer)
+  })
+  affected.sort((one, other) => one.last!.lastOffset - other.last!.lastOffset)
   const batches: Buffer[] = []
   let nextOffset = freeOffset
   for (const { producerId, epoch, last, transactionStart } of affected) {

@@ -240,7 +240,9 @@ export class SegmentRewrite {
     const markers = await lostMarkers(state, segment, range, producers)
     this.#checkCurrent()
     await this.#write(markers)
-    await this.#write(placeholders(state, segment, range, Math.max(fromOffset, this.#endOffset)))
+    const batches = await placeholders(state, segment, range, Math.max(fromOffset, this.#endOffset))
+    this.#checkCurrent()
+    await this.#write(batches)
     this.skipped.push(range)
     return true
   }

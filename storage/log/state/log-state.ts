@@ -8,6 +8,7 @@ import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { Disk } from '../../../base/disk.ts'
 import type { Logger } from '../../../base/logger.ts'
+import { Slices, type Steps } from '../../../base/slices.ts'
 import { countUpTo } from '../../../base/sorted.ts'
 import { SharedWork } from '../concurrency.ts'
 import type { LogConfig } from '../config.ts'
@@ -241,8 +242,13 @@ export class LogState {
   }
 
   /** Removes the state of expired producers. */
-  expireProducers(): void {
-    this.snapshots.onExpired(this.producers.expire(this.shared.producersExpiredToMs()))
+  async expireProducers(toMs = this.shared.producersExpiredToMs()): Promise<void> {
+    this.snapshots.onExpired(await this.inSlices(this.producers.expire(toMs)))
+  }
+
+  /** Runs work that grows with the number of producers. */
+  inSlices<T>(steps: Steps<T>): Promise<T> {
+    return new Slices(this.deps.clock).finish(steps)
   }
 
   /** Declares that the records were compacted, in an earlier run or before they were copied. */

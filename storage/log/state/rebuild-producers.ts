@@ -1,11 +1,16 @@
 /** Rebuilds the producer state and its snapshots from the records, skipping corrupt batches. */
 import { assert } from '../../../base/assert.ts'
 import { allOf } from '../concurrency.ts'
-import { encodeSnapshot } from '../producers/producer-snapshot.ts'
 import { Producers, replayBatch } from '../producers/producer-state.ts'
 import { scanIntact } from '../segment/scan.ts'
 import type { LogState } from './log-state.ts'
-import { loadSnapshot, snapshotOffsets, snapshotPath, syncFile } from './segment-files.ts'
+import {
+  loadSnapshot,
+  snapshotOf,
+  snapshotOffsets,
+  snapshotPath,
+  syncFile,
+} from './segment-files.ts'
 
 /** Computes the producer state at `offset` from the newest usable snapshot and later records. */
 export async function producersAt(
@@ -18,7 +23,7 @@ export async function producersAt(
   let from = state.first.baseOffset
   for (const snapshot of snapshots.toReversed()) {
     if (snapshot > offset || snapshot < from) continue
-    if (!loadSnapshot(state, snapshot, producers)) continue
+    if (!(await loadSnapshot(state, snapshot, producers))) continue
     // Skip a snapshot with an open transaction if compaction may have removed the marker that ends
     // it. The transaction would otherwise stay open forever.
     if (snapshot < state.tombstones.from && producers.firstOpenOffset !== undefined) {
@@ -42,7 +47,7 @@ export async function producersAt(
       if (base >= from && base < offset) replayBatch(producers, buffer, at, end, base, seenMs)
     })
     if (skippedBytes > 0) segment.wasReplayedInPart = true
-    producers.expire(state.shared.producersExpiredToMs())
+    await state.inSlices(producers.expire(state.shared.producersExpiredToMs()))
   }
   const isBeforeLog = state.first.baseOffset > offset
   assert(from <= offset || isBeforeLog, 'the snapshot is not newer than the requested offset')
@@ -64,7 +69,7 @@ export async function rebuildProducers(state: LogState): Promise<void> {
  */
 export async function ensureSnapshots(state: LogState, bases: readonly number[]): Promise<void> {
   const ensure = async (offset: number) => {
-    const isValid = loadSnapshot(state, offset, new Producers())
+    const isValid = await loadSnapshot(state, offset, new Producers())
     if (isValid) await syncFile(state, snapshotPath(state, offset))
     else await makeSnapshot(state, offset)
   }
@@ -75,5 +80,5 @@ export async function ensureSnapshots(state: LogState, bases: readonly number[])
 /** Writes a durable snapshot of the producer state at `offset`. */
 export async function makeSnapshot(state: LogState, offset: number): Promise<void> {
   const producers = await producersAt(state, offset)
-  await state.deps.disk.replaceFile(snapshotPath(state, offset), encodeSnapshot(producers))
+  await state.deps.disk.replaceFile(snapshotPath(state, offset), await snapshotOf(state, producers))
 }

@@ -27,19 +27,19 @@ export function snapshotPath(state: LogState, offset: number): string {
 }
 
 /** Loads the producer snapshot at `offset`. Returns false if it is missing or corrupt. */
-export function loadSnapshot(
+export async function loadSnapshot(
   state: LogState,
   offset: number,
   producers: Producers = state.producers,
-): boolean {
+): Promise<boolean> {
   const { disk, logger } = state.deps
   const path = snapshotPath(state, offset)
   const bytes = readOrGarbage(disk, path)
   producers.clear()
   if (bytes === undefined) return false
-  const isIntact = decodeSnapshot(bytes, producers, disk.modifiedMs(path))
+  const isIntact = await state.inSlices(decodeSnapshot(bytes, producers, disk.modifiedMs(path)))
   // The checksum does not cover the offset, so an intact snapshot may belong somewhere else.
-  const isEarlier = [...producers.values()].every((one) => one.transactionStart < offset)
+  const isEarlier = producers.allInTransaction().every((one) => one.transactionStart < offset)
   if (isIntact && isEarlier) return true
   producers.clear()
   state.deps.probe.rebuiltSnapshots++
@@ -181,11 +181,14 @@ export function saveActiveIndexes({ active, hasUnreplayedTail }: LogState): void
   }
 }
 
+export function snapshotOf(state: LogState, producers = state.producers): Promise<Buffer> {
+  return state.inSlices(encodeSnapshot(producers))
+}
+
 /** Writes the producer snapshot for `offset` without an fsync. Throws StorageError. */
-export function writeSnapshot(state: LogState, offset: number): void {
+export function writeSnapshot(state: LogState, offset: number, bytes: Buffer): void {
   const { disk } = state.deps
   const path = snapshotPath(state, offset)
-  const bytes = encodeSnapshot(state.producers)
   // A file left over from a full disk may be longer than the new snapshot.
   if (disk.exists(path)) disk.rename(path, `${path}.deleted`)
   const file = disk.open(path, 'write')

@@ -4,7 +4,6 @@
  */
 
 import { producerIdAt } from '../../../base/wire/batch/batch-layout.ts'
-import { decodeSnapshot, encodeSnapshot } from '../producers/producer-snapshot.ts'
 import { Producers, replayBatch } from '../producers/producer-state.ts'
 import type { AbortedEntry } from '../producers/transaction-index.ts'
 import type { CorruptRange } from '../segment/corrupt-ranges.ts'
@@ -16,6 +15,7 @@ import { producersAt } from './rebuild-producers.ts'
 import {
   loadSnapshot,
   removeIfThere,
+  snapshotOf,
   snapshotOffsets,
   snapshotPath,
   syncFile,
@@ -88,13 +88,17 @@ export function withLostMarkers(
  * Whether the producer state and transaction indexes after a repaired segment may be wrong, because
  * they were derived without the segment's lost records.
  */
-export function isLaterStateStale(state: LogState, segment: Segment, replayed: Replayed): boolean {
+export async function isLaterStateStale(
+  state: LogState,
+  segment: Segment,
+  replayed: Replayed,
+): Promise<boolean> {
   if (replayed.producerIds.size === 0) return false
   // A compacted log is always rebuilt. The donor's copy may contain aborted records that local
   // compaction has already removed, along with their transaction index entries.
   if (state.mayHaveGaps || segment.wasReplayedInPart) return true
   const stored = new Producers()
-  if (!loadSnapshot(state, segment.nextOffset, stored)) return true
+  if (!(await loadSnapshot(state, segment.nextOffset, stored))) return true
   return [...replayed.producerIds].some((id) => {
     const [actual, expected] = [stored.get(id), replayed.producers.get(id)]
     return (
@@ -112,25 +116,29 @@ export function isLaterStateStale(state: LogState, segment: Segment, replayed: R
  */
 export async function rederiveAfter(state: LogState, repaired: Segment): Promise<void> {
   if (repaired.state === 'gone') return
-  const { disk, clock } = state.deps
+  const { disk } = state.deps
   const producers = await producersAt(state, repaired.baseOffset)
   const snapshots = await snapshotOffsets(state)
   for (const segment of state.segmentsFrom(repaired.baseOffset)) {
     if (state.integrity.damagedSegments.includes(segment)) return
     const { aborted, hasBadBytes } = await replayTransactions(state, segment, [], producers)
     if (hasBadBytes) return state.integrity.suspect(segment)
-    producers.expire(state.shared.producersExpiredToMs())
+    await state.inSlices(producers.expire(state.shared.producersExpiredToMs()))
     await replaceAborted(state, segment, aborted)
     for (const offset of snapshots) {
       const isInside = offset > segment.baseOffset && offset < segment.nextOffset
       if (isInside) await removeIfThere(state, snapshotPath(state, offset))
     }
-    await disk.replaceFile(snapshotPath(state, segment.nextOffset), encodeSnapshot(producers))
+    await disk.replaceFile(
+      snapshotPath(state, segment.nextOffset),
+      await snapshotOf(state, producers),
+    )
   }
   state.snapshots.onSaved(state.offsets.end, state.active.isEmpty ? 'kept' : 'repair')
   await state.names.sync()
+  producers.forgetDecided(state.offsets.end)
   state.producers.clear()
-  decodeSnapshot(encodeSnapshot(producers), state.producers, clock.nowMs())
+  state.producers.replaceWith(producers, state.first.baseOffset, state.offsets.end)
 }
 
 async function replaceAborted(

@@ -236,7 +236,7 @@ describe('storage/log/write/appender', () => {
       ),
     )
     fixture.log.appendAsFollower(batches, 0, batches.length, { liveFrom: 1, epochStarts: [] })
-    fixture.log.upkeep.expireProducers()
+    await fixture.log.upkeep.expireProducers()
     assert.deepEqual(
       [0, 1].map((id) => fixture.log.producers.has(id)),
       [false, true],

@@ -9,6 +9,7 @@
 
 import { assert } from '../../../base/assert.ts'
 import { CorruptionError, StorageError } from '../../../base/errors.ts'
+import { finish } from '../../../base/slices.ts'
 import {
   BASE_OFFSET_AT,
   baseOffsetAt,
@@ -30,6 +31,7 @@ import { placeholderBatch } from '../../../base/wire/batch/empty-batch.ts'
 import { NONE, NOT_LEADER_OR_FOLLOWER } from '../../../base/wire/errors.ts'
 import { WRITE_BYTES_MAX } from '../files/shared-resources.ts'
 import { FirstBatches } from '../producers/first-batches.ts'
+import { encodeSnapshot } from '../producers/producer-snapshot.ts'
 import { type ProducerBatch, replayBatch } from '../producers/producer-state.ts'
 import { type Marker, readMarker } from '../producers/transaction-index.ts'
 import { rollAfterMs } from '../retention.ts'
@@ -48,6 +50,8 @@ const DIRECT_BYTES = 32_768
 
 /** The kernel may write back and evict the pages of a log that has been idle for this long. */
 const IDLE_MS = 1000
+/** A snapshot of more producers would block the event loop for too long. */
+const ROLL_PRODUCERS_MAX = 5000
 const LAST_BYTE = Buffer.alloc(1)
 
 /** The CRC does not cover a batch's offset. A gap of this size takes 65,536 segments to bridge. */
@@ -515,8 +519,11 @@ export class Appender {
     const old = state.active
     assert(!old.isEmpty, 'an empty segment does not roll')
     assert(state.offsets.accepted === state.offsets.end, 'a snapshot covers only written records')
-    // The snapshot is optional: without it, recovery replays more of the log.
-    if (!state.deps.maybe('log.snapshot')) writeSnapshot(state, state.offsets.end)
+    // The snapshot is optional: without it, recovery replays more of the log. The next checkpoint
+    // builds a missing one in the background.
+    if (!state.deps.maybe('log.snapshot') && state.producers.size <= ROLL_PRODUCERS_MAX) {
+      writeSnapshot(state, state.offsets.end, finish(encodeSnapshot(state.producers)))
+    }
     // A failure before the new file exists leaves the old segment active and no stray file.
     old.saveSealed()
     const fresh = state.emptySegment(state.offsets.end)

@@ -10,7 +10,6 @@
 import { assert } from '../../../base/assert.ts'
 import { isShortage } from '../../../base/errors.ts'
 import { allOf } from '../concurrency.ts'
-import { encodeSnapshot } from '../producers/producer-snapshot.ts'
 import { type DeletionReason, type RetentionHold, rollAfterMs } from '../retention.ts'
 import type { Segment } from '../segment/segment.ts'
 import { INDEX_SUFFIXES } from '../segment/segment-indexes.ts'
@@ -21,6 +20,7 @@ import { ensureSnapshots, makeSnapshot } from '../state/rebuild-producers.ts'
 import {
   isFull,
   removeIfThere,
+  snapshotOf,
   snapshotOffsets,
   snapshotPath,
   syncFile,
@@ -105,9 +105,9 @@ export class Housekeeping {
     }
   }
 
-  /** Removes the state of expired producers. */
-  expireProducers(): void {
-    if (this.#work.isUsable) this.#state.expireProducers()
+  /** Removes the state of expired producers, or of those that have been idle since `toMs`. */
+  async expireProducers(toMs?: number): Promise<void> {
+    if (this.#work.isUsable) await this.#state.expireProducers(toMs)
   }
 
   /**
@@ -363,9 +363,8 @@ export class Housekeeping {
     const state = this.#state
     const offset = state.offsets.end
     if (state.snapshots.newestOffset === offset) return
-    const bytes = encodeSnapshot(state.producers)
     assert(state.offsets.accepted === offset, 'a snapshot covers only written records')
-    await state.deps.disk.replaceFile(snapshotPath(state, offset), bytes)
+    await state.deps.disk.replaceFile(snapshotPath(state, offset), await snapshotOf(state))
     state.snapshots.onSaved(offset, 'checkpoint')
     for (const old of state.snapshots.takeSuperseded(state.offsets.savedRecoveryPoint)) {
       const isOfSegment = state.segmentAt(old).baseOffset === old
@@ -391,7 +390,7 @@ export class Housekeeping {
     // One at a segment's base offset must be durable, and no later checkpoint would fsync it.
     if (active.isEmpty || state.deps.disk.exists(snapshotPath(state, offset)))
       await this.#saveProducers()
-    else writeSnapshot(state, offset)
+    else writeSnapshot(state, offset, await snapshotOf(state))
   }
 }
 

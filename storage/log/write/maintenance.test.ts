@@ -214,7 +214,7 @@ describe('storage/log/write: checkpoints', () => {
     await fixture.commit(...Array.from({ length: 100 }, (_, id) => first(id)))
     await fixture.checkpoint()
     fixture.shared.producersExpiredToMs = () => fixture.nowMs
-    fixture.log.upkeep.expireProducers()
+    await fixture.log.upkeep.expireProducers()
     await fixture.checkpoint()
     await fixture.restart()
     assert.equal(fixture.log.producers.size, 0)

@@ -19,11 +19,12 @@ export function segmentReplacer(
     cleanableLimit: () => retention.cleanableLimit(),
     closedSegments: () => (work.isClosed ? [] : state.segmentsFrom().slice(0, -1)),
     lastOfProducers() {
-      const result = new Map<number, LastOfProducer>()
-      for (const { producerId, epoch, last } of state.producers.values()) {
-        result.set(producerId, { producerEpoch: epoch, lastDataOffset: last?.lastOffset ?? -1 })
+      const producers = state.producers.copy()
+      const get = (producerId: number): LastOfProducer | undefined => {
+        const found = producers.get(producerId)
+        return found && { producerEpoch: found.epoch, lastDataOffset: found.last?.lastOffset ?? -1 }
       }
-      return result
+      return { get }
     },
     startCleaned(baseOffset) {
       if (work.isClosed) throw new StorageError('ENOENT', state.directory, 'compact')

@@ -136,8 +136,7 @@ async function deleteBefore(term: RestoredTerm, offset: number): Promise<void> {
 /** Returns the new log end offset. */
 function abortOpenTransactions(term: RestoredTerm, endOffset: number): number {
   let offset = endOffset
-  for (const producer of term.log.producers.describe()) {
-    if (producer.currentTransactionStartOffset < 0) continue
+  for (const producer of term.log.producers.describeOpen()) {
     const timestampMs = producer.lastTimestampMs
     const marker = encodeMarker({ ...producer, coordinatorEpoch: 0, timestampMs, isAbort: true })
     writeInt64(marker, BASE_OFFSET_AT, offset)

@@ -1,0 +1,20 @@
+/** Measures how much memory a data structure keeps alive. */
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+
+function usedBytes(): number {
+  setFlagsFromString('--expose-gc')
+  const collect = runInNewContext('gc') as () => void
+  // The second collection waits until the buffers that the first one found are freed.
+  collect()
+  collect()
+  const { heapUsed, arrayBuffers } = process.memoryUsage()
+  return heapUsed + arrayBuffers
+}
+
+/** Returns the growth of the heap and of all buffers. The caller must keep using the structure. */
+export async function retainedBytes(fill: () => void | Promise<void>): Promise<number> {
+  const before = usedBytes()
+  await fill()
+  return usedBytes() - before
+}
