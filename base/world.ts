@@ -50,6 +50,8 @@ export interface World {
   blockedWrites?(): { readonly totalMs: number; readonly path: string }
   /** Maximum number of open files and sockets; undefined if unknown or unlimited. */
   descriptorLimit?(): number | undefined
+  /** The memory that long-lived objects may take. Absent in simulation. */
+  readonly heapBytes?: number
   /**
    * Fault injection: randomly true in simulation, to force a rare but valid path. Always false in
    * production.

@@ -101,8 +101,10 @@ function nodeWith(partitionCount: number, level = 'auto'): ScrapedNode {
       transactions: new TransactionProbe(),
       markers: { stalled: 0, failed: 0 },
       lateRequests: { rejected: 0 },
-      snapshot: () => [],
+      counts: () => new Map([['Ongoing', 0]]),
+      unfinished: () => [],
     },
+    clientState: { usage: () => ({ bytesByKind: { groups: 1 }, limitBytes: 2 }) },
     tables: { probe: new TablesProbe() },
     store: { probe: new LogProbe(), failedLogs: () => [] },
     quorum: {

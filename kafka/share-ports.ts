@@ -47,6 +47,7 @@ export interface ShareGroupsPort {
   ): Promise<DescribeShareGroupOffsetsResponse['groups'][number]['topics'] | Failure>
   alterOffsets(
     request: AlterShareGroupOffsetsRequest,
+    context: RequestContext,
   ): Promise<AlterShareGroupOffsetsResponse | Failure>
   deleteOffsets(
     request: DeleteShareGroupOffsetsRequest,

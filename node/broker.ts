@@ -15,6 +15,7 @@ import type {
 } from '../kafka/control.ts'
 import type { MetadataQuorum } from '../kafka/metadata/quorum/quorum.ts'
 import type { QueuesPort, ShareFetchesPort, ShareGroupsPort } from '../kafka/share-ports.ts'
+import type { AdmitState } from '../kafka/state-budget.ts'
 import type { TelemetryPort } from '../kafka/telemetry-port.ts'
 import type { LogStore } from '../storage/log/store/store.ts'
 import { NodeCluster } from './adapters/cluster.ts'
@@ -62,6 +63,7 @@ export class NodeBroker implements Broker {
     mirror: MirrorPort
     transactions: TransactionsPort
     producerIds: ProducerIds
+    admitState: AdmitState
     store: LogStore
     disk: Disk
     health: HealthMonitor
@@ -89,6 +91,6 @@ export class NodeBroker implements Broker {
     this.authorizer = deps.authorizer
     this.users = deps.users
     this.telemetry = deps.telemetry
-    this.producers = new NodeProducers(deps.partitions, deps.producerIds)
+    this.producers = new NodeProducers(deps.partitions, deps.producerIds, deps.admitState)
   }
 }

@@ -25,6 +25,7 @@ import {
 import { RaftQuorum } from '../kafka/metadata/quorum/raft-quorum.ts'
 import { openOverrides } from '../kafka/metadata/security/secrets.ts'
 import type { NewUser } from '../kafka/metadata/security/users.ts'
+import { StateBudget } from '../kafka/state-budget.ts'
 import {
   CLUSTER_ENDS,
   CLUSTER_HANDOVER,
@@ -88,6 +89,7 @@ export class ClusterMember {
   readonly quorum: RaftQuorum
   /** Active while this node leads the quorum. */
   readonly controller: Controller
+  readonly budget: StateBudget
   /** Undefined if authorization is disabled. */
   readonly authorizer: ImageAuthorizer | undefined
   readonly users: NodeUsers
@@ -143,7 +145,9 @@ export class ClusterMember {
     this.users = new NodeUsers(this.quorum, vault, settings)
     const aclOptions = authorizerOptionsOf(settings)
     this.authorizer = aclOptions && new ImageAuthorizer(this.quorum, aclOptions)
+    this.budget = new StateBudget(clock, logger)
     this.controller = new Controller({
+      budget: this.budget,
       nodeId: self.nodeId,
       quorum: this.quorum,
       clock,

@@ -8,6 +8,7 @@ import type { TransactionCoordinator } from '../kafka/coordinator/transaction/tr
 import type { RaftQuorum } from '../kafka/metadata/quorum/raft-quorum.ts'
 import type { SchemaRegistry } from '../kafka/registry/registry.ts'
 import type { KafkaServer } from '../kafka/server/listener.ts'
+import type { ClientState } from './client-state/client-state.ts'
 import type { ClusterMember } from './cluster-member.ts'
 import type { Coordinators } from './coordination/coordinators.ts'
 import type { HealthMonitor } from './health/monitor.ts'
@@ -34,7 +35,8 @@ export interface NodeView {
     GroupCoordinator,
     'snapshot' | 'groupSnapshot' | 'stats' | 'phase' | 'share'
   >
-  readonly transactions: Pick<TransactionCoordinator, 'snapshot' | 'phase'>
+  readonly transactions: Pick<TransactionCoordinator, 'unfinished' | 'phase'>
+  readonly clientState: Pick<ClientState, 'usage' | 'mainSource'>
   readonly server: Pick<KafkaServer, 'permissionsOf' | 'probe' | 'observe' | 'counts'>
   readonly coordinators: Pick<Coordinators, 'shares'>
   readonly health: Pick<

@@ -55,6 +55,7 @@ import {
 import type { RaftQuorum } from '../kafka/metadata/quorum/raft-quorum.ts'
 import type { SchemaRegistry } from '../kafka/registry/registry.ts'
 import { KafkaServer } from '../kafka/server/listener.ts'
+import type { AdmitState } from '../kafka/state-budget.ts'
 import {
   CLUSTER_LAG,
   CLUSTER_OWNERS,
@@ -72,6 +73,7 @@ import { NodeTopics } from './adapters/topics.ts'
 import { BACKUP_SERVICE } from './backup/calls.ts'
 import { NodeBackups } from './backup/node-backups.ts'
 import { NodeBroker } from './broker.ts'
+import { ClientState, requireHeap } from './client-state/client-state.ts'
 import { ClusterMember, type Endpoint } from './cluster-member.ts'
 import { Coordinators } from './coordination/coordinators.ts'
 import { autoCreation } from './coordination/internal-topics.ts'
@@ -126,6 +128,7 @@ export class Node {
   readonly identity: Identity
   readonly partitions: Partitions
   readonly coordinators: Coordinators
+  readonly clientState: ClientState
   readonly server: KafkaServer
   readonly store: LogStore
   readonly replicationProbe = new ReplicationProbe()
@@ -245,7 +248,16 @@ export class Node {
       refreshMetadata: () => isCurrent(quorum),
     })
     const schemas = this.schemas.writer
-    this.coordinators = new Coordinators({ ...common, controller, schemas, lags: this.lags })
+    const admitState: AdmitState = (kind, creator, bytes) =>
+      member.budget.admit(kind, creator, bytes)
+    this.coordinators = new Coordinators({
+      ...common,
+      controller,
+      schemas,
+      lags: this.lags,
+      admitState,
+      heapShortage: (bytes) => this.clientState.heapShortage(bytes),
+    })
     this.mirror = new NodeMirror({
       ...common,
       coordinators: this.coordinators,
@@ -295,6 +307,7 @@ export class Node {
       mirror: this.mirror,
       transactions: this.coordinators.transactions,
       producerIds,
+      admitState,
       store,
       disk: world.disk,
       authorizer: member.authorizer,
@@ -313,6 +326,8 @@ export class Node {
       server: this.server,
       peer: (id) => member.mesh.peer(id),
     })
+    const { coordinators, relay } = this
+    this.clientState = new ClientState({ world, member, store, coordinators, relay })
     serveRegistry(this.relay, this.schemas, member.quorum)
     this.relay.serve(BACKUP_SERVICE, (_user, request) => this.backups.serve(request))
     this.relay.serve(MIRROR_SERVICE, (_user, request) => this.mirror.serve(request))
@@ -392,6 +407,7 @@ export class Node {
       const marks = marksOf(world, logger, member, claim)
       const configOf = (topic: string) => settingsOf(topic, member!).log
       store.expireProducersAfter(() => member!.settings().number('producer.id.expiration.ms'))
+      requireHeap(member.quorum.image, settings.nodeId, world.heapBytes)
       await store.openLogs(configOf, (copy) => {
         return rankOf(copy, member!.quorum.image, settings.nodeId, marks)
       })
@@ -607,6 +623,7 @@ export class Node {
       isBookkeepingTopic(this.partitions.image, topic),
     )
     this.throughput.onSample()
+    this.clientState.sample()
     this.health.sample()
     this.#sampling = clock.after(SAMPLE_MS, () => this.#sample())
   }

@@ -9,6 +9,7 @@ import { realClock } from './clock.ts'
 import { descriptorLimit } from './descriptors.ts'
 import { blockedWrites, RealDisk } from './disk.ts'
 import { keepFreedMemory } from './freed-memory.ts'
+import { heapLimitBytes } from './heap-limit.ts'
 import { realKvStores } from './kv.ts'
 import { RealNetwork, realNetwork } from './network.ts'
 import { openObjectStore } from './object-stores.ts'
@@ -37,6 +38,7 @@ export function realWorld(options: {
     maybe: () => false,
     trackAllocation,
     descriptorLimit,
+    heapBytes: heapLimitBytes(),
     blockedWrites,
     cpuTimeMs() {
       const { user, system } = process.cpuUsage()

@@ -28,6 +28,8 @@ export interface History {
   readonly epochs?: number
   /** If set, each record at an even offset is a transaction that the next offset aborts. */
   readonly producers?: number
+  /** If true, the markers are as new as the files, like those of a backfill of old records. */
+  readonly isBackfill?: boolean
 }
 
 /** The timestamps spread evenly over a year that ended three days before `nowMs`. */
@@ -59,7 +61,7 @@ export function* batchesOf(history: History, nowMs: number): Generator<Buffer> {
         producerId,
         producerEpoch: 0,
         coordinatorEpoch: 0,
-        timestampMs,
+        timestampMs: history.isBackfill ? nowMs : timestampMs,
         isAbort: true,
       })
     }

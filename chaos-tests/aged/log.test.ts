@@ -342,7 +342,7 @@ describe('an aged log', function () {
     [3 * DAY_MS, 0],
   ] as const) {
     it(`recovers ${kept} producers that wrote old timestamps ${idleMs} ms ago`, async () => {
-      const bench = await Bench.of({ ...SMALL, batches: 400, producers: 200 })
+      const bench = await Bench.of({ ...SMALL, batches: 400, producers: 200, isBackfill: true })
       await bench.scheduler.runFor(idleMs)
       bench.log.abandon()
       await bench.open(0, false)
@@ -351,7 +351,7 @@ describe('an aged log', function () {
   }
 
   it('does not recover expired producers from a segment that is still being written', async () => {
-    const bench = await Bench.of({ ...SMALL, batches: 400, producers: 200 })
+    const bench = await Bench.of({ ...SMALL, batches: 400, producers: 200, isBackfill: true })
     await bench.scheduler.runFor(3 * DAY_MS)
     await bench.log.upkeep.expireProducers()
     await bench.run(bench.log.upkeep.checkpoint())

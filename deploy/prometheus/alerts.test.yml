@@ -966,6 +966,24 @@ tests:
       - expr: count(ALERTS{alertname="HeapNearLimit", alertstate="firing"}) > bool 0
         eval_time: 1150s
         exp_samples: []
+  - name: ClientStateNearLimit fires
+    interval: 15s
+    input_series:
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="client-state-near-limit",resource="node-1"}'
+        values: '0+15x20'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ClientStateNearLimit", alertstate="firing"}) > bool 0
+        eval_time: 3m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: ClientStateNearLimit stays quiet
+    interval: 15s
+    input_series:
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="clock-off",resource="node-1"}'
+        values: '0+15x20'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ClientStateNearLimit", alertstate="firing"}) > bool 0
+        eval_time: 3m
+        exp_samples: []
   - name: FdNearLimit fires
     interval: 10s
     input_series:

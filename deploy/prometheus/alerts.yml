@@ -509,6 +509,14 @@ groups:
           summary: 'The V8 heap of {{ $labels.instance }} is above 90% of its limit.'
           description: 'The process may run out of memory and crash. Its partitions then fail over to other replicas.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#heapnearlimit'
+      - alert: ClientStateNearLimit
+        expr: 'max without (kind, severity, resource, broker, client) (odradek_finding_seconds{kind="client-state-near-limit"})'
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} is running out of memory for groups, producers or partitions.'
+          description: 'Near the limit, the cluster rejects new ones, starting with the client that creates the most.'
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#clientstatenearlimit'
       - alert: FdNearLimit
         expr: 'max without (kind, severity, resource, broker, client) (odradek_finding_seconds{kind="connections-near-limit"} or process_open_fds{job="odradek"} / process_max_fds{job="odradek"} > 0.9)'
         for: 1m

@@ -21,7 +21,7 @@ export const alterShareGroupOffsets = defineApi(schema, {
   async handle(context, request) {
     const result =
       checkGroup(context, request.groupId) ??
-      (await context.broker.shareGroups.alterOffsets(request))
+      (await context.broker.shareGroups.alterOffsets(request, context))
     return isFailure(result) ? failed(result) : result
   },
   excess({ topics }) {

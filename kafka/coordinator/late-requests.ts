@@ -30,6 +30,8 @@ interface Absence {
 }
 
 interface Leadership {
+  /** By name, least recently seen first. */
+  readonly producers: Map<string, Producer>
   epoch: number
   /** When this node last stopped leading the partition, or undefined while it leads. */
   resignedMs: number | undefined
@@ -41,18 +43,19 @@ interface Leadership {
 }
 
 interface Producer {
-  readonly partition: number
-  readonly name: string
   /** The newest connection on which the producer was seen. */
-  readonly origin: RequestOrigin
+  readonly connectionId: number
+  readonly connection: RequestConnection | undefined
   /** The last period in which the producer made progress under another coordinator. */
   overtaken: Absence | undefined
   /** The producer's progress when this node's coordinator was last deactivated. */
-  progress?: string | undefined
+  progress: string | undefined
 }
 
 /** The least recently seen producers are evicted beyond this limit. */
 const PRODUCERS_MAX = 100_000
+/** The heap size of an entry with its name. */
+const PRODUCER_BYTES = 150
 const NEVER = Number.NEGATIVE_INFINITY
 
 export class LateRequestGuard {
@@ -61,8 +64,7 @@ export class LateRequestGuard {
   readonly #clock: Clock
   readonly #producersMax: number
   readonly #partitions = new Map<number, Leadership>()
-  /** By partition and name, least recently seen first. */
-  readonly #producers = new Map<string, Producer>()
+  #size = 0
   /**
    * The highest connection ID of any evicted producer. It is assumed to be the newest connection of
    * every producer that has no entry.
@@ -74,13 +76,21 @@ export class LateRequestGuard {
     this.#producersMax = producersMax
   }
 
+  get sizeBytes(): number {
+    return this.#size * PRODUCER_BYTES
+  }
+
   /**
    * Called when this node becomes the partition's leader. Records a period in which another node
    * may have been the coordinator, if at least one leader epoch was skipped. Epochs 0 and 1 never
    * count: a request can be overtaken only if leadership moved from this node to another and back.
    */
   onLeadership(partition: number, epoch: number): void {
-    const leadership = this.#partitions.get(partition) ?? { epoch: 0, resignedMs: NEVER }
+    const leadership: Leadership = this.#partitions.get(partition) ?? {
+      producers: new Map(),
+      epoch: 0,
+      resignedMs: NEVER,
+    }
     this.#partitions.set(partition, leadership)
     if (epoch > leadership.epoch + 1) {
       const returnedMs = this.#clock.monotonicMs()
@@ -102,20 +112,18 @@ export class LateRequestGuard {
     leadership.progressOf = progressOf
     if (leadership.isUnchecked !== true) return
     leadership.isUnchecked = false
-    for (const producer of this.#producers.values()) {
-      if (producer.partition !== partition) continue
-      if (progressOf(producer.name) === producer.progress) continue
+    for (const [name, producer] of leadership.producers) {
+      if (progressOf(name) === producer.progress) continue
       producer.overtaken = leadership.lastAbsence
-      producer.origin.connection?.closeAfterLateRequest()
+      producer.connection?.closeAfterLateRequest()
     }
   }
 
   /** Saves each producer's progress. Called before the coordinator drops its state. */
   onDeactivated(partition: number): void {
     const leadership = this.#partitions.get(partition)!
-    for (const producer of this.#producers.values()) {
-      if (producer.partition !== partition) continue
-      producer.progress = leadership.progressOf!(producer.name)
+    for (const [name, producer] of leadership.producers) {
+      producer.progress = leadership.progressOf!(name)
     }
     leadership.progressOf = undefined
   }
@@ -125,24 +133,31 @@ export class LateRequestGuard {
    * coordinator must be active.
    */
   rejects(partition: number, name: string, { connectionId, connection }: RequestOrigin): boolean {
-    const key = `${partition}/${name}`
-    const known = this.#producers.get(key)
+    const { producers } = this.#partitions.get(partition)!
+    const known = producers.get(name)
     const overtaken = known === undefined ? this.#assumedAbsence(partition, name) : known.overtaken
-    const newestId = known?.origin.connectionId ?? this.#evictedId
+    const newestId = known?.connectionId ?? this.#evictedId
     // Mutation test: accept-late-request, accept-after-move
     if (connectionId < newestId || mayPredate(connection, overtaken)) {
       this.rejected++
       connection?.closeAfterLateRequest()
       return true
     }
-    this.#producers.delete(key)
-    this.#producers.set(key, { partition, name, origin: { connectionId, connection }, overtaken })
-    if (this.#producers.size > this.#producersMax) {
-      const [oldest, { origin }] = this.#producers.entries().next().value!
-      this.#producers.delete(oldest)
-      this.#evictedId = Math.max(this.#evictedId, origin.connectionId)
-    }
+    if (!producers.delete(name)) this.#size++
+    producers.set(name, { connectionId, connection, overtaken, progress: undefined })
+    if (this.#size > this.#producersMax) this.#evict()
     return false
+  }
+
+  /** Evicts the least recently seen producer of the partition that has the most. */
+  #evict(): void {
+    const { producers } = [...this.#partitions.values()].reduce((largest, one) => {
+      return one.producers.size > largest.producers.size ? one : largest
+    })
+    const [name, { connectionId }] = producers.entries().next().value!
+    producers.delete(name)
+    this.#size--
+    this.#evictedId = Math.max(this.#evictedId, connectionId)
   }
 
   /**

@@ -8,6 +8,7 @@
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import { CorruptionError, messageOf } from '../../base/errors.ts'
+import type { Slices } from '../../base/slices.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
@@ -25,6 +26,8 @@ import type { OpenTransaction } from './decision.ts'
 import type { CoordinatorLog } from './log.ts'
 
 const SLICE_BYTES = 256 * 1024
+/** A shorter read is replayed without waiting for its turn. */
+const SHORT_BYTES = 8 * 1024
 const READ_AGAIN_MS = 5
 
 /** The log cannot be read. This does not indicate a bug in the coordinator. */
@@ -38,6 +41,8 @@ export interface LoadOptions {
     'logStartOffset' | 'logEndOffset' | 'read' | 'isEmptyFrom' | 'table'
   >
   readonly clock: Clock
+  /** Limits the time that concurrent loads take in one turn of the event loop. */
+  readonly slices?: Slices | undefined
   /** Returns false to cancel the load. */
   isWanted(): boolean
   /** If `transaction` is set, the record takes effect only when that transaction commits. */
@@ -76,7 +81,7 @@ async function replayFrom(
   options: LoadOptions,
   isWhole: boolean,
 ): Promise<number | undefined> {
-  const { log, clock, isWanted } = options
+  const { log, clock, slices, isWanted } = options
   // Mutation test: load-skips-last-commit
   const endOffset = log.logEndOffset
   let offset = startOffset
@@ -84,6 +89,7 @@ async function replayFrom(
   assert(offset <= endOffset, 'the load must start at or before the log end offset')
   while (offset < endOffset) {
     const bytes = await read(log, offset)
+    while (bytes.length > SHORT_BYTES && slices?.isOver()) await slices.rest()
     if (!isWanted()) return records
     if (bytes.length === 0) {
       if (offset < log.logEndOffset && log.isEmptyFrom(offset)) return isWhole ? undefined : records

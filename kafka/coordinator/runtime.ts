@@ -3,6 +3,7 @@
  * has led. A request for a group or transaction is routed to the shard for its key.
  */
 import { assert } from '../../base/assert.ts'
+import { Slices } from '../../base/slices.ts'
 import type { CoordinatorLog } from './log.ts'
 import { Shard, type ShardDeps, type StateMachine } from './shard.ts'
 
@@ -11,7 +12,7 @@ export class CoordinatorRuntime<S extends StateMachine<R>, R> {
   readonly #shards = new Map<number, Shard<S, R>>()
 
   constructor(deps: ShardDeps<S, R>) {
-    this.#deps = deps
+    this.#deps = { ...deps, loadSlices: new Slices(deps.clock) }
   }
 
   onLeadership(partition: number, log: CoordinatorLog): void {

@@ -19,6 +19,9 @@ class Counters implements StateMachine<[string, number]> {
   constructor(port: ShardPort<[string, number]>) {
     this.port = port
   }
+  get sizeBytes(): number {
+    return this.values.size * 1000
+  }
   replay([name, value]: [string, number]): void {
     this.values.set(name, value)
   }
@@ -37,7 +40,7 @@ class Counters implements StateMachine<[string, number]> {
 
 const reject = (error: number) => -1000 - error
 
-function setUp(logger = SILENT) {
+function setUp(logger = SILENT, heapShortage?: (bytes: number) => string | undefined) {
   const scheduler = new Scheduler()
   const clock = new SimClock(scheduler)
   const probe = new CoordinatorProbe()
@@ -48,6 +51,7 @@ function setUp(logger = SILENT) {
     turn: new Turn(clock),
     logger,
     probe,
+    heapShortage,
     appendTimeoutMs: 5000,
     makeState: (port) => new Counters(port),
     codec: {
@@ -76,6 +80,25 @@ describe('a coordinator shard', () => {
     assert.equal(await scheduler.complete(add('a')), 1)
     shard.resign()
     assert.equal(await add('a'), reject(16))
+  })
+
+  it('stops loading a state that does not fit, and loads all of it once it does', async () => {
+    let heapBytes = 100_000
+    let peakBytes = 0
+    const { scheduler, shard, log, load, add, probe } = setUp(SILENT, (bytes) => {
+      peakBytes = Math.max(peakBytes, shard.sizeBytes)
+      return shard.sizeBytes + bytes > heapBytes ? 'too small' : undefined
+    })
+    await load()
+    await scheduler.complete(Promise.all(Array.from({ length: 500 }, (_, i) => add(`c${i}`))))
+    shard.resign()
+    shard.lead(log)
+    await scheduler.runFor(60_000)
+    assert.deepEqual([shard.phase, shard.sizeBytes, probe.loadsFailed], ['failed', 0, 1])
+    assert.ok(peakBytes < 150_000)
+    heapBytes = 600_000
+    await scheduler.runFor(10_000)
+    assert.deepEqual([shard.state?.values.size, shard.unloadedBytes], [500, 0])
   })
 
   it('batches the writes of one event loop iteration, and responds once replicated', async () => {

@@ -12,6 +12,7 @@ import { assert } from '../../base/assert.ts'
 import { Backoff } from '../../base/backoff.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
+import type { Slices } from '../../base/slices.ts'
 import type { Flushable, Turn } from '../../base/turn.ts'
 import { BATCH_HEADER_BYTES } from '../../base/wire/batch/batch-validation.ts'
 import { encodeBatch, type NewRecord } from '../../base/wire/batch/records.ts'
@@ -50,6 +51,8 @@ export interface RecordCodec<R> {
 
 /** The state of one type of coordinator. A new instance is created for each term. */
 export interface StateMachine<R> {
+  /** The estimated heap size of the state. */
+  readonly sizeBytes: number
   /** The only place where durable state changes. */
   replay(record: R): void
   /** Replays a record that takes effect only when its transaction commits. */
@@ -72,6 +75,8 @@ export interface ShardPort<R> {
   apply(change: Change<R> | undefined): void
 }
 
+export type HeapShortage = (bytes: number) => string | undefined
+
 export interface ShardDeps<S extends StateMachine<R>, R> {
   readonly clock: Clock
   readonly turn: Turn
@@ -85,6 +90,10 @@ export interface ShardDeps<S extends StateMachine<R>, R> {
   readonly appendTimeoutMs: number
   /** Fault injection hook for simulations; see `World`. */
   readonly maybe?: (name: string) => boolean
+  /** Returns an error message if the heap cannot hold this many more bytes of stored state. */
+  readonly heapShortage?: HeapShortage | undefined
+  /** Shared by the shards of a coordinator, which all load at the same time after a failover. */
+  readonly loadSlices?: Slices
   makeState(port: ShardPort<R>): S
   /** Called when the state is loaded, before it serves a request. */
   onActivated?(partition: number, state: S, log: CoordinatorLog): void
@@ -98,10 +107,14 @@ export interface ShardDeps<S extends StateMachine<R>, R> {
  */
 export type Phase = 'unloaded' | 'loading' | 'active' | 'failed'
 
+export type ShardSize = Pick<Shard<never, never>, 'phase' | 'sizeBytes' | 'unloadedBytes'>
+
 /** Linger time for records that no request waits for, so that they can share a batch. */
 const WAIT_LIMIT_MS = 100
 const RELOAD_FIRST_MS = 100
 const RELOAD_MAX_MS = 5000
+/** A load checks the heap whenever its state has grown by this much. */
+const HEAP_CHECK_BYTES = 32 * 1024
 /** Maximum record overhead beyond the key and value: six varints and no headers. */
 const RECORD_OVERHEAD_BYTES = 31
 
@@ -139,6 +152,9 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
   #linger: ScheduledTask
   readonly #backoff = new Backoff(RELOAD_FIRST_MS, RELOAD_MAX_MS)
   #deferred: ((state: S) => Change<R>)[] = []
+  /** The size that the state had reached when a load last ran out of heap, or 0. */
+  #unloadedBytes = 0
+  #checkedBytes = 0
 
   constructor(partition: number, deps: ShardDeps<S, R>) {
     this.partition = partition
@@ -165,6 +181,16 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     return this.#phase === 'active' ? this.#state : undefined
   }
 
+  /** The estimated heap size of the state, which may still be loading. */
+  get sizeBytes(): number {
+    return this.#state?.sizeBytes ?? 0
+  }
+
+  /** A lower bound for the size of a state that does not fit in the heap, or 0. */
+  get unloadedBytes(): number {
+    return this.#unloadedBytes
+  }
+
   /** Called when this node becomes the leader. Repeating the same epoch does not reload. */
   lead(log: CoordinatorLog): void {
     assert(log.leaderEpoch >= 0, 'the leader epoch must not be negative')
@@ -184,6 +210,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     this.#drop(NOT_COORDINATOR, 'unloaded')
     this.#log = undefined
     this.#deferred = []
+    this.#unloadedBytes = 0
   }
 
   /**
@@ -490,6 +517,11 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
       this.#state === undefined && this.#inFlight.length === 0,
       'a load must start with no state',
     )
+    if (this.#unloadedBytes > 0 && this.#deps.heapShortage?.(this.#unloadedBytes) !== undefined) {
+      this.#abandonLoad()
+      return
+    }
+    this.#checkedBytes = 0
     this.#phase = 'loading'
     this.#state = this.#deps.makeState(this)
     const term = ++this.#term
@@ -498,6 +530,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     loadLog({
       log,
       clock: this.#deps.clock,
+      slices: this.#deps.loadSlices,
       isWanted: () => this.#term === term,
       replay: (key, value, transaction) => this.#replay(key, value, transaction),
       endTransaction: (producerId, isCommit) => {
@@ -531,6 +564,15 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     if (record === undefined) this.#deps.probe.recordsSkipped++
     else if (transaction === undefined) this.#state!.replay(record)
     else this.#state!.replayPending?.(record, transaction)
+    if (this.sizeBytes >= this.#checkedBytes + HEAP_CHECK_BYTES) this.#checkHeap()
+  }
+
+  /** Fails the load before V8 would end the process. */
+  #checkHeap(): void {
+    this.#checkedBytes = this.sizeBytes
+    if (this.#deps.heapShortage?.(0) === undefined) return
+    this.#unloadedBytes = this.sizeBytes + HEAP_CHECK_BYTES
+    throw new LoadError(this.#deps.heapShortage(0))
   }
 
   /**
@@ -560,6 +602,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
       'the shard must have finished loading',
     )
     this.#phase = 'active'
+    this.#unloadedBytes = 0
     probe.loadSeconds.observe(seconds)
     logger.debug('Finished loading coordinator partition', {
       event: 'coordinator.loaded',

@@ -5,26 +5,42 @@ import {
   NOT_LEADER_OR_FOLLOWER,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../base/wire/errors.ts'
-import type { InitProducerIdResponse } from '../../base/wire/messages/22-init-producer-id.ts'
+import type {
+  InitProducerIdRequest,
+  InitProducerIdResponse,
+} from '../../base/wire/messages/22-init-producer-id.ts'
 import type {
   DescribeProducersRequest,
   DescribeProducersResponse,
 } from '../../base/wire/messages/61-describe-producers.ts'
 import type { ProducersPort } from '../../kafka/control.ts'
+import type { AdmitState, Creator } from '../../kafka/state-budget.ts'
 import type { ProducerIds } from '../coordination/producer-ids.ts'
 import type { Partitions } from '../replicas/partitions.ts'
+
+/** What a new producer is charged, before the number of its partitions is known. */
+const PRODUCER_BYTES = 250
 
 export class NodeProducers implements ProducersPort {
   readonly #partitions: Partitions
   readonly #ids: ProducerIds
+  readonly #admitState: AdmitState
 
-  constructor(partitions: Partitions, ids: ProducerIds) {
+  constructor(partitions: Partitions, ids: ProducerIds, admitState: AdmitState) {
     this.#partitions = partitions
     this.#ids = ids
+    this.#admitState = admitState
   }
 
-  async initProducerId(): Promise<InitProducerIdResponse> {
-    const producerId = await this.#ids.take()
+  async initProducerId(
+    creator: Creator,
+    request: InitProducerIdRequest,
+  ): Promise<InitProducerIdResponse> {
+    // A producer that states its ID is an existing one that recovers from an error (KIP-360).
+    const isAdmitted =
+      request.producerId >= 0 ||
+      this.#admitState('producers', creator, PRODUCER_BYTES) === undefined
+    const producerId = isAdmitted ? await this.#ids.take() : undefined
     return producerId === undefined
       ? { errorCode: COORDINATOR_NOT_AVAILABLE, producerId: -1, producerEpoch: -1 }
       : { errorCode: 0, producerId, producerEpoch: 0 }

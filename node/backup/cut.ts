@@ -149,7 +149,7 @@ export class Cut {
   async drainCommits(): Promise<void> {
     const { coordinators, tier } = this.#deps
     for (;;) {
-      const all = [...coordinators.transactions.snapshot()]
+      const all = [...coordinators.transactions.unfinished()]
       const [committing] = all.find(([, { state }]) => state === 'PrepareCommit') ?? []
       if (committing === undefined) {
         const open = all.filter(([, { state }]) => state === 'Ongoing')

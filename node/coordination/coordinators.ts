@@ -19,6 +19,7 @@ import type { Admission, ControllerPort } from '../../kafka/control.ts'
 import type { Coordinator, InternalTopic } from '../../kafka/coordinator/coordinator.ts'
 import { GroupCoordinator } from '../../kafka/coordinator/group/group-coordinator.ts'
 import { OFFSETS_TOPIC } from '../../kafka/coordinator/group/records.ts'
+import type { HeapShortage } from '../../kafka/coordinator/shard.ts'
 import { SHARE_STATE_TOPIC } from '../../kafka/coordinator/share/records.ts'
 import type { Tables } from '../../kafka/coordinator/snapshots/table-store.ts'
 import { TRANSACTIONS_TOPIC } from '../../kafka/coordinator/transaction/records.ts'
@@ -26,6 +27,7 @@ import { TransactionCoordinator } from '../../kafka/coordinator/transaction/tran
 import type { MetadataDelta } from '../../kafka/metadata/image/apply.ts'
 import { allowsTransactions } from '../../kafka/metadata/image/features.ts'
 import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
+import type { AdmitState } from '../../kafka/state-budget.ts'
 import type { NodeTopics } from '../adapters/topics.ts'
 import type { ClusterMember } from '../cluster-member.ts'
 import type { ClusterLags } from '../monitoring/cluster-lags.ts'
@@ -51,6 +53,8 @@ export interface CoordinatorsDeps {
   readonly controller: ControllerPort
   /** The coordinator of the schema registry. */
   readonly schemas: Coordinator
+  readonly admitState: AdmitState
+  readonly heapShortage: HeapShortage
   readonly lags: Pick<ClusterLags, 'measure'>
   readonly member: Pick<ClusterMember, 'self' | 'mesh' | 'brokerEpoch' | 'settings' | 'authorizer'>
 }
@@ -91,13 +95,14 @@ export class Coordinators {
   readonly #byTopic: ReadonlyMap<string, Coordinator>
 
   constructor(deps: CoordinatorsDeps) {
-    const { world, turn, settings, logger, partitions, topics, member } = deps
+    const { world, turn, settings, logger, partitions, topics, member, admitState, heapShortage } =
+      deps
     const { random, maybe } = world
     // Stored group and transaction state expires by cluster time.
     const clock = member.mesh.time.asClock()
     // Mutation test: expiry-by-local-clock
     const expiryMs = () => member.mesh.time.expiryMs()
-    const common = { clock, expiryMs, turn, random, logger, maybe }
+    const common = { clock, expiryMs, turn, random, logger, maybe, admitState, heapShortage }
     const lookUp = ({ name }: InternalTopic) => new CoordinatorTopicLookup(name, partitions, topics)
     const offsetsTopic = lookUp(OFFSETS_TOPIC)
     this.offsetsTopic = offsetsTopic

@@ -18,11 +18,11 @@ export interface CoordinatedTransactions {
 }
 
 export function coordinatedTransactions(
-  coordinator: Pick<TransactionCoordinator, 'snapshot' | 'phase'>,
+  coordinator: Pick<TransactionCoordinator, 'unfinished' | 'phase'>,
   image: MetadataImage,
 ): CoordinatedTransactions {
   const transactions: UnfinishedTransaction[] = []
-  for (const [transactionalId, transaction] of coordinator.snapshot()) {
+  for (const [transactionalId, transaction] of coordinator.unfinished()) {
     const { producerId, previousProducerId, state, startedMs, updatedMs, timeoutMs } = transaction
     if (!UNFINISHED_STATES.includes(state)) continue
     transactions.push({

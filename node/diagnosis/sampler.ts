@@ -17,6 +17,7 @@ import { GroupSamples } from './group-samples.ts'
 import { OpenFindings } from './open-findings.ts'
 import { QueueSamples } from './queue-samples.ts'
 import { availabilityFindings } from './rules/availability.ts'
+import { clientStateNearLimit } from './rules/client-state.ts'
 import { diskFilling } from './rules/disk-filling.ts'
 import { IsrDepartures } from './rules/isr-flapping.ts'
 import { longTransactions } from './rules/long-transaction.ts'
@@ -152,6 +153,8 @@ export class Sampler {
     yield* this.queues.sample(atMs)
     yield* longTransactions(coordinatedTransactions(transactions, quorum.image).transactions, nowMs)
     yield* connectionsNearLimit(nodeId, server.counts.usage())
+    const { clientState } = this.#node
+    yield* clientStateNearLimit(nodeId, clientState.usage(), clientState.mainSource)
     yield* certificateExpiry(nodeId, this.#world.certificateEndsMs?.(), nowMs)
     yield* clockOff(nodeId, member.mesh.time.aheadMs)
     const { replicationProbe, coordinators, backups } = this.#node

@@ -48,6 +48,7 @@ export const CATALOGUE = {
   // No client has failed yet.
   'disk-filling': ['critical', 'DiskFullIn4h'],
   'connections-near-limit': ['warning', 'FdNearLimit'],
+  'client-state-near-limit': ['warning', 'ClientStateNearLimit'],
   'certificate-expiring': ['warning', 'CertificateEnds'],
   'retention-hold-filling': ['warning', 'QueueRetentionHoldFilling'],
   'consumer-stale': ['warning', 'ConsumerStale'],

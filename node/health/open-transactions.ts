@@ -38,7 +38,7 @@ export interface OpenTransactionsDeps {
   readonly self: SelfIdentity
   /** The cluster's time, which the coordinator uses for its timestamps. */
   readonly clock: Clock
-  readonly coordinator: Pick<TransactionCoordinator, 'snapshot' | 'phase'>
+  readonly coordinator: Pick<TransactionCoordinator, 'unfinished' | 'phase'>
   readonly maxTimeoutMs: number
   image(): MetadataImage
   peer(nodeId: number): RpcPeer

@@ -46,6 +46,23 @@ const WORKERS: readonly Family[] = [
     () => getHeapStatistics().heap_size_limit,
   ),
   {
+    name: 'odradek_client_state_bytes',
+    type: 'gauge',
+    help:
+      'Estimated memory for the state of clients, by kind. It includes the coordinators that ' +
+      'this node would take over from a failed node.',
+    collect({ node }, emit) {
+      const { bytesByKind } = node.clientState.usage()
+      for (const [kind, bytes] of Object.entries(bytesByKind)) emit({ kind }, bytes)
+    },
+  },
+  single(
+    'odradek_client_state_limit_bytes',
+    'gauge',
+    'The memory budget for the state of clients (client.state.max.bytes).',
+    ({ node }) => node.clientState.usage().limitBytes,
+  ),
+  {
     name: 'odradek_worker_busy_ratio',
     type: 'gauge',
     help: 'Event loop utilization of the thread since the last scrape, from 0 to 1.',

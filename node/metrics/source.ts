@@ -143,7 +143,11 @@ export interface ScrapedNode {
     readonly transactions: TransactionProbe
     readonly markers: MarkerProbe
     readonly lateRequests: { readonly rejected: number }
-    snapshot(): Iterable<[string, Pick<Transaction, 'state' | 'startedMs'>]>
+    counts(): ReadonlyMap<string, number>
+    unfinished(): Iterable<[string, Pick<Transaction, 'state' | 'startedMs'>]>
+  }
+  readonly clientState: {
+    usage(): { bytesByKind: Readonly<Record<string, number>>; limitBytes: number }
   }
   readonly tables: { readonly probe: TablesProbe }
   readonly store: { readonly probe: LogProbe; failedLogs(): readonly { directory: string }[] }

@@ -9,11 +9,7 @@ export const TRANSACTION_FAMILIES: readonly Family[] = [
     type: 'gauge',
     help: 'Number of transactional IDs coordinated by this node, by transaction state.',
     collect({ node }, emit) {
-      const counts = new Map([['Ongoing', 0]])
-      for (const [, { state }] of node.transactions.snapshot()) {
-        counts.set(state, (counts.get(state) ?? 0) + 1)
-      }
-      for (const [state, count] of counts) emit({ state }, count)
+      for (const [state, count] of node.transactions.counts()) emit({ state }, count)
     },
   },
   single(
@@ -65,7 +61,7 @@ export const TRANSACTION_FAMILIES: readonly Family[] = [
 function oldestOpenSeconds({ node, clock }: Source): number {
   const nowMs = clock.nowMs()
   let sinceMs = nowMs
-  for (const [, { state, startedMs }] of node.transactions.snapshot()) {
+  for (const [, { state, startedMs }] of node.transactions.unfinished()) {
     if (state === 'Ongoing' && startedMs >= 0) sinceMs = Math.min(sinceMs, startedMs)
   }
   return (nowMs - sinceMs) / SECOND_MS

@@ -7,6 +7,7 @@ import type { Turn } from '../../base/turn.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
 import type { CoordinatorTopic } from '../../kafka/coordinator/coordinator.ts'
 import type { ClusterView } from '../../kafka/coordinator/group/cluster-view.ts'
+import type { HeapShortage } from '../../kafka/coordinator/shard.ts'
 import { ShareFetches } from '../../kafka/coordinator/share/leader/share-fetches.ts'
 import { ShareCoordinator } from '../../kafka/coordinator/share/share-coordinator.ts'
 import type { ClusterMember } from '../cluster-member.ts'
@@ -21,6 +22,7 @@ export interface SharesDeps {
   readonly turn: Turn
   readonly logger: Logger
   readonly maybe: (name: string) => boolean
+  readonly heapShortage: HeapShortage
   readonly partitions: Partitions
   readonly cluster: ClusterView
   readonly controller: ControllerPort

@@ -107,6 +107,7 @@ describe('cli/commands/groups/transaction', () => {
     for (const { transactions } of nodes) {
       const describeIds = transactions.describe.bind(transactions)
       transactions.snapshot = function* () {}
+      transactions.unfinished = function* () {}
       transactions.describe = async (...args) => ({
         transactionStates: (await describeIds(...args)).transactionStates.map((state) => {
           return { ...state, errorCode: COORDINATOR_NOT_AVAILABLE }

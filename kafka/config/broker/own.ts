@@ -1,5 +1,5 @@
 /** Settings that Kafka does not have. */
-import { bool, CLUSTER, FIXED, int, password, type Setting, text } from '../definition.ts'
+import { bool, CLUSTER, FIXED, int, long, password, type Setting, text } from '../definition.ts'
 import {
   atLeast,
   hostAndPort,
@@ -73,6 +73,14 @@ export const OWN_SETTINGS: readonly Setting[] = [
     'The rate at which the scrubber reads segments in the background, to detect corruption ' +
       'while another replica can still repair it. If this is not set, a node with more than ' +
       '600 GB reads faster, so that a pass takes a week. 0 disables the scrubber.',
+  ),
+  long('client.state.max.bytes', -1, atLeast(-1), CLUSTER).is(
+    'The memory that a node may use for partitions, producers, groups, transactional IDs and ' +
+      'metadata. Near this limit, new ones are rejected. -1 derives it from the heap limit.',
+  ),
+  int('producer.id.expiration.min.ms', 600_000, atLeast(1), CLUSTER).is(
+    'How long the state of an inactive producer is kept even if the node is short of memory. ' +
+      'Keep it above the delivery.timeout.ms of your producers, or a retry can be a duplicate.',
   ),
   bool('log.journal.enable', true, null, FIXED).is(
     'Make small appends durable through one write-ahead journal per log directory, so that a ' +

@@ -19,6 +19,7 @@ import type { SyncGroupResponse } from '../../../base/wire/messages/14-sync-grou
 import { EMPTY_BYTES } from '../../../base/wire/reader.ts'
 import type { ScheduledTask } from '../timers.ts'
 import type { ExpiryBasis, Group, GroupDetails } from './group.ts'
+import { EMPTY_GROUP_BYTES, LIVE_GROUP_BYTES, MEMBER_BYTES } from './group-sizes.ts'
 import type { GroupMetadataValue } from './records.ts'
 
 /** Kafka's state names, which are visible to clients. */
@@ -119,6 +120,25 @@ export class ClassicMember {
   }
 }
 
+/** The tables that a group needs only while it has members or pending member IDs. */
+class Roster {
+  readonly members = new Map<string, ClassicMember>()
+  /** Member IDs that were assigned but have not been used to join yet, with their deadlines. */
+  readonly pendingJoin = new Map<string, ScheduledTask>()
+  readonly pendingSync = new Set<string>()
+  readonly instances = new Map<string, string>()
+  readonly supported = new Map<string, number>()
+}
+
+/** Shared by all empty groups. Nothing is ever added to it. */
+const NO_ROSTER = new Roster()
+const NO_TOPICS: ReadonlySet<string> = new Set()
+
+/** The sum to which a group adds its estimated heap size. */
+interface Total {
+  sizeBytes: number
+}
+
 export class ClassicGroup implements Group {
   readonly kind = 'classic'
   readonly groupId: string
@@ -130,10 +150,6 @@ export class ClassicGroup implements Group {
   protocolType: string | undefined
   protocol: string | undefined
   leaderId: string | undefined
-  readonly members = new Map<string, ClassicMember>()
-  /** Member IDs that were assigned but have not been used to join yet, with their deadlines. */
-  readonly pendingJoin = new Map<string, ScheduledTask>()
-  readonly pendingSync = new Set<string>()
   /** True if a member has joined during the current initial rebalance delay. */
   hasNewMember = false
   /** Undefined if the subscriptions cannot be parsed. */
@@ -150,21 +166,25 @@ export class ClassicGroup implements Group {
   /** True once the group has been deleted or converted. A write may still be in flight then. */
   isDropped = false
   #awaitingJoin = 0
-  readonly #instances = new Map<string, string>()
-  readonly #supported = new Map<string, number>()
+  #roster = NO_ROSTER
+  #sizeBytes = 0
+  readonly #total: Total
 
-  constructor(groupId: string, nowMs: number) {
+  constructor(groupId: string, nowMs: number, total: Total) {
     this.groupId = groupId
     this.stateTimestampMs = nowMs
+    this.#total = total
+    this.#grow(EMPTY_GROUP_BYTES + groupId.length)
   }
 
   /** Restores a Stable or Empty group from a record. `makeMember` adds each session deadline. */
   static fromRecord(
     groupId: string,
     value: GroupMetadataValue,
+    total: Total,
     makeMember: (group: ClassicGroup, options: MemberOptions) => ClassicMember,
   ): ClassicGroup {
-    const group = new ClassicGroup(groupId, value.currentStateTimestamp)
+    const group = new ClassicGroup(groupId, value.currentStateTimestamp, total)
     group.generation = value.generation
     group.protocolType = value.protocolType === '' ? undefined : value.protocolType
     group.protocol = value.protocol ?? undefined
@@ -221,6 +241,19 @@ export class ClassicGroup implements Group {
     }
   }
 
+  get members(): ReadonlyMap<string, ClassicMember> {
+    return this.#roster.members
+  }
+
+  get pendingJoin(): ReadonlyMap<string, ScheduledTask> {
+    return this.#roster.pendingJoin
+  }
+
+  /** The members that have yet to send SyncGroup. */
+  get pendingSync(): Set<string> {
+    return this.#roster.pendingSync
+  }
+
   get awaitingJoin(): number {
     return this.#awaitingJoin
   }
@@ -247,13 +280,13 @@ export class ClassicGroup implements Group {
   }
 
   instanceMember(instanceId: string): string | undefined {
-    return this.#instances.get(instanceId)
+    return this.#roster.instances.get(instanceId)
   }
 
   /** Returns NONE for a member, or else the error. A replaced static member is fenced (KIP-345). */
   checkMember(memberId: string, instanceId: string | null): number {
     if (instanceId !== null) {
-      const holder = this.#instances.get(instanceId)
+      const holder = this.#roster.instances.get(instanceId)
       if (holder === undefined) return UNKNOWN_MEMBER_ID
       if (holder !== memberId) return FENCED_INSTANCE_ID
     }
@@ -262,12 +295,13 @@ export class ClassicGroup implements Group {
 
   add(member: ClassicMember): void {
     assert(!this.members.has(member.memberId), 'the member must not be in the group yet')
+    this.#openRoster()
     if (member.instanceId !== null) {
-      assert(!this.#instances.has(member.instanceId), 'the instance ID must not be in use')
-      this.#instances.set(member.instanceId, member.memberId)
+      assert(!this.#roster.instances.has(member.instanceId), 'the instance ID must not be in use')
+      this.#roster.instances.set(member.instanceId, member.memberId)
     }
     this.leaderId ??= member.memberId
-    this.members.set(member.memberId, member)
+    this.#roster.members.set(member.memberId, member)
     this.#count(member, 1)
     if (member.awaitsJoin) this.#awaitingJoin++
     this.dropPendingJoin(member.memberId)
@@ -277,10 +311,10 @@ export class ClassicGroup implements Group {
     assert(!(this.members.has(memberId) && this.pendingJoin.has(memberId)), 'ID is also pending')
     const member = this.members.get(memberId)
     if (member !== undefined) {
-      this.members.delete(memberId)
+      this.#roster.members.delete(memberId)
       this.#count(member, -1)
       if (member.awaitsJoin) this.#awaitingJoin--
-      if (member.instanceId !== null) this.#instances.delete(member.instanceId)
+      if (member.instanceId !== null) this.#roster.instances.delete(member.instanceId)
     }
     if (this.isLeader(memberId)) this.leaderId = this.members.keys().next().value
     this.dropPendingJoin(memberId)
@@ -291,8 +325,39 @@ export class ClassicGroup implements Group {
     )
   }
 
+  addPendingJoin(memberId: string, deadline: ScheduledTask): void {
+    this.#openRoster()
+    this.#roster.pendingJoin.set(memberId, deadline)
+    this.#grow(MEMBER_BYTES)
+  }
+
   dropPendingJoin(memberId: string): void {
-    this.pendingJoin.delete(memberId)
+    if (this.#roster.pendingJoin.delete(memberId)) this.#grow(-MEMBER_BYTES)
+    if (this.#roster === NO_ROSTER || this.members.size + this.pendingJoin.size > 0) return
+    this.#roster = NO_ROSTER
+    this.#grow(-LIVE_GROUP_BYTES)
+  }
+
+  assign(member: ClassicMember, assignment: Buffer): void {
+    this.#grow(assignment.length - member.assignment.length)
+    member.assignment = assignment
+  }
+
+  markDropped(): void {
+    this.#grow(-this.#sizeBytes)
+    this.isDropped = true
+  }
+
+  #openRoster(): void {
+    if (this.#roster !== NO_ROSTER) return
+    this.#roster = new Roster()
+    this.#grow(LIVE_GROUP_BYTES)
+  }
+
+  #grow(bytes: number): void {
+    if (this.isDropped) return
+    this.#sizeBytes += bytes
+    this.#total.sizeBytes += bytes
   }
 
   /** Gives a returning static member's assignment and leadership to its new member ID. */
@@ -305,13 +370,13 @@ export class ClassicGroup implements Group {
       !old.awaitsJoin && !member.awaitsJoin,
       'a replaced member must have no pending JoinGroup',
     )
-    this.members.delete(old.memberId)
+    this.#roster.members.delete(old.memberId)
     this.pendingSync.delete(old.memberId)
     this.#count(old, -1)
     member.assignment = old.assignment
-    this.members.set(member.memberId, member)
+    this.#roster.members.set(member.memberId, member)
     this.#count(member, 1)
-    this.#instances.set(old.instanceId, member.memberId)
+    this.#roster.instances.set(old.instanceId, member.memberId)
     if (this.isLeader(old.memberId)) this.leaderId = member.memberId
   }
 
@@ -355,7 +420,9 @@ export class ClassicGroup implements Group {
   supports(protocolType: string, protocols: readonly MemberProtocol[]): boolean {
     if (this.state === 'Empty') return protocolType !== '' && protocols.length > 0
     if (this.protocolType !== protocolType) return false
-    return protocols.some(({ name }) => (this.#supported.get(name) ?? 0) === this.members.size)
+    return protocols.some(
+      ({ name }) => (this.#roster.supported.get(name) ?? 0) === this.members.size,
+    )
   }
 
   /** Each member votes for its first protocol that all members support. The most votes win. */
@@ -364,7 +431,7 @@ export class ClassicGroup implements Group {
     const votes = new Map<string, number>()
     for (const member of this.members.values()) {
       const vote = member.protocols.find(
-        ({ name }) => this.#supported.get(name) === this.members.size,
+        ({ name }) => this.#roster.supported.get(name) === this.members.size,
       )
       assert(vote !== undefined, 'members must have a protocol in common')
       votes.set(vote.name, (votes.get(vote.name) ?? 0) + 1)
@@ -446,16 +513,18 @@ export class ClassicGroup implements Group {
       if (found === undefined) return
       for (const topic of found) topics.add(topic)
     }
-    this.subscribedTopics = topics
+    this.subscribedTopics = topics.size === 0 ? NO_TOPICS : topics
   }
 
   #count(member: ClassicMember, by: number): void {
+    const metadataBytes = member.protocols.reduce((sum, one) => sum + one.metadata.length, 0)
+    this.#grow(by * (MEMBER_BYTES + metadataBytes + member.assignment.length))
     // A client may list a protocol twice.
     for (const name of new Set(member.protocols.map((protocol) => protocol.name))) {
-      const count = (this.#supported.get(name) ?? 0) + by
+      const count = (this.#roster.supported.get(name) ?? 0) + by
       assert(count >= 0, 'the support count of a protocol must not be negative')
-      if (count === 0) this.#supported.delete(name)
-      else this.#supported.set(name, count)
+      if (count === 0) this.#roster.supported.delete(name)
+      else this.#roster.supported.set(name, count)
     }
   }
 }

@@ -27,6 +27,7 @@ type GroupChange = Change<GroupRecord>
 
 export class ClassicStore implements GroupStore<ClassicGroup> {
   readonly kind = 'classic'
+  sizeBytes = 0
   readonly #groups = new Map<string, ClassicGroup>()
   readonly #deps: GroupDeps
   readonly #rebalance: Rebalance
@@ -53,7 +54,7 @@ export class ClassicStore implements GroupStore<ClassicGroup> {
   getOrCreate(groupId: string): ClassicGroup {
     let group = this.#groups.get(groupId)
     if (group === undefined) {
-      group = new ClassicGroup(groupId, this.#deps.clock.nowMs())
+      group = new ClassicGroup(groupId, this.#deps.clock.nowMs(), this)
       this.#groups.set(groupId, group)
     }
     return group
@@ -64,7 +65,7 @@ export class ClassicStore implements GroupStore<ClassicGroup> {
     const group = this.#groups.get(groupId)
     if (group === undefined) return
     this.#rebalance.forget(group)
-    group.isDropped = true
+    group.markDropped()
     this.#groups.delete(groupId)
     failPending(group, REBALANCE_IN_PROGRESS)
   }
@@ -72,7 +73,7 @@ export class ClassicStore implements GroupStore<ClassicGroup> {
   replay({ group: groupId, value }: GroupMetadataRecord): void {
     this.drop(groupId)
     if (value === null) return
-    const group = ClassicGroup.fromRecord(groupId, value, (made, options) =>
+    const group = ClassicGroup.fromRecord(groupId, value, this, (made, options) =>
       this.#rebalance.makeMember(made, options),
     )
     this.#groups.set(groupId, group)
@@ -99,7 +100,7 @@ export class ClassicStore implements GroupStore<ClassicGroup> {
     const group = this.getOrCreate(groupId)
     const change = this.#join.join(group, request, client, reply)
     const isUnused = group.members.size === 0 && group.pendingJoin.size === 0
-    if (found === undefined && isUnused) this.#groups.delete(groupId)
+    if (found === undefined && isUnused) this.drop(groupId)
     return change
   }
 

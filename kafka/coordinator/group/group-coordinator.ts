@@ -17,6 +17,7 @@ import { partitionOf } from '../../../base/wire/coordinator-partition.ts'
 import {
   COORDINATOR_LOAD_IN_PROGRESS,
   COORDINATOR_NOT_AVAILABLE,
+  INVALID_COMMIT_OFFSET_SIZE,
   INVALID_GROUP_ID,
   INVALID_REQUEST,
   INVALID_SESSION_TIMEOUT,
@@ -83,14 +84,17 @@ import type {
 import type { Marker } from '../../../storage/log/producers/transaction-index.ts'
 import type { RequestContext } from '../../api/define.ts'
 import type { Admission, GroupsPort } from '../../control.ts'
+import type { AdmitState } from '../../state-budget.ts'
 import { type Coordinator, type CoordinatorTopic, findCoordinators } from '../coordinator.ts'
 import { LateRequestGuard } from '../late-requests.ts'
 import type { CoordinatorLog } from '../log.ts'
 import { CoordinatorProbe } from '../probe.ts'
 import { fitsInRecord } from '../record-strings.ts'
 import { CoordinatorRuntime } from '../runtime.ts'
-import type { Shard } from '../shard.ts'
+import type { HeapShortage, Shard, ShardSize } from '../shard.ts'
 import { visitInSlices } from '../slices.ts'
+import { Sweeps } from '../sweeps.ts'
+import { TurnBudget } from '../turn-budget.ts'
 import type { ClusterChange, ClusterView } from './cluster-view.ts'
 import { ConsumerApis } from './consumer/consumer-apis.ts'
 import { Patterns } from './consumer/patterns.ts'
@@ -106,6 +110,7 @@ import {
   snapshot,
   stats,
 } from './group-reads.ts'
+import { GroupAdmission } from './group-sizes.ts'
 import { Groups } from './groups.ts'
 import { type FetchedGroup, fetchOffsets } from './offset-fetch.ts'
 import type { PartitionError } from './offset-rules.ts'
@@ -115,7 +120,6 @@ import { joinError, syncError } from './rebalance.ts'
 import { RebalanceHistory } from './rebalance-history.ts'
 import { type GroupRecord, groupRecords, OFFSETS_TOPIC } from './records.ts'
 import { ShareGroups, type ShareGroupsDeps } from './share/share-groups.ts'
-import { TurnBudget } from './turn-budget.ts'
 
 export interface GroupCoordinatorDeps {
   readonly clock: Clock
@@ -130,6 +134,9 @@ export interface GroupCoordinatorDeps {
   readonly share: Pick<ShareGroupsDeps, 'states' | 'measure'>
   /** Verifies or adds a partition with the transaction's coordinator; see TransactionsPort. */
   admit(admission: Admission): Promise<number>
+  /** Without these two, the state has no limit. */
+  readonly admitState?: AdmitState
+  readonly heapShortage?: HeapShortage
   /** Fault injection hook for simulations; see `World`. */
   readonly maybe?: (name: string) => boolean
 }
@@ -153,6 +160,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   readonly #stateTopic: CoordinatorTopic
   readonly #admit: (admission: Admission) => Promise<number>
   readonly #runtime: CoordinatorRuntime<Groups, GroupRecord>
+  readonly #admission: GroupAdmission
   readonly #consumerApis: ConsumerApis
 
   constructor(deps: GroupCoordinatorDeps) {
@@ -162,14 +170,16 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     this.#stateTopic = deps.stateTopic
     this.#admit = deps.admit
     this.lateRequests = new LateRequestGuard(clock)
-    this.share = new ShareGroups({ ...deps.share, cluster, shardOf: (id) => this.#shardOf(id) })
+    const shardOf = (groupId: string) => this.#shardOf(groupId)
+    this.#admission = new GroupAdmission(deps.admitState, (groupId) => shardOf(groupId)?.state)
+    const admitMember = this.#admission.member
+    this.share = new ShareGroups({ ...deps.share, cluster, shardOf, admitMember })
     const { expiryMs = () => clock.nowMs() } = deps
     const patterns = new Patterns()
-    const shardOf = (groupId: string) => this.#shardOf(groupId)
-    this.#consumerApis = new ConsumerApis({ random, options, patterns, shardOf })
+    this.#consumerApis = new ConsumerApis({ random, options, patterns, shardOf, admitMember })
     const { probe } = this
     const expiries = new TurnBudget(clock, EXPIRIES_PER_TURN)
-    const slices = new SlicedTasks(clock)
+    const pacing = { expiries, slices: new SlicedTasks(clock), sweeps: new Sweeps(clock) }
     const groupDeps = { clock, expiryMs, random, logger, probe, options, cluster, patterns }
     this.#runtime = new CoordinatorRuntime<Groups, GroupRecord>({
       clock,
@@ -179,8 +189,9 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
       codec: groupRecords,
       appendTimeoutMs: options.commitTimeoutMs,
       ...(deps.maybe && { maybe: deps.maybe }),
+      heapShortage: deps.heapShortage,
       makeState: (port) =>
-        new Groups({ ...groupDeps, expiries, slices, history: new RebalanceHistory(clock) }, port),
+        new Groups({ ...groupDeps, ...pacing, history: new RebalanceHistory(clock) }, port),
       onActivated: (partition, groups, log) => {
         this.lateRequests.onActivated(partition, (id) => progressOf(Number(id), groups, log))
       },
@@ -212,6 +223,10 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   /** A shard that is still loading sees the new metadata when it is activated. */
   onClusterChanged(change: ClusterChange): void {
     for (const shard of this.#runtime.shards()) shard.state?.onClusterChanged(change)
+  }
+
+  shards(): Iterable<ShardSize> {
+    return this.#runtime.shards()
   }
 
   close(): void {
@@ -288,6 +303,11 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
       }
       const shard = this.#shardOf(groupId)
       if (shard === undefined) return reject(NOT_COORDINATOR)
+      if (request.memberId === '') {
+        const bytes = request.protocols.reduce((sum, { metadata }) => sum + metadata.length, 0)
+        const failure = this.#admission.member(context, groupId, bytes)
+        if (failure !== undefined) return reject(failure.errorCode)
+      }
       const client = clientOf(context)
       const group = shard.state?.consumer.live(groupId)
       if (group !== undefined) {
@@ -437,6 +457,8 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
       if (!admission.adds && this.lateRequests.rejects(shard.partition, `${producerId}`, context)) {
         return NOT_COORDINATOR
       }
+      if (!this.#admission.allowsCommit(context, groupId, request.topics))
+        return INVALID_COMMIT_OFFSET_SIZE
       return shard.perform<number | PartitionError[][]>(
         (state) => state.commitInTransaction(commit, request.topics, transaction),
         (error) => error,
@@ -455,6 +477,9 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     const shard = this.#shardOf(groupId)
     if (shard === undefined) return NOT_COORDINATOR
     const generationId = request.generationIdOrMemberEpoch
+    if (generationId < 0 && !this.#admission.allowsCommit(context, groupId, request.topics)) {
+      return INVALID_COMMIT_OFFSET_SIZE
+    }
     const commit = { groupId, memberId, groupInstanceId, generationId, retentionTimeMs }
     return shard.perform<number | PartitionError[][]>(
       (groups) => groups.commit(commit, request.topics, context.apiVersion),

@@ -76,6 +76,8 @@ export interface CommitAttempt {
 /** The groups of one kind in one shard. The `check` methods return an error code. */
 export interface GroupStore<G extends Group = Group> {
   readonly kind: GroupKind
+  /** The estimated heap size of the groups, without their committed offsets. */
+  readonly sizeBytes: number
   get(groupId: string): G | undefined
   all(): Iterable<G>
   /** Called only with records of this kind. During a load, it must only store values by key. */

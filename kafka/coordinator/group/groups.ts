@@ -30,7 +30,6 @@ import {
   UNCHANGED,
 } from '../decision.ts'
 import type { ShardPort, StateMachine } from '../shard.ts'
-import { ScheduledTask } from '../timers.ts'
 import { ClassicStore } from './classic-store.ts'
 import type { ClusterChange, ClusterView } from './cluster-view.ts'
 import { ConsumerStore } from './consumer/consumer-store.ts'
@@ -42,6 +41,7 @@ import type {
   GroupStore,
   MemberClaim,
 } from './group.ts'
+import { EMPTY_GROUP_BYTES } from './group-sizes.ts'
 import type { JoinReply } from './join.ts'
 import { OffsetRules, type PartitionError } from './offset-rules.ts'
 import { type GroupOffsets, type GroupPosition, hasStaleTopicId, Offsets } from './offsets.ts'
@@ -56,7 +56,6 @@ type GroupChange = Change<GroupRecord>
 
 /** From OffsetCommit v9, an unknown group gets GROUP_ID_NOT_FOUND. */
 const NOT_FOUND_SINCE = 9
-const SWEEP_PAUSE_MS = 10
 
 export interface CommitRequest extends MemberClaim {
   readonly groupId: string
@@ -93,6 +92,14 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
     this.share = new ShareStore(deps, port, this)
     this.#stores = [this.consumer, this.share, this.classic]
     this.#offsetRules = new OffsetRules(deps, this.offsets, this.pending)
+  }
+
+  get sizeBytes(): number {
+    const { classic, consumer, share, offsets, pending } = this
+    const storedBytes = classic.sizeBytes + consumer.sizeBytes + share.sizeBytes
+    // During a load, the groups that consist only of offsets have yet to be created.
+    const groupBytes = Math.max(storedBytes, offsets.groupCount * EMPTY_GROUP_BYTES)
+    return groupBytes + offsets.sizeBytes + pending.sizeBytes
   }
 
   get(groupId: string): Group | undefined {
@@ -157,19 +164,13 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
     for (const store of this.#stores) store.activate()
     for (const groupId of this.offsets.groupIds()) this.#ensureGroup(groupId)
     for (const { group } of this.pending.all()) this.#ensureGroup(group)
-    this.#scheduleSweep(this.#deps.options.offsetsRetentionCheckMs)
-  }
-
-  /** `groups` is given to continue a sweep that has used up the turn's budget. */
-  #scheduleSweep(delayMs: number, groups?: Iterator<Group>): void {
-    const sweep = () => {
-      const rest = groups ?? this.all()
-      const { records, isDone } = this.#expire(rest)
-      if (isDone) this.#scheduleSweep(this.#deps.options.offsetsRetentionCheckMs)
-      else this.#scheduleSweep(SWEEP_PAUSE_MS, rest)
-      this.#port.apply({ records, response: undefined })
-    }
-    this.#port.timers.set(new ScheduledTask(sweep), delayMs)
+    const { sweeps, options } = this.#deps
+    sweeps.repeat(
+      this.#port,
+      options.offsetsRetentionCheckMs,
+      () => this.all(),
+      (group) => this.#expire(group),
+    )
   }
 
   deactivate(error: number): void {
@@ -318,24 +319,17 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
     return { records, response: NONE }
   }
 
+  /** Writes the records itself, in a sweep. */
   deleteTopics(topics: readonly { name: string; topicId: string }[]): GroupChange {
-    return { records: this.#offsetRules.deleteTopics(topics), response: undefined }
+    this.#deps.sweeps.run(this.#port, this.#offsetRules.deleteTopics(topics), (records) => records)
+    return UNCHANGED
   }
 
-  /** Returns tombstones for expired offsets, and for empty groups that have no offsets left. */
-  #expire(groups: Iterator<Group>): { records: GroupRecord[]; isDone: boolean } {
-    const records: GroupRecord[] = []
-    for (let next = groups.next(); next.done !== true; next = groups.next()) {
-      const group = next.value
-      const expired = this.#offsetRules.expire(group)
-      if (expired.isAll && group.canExpire) {
-        this.history.forget(group.groupId)
-        for (const record of this.tombstones(group)) expired.records.push(record)
-      }
-      if (expired.records.length === 0) continue
-      for (const record of expired.records) records.push(record)
-      if (!this.#deps.expiries.take()) return { records, isDone: false }
-    }
-    return { records, isDone: true }
+  /** Returns tombstones for expired offsets, and for an empty group that has no offsets left. */
+  #expire(group: Group): GroupRecord[] {
+    const { records, isAll } = this.#offsetRules.expire(group)
+    if (!isAll || !group.canExpire) return records
+    this.history.forget(group.groupId)
+    return records.concat(this.tombstones(group))
   }
 }

@@ -97,7 +97,7 @@ export class OffsetRules {
   deleteAll(group: string): GroupRecord[] {
     const records: GroupRecord[] = []
     for (const [topic, partitions] of this.#offsets.of(group)) {
-      for (const partition of partitions.keys()) {
+      for (const [partition] of partitions) {
         records.push(offsetTombstone(group, topic, partition))
       }
     }
@@ -108,17 +108,36 @@ export class OffsetRules {
     return records
   }
 
-  /** Returns tombstones for the offsets of deleted topics, but not of new ones with their names. */
-  deleteTopics(topics: readonly { name: string; topicId: string }[]): GroupRecord[] {
+  /**
+   * Yields tombstones for the offsets of deleted topics, but not of new ones with their names. The
+   * pending offsets come first, and then the committed ones of each group.
+   */
+  *deleteTopics(topics: readonly { name: string; topicId: string }[]): Generator<GroupRecord[]> {
+    yield this.#deletePending(topics)
+    const committed = topics.filter(({ name }) => this.#offsets.hasTopic(name))
+    if (committed.length === 0) return
+    for (const group of this.#offsets.groupIds()) yield this.#deleteCommitted(group, committed)
+  }
+
+  #deleteCommitted(
+    group: string,
+    topics: readonly { name: string; topicId: string }[],
+  ): GroupRecord[] {
     const records: GroupRecord[] = []
-    for (const group of this.#offsets.groupIds()) {
-      for (const { name, topicId } of topics) {
-        for (const [partition, committed] of this.#offsets.of(group).get(name) ?? []) {
-          if (committed.topicId !== ZERO_UUID && committed.topicId !== topicId) continue
-          records.push(offsetTombstone(group, name, partition))
-        }
+    const offsets = this.#offsets.of(group)
+    for (const { name: topic, topicId } of topics) {
+      for (const [partition, committed] of offsets.get(topic) ?? []) {
+        if (committed.topicId !== ZERO_UUID && committed.topicId !== topicId) continue
+        // The tombstone would also delete what an open transaction has committed for a new topic.
+        if (this.#pending.has({ group, topic, partition })) continue
+        records.push(offsetTombstone(group, topic, partition))
       }
     }
+    return records
+  }
+
+  #deletePending(topics: readonly { name: string; topicId: string }[]): GroupRecord[] {
+    const records: GroupRecord[] = []
     for (const { group, topic, partition, value } of this.#pending.all()) {
       const isGone = topics.some(({ name, topicId }) => {
         return name === topic && (value!.topicId === ZERO_UUID || value!.topicId === topicId)

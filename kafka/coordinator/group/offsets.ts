@@ -6,18 +6,9 @@
 import { assert } from '../../../base/assert.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import type { OffsetCommitRecord } from './records.ts'
+import { type CommittedOffset, type CommittedTopic, TopicOffsets } from './topic-offsets.ts'
 
-export interface CommittedOffset {
-  readonly offset: number
-  /** -1 if not provided. */
-  readonly leaderEpoch: number
-  readonly metadata: string
-  readonly commitTimestampMs: number
-  /** -1 if the normal offset retention applies. */
-  readonly expireTimestampMs: number
-  /** The zero UUID if the topic ID was unknown at commit time. */
-  readonly topicId: string
-}
+export type { CommittedOffset }
 
 /** A committed offset, as a backup saves it. */
 export interface GroupPosition extends Pick<CommittedOffset, 'offset' | 'metadata' | 'topicId'> {
@@ -25,61 +16,88 @@ export interface GroupPosition extends Pick<CommittedOffset, 'offset' | 'metadat
   readonly partition: number
 }
 
-export type TopicOffsets = ReadonlyMap<number, CommittedOffset>
-export type GroupOffsets = ReadonlyMap<string, TopicOffsets>
+export type GroupOffsets = ReadonlyMap<string, Omit<TopicOffsets, 'set' | 'delete'>>
 
 const NO_OFFSETS: GroupOffsets = new Map()
+/** The heap size of a map entry and its key, apart from the characters. */
+const ENTRY_BYTES = 60
 
 export class Offsets {
-  readonly #groups = new Map<string, Map<string, Map<number, CommittedOffset>>>()
-  #size = 0
+  /** Most groups read one topic, and need no map of their own. */
+  readonly #groups = new Map<string, TopicOffsets | Map<string, TopicOffsets>>()
+  /** The latest ID of each topic, and the number of groups that have offsets for its name. */
+  readonly #topics = new Map<string, { topic: CommittedTopic; groups: number }>()
+  #sizeBytes = 0
 
-  /** Number of offsets across all groups. */
-  get size(): number {
-    return this.#size
+  get sizeBytes(): number {
+    return this.#sizeBytes
+  }
+
+  get groupCount(): number {
+    return this.#groups.size
   }
 
   groupIds(): IterableIterator<string> {
     return this.#groups.keys()
   }
 
+  hasTopic(topic: string): boolean {
+    return this.#topics.has(topic)
+  }
+
   of(group: string): GroupOffsets {
-    return this.#groups.get(group) ?? NO_OFFSETS
+    const found = this.#groups.get(group) ?? NO_OFFSETS
+    return found instanceof TopicOffsets ? new Map().set(found.topic.name, found) : found
   }
 
   get(group: string, topic: string, partition: number): CommittedOffset | undefined {
-    return this.#groups.get(group)?.get(topic)?.get(partition)
+    return this.#find(group, topic)?.get(partition)
   }
 
   replay({ group, topic, partition, value }: OffsetCommitRecord): void {
-    if (value === null) {
-      this.#remove(group, topic, partition)
-      return
+    const offsets = this.#find(group, topic) ?? (value && this.#add(group, topic, value.topicId))
+    if (offsets === null) return
+    this.#sizeBytes -= offsets.sizeBytes
+    if (value === null) offsets.delete(partition)
+    else {
+      assert(Number.isSafeInteger(value.offset), 'the offset must be a safe integer')
+      offsets.set(partition, {
+        offset: value.offset,
+        leaderEpoch: value.leaderEpoch,
+        commitTimestampMs: value.commitTimestamp,
+        metadata: value.metadata,
+        expireTimestampMs: value.expireTimestamp,
+        topicId: value.topicId,
+      })
     }
-    assert(Number.isSafeInteger(value.offset), 'the offset must be a safe integer')
-    const topics = this.#groups.get(group) ?? new Map<string, Map<number, CommittedOffset>>()
-    const partitions = topics.get(topic) ?? new Map<number, CommittedOffset>()
-    if (topics.size === 0) this.#groups.set(group, topics)
-    if (partitions.size === 0) topics.set(topic, partitions)
-    if (!partitions.has(partition)) this.#size++
-    partitions.set(partition, {
-      offset: value.offset,
-      leaderEpoch: value.leaderEpoch,
-      metadata: value.metadata,
-      commitTimestampMs: value.commitTimestamp,
-      expireTimestampMs: value.expireTimestamp,
-      topicId: value.topicId,
-    })
+    this.#sizeBytes += offsets.sizeBytes
+    if (offsets.size === 0) this.#remove(group, offsets)
   }
 
-  #remove(group: string, topic: string, partition: number): void {
-    const topics = this.#groups.get(group)
-    const partitions = topics?.get(topic)
-    if (topics === undefined || partitions?.delete(partition) !== true) return
-    this.#size--
-    assert(this.#size >= 0, 'the offset count must not be negative')
-    if (partitions.size === 0) topics.delete(topic)
-    if (topics.size === 0) this.#groups.delete(group)
+  #find(group: string, topic: string): TopicOffsets | undefined {
+    const found = this.#groups.get(group)
+    if (found instanceof Map) return found.get(topic)
+    return found?.topic.name === topic ? found : undefined
+  }
+
+  #add(group: string, name: string, id: string): TopicOffsets {
+    const known = this.#topics.get(name)
+    const topic = known?.topic.id === id ? known.topic : { name, id }
+    this.#topics.set(name, { topic, groups: (known?.groups ?? 0) + 1 })
+    const offsets = new TopicOffsets(topic)
+    const others = this.#groups.get(group)
+    const topics = others instanceof TopicOffsets ? new Map([[others.topic.name, others]]) : others
+    this.#groups.set(group, topics?.set(topic.name, offsets) ?? offsets)
+    this.#sizeBytes += ENTRY_BYTES + group.length + offsets.sizeBytes
+    return offsets
+  }
+
+  #remove(group: string, { topic, sizeBytes }: TopicOffsets): void {
+    const found = this.#groups.get(group)
+    if (found instanceof Map && found.size > 1) found.delete(topic.name)
+    else this.#groups.delete(group)
+    if (--this.#topics.get(topic.name)!.groups === 0) this.#topics.delete(topic.name)
+    this.#sizeBytes -= ENTRY_BYTES + group.length + sizeBytes
   }
 }
 

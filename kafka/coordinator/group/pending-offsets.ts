@@ -24,11 +24,18 @@ type OffsetKey = Pick<OffsetCommitRecord, 'group' | 'topic' | 'partition'>
 /** Builds a map key. It is unambiguous because topic names cannot contain a slash. */
 const keyOf = ({ group, topic, partition }: OffsetKey) => `${partition}/${topic}/${group}`
 
+/** The heap size of a pending offset with its record and key. */
+const PENDING_BYTES = 500
+
 export class PendingOffsets {
   readonly #byProducer = new Map<number, Written>()
   /** Number of producers with a pending offset, by key. */
   readonly #counts = new Map<string, number>()
   #order = 0
+
+  get sizeBytes(): number {
+    return this.#counts.size * PENDING_BYTES
+  }
 
   /** Returns true if the transaction has written offsets here and has not ended. */
   isOpen({ producerId, producerEpoch }: OpenTransaction): boolean {

@@ -4,6 +4,7 @@
  */
 import type { Clock } from '../../../base/clock.ts'
 import type { RebalanceReason } from '../probe.ts'
+import type { Group } from './group.ts'
 
 export interface RebalanceCause {
   readonly reason: RebalanceReason
@@ -28,6 +29,8 @@ interface Entry extends Required<RebalanceCause> {
 }
 
 const ENTRIES_MAX = 20
+/** A shard keeps the history of this many groups after their last member has left. */
+const EMPTY_GROUPS_MAX = 20
 /** Kafka's clients truncate their reasons to the same length. */
 const TEXT_MAX = 255
 
@@ -36,6 +39,8 @@ export class RebalanceHistory {
   readonly #entries = new Map<string, Entry[]>()
   /** Monotonic start times of the rebalances in progress. */
   readonly #running = new Map<string, number>()
+  /** In the order in which the groups became empty. */
+  readonly #empty = new Set<string>()
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -44,6 +49,7 @@ export class RebalanceHistory {
   /** Records a cause. It joins the rebalance in progress, if there is one. */
   start(groupId: string, cause: RebalanceCause): void {
     const startedMs = this.#clock.monotonicMs()
+    this.#empty.delete(groupId)
     if (!this.#running.has(groupId)) this.#running.set(groupId, startedMs)
     const entries = this.#entries.get(groupId) ?? []
     this.#entries.set(groupId, entries)
@@ -60,7 +66,9 @@ export class RebalanceHistory {
   }
 
   /** Ends the rebalance in progress and returns its duration, or undefined if there is none. */
-  finish(groupId: string): number | undefined {
+  finish({ groupId, state }: Pick<Group, 'groupId' | 'state'>): number | undefined {
+    if (state === 'Empty') this.#empty.add(groupId)
+    if (this.#empty.size > EMPTY_GROUPS_MAX) this.forget(this.#empty.values().next().value!)
     const tookMs = this.runningMs(groupId)
     if (tookMs === undefined) return undefined
     this.#running.delete(groupId)
@@ -84,6 +92,7 @@ export class RebalanceHistory {
 
   forget(groupId: string): void {
     this.#entries.delete(groupId)
+    this.#empty.delete(groupId)
     this.#running.delete(groupId)
   }
 }

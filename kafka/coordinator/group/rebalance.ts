@@ -68,7 +68,7 @@ export class Rebalance {
       group.dropPendingJoin(memberId)
       this.#port.apply(this.#completeIfAllJoined(group))
     })
-    group.pendingJoin.set(memberId, deadline)
+    group.addPendingJoin(memberId, deadline)
     this.#port.timers.set(deadline, sessionTimeoutMs)
   }
 
@@ -192,7 +192,7 @@ export class Rebalance {
       'the group must be empty and have no leader',
     )
     const { groupId, generation } = group
-    this.#deps.history.finish(groupId)
+    this.#deps.history.finish(group)
     return {
       records: [{ type: 'group-metadata', group: groupId, value: group.toRecord() }],
       response: undefined,
@@ -249,7 +249,7 @@ export class Rebalance {
         if (error !== NONE) return this.prepare(group, 'assignment-lost')
         group.transition('Stable', this.#deps.clock.nowMs())
         assert(group.awaitingJoin === 0, 'a stable group must have no pending JoinGroup')
-        this.#deps.history.finish(group.groupId)
+        this.#deps.history.finish(group)
         const tookMs = this.#deps.clock.monotonicMs() - group.rebalanceStartedMs
         this.#deps.probe.rebalanceSeconds.observe(tookMs / 1000)
         return undefined
@@ -283,8 +283,8 @@ export class Rebalance {
 
   #assign(group: ClassicGroup, assignments: ReadonlyMap<string, Buffer>, error: number): void {
     for (const member of group.members.values()) {
-      member.assignment = assignments.get(member.memberId) ?? EMPTY_BYTES
-      if (error !== NONE) member.assignment = EMPTY_BYTES
+      const assignment = error === NONE ? assignments.get(member.memberId) : undefined
+      group.assign(member, assignment ?? EMPTY_BYTES)
       // A member's session does not expire while its SyncGroup is pending, so restart the session
       // timeout with the response.
       if (member.respondToSync(synced(group, member, error))) this.resetSession(member)

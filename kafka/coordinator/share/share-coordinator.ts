@@ -10,6 +10,7 @@ import type { Coordinator, CoordinatorTopic } from '../coordinator.ts'
 import type { CoordinatorLog } from '../log.ts'
 import { CoordinatorProbe } from '../probe.ts'
 import { CoordinatorRuntime } from '../runtime.ts'
+import type { HeapShortage, ShardSize } from '../shard.ts'
 import { emptyResult, type StateOperation, type StateResult } from './operations.ts'
 import { keyText, SHARE_STATE_TOPIC, type ShareStateRecord, shareStateRecords } from './records.ts'
 import { ShareStates, type ShareStatesDeps, type StoredProgress } from './share-states.ts'
@@ -18,6 +19,7 @@ export interface ShareCoordinatorDeps extends ShareStatesDeps {
   readonly turn: Turn
   readonly logger: Logger
   readonly stateTopic: Pick<CoordinatorTopic, 'partitionCount'>
+  readonly heapShortage?: HeapShortage
   /** Fault injection hook for simulations; see `World`. */
   readonly maybe?: (name: string) => boolean
 }
@@ -39,6 +41,7 @@ export class ShareCoordinator implements Coordinator {
       codec: shareStateRecords,
       appendTimeoutMs: options.writeTimeoutMs,
       ...(deps.maybe && { maybe: deps.maybe }),
+      heapShortage: deps.heapShortage,
       makeState: (port) => new ShareStates(deps, port),
       onActivated: (_partition, states, log) => states.attach(log),
     })
@@ -58,6 +61,10 @@ export class ShareCoordinator implements Coordinator {
 
   onTopicsDeleted(): void {
     for (const shard of this.#runtime.shards()) shard.apply(shard.state?.deleteOrphans())
+  }
+
+  shards(): Iterable<ShardSize> {
+    return this.#runtime.shards()
   }
 
   close(): void {

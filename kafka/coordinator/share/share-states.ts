@@ -72,6 +72,8 @@ export interface StoredProgress extends ShareKey {
 
 type StateDecision = Decision<StateResult, ShareStateRecord>
 
+/** The heap size of the state of a share-partition that has few records in flight. */
+export const SHARE_STATE_BYTES = 700
 const INT32_MAX = 0x7fffffff
 /** A busy shard is pruned early, so that a failover never has to replay many more records. */
 const PRUNE_AFTER_RECORDS = 20_000
@@ -90,6 +92,10 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
   constructor(deps: ShareStatesDeps, port: ShardPort<ShareStateRecord>) {
     this.#deps = deps
     this.#port = port
+  }
+
+  get sizeBytes(): number {
+    return this.#stored.size * SHARE_STATE_BYTES
   }
 
   /** Must be called before `activate`. */

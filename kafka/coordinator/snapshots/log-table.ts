@@ -89,7 +89,7 @@ const SLICE_BYTES = 64 * 1024
 /** Pause between slices, which limits the share of the event loop that updates use. */
 const REST_MS = 5
 /** Limits on the rows buffered before a write. Only the last value of each key is kept. */
-const GATHERED_KEYS = 50_000
+const GATHERED_KEYS = 5000
 const GATHERED_BYTES = 8 * 1024 * 1024
 /** The number of rows that are checksummed between two reads of the store. */
 const ROWS_PER_TURN = 256

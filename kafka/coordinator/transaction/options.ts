@@ -1,5 +1,6 @@
 /** Settings and dependencies of the transaction state machine. */
 import type { Clock } from '../../../base/clock.ts'
+import type { Sweeps } from '../sweeps.ts'
 import type { Partitions } from './records.ts'
 
 export interface TransactionOptions {
@@ -54,6 +55,7 @@ export interface TransactionDeps {
   expiryMs(): number
   readonly options: TransactionOptions
   readonly markers: MarkerWriter
+  readonly sweeps: Sweeps
   readonly probe: TransactionProbe
 }
 

@@ -49,6 +49,7 @@ import type {
 } from '../../../base/wire/messages/66-list-transactions.ts'
 import type { Failure, RequestContext } from '../../api/define.ts'
 import type { Admission, TransactionsPort } from '../../control.ts'
+import type { AdmitState } from '../../state-budget.ts'
 import { type Coordinator, type CoordinatorTopic, findCoordinators } from '../coordinator.ts'
 import type { Decision } from '../decision.ts'
 import { LateRequestGuard, type RequestOrigin } from '../late-requests.ts'
@@ -57,8 +58,9 @@ import { costPerCharacter, MATCH_COST_MAX, PATTERN_COST_MAX, patternCost } from 
 import { CoordinatorProbe } from '../probe.ts'
 import { fitsInRecord } from '../record-strings.ts'
 import { CoordinatorRuntime } from '../runtime.ts'
-import type { Shard } from '../shard.ts'
+import type { HeapShortage, Shard, ShardSize } from '../shard.ts'
 import { visitInSlices } from '../slices.ts'
+import { Sweeps } from '../sweeps.ts'
 import {
   type MarkerProbe,
   type MarkerWriter,
@@ -77,6 +79,7 @@ import {
   undescribed,
   unknownStates,
 } from './transaction-reads.ts'
+import { IDLE_ID_BYTES } from './transaction-table.ts'
 import {
   type MaybeProducer,
   NEEDS_PRODUCER_ID,
@@ -108,6 +111,9 @@ export interface TransactionCoordinatorDeps {
   producerId(): Promise<number | undefined>
   /** Returns the error for new transactions while the cluster's feature levels rule them out. */
   disabled?(): Failure | undefined
+  /** Without these two, the state has no limit. */
+  readonly admitState?: AdmitState
+  readonly heapShortage?: HeapShortage
   /** Fault injection in simulations; see `World`. */
   readonly maybe?: (name: string) => boolean
 }
@@ -145,7 +151,8 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     this.markers = markers
     this.lateRequests = new LateRequestGuard(clock)
     const { expiryMs = () => clock.nowMs() } = deps
-    const stateDeps = { clock, expiryMs, options, markers, probe: this.transactions }
+    const sweeps = new Sweeps(clock)
+    const stateDeps = { clock, expiryMs, options, markers, sweeps, probe: this.transactions }
     this.#runtime = new CoordinatorRuntime<Transactions, TransactionRecord>({
       clock,
       turn,
@@ -154,6 +161,7 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
       codec: transactionRecords,
       appendTimeoutMs: options.appendTimeoutMs,
       ...(deps.maybe && { maybe: deps.maybe }),
+      heapShortage: deps.heapShortage,
       makeState: (port) => new Transactions(stateDeps, port),
       onActivated: (partition, transactions) => {
         this.lateRequests.onActivated(partition, (id) => transactions.progressOf(id))
@@ -174,6 +182,10 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
   onResignation(partition: number): void {
     this.lateRequests.onResignation(partition)
     this.#runtime.onResignation(partition)
+  }
+
+  shards(): Iterable<ShardSize> {
+    return this.#runtime.shards()
   }
 
   close(): void {
@@ -205,12 +217,21 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     if (transactionTimeoutMs <= 0 || transactionTimeoutMs > this.#deps.options.timeoutMaxMs) {
       return errorResult(INVALID_TRANSACTION_TIMEOUT)
     }
+    if (!this.#hasMemoryFor(transactionalId, context))
+      return errorResult(COORDINATOR_LOAD_IN_PROGRESS)
     const claim = this.#guarded({ transactionalId, producerId, producerEpoch }, context)
     const response = await this.#withProducerId(transactionalId, (transactions, freshId) =>
       transactions.init(claim, transactionTimeoutMs, freshId),
     )
     const isKnown = context.apiVersion >= FENCED_SINCE.init
     return { ...response, errorCode: fencedAs(response.errorCode, isKnown) }
+  }
+
+  #hasMemoryFor(transactionalId: string, context: RequestContext): boolean {
+    const transactions = this.#shardOf(transactionalId)?.state
+    if (transactions === undefined || transactions.get(transactionalId) !== undefined) return true
+    const bytes = IDLE_ID_BYTES + transactionalId.length
+    return this.#deps.admitState?.('transactional-ids', context, bytes) === undefined
   }
 
   async addPartitions(
@@ -342,6 +363,22 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     for (const { state } of this.#runtime.shards()) {
       if (state !== undefined) yield* state.all()
     }
+  }
+
+  /** Like `snapshot`, without the IDs that have no transaction in progress. */
+  *unfinished() {
+    for (const { state } of this.#runtime.shards()) yield* state?.table.unfinished ?? []
+  }
+
+  /** Counts the transactional IDs of all loaded shards by state. */
+  counts(): Map<string, number> {
+    const counts = new Map([['Ongoing', 0]])
+    for (const shard of this.#runtime.shards()) {
+      for (const [state, count] of shard.state?.table.counts ?? []) {
+        if (count > 0) counts.set(state, (counts.get(state) ?? 0) + count)
+      }
+    }
+    return counts
   }
 
   /**

@@ -18,11 +18,12 @@ import {
   PRODUCER_FENCED,
   TRANSACTION_ABORTABLE,
 } from '../../../base/wire/errors.ts'
-import { type Change, confirm, type Decision, response, UNCHANGED } from '../decision.ts'
+import { type Change, confirm, type Decision, response } from '../decision.ts'
 import type { ShardPort, StateMachine } from '../shard.ts'
 import { ScheduledTask } from '../timers.ts'
 import type { AbortReason, TransactionDeps } from './options.ts'
 import type { Partitions, Transaction, TransactionRecord, TransactionState } from './records.ts'
+import { isIdle, NO_PARTITIONS, TransactionTable } from './transaction-table.ts'
 
 /** The highest epoch. It is reserved for fencing and never given to a producer. */
 const EPOCH_MAX = 32_767
@@ -50,10 +51,8 @@ export type MaybeProducer = ProducerResult | typeof NEEDS_PRODUCER_ID
 
 type Decided<T> = Decision<T, TransactionRecord>
 
-const NO_PARTITIONS: Partitions = new Map()
-
 export class Transactions implements StateMachine<TransactionRecord> {
-  readonly #byId = new Map<string, Transaction>()
+  readonly #byId = new TransactionTable()
   readonly #deps: TransactionDeps
   readonly #port: ShardPort<TransactionRecord>
   /** Timeouts of open transactions, by transactional ID. */
@@ -65,6 +64,14 @@ export class Transactions implements StateMachine<TransactionRecord> {
   constructor(deps: TransactionDeps, port: ShardPort<TransactionRecord>) {
     this.#deps = deps
     this.#port = port
+  }
+
+  get sizeBytes(): number {
+    return this.#byId.sizeBytes
+  }
+
+  get table(): Pick<TransactionTable, 'unfinished' | 'counts'> {
+    return this.#byId
   }
 
   get(transactionalId: string): Transaction | undefined {
@@ -87,24 +94,24 @@ export class Transactions implements StateMachine<TransactionRecord> {
   }
 
   replay({ transactionalId, value }: TransactionRecord): void {
-    if (value === null) this.#byId.delete(transactionalId)
-    else this.#byId.set(transactionalId, value)
+    this.#byId.set(transactionalId, value)
     if (value === null || !isEnding(value.state)) this.#release(transactionalId)
     if (this.#isActive) this.#watch(transactionalId, value)
   }
 
   activate(): void {
     this.#isActive = true
-    for (const [id, transaction] of this.#byId) {
+    for (const [id, transaction] of this.#byId.unfinished) {
       this.#watch(id, transaction)
       if (isEnding(transaction.state)) this.#writeMarkers(id)
     }
-    const everyMs = this.#deps.options.idExpirationCheckMs
-    const sweep = new ScheduledTask(() => {
-      this.#port.timers.set(sweep, everyMs)
-      this.#port.apply(this.expireIds())
-    })
-    this.#port.timers.set(sweep, everyMs)
+    const { sweeps, options } = this.#deps
+    sweeps.repeat(
+      this.#port,
+      options.idExpirationCheckMs,
+      () => this.all(),
+      (entry) => this.#expire(...entry),
+    )
   }
 
   deactivate(): void {
@@ -433,17 +440,11 @@ export class Transactions implements StateMachine<TransactionRecord> {
     }
   }
 
-  /** Deletes transactional IDs that have been idle for `transactional.id.expiration.ms`. */
-  expireIds(): Change<TransactionRecord> {
+  /** Deletes a transactional ID that has been idle for `transactional.id.expiration.ms`. */
+  #expire(transactionalId: string, { state, updatedMs }: Transaction): TransactionRecord[] {
     const { expiryMs, options } = this.#deps
-    const nowMs = expiryMs()
-    const records: TransactionRecord[] = []
-    for (const [transactionalId, { state, updatedMs }] of this.#byId) {
-      const isIdle = state === 'Empty' || state === 'CompleteCommit' || state === 'CompleteAbort'
-      if (!isIdle || nowMs - updatedMs < options.idExpirationMs) continue
-      records.push({ transactionalId, value: null })
-    }
-    return records.length === 0 ? UNCHANGED : { records, response: undefined }
+    const isExpired = isIdle(state) && expiryMs() - updatedMs >= options.idExpirationMs
+    return isExpired ? [{ transactionalId, value: null }] : []
   }
 
   /** Sets or cancels the timer that aborts a transaction when its timeout expires. */

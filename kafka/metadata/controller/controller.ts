@@ -65,6 +65,7 @@ import {
 import type { Settings } from '../../config/settings.ts'
 import type { AuthorizerPort, Caller, ControllerPort } from '../../control.ts'
 import { pass } from '../../gate.ts'
+import type { StateBudget } from '../../state-budget.ts'
 import { Unavailable } from '../../unavailable.ts'
 import { BrokerSessions } from '../brokers/broker-sessions.ts'
 import { decideDiskGeneration } from '../brokers/broker-states.ts'
@@ -135,6 +136,7 @@ import {
 } from './config-changes.ts'
 import { type Decision, Decisions, type View } from './decision.ts'
 import { decideUpdateFeatures } from './feature-changes.ts'
+import { MetadataAdmission } from './metadata-admission.ts'
 import { MutationQuotas, type Mutations } from './mutation-quotas.ts'
 import type { PortionDeps } from './portions.ts'
 import { decideAllocation } from './producer-id-blocks.ts'
@@ -153,6 +155,8 @@ export interface ControllerDeps {
   readonly firstUsers?: readonly NewUser[]
   /** The authorizer. If undefined, all requests are allowed. */
   readonly authorizer?: AuthorizerPort | undefined
+  /** Limits the topics and other metadata that clients create. */
+  readonly budget?: StateBudget
   /** Encrypts secrets. If undefined, they are stored in the metadata log unencrypted. */
   readonly vault?: (() => Vault) | undefined
   /** Returns the milliseconds since each node was last heard from. Called on becoming leader. */
@@ -204,6 +208,7 @@ export class Controller implements ControllerPort {
   readonly #recovered: RecoveredPartitions
   readonly #rebalancer: Rebalancer
   readonly #audit: Audit
+  readonly #admission: MetadataAdmission
   /** Request handlers by API key. */
   readonly #apis = new Map<number, Handler>()
   #unsubscribe: (() => void) | undefined
@@ -220,6 +225,7 @@ export class Controller implements ControllerPort {
     const { quorum, clock, logger, vault, announceHandovers: announce } = deps
     this.#deps = deps
     this.#audit = new Audit(clock, logger)
+    this.#admission = new MetadataAdmission(deps.budget)
     this.elections = new ElectionCounts(logger)
     this.mutationQuotas = new MutationQuotas(clock, deps.settings())
     const handovers = announce && new PlannedHandovers({ clock, logger, announce })
@@ -359,26 +365,33 @@ export class Controller implements ControllerPort {
 
     this.#register(createTopics, (request, caller) => this.#create(request, caller))
     this.#register(deleteTopics, (request, caller) => this.#delete(request, caller))
-    this.#mutate(createPartitions, (view, request, mutations) =>
-      decideCreatePartitions(view, random, request, mutations),
+    this.#mutate(createPartitions, (view, request, mutations, caller) =>
+      decideCreatePartitions(view, random, request, mutations, this.#admission.partitions(caller)),
     )
     this.#decide(updateFeatures, decideUpdateFeatures, 'settles')
     const { clock } = this.#deps
-    const portions: PortionDeps = {
-      decide: (decision) => this.#decisions.add(decision),
+    const portions = (caller?: Caller): PortionDeps => ({
+      decide: (decide) =>
+        this.#decisions.add((view) => this.#admission.checked(caller, view, decide(view))),
       // After an I/O callback, a single `soon` would run before the next poll for I/O.
       pause: () => new Promise((resolve) => clock.soon(() => clock.soon(resolve))),
-    }
+    })
     this.#register(alterConfigs, this.#configure(decideWholeConfigs, portions))
     this.#register(incrementalAlterConfigs, this.#configure(decideIncrementalConfigs, portions))
-    this.#register(alterClientQuotas, (request) => alterQuotas(request, portions))
-    this.#register(alterUserScramCredentials, (request) => alterUsers(request, random, portions))
+    this.#register(alterClientQuotas, (request, caller) => alterQuotas(request, portions(caller)))
+    this.#register(alterUserScramCredentials, (request, caller) =>
+      alterUsers(request, random, portions(caller)),
+    )
     const tokenCallerOf = (caller: Caller | undefined) => ({
       principal: caller?.principal ?? ANONYMOUS,
       nowMs: this.#deps.clock.nowMs(),
     })
     this.#decide(createDelegationToken, (view, request, caller) =>
-      decideCreateToken(view, request, tokenCallerOf(caller), random),
+      this.#admission.checked(
+        caller,
+        view,
+        decideCreateToken(view, request, tokenCallerOf(caller), random),
+      ),
     )
     this.#decide(renewDelegationToken, (view, { hmac, renewPeriodMs: periodMs }, caller) =>
       decideRenewToken(view, { hmac, periodMs }, tokenCallerOf(caller)),
@@ -386,8 +399,10 @@ export class Controller implements ControllerPort {
     this.#decide(expireDelegationToken, (view, { hmac, expiryTimePeriodMs: periodMs }, caller) =>
       decideExpireToken(view, { hmac, periodMs }, tokenCallerOf(caller)),
     )
-    this.#register(createAcls, (request) => createAclsInPortions(request, random, portions))
-    this.#register(deleteAcls, (request) => deleteAclsInPortions(request, portions))
+    this.#register(createAcls, (request, caller) =>
+      createAclsInPortions(request, random, portions(caller)),
+    )
+    this.#register(deleteAcls, (request) => deleteAclsInPortions(request, portions()))
     this.#register(electLeaders, (request) => this.#elect(request))
     this.#register(alterPartitionReassignments, (request) => this.#reassign(request))
     this.#register(listPartitionReassignments, (request) => this.#listReassignments(request))
@@ -442,14 +457,14 @@ export class Controller implements ControllerPort {
   /** Returns the handler for changes of settings, which may depend on their author. */
   #configure<R extends ConfigRequest>(
     decide: (view: View, request: R, author?: Author) => Decided,
-    portions: PortionDeps,
+    portions: (caller?: Caller) => PortionDeps,
   ): (request: R, caller: Caller | undefined) => Promise<Decided['result']> {
     const authorOf = (caller: Caller): Author => ({
       subject: { principal: caller.principal, host: caller.clientHost },
       permissions: this.#permissionsOf(caller),
     })
     return async (request, caller) => {
-      const result = await alterInPortions(request, portions, (view, portion) => {
+      const result = await alterInPortions(request, portions(caller), (view, portion) => {
         const author = caller && this.#deps.authorizer && authorOf(caller)
         return decide(view, portion, author)
       })
@@ -461,11 +476,16 @@ export class Controller implements ControllerPort {
   /** Like `#decide`, for requests that are subject to the controller mutation quota. */
   #mutate<Q extends Struct, S extends Struct>(
     api: Api<Q, S>,
-    decide: (view: View, request: Infer<Q>, mutations: Mutations) => Decision<Written<S>>,
+    decide: (
+      view: View,
+      request: Infer<Q>,
+      mutations: Mutations,
+      caller?: Caller,
+    ) => Decision<Written<S>>,
   ): void {
     this.#register(api, async (request, caller) => {
       const mutations = this.mutationQuotas.of(this.#deps.quorum.image, caller)
-      const result = await this.#decisions.add((view) => decide(view, request, mutations))
+      const result = await this.#decisions.add((view) => decide(view, request, mutations, caller))
       return this.mutationQuotas.withThrottleTime(result, mutations)
     })
   }
@@ -486,10 +506,11 @@ export class Controller implements ControllerPort {
   async #create(request: CreateTopicsRequest, caller?: Caller): Promise<CreateTopicsResponse> {
     const { random, ignoresCase, quorum } = this.#deps
     const mutations = this.mutationQuotas.of(quorum.image, caller)
+    const admit = this.#admission.partitions(caller)
     const topics: CreateTopicsResponse['topics'][number][] = []
     for (const portion of portionsOf(request)) {
       const result = await this.#decisions.add((view) => {
-        return decideCreateTopics(view, random, portion, ignoresCase, mutations)
+        return decideCreateTopics(view, random, portion, ignoresCase, mutations, admit)
       })
       for (const topic of result.topics) topics.push(topic)
     }

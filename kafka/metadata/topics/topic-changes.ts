@@ -31,6 +31,7 @@ import { isInternalTopic, SCHEMA_REGISTRY_TOPIC } from '../../../base/wire/topic
 import type { Refused } from '../../config/alter.ts'
 import type { DescribedSetting } from '../../config/describe.ts'
 import type { Decision, View } from '../controller/decision.ts'
+import type { AdmitPartitions } from '../controller/metadata-admission.ts'
 import { UNLIMITED } from '../controller/mutation-quotas.ts'
 import { newUuid } from '../identity/meta-properties.ts'
 import { REGISTRY_FEATURE, rangeOf } from '../image/features.ts'
@@ -130,6 +131,7 @@ export function decideCreateTopics(
   request: CreateTopicsRequest,
   ignoresCase = false,
   mutations = UNLIMITED,
+  admit?: AdmitPartitions,
 ): Decision<CreateTopicsResponse> {
   const requested = [...request.topics]
   const duplicates = repeated(requested.map(({ name }) => name))
@@ -149,7 +151,11 @@ export function decideCreateTopics(
     const plan = duplicates.has(name)
       ? DUPLICATE_NAME
       : planTopic(topic, { ...context, partitionsLeft })
-    const rejection = 'error' in plan ? plan : mutations.change(plan.assignments.length)
+    const rejection =
+      'error' in plan
+        ? plan
+        : (mutations.change(plan.assignments.length) ??
+          admit?.(plan.assignments, request.validateOnly))
     if (rejection !== undefined) {
       topics.push(notCreated(name, rejection))
       continue
@@ -295,6 +301,7 @@ export function decideCreatePartitions(
   random: Random,
   request: CreatePartitionsRequest,
   mutations = UNLIMITED,
+  admit?: AdmitPartitions,
 ): Decision<CreatePartitionsResponse> {
   const requested = [...request.topics]
   const duplicates = repeated(requested.map(({ name }) => name))
@@ -311,7 +318,10 @@ export function decideCreatePartitions(
       : awaitsPromotion(view.image.topics.get(growth.name))
         ? FOLLOWS_SOURCE
         : grow({ ...view, random, layout, partitionsLeft }, growth)
-    const rejection = 'error' in grown ? grown : mutations.change(grown.length)
+    const rejection =
+      'error' in grown
+        ? grown
+        : (mutations.change(grown.length) ?? admit?.(assignmentsOf(grown), request.validateOnly))
     if (rejection !== undefined) {
       const { error: errorCode, message: errorMessage } = rejection
       results.push({ name: growth.name, errorCode, errorMessage })
@@ -324,6 +334,9 @@ export function decideCreatePartitions(
   }
   return { records: request.validateOnly ? [] : records, result: { results } }
 }
+
+const assignmentsOf = (records: readonly MetadataRecord[]) =>
+  records.flatMap((record) => (record.type === 'PartitionRecord' ? [record.replicas] : []))
 
 const FOLLOWS_SOURCE = {
   error: INVALID_PARTITIONS,

@@ -112,9 +112,11 @@ export class Producers {
     return unpackedBytes + 2 * this.#packed.sizeBytes + this.#packed.size * SNAPSHOT_BYTES
   }
 
-  /** No packed producer has been idle since before this time. */
+  /** No producer that could expire has been idle since before this time. */
   get idleSinceMs(): number {
-    return this.#packed.lowerBound('idleSinceMs')
+    let sinceMs = this.#packed.lowerBound('idleSinceMs')
+    for (const { idleSinceMs } of this.#recent.values()) sinceMs = Math.min(sinceMs, idleSinceMs)
+    return sinceMs
   }
 
   /** The caller must not change the result, or keep it across an append. */

@@ -20,6 +20,7 @@ import { DirectoryChoice, type Wish } from './directory-choice.ts'
 import { DroppedLogs } from './dropped-logs.ts'
 import { type CopyRank, isNeverSynced, MissingLogs, newestCopies } from './found-logs.ts'
 import { FUTURE } from './future-log.ts'
+import { IdleProducers } from './idle-producers.ts'
 import { directoryOf, LogDirectory, type StoreContext } from './log-directory.ts'
 import { LogListing } from './log-listing.ts'
 import { LogMover } from './log-mover.ts'
@@ -63,6 +64,7 @@ export class LogStore {
   readonly probe: LogProbe
   readonly directories: readonly string[]
   readonly checkpoints: Checkpointer
+  readonly idleProducers: IdleProducers
   readonly missing: MissingLogs
   readonly mover: LogMover
   readonly #deps: StoreDeps
@@ -95,6 +97,13 @@ export class LogStore {
     this.#directories = directories
     this.#logs = new OpenLogs(deps)
     this.checkpoints = new Checkpointer({ ...deps, logs: this.#logs }, options.checkpointMs)
+    this.idleProducers = new IdleProducers({
+      logs: () => this.#logs.activeLogs(),
+      maintain: (visit) => this.#logs.maintain(({ log }) => visit(log)),
+      // A follower dates its producers by the local clock, which may be behind.
+      nowMs: () => Math.min(this.#expiryTimeMs(), deps.clock.nowMs()),
+      sizeDivisor: options.sizeDivisor ?? 1,
+    })
     this.missing = new MissingLogs(directories)
     this.#listing = new LogListing(deps)
     this.#flushes = new FlushSchedule(deps.clock)
@@ -449,10 +458,11 @@ export class LogStore {
 
   /** Sets the time after which the state of an idle producer is removed, or is not restored. */
   expireProducersAfter(expirationMs: () => number): void {
-    this.#shared.producersExpiredToMs = () => {
-      const nowMs = this.#maintenance?.expiryTimeMs() ?? this.checkpoints.expiryTimeMs
-      return (nowMs ?? LONG_AGO_MS) - expirationMs()
-    }
+    this.#shared.producersExpiredToMs = () => this.#expiryTimeMs() - expirationMs()
+  }
+
+  #expiryTimeMs(): number {
+    return this.#maintenance?.expiryTimeMs() ?? this.checkpoints.expiryTimeMs ?? LONG_AGO_MS
   }
 
   /** Removes the state of expired producers from every log. */

@@ -14,6 +14,7 @@ import type {
 import type { ConsumerGroupDescribeResponse } from '../../../../base/wire/messages/69-consumer-group-describe.ts'
 import type { RequestContext } from '../../../api/define.ts'
 import type { Shard } from '../../shard.ts'
+import type { AdmitMember } from '../group-sizes.ts'
 import type { Groups } from '../groups.ts'
 import { clientOf, type GroupOptions } from '../options.ts'
 import type { GroupRecord } from '../records.ts'
@@ -21,6 +22,7 @@ import { withNames } from './consumer-group.ts'
 import { heartbeatError } from './heartbeat.ts'
 import { validate } from './heartbeat-request.ts'
 import type { Patterns } from './patterns.ts'
+import { JOIN_EPOCH } from './reconcile.ts'
 
 type Described = ConsumerGroupDescribeResponse['groups'][number]
 
@@ -28,6 +30,7 @@ export interface ConsumerApisDeps {
   readonly random: Random
   readonly options: GroupOptions
   readonly patterns: Patterns
+  readonly admitMember: AdmitMember
   shardOf(groupId: string): Shard<Groups, GroupRecord> | undefined
 }
 
@@ -61,6 +64,10 @@ export class ConsumerApis {
         const message = `The subscription pattern ${regex.slice(0, QUOTED_MAX)} ${problem}.`
         return heartbeatError(INVALID_REGULAR_EXPRESSION, message)
       }
+    }
+    if (request.memberEpoch === JOIN_EPOCH) {
+      const rejection = this.#deps.admitMember(context, request.groupId)
+      if (rejection !== undefined) return heartbeatError(rejection.errorCode, rejection.message)
     }
     const memberId = request.memberId || random.bytes(16).toString('base64url')
     const viewer = { identity: `${context.clientHost} ${context.principal}`, mayDescribe }

@@ -12,6 +12,7 @@ import {
 } from '../../../../base/wire/consumer-protocol.ts'
 import type { ClusterView } from '../cluster-view.ts'
 import type { ExpiryBasis, Group, GroupDetails } from '../group.ts'
+import { EMPTY_GROUP_BYTES, LIVE_GROUP_BYTES, MEMBER_BYTES } from '../group-sizes.ts'
 import { listOf, NO_PARTITIONS, PartitionSet, type Partitions } from './partitions.ts'
 import { assignmentFromValue, type CurrentAssignment, STABLE, UNASSIGNED } from './reconcile.ts'
 import type { ConsumerRecord, MemberMetadata } from './records.ts'
@@ -26,6 +27,34 @@ class Counts<K> extends Map<K, number> {
   }
 }
 
+/** The tables that a group needs only while it has records of members. */
+class Tables {
+  readonly members = new Map<string, MemberMetadata>()
+  /** The names of the topics that each regular expression has been resolved to. */
+  readonly resolved = new Map<string, ReadonlySet<string>>()
+  /** The number of members that use each regular expression, and each classic protocol. */
+  readonly regexes = new Counts<string>()
+  readonly classicProtocols = new Counts<string>()
+  readonly targets = new Map<string, Partitions>()
+  readonly assignments = new Map<string, CurrentAssignment>()
+  readonly instances = new Map<string, string>()
+  readonly topicNames = new Counts<string>()
+  readonly assignorVotes = new Counts<string>()
+  readonly stableByEpoch = new Counts<number>()
+  readonly owners = new Map<string, Counts<number>>()
+  /** The number of topics that members subscribe to, and of partitions that they own. */
+  elements = 0
+
+  get isEmpty(): boolean {
+    return this.members.size + this.targets.size + this.assignments.size + this.resolved.size === 0
+  }
+}
+
+/** Shared by all empty groups. Nothing is ever added to it. */
+const NO_TABLES = new Tables()
+/** The heap size of a subscribed topic or an owned partition. */
+const ELEMENT_BYTES = 100
+
 export class ConsumerGroup implements Group {
   readonly kind = 'consumer'
   readonly protocolType = CONSUMER_PROTOCOL_TYPE
@@ -39,23 +68,11 @@ export class ConsumerGroup implements Group {
   targetEpoch = 0
   /** When the assignor last ran, or 0 if it has not run yet. */
   targetTimestampMs = 0
-  readonly members = new Map<string, MemberMetadata>()
-  /** The names of the topics that each regular expression has been resolved to. */
-  readonly resolved = new Map<string, ReadonlySet<string>>()
-  /** The number of members that use each regular expression, and each classic protocol. */
-  readonly regexes = new Counts<string>()
-  readonly classicProtocols = new Counts<string>()
   classicMemberCount = 0
   /** The `ConsumerSteps.topicsVersion` at which `metadataHash` was last checked. Volatile. */
   checkedTopicsVersion = -1
   readonly #defaultAssignors: readonly string[]
-  readonly #targets = new Map<string, Partitions>()
-  readonly #assignments = new Map<string, CurrentAssignment>()
-  readonly #instances = new Map<string, string>()
-  readonly #topicNames = new Counts<string>()
-  readonly #assignorVotes = new Counts<string>()
-  readonly #stableByEpoch = new Counts<number>()
-  readonly #owners = new Map<string, Counts<number>>()
+  #tables = NO_TABLES
 
   /** `assignors` are the names of the enabled assignors, with the default first. */
   constructor(groupId: string, assignors: readonly string[]) {
@@ -63,16 +80,40 @@ export class ConsumerGroup implements Group {
     this.#defaultAssignors = assignors
   }
 
+  get members(): ReadonlyMap<string, MemberMetadata> {
+    return this.#tables.members
+  }
+
+  get resolved(): ReadonlyMap<string, ReadonlySet<string>> {
+    return this.#tables.resolved
+  }
+
+  get regexes(): ReadonlyMap<string, number> {
+    return this.#tables.regexes
+  }
+
+  get classicProtocols(): ReadonlyMap<string, number> {
+    return this.#tables.classicProtocols
+  }
+
+  /** The group and its members have about twice as many tables as those of a classic group. */
+  get sizeBytes(): number {
+    const { members, elements, isEmpty } = this.#tables
+    const liveBytes =
+      2 * (LIVE_GROUP_BYTES + members.size * MEMBER_BYTES) + elements * ELEMENT_BYTES
+    return EMPTY_GROUP_BYTES + this.groupId.length + (isEmpty ? 0 : liveBytes)
+  }
+
   get state(): ConsumerState {
     if (this.members.size === 0) return 'Empty'
     if (this.epoch > this.targetEpoch) return 'Assigning'
-    const isStable = this.#stableByEpoch.get(this.targetEpoch) === this.members.size
+    const isStable = this.#tables.stableByEpoch.get(this.targetEpoch) === this.members.size
     return isStable ? 'Stable' : 'Reconciling'
   }
 
   /** True if no member has been assigned a partition by the current target. */
   get isUnassigned(): boolean {
-    return this.#targets.size === 0
+    return this.#tables.targets.size === 0
   }
 
   get canExpire(): boolean {
@@ -81,18 +122,17 @@ export class ConsumerGroup implements Group {
 
   /** True once every record of the group has been deleted. */
   get isDeleted(): boolean {
-    const tables = [this.members, this.#targets, this.#assignments, this.resolved]
-    return this.epoch === 0 && this.targetEpoch === 0 && tables.every(({ size }) => size === 0)
+    return this.epoch === 0 && this.targetEpoch === 0 && this.#tables === NO_TABLES
   }
 
   /** The enabled assignor that most members ask for. */
   get assignor(): string {
-    const votes = (name: string) => this.#assignorVotes.get(name) ?? 0
+    const votes = (name: string) => this.#tables.assignorVotes.get(name) ?? 0
     return this.#defaultAssignors.reduce((best, name) => (votes(name) > votes(best) ? name : best))
   }
 
   assignmentOf(memberId: string): CurrentAssignment {
-    return this.#assignments.get(memberId) ?? UNASSIGNED
+    return this.#tables.assignments.get(memberId) ?? UNASSIGNED
   }
 
   /** Returns the partitions that a member may be consuming, including those that it must revoke. */
@@ -102,26 +142,26 @@ export class ConsumerGroup implements Group {
   }
 
   targetOf(memberId: string): Partitions {
-    return this.#targets.get(memberId) ?? NO_PARTITIONS
+    return this.#tables.targets.get(memberId) ?? NO_PARTITIONS
   }
 
   instanceMember(instanceId: string): string | undefined {
-    return this.#instances.get(instanceId)
+    return this.#tables.instances.get(instanceId)
   }
 
   hasOwner(topicId: string, partition: number): boolean {
-    return this.#owners.get(topicId)?.has(partition) === true
+    return this.#tables.owners.get(topicId)?.has(partition) === true
   }
 
   isSubscribedTo(topic: string): boolean {
-    if (this.#topicNames.has(topic)) return true
+    if (this.#tables.topicNames.has(topic)) return true
     for (const regex of this.regexes.keys()) if (this.resolved.get(regex)?.has(topic)) return true
     return false
   }
 
   /** Returns the names of the topics that a member subscribes to, or that any member does. */
   subscribedTopics(member?: MemberMetadata): Set<string> {
-    const names = new Set(member?.subscribedTopicNames ?? this.#topicNames.keys())
+    const names = new Set(member?.subscribedTopicNames ?? this.#tables.topicNames.keys())
     const regexes = member === undefined ? this.regexes.keys() : [member.subscribedTopicRegex ?? '']
     for (const regex of regexes) for (const name of this.resolved.get(regex) ?? []) names.add(name)
     return names
@@ -161,7 +201,11 @@ export class ConsumerGroup implements Group {
   /** Returns the records that delete the group and its members. */
   tombstones(): ConsumerRecord[] {
     const key = { group: this.groupId, value: null }
-    const ids = [...this.members.keys(), ...this.#targets.keys(), ...this.#assignments.keys()]
+    const ids = [
+      ...this.members.keys(),
+      ...this.#tables.targets.keys(),
+      ...this.#tables.assignments.keys(),
+    ]
     const records = [...new Set(ids)].flatMap((memberId) => this.memberTombstones(memberId))
     for (const regex of this.resolved.keys())
       records.push({ type: 'consumer-regex', regex, ...key })
@@ -170,6 +214,7 @@ export class ConsumerGroup implements Group {
   }
 
   replay(record: ConsumerRecord): void {
+    if (this.#tables === NO_TABLES) this.#tables = new Tables()
     switch (record.type) {
       case 'consumer-group':
         this.epoch = record.value?.epoch ?? 0
@@ -180,50 +225,58 @@ export class ConsumerGroup implements Group {
         this.targetTimestampMs = record.value?.assignmentTimestamp ?? 0
         break
       case 'consumer-regex':
-        store(this.resolved, record.regex, record.value && new Set(record.value.topics))
+        store(this.#tables.resolved, record.regex, record.value && new Set(record.value.topics))
         break
       case 'consumer-target': {
         const target = record.value && PartitionSet.of(record.value.topicPartitions)
-        store(this.#targets, record.memberId, target)
+        store(this.#tables.targets, record.memberId, target)
         break
       }
       case 'consumer-member':
         this.#countMember(record.memberId, -1)
-        store(this.members, record.memberId, record.value)
+        store(this.#tables.members, record.memberId, record.value)
         this.#countMember(record.memberId, 1)
         break
       case 'consumer-assignment':
         this.#countAssignment(record.memberId, -1)
-        store(this.#assignments, record.memberId, record.value && assignmentFromValue(record.value))
+        store(
+          this.#tables.assignments,
+          record.memberId,
+          record.value && assignmentFromValue(record.value),
+        )
         this.#countAssignment(record.memberId, 1)
     }
+    if (this.#tables.isEmpty) this.#tables = NO_TABLES
   }
 
   #countMember(memberId: string, by: 1 | -1): void {
     const member = this.members.get(memberId)
     if (member === undefined) return
     const { instanceId, subscribedTopicRegex, serverAssignor, classicMemberMetadata } = member
-    for (const name of member.subscribedTopicNames) this.#topicNames.add(name, by)
-    if (subscribedTopicRegex) this.regexes.add(subscribedTopicRegex, by)
-    if (serverAssignor !== null) this.#assignorVotes.add(serverAssignor, by)
+    for (const name of member.subscribedTopicNames) this.#tables.topicNames.add(name, by)
+    this.#tables.elements += by * member.subscribedTopicNames.length
+    if (subscribedTopicRegex) this.#tables.regexes.add(subscribedTopicRegex, by)
+    if (serverAssignor !== null) this.#tables.assignorVotes.add(serverAssignor, by)
     if (classicMemberMetadata !== null) {
       this.classicMemberCount += by
       const names = new Set(classicMemberMetadata.supportedProtocols.map(({ name }) => name))
-      for (const name of names) this.classicProtocols.add(name, by)
+      for (const name of names) this.#tables.classicProtocols.add(name, by)
     }
     if (instanceId === null) return
-    if (by === 1) this.#instances.set(instanceId, memberId)
-    else if (this.#instances.get(instanceId) === memberId) this.#instances.delete(instanceId)
+    if (by === 1) this.#tables.instances.set(instanceId, memberId)
+    else if (this.#tables.instances.get(instanceId) === memberId)
+      this.#tables.instances.delete(instanceId)
   }
 
   #countAssignment(memberId: string, by: 1 | -1): void {
-    const current = this.#assignments.get(memberId)
+    const current = this.#tables.assignments.get(memberId)
     if (current === undefined) return
-    if (current.state === STABLE) this.#stableByEpoch.add(current.epoch, by)
+    if (current.state === STABLE) this.#tables.stableByEpoch.add(current.epoch, by)
     for (const [topicId, partitions] of [...current.assigned, ...current.revoking]) {
-      const owners = this.#owners.get(topicId) ?? new Counts<number>()
+      const owners = this.#tables.owners.get(topicId) ?? new Counts<number>()
       for (const partition of partitions.keys()) owners.add(partition, by)
-      store(this.#owners, topicId, owners.size === 0 ? null : owners)
+      this.#tables.elements += by * partitions.size
+      store(this.#tables.owners, topicId, owners.size === 0 ? null : owners)
     }
   }
 }

@@ -26,6 +26,7 @@ const MEMBER_EPOCH_SINCE = 9
 
 export class ConsumerStore implements GroupStore<ConsumerGroup> {
   readonly kind = 'consumer'
+  sizeBytes = 0
   readonly heartbeats: Heartbeats
   readonly classicMembers: ClassicMembers
   readonly #groups = new Map<string, ConsumerGroup>()
@@ -56,6 +57,7 @@ export class ConsumerStore implements GroupStore<ConsumerGroup> {
   replay(record: ConsumerRecord): void {
     const { steps, sessions, resolver } = this.#membership
     let group = this.#groups.get(record.group)
+    this.sizeBytes -= group?.sizeBytes ?? 0
     if (group === undefined) {
       group = new ConsumerGroup(record.group, this.#deps.options.consumer.assignors)
       this.#groups.set(record.group, group)
@@ -64,6 +66,7 @@ export class ConsumerStore implements GroupStore<ConsumerGroup> {
     const regex = group.members.get(memberId)?.subscribedTopicRegex
     group.replay(record)
     if (record.value === null && group.isDeleted) this.#groups.delete(record.group)
+    else this.sizeBytes += group.sizeBytes
     if (!steps.isActive || memberId === '' || record.type === 'consumer-target') return
     sessions.follow(group, memberId)
     if (regex && regex !== group.members.get(memberId)?.subscribedTopicRegex) {

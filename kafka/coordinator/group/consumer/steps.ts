@@ -193,7 +193,7 @@ export class ConsumerSteps {
 
   #noteProgress({ groupId, state }: ConsumerGroup): void {
     if (state !== 'Stable' && state !== 'Empty') return
-    const tookMs = this.#deps.history.finish(groupId)
+    const tookMs = this.#deps.history.finish({ groupId, state })
     if (tookMs !== undefined) this.#deps.probe.rebalanceSeconds.observe(tookMs / 1000)
   }
 }

@@ -20,14 +20,18 @@ import type {
   ShareOffsetsQuery,
 } from '../../../share-ports.ts'
 import { confirm } from '../../decision.ts'
+import { SHARE_STATE_BYTES } from '../../share/share-states.ts'
 import type { ClusterView } from '../cluster-view.ts'
+import type { AdmitMember } from '../group-sizes.ts'
 import { ASSIGNOR_NAME } from './assignor.ts'
 import { coordinatorFailure } from './failures.ts'
 import { ShareGroup, withTopics } from './share-group.ts'
 import { ShareOffsets, type ShareOffsetsDeps, type SharePosition } from './share-offsets.ts'
+import { JOIN_EPOCH } from './share-store.ts'
 import { type GroupShard, StateSync } from './state-sync.ts'
 
 export interface ShareGroupsDeps extends ShareOffsetsDeps {
+  readonly admitMember: AdmitMember
   shardOf(groupId: string): GroupShard | undefined
 }
 
@@ -51,6 +55,10 @@ export class ShareGroups implements ShareGroupsPort {
     // Kafka prefixes the host with a slash, because Java prints addresses that way.
     const client = { clientId, clientHost: `/${clientHost}`, apiVersion }
     return this.#on(request.groupId, (shard) => {
+      const { groupId, memberEpoch, subscribedTopicNames } = request
+      const rejection =
+        memberEpoch === JOIN_EPOCH && this.#admit(context, groupId, subscribedTopicNames ?? [])
+      if (rejection) return rejection
       const result = shard.perform<ShareGroupHeartbeatResponse | Failure>(
         ({ share }) => share.heartbeat(request, client),
         coordinatorFailure,
@@ -59,6 +67,14 @@ export class ShareGroups implements ShareGroupsPort {
       if (group !== undefined) void this.#sync.start(shard, group)
       return result
     })
+  }
+
+  /** A new group is also charged for the state of its share-partitions. */
+  #admit(context: RequestContext, groupId: string, topics: readonly string[]): Failure | undefined {
+    const { admitMember, cluster, shardOf } = this.#deps
+    const isNew = shardOf(groupId)?.state?.get(groupId) === undefined
+    const count = topics.reduce((sum, name) => sum + (cluster.topic(name)?.partitionCount ?? 0), 0)
+    return admitMember(context, groupId, isNew ? count * SHARE_STATE_BYTES : 0)
   }
 
   describe(groupId: string): Promise<DescribedShareGroup | Failure> {
@@ -74,8 +90,13 @@ export class ShareGroups implements ShareGroupsPort {
     return this.#on(groupId, (shard) => this.#offsets.describe(shard, groupId, topics))
   }
 
-  alterOffsets(request: AlterShareGroupOffsetsRequest) {
-    return this.#on(request.groupId, (shard) => this.#offsets.alter(shard, request))
+  alterOffsets(request: AlterShareGroupOffsetsRequest, context: RequestContext) {
+    const { groupId, topics } = request
+    return this.#on(groupId, async (shard) => {
+      const isNew = shard.state?.get(groupId) === undefined
+      const names = topics.map(({ topicName }) => topicName)
+      return (isNew && this.#admit(context, groupId, names)) || this.#offsets.alter(shard, request)
+    })
   }
 
   deleteOffsets(request: DeleteShareGroupOffsetsRequest) {

@@ -21,6 +21,7 @@ import { confirm, type Decision, response } from '../../decision.ts'
 import type { ShardPort } from '../../shard.ts'
 import { ScheduledTask } from '../../timers.ts'
 import type { GroupDirectory, GroupStore } from '../group.ts'
+import { LIVE_GROUP_BYTES, MEMBER_BYTES } from '../group-sizes.ts'
 import type { Client, GroupDeps } from '../options.ts'
 import type { GroupRecord } from '../records.ts'
 import { isShareGroupRecord, type MemberValue, type ShareGroupRecord } from './records.ts'
@@ -35,6 +36,7 @@ type HeartbeatDecision = Decision<ShareGroupHeartbeatResponse | Failure, GroupRe
 
 export class ShareStore implements GroupStore<ShareGroup> {
   readonly kind = 'share'
+  sizeBytes = 0
   readonly #deps: GroupDeps
   readonly #port: ShardPort<GroupRecord>
   readonly #directory: GroupDirectory
@@ -70,6 +72,7 @@ export class ShareStore implements GroupStore<ShareGroup> {
   replay(record: GroupRecord): void {
     if (!isShareGroupRecord(record)) return
     const group = this.#groups.get(record.group) ?? new ShareGroup(record.group)
+    this.sizeBytes -= sizeOf(this.#groups.get(record.group))
     if (record.type === 'share-group') group.epoch = record.value?.epoch ?? 0
     else if (record.type === 'share-partitions') group.topics = topicsOf(record.value)
     else if (record.type === 'share-assignment') {
@@ -83,6 +86,7 @@ export class ShareStore implements GroupStore<ShareGroup> {
     const rows = group.members.size + group.assignments.size + group.topics.size
     if (group.epoch === 0 && rows === 0) this.#groups.delete(record.group)
     else this.#groups.set(record.group, group)
+    this.sizeBytes += sizeOf(this.#groups.get(record.group))
   }
 
   activate(): void {
@@ -223,6 +227,11 @@ export class ShareStore implements GroupStore<ShareGroup> {
     this.#renewSession(group, memberId)
     this.#port.apply({ records: removal(group, memberId), response: undefined, isAtomic: true })
   }
+}
+
+function sizeOf(group: ShareGroup | undefined): number {
+  if (group === undefined) return 0
+  return LIVE_GROUP_BYTES + group.groupId.length + group.members.size * MEMBER_BYTES
 }
 
 function removal(group: ShareGroup, memberId: string): ShareGroupRecord[] {

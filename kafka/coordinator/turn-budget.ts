@@ -1,5 +1,5 @@
 /** Limits how often something is done in one event loop iteration, across all shards. */
-import type { Clock } from '../../../base/clock.ts'
+import type { Clock } from '../../base/clock.ts'
 
 export class TurnBudget {
   readonly #clock: Clock
@@ -12,13 +12,14 @@ export class TurnBudget {
   }
 
   /** Returns false if the budget of this iteration is used up. */
-  take(): boolean {
-    if (this.#used === this.#perTurn) return false
-    if (this.#used++ === 0) {
+  take(units = 1): boolean {
+    if (this.#used >= this.#perTurn) return false
+    if (this.#used === 0) {
       this.#clock.soon(() => {
         this.#used = 0
       })
     }
+    this.#used += units
     return true
   }
 }

@@ -1,0 +1,87 @@
+import assert from 'node:assert/strict'
+import { retainedBytes } from '../../../base/testing/retained-bytes.ts'
+import { ConsumerWorld } from './testing/consumer-world.ts'
+import { context } from './testing/group-world.ts'
+
+const COUNT = 2000
+const PARTITIONS = Array.from({ length: 12 }, (_, partitionIndex) => {
+  return { partitionIndex, committedOffset: 5e9, committedLeaderEpoch: 1, committedMetadata: '' }
+})
+
+function commit(world: ConsumerWorld, groupId: string) {
+  const topics = [
+    { name: 'orders', topicId: world.topics.get('orders')!.id, partitions: PARTITIONS },
+  ]
+  return world.commit(0, { groupId, topics })
+}
+
+/** Each returns a function that makes the member leave. */
+const JOINS = {
+  standalone: async () => async () => {},
+  async classic(world: ConsumerWorld, groupId: string) {
+    const { memberId } = await world.enter({ groupId })
+    const members = [{ memberId, groupInstanceId: null, reason: null }]
+    return () => world.coordinator.leaveGroup(context(5), { groupId, memberId: '', members })
+  },
+  async consumer(world: ConsumerWorld, groupId: string) {
+    await world.send('m', 0, { groupId })
+    return () => world.send('m', -1, { groupId })
+  },
+}
+
+async function worldWith(
+  create: (world: ConsumerWorld, groupId: () => string) => Promise<unknown>,
+) {
+  const world = new ConsumerWorld({ offsetsRetentionMs: 60_000 })
+  world.resize('orders', 12)
+  await world.lead()
+  // Each request has its own copy of the ID, as on the wire.
+  const idOf = (i: number) => () => Buffer.from(String(i).padStart(36, 'g')).toString()
+  await world.complete(Promise.all(Array.from({ length: COUNT }, (_, i) => create(world, idOf(i)))))
+  return world
+}
+
+const estimateOf = (world: ConsumerWorld) => [...world.coordinator.shards()][0]!.sizeBytes
+
+/** Returns the memory that is freed for each group when the coordinator resigns. */
+async function measure(world: ConsumerWorld): Promise<number> {
+  const estimate = estimateOf(world) / COUNT
+  const bytes = -(await retainedBytes(() => world.coordinator.onResignation(0))) / COUNT
+  assert.ok(estimate > 0.75 * bytes && estimate < 1.6 * bytes, `${bytes} bytes, not ${estimate}`)
+  return bytes
+}
+
+describe('the memory of groups', () => {
+  for (const [kind, join] of Object.entries(JOINS)) {
+    const abandon = async (world: ConsumerWorld, groupId: () => string) => {
+      await (await join(world, groupId()))()
+      assert.equal(await commit(world, groupId()), 0)
+    }
+
+    it(`is 1 KiB for an abandoned ${kind} group with 12 offsets, until it expires`, async () => {
+      const world = await worldWith(abandon)
+      const estimate = estimateOf(world)
+      const bytes = await measure(world)
+      assert.ok(bytes <= 1024, `${bytes} bytes`)
+      await world.lead()
+      assert.equal(estimateOf(world), estimate)
+      await world.scheduler.runFor(700_000)
+      assert.equal(estimateOf(world), 0)
+    })
+
+    if (kind === 'standalone') continue
+    it(`is estimated for a ${kind} group with a member`, async () => {
+      await measure(await worldWith((world, groupId) => join(world, groupId())))
+    })
+  }
+
+  it('is freed in small batches when a topic is deleted', async () => {
+    const world = await worldWith((one, groupId) => commit(one, groupId()))
+    const { batches } = world.partitions[0]!
+    const { length } = batches
+    world.coordinator.onTopicsDeleted([{ name: 'orders', topicId: world.topics.get('orders')!.id }])
+    await world.scheduler.runFor(5000)
+    assert.ok([...world.coordinator.stats()].every(({ offsets }) => offsets.size === 0))
+    assert.ok(batches.slice(length).every((batch) => batch.length < 50_000))
+  })
+})

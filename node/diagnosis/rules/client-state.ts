@@ -1,0 +1,53 @@
+/** Warns before a node rejects new groups, topics or producers for lack of memory. */
+import { bytesText } from '../../../base/units.ts'
+import {
+  BUDGET_SETTING,
+  RESERVE_SHARE,
+  type StateKind,
+  type StateSource,
+} from '../../../kafka/state-budget.ts'
+import type { StateUsage } from '../../client-state/client-state.ts'
+import { heapAdvice } from '../../client-state/heap.ts'
+import type { Finding } from '../../health/findings.ts'
+import type { Guarded } from '../../health/visibility.ts'
+import { ofNode } from './node-state.ts'
+
+/** Above the share at which idle producers are forgotten, so that their churn alone is quiet. */
+const WARNING_SHARE = 0.7
+
+const KINDS: Record<StateKind, readonly [noun: string, remedy: string]> = {
+  producers: ['producers', 'Make the application reuse its producer.'],
+  'transactional-ids': ['transactional IDs', 'Make the application reuse its transactional IDs.'],
+  groups: ['groups', 'Make the application reuse its group, and delete the unused groups.'],
+  partitions: ['partitions', 'Delete unused topics, or add a node.'],
+  metadata: ['ACLs, users and settings', 'Delete unused ACLs, users, quotas, tokens and settings.'],
+}
+
+export function* clientStateNearLimit(
+  node: number,
+  usage: StateUsage,
+  source: StateSource | undefined,
+): Generator<Guarded<Finding>> {
+  const { usedBytes, limitBytes, bytesByKind, mainKind, isOutOfHeap } = usage
+  if (usedBytes < WARNING_SHARE * limitBytes && !isOutOfHeap) return
+  const [noun, remedy] = KINDS[mainKind]
+  const sentences = [
+    `The state of clients needs ${bytesText(usedBytes)}, ` +
+      `of which ${noun} take ${bytesText(bytesByKind[mainKind])}.`,
+    `New state is rejected from ${100 * (1 - RESERVE_SHARE)}% of ${BUDGET_SETTING}, ` +
+      `which is ${bytesText(limitBytes)}.`,
+  ]
+  if (source)
+    sentences.push(`${source.principal} at ${source.clientHost} has recently created the most.`)
+  if (isOutOfHeap)
+    sentences.push('Some coordinators are not loaded, because the heap is too small.')
+  // A client ID often contains the name of a group or a transactional ID, which ACLs may hide.
+  const needs = [['alter', 'cluster']] as const
+  yield {
+    ...ofNode('client-state-near-limit', node, source?.clientHost),
+    title: `Node ${node} is running out of memory for ${noun}`,
+    evidence: sentences.join(' '),
+    details: source?.clientId ? [{ label: 'Client ID', value: source.clientId, needs }] : [],
+    action: isOutOfHeap ? heapAdvice(usedBytes) : `${remedy} Otherwise give the node more memory.`,
+  }
+}

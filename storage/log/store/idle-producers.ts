@@ -1,0 +1,69 @@
+/**
+ * Frees memory by expiring producers early, oldest first across all logs. Decision 47 explains why
+ * that is safe once a producer can no longer retry.
+ */
+import type { PartitionLog } from '../partition-log.ts'
+
+/** A log with fewer producers keeps them all, so that only the topics with churn are affected. */
+const FEW_PRODUCERS = 100
+/** A log with more is relieved even if memory is plentiful, since its snapshot is one buffer. */
+const MANY_PRODUCERS = 1_000_000
+/** Each round forgets this share of the period that may be forgotten, or at least `STEP_MS`. */
+const STEP_SHARE = 1 / 16
+const STEP_MS = 1000
+
+interface ProducerLog {
+  readonly producers: Pick<PartitionLog['producers'], 'size' | 'sizeBytes' | 'idleSinceMs'>
+  readonly upkeep: Pick<PartitionLog['upkeep'], 'expireProducers'>
+}
+
+export interface IdleProducersDeps {
+  logs(): Iterable<ProducerLog>
+  /** Visits the logs in slices. */
+  maintain(visit: (log: ProducerLog) => Promise<void>): Promise<void>
+  /** A time that has certainly been reached. */
+  nowMs(): number
+  readonly sizeDivisor: number
+}
+
+export class IdleProducers {
+  readonly #deps: IdleProducersDeps
+  #isRunning = false
+
+  constructor(deps: IdleProducersDeps) {
+    this.#deps = deps
+  }
+
+  /** The memory for the producers of all logs. */
+  get sizeBytes(): number {
+    let bytes = 0
+    for (const { producers } of this.#deps.logs()) bytes += producers.sizeBytes
+    return bytes
+  }
+
+  /** Frees `excessBytes`, as far as producers have been idle for longer than `retryMs`. */
+  async forget(excessBytes: number, retryMs: number): Promise<void> {
+    if (this.#isRunning) return
+    this.#isRunning = true
+    const { logs, maintain, nowMs, sizeDivisor } = this.#deps
+    const safeToMs = nowMs() - retryMs
+    let leftBytes = excessBytes
+    for (let toMs = Number.NEGATIVE_INFINITY; toMs < safeToMs; ) {
+      const kept = leftBytes > 0 ? FEW_PRODUCERS / sizeDivisor : MANY_PRODUCERS
+      let oldestMs = Number.POSITIVE_INFINITY
+      for (const { producers } of logs()) {
+        if (producers.size > kept) oldestMs = Math.min(oldestMs, producers.idleSinceMs)
+      }
+      if (oldestMs > safeToMs) break
+      const fromMs = Math.max(oldestMs, toMs)
+      toMs = Math.min(safeToMs, fromMs + Math.max(STEP_MS, (safeToMs - fromMs) * STEP_SHARE))
+      await maintain(async ({ producers, upkeep }) => {
+        if (producers.size <= kept || producers.idleSinceMs > toMs) return
+        const { sizeBytes } = producers
+        await upkeep.expireProducers(toMs)
+        leftBytes -= sizeBytes - producers.sizeBytes
+      })
+    }
+    this.#isRunning = false
+  }
+}
