@@ -13,22 +13,15 @@ import { KAFKA_STORAGE_ERROR, REQUEST_TIMED_OUT } from '../base/wire/errors.ts'
 import { AckWaiters } from './leader/delayed-produce.ts'
 import type { ServingReplica } from './serving-replica.ts'
 
-interface DeletionsDeps {
-  readonly clock: Clock
-  /** A request is delayed, so `expire` must be called periodically. */
-  onWaiting(): void
-  wakeReaders(): void
-}
-
 export class Deletions {
   readonly #replica: ServingReplica
-  readonly #deps: DeletionsDeps
+  readonly #clock: Clock
   readonly #waiters = new AckWaiters()
   #isSaving = false
 
-  constructor(replica: ServingReplica, deps: DeletionsDeps) {
+  constructor(replica: ServingReplica, clock: Clock) {
     this.#replica = replica
-    this.#deps = deps
+    this.#clock = clock
   }
 
   /** The lowest log start offset in the ISR (KIP-107). A follower returns its own. */
@@ -44,7 +37,7 @@ export class Deletions {
     assert(offset <= this.#replica.highWatermark, 'only committed records are deleted')
     this.#replica.log.advanceLogStart(offset)
     this.#replica.leader?.onWatermark()
-    this.#deps.wakeReaders()
+    this.#replica.reads.wake()
   }
 
   /**
@@ -57,8 +50,8 @@ export class Deletions {
     const isDeleted = this.lowWatermark >= offset && this.#isFinal
     if (offset === 0 || isDeleted) return Promise.resolve(0)
     this.#save()
-    this.#deps.onWaiting()
-    const deadlineMs = this.#deps.clock.monotonicMs() + timeoutMs
+    this.#replica.onWaiting()
+    const deadlineMs = this.#clock.monotonicMs() + timeoutMs
     return new Promise((resolve) => {
       this.#waiters.add(offset - 1, deadlineMs, { onAck: (_slot, error) => resolve(error) }, 0)
     })

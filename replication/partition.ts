@@ -114,37 +114,27 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     this.log.recent.onCommitted(this.highWatermark)
     this.log.writer.watch(() => this.wake())
     const { deps } = options
-    const handover = new Handover(this, deps, () => deps.onRole(this, this.leaderEpoch))
-    const onWaiting = () => {
-      if (!this.#isExpiring) deps.onWaiting(this)
-      this.#isExpiring = true
-    }
+    const handover = new Handover(this, deps)
     this.#handover = handover
     this.#syncs = new SyncLoop(this)
-    const wakeReaders = () => this.reads.wake()
-    this.tier = new ReplicaTier(this, deps, wakeReaders)
+    this.tier = new ReplicaTier(this, deps)
     this.lease = new Lease(this, deps)
     this.end = new LogEnd(this, deps)
     this.watermarkDelay = options.watermarkDelay ?? new WatermarkDelay(deps.nodeId, deps)
     this.successors = options.successors ?? new Successors(deps)
-    this.deletions = new Deletions(this, { clock: deps.clock, onWaiting, wakeReaders })
+    this.deletions = new Deletions(this, deps.clock)
     this.following = new FollowerRole(this, handover, this.deletions)
-    const parts = { following: this.following, handover, warnings: new StorageWarnings(this, deps) }
-    this.writes = new ReplicaWrites(this, deps, {
-      ...parts,
-      traffic: this.traffic,
-      hasWaitingReaders: () => this.reads.waitingReaders > 0,
-      onWaiting,
+    const { following, traffic } = this
+    const warnings = new StorageWarnings(this, deps)
+    // A spread in these objects would give each replica hidden classes of its own.
+    this.writes = new ReplicaWrites(this, deps, { following, handover, warnings, traffic })
+    this.reads = new ReplicaReads(this, deps, {
+      following,
+      handover,
+      warnings,
+      writes: this.writes,
     })
-    this.reads = new ReplicaReads(this, deps, { ...parts, writes: this.writes })
-    this.remedies = new Remedies(this, deps, {
-      end: this.end,
-      leaveIsr: () => this.following.link?.onRefetch(),
-      onRepaired: () => {
-        this.wake()
-        this.reads.wake()
-      },
-    })
+    this.remedies = new Remedies(this, deps)
   }
 
   get state(): ReplicaState {
@@ -344,6 +334,15 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     if (!isFollower || subscribe.leaderEpoch !== this.leaderEpoch) return admission
     // Mutation test: never-hand-over
     return this.#handover.mustWait(followerId, subscribe) ? { kind: 'deferred' } : admission
+  }
+
+  onHandoverRejected(): void {
+    this.#deps.onRole(this, this.leaderEpoch)
+  }
+
+  onWaiting(): void {
+    if (!this.#isExpiring) this.#deps.onWaiting(this)
+    this.#isExpiring = true
   }
 
   onWatch(): void {

@@ -40,7 +40,8 @@ export class ReplicaReads {
   readonly #replica: ServingReplica
   readonly #deps: ReplicaDeps
   readonly #parts: OtherParts
-  readonly #readers = new Set<DataWaiter>()
+  /** Undefined while no fetch waits. */
+  #readers: Set<DataWaiter> | undefined = undefined
 
   constructor(replica: ServingReplica, deps: ReplicaDeps, parts: OtherParts) {
     this.#replica = replica
@@ -172,15 +173,17 @@ export class ReplicaReads {
   }
 
   addDataWaiter(waiter: DataWaiter): void {
+    this.#readers ??= new Set()
     this.#readers.add(waiter)
   }
 
   removeDataWaiter(waiter: DataWaiter): void {
-    this.#readers.delete(waiter)
+    if (this.waitingReaders > 1) this.#readers!.delete(waiter)
+    else if (this.#readers?.has(waiter)) this.#readers = undefined
   }
 
   get waitingReaders(): number {
-    return this.#readers.size
+    return this.#readers?.size ?? 0
   }
 
   endOffsetForEpoch(epoch: number) {
@@ -232,7 +235,7 @@ export class ReplicaReads {
 
   /** Wakes delayed fetches, because there is more to read or the replica's role has changed. */
   wake(): void {
-    if (this.#readers.size === 0) return
+    if (this.#readers === undefined) return
     // Iterate over a copy, because a callback may remove or re-add its reader.
     for (const reader of [...this.#readers]) reader.onData()
   }

@@ -68,6 +68,8 @@ export interface Replica {
   readonly index: number
   readonly log: PartitionLog
   readonly watermark: Watermark
+  /** The delayed fetches. */
+  readonly reads: { readonly waitingReaders: number; wake(): void }
   readonly state: ReplicaState
   readonly leaderId: number
   readonly leaderEpoch: number

@@ -18,5 +18,7 @@ export interface ServingReplica extends Replica {
   readonly tier: ReplicaTier
   wake(): void
   onProgress(): void
+  /** A request is delayed, so `expire` must be called periodically. */
+  onWaiting(): void
   onStorageFailed(error: unknown): void
 }

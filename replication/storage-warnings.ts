@@ -4,22 +4,28 @@ import { isShortage, type StorageError, shortageOf } from '../base/errors.ts'
 import { RepeatedLine } from '../base/repeated-line.ts'
 import type { Replica, ReplicaDeps } from './role.ts'
 
+type Kind = 'read' | 'full' | 'descriptors'
+
 export class StorageWarnings {
   readonly #replica: Replica
   readonly #deps: ReplicaDeps
-  readonly #readErrorLine = new RepeatedLine()
-  readonly #fullLine = new RepeatedLine()
-  readonly #descriptorsLine = new RepeatedLine()
+  #lines: Partial<Record<Kind, RepeatedLine>> | undefined
 
   constructor(replica: Replica, deps: ReplicaDeps) {
     this.#replica = replica
     this.#deps = deps
   }
 
+  #line(kind: Kind): RepeatedLine {
+    this.#lines ??= {}
+    this.#lines[kind] ??= new RepeatedLine()
+    return this.#lines[kind]
+  }
+
   logReadError(error: Error): void {
     const { logger, clock } = this.#deps
     const { topic, index: partition } = this.#replica
-    this.#readErrorLine.write(clock, (leftOut) => {
+    this.#line('read').write(clock, (leftOut) => {
       const fields = { topic, partition, error: error.message, leftOut }
       if (isShortage(error)) {
         const message = `Failed to read records because the node is out of ${shortageOf(error)}`
@@ -32,7 +38,7 @@ export class StorageWarnings {
   logShortage(cause: StorageError | undefined): void {
     const { logger, clock } = this.#deps
     const { topic, index: partition } = this.#replica
-    const line = cause?.code === 'EMFILE' ? this.#descriptorsLine : this.#fullLine
+    const line = this.#line(cause?.code === 'EMFILE' ? 'descriptors' : 'full')
     line.write(clock, (leftOut) => {
       const lacking = cause === undefined ? 'disk space' : shortageOf(cause)
       logger.warn(`Rejected records because the node is out of ${lacking}`, {

@@ -28,17 +28,15 @@ interface Restore {
 export class ReplicaTier {
   readonly #replica: Replica
   readonly #deps: ReplicaDeps
-  readonly #wakeReaders: () => void
   #pointer: TierPointer | undefined
   #restoring: PartitionCopy | undefined
   #isMirroring = false
   #isOutdated = false
   #reader: TierReader | undefined
 
-  constructor(replica: Replica, deps: ReplicaDeps, wakeReaders: () => void) {
+  constructor(replica: Replica, deps: ReplicaDeps) {
     this.#replica = replica
     this.#deps = deps
-    this.#wakeReaders = wakeReaders
     replica.log.retention.followTier(() => {
       // Without the store, local records are the only ones that can be read.
       if (deps.tier?.isReliable !== true) return 0
@@ -85,7 +83,7 @@ export class ReplicaTier {
     const { tier } = this.#deps
     if (tier === undefined || this.#pointer === undefined) return undefined
     const { topic, topicId, index } = this.#replica
-    const ports = { pointer: () => this.#pointer, onLoaded: this.#wakeReaders }
+    const ports = { pointer: () => this.#pointer, onLoaded: () => this.#replica.reads.wake() }
     this.#reader ??= new TierReader(tier, { topic, topicId, index, ...ports })
     return this.#reader
   }

@@ -36,9 +36,16 @@ interface OtherParts {
   readonly handover: Handover
   readonly warnings: StorageWarnings
   readonly traffic: Traffic
-  hasWaitingReaders(): boolean
-  /** A request is delayed, so `expire` must be called periodically. */
-  onWaiting(): void
+}
+
+/** Appends are synchronous and never nest, so all replicas reuse this object. */
+const context: AppendContext = {
+  leaderEpoch: -1,
+  nowMs: 0,
+  origin: 'client',
+  allowsZstd: true,
+  isAwaited: false,
+  summary: undefined,
 }
 
 export class ReplicaWrites {
@@ -48,14 +55,6 @@ export class ReplicaWrites {
   /** The requests that wait for their records to be committed, and to be written. */
   readonly #replicated = new AckWaiters()
   readonly #written = new AckWaiters()
-  readonly #context: AppendContext = {
-    leaderEpoch: -1,
-    nowMs: 0,
-    origin: 'client',
-    allowsZstd: true,
-    isAwaited: false,
-    summary: undefined,
-  }
   /** The leader epoch in which a full disk was reported to the controller. */
   #fullInEpoch = -1
 
@@ -121,7 +120,6 @@ export class ReplicaWrites {
       this.#parts.traffic.countRejection(error, source, start, end)
       return
     }
-    const context = this.#context
     context.nowMs = options.nowMs
     context.allowsZstd = options.allowsZstd
     context.origin = 'client'
@@ -139,7 +137,6 @@ export class ReplicaWrites {
       rejectAppend(outcome, error)
       return
     }
-    const context = this.#context
     context.nowMs = this.#deps.clock.nowMs()
     context.allowsZstd = true
     context.origin = 'coordinator'
@@ -167,9 +164,9 @@ export class ReplicaWrites {
   }
 
   #append(source: Buffer, start: number, end: number, outcome: AppendOutcome): void {
-    this.#context.leaderEpoch = this.#replica.leaderEpoch
-    this.#context.isAwaited = this.#replica.replicas.length > 1 || this.#parts.hasWaitingReaders()
-    this.#replica.log.append(source, start, end, this.#context, outcome)
+    context.leaderEpoch = this.#replica.leaderEpoch
+    context.isAwaited = this.#replica.replicas.length > 1 || this.#replica.reads.waitingReaders > 0
+    this.#replica.log.append(source, start, end, context, outcome)
     outcome.logStartOffset = this.#replica.tier.earliestOffset
     if (outcome.error !== 0) {
       this.#parts.traffic.countRejection(outcome.error, source, start, end)
@@ -193,7 +190,7 @@ export class ReplicaWrites {
 
   awaitReplication(lastOffset: number, deadlineMs: number, waiter: AckWaiter, slot: number): void {
     this.#replicated.add(lastOffset, deadlineMs, waiter, slot)
-    this.#parts.onWaiting()
+    this.#replica.onWaiting()
     this.#replica.wake()
   }
 
@@ -244,7 +241,7 @@ export class ReplicaWrites {
     if (this.#written.size === 0) return
     const { log, leader, successors } = this.#replica
     this.#written.release(successors.limit(log.acceptedOffset, leader, this.#replica))
-    if (this.#written.size > 0) this.#parts.onWaiting()
+    if (this.#written.size > 0) this.#replica.onWaiting()
   }
 
   /** Asks the controller, once per epoch, to move leadership to a replica that may have space. */

@@ -85,6 +85,21 @@ describe('node/monitoring/throughput', () => {
     assert.equal(meter.read().total.recordsPerSecond, 70)
   })
 
+  it('counts a burst for ten seconds, after a pause of any length', () => {
+    const meter = new ThroughputMeter(1)
+    const flow = flowOf(0)
+    const counts: number[] = []
+    for (let pause = 15; pause >= 0; pause--) {
+      for (let step = 0; step <= pause; step++) {
+        if (step === pause) flow.traffic.recordsIn += 100
+        const nowMs = 1000 * counts.push(flow.traffic.recordsIn)
+        meter.sample([flow], nowMs, nowMs)
+        const expected = (counts.at(-1)! - (counts.at(-11) ?? 0)) / 10
+        assert.equal(meter.read().total.recordsPerSecond, expected)
+      }
+    }
+  })
+
   it('forgets a partition that is no longer hosted', () => {
     const meter = new ThroughputMeter(1)
     meter.sample([flowOf(0)], 0, 0)

@@ -38,14 +38,37 @@ export interface Sample {
   readonly internalRecordsPerSecond: number
 }
 
-class Track {
+/** The counters of one partition at each of the recent samples. */
+interface Window {
   // These are plain arrays because typed arrays of this size are allocated off-heap, which is slow
   // with thousands of partitions.
-  readonly records = new Array<number>(WINDOW_SECONDS + 1).fill(0)
-  readonly bytes = new Array<number>(WINDOW_SECONDS + 1).fill(0)
+  readonly records: number[]
+  readonly bytes: number[]
+}
+
+const filled = (count: number) => new Array<number>(WINDOW_SECONDS + 1).fill(count)
+
+class Track {
+  /** Undefined while the counters are the same in all recent samples. */
+  window: Window | undefined = undefined
   /** Number of recent samples that the rate covers; 0 while another node leads. */
   steps = 0
   lastSeen = 0
+  #records = 0
+  #bytes = 0
+  #idleSteps = 0
+
+  add(slot: number, records: number, bytes: number): void {
+    if (records !== this.#records || bytes !== this.#bytes) {
+      this.window ??= { records: filled(this.#records), bytes: filled(this.#bytes) }
+      this.#records = records
+      this.#bytes = bytes
+      this.#idleSteps = 0
+    } else if (++this.#idleSteps >= WINDOW_SECONDS) this.window = undefined
+    if (this.window === undefined) return
+    this.window.records[slot] = records
+    this.window.bytes[slot] = bytes
+  }
 }
 
 export class ThroughputMeter {
@@ -81,13 +104,13 @@ export class ThroughputMeter {
         track = new Track()
         this.#tracks.set(flow, track)
       }
-      track.records[slot] = flow.traffic.recordsIn - flow.traffic.controlRecordsIn
-      track.bytes[slot] = flow.traffic.bytesIn
+      const { recordsIn, controlRecordsIn, bytesIn } = flow.traffic
+      track.add(slot, recordsIn - controlRecordsIn, bytesIn)
       // A partition that was absent from the last sample had counters of 0. A new track starts with
       // zeros too, so the first interval can already be measured.
       track.steps = flow.isLeader ? Math.min(track.steps + 1, WINDOW_SECONDS, this.#samples - 1) : 0
       track.lastSeen = this.#samples
-      const rate = this.#rate(track, track.records)
+      const rate = this.#rate(track, track.window?.records)
       recordsPerSecond += rate
       if (rate > 0 && isInternal(flow.topic)) internalRecordsPerSecond += rate
       count++
@@ -108,8 +131,8 @@ export class ThroughputMeter {
     const total = { recordsPerSecond: 0, bytesPerSecond: 0 }
     for (const [flow, track] of this.#tracks) {
       if (!flow.isLeader) continue
-      const recordsPerSecond = this.#rate(track, track.records)
-      const bytesPerSecond = this.#rate(track, track.bytes)
+      const recordsPerSecond = this.#rate(track, track.window?.records)
+      const bytesPerSecond = this.#rate(track, track.window?.bytes)
       total.recordsPerSecond += recordsPerSecond
       total.bytesPerSecond += bytesPerSecond
       partitions.push({
@@ -123,8 +146,8 @@ export class ThroughputMeter {
     return { total, partitions, history: this.#history }
   }
 
-  #rate({ steps }: Track, counts: readonly number[]): number {
-    if (steps === 0) return 0
+  #rate({ steps }: Track, counts: readonly number[] | undefined): number {
+    if (steps === 0 || counts === undefined) return 0
     const newest = (this.#samples - 1) % this.#times.length
     const oldest = (this.#samples - 1 - steps) % this.#times.length
     const seconds = (this.#times[newest]! - this.#times[oldest]!) / 1000

@@ -726,8 +726,15 @@ export class Partitions implements DataPort {
       partition.watermarkDelay.passOver(leader, leaderEpoch, partition.leaderEpoch)
       return
     }
-    const roles = { leaderId: leader, replicas, replicationFactor: replicationFactorOf(image) }
-    partition.lead({ ...roles, leaderEpoch, partitionEpoch, isr, eligible })
+    partition.lead({
+      leaderId: leader,
+      leaderEpoch,
+      partitionEpoch,
+      replicas,
+      replicationFactor: replicationFactorOf(image),
+      isr,
+      eligible,
+    })
   }
 
   /**

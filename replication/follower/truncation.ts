@@ -40,14 +40,18 @@ export function divergenceOffset(
 export class LogEnd {
   readonly #owner: Truncated
   readonly #deps: ReplicaDeps
-  readonly #objection: Objection
+  #lazyObjection: Objection | undefined
   /** Number of truncations in progress. */
   #changes = 0
 
   constructor(owner: Truncated, deps: ReplicaDeps) {
     this.#owner = owner
     this.#deps = deps
-    this.#objection = new Objection(owner, deps)
+  }
+
+  get #objection(): Objection {
+    this.#lazyObjection ??= new Objection(this.#owner, this.#deps)
+    return this.#lazyObjection
   }
 
   /** Whether recovery may have truncated committed records that have not been fetched again. */

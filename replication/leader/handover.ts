@@ -27,17 +27,21 @@ interface Awaited {
   readonly untilMs: number
 }
 
+interface HandoverOwner extends Replica {
+  /** Called if the replica remains the leader, so that followers can proceed. */
+  onHandoverRejected(): void
+}
+
 export class Handover {
-  readonly #owner: Replica
+  readonly #owner: HandoverOwner
   readonly #deps: ReplicaDeps
-  readonly #onRejected: () => void
   /** The replica has been an in-sync follower since the process started. */
   #hasFollowed = false
   /** The epoch in which the nodes in `#asked` were offered the leadership. */
   #epoch = -1
-  readonly #asked = new Set<number>()
+  #asked: Set<number> | undefined
   /** The followers whose offer was just rejected. The others get their turn meanwhile. */
-  readonly #backingOff = new Map<number, Timer>()
+  #backingOff: Map<number, Timer> | undefined
   #isInProgress = false
   /** The epoch in which a consumer first asked for an offset past the log end. */
   #questionedEpoch = -1
@@ -48,10 +52,8 @@ export class Handover {
   #hasWaited = false
   #awaited: Awaited | undefined
 
-  /** `onRejected` is called if the replica remains the leader, so that followers can proceed. */
-  constructor(owner: Replica, deps: ReplicaDeps, onRejected: () => void) {
+  constructor(owner: HandoverOwner, deps: ReplicaDeps) {
     this.#deps = deps
-    this.#onRejected = onRejected
     this.#owner = owner
   }
 
@@ -156,10 +158,11 @@ export class Handover {
     if (log.latestEpoch === leaderEpoch) return false
     // An offer may be rejected only for now, so it is repeated while the follower is awaited.
     const isAwaited = this.isPending() && this.#awaited?.ids.has(followerId) === true
-    const wasAsked = this.#epoch === leaderEpoch && this.#asked.has(followerId)
+    const wasAsked = this.#epoch === leaderEpoch && this.#asked?.has(followerId)
     if (wasAsked && !isAwaited) return false
-    if (wasAsked && this.#backingOff.has(followerId)) return true
+    if (wasAsked && this.#backingOff?.has(followerId)) return true
     this.#offer(followerId)
+    this.#asked ??= new Set()
     this.#asked.add(followerId)
     return true
   }
@@ -173,26 +176,27 @@ export class Handover {
   }
 
   close(): void {
-    for (const timer of this.#backingOff.values()) timer.cancel()
+    for (const timer of this.#backingOff?.values() ?? []) timer.cancel()
   }
 
   #offer(followerId: number, endOffset?: number): void {
     const { leaderEpoch } = this.#owner
-    if (this.#epoch !== leaderEpoch) this.#asked.clear()
+    if (this.#epoch !== leaderEpoch) this.#asked?.clear()
     this.#epoch = leaderEpoch
     this.#isInProgress = true
     this.#givenUpEpoch = endOffset === undefined ? undefined : leaderEpoch
     const reconsider = () => {
-      if (this.#owner.leaderEpoch === leaderEpoch) this.#onRejected()
+      if (this.#owner.leaderEpoch === leaderEpoch) this.#owner.onHandoverRejected()
     }
     void this.#deps.onYield(this.#owner, followerId, endOffset).then((isDone) => {
       if (isDone || this.#epoch !== leaderEpoch) return
       this.#isInProgress = false
       this.#givenUpEpoch = undefined
       if (this.#awaited?.ids.has(followerId) && this.#owner.state !== 'closed') {
+        this.#backingOff ??= new Map()
         this.#backingOff.get(followerId)?.cancel()
         const timer = this.#deps.clock.after(OFFER_BACKOFF_MS, () => {
-          this.#backingOff.delete(followerId)
+          this.#backingOff?.delete(followerId)
           reconsider()
         })
         this.#backingOff.set(followerId, timer)

@@ -5,51 +5,56 @@
 import { type Remedy, RULES } from '../../storage/log/integrity/doubts.ts'
 import type { CorruptRange } from '../../storage/log/partition-log.ts'
 import type { LogEnd } from '../follower/truncation.ts'
-import type { Replica, ReplicaDeps } from '../role.ts'
+import type { FollowLink, Replica, ReplicaDeps } from '../role.ts'
 import { RangeRepair } from './range-repair.ts'
 import { TailRepair } from './tail-repair.ts'
 
-export interface RemedyPorts {
+interface RemedyOwner extends Replica {
   readonly end: LogEnd
-  /** Makes a follower leave the ISR, after which it calls `LogEnd.dropForRefetch`. */
-  leaveIsr(): void
-  onRepaired(): void
+  readonly following: { readonly link: FollowLink | undefined }
+  wake(): void
 }
 
 export class Remedies {
-  readonly #owner: Replica
+  readonly #owner: RemedyOwner
   readonly #deps: ReplicaDeps
-  readonly #ports: RemedyPorts
-  readonly #range: RangeRepair
-  readonly #tail: TailRepair
+  /** Few replicas ever need a repair, so both are created on first use. */
+  #range: RangeRepair | undefined
+  #tail: TailRepair | undefined
 
-  constructor(owner: Replica, deps: ReplicaDeps, ports: RemedyPorts) {
+  constructor(owner: RemedyOwner, deps: ReplicaDeps) {
     this.#owner = owner
     this.#deps = deps
-    this.#ports = ports
-    this.#range = new RangeRepair(owner, deps, ports.onRepaired)
-    this.#tail = new TailRepair(owner, deps)
+  }
+
+  #rangeRepair(): RangeRepair {
+    this.#range ??= new RangeRepair(this.#owner, this.#deps, () => {
+      this.#owner.wake()
+      this.#owner.reads.wake()
+    })
+    return this.#range
   }
 
   get isRestoringTail(): boolean {
-    return this.#tail.isRunning
+    return this.#tail?.isRunning === true
   }
 
   /** The ranges that may be dropped if no replica has an intact copy. */
   get skippable(): readonly CorruptRange[] {
-    return this.#range.skippable
+    return this.#range?.skippable ?? []
   }
 
   allowSkipping(ranges: readonly CorruptRange[]): void {
     const known = this.skippable
-    this.#range.skippable = ranges
+    if (known.length === 0 && ranges.length === 0) return
+    this.#rangeRepair().skippable = ranges
     for (const range of ranges) {
       const { fromOffset, toOffset } = range
       if (known.some((one) => one.fromOffset === fromOffset && one.toOffset === toOffset)) continue
       // No reader may have come across the corruption since this node started.
       this.#owner.log.integrity.suspectRange(range)
     }
-    if (ranges.length > 0) this.#range.start()
+    if (ranges.length > 0) this.#rangeRepair().start()
   }
 
   /** Called when the replica first learns its leader epoch, before it leads or follows. */
@@ -84,14 +89,16 @@ export class Remedies {
     if (state === 'closed' || state === 'failed') return
     switch (remedy) {
       case 'repair-range':
-        this.#range.start()
+        this.#rangeRepair().start()
         break
       case 'restore-tail':
+        this.#tail ??= new TailRepair(this.#owner, this.#deps)
         if (this.#tail.isRunning) this.#tail.wake()
-        else this.#ports.end.repair(() => this.#tail.run())
+        else this.#owner.end.repair(() => this.#tail!.run())
         break
       case 'refetch':
-        this.#ports.leaveIsr()
+        // The follower leaves the ISR, and then calls `LogEnd.dropForRefetch`.
+        this.#owner.following.link?.onRefetch()
         break
       case 'hand-over':
         if (isr.length > 1) void this.#deps.onImpairment(this.#owner, 'damaged')
@@ -121,7 +128,7 @@ export class Remedies {
     const { integrity } = this.#owner.log
     integrity.onDoubt = undefined
     integrity.settle('storage-failed') // The log may be assigned to this node again.
-    this.#range.stop()
-    this.#tail.stop()
+    this.#range?.stop()
+    this.#tail?.stop()
   }
 }

@@ -22,6 +22,7 @@ import {
   type TopicImage,
   userKey,
 } from './image.ts'
+import { interned } from './interned-lists.ts'
 import { entityOf } from './quota-entities.ts'
 import type { MetadataRecord, RecordOf } from './records.ts'
 
@@ -234,17 +235,17 @@ export class ImageBuilder {
     )
     partitions.push({
       index: record.partitionId,
-      replicas: record.replicas,
-      isr: record.isr,
-      removingReplicas: record.removingReplicas,
-      addingReplicas: record.addingReplicas,
+      replicas: interned(record.replicas),
+      isr: interned(record.isr),
+      removingReplicas: interned(record.removingReplicas),
+      addingReplicas: interned(record.addingReplicas),
       leader: record.leader,
       leaderRecoveryState: record.leaderRecoveryState,
       leaderEpoch: record.leaderEpoch,
       partitionEpoch: record.partitionEpoch,
-      directories: record.directories,
-      eligibleLeaderReplicas: record.eligibleLeaderReplicas ?? [],
-      lastKnownElr: record.lastKnownElr ?? [],
+      directories: interned(record.directories),
+      eligibleLeaderReplicas: interned(record.eligibleLeaderReplicas ?? []),
+      lastKnownElr: interned(record.lastKnownElr ?? []),
     })
     this.#partitionCount++
     this.#noteChange(record.topicId, record.partitionId)

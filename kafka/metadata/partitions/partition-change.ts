@@ -30,6 +30,7 @@
 import { assert } from '../../../base/assert.ts'
 import { replicationFactorOf } from '../../../base/wire/replication-factor.ts'
 import type { PartitionImage } from '../image/image.ts'
+import { interned } from '../image/interned-lists.ts'
 import {
   type MetadataRecord,
   NO_LEADER,
@@ -203,21 +204,31 @@ export function changedPartition(before: PartitionImage, change: Change): Partit
   const isLeaderNamed = change.leader >= NO_LEADER
   return {
     index: before.index,
-    replicas: change.replicas ?? before.replicas,
-    isr: change.isr ?? before.isr,
-    removingReplicas: change.removingReplicas ?? before.removingReplicas,
-    addingReplicas: change.addingReplicas ?? before.addingReplicas,
+    replicas: changedList(change.replicas, before.replicas),
+    isr: changedList(change.isr, before.isr),
+    removingReplicas: changedList(change.removingReplicas, before.removingReplicas),
+    addingReplicas: changedList(change.addingReplicas, before.addingReplicas),
     leader: isLeaderNamed ? change.leader : before.leader,
     leaderRecoveryState:
       change.leaderRecoveryState >= 0 ? change.leaderRecoveryState : before.leaderRecoveryState,
     leaderEpoch: isLeaderNamed ? before.leaderEpoch + 1 : before.leaderEpoch,
     partitionEpoch: before.partitionEpoch + 1,
-    directories: change.directories ?? before.directories,
-    eligibleLeaderReplicas: change.eligibleLeaderReplicas ?? before.eligibleLeaderReplicas,
-    lastKnownElr: change.lastKnownElr ?? before.lastKnownElr,
+    directories: changedList(change.directories, before.directories),
+    eligibleLeaderReplicas: changedList(
+      change.eligibleLeaderReplicas,
+      before.eligibleLeaderReplicas,
+    ),
+    lastKnownElr: changedList(change.lastKnownElr, before.lastKnownElr),
     ...(before.tier && { tier: before.tier }),
     ...(before.restore && { restore: before.restore }),
   }
+}
+
+function changedList<T extends number | string>(
+  next: readonly T[] | null | undefined,
+  before: readonly T[],
+): readonly T[] {
+  return next ? interned(next) : before
 }
 
 /**

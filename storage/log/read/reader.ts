@@ -115,6 +115,9 @@ interface Upkeep {
   rebuildSoon(segment: Segment): void
 }
 
+/** The result of the last lookup. Lookups are synchronous, so all logs reuse this object. */
+const found = new Found()
+
 export class LogReader {
   readonly #upkeep: Upkeep | undefined
   readonly #state: LogState
@@ -123,7 +126,6 @@ export class LogReader {
   #nextHint = 0
   #prefetchedOffset = -1
   #cached: CachedRanges | undefined = undefined
-  #found: Found | undefined = undefined
   /** Corrupt positions that have already been logged. Allocated lazily. */
   #logged: Set<string> | undefined = undefined
   /** The segment whose last read failed, and the monotonic time at which to report that. */
@@ -214,7 +216,7 @@ export class LogReader {
     const plan = new ReadPlan()
     this.locate(offsets.start, offsets.end, plan)
     if (plan.segment === undefined) return offsets.start
-    return Math.min(this.#found!.baseOffset, offsets.start)
+    return Math.min(found.baseOffset, offsets.start)
   }
 
   /**
@@ -247,8 +249,6 @@ export class LogReader {
   }
 
   #find(fromOffset: number, limit: number, plan: ReadPlan): void {
-    this.#found ??= new Found()
-    const found = this.#found
     const { deps } = this.#state
     let segment = this.#state.segmentAt(fromOffset)
     if (deps.maybe('log.hints')) this.forgetHints()

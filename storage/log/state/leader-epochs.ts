@@ -99,7 +99,9 @@ export class LeaderEpochs {
     if (epoch <= this.latest || epoch < 0) return
     // Drop the entries of leaders that wrote no records in their epoch.
     this.#dropFrom(startOffset)
-    this.#entries.push({ epoch, startOffset })
+    // A push into an empty array reserves 17 elements, and many logs only ever need one.
+    if (this.#entries.length === 0) this.#entries = [{ epoch, startOffset }]
+    else this.#entries.push({ epoch, startOffset })
     this.#markUnsaved(startOffset)
     const count = this.#entries.length
     assert(count < 2 || this.#entries[count - 2]!.epoch < epoch, 'leader epochs increase')
@@ -263,7 +265,7 @@ export class LeaderEpochs {
       if (last !== undefined && entry.startOffset <= last.startOffset) return false
       entries.push(entry)
     }
-    this.#entries = entries
+    this.#entries = entries.slice() // The copy has no spare capacity.
     if (hidden.length > 0) this.#hidden = hidden
     return true
   }

@@ -107,11 +107,11 @@ export class LogState {
   readonly rewrites: Readonly<Rewrites> = new Rewrites()
   /** Replaced by `PartitionLog.updateConfig`. */
   config: LogConfig
-  /** Orders the writes of the leader epoch checkpoint. Allocated lazily. */
+  /** Orders the writes of the leader epoch checkpoint, while there are any. */
   #epochSaves: SharedWork | undefined = undefined
   #wasCompacted = false
   #unreplayed: UnreplayedTail | undefined
-  readonly #segments: Segment[] = []
+  #segments: Segment[] = []
   readonly #segmentDeps: SegmentDeps
   #active: Segment | undefined = undefined
   /** The closed segments that may have aborted transactions. Computed on demand. */
@@ -189,6 +189,8 @@ export class LogState {
     )
     segments.splice(from, old.length, ...fresh)
     assert(segments.length > 0, 'a log has a segment')
+    // An idle log has one segment, and the copy has no spare capacity.
+    if (segments.length === 1) this.#segments = segments.slice()
     this.#active = segments.at(-1)
     for (const one of old) one.previous = one.next = undefined
     for (let i = from; i <= from + fresh.length; i++) {
@@ -273,7 +275,9 @@ export class LogState {
   /** Saves the leader epochs if changed. Needs one of the log's locks. Throws StorageError. */
   saveEpochs(): Promise<void> {
     this.#epochSaves ??= new SharedWork(() => this.#writeEpochs())
-    return this.#epochSaves.request()
+    return this.#epochSaves.request().finally(() => {
+      if (this.#epochSaves?.current === undefined) this.#epochSaves = undefined
+    })
   }
 
   async #writeEpochs(): Promise<void> {

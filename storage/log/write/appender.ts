@@ -29,6 +29,7 @@ import {
 import { type AppendRules, checkBatch } from '../../../base/wire/batch/batch-validation.ts'
 import { placeholderBatch } from '../../../base/wire/batch/empty-batch.ts'
 import { NONE, NOT_LEADER_OR_FOLLOWER } from '../../../base/wire/errors.ts'
+import type { LogConfig } from '../config.ts'
 import { WRITE_BYTES_MAX } from '../files/shared-resources.ts'
 import { FirstBatches } from '../producers/first-batches.ts'
 import { encodeSnapshot } from '../producers/producer-snapshot.ts'
@@ -67,6 +68,28 @@ export interface LeaderHistory {
 
 export const NO_HISTORY: LeaderHistory = { liveFrom: 0, epochStarts: [] }
 
+/** Each append sets the two mutable fields. */
+type Rules = AppendRules & { isClient: boolean; allowsZstd: boolean }
+
+/** The logs of a topic share their configuration, and therefore their rules. */
+const sharedRules = new WeakMap<LogConfig, Rules>()
+
+function rulesOf(config: LogConfig): Rules {
+  const rules = sharedRules.get(config) ?? {
+    recordFilter: config.recordFilter,
+    maxMessageBytes: config.maxMessageBytes,
+    timestampType: config.timestampType,
+    timestampBeforeMaxMs: config.timestampBeforeMaxMs,
+    timestampAfterMaxMs: config.timestampAfterMaxMs,
+    requiresKey: config.isCompacted,
+    compressionType: config.compressionType,
+    allowsZstd: true,
+    isClient: true,
+  }
+  sharedRules.set(config, rules)
+  return rules
+}
+
 export class Appender {
   readonly #state: LogState
   readonly #recent: RecentBatches
@@ -83,7 +106,7 @@ export class Appender {
   readonly #mark = { maxTimestampMs: -1, maxTimestampOffset: -1, bytesSinceEntry: 0 }
   /** A gathered batch may have changed the producer state. */
   #hasGatheredProducers = false
-  #rules!: AppendRules & { isClient: boolean; allowsZstd: boolean }
+  #rules!: Rules
 
   constructor(state: LogState, recent: RecentBatches) {
     this.#state = state
@@ -92,18 +115,7 @@ export class Appender {
   }
 
   updateRules(): void {
-    const { config } = this.#state
-    this.#rules = {
-      recordFilter: config.recordFilter,
-      maxMessageBytes: config.maxMessageBytes,
-      timestampType: config.timestampType,
-      timestampBeforeMaxMs: config.timestampBeforeMaxMs,
-      timestampAfterMaxMs: config.timestampAfterMaxMs,
-      requiresKey: config.isCompacted,
-      compressionType: config.compressionType,
-      allowsZstd: true,
-      isClient: true,
-    }
+    this.#rules = rulesOf(this.#state.config)
   }
 
   /** Appends one batch as the leader. If this throws StorageError, the batch is not in the log. */

@@ -23,7 +23,7 @@ export class DelayedRemovals {
   }
 
   /** A changed delay takes effect here, also for the files that are already waiting. */
-  readonly add = (path: string): void => {
+  add(path: string): void {
     if (this.#phase === 'stopped') return // The next startup removes it.
     const { config, deps } = this.#state
     const isSooner = config.fileDeleteDelayMs < this.#delayMs

@@ -274,7 +274,7 @@ export class Housekeeping {
     const { baseOffset } = state.first
     state.advanceStart(baseOffset)
     if (baseOffset > state.offsets.synced) state.offsets.advanceSynced(baseOffset)
-    await markSegmentDeleted(state, segment, this.#removals.add)
+    await markSegmentDeleted(state, segment, (path) => this.#removals.add(path))
     state.deps.probe.deletedSegments[reason]++
   }
 

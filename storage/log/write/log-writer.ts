@@ -6,15 +6,15 @@ import { ignoreStorageError } from '../shortage.ts'
 import type { LogState } from '../state/log-state.ts'
 import { Appender } from './appender.ts'
 import { LogWork, type PendingWrites } from './log-work.ts'
-import { RecentBatches } from './recent-batches.ts'
+import { RecentBatches, type RecentOwner } from './recent-batches.ts'
 import { Syncer } from './syncer.ts'
 
-export class LogWriter implements PendingWrites {
+export class LogWriter implements PendingWrites, JournaledLog, RecentOwner {
+  readonly name: string
   readonly work: LogWork
   readonly recent: RecentBatches
   readonly syncer: Syncer
   readonly #state: LogState
-  readonly #journaled: JournaledLog
   #appender: Appender | undefined = undefined
   #isRepairing = false
   /**
@@ -27,14 +27,17 @@ export class LogWriter implements PendingWrites {
   constructor(state: LogState) {
     this.#state = state
     this.work = new LogWork(state, this)
-    const name = state.directory.slice(state.directory.lastIndexOf('/') + 1)
-    const syncJournaled = () => this.work.syncLock.run(() => this.syncer.syncJournaled())
-    this.#journaled = { name, syncJournaled, storeDeferred: () => this.storeDeferred() }
-    this.recent = new RecentBatches(state, {
-      evict: () => void this.#evict(),
-      onStored: () => state.deps.journal?.endDeferral(this.#journaled),
-    })
-    this.syncer = new Syncer(state, this.work, this.#journaled, this.recent)
+    this.name = state.directory.slice(state.directory.lastIndexOf('/') + 1)
+    this.recent = new RecentBatches(state, this)
+    this.syncer = new Syncer(state, this.work, this, this.recent)
+  }
+
+  syncJournaled(): Promise<void> {
+    return this.work.syncLock.run(() => this.syncer.syncJournaled())
+  }
+
+  onStored(): void {
+    this.#state.deps.journal?.endDeferral(this)
   }
 
   /** Returns the appender, or undefined while the log rejects appends. */
@@ -82,7 +85,7 @@ export class LogWriter implements PendingWrites {
     const { gatheredBytes } = appender
     if (config.flush !== 'group' || deps.journal === undefined) return false
     if (gatheredBytes === 0) return true
-    if (!appender.canDefer || !deps.journal.defer(this.#journaled, gatheredBytes)) return false
+    if (!appender.canDefer || !deps.journal.defer(this, gatheredBytes)) return false
     appender.defer()
     return true
   }
@@ -93,13 +96,13 @@ export class LogWriter implements PendingWrites {
       this.#state.active.file.deferred?.store()
       return
     }
-    const error = this.#evict()
+    const error = this.evict()
     if (this.work.isClosed && !this.work.syncLock.isBusy) this.#state.release()
     if (this.recent.deferredBytes > 0) throw error
   }
 
   /** Writes all batches without a call of `write`. Returns any error, which `write` throws too. */
-  #evict(): unknown {
+  evict(): unknown {
     try {
       this.appender.write()
       return undefined
@@ -145,7 +148,7 @@ export class LogWriter implements PendingWrites {
   updateConfig(): void {
     this.#appender?.updateRules()
     // Under another flush policy, records are acknowledged as soon as they count as written.
-    if (this.#state.config.flush !== 'group' && this.recent.deferredBytes > 0) this.#evict()
+    if (this.#state.config.flush !== 'group' && this.recent.deferredBytes > 0) this.evict()
     this.syncer.schedule()
     if (this.#state.offsets.synced < this.#state.offsets.accepted) this.#wakeOwner?.()
   }
@@ -162,15 +165,15 @@ export class LogWriter implements PendingWrites {
   }
 
   onFailed(): void {
-    this.#state.deps.journal?.endDeferral(this.#journaled)
+    this.#state.deps.journal?.endDeferral(this)
     this.#appender?.abandon()
   }
 
   /** Deferred batches that cannot be written stay with their file, and in the journal. */
   onClosed(): void {
     this.#appender?.abandon()
-    if (this.recent.deferredBytes > 0) this.#evict()
-    this.#state.deps.journal?.endDeferral(this.#journaled)
+    if (this.recent.deferredBytes > 0) this.evict()
+    this.#state.deps.journal?.endDeferral(this)
     this.#state.shared.flushes?.remove(this.syncer)
   }
 }

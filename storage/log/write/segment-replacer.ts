@@ -51,7 +51,7 @@ export function segmentReplacer(
         if (!isReady) return false
         state.rewrites.announce(purpose)
         try {
-          await swapIn(state, replaced, cleaned, removals.add)
+          await swapIn(state, replaced, cleaned, (path) => removals.add(path))
         } catch (error) {
           work.fail(error) // It is no longer known which files make up the log.
           throw error
