@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
+import { FETCH_SESSION_ID_NOT_FOUND, NONE } from '../../../base/wire/errors.ts'
 import { fetch as api } from '../../api/01-fetch.ts'
 import type { Api } from '../../api/define.ts'
 import {
@@ -292,6 +293,19 @@ describe('kafka/server/fetch/fetch-session', () => {
     client = fixture.client()
     assert.notEqual(open(12).sessionId, 0)
     assert.equal(fixture.server.sessions.evictions, 1)
+  })
+
+  it('ends a session that grows past the limit on the partitions of all sessions', () => {
+    const { sessionId: id } = open(13)
+    const { sessions } = fixture.server
+    const ofOthers = 500_000 - 4
+    sessions.partitionCount += ofOthers
+    const add = (epoch: number): Json =>
+      client.fetch(13, request(13, { id, epoch }, [{ topic: 3, index: epoch, offset: 0 }]))
+    assert.equal(add(1).errorCode, NONE)
+    assert.equal(add(2).errorCode, FETCH_SESSION_ID_NOT_FOUND)
+    assert.deepEqual([sessions.size, sessions.partitionCount], [0, ofOthers])
+    assert.deepEqual(namesOf(open(13)), ['1/0', '1/1', '2/0'])
   })
 
   it('evicts sessions by age, then by size', () => {

@@ -158,11 +158,17 @@ export class FetchSessionCache {
     assert(this.partitionCount >= 0)
   }
 
-  /** Called after a session's partitions change. `before` is the previous count. */
+  /**
+   * Called after a session's partitions change. `before` is the previous count. Evicts a session
+   * that has outgrown the cache.
+   */
   onResized(session: FetchSession, before: number): void {
     if (this.#sessions.get(session.id) !== session) return
     this.partitionCount += session.entries.size - before
     session.trim()
+    if (this.partitionCount <= this.#partitionsMax) return
+    this.remove(session.id)
+    this.evictions++
   }
 
   /**

@@ -299,6 +299,10 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     request.readPartitions(reader, ticket)
     request.readForgotten(reader, (topicKey, index) => session.forget(topicKey, index))
     sessions.onResized(session, before)
+    if (sessions.get(sessionId) === undefined) {
+      ticket.session = undefined
+      return FETCH_SESSION_ID_NOT_FOUND
+    }
     if (session.entries.size === 0) {
       // Close the session, since it has no partitions left.
       sessions.remove(sessionId)
