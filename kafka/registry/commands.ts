@@ -83,6 +83,7 @@ export function basisOf(
 /** Throws RegistryError. */
 export function decide(state: RegistryState, command: Command, limits: Limits): Decided {
   const { subject } = command
+  if (addsSetting(state, command)) expectCapacity(state, state.settingsBytes, limits)
   if (command.type === 'mode') {
     if (command.mode === 'IMPORT' && !command.isForced) expectEmpty(state, subject)
     return { records: [{ key: ['mode', subject], value: command.mode }], outcome: { versions: [] } }
@@ -95,6 +96,19 @@ export function decide(state: RegistryState, command: Command, limits: Limits): 
 }
 
 const notPermitted = (message: string) => new RegistryError(NOT_PERMITTED, message)
+
+/** A subject without versions can have a config and a mode too, so nothing else bounds those. */
+function addsSetting(state: RegistryState, command: Command): boolean {
+  const { subject } = command
+  if (subject === GLOBAL || state.versions(subject, true).length > 0) return false
+  if (command.type === 'mode') return command.mode !== null && !state.modes.has(subject)
+  return command.type === 'config' && command.config !== null && !state.configs.has(subject)
+}
+
+function expectCapacity(state: RegistryState, moreBytes: number, { bytesMax }: Limits): void {
+  if (state.sizeBytes + moreBytes <= bytesMax) return
+  throw notPermitted('The registry is full; delete schemas, or raise schema.registry.max.bytes')
+}
 
 function expectEmpty(state: RegistryState, subject: string): void {
   if (state.modeOf(subject) === 'IMPORT') return
@@ -144,9 +158,7 @@ function register(state: RegistryState, command: Registration, limits: Limits): 
   }
   if (Math.max(id, version) > NUMBER_MAX) throw notPermitted('There is no higher ID or version')
   const stored = state.schema(id)
-  if (state.sizeBytes + (stored === undefined ? sizeOf(schema) : 0) > limits.bytesMax) {
-    throw notPermitted('The registry is full; delete schemas, or raise schema.registry.max.bytes')
-  }
+  expectCapacity(state, stored === undefined ? sizeOf(schema) : 0, limits)
   const follows =
     command.id === undefined ? state.versions(subject).at(-1)?.version : command.follows
   const value = { id, isDeleted: false, timeMs: limits.nowMs, follows }

@@ -84,6 +84,11 @@ export class RegistryState {
   readonly #users = new Index<number, Version>()
   readonly #referrers = new Index<string, number>()
 
+  /** The approximate size of the configs and modes, which `sizeBytes` does not include. */
+  get settingsBytes(): number {
+    return OVERHEAD_BYTES * (this.configs.size + this.modes.size)
+  }
+
   /** Returns an independent state that shares the schemas and versions, which never change. */
   toCopy(): RegistryState {
     assert(this.#keepsTexts, 'a copy needs the texts of all schemas')
