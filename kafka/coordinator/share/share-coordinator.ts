@@ -60,7 +60,7 @@ export class ShareCoordinator implements Coordinator {
   }
 
   onTopicsDeleted(): void {
-    for (const shard of this.#runtime.shards()) shard.apply(shard.state?.deleteOrphans())
+    for (const shard of this.#runtime.shards()) shard.state?.deleteOrphans()
   }
 
   shards(): Iterable<ShardSize> {

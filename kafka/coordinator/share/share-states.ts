@@ -10,6 +10,7 @@ import {
   FENCED_STATE_EPOCH,
   GROUP_ID_NOT_FOUND,
   INVALID_REQUEST,
+  NONE,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../../base/wire/errors.ts'
 import { type Change, confirm, type Decision, response } from '../decision.ts'
@@ -78,6 +79,8 @@ const INT32_MAX = 0x7fffffff
 /** A busy shard is pruned early, so that a failover never has to replay many more records. */
 const PRUNE_AFTER_RECORDS = 20_000
 const PRUNE_AFTER_RECORDS_PER_STATE = 4
+/** All shards may write a portion in the same turn of the event loop. */
+const PORTION_RECORDS = 64
 
 export class ShareStates implements StateMachine<ShareStateRecord> {
   readonly #deps: ShareStatesDeps
@@ -88,6 +91,7 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
   #log: CoordinatorLog | undefined
   /** Records that the next pruning will delete. */
   #prunable = 0
+  #isPruning = false
 
   constructor(deps: ShareStatesDeps, port: ShardPort<ShareStateRecord>) {
     this.#deps = deps
@@ -120,7 +124,7 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
 
   activate(): void {
     this.#port.timers.set(this.#pruning, this.#deps.options.pruneIntervalMs)
-    this.#port.apply(this.deleteOrphans())
+    this.deleteOrphans()
   }
 
   deactivate(): void {}
@@ -129,11 +133,39 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
    * Deletes the state of deleted topics. An unknown topic cannot be a new one, because the node
    * that initialized the state knew the topic before this node became the leader.
    */
-  deleteOrphans(): Change<ShareStateRecord> {
-    const orphans = [...this.#stored.values()].filter(
-      ({ key }) => !this.#deps.hasTopic(key.topicId),
-    )
-    return { records: orphans.map(({ key }) => tombstone(key)), response: undefined }
+  deleteOrphans(): void {
+    const texts: string[] = []
+    for (const [text, { key }] of this.#stored) {
+      if (!this.#deps.hasTopic(key.topicId)) texts.push(text)
+    }
+    this.#port.apply(this.#inPortions(texts, ({ key }) => tombstone(key)))
+  }
+
+  /**
+   * Writes a record for each of the given states that still exists, and waits for each portion to
+   * be replicated. `onEnd` gets true if all of them were, together with all earlier records.
+   */
+  #inPortions(
+    texts: readonly string[],
+    recordOf: (stored: Stored) => ShareStateRecord,
+    onEnd?: (isReplicated: boolean) => void,
+    from = 0,
+  ): Change<ShareStateRecord> {
+    const records: ShareStateRecord[] = []
+    let next = from
+    while (next < texts.length && records.length < PORTION_RECORDS) {
+      const stored = this.#stored.get(texts[next++]!)
+      if (stored !== undefined) records.push(recordOf(stored))
+    }
+    // The remaining states have been deleted, but their tombstones may not be replicated yet.
+    if (records.length === 0) onEnd?.(false)
+    const settled = (error: number) => {
+      if (error === NONE && next < texts.length)
+        return this.#inPortions(texts, recordOf, onEnd, next)
+      onEnd?.(error === NONE)
+      return undefined
+    }
+    return { records, response: undefined, settled }
   }
 
   /** Returns a copy of the progress of every share-partition. */
@@ -211,7 +243,7 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
 
   #pruneIfLong(): void {
     const limit = PRUNE_AFTER_RECORDS + PRUNE_AFTER_RECORDS_PER_STATE * this.#stored.size
-    if (this.#prunable > limit) this.#port.timers.set(this.#pruning, 0)
+    if (this.#prunable > limit && !this.#isPruning) this.#port.timers.set(this.#pruning, 0)
   }
 
   #read({ key, value }: Stored, operation: StateOperation): StateDecision {
@@ -258,21 +290,26 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
   /** Writes a snapshot of every state, and then deletes the records before those snapshots. */
   #prune(): void {
     this.#port.timers.set(this.#pruning, this.#deps.options.pruneIntervalMs)
-    if (this.#prunable === 0) return
+    if (this.#prunable === 0 || this.#isPruning) return
     const log = this.#log!
     const offset = log.logEndOffset
     const nowMs = this.#deps.clock.nowMs()
     const isSpent = ({ key, value }: Stored) =>
-      key.partition === WHOLE_TOPIC && value.rateWindow.every((one) => one.expiresMs <= nowMs)
+      !this.#deps.hasTopic(key.topicId) ||
+      (key.partition === WHOLE_TOPIC && value.rateWindow.every((one) => one.expiresMs <= nowMs))
     this.#windows.clear()
-    this.#port.apply({
-      records: [...this.#stored.values()].map((one) =>
-        isSpent(one) ? tombstone(one.key) : this.#snapshot(one.key, one.value),
-      ),
-      response: undefined,
-      replicated: () => log.deleteBefore?.(offset),
-    })
+    this.#isPruning = true
     this.#prunable = 0
+    const recordOf = (one: Stored) => {
+      this.#prunable-- // The replay counts this record, which must not cause another pruning.
+      return isSpent(one) ? tombstone(one.key) : this.#snapshot(one.key, one.value)
+    }
+    const onEnd = (isReplicated: boolean) => {
+      this.#isPruning = false
+      if (isReplicated) log.deleteBefore?.(offset)
+      else this.#prunable = Math.max(1, this.#prunable)
+    }
+    this.#port.apply(this.#inPortions([...this.#stored.keys()], recordOf, onEnd))
   }
 }
 

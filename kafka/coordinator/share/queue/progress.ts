@@ -46,6 +46,10 @@ export class Progress {
     return isKnown ? new Progress(groups.flat()) : undefined
   }
 
+  get groupIds(): string[] {
+    return this.#groups.flatMap(({ groupId }) => groupId ?? [])
+  }
+
   get hasGroups(): boolean {
     return this.#groups.length > 0
   }

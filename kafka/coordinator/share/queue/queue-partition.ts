@@ -394,8 +394,17 @@ export class QueuePartition {
     }
     const progress = await read(new Set([...settings().groups, this.replica.topic]))
     if (progress?.hasGroups !== false) return progress
-    for (const group of readers()) this.#readers.add(group)
-    return read(this.#readers)
+    const former = new Set(this.#readers)
+    for (const group of readers()) {
+      this.#readers.add(group)
+      former.delete(group)
+    }
+    const ofReaders = await read(this.#readers)
+    if (ofReaders === undefined) return undefined
+    // A former reader without progress has been deleted.
+    for (const group of former) this.#readers.delete(group)
+    for (const group of ofReaders.groupIds) this.#readers.add(group)
+    return ofReaders
   }
 
   #logExceeded(heldBytes: number): void {
