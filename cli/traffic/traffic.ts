@@ -23,6 +23,7 @@ export interface TrafficOptions {
   readonly sendsMax: number
   readonly deliveryTimeoutMs: number
   readonly recordOf: (number: number) => ProducerRecord<Bytes, Bytes>
+  readonly onConsumed?: (number: number) => void
 }
 
 export interface Lane {
@@ -160,7 +161,9 @@ export class Traffic {
     const options = { group, sessionTimeout: SESSION_TIMEOUT_MS }
     while (!this.#isClosed) {
       const started = this.client.consume(this.#topic, options, (record) => {
-        this.tally.read(this.#numberOf(record), record)
+        const number = this.#numberOf(record)
+        this.tally.read(number, record)
+        if (number !== undefined) this.#options.onConsumed?.(number)
       })
       await problemOf(started.then(({ done }) => done))
       await this.#cluster.pause(RETRY_MS)

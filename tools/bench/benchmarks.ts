@@ -15,6 +15,7 @@ import { deletionsBenchmark } from './broker/deletions.ts'
 import { recordSearch } from './broker/record-search.ts'
 import { registryBenchmarks } from './broker/schema-registry.ts'
 import { scrapeBenchmark } from './broker/scrape.ts'
+import { CHURN_BENCHMARKS } from './churn/churn.ts'
 import { CONSUMER_RATES } from './clients/consumer-rates.ts'
 import { LOAD, type LoadJob } from './clients/load-job.ts'
 import { nodeClientsBenchmark } from './clients/node-clients.ts'
@@ -450,6 +451,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   ...BULK_BENCHMARKS,
   CONSUMER_RATES,
   ...AGED_BENCHMARKS,
+  ...CHURN_BENCHMARKS,
   SHARE_GROUP_BENCHMARK,
   { name: 'start-3', startsOwnServers: true, runs: 3, inShort: false, run: groupStartBenchmark },
   {

@@ -6,7 +6,7 @@
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { cpus, tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import {
   checkedArgs,
   exitWithUsage,
@@ -38,11 +38,15 @@ const HELP = `Usage: npm run bench -- [NAME or prefix...] [flags]
   --headlines      Measure the README's table, beside Kafka and on Node.js ${HEADLINE_NODE}
   --peer kafka     Also run each benchmark against Apache Kafka, from its published jars
   --peer previous  Also run it against the nodes of the previous release, built from git
+  --build DIR      With --peer previous, use this built checkout instead
   --node MAJOR     Run Odradek on this version of Node.js, which is installed from npm
   --only-peer      Run against the peer only
   --seconds S      Duration of each run (default: 4, or ${HEADLINE_SECONDS} with --headlines)
   --runs N         Repetitions of each benchmark (default: 3, or ${HEADLINE_RUNS} with --headlines)
   --faults N       Faults per failover benchmark (default: 20 or 10)
+  --scale X        Multiply the number of applications in a churn benchmark (default: 1)
+  --heap MB        Heap of each node in a churn benchmark (default: 512)
+  --concurrency N  Applications that a churn benchmark runs concurrently (default: up to 256)
   --warm S         Seconds to warm up the Kafka node that single-node benchmarks share
                    (default: 30); Odradek's is warmed up for 10 seconds
   --fresh-memory   Do not fill the page cache first. Untouched memory can double the CPU
@@ -66,6 +70,9 @@ function parseFlags() {
       node: whole(20),
       runs: whole(1),
       faults: whole(1),
+      scale: POSITIVE,
+      heap: whole(16),
+      concurrency: whole(1),
       warm: NOT_NEGATIVE,
     },
     {
@@ -78,6 +85,10 @@ function parseFlags() {
         runs: { type: 'string' },
         headlines: { type: 'boolean' },
         faults: { type: 'string' },
+        build: { type: 'string' },
+        scale: { type: 'string' },
+        heap: { type: 'string' },
+        concurrency: { type: 'string' },
         warm: { type: 'string', default: '30' },
         'fresh-memory': { type: 'boolean' },
         short: { type: 'boolean' },
@@ -99,8 +110,11 @@ function parseFlags() {
   const isWanted = (benchmark: Benchmark) => {
     if (positionals.some((name) => isNamed(benchmark, name))) return true
     if (hasHeadlines) return HEADLINE_BENCHMARKS.has(benchmark.name)
-    return positionals.length === 0 && (!isShort || benchmark.inShort)
+    return positionals.length === 0 && !benchmark.needsName && (!isShort || benchmark.inShort)
   }
+  if (values.build !== undefined && values.peer !== 'previous')
+    exitWithUsage('--build requires --peer previous')
+  const numberOf = (text: string | undefined) => (text === undefined ? undefined : Number(text))
   const ownNode = process.versions.node.split('.')[0]
   return {
     hasHeadlines,
@@ -114,7 +128,13 @@ function parseFlags() {
       odradek: isShort ? 0 : ODRADEK_WARM_SECONDS,
     },
     fillsPageCache: !isShort && values['fresh-memory'] !== true && process.platform === 'linux',
-    faults: values.faults === undefined ? undefined : Number(values.faults),
+    faults: numberOf(values.faults),
+    churn: {
+      scale: numberOf(values.scale),
+      heapMb: numberOf(values.heap),
+      concurrency: numberOf(values.concurrency),
+    },
+    build: values.build,
     node: Number(values.node ?? (hasHeadlines ? HEADLINE_NODE : ownNode)),
     output: values.output,
   }
@@ -126,15 +146,19 @@ function peersOf(peer: string | undefined, isAlone: boolean): System[] {
   return isAlone ? [peer as System] : ['odradek', peer as System]
 }
 
-async function optionsOf(peer: System, nodeMajor: number): Promise<ServerOptions> {
+async function optionsOf(peer: System, nodeMajor: number, build?: string): Promise<ServerOptions> {
   const properties = { 'log.retention.check.interval.ms': '2000' }
   if (peer === 'kafka') return { peer, properties, kafkaLibs: await prepareKafkaLibs() }
-  const release = peer === 'previous' && { program: await prepareRelease(PREVIOUS_RELEASE.commit) }
+  const release = peer === 'previous' && {
+    program: build
+      ? resolve(build, 'dist/node/odradek.cjs')
+      : await prepareRelease(PREVIOUS_RELEASE.commit),
+  }
   return { peer: 'odradek', properties, node: await prepareNode(nodeMajor), ...release }
 }
 
 function show(value: number): string {
-  if (value >= 1000) return Math.round(value).toLocaleString('en-US')
+  if (value >= 1000 || Number.isInteger(value)) return Math.round(value).toLocaleString('en-US')
   return value >= 100 ? value.toFixed(0) : value >= 10 ? value.toFixed(1) : value.toPrecision(2)
 }
 
@@ -185,7 +209,7 @@ async function main(): Promise<void> {
     clusters.clear()
   }
   for (const peer of flags.peers) {
-    const options = await optionsOf(peer, flags.node)
+    const options = await optionsOf(peer, flags.node, flags.build)
     const server = needsServer ? await startServer(options) : undefined
     if (server !== undefined) servers.push(server)
     const sharedCluster = async (start: () => Promise<ServerGroup>) => {
@@ -193,8 +217,14 @@ async function main(): Promise<void> {
       return clusters.get(peer)!
     }
     const target = { options, port: server?.ports.kafka ?? 0, pid: server?.pid ?? 0, sharedCluster }
-    const { seconds, warmSeconds, faults } = flags
-    contexts.push({ target, seconds, warmSeconds, ...(faults === undefined ? {} : { faults }) })
+    const { seconds, warmSeconds, faults, churn } = flags
+    contexts.push({
+      target,
+      seconds,
+      warmSeconds,
+      churn,
+      ...(faults === undefined ? {} : { faults }),
+    })
   }
   print(`${cpus().length} cores, ${cpus()[0]?.model ?? ''}, Node ${flags.node}`)
   const filled = flags.fillsPageCache ? fillPageCache() : undefined

@@ -16,6 +16,8 @@ export interface BenchmarkContext {
   warmSeconds: number
   /** Number of faults to inject. Overrides the benchmark's default. */
   faults?: number
+  /** Overrides the sizes of the churn benchmarks. */
+  churn?: Partial<Record<'scale' | 'heapMb' | 'concurrency', number | undefined>>
 }
 
 /** Named measurements of one run. The names are keys in the JSON output. */
@@ -57,6 +59,8 @@ export interface Benchmark {
   usesSharedCluster?: boolean
   /** Whether `--short` includes this benchmark. */
   inShort: boolean
+  /** Whether this benchmark takes so long that it runs only if it is named. */
+  needsName?: boolean
   run: (context: BenchmarkContext) => Promise<Results>
   /** Set by `alternating`. The runner then uses this instead of `run`. */
   prepare?: AlternatingBenchmark['prepare']
