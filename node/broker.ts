@@ -91,6 +91,11 @@ export class NodeBroker implements Broker {
     this.authorizer = deps.authorizer
     this.users = deps.users
     this.telemetry = deps.telemetry
-    this.producers = new NodeProducers(deps.partitions, deps.producerIds, deps.admitState)
+    this.producers = new NodeProducers(
+      deps.partitions,
+      deps.producerIds,
+      deps.admitState,
+      deps.clock,
+    )
   }
 }

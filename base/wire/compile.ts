@@ -13,6 +13,7 @@ import {
   EMPTY_BYTES,
   HEAP_FACTOR,
   HEAP_FIXED_BYTES,
+  NO_BUDGET,
   OVER_BUDGET,
   REQUEST_ELEMENTS_MAX,
   Reader,
@@ -78,7 +79,9 @@ export function compile<S extends Struct>(
   }
   return {
     decode(buffer, start = 0, end = buffer.length) {
-      return readWhole(program(), new Reader(buffer, start, end), rejectTrailing) as Infer<S>
+      const reader = new Reader(buffer, start, end)
+      if (options.isTrusted === true) reader.allowElements(NO_BUDGET)
+      return readWhole(program(), reader, rejectTrailing) as Infer<S>
     },
     decodeRequest(buffer, start = 0, end = buffer.length, check = undefined) {
       const reader = new Reader(buffer, start, end)

@@ -23,7 +23,7 @@ export interface CompileOptions {
   /** Represents int64 as a bigint with all 64 bits. Used by tools and golden tests. */
   isLossless?: boolean
   /**
-   * Lifts the memory limits in `validate`, for responses from a broker that we chose to contact.
+   * Lifts the limit on array elements, for responses from a broker that we chose to contact.
    */
   isTrusted?: boolean
 }
@@ -32,6 +32,8 @@ const OBJECT_BYTES = 24
 const FIELD_BYTES = 8
 const BOXED_BYTES = 16
 const ARRAY_BYTES = 48
+/** A larger array with its own limit is always decoded lazily, which spreads the work. */
+const EAGER_BYTES_MAX = 64 * 1024
 
 const FIXED_SIZES: Partial<Record<Field['kind'], number>> = {
   bool: 1,
@@ -203,13 +205,20 @@ export class Generator {
     const putLength = (count: string) =>
       isFlexible ? `w.uvarint(${count} + 1)` : `w.int32(${count})`
     const whenNull = nullable ? ['  if (r.nullableLength(n)) return null'] : []
-    const count = `  r.count(n, ${this.#minBytes(field.element!)})`
+    const { lengthMax } = field.options
+    const minBytes = this.#minBytes(field.element!)
+    const isApart = lengthMax !== undefined
+    const count = isApart
+      ? `  r.countApart(n, ${minBytes}, ${lengthMax})`
+      : `  r.count(n, ${minBytes})`
+    const ofElement = (code: string) =>
+      isApart ? `{ const left = r.elements; ${code}; r.elements = left }` : code
     this.#functions.push(
       `function readElement${id}(r) {`,
       `  return ${element.read}`,
       '}',
       `function skipElement${id}(r) {`,
-      `  ${element.skip}`,
+      `  ${ofElement(element.skip)}`,
       '}',
       `function read${id}(r) {`,
       `  const n = ${length}`,
@@ -217,9 +226,10 @@ export class Generator {
       count,
       '  if (n === 0) return EMPTY_ARRAY',
       `  if (r.isLazy) return lazyArray(r, n, skipElement${id}, readElement${id})`,
+      ...(isApart ? [`  if (r.end - r.position > ${EAGER_BYTES_MAX}) r.charge(r.budget + 1)`] : []),
       `  r.charge(${ARRAY_BYTES} + n * ${FIELD_BYTES})`,
       '  const array = new Array(n)',
-      `  for (let i = 0; i < n; i++) array[i] = ${element.read}`,
+      `  for (let i = 0; i < n; i++) ${ofElement(`array[i] = ${element.read}`)}`,
       '  return array',
       '}',
       `function skip${id}(r) {`,
@@ -227,13 +237,14 @@ export class Generator {
       ...whenNull,
       count,
       '  for (let i = 0; i < n; i++) {',
-      `    ${element.skip}`,
+      `    ${ofElement(element.skip)}`,
       '  }',
       '}',
       `function write${id}(w, v) {`,
       ...(nullable ? [`  if (v === null) return ${putLength('-1')}`] : []),
       `  if (!Array.isArray(v)) mismatch('array', v)`,
       `  ${putLength('v.length')}`,
+      `  if (w.encodedElements(v, ${this.#options.version})) return`,
       '  for (let i = 0; i < v.length; i++) {',
       '    const e = v[i]',
       `    ${element.write('e')}`,

@@ -38,6 +38,7 @@ class Elements {
       this.#end,
     )
     reader.goLazy(reader.position)
+    reader.trust()
     if (!isNext) for (let i = mark * STRIDE; i < index; i++) this.#skip(reader)
     const element = this.#read(reader)
     this.#nextIndex = index + 1
@@ -60,8 +61,15 @@ export function lazyArray(
     if (i % STRIDE === 0) marks[i / STRIDE] = reader.position
     skip(reader)
   }
-  const elements = new Elements(reader.buffer, marks, reader.position, skip, read)
-  const target: unknown[] = []
+  return arrayView(count, new Elements(reader.buffer, marks, reader.position, skip, read))
+}
+
+/** Returns a read-only array of `count` elements, whose other properties are those of `target`. */
+export function arrayView(
+  count: number,
+  elements: { at(index: number): unknown },
+  target: unknown[] = [],
+): readonly unknown[] {
   const indexOf = (key: string | symbol): number => {
     const index = typeof key === 'string' ? Number(key) : Number.NaN
     return Number.isInteger(index) && index >= 0 && index < count ? index : -1

@@ -36,7 +36,7 @@ export const EMPTY_ARRAY: readonly never[] = Object.freeze([])
  * An effectively unlimited budget. It is a small integer because V8 would box a fraction or
  * Infinity on the heap.
  */
-const NO_BUDGET = 0x7fff_ffff
+export const NO_BUDGET = 0x7fff_ffff
 const STRING_OVERHEAD_BYTES = 24
 const VIEW_BYTES = 112
 const UUID_BYTES = 40
@@ -205,6 +205,15 @@ export class Reader {
     this.elements -= declared
     if (this.elements < 0) throw new WireError(`more than ${this.#elementsMax} array elements`)
     return declared
+  }
+
+  /** Like `count`, for an array with its own limit. */
+  countApart(declared: number, elementBytesMin: number, lengthMax: number): void {
+    if (declared > lengthMax) throw new WireError(`more than ${lengthMax} array elements`)
+    const { elements } = this
+    this.elements = lengthMax
+    this.count(declared, elementBytesMin)
+    this.elements = elements
   }
 
   text(length: number): string {

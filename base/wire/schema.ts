@@ -28,6 +28,11 @@ export interface Options<T> {
   readonly flexible?: false
   /** For int64, clamps values beyond 2^53 to the nearest safe integer instead of rejecting them. */
   readonly saturates?: boolean
+  /**
+   * Gives an array of a request its own limit, because its handler works in slices. The limit on
+   * the elements of a request then applies to each element of this array separately.
+   */
+  readonly lengthMax?: number
 }
 
 export type Kind =

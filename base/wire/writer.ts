@@ -8,6 +8,14 @@ import { ZERO_UUID } from './schema.ts'
 const TWO_32 = 0x1_0000_0000
 const UVARINT_BYTES_MAX = 5
 
+/** The property of an array whose elements are encoded already (encoded-array.ts). */
+export const ENCODED = Symbol('encoded')
+
+export interface EncodedElements {
+  readonly version: number
+  readonly buffers: readonly Buffer[]
+}
+
 export class Writer {
   buffer: Buffer
   position = 0
@@ -161,6 +169,18 @@ export class Writer {
     this.raw(value)
   }
 
+  /** Writes the elements of an array if they are encoded in this version already. */
+  encodedElements(array: { readonly [ENCODED]?: EncodedElements }, version: number): boolean {
+    const encoded = array[ENCODED]
+    if (encoded?.version !== version) return false
+    this.append(encoded.buffers)
+    return true
+  }
+
+  protected append(buffers: readonly Buffer[]): void {
+    for (const buffer of buffers) this.raw(buffer)
+  }
+
   raw(value: Uint8Array): void {
     this.reserve(value.length)
     this.buffer.set(value, this.position)
@@ -181,6 +201,18 @@ export class Writer {
     this.position = start
     this.uvarint(size)
     this.position = start + sizeBytes + size
+  }
+}
+
+/** Refers to encoded elements instead of copying them. They must not be in a tagged field. */
+export class GatheringWriter extends Writer {
+  /** The bytes that precede those that `finish` returns. */
+  readonly parts: Buffer[] = []
+
+  protected override append(buffers: readonly Buffer[]): void {
+    this.parts.push(Buffer.from(this.finish()))
+    for (const buffer of buffers) this.parts.push(buffer)
+    this.position = 0
   }
 }
 

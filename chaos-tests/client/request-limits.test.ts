@@ -3,7 +3,9 @@ import assert from 'node:assert/strict'
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../base/security/acls.ts'
+import { shortOrLong } from '../../base/testing/test-run.ts'
 import {
+  GROUP_AUTHORIZATION_FAILED,
   INVALID_REQUEST,
   LEADER_NOT_AVAILABLE,
   NONE,
@@ -24,9 +26,12 @@ import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
 import { createAcls } from '../../kafka/api/30-create-acls.ts'
 import { describeConfigs } from '../../kafka/api/32-describe-configs.ts'
+import { deleteGroups } from '../../kafka/api/42-delete-groups.ts'
 import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
 import { alterClientQuotas } from '../../kafka/api/49-alter-client-quotas.ts'
 import { alterUserScramCredentials } from '../../kafka/api/51-alter-user-scram-credentials.ts'
+import { describeTransactions } from '../../kafka/api/65-describe-transactions.ts'
+import { listTransactions } from '../../kafka/api/66-list-transactions.ts'
 import type { Api } from '../../kafka/api/define.ts'
 import { registry } from '../../kafka/api/registry.ts'
 import { ask, fakeBroker } from '../../kafka/api/testing/fake-broker.ts'
@@ -157,6 +162,49 @@ describe('a node with authorization', () => {
       return (await send(describeConfigs, request)).results[0]!.errorCode === INVALID_REQUEST
     }
     assert.deepEqual([await isRejected(101), await isRejected(102)], [false, true])
+  })
+
+  it('responds to ListTransactions with every producer ID of a long Flink job', async () => {
+    const request = { stateFilters: [], producerIdFilters: times(103_680, (index) => index) }
+    assert.equal((await send(listTransactions, request)).errorCode, NONE)
+  })
+
+  it('counts duplicates across the portions of a long list', async () => {
+    const lastError = async (repeats: number) => {
+      const transactionalIds = times(2000 + repeats, (index) => `id-${index % 2000}`)
+      const { transactionStates } = await send(describeTransactions, { transactionalIds })
+      assert.deepEqual(
+        transactionStates.map((one) => one.transactionalId),
+        transactionalIds,
+      )
+      return transactionStates.at(-1)!.errorCode
+    }
+    assert.notEqual(await lastError(100), INVALID_REQUEST)
+    assert.equal(await lastError(101), INVALID_REQUEST)
+    const groupsNames = times(2000, (index) => `group-${index % 700}`)
+    assert.equal((await send(deleteGroups, { groupsNames })).results.length, 700)
+  })
+
+  it('authorizes each portion of a long list', async () => {
+    const resource = {
+      resourceType: RESOURCES.group,
+      resourceName: 'secret',
+      resourcePatternType: PATTERNS.prefixed,
+    }
+    const rule = {
+      principal: 'User:*',
+      host: '*',
+      operation: OPERATIONS.all,
+      permissionType: PERMISSIONS.deny,
+    }
+    await send(createAcls, { creations: [{ ...resource, ...rule }] })
+    const groupsNames = times(1200, (index) => `${index % 500 === 7 ? 'secret' : 'open'}-${index}`)
+    const { results } = await send(deleteGroups, { groupsNames })
+    const denied = results.filter(({ errorCode }) => errorCode === GROUP_AUTHORIZATION_FAILED)
+    assert.deepEqual(
+      denied.map(({ groupId }) => groupId),
+      ['secret-7', 'secret-507', 'secret-1007'],
+    )
   })
 
   it('rejects a request for the settings of too many resources that need not exist', async () => {
@@ -362,6 +410,25 @@ describe('the work for a request is proportional to its lists', () => {
     }
   })
   after(stop)
+
+  // These lists name what ListGroups and ListTransactions return.
+  for (const api of registry) {
+    const version = VERSIONS[api.name] ?? api.versions[1]
+    const list = listsOf(api.request, version).find((path) =>
+      /^\.(group|transactionalIds|coordinatorKeys)/.test(path),
+    )
+    if (list === undefined) continue
+    it(`${api.name} has a result for each entry of a long list`, async () => {
+      const count = shortOrLong(1100, 100_001)
+      const request = requestOf(api, version, list, count, false) as never
+      const response = (await client.request(api, request, 60_000, version)) as Record<
+        string,
+        unknown[]
+      >
+      assert.equal(response[api.portions!.results]!.length, count)
+      assert.ok(api.request.fields[list.slice(1)]!.options.lengthMax! >= 1_000_000)
+    })
+  }
 
   // DeleteTopics comes last, because it deletes the topic.
   for (const api of [

@@ -1,14 +1,15 @@
 /** The story of one record: its batch, its replicas, its transaction, its readers and its end. */
 
 import { type BatchHeader, readBatchHeader } from '../../base/wire/batch/records.ts'
-import { describeProducers } from '../../kafka/api/61-describe-producers.ts'
 import { AbortedBatches } from '../../libraries/client/aborted-batches.ts'
 import type { RecordStory } from '../api/records.ts'
 import { COMMITTED_OFFSETS } from '../cluster/group-queries.ts'
 import { absentCoordinators } from '../cluster/groups.ts'
 import { compare } from '../cluster/lists.ts'
 import { topicValue } from '../cluster/placement.ts'
+import { OPEN_RANGES } from '../cluster/transactions.ts'
 import { nodeUnion, type UserCluster } from '../cluster/user-cluster.ts'
+import { unreachable } from '../server/errors.ts'
 import type { Handler } from '../server/handlers.ts'
 import { fetchBatches } from './fetching.ts'
 import type { RecordReader } from './record-reader.ts'
@@ -93,11 +94,13 @@ async function transactionOf(
   if (stable.bytes.length > 0) {
     return new AbortedBatches(stable.aborted).has(stable.bytes, 0) ? 'aborted' : 'committed'
   }
-  const { topics } = await cluster.read(cluster.leader(topic, partition), describeProducers, 0, {
-    topics: [{ name: topic, partitionIndexes: [partition] }],
-  })
-  const producers = topics[0]?.partitions[0]?.activeProducers ?? []
-  const start = producers.find((one) => one.producerId === producerId)?.currentTxnStartOffset ?? -1
+  const leader = cluster.leader(topic, partition)
+  const ranges = await cluster.ask(leader, OPEN_RANGES, {})
+  if (ranges === undefined) throw unreachable(leader)
+  const start =
+    ranges.find(
+      (one) => one.producerId === producerId && one.topic === topic && one.partition === partition,
+    )?.firstOffset ?? -1
   // Otherwise it has ended, but an older open transaction keeps the leader from saying how.
   return start >= 0 && start <= offset ? 'open' : 'unknown'
 }

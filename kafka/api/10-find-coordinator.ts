@@ -50,6 +50,7 @@ export const findCoordinator = defineApi(schema, {
   },
   // Returned if the coordinator's internal topic could not be created.
   unavailableCode: COORDINATOR_NOT_AVAILABLE,
+  portions: { list: 'coordinatorKeys', results: 'coordinators', duplicates: 'allowed' },
   errorResponse({ apiVersion }, { coordinatorKeys }, { errorCode, message }) {
     if (apiVersion < 4) return nowhere(errorCode, message)
     return {

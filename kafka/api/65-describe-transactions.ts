@@ -27,6 +27,7 @@ export const describeTransactions = defineApi(schema, {
     }
   },
   excess: ({ transactionalIds }) => excessRepeats('transactional IDs', transactionalIds),
+  portions: { list: 'transactionalIds', results: 'transactionStates', duplicates: 'limited' },
   errorResponse: (_context, { transactionalIds }, { errorCode }) => ({
     transactionStates: transactionalIds.map((transactionalId) => ({
       errorCode,

@@ -30,6 +30,7 @@ export const describeShareGroupOffsets = defineApi(schema, {
     })
     return excessRepeats('groups or partitions', keys)
   },
+  portions: { list: 'groups', results: 'groups', duplicates: 'limited' },
   errorResponse: (_context, { groups }, failure) => ({
     groups: groups.map(({ groupId }) => failed(groupId, failure)),
   }),

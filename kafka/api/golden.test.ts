@@ -159,7 +159,7 @@ function kafkasOwn<S extends Field>(schema: S): S {
 }
 
 function normal(field: Field): unknown {
-  const { saturates: _, ...options } = field.options
+  const { saturates: _, lengthMax: _max, ...options } = field.options
   if (options.default === 0 && !('tag' in options))
     delete (options as { default?: unknown }).default
   if (options.default === '') delete (options as { default?: unknown }).default

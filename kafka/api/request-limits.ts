@@ -13,7 +13,11 @@ const REPEATS_MAX = 100
  * duplicate separately, with a result that can be arbitrarily large.
  */
 export function excessRepeats(what: string, keys: readonly string[]): string | undefined {
-  if (keys.length - new Set(keys).size <= REPEATS_MAX) return undefined
+  return repeatsMessage(what, keys.length - new Set(keys).size)
+}
+
+export function repeatsMessage(what: string, repeats: number): string | undefined {
+  if (repeats <= REPEATS_MAX) return undefined
   return `The request has more than ${REPEATS_MAX} duplicate ${what}; list each one once.`
 }
 
@@ -45,12 +49,11 @@ const ORDINARY_NAME_BYTES = 300
 const NOT_NAMES: ReadonlySet<string> = new Set(['value', 'committedMetadata'])
 
 /**
- * Handlers combine a name with each element below it, in keys, records and error messages. This
- * function counts each name once for each such element, and throws WireError if the sum is too
- * large.
+ * Handlers combine a name with each element below it, in keys, records and error messages. The
+ * returned function takes a request or each of its portions. It counts each name once for each such
+ * element, and throws WireError if the sum is too large.
  */
-export function checkNameWork(request: unknown, longestTextBytes: number): void {
-  if (longestTextBytes <= ORDINARY_NAME_BYTES) return
+export function nameWorkCounter(): (request: unknown, longestTextBytes: number) => void {
   let characters = 0
   let longNames = 0
   const count = (length: number) => {
@@ -84,5 +87,7 @@ export function checkNameWork(request: unknown, longestTextBytes: number): void 
       if (Array.isArray(field)) for (const element of field) visit(element, length)
     }
   }
-  visit(request, 0)
+  return (request, longestTextBytes) => {
+    if (longestTextBytes > ORDINARY_NAME_BYTES) visit(request, 0)
+  }
 }

@@ -33,6 +33,13 @@ export interface ApiDefinition<Q extends Struct, S extends Struct> {
    * Its authorized parts are then rejected with INVALID_REQUEST, using `errorResponse`.
    */
   readonly excess?: (request: Infer<Q>) => string | undefined
+  /** Lets the server handle a long list in portions (`kafka/server/portions.ts`). */
+  readonly portions?: {
+    /** The list in the request, and the list in the response that has its results. */
+    readonly list: string
+    readonly results: string
+    readonly duplicates: 'allowed' | 'limited' | 'dropped'
+  }
   /** The error code that clients get instead of the one in Unavailable. */
   readonly unavailableCode?: number
 }

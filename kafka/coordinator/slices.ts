@@ -11,10 +11,15 @@ const WORK_PER_TURN = 50_000
 /** The work for an item apart from its text, such as an ACL check. */
 const ITEM_WORK = 25
 
+/** Yields the items of each state without copying them. A state may change in between. */
+export function* itemsOf<T>(states: readonly ({ all(): Iterable<T> } | undefined)[]): Generator<T> {
+  for (const state of states) yield* state?.all() ?? []
+}
+
 /** Calls `visit` for each item. It returns its work, which is at least the length of the ID. */
 export async function visitInSlices<T>(
   clock: Clock,
-  items: readonly T[],
+  items: Iterable<T>,
   visit: (item: T) => number,
 ): Promise<void> {
   let work = 0

@@ -5,9 +5,10 @@
  */
 
 import type { Clock } from '../../base/clock.ts'
+import { Slices } from '../../base/slices.ts'
 import { UNSUPPORTED_VERSION } from '../../base/wire/errors.ts'
 import { FrameHeader, responseHeaderBytes, writeResponseHeader } from '../../base/wire/frame.ts'
-import { Writer } from '../../base/wire/writer.ts'
+import { GatheringWriter } from '../../base/wire/writer.ts'
 import { queueJobs } from '../api/1000-queue-jobs.ts'
 import { describeBackups } from '../api/1001-describe-backups.ts'
 import { startBackupJob } from '../api/1002-start-backup-job.ts'
@@ -17,12 +18,13 @@ import type { Api, FetchQuota, HandlerContext, RequestConnection } from '../api/
 import { noteIfOutdated } from '../api/leaders.ts'
 import type { Reauthentication } from '../api/reauthentication.ts'
 import { registry } from '../api/registry.ts'
-import { checkNameWork } from '../api/request-limits.ts'
+import { nameWorkCounter } from '../api/request-limits.ts'
 import { telemetryApis } from '../api/telemetry-apis.ts'
 import type { Broker } from '../broker.ts'
 import type { ClientPermissions } from '../client-permissions.ts'
 import { passAndAudit } from '../gate.ts'
 import { Unavailable } from '../unavailable.ts'
+import { handleInPortions, needsPortions } from './portions.ts'
 import { Chunk } from './response-writer.ts'
 import type { Ticket } from './ticket.ts'
 
@@ -95,9 +97,14 @@ export class SlowRequests {
     header.parse(frame, 0, frame.length)
     const clientId = header.clientId(frame)
     if (api.isFlexible(version)) header.skipTags(frame, frame.length)
+    let longestTextBytes = 0
     const request = api
       .requestCodec(version)
-      .decodeRequest(frame, header.position, frame.length, checkNameWork)
+      .decodeRequest(frame, header.position, frame.length, (_, bytes) => {
+        longestTextBytes = bytes
+      })
+    const isLong = needsPortions(api, request, frame.length)
+    if (!isLong) nameWorkCounter()(request, longestTextBytes)
     if (api.key === API_VERSIONS) noteSoftware(request, peer)
     const context: HandlerContext = {
       clientId,
@@ -117,7 +124,14 @@ export class SlowRequests {
       reauthentication: peer.reauthentication,
       fetchQuota: peer.fetchQuota,
     }
-    const give = (value: unknown) => encode(api, ticket, value)
+    const clock = this.#clock
+    const give = (value: unknown) => {
+      const parts = encodeParts(api, ticket, value)
+      if (parts.length > 1)
+        return concatInSlices(clock, parts).then((whole) => store(ticket, whole))
+      store(ticket, parts[0]!)
+      return undefined
+    }
     const handle = (allowed: unknown) => {
       const onResponse = this.observer?.(context, allowed)
       const response = api.handle!(context, allowed)
@@ -135,11 +149,12 @@ export class SlowRequests {
         return api.errorResponse(context, allowed, failure)
       })
     }
+    const authorized = (part: unknown) => passAndAudit(api, context, part, handle)
     return () => {
-      const response = passAndAudit(api, context, request, handle)
-      if (response instanceof Promise) return response.then(give)
-      give(response)
-      return undefined
+      const response = isLong
+        ? handleInPortions(api, context, request, { clock, longestTextBytes, handle: authorized })
+        : authorized(request)
+      return response instanceof Promise ? response.then(give) : give(response)
     }
   }
 
@@ -177,12 +192,34 @@ function noteSoftware(request: unknown, peer: Peer): void {
   if (isName(name) && isName(version)) peer.onSoftware(name, version)
 }
 
-/** Encodes `value` into the ticket, with the longer of the local and controller throttle times. */
+/** Encodes a short response into the ticket. */
 export function encode(api: Api, ticket: Ticket, value: unknown): void {
+  store(ticket, Buffer.concat(encodeParts(api, ticket, value)))
+}
+
+function store(ticket: Ticket, response: Buffer): void {
+  ticket.chunk = new Chunk(response, undefined)
+  ticket.start = 0
+  ticket.end = response.length
+}
+
+const sizeOf = (parts: readonly Buffer[]) => parts.reduce((sum, part) => sum + part.length, 0)
+
+async function concatInSlices(clock: Clock, parts: readonly Buffer[]): Promise<Buffer> {
+  const whole = Buffer.allocUnsafe(sizeOf(parts))
+  let position = 0
+  await new Slices(clock).each(parts, (part) => {
+    position += part.copy(whole, position)
+  })
+  return whole
+}
+
+/** Encodes a response with the longer of the local and controller throttle times. */
+function encodeParts(api: Api, ticket: Ticket, value: unknown): Buffer[] {
   const { apiVersion, correlationId } = ticket
   const headerVersion = api.responseHeaderVersion(apiVersion)
   const headerBytes = responseHeaderBytes(headerVersion)
-  const writer = new Writer()
+  const writer = new GatheringWriter()
   writer.reserve(headerBytes)
   writer.position = headerBytes
   const { throttleTimeMs = 0 } = value as { throttleTimeMs?: number }
@@ -195,11 +232,9 @@ export function encode(api: Api, ticket: Ticket, value: unknown): void {
     // Responses echo client input, so even a failed assertion must only close the connection.
     throw new Error(`failed to encode the ${api.name} response: ${error}`, { cause: error })
   }
-  const response = writer.finish()
-  writeResponseHeader(response, 0, response.length - headerBytes, correlationId, headerVersion)
-  ticket.chunk = new Chunk(response, undefined)
-  ticket.start = 0
-  ticket.end = response.length
+  const parts = [...writer.parts, writer.finish()]
+  writeResponseHeader(parts[0]!, 0, sizeOf(parts) - headerBytes, correlationId, headerVersion)
   const { errorCode } = value as { errorCode?: unknown }
   if (typeof errorCode === 'number') ticket.error = errorCode
+  return parts
 }

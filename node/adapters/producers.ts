@@ -1,5 +1,8 @@
 /** Allocates IDs for idempotent producers, and serves DescribeProducers (KIP-664). */
 
+import type { Clock } from '../../base/clock.ts'
+import { Slices } from '../../base/slices.ts'
+import { EncodedArray } from '../../base/wire/encoded-array.ts'
 import {
   COORDINATOR_NOT_AVAILABLE,
   NOT_LEADER_OR_FOLLOWER,
@@ -9,9 +12,10 @@ import type {
   InitProducerIdRequest,
   InitProducerIdResponse,
 } from '../../base/wire/messages/22-init-producer-id.ts'
-import type {
-  DescribeProducersRequest,
-  DescribeProducersResponse,
+import {
+  type DescribeProducersRequest,
+  type DescribeProducersResponse,
+  describeProducers,
 } from '../../base/wire/messages/61-describe-producers.ts'
 import type { ProducersPort } from '../../kafka/control.ts'
 import type { AdmitState, Creator } from '../../kafka/state-budget.ts'
@@ -21,15 +25,19 @@ import type { Partitions } from '../replicas/partitions.ts'
 /** What a new producer is charged, before the number of its partitions is known. */
 const PRODUCER_BYTES = 250
 
+type PartitionResult = DescribeProducersResponse['topics'][number]['partitions'][number]
+
 export class NodeProducers implements ProducersPort {
   readonly #partitions: Partitions
   readonly #ids: ProducerIds
   readonly #admitState: AdmitState
+  readonly #clock: Clock
 
-  constructor(partitions: Partitions, ids: ProducerIds, admitState: AdmitState) {
+  constructor(partitions: Partitions, ids: ProducerIds, admitState: AdmitState, clock: Clock) {
     this.#partitions = partitions
     this.#ids = ids
     this.#admitState = admitState
+    this.#clock = clock
   }
 
   async initProducerId(
@@ -47,18 +55,27 @@ export class NodeProducers implements ProducersPort {
   }
 
   async describeProducers(
-    _context: unknown,
+    { apiVersion }: { readonly apiVersion: number },
     request: DescribeProducersRequest,
   ): Promise<DescribeProducersResponse> {
-    return {
-      topics: request.topics.map(({ name, partitionIndexes }) => ({
-        name,
-        partitions: partitionIndexes.map((index) => this.#describe(name, index)),
-      })),
+    const slices = new Slices(this.#clock)
+    const topics: DescribeProducersResponse['topics'][number][] = []
+    for (const { name, partitionIndexes } of request.topics) {
+      const partitions: PartitionResult[] = []
+      for (const index of partitionIndexes) {
+        partitions.push(await this.#describe(name, index, apiVersion, slices))
+      }
+      topics.push({ name, partitions })
     }
+    return { topics }
   }
 
-  #describe(name: string, partitionIndex: number) {
+  async #describe(
+    name: string,
+    partitionIndex: number,
+    apiVersion: number,
+    slices: Slices,
+  ): Promise<PartitionResult> {
     const topic = this.#partitions.topic(name)
     const partition = this.#partitions.find(name, partitionIndex)
     if (topic === undefined || partitionIndex >= topic.partitionCount) {
@@ -66,18 +83,24 @@ export class NodeProducers implements ProducersPort {
     }
     // Followers respond too: `kafka-transactions describe-producers --broker-id` may ask one.
     if (partition === undefined) return errorResult(partitionIndex, NOT_LEADER_OR_FOLLOWER)
-    return {
-      partitionIndex,
-      errorCode: 0,
-      activeProducers: partition.log.producers.describe().map((producer) => ({
+    const producers = new EncodedArray<PartitionResult['activeProducers'][number]>(
+      describeProducers,
+      apiVersion,
+      'topics',
+      'partitions',
+      'activeProducers',
+    )
+    await slices.each(partition.log.producers.copy().values(), (producer) => {
+      producers.push({
         producerId: producer.producerId,
-        producerEpoch: producer.producerEpoch,
+        producerEpoch: producer.epoch,
         lastSequence: producer.lastSequence,
         lastTimestamp: producer.lastTimestampMs,
         coordinatorEpoch: producer.coordinatorEpoch,
-        currentTxnStartOffset: producer.currentTransactionStartOffset,
-      })),
-    }
+        currentTxnStartOffset: producer.transactionStart,
+      })
+    })
+    return { partitionIndex, errorCode: 0, activeProducers: producers.finish() }
   }
 }
 

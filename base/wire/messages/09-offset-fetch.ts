@@ -3,6 +3,7 @@
 // (KIP-447); v8 multiple groups; v9 member epochs (KIP-848); v10 topic IDs
 
 import { defineApiSchema } from '../api-schema.ts'
+import { ELEMENTS_MAX } from '../reader.ts'
 import {
   array,
   bool,
@@ -40,7 +41,7 @@ const request = struct({
         { nullable: true },
       ),
     },
-    { since: 8 },
+    { since: 8, lengthMax: ELEMENTS_MAX },
   ),
   requireStable: bool({ since: 7 }),
 })

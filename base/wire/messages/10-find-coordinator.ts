@@ -3,6 +3,7 @@
 // share groups
 
 import { defineApiSchema } from '../api-schema.ts'
+import { ELEMENTS_MAX } from '../reader.ts'
 import {
   array,
   type Infer,
@@ -18,7 +19,7 @@ import {
 const request = struct({
   key: string({ until: 3 }),
   keyType: int8({ since: 1 }),
-  coordinatorKeys: array(string(), { since: 4 }),
+  coordinatorKeys: array(string(), { since: 4, lengthMax: ELEMENTS_MAX }),
 })
 
 const response = struct({

@@ -3,6 +3,7 @@
 // GROUP_ID_NOT_FOUND for a group that does not exist (KIP-1043)
 
 import { defineApiSchema } from '../api-schema.ts'
+import { ELEMENTS_MAX } from '../reader.ts'
 import {
   array,
   bool,
@@ -17,7 +18,7 @@ import {
 } from '../schema.ts'
 
 const request = struct({
-  groups: array(string()),
+  groups: array(string(), { lengthMax: ELEMENTS_MAX }),
   includeAuthorizedOperations: bool({ since: 3 }),
 })
 

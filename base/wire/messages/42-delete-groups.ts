@@ -2,10 +2,11 @@
 // v2 flexible
 
 import { defineApiSchema } from '../api-schema.ts'
+import { ELEMENTS_MAX } from '../reader.ts'
 import { array, type Infer, int16, int32, string, struct, type Written } from '../schema.ts'
 
 const request = struct({
-  groupsNames: array(string()),
+  groupsNames: array(string(), { lengthMax: ELEMENTS_MAX }),
 })
 
 const response = struct({

@@ -1,10 +1,11 @@
 // DescribeTransactions, v0 (KIP-664)
 
 import { defineApiSchema } from '../api-schema.ts'
+import { ELEMENTS_MAX } from '../reader.ts'
 import { array, type Infer, int16, int32, int64, string, struct, type Written } from '../schema.ts'
 
 const request = struct({
-  transactionalIds: array(string()),
+  transactionalIds: array(string(), { lengthMax: ELEMENTS_MAX }),
 })
 
 const response = struct({

@@ -1,6 +1,7 @@
 // ListTransactions, v0-2 (KIP-664)
 // v1 duration filter; v2 transactional ID pattern (KIP-1152)
 
+import { FORWARD_BYTES_MAX } from '../../size-limits.ts'
 import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
@@ -16,7 +17,7 @@ import {
 
 const request = struct({
   stateFilters: array(string()),
-  producerIdFilters: array(int64()),
+  producerIdFilters: array(int64(), { lengthMax: FORWARD_BYTES_MAX / 8 }),
   durationFilter: int64({ since: 1, default: -1 }),
   transactionalIdPattern: nullableString({ since: 2, default: null }),
 })

@@ -2,6 +2,7 @@
 // v1 member type (KIP-1099)
 
 import { defineApiSchema } from '../api-schema.ts'
+import { ELEMENTS_MAX } from '../reader.ts'
 import {
   array,
   bool,
@@ -21,7 +22,7 @@ const assignment = struct({
 })
 
 const request = struct({
-  groupIds: array(string()),
+  groupIds: array(string(), { lengthMax: ELEMENTS_MAX }),
   includeAuthorizedOperations: bool(),
 })
 

@@ -2,6 +2,7 @@
 // KIP-932
 
 import { defineApiSchema } from '../api-schema.ts'
+import { ELEMENTS_MAX } from '../reader.ts'
 import {
   array,
   bool,
@@ -15,7 +16,7 @@ import {
 } from '../schema.ts'
 
 const request = struct({
-  groupIds: array(string()),
+  groupIds: array(string(), { lengthMax: ELEMENTS_MAX }),
   includeAuthorizedOperations: bool(),
 })
 

@@ -2,6 +2,7 @@
 // KIP-932; v1 lag (KIP-1226)
 
 import { defineApiSchema } from '../api-schema.ts'
+import { ELEMENTS_MAX } from '../reader.ts'
 import {
   array,
   type Infer,
@@ -16,16 +17,19 @@ import {
 } from '../schema.ts'
 
 const request = struct({
-  groups: array({
-    groupId: string(),
-    topics: array(
-      {
-        topicName: string(),
-        partitions: array(int32()),
-      },
-      { nullable: true },
-    ),
-  }),
+  groups: array(
+    {
+      groupId: string(),
+      topics: array(
+        {
+          topicName: string(),
+          partitions: array(int32()),
+        },
+        { nullable: true },
+      ),
+    },
+    { lengthMax: ELEMENTS_MAX },
+  ),
 })
 
 const response = struct({

@@ -92,7 +92,7 @@ import { CoordinatorProbe } from '../probe.ts'
 import { fitsInRecord } from '../record-strings.ts'
 import { CoordinatorRuntime } from '../runtime.ts'
 import type { HeapShortage, Shard, ShardSize } from '../shard.ts'
-import { visitInSlices } from '../slices.ts'
+import { itemsOf, visitInSlices } from '../slices.ts'
 import { Sweeps } from '../sweeps.ts'
 import { TurnBudget } from '../turn-budget.ts'
 import type { ClusterChange, ClusterView } from './cluster-view.ts'
@@ -105,7 +105,7 @@ import {
   GroupFilter,
   type GroupSnapshot,
   type GroupStats,
-  type ListedGroup,
+  groupListing,
   list,
   snapshot,
   stats,
@@ -534,23 +534,22 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   }
 
   async listGroups(
-    _context: RequestContext,
+    { apiVersion }: RequestContext,
     request: ListGroupsRequest,
     mayDescribe: (groupId: string) => boolean,
   ): Promise<ListGroupsResponse> {
     const filter = new GroupFilter(request.statesFilter, request.typesFilter)
-    const all: Group[] = []
-    for (const shard of this.#runtime.shards()) {
-      // Fail, because the client would take a partial list for the complete one.
-      if (shard.phase === 'loading') return { errorCode: COORDINATOR_LOAD_IN_PROGRESS, groups: [] }
-      for (const group of shard.state?.all() ?? []) all.push(group)
+    const shards = [...this.#runtime.shards()]
+    // Fail, because the client would take a partial list for the complete one.
+    if (shards.some(({ phase }) => phase === 'loading')) {
+      return { errorCode: COORDINATOR_LOAD_IN_PROGRESS, groups: [] }
     }
-    const groups: ListedGroup[] = []
-    await visitInSlices(this.#clock, all, (group) => {
+    const groups = groupListing(apiVersion)
+    await visitInSlices(this.#clock, itemsOf<Group>(shards.map(({ state }) => state)), (group) => {
       if (filter.passes(group) && mayDescribe(group.groupId)) groups.push(list(group))
       return group.groupId.length
     })
-    return { errorCode: NONE, groups }
+    return { errorCode: NONE, groups: groups.finish() }
   }
 
   async deleteGroups(

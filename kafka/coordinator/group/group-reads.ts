@@ -1,8 +1,9 @@
 /** Read-only views of groups for DescribeGroups, ListGroups, administration and metrics. */
 
+import { EncodedArray } from '../../../base/wire/encoded-array.ts'
 import { GROUP_ID_NOT_FOUND, NONE } from '../../../base/wire/errors.ts'
 import type { DescribeGroupsResponse } from '../../../base/wire/messages/15-describe-groups.ts'
-import type { ListGroupsResponse } from '../../../base/wire/messages/16-list-groups.ts'
+import { type ListGroupsResponse, listGroups } from '../../../base/wire/messages/16-list-groups.ts'
 import { EMPTY_BYTES } from '../../../base/wire/reader.ts'
 import type { Group, GroupDetails } from './group.ts'
 import type { Groups } from './groups.ts'
@@ -71,6 +72,9 @@ export class GroupFilter {
     return hasState && (this.#kinds.size === 0 || this.#kinds.has(group.kind))
   }
 }
+
+export const groupListing = (apiVersion: number): EncodedArray<ListedGroup> =>
+  new EncodedArray(listGroups, apiVersion, 'groups')
 
 export function list(group: Group): ListedGroup {
   return {

@@ -59,7 +59,7 @@ import { CoordinatorProbe } from '../probe.ts'
 import { fitsInRecord } from '../record-strings.ts'
 import { CoordinatorRuntime } from '../runtime.ts'
 import type { HeapShortage, Shard, ShardSize } from '../shard.ts'
-import { visitInSlices } from '../slices.ts'
+import { itemsOf, visitInSlices } from '../slices.ts'
 import { Sweeps } from '../sweeps.ts'
 import {
   type MarkerProbe,
@@ -76,6 +76,7 @@ import {
 import {
   describedTransaction,
   listFilter,
+  transactionListing,
   undescribed,
   unknownStates,
 } from './transaction-reads.ts'
@@ -319,7 +320,7 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
   }
 
   async list(
-    _context: unknown,
+    { apiVersion }: { readonly apiVersion: number },
     request: ListTransactionsRequest,
     mayDescribe: (transactionalId: string) => boolean,
   ): Promise<ListTransactionsResponse> {
@@ -333,15 +334,16 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     const pattern = await idPatternOf(text)
     if (pattern === undefined) return fail(INVALID_REGULAR_EXPRESSION)
     const unknownStateFilters = unknownStates(request)
+    const isListed = await listFilter(request, clock)
     for (const { errorCode } of this.#runtime.shards()) {
       if (errorCode === COORDINATOR_LOAD_IN_PROGRESS)
         return { ...fail(errorCode), unknownStateFilters }
     }
-    const isListed = listFilter(request, clock.nowMs())
     const cost = costPerCharacter(text)
-    const transactionStates: ListTransactionsResponse['transactionStates'][number][] = []
+    const transactionStates = transactionListing(apiVersion)
+    const all = itemsOf([...this.#runtime.shards()].map(({ state }) => state))
     let isTooSlow = false
-    await visitInSlices(clock, [...this.snapshot()], ([transactionalId, transaction]) => {
+    await visitInSlices(clock, all, ([transactionalId, transaction]) => {
       const { length } = transactionalId
       if (isTooSlow) return 0
       if (!isListed(transaction) || !mayDescribe(transactionalId)) return length
@@ -355,7 +357,7 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
       return cost * length
     })
     if (isTooSlow) return fail(INVALID_REGULAR_EXPRESSION)
-    return { errorCode: NONE, unknownStateFilters, transactionStates }
+    return { errorCode: NONE, unknownStateFilters, transactionStates: transactionStates.finish() }
   }
 
   /** Yields the transactional IDs of all loaded shards on this node. */

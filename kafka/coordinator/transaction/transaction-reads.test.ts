@@ -31,7 +31,11 @@ describe('DescribeTransactions and ListTransactions', () => {
     const open = await w.init({ id: 'shop-1' })
     await w.init({ id: 'other' })
     const ids = async (filters: Partial<typeof ALL>) => {
-      const response = await w.coordinator.list({}, { ...ALL, ...filters } as never, anyId)
+      const response = await w.coordinator.list(
+        { apiVersion: 2 },
+        { ...ALL, ...filters } as never,
+        anyId,
+      )
       return [...response.transactionStates].map(({ transactionalId }) => transactionalId)
     }
     assert.deepEqual(await ids({}), ['shop-1', 'other'])
@@ -39,13 +43,13 @@ describe('DescribeTransactions and ListTransactions', () => {
     assert.deepEqual(await ids({ producerIdFilters: [open.producerId] as never }), ['shop-1'])
     assert.deepEqual(await ids({ stateFilters: ['Ongoing'] as never }), [])
     assert.deepEqual(await ids({ durationFilter: 0 }), [], 'none has begun')
-    const visible = await w.coordinator.list({}, ALL, (id) => id === 'other')
+    const visible = await w.coordinator.list({ apiVersion: 2 }, ALL, (id) => id === 'other')
     assert.deepEqual(
       visible.transactionStates.map(({ transactionalId }) => transactionalId),
       ['other'],
     )
     const odd = await w.coordinator.list(
-      {},
+      { apiVersion: 2 },
       {
         ...ALL,
         stateFilters: ['Sleeping'],
@@ -55,7 +59,7 @@ describe('DescribeTransactions and ListTransactions', () => {
     )
     assert.equal(odd.errorCode, 128)
     const unknown = await w.coordinator.list(
-      {},
+      { apiVersion: 2 },
       { ...ALL, stateFilters: ['Sleeping'] } as never,
       anyId,
     )
@@ -67,7 +71,11 @@ describe('DescribeTransactions and ListTransactions', () => {
     const w = new TransactionWorld()
     await w.lead()
     const transactionalIdPattern = `(?i)${'[B-\\x{1e942}]'.repeat(10)}`
-    const { errorCode } = await w.coordinator.list({}, { ...ALL, transactionalIdPattern }, anyId)
+    const { errorCode } = await w.coordinator.list(
+      { apiVersion: 2 },
+      { ...ALL, transactionalIdPattern },
+      anyId,
+    )
     assert.equal(errorCode, INVALID_REGULAR_EXPRESSION)
   })
 
@@ -84,7 +92,7 @@ describe('DescribeTransactions and ListTransactions', () => {
       return true
     }
     const list = (transactionalIdPattern: string) =>
-      w.coordinator.list({}, { ...ALL, transactionalIdPattern }, mayDescribe)
+      w.coordinator.list({ apiVersion: 2 }, { ...ALL, transactionalIdPattern }, mayDescribe)
     assert.equal((await list('.*a.{25}b')).errorCode, INVALID_REGULAR_EXPRESSION)
     turns.clear()
     assert.equal((await w.complete(list(`${prefix}[ab]*`))).transactionStates.length, 2)

@@ -1,8 +1,15 @@
 /** Helpers for DescribeTransactions and ListTransactions (KIP-664). */
 
+import type { Clock } from '../../../base/clock.ts'
+import { EncodedArray } from '../../../base/wire/encoded-array.ts'
 import { NONE, TRANSACTIONAL_ID_NOT_FOUND } from '../../../base/wire/errors.ts'
 import type { DescribeTransactionsResponse } from '../../../base/wire/messages/65-describe-transactions.ts'
-import type { ListTransactionsRequest } from '../../../base/wire/messages/66-list-transactions.ts'
+import {
+  type ListTransactionsRequest,
+  type ListTransactionsResponse,
+  listTransactions,
+} from '../../../base/wire/messages/66-list-transactions.ts'
+import { visitInSlices } from '../slices.ts'
 import { STATES, type Transaction, type TransactionState } from './records.ts'
 
 type Described = DescribeTransactionsResponse['transactionStates'][number]
@@ -48,13 +55,23 @@ const isState = (name: string): name is TransactionState =>
 export const unknownStates = ({ stateFilters }: Pick<ListTransactionsRequest, 'stateFilters'>) =>
   [...stateFilters].filter((name) => !isState(name))
 
+type Listed = ListTransactionsResponse['transactionStates'][number]
+
+export const transactionListing = (apiVersion: number): EncodedArray<Listed> =>
+  new EncodedArray(listTransactions, apiVersion, 'transactionStates')
+
 /** An empty filter matches everything. An unknown state name matches nothing. */
-export function listFilter(
+export async function listFilter(
   request: Pick<ListTransactionsRequest, 'stateFilters' | 'producerIdFilters' | 'durationFilter'>,
-  nowMs: number,
-): (transaction: Transaction) => boolean {
+  clock: Clock,
+): Promise<(transaction: Transaction) => boolean> {
   const states = new Set(request.stateFilters)
-  const producerIds = new Set(request.producerIdFilters)
+  const producerIds = new Set<number>()
+  await visitInSlices(clock, request.producerIdFilters, (id) => {
+    producerIds.add(id)
+    return 0
+  })
+  const nowMs = clock.nowMs()
   const { durationFilter } = request
   return ({ state, producerId, startedMs }) => {
     if (state === 'Dead') return false
