@@ -42,8 +42,11 @@ export interface MetricFamily {
   readonly type: MetricType
   readonly help: string
   /** Called at each scrape; emits every series of the family. */
-  collect(emit: (labels: Labels, value: number | Histogram) => void): void
+  collect(emit: (labels: Labels, value: number | Histogram) => void): Collection
 }
+
+/** A family whose work grows with the state is a generator, and can be paused at each `yield`. */
+export type Collection = void | Generator<void>
 
 export interface Metrics {
   /** Registers a family under a unique name, and returns a function that unregisters it. */

@@ -128,7 +128,7 @@ describe('node/metrics/group-lags', () => {
         partitions.some((one) => one.topic === 't'),
         (await run(admin.localGroup({ group: 'g' }, user))).offsets.length > 0,
       ]
-      const groups = admin.localGroups({}, user).map(({ offsets }) => offsets.length)
+      const groups = (await run(admin.localGroups({}, user))).map(({ offsets }) => offsets.length)
       return { topic: [...new Set(topic)], group: metrics.includes('group="g"'), groups }
     }
     await world.runFor(2000)

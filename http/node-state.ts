@@ -13,7 +13,15 @@ import type { Handlers } from './server/handlers.ts'
 
 type Source = Pick<
   NodeView,
-  'health' | 'identity' | 'quorum' | 'partitions' | 'groups' | 'lags' | 'throughput' | 'settings'
+  | 'health'
+  | 'identity'
+  | 'quorum'
+  | 'partitions'
+  | 'groups'
+  | 'census'
+  | 'lags'
+  | 'throughput'
+  | 'settings'
 >
 
 interface Caller {
@@ -128,10 +136,14 @@ function topicHandlers(node: Source) {
 
 function groupHandlers(node: Source) {
   return {
-    localGroups: (_request: object, { permissions }: Caller) =>
-      [...node.groups.snapshot()]
-        .filter(({ groupId }) => permissions.allows('describe', 'group', groupId))
-        .map((group) => withVisibleTopics(group, permissions)),
+    async localGroups(_request: object, { permissions }: Caller) {
+      const groups: ReturnType<typeof withVisibleTopics>[] = []
+      await node.census.each((group) => {
+        if (!permissions.allows('describe', 'group', group.groupId)) return
+        groups.push(withVisibleTopics(group, permissions))
+      })
+      return groups
+    },
 
     async localGroup({ group: name }: { readonly group: string }, { permissions }: Caller) {
       expectPermission(permissions, 'describe', 'group', name)

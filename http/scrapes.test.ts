@@ -23,6 +23,7 @@ import { Symptoms } from '../node/health/findings.ts'
 import { FAMILIES, registerFamilies, sourceOf } from '../node/metrics/all.ts'
 import { KAFKA_FAMILIES } from '../node/metrics/kafka.ts'
 import type { Family, ScrapedNode, ScrapedPartition } from '../node/metrics/source.ts'
+import { GroupCensus } from '../node/monitoring/group-census.ts'
 import { Node } from '../node/node.ts'
 import { RpcProbe } from '../node/peers/rpc-probe.ts'
 import { GrpcRpc } from '../proto/rpc.ts'
@@ -48,7 +49,7 @@ const COUNTED = new RegExp(
     'replicas_without_room|logs_moved_away|leaders|groups|group_members|transactions|',
     'share_sessions|transaction_stalled_markers|producer_states|log_(segments|failed|open_files)|',
     'compaction_uncleanable_logs|disk_readonly|partition_(leader|replicas)|',
-    'findings|node_demoted|link_down|partitions_[a-z_]+)$',
+    'unreported_groups|findings|node_demoted|link_down|partitions_[a-z_]+)$',
   ].join(''),
 )
 
@@ -87,7 +88,7 @@ function nodeWith(partitionCount: number, level = 'auto'): ScrapedNode {
     groups: {
       probe: new CoordinatorProbe(),
       lateRequests: { rejected: 0 },
-      stats: () => [],
+      groupSnapshot: () => undefined,
       share: { positions: async () => [] },
     },
     coordinators: {
@@ -96,6 +97,11 @@ function nodeWith(partitionCount: number, level = 'auto'): ScrapedNode {
         fetches: { sessionCount: 0, partitions: { probe: new ShareProbe(), all: () => [] } },
       },
     },
+    census: new GroupCensus({
+      clock: realClock,
+      groups: { stats: () => [], groupSnapshot: () => undefined },
+      image: () => EMPTY_IMAGE,
+    }),
     lags: { measure: () => Promise.resolve([]) },
     transactions: {
       transactions: new TransactionProbe(),

@@ -14,6 +14,7 @@ import type { Coordinators } from './coordination/coordinators.ts'
 import type { HealthMonitor } from './health/monitor.ts'
 import type { ClusterLags } from './monitoring/cluster-lags.ts'
 import type { ClusterThroughput } from './monitoring/cluster-throughput.ts'
+import type { GroupCensus } from './monitoring/group-census.ts'
 import type { Relay } from './relay/relay.ts'
 import type { Partitions } from './replicas/partitions.ts'
 
@@ -45,7 +46,8 @@ export interface NodeView {
   >
   readonly replicationProbe: { readonly objections: number }
   readonly backups?: { readonly ageMs: number | undefined; readonly intervalMs: number | undefined }
-  readonly lags: Pick<ClusterLags, 'measure' | 'highWatermarks'>
+  readonly lags: Pick<ClusterLags, 'measure' | 'measureWaiting' | 'highWatermarks'>
+  readonly census: GroupCensus
   readonly throughput: Pick<ClusterThroughput, 'read'>
   readonly schemas: SchemaRegistry
   readonly relay: Pick<Relay, 'serve' | 'call'>

@@ -84,6 +84,7 @@ import { HealthMonitor } from './health/monitor.ts'
 import { MIRROR_SERVICE, NodeMirror } from './mirror/node-mirror.ts'
 import { ClusterLags } from './monitoring/cluster-lags.ts'
 import { ClusterThroughput } from './monitoring/cluster-throughput.ts'
+import { GroupCensus } from './monitoring/group-census.ts'
 import { PartitionLags } from './monitoring/partition-lags.ts'
 import { ThroughputMeter } from './monitoring/throughput.ts'
 import { connectionLimits, listenerLimits, serverOptions } from './options.ts'
@@ -134,6 +135,7 @@ export class Node {
   readonly replicationProbe = new ReplicationProbe()
   readonly throughput: ClusterThroughput
   readonly lags: ClusterLags
+  readonly census: GroupCensus
   readonly relay: Relay
   readonly schemas: SchemaRegistry
   readonly health: HealthMonitor
@@ -218,6 +220,9 @@ export class Node {
         clock,
         find: (topic, index) => partitions.find(topic, index),
         blockedMs: (partition) => this.health.openTransactions.blockedMs(partition),
+        inFlight: (groupId, { topicId, index: partition }) =>
+          this.coordinators.shares.fetches.partitions.find({ groupId, topicId, partition })
+            ?.inFlight,
       }),
       logEnds: member.logEnds,
       image: () => quorum.image,
@@ -257,6 +262,11 @@ export class Node {
       lags: this.lags,
       admitState,
       heapShortage: (bytes) => this.clientState.heapShortage(bytes),
+    })
+    this.census = new GroupCensus({
+      clock,
+      groups: this.coordinators.groups,
+      image: () => quorum.image,
     })
     this.mirror = new NodeMirror({
       ...common,

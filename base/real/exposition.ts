@@ -100,13 +100,11 @@ export class PrometheusMetrics implements Metrics {
     let text = ''
     const slices = new Slices(this.#clock, SLICE_MS)
     for (const family of [...this.#families.values()]) {
-      const series: Series[] = []
-      family.collect((labels, value) => series.push({ labels, value }))
-      if (series.length > 0) text += renderHead(family, exposition)
-      for (let at = 0; at < series.length; at++) {
-        text += renderSeries(family.name, series[at]!)
-        if (at % SERIES_AT_ONCE !== 0 || !slices.isOver()) continue
-        pieces.push(Buffer.from(text))
+      let steps = 0
+      for (const lines of renderFamily(family, exposition)) {
+        text += lines
+        if (steps++ % SERIES_AT_ONCE !== 0 || !slices.isOver()) continue
+        if (text !== '') pieces.push(Buffer.from(text))
         text = ''
         await slices.rest()
       }
@@ -167,6 +165,22 @@ function asOpenMetrics(text: string): string {
 interface Series {
   readonly labels: Labels
   readonly value: number | Histogram
+}
+
+/** Yields the lines of each series, and an empty string wherever the family can be paused. */
+function* renderFamily(family: MetricFamily, exposition: Exposition): Generator<string> {
+  const series: Series[] = []
+  let head = renderHead(family, exposition)
+  const rest = family.collect((labels, value) => void series.push({ labels, value }))
+  for (let isDone = false; !isDone; ) {
+    isDone = !rest || rest.next().done === true
+    for (const one of series) {
+      yield head + renderSeries(family.name, one)
+      head = ''
+    }
+    series.length = 0
+    if (!isDone) yield ''
+  }
 }
 
 function renderHead(

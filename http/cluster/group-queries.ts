@@ -3,6 +3,7 @@
  * its offsets and assignments also need Describe on their topics.
  */
 
+import { nextTurn, Slices } from '../../base/slices.ts'
 import { partitionOf } from '../../base/wire/coordinator-partition.ts'
 import type { ClientPermissions } from '../../kafka/client-permissions.ts'
 import { groupSettingValue } from '../../kafka/config/group-values.ts'
@@ -11,10 +12,15 @@ import { type MetadataImage, overridesOf, RESOURCE } from '../../kafka/metadata/
 import { recordsReplays } from '../../node/diagnosis/group-samples.ts'
 import type { NodeView } from '../../node/node-view.ts'
 import type { GroupDetail, GroupMember, GroupSummary, GroupType } from '../api/groups.ts'
-import { compare, int64Of, sumOf } from './lists.ts'
+import type { RequestOf } from '../api/routes.ts'
+import { compare, int64Of, LIMIT_DEFAULT, numberOf, pageOf, searchFor, sumOf } from './lists.ts'
 import { rebalancesOf } from './rebalances.ts'
 import { type ShareOffset, shareOffsetsOf } from './share-offsets.ts'
 import { type NodeQuery, OFFSETS_TOPIC, type UserCluster } from './user-cluster.ts'
+
+const GROUPS_PER_BATCH = 100
+/** A list can be paged this far into the groups of one node. A search finds the others. */
+const PAGED_GROUPS_MAX = 20_000
 
 /** A partition that is assigned to a member, or whose topic the group has an offset in. */
 export interface Position {
@@ -44,39 +50,96 @@ export interface SummariesRequest {
   /** Null selects all groups. */
   readonly groups: readonly string[] | null
   readonly measuresLag: boolean
+  /** Lets the node omit the groups that cannot be on this page. Older releases ignore it. */
+  readonly page?: RequestOf<'groups'>
 }
 
 export interface Summaries {
   readonly summaries: readonly GroupSummary[]
+  /** The number of further groups that match the request. */
+  readonly omitted?: number
   /** The partitions of `__consumer_offsets` whose groups are included. */
   readonly loadedPartitions: readonly number[]
 }
 
 export const GROUP_SUMMARIES: NodeQuery<SummariesRequest, Summaries> = {
   name: 'group-summaries',
-  async answer({ topic, groups, measuresLag }, node, _permissions, cluster) {
-    const ids = groups ?? (topic === null ? undefined : possibleReadersOf(node, topic))
-    const named = ids?.flatMap((id) => node.groups.groupSnapshot(id) ?? [])
-    const snapshots = (named ?? [...node.groups.snapshot()]).filter(
-      (one) => !recordsReplays(one, node),
-    )
-    const loadedPartitions = (node.quorum.image.topics.get(OFFSETS_TOPIC)?.partitions ?? [])
-      .map(({ index }) => index)
-      .filter((index) => node.groups.phase(index) === 'active')
-    const shared = await shareOffsetsOf(cluster, measuresLag || topic !== null ? snapshots : [])
-    const views = viewsOf(snapshots, shared, cluster, topic)
-    if (measuresLag) await measureLags(node, views)
-    return { summaries: views.map((view) => summaryOf(view, node)), loadedPartitions }
+  async answer(request, node, _permissions, cluster) {
+    const { topic, groups, measuresLag, page } = request
+    const isLoaded = (index: number) => node.groups.phase(index) === 'active'
+    const partitions = node.quorum.image.topics.get(OFFSETS_TOPIC)?.partitions ?? []
+    const loadedBefore = partitions.map(({ index }) => index).filter(isLoaded)
+    const { ids, omitted } = groups
+      ? { ids: groups, omitted: 0 }
+      : await candidatesOf(request, cluster)
+    const all: GroupSummary[] = []
+    for (let at = 0; at < ids.length; at += GROUPS_PER_BATCH) {
+      if (at > 0) await nextTurn(cluster.clock)
+      const snapshots = ids
+        .slice(at, at + GROUPS_PER_BATCH)
+        .flatMap((id) => node.groups.groupSnapshot(id) ?? [])
+        .filter((one) => !recordsReplays(one, node))
+      const shared = await shareOffsetsOf(cluster, measuresLag || topic !== null ? snapshots : [])
+      const views = viewsOf(snapshots, shared, cluster, topic)
+      if (measuresLag) await measureLags(node, views)
+      all.push(...views.map((view) => summaryOf(view, node)))
+    }
+    const summaries = page === undefined ? all : groupPageOf(all, upTo(page)).items
+    const loadedPartitions = loadedBefore.filter(isLoaded)
+    return { summaries, omitted: omitted + all.length - summaries.length, loadedPartitions }
   },
 }
 
-/** Leaves out the groups that have neither members nor an offset in the topic. */
-function possibleReadersOf(node: NodeView, topic: string): string[] {
-  const ids: string[] = []
-  for (const { groupId, kind, memberCount, offsets } of node.groups.stats()) {
-    if (kind === 'share' || memberCount > 0 || offsets.has(topic)) ids.push(groupId)
-  }
-  return ids
+type SortedGroup = Pick<GroupSummary, 'group' | 'state' | 'memberCount' | 'lag' | 'lagAtLeast'>
+
+export function groupPageOf<T extends SortedGroup>(
+  groups: readonly T[],
+  page: RequestOf<'groups'>,
+) {
+  const { sort = 'group' } = page
+  const keyOf = (one: T) =>
+    sort === 'lag' ? numberOf(one.lag ?? one.lagAtLeast ?? null) : one[sort]
+  return pageOf(groups, page, ({ group }) => group, keyOf)
+}
+
+/** Returns a request for a page together with all that precede it. */
+function upTo(page: RequestOf<'groups'>) {
+  const { skip = 0, limit = LIMIT_DEFAULT } = page
+  return { ...page, skip: 0, limit: Math.min(skip + limit, PAGED_GROUPS_MAX) }
+}
+
+/**
+ * Selects the groups to summarize, in slices. Where the order depends on the lag, or no page is
+ * requested, the census decides which groups without members are worth measuring.
+ */
+async function candidatesOf(
+  { topic, measuresLag, page }: SummariesRequest,
+  { node, clock, permissions }: UserCluster,
+) {
+  if (topic !== null && !permissions.allows('describe', 'topic', topic))
+    return { ids: [], omitted: 0 }
+  const census = measuresLag || page === undefined ? await node.census.take() : undefined
+  const [first, isWanted] = [upTo(page ?? {}), searchFor(page ?? {})]
+  const ids = new Set<string>()
+  let others: SortedGroup[] = []
+  let otherCount = 0
+  await new Slices(clock).each(node.groups.stats(), (stats) => {
+    const { groupId: group, kind, state, memberCount } = stats
+    if (!isWanted(group) || kind !== (page?.type ?? kind)) return
+    if (!permissions.allows('describe', 'group', group)) return
+    const mayRead = topic !== null && (kind === 'share' || memberCount > 0)
+    if (topic !== null && !mayRead && !stats.offsets.has(topic)) return
+    // Only its summary shows whether a possible reader or replay group belongs in the list.
+    if (mayRead || group.includes('.replay.') || census?.reported.has(group)) {
+      ids.add(group)
+      return
+    }
+    otherCount++
+    others.push({ group, state, memberCount, lag: null })
+    if (others.length > 2 * first.limit) others = groupPageOf(others, first).items
+  })
+  for (const { group } of others) ids.add(group)
+  return { ids: [...ids], omitted: otherCount - others.length }
 }
 
 export type CoordinatedGroup = Omit<GroupDetail, 'partitions' | 'allowed' | 'unreachableNodes'> & {
@@ -121,22 +184,23 @@ export interface CommittedOffset {
   readonly offset: number
 }
 
-/** Finds the committed offsets of all groups in the given partitions. */
+/** Finds the committed offsets of the reported groups in the given partitions. */
 export const COMMITTED_OFFSETS: NodeQuery<
   { readonly partitions: readonly { readonly topic: string; readonly partition: number }[] },
   CommittedOffset[]
 > = {
   name: 'committed-offsets',
-  answer({ partitions }, node, permissions) {
+  async answer({ partitions }, node, permissions) {
     const visible = partitions.filter(({ topic }) => permissions.allows('describe', 'topic', topic))
+    const wanted = new Set(visible.map(({ topic, partition }) => `${topic}/${partition}`))
     const found: CommittedOffset[] = []
-    for (const { groupId: group, offsets } of node.groups.stats()) {
-      for (const { topic, partition } of visible) {
-        const offset = offsets.get(topic)?.get(partition)?.offset ?? -1
-        if (offset < 0 || !permissions.allows('describe', 'group', group)) continue
-        found.push({ group, topic, partition, offset })
+    await node.census.each(({ groupId: group, offsets }) => {
+      if (!permissions.allows('describe', 'group', group)) return
+      for (const { topic, partition, offset } of offsets) {
+        if (offset >= 0 && wanted.has(`${topic}/${partition}`))
+          found.push({ group, topic, partition, offset })
       }
-    }
+    })
     return found
   },
 }
@@ -160,7 +224,7 @@ export const WAITING_GROUPS: NodeQuery<
   async answer({ partitions }, node, permissions, cluster) {
     const keyOf = (one: Omit<Barrier, 'firstOffset'>) => `${one.topic}/${one.partition}`
     const barriers = new Map(partitions.map((one) => [keyOf(one), one.firstOffset]))
-    const queues = [...node.groups.stats()]
+    const queues = [...(await node.census.take()).reported.values()]
       .filter(({ kind }) => kind === 'share')
       .filter(
         ({ groupId }) => groupValue(node, groupId, 'share.isolation.level') === 'read_committed',

@@ -18,9 +18,10 @@ import {
   type CoordinatedGroup,
   GROUP_DETAIL,
   GROUP_SUMMARIES,
+  groupPageOf,
   type Summaries,
 } from './group-queries.ts'
-import { int64Of, numberOf, pageOf, searchFor } from './lists.ts'
+import { int64Of, searchFor } from './lists.ts'
 import { logSizes } from './log-sizes.ts'
 import { nodeUnion, OFFSETS_TOPIC, type UserCluster } from './user-cluster.ts'
 
@@ -45,19 +46,15 @@ export async function listGroups(
   const coordinators = nodeUnion(partitions.map((one) => leaderOf(cluster.image, one))).filter(
     (id) => id >= 0,
   )
-  const everything = { topic, groups: null, measuresLag: sort === 'lag' }
+  const everything = { topic, groups: null, measuresLag: sort === 'lag', page: request }
   const { results } = await cluster.askAll(GROUP_SUMMARIES, everything, coordinators)
   const missing = absentCoordinators(cluster, results.values())
   const isWanted = searchFor(request)
   const summaries = [...results.values()]
     .flatMap((one) => one.summaries)
     .filter((one) => isWanted(one.group) && one.type === (type ?? one.type))
-  const page = pageOf(
-    summaries,
-    request,
-    ({ group }) => group,
-    (one) => (sort === 'lag' ? numberOf(one.lag ?? one.lagAtLeast ?? null) : one[sort]),
-  )
+  const page = groupPageOf(summaries, request)
+  for (const { omitted = 0 } of results.values()) page.total += omitted
   if (sort === 'lag') return { ...page, unreachableNodes: nodeUnion(missing) }
   const measured = await cluster.askAll(
     GROUP_SUMMARIES,

@@ -4,7 +4,7 @@ import type { ObjectOf } from '../api/schema.ts'
 
 export type Paging = ObjectOf<typeof PAGING>
 
-const LIMIT_DEFAULT = 100
+export const LIMIT_DEFAULT = 100
 
 /** Returns a predicate for names that contain the searched text. */
 export function searchFor({ search = '' }: Paging): (name: string) => boolean {

@@ -1,18 +1,24 @@
 /** Triggers each finding with real clients on four simulated nodes, next to a harmless twin. */
 
 import assert from 'node:assert/strict'
+import { PrometheusMetrics } from '../../base/real/exposition.ts'
 import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../base/security/acls.ts'
 import { SimWorld } from '../../base/sim/world.ts'
 import { encodeBatch } from '../../base/wire/batch/records.ts'
+import { partitionOf } from '../../base/wire/coordinator-partition.ts'
 import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { createAcls } from '../../kafka/api/30-create-acls.ts'
 import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
-import { ANONYMOUS } from '../../kafka/client-permissions.ts'
+import { ALLOW_ALL, ANONYMOUS } from '../../kafka/client-permissions.ts'
 import { simNodeSettings } from '../../kafka/config/testing/node-settings.ts'
+import { alterConfigs } from '../../libraries/client/admin/configs.ts'
+import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { createTopic } from '../../libraries/client/admin/setup.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
+import { CoordinatorLink } from '../../libraries/client/coordinator.ts'
 import { Fetcher } from '../../libraries/client/fetcher.ts'
+import { commitOnce } from '../../libraries/client/group/offsets.ts'
 import { GroupMember } from '../../libraries/client/group-member.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { ShareConsumer } from '../../libraries/client/share/consumer.ts'
@@ -22,10 +28,12 @@ import { AppendOutcome } from '../../storage/log/write/append-outcome.ts'
 import { Findings, LagTrend, Timeline } from '../api/diagnosis.ts'
 import type { RequestOf } from '../api/routes.ts'
 import type { Schema } from '../api/schema.ts'
-import { WAITING_GROUPS } from '../cluster/group-queries.ts'
+import { GROUP_SUMMARIES, WAITING_GROUPS } from '../cluster/group-queries.ts'
+import { listGroups } from '../cluster/groups.ts'
 import { COORDINATED_TRANSACTIONS, OPEN_RANGES } from '../cluster/transactions.ts'
 import { serveQueries, UserCluster } from '../cluster/user-cluster.ts'
 import type { RecordReader } from '../records/record-reader.ts'
+import { scrapeHandlers } from '../scrapes.ts'
 import { violation } from '../server/validation.ts'
 import { contextOf } from '../testing/api-context.ts'
 import { type Diagnosis, startDiagnosis } from './diagnosis.ts'
@@ -53,7 +61,7 @@ async function boot(id: number): Promise<void> {
   const node = await Node.start(own, simNodeSettings({ id }, SETTINGS), (error) => {
     throw error
   })
-  serveQueries(node, [OPEN_RANGES, COORDINATED_TRANSACTIONS, WAITING_GROUPS])
+  serveQueries(node, [OPEN_RANGES, COORDINATED_TRANSACTIONS, WAITING_GROUPS, GROUP_SUMMARIES])
   // Records are decoded in a real process, so they are hidden from these requests.
   nodes.set(id, { node, diagnosis: startDiagnosis(node, own, {} as RecordReader) })
 }
@@ -76,6 +84,7 @@ function api(id: number, principal = ANONYMOUS) {
       (await checked(Findings, findings({}, context))).findings.filter(
         ({ kind }) => kind !== 'too-few-replicas',
       ),
+    groups: (request: RequestOf<'groups'>) => run(listGroups(request, context)),
     monitored: () => checked(Findings, monitoredFindings({}, context)),
     trend: (group: string) => checked(LagTrend, lagTrend({ group }, context)),
     timeline: (request: RequestOf<'timeline'>) => checked(Timeline, timeline(request, context)),
@@ -86,6 +95,25 @@ const found = async (id = 1, principal = ANONYMOUS) =>
   (await api(id, principal).findings()).map(({ kind, resource, subject }) =>
     [kind, resource, subject.group ?? []].flat().join(' '),
   )
+
+const declareWait = (group: string, waitMs: number | null) =>
+  run(alterConfigs(remoteRequests(client), { group }, { 'lag.max.wait.ms': waitMs }))
+
+/** A stuck group is stale too. */
+const causes = async (id?: number, principal?: string) =>
+  (await found(id, principal)).filter((one) => !one.startsWith('consumer-stale'))
+
+/** Commits without joining, as Flink does. `offsets` are by partition. */
+function commitAs(name: string, topic: string, ...offsets: number[]) {
+  const committer = {
+    groupId: name,
+    memberId: '',
+    generationIdOrMemberEpoch: -1,
+    groupInstanceId: null,
+  }
+  const commits = offsets.map((offset, partition) => ({ topic, partition, offset }))
+  return run(commitOnce(new CoordinatorLink(client, name), committer, commits, 5000))
+}
 
 async function join(group: string, topic: string, offset?: number): Promise<GroupMember> {
   const member = new GroupMember(client, { group, topics: [topic] })
@@ -150,6 +178,7 @@ describe('node/diagnosis: consumers', function () {
     aborter.begin()
     await run(aborter.send('idle', records(3)))
     await run(aborter.abort())
+    for (const group of ['stuck', 'idle']) await declareWait(group, 120_000)
     const stuck = await join('stuck', 'orders', 4)
     const slow = await join('slow', 'orders', 0)
     await join('idle', 'idle', 0)
@@ -163,7 +192,7 @@ describe('node/diagnosis: consumers', function () {
       await run(idle.poll())
       await world.runFor(10_000)
     }
-    for (const id of IDS) assert.deepEqual(await found(id), ['stuck-consumer orders-0 stuck'])
+    for (const id of IDS) assert.deepEqual(await causes(id), ['stuck-consumer orders-0 stuck'])
     const [finding] = await api(2).findings()
     assert.equal(finding!.subject.offset, '4')
     assert.ok(finding!.details.some(({ value }) => value === stuck.identity.memberId))
@@ -185,7 +214,7 @@ describe('node/diagnosis: consumers', function () {
     assert.doesNotMatch(JSON.stringify(events), /orders|slow|idle|User:/)
     assert.ok(events.some(({ subject }) => subject.group === 'stuck'))
     await allowAnn('topic', 'orders')
-    assert.deepEqual(await found(3, 'User:ann'), ['stuck-consumer orders-0 stuck'])
+    assert.deepEqual(await causes(3, 'User:ann'), ['stuck-consumer orders-0 stuck'])
 
     await run(stuck.commit([{ topic: 'orders', partition: 0, offset: 150 }]))
     await world.runFor(70_000)
@@ -193,8 +222,73 @@ describe('node/diagnosis: consumers', function () {
     const history = await api(1).timeline({ categories: ['finding'] })
     assert.deepEqual(
       history.events.map(({ event }) => event),
-      ['finding.cleared', 'finding.raised'],
+      ['finding.cleared', 'finding.cleared', 'finding.raised', 'finding.raised'],
     )
+  })
+
+  it('judges by the wait, whatever the members, the timestamps and the order', async () => {
+    const producer = new Producer(client)
+    await run(createTopic(client, 'wide', 6, {}))
+    for (let at = 0; at < 6; at++) await run(producer.send('wide', records(10, at)))
+    const serial = await join('serial', 'wide')
+    await declareWait('nightly', 86_400_000)
+    await declareWait('ignored', -1)
+    for (const group of ['nightly', 'ignored', 'dead']) await commitAs(group, 'orders', 0)
+    const old = await join('old-timestamps', 'orders', 0)
+    const reported = new Set<string>()
+    for (let step = 0; step <= 60; step++) {
+      await run(producer.send('orders', [{ value: Buffer.alloc(1), timestampMs: 1 }]))
+      await run(old.commit([{ topic: 'orders', partition: 0, offset: step }]))
+      if (step % 30 === 0) await commitAs('checkpoints', 'orders', step)
+      await commitAs('too-slow', 'orders', Math.floor(step / 5))
+      const offsetIn = (partition: number) => Math.max(0, Math.min(10, step - 10 * partition))
+      await run(
+        serial.commit(
+          [0, 1, 2, 3, 4, 5].map((partition) => ({
+            topic: 'wide',
+            partition,
+            offset: offsetIn(partition),
+          })),
+        ),
+      )
+      await world.runFor(10_000)
+      for (const { kind, subject, conditions = [] } of await api(1).findings()) {
+        reported.add([kind, subject.group, ...conditions].join(' '))
+      }
+    }
+    assert.deepEqual([...reported], ['consumer-stale dead stopped', 'consumer-stale too-slow'])
+  })
+
+  it('exports every one of 520 stale groups, and pages through them', async () => {
+    await run(new Producer(client).send('orders', records(1)))
+    await run((await join('first', 'orders')).close())
+    const names = Array.from({ length: 4000 }, (_, at) => `g${at}`)
+      .filter((name) => partitionOf(name, 4) === 0)
+      .slice(0, 520)
+      .sort()
+    for (const name of names) await commitAs(name, 'orders', 0)
+    await world.runFor(380_000)
+    const [id, { node, diagnosis }] = [...nodes].find(
+      ([, one]) => one.node.groups.phase(0) === 'active',
+    )!
+    const own = world.host(`node-${id}`).world
+    const { metrics } = scrapeHandlers(
+      node,
+      own,
+      new PrometheusMetrics(own.clock, { hasProcess: false }),
+      diagnosis.sampler,
+    )
+    const { pieces } = await run(metrics({}, { principal: ANONYMOUS, permissions: ALLOW_ALL }))
+    assert.equal(
+      Buffer.concat(pieces)
+        .toString()
+        .match(/kind="consumer-stale"/g)?.length,
+      520,
+    )
+    for (const sort of ['group', 'state', 'lag'] as const) {
+      const { items, total } = await api(1).groups({ sort, search: 'g', skip: 30, limit: 5 })
+      assert.deepEqual([items.map(({ group }) => group), total], [names.slice(30, 35), 520])
+    }
   })
 
   it('shows the backlog of a queue, whose long job is not a stuck consumer', async () => {
@@ -227,6 +321,8 @@ describe('node/diagnosis: consumers', function () {
     const producer = new Producer(client)
     await run(createTopic(client, 'old', 1, {}))
     for (const topic of ['orders', 'old']) await run(producer.send(topic, records(10)))
+    for (const group of ['stuck', 'late', 'console-consumer-81', 'from-latest'])
+      await declareWait(group, 120_000)
     const stuck = await join('stuck', 'orders')
     const late = await join('late', 'orders')
     await join('console-consumer-81', 'orders')
@@ -252,13 +348,15 @@ describe('node/diagnosis: consumers', function () {
   it('reports a queue that finishes no job, but not a slow, stopped or held one', async () => {
     /** Starts a worker that never finishes the jobs that `hangs` selects. */
     const work = async (group: string, topic: string, hangs: (offset: number) => boolean) => {
+      let held = 0
       const worker = new ShareConsumer(client, {
         group,
         topic,
         random: world.random,
-        capacity: () => 10,
+        capacity: () => (group === 'hung' && held > 0 ? 0 : 10),
         onRetry() {},
         onDeliveries(deliveries) {
+          held += deliveries.length
           for (const { lock } of deliveries)
             if (!hangs(lock.offset)) void lock.acknowledge('accept')
         },
@@ -270,6 +368,7 @@ describe('node/diagnosis: consumers', function () {
     await run(createTopic(client, 'reports', 1, {}))
     await work('hung', 'orders', () => true)
     await work('one-slow', 'orders', (offset) => offset === 0)
+    await work('all-long', 'orders', () => true)
     await work('one-long', 'reports', () => true)
     for (const [group, settings] of Object.entries({
       paused: { 'share.paused': 'true' },
@@ -293,25 +392,29 @@ describe('node/diagnosis: consumers', function () {
     await run(stopped.close())
     const producer = new Producer(client)
     await run(producer.send('reports', records(1)))
-    for (let round = 0; round < 13; round++) {
+    for (let round = 0; round < 15; round++) {
       if (round === 9) assert.deepEqual(await found(), [])
       await run(producer.send('orders', records(2)))
       await world.runFor(30_000)
     }
-    const stuck = (await found(2)).filter((one) => !one.startsWith('consumer-stale'))
-    assert.deepEqual(stuck, ['stuck-consumer orders hung'])
+    assert.deepEqual((await found(2)).sort(), [
+      'consumer-stale orders hung',
+      'consumer-stale orders stopped',
+      'stuck-consumer orders hung',
+    ])
     assert.equal((await api(3).trend('hung')).verdict, 'stuck')
   })
 
   it('reports a consumer that leaves and rejoins each time that it fails', async () => {
     await run(new Producer(client).send('orders', records(10)))
+    await declareWait('restarting', 120_000)
     for (let round = 0; round < 6; round++) {
       const member = await join('restarting', 'orders', 4)
       await world.runFor(12_000)
       await run(member.close())
       await world.runFor(12_000)
     }
-    assert.deepEqual(await found(), ['stuck-consumer orders-0 restarting'])
+    assert.deepEqual(await causes(), ['stuck-consumer orders-0 restarting'])
   })
 
   it('reports deleted unread records, also if the members read another topic', async () => {
@@ -481,6 +584,9 @@ describe('node/diagnosis: partitions', function () {
     assert.deepEqual(await values('User:ann'), [])
     await allowAnn('topic', 'orders')
     assert.deepEqual(await values('User:ann'), ['999', '0'])
+    await declareWait('waiting', 120_000)
+    await world.runFor(20_000)
+    assert.equal((await found())[1], 'transaction-open-for-long long')
   })
 
   it('puts a failed node before its consequences, and leaves other findings alone', async () => {
@@ -501,7 +607,10 @@ describe('node/diagnosis: partitions', function () {
     await createOn('lonely', [victim], -1)
     await run(new Producer(client).send('spared', records(1)))
     // A group's history would start again if its coordinator failed.
-    for (const group of ['a', 'b', 'c', 'd']) await join(group, 'spared', 0)
+    for (const group of 'abcd') {
+      await declareWait(group, 120_000)
+      await join(group, 'spared', 0)
+    }
     await world.runFor(140_000)
     world.host(`node-${victim}`).kill()
     await world.runFor(30_000)
@@ -510,7 +619,10 @@ describe('node/diagnosis: partitions', function () {
     const summaries = cause!.consequences!.map(({ summary }) => summary).join('; ')
     assert.match(summaries, /1 partition is offline; 6 partitions are not writable; .*under-repl/)
     const labels = rest.map(({ kind, causeNode }) => causeNode ?? kind)
-    assert.match(labels.join(), new RegExp(`^(${victim},){8}stuck-consumer(,stuck-consumer)*$`))
+    assert.match(
+      labels.join(),
+      new RegExp(`^(${victim},){8}stuck-consumer(,stuck-consumer|,consumer-stale)*$`),
+    )
   })
 
   it('tells the story of a failover once, also on the node that was down', async () => {

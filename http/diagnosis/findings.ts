@@ -1,11 +1,11 @@
 /** Gathers the findings of all nodes, and adds the details that depend on the user. */
 
 import { durationText } from '../../base/units.ts'
+import { MAX_WAIT_DEFAULT_MS } from '../../kafka/config/group-settings.ts'
 import { groupedByCause } from '../../node/diagnosis/causes.ts'
 import { availabilityFindings } from '../../node/diagnosis/rules/availability.ts'
 import { DISK_HISTORY_MIN_MS } from '../../node/diagnosis/rules/disk-filling.ts'
 import { HOT_MINUTES } from '../../node/diagnosis/rules/hot-partition.ts'
-import { STUCK_MS } from '../../node/diagnosis/rules/stuck-consumer.ts'
 import type { Sampler } from '../../node/diagnosis/sampler.ts'
 import { MINUTE_MS } from '../../node/diagnosis/series.ts'
 import { rankOf } from '../../node/health/catalogue.ts'
@@ -23,7 +23,7 @@ const SEVERITIES = ['critical', 'warning', 'info']
 /** Keys are sampled for this many hot partitions, which bounds the reads of one request. */
 const KEY_SAMPLES_MAX = 3
 const HISTORY_NEEDED_MS = {
-  'stuck-consumer': STUCK_MS,
+  'stuck-consumer': MAX_WAIT_DEFAULT_MS,
   'hot-partition': HOT_MINUTES * MINUTE_MS,
   'disk-filling': DISK_HISTORY_MIN_MS,
 }

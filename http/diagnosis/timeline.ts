@@ -29,7 +29,7 @@ export type TimelineQuery = NodeQuery<Request, NodeEvents>
 
 export const timelineQuery = (log: EventLog): TimelineQuery => ({
   name: 'timeline-events',
-  answer(request, node, permissions) {
+  async answer(request, node, permissions) {
     const isWanted = ({ category, subject, covers }: TimelineEvent) =>
       (!request.categories?.length || request.categories.includes(category)) &&
       FILTERS.every(
@@ -37,9 +37,10 @@ export const timelineQuery = (log: EventLog): TimelineQuery => ({
       )
     const own = visible<TimelineEvent>([...log.own, ...log.admin], permissions)
     if (!request.categories?.length || request.categories.includes('rebalance')) {
-      for (const group of node.groups.snapshot()) {
-        if (permissions.allows('describe', 'group', group.groupId)) own.push(...rebalancesOf(group))
-      }
+      await node.census.each((group) => {
+        if (permissions.allows('describe', 'group', group.groupId))
+          own.push(...rebalancesOf(group).filter(isWanted))
+      })
     }
     return {
       steps: log.steps.map((step) => ({

@@ -1,5 +1,5 @@
 /** Per-group settings. Their defaults come from the corresponding broker settings. */
-import { bool, CLUSTER, int, list, type Setting, text } from './definition.ts'
+import { bool, CLUSTER, int, list, long, type Setting, text } from './definition.ts'
 import {
   atLeast,
   between,
@@ -8,6 +8,10 @@ import {
   shareOffsetReset,
   shareTopics,
 } from './validators.ts'
+
+export const MAX_WAIT = 'lag.max.wait.ms'
+/** A minute more than Kafka's default `max.poll.interval.ms`, which one batch may take. */
+export const MAX_WAIT_DEFAULT_MS = 360_000
 
 export const GROUP_SETTINGS: readonly Setting[] = [
   int('consumer.assignment.interval.ms', 1000, atLeast(0), CLUSTER).is(
@@ -28,6 +32,10 @@ export const GROUP_SETTINGS: readonly Setting[] = [
   text('errors.deadletterqueue.topic.name', '', deadLetterTopic, CLUSTER).is(
     'The topic to which a share group writes the records that are rejected or reach the ' +
       'delivery limit. If it is empty, such records are only archived.',
+  ),
+  long(MAX_WAIT, MAX_WAIT_DEFAULT_MS, atLeast(-1), CLUSTER).is(
+    'How long records may wait for the group before a finding reports it, or -1 if neither ' +
+      'their wait nor their deletion matters. It does not affect delivery or retention.',
   ),
   int('share.assignment.interval.ms', 1000, atLeast(0), CLUSTER).hasNoEffect(
     'the assignment of a share group is computed as soon as it is needed.',

@@ -2,24 +2,32 @@
 
 import type { Clock } from '../../base/clock.ts'
 import { groupBy } from '../../base/group-by.ts'
+import { Slices } from '../../base/slices.ts'
 import { NONE } from '../../base/wire/errors.ts'
 import { isReplayGroup } from '../../base/wire/queue/replay-groups.ts'
+import { VERIFY_PREFIX } from '../../base/wire/topic-names.ts'
+import { MAX_WAIT } from '../../kafka/config/group-settings.ts'
 import { groupSettingValue } from '../../kafka/config/group-values.ts'
 import type { GroupSnapshot, RebalanceEntry } from '../../kafka/coordinator/group/group-reads.ts'
 import { overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
 import type { Finding } from '../health/findings.ts'
 import type { Guarded } from '../health/visibility.ts'
+import type { PartitionLag } from '../monitoring/cluster-lags.ts'
+import { UNKNOWN_LAG } from '../monitoring/partition-lags.ts'
 import type { NodeView } from '../node-view.ts'
 import type { LagTrend } from './lag-trend.ts'
 import { lagTrendOf, NO_TREND, type Progress } from './lag-trend.ts'
+import { lateConsumers, type Owner } from './rules/late-consumer.ts'
 import { rebalanceStorms, STORM_WINDOW_MS } from './rules/rebalance-storm.ts'
-import { type Owner, stuckConsumers, stuckQueues } from './rules/stuck-consumer.ts'
-import { DeletedRecords, type Reading, staleConsumers } from './rules/unread-records.ts'
-import { HOUR_MS, Series } from './series.ts'
-import { Waits } from './waits.ts'
+import { DeletedRecords, type Reading } from './rules/unread-records.ts'
+import { HOUR_MS, SAMPLE_MS, Series } from './series.ts'
+import { LogEndHistory, Wait } from './waits.ts'
 
-/** Bounds the work and memory of sampling. With more offsets than this, the groups take turns. */
-const OFFSETS_PER_SAMPLE = 1000
+/** Bounds the work of sampling. With more offsets than fit these batches, groups take turns. */
+const BATCHES_PER_SAMPLE = 5
+const OFFSETS_PER_BATCH = 1000
+/** A group is catching up if its lag has fallen by this share within the allowed wait. */
+const CATCH_UP_SHARE = 0.05
 /** A share group counts as this many offsets, because its own are read from other nodes. */
 const SHARE_GROUP_COST = 20
 const REBALANCES_MAX = 200
@@ -39,21 +47,33 @@ interface Position extends TopicPartition {
 
 /** A group's offset in one partition. NaN means that a value is unknown. */
 interface Measured extends Reading {
-  /** The age of the oldest unread record, or undefined if it is not known. */
-  readonly ageMs: number | undefined
   /** False if the offset is only a baseline. */
   readonly isCommitted: boolean
-  /** The jobs after a share group's start offset that are finished. */
-  readonly finishedCount?: number
-  /** The age at which a share group's jobs become due, which is infinite during a pause. */
-  readonly delayMs?: number
-  readonly rateIntervalMs?: number
+  /** The first record that waits. For a share group, locked and finished jobs may precede it. */
+  readonly waitingOffset: number
+  /** The leader's measurement from that record on. */
+  readonly waiting: PartitionLag
+  readonly arrivalMs: number
+  readonly storedAgeMs: number
 }
 
-function ageOf(lag: number, timestampMs: number, nowMs: number): number | undefined {
-  if (lag === 0) return 0
-  return timestampMs < 0 ? undefined : Math.max(0, nowMs - timestampMs)
+/** How long the records of a topic may wait, by the settings of a group. */
+interface Allowance {
+  readonly limitMs: number
+  readonly isDeclared: boolean
+  readonly isPaused?: boolean
+  readonly isRateLimited?: boolean
 }
+
+interface Sample {
+  readonly group: GroupSnapshot
+  readonly offsets: readonly Measured[]
+  readonly atMs: number
+  readonly wallMs: number
+  allowanceOf(topic: string): Allowance
+}
+
+type SampledNode = Pick<NodeView, 'census' | 'groups' | 'lags' | 'quorum' | 'settings'>
 
 const keyOf = (topic: string, partition: number) => `${topic}/${partition}`
 
@@ -67,10 +87,11 @@ class GroupHistory {
   uncommitted: readonly Measured[] = []
   readonly #deleted = new DeletedRecords()
   #offsets = new Map<string, number>()
-  readonly #waits = new Waits()
+  #waits = new Map<string, Wait>()
   #rebalances: readonly RebalanceEntry[] = []
 
-  add(group: GroupSnapshot, offsets: readonly Measured[], atMs: number, wallMs: number): void {
+  add(sample: Sample): void {
+    const { group, offsets, atMs, wallMs, allowanceOf } = sample
     const { groupId, rebalances } = group
     this.hasMembers = group.members.length > 0
     const assigned = group.members.flatMap(({ assignment }) => assignment ?? [])
@@ -84,11 +105,10 @@ class GroupHistory {
       .filter((one) => one.atMs + (one.durationMs ?? Infinity) > wallMs - STORM_WINDOW_MS)
       .slice(-REBALANCES_MAX)
     this.findings = [
-      ...this.#deleted.update(groupId, committed, atMs),
-      ...staleConsumers(groupId, committed),
-      ...(group.kind === 'share'
-        ? this.#stuckQueues(group, offsets, atMs)
-        : this.#stuckConsumers(group, offsets, atMs, wallMs)),
+      ...this.#deleted
+        .update(groupId, committed, atMs)
+        .filter(({ resource }) => allowanceOf(resource).limitMs < Infinity),
+      ...this.#lateConsumers(sample),
       ...rebalanceStorms(groupId, this.#rebalances, wallMs),
     ]
   }
@@ -116,39 +136,51 @@ class GroupHistory {
     }
   }
 
-  #stuckConsumers(
-    group: GroupSnapshot,
-    offsets: readonly Measured[],
-    atMs: number,
-    wallMs: number,
-  ) {
+  *#lateConsumers({ group, offsets, atMs, wallMs, allowanceOf }: Sample) {
+    const isQueue = group.kind === 'share'
     const assigned = assignmentsOf(group)
-    const observed = offsets.map((one) => {
-      const key = keyOf(one.topic, one.partition)
-      const owner = assigned.get(key)?.owner
-      // A record that crashes each owner in turn causes rebalances, which must not end the wait.
-      const isAssigned =
-        owner !== undefined || (isRebalancing(group, wallMs) && this.#waits.isWaiting(key))
-      const mark = one.isCommitted ? one.offset : -1
-      return { ...one, key, owner, mark, isWaiting: isAssigned && one.lag > 0 }
+    // A record that crashes each owner in turn causes rebalances, which must not end the wait.
+    const keepsOwners = isRebalancing(group, wallMs)
+    const known = this.#waits
+    this.#waits = new Map()
+    // All workers of a queue share its partitions.
+    const busy = new Set<Owner | string | undefined>()
+    const topics = [...groupBy(offsets, ({ topic }) => topic)].map(([topic, some]) => {
+      const allowance = allowanceOf(topic)
+      const { limitMs, isPaused } = allowance
+      const partitions = some.flatMap((one) => {
+        const { partition, isCommitted, waitingOffset: offset, arrivalMs, storedAgeMs } = one
+        const { isKnown, records: lag, blockedMs } = one.waiting
+        const key = keyOf(topic, partition)
+        const wait = known.get(key) ?? new Wait()
+        if (!isPaused) this.#waits.set(key, wait)
+        if (isPaused || !isKnown) return []
+        const owner = assigned.get(key)?.owner
+        const isAssigned = owner !== undefined || (keepsOwners && wait.isAssigned)
+        wait.update({ offset, hasWork: lag > 0, isAssigned, arrivalMs, storedAgeMs }, atMs)
+        const hasBacklog = isQueue || wait.passedWaitMs >= limitMs / 2
+        if (hasBacklog && atMs - wait.advancedMs < limitMs) busy.add(isQueue ? topic : owner)
+        return { partition, offset, isCommitted, lag, blockedMs, wait, owner }
+      })
+      return { topic, partitions, ...allowance }
     })
-    const waits = this.#waits.update(observed, atMs)
-    return stuckConsumers({ group: group.groupId, waits, commitDelaysMs: this.#waits.delaysMs })
-  }
-
-  /** One slow job holds back a start offset, so any finished job of the topic is progress. */
-  #stuckQueues({ groupId, members }: GroupSnapshot, offsets: readonly Measured[], atMs: number) {
-    const observed = [...groupBy(offsets, ({ topic }) => topic)].map(([key, partitions]) => {
-      const workers = members.filter((one) => one.assignment?.some(({ topic }) => topic === key))
-      const lag = partitions.reduce((sum, one) => sum + one.lag, 0)
-      const mark = partitions.reduce((sum, one) => sum + one.offset + (one.finishedCount ?? 0), 0)
-      const largest = partitions.reduce((most, one) => (one.lag > most.lag ? one : most))
-      const isDue = partitions.some(({ ageMs = 0, delayMs = 0 }) => ageMs >= delayMs)
-      // Up to one job per worker may be a long job with nothing waiting behind it.
-      const isWaiting = workers.length > 0 && lag > workers.length && isDue
-      return { ...largest, key, workers, lag, mark, isWaiting }
-    })
-    return stuckQueues(groupId, this.#waits.update(observed, atMs), this.#waits.delaysMs)
+    for (const { topic, partitions, limitMs, isDeclared, isRateLimited } of topics) {
+      const lag = this.topics.get(topic)?.lag
+      const isCatchingUp =
+        lag !== undefined && lag.latest < (1 - CATCH_UP_SHARE) * lag.at(atMs - limitMs)
+      yield* lateConsumers({
+        group: group.groupId,
+        topic,
+        isQueue,
+        hasMembers: this.hasMembers || keepsOwners,
+        limitMs,
+        mayHaveBacklog: !isDeclared && (isRateLimited || isCatchingUp),
+        partitions: partitions.map((one) => ({
+          ...one,
+          isOwnerBusy: busy.has(isQueue ? topic : one.owner),
+        })),
+      })
+    }
   }
 }
 
@@ -192,19 +224,33 @@ function uncommittedOf(
 }
 
 export class GroupSamples {
-  readonly #node: Pick<NodeView, 'groups' | 'lags' | 'quorum' | 'settings'>
+  readonly #node: SampledNode
   readonly #clock: Clock
   readonly #histories = new Map<string, GroupHistory>()
+  /** By topic ID and partition. */
+  readonly #logEnds = new Map<string, LogEndHistory>()
   /** The groups that have not had their turn in this round. */
   #due: string[] = []
 
-  constructor(node: Pick<NodeView, 'groups' | 'lags' | 'quorum' | 'settings'>, clock: Clock) {
+  constructor(node: SampledNode, clock: Clock) {
     this.#node = node
     this.#clock = clock
   }
 
   async sample(atMs: number): Promise<void> {
-    const groups = this.#nextGroups()
+    if (this.#due.length === 0) {
+      const { watched } = await this.#node.census.take()
+      for (const id of this.#histories.keys()) if (!watched.has(id)) this.#histories.delete(id)
+      for (const [key, { lastMs }] of this.#logEnds)
+        if (atMs - lastMs > HOUR_MS) this.#logEnds.delete(key)
+      this.#due = [...watched.keys()]
+    }
+    for (let batch = 0; batch < BATCHES_PER_SAMPLE && this.#due.length > 0; batch++) {
+      await this.#sampleBatch(this.#nextGroups(), atMs)
+    }
+  }
+
+  async #sampleBatch(groups: readonly GroupSnapshot[], atMs: number): Promise<void> {
     const histories = groups.map(({ groupId }) => {
       const history = this.#histories.get(groupId) ?? new GroupHistory()
       this.#histories.set(groupId, history)
@@ -217,11 +263,11 @@ export class GroupSamples {
     ])
     const [lags, shared] = await Promise.all([
       this.#node.lags.measure(positions.flat()),
-      Promise.all(groups.map((group) => this.#shareOffsetsOf(group))),
+      Promise.all(groups.map((group) => this.#shareOffsetsOf(group, atMs))),
     ])
     const wallMs = this.#clock.nowMs()
     let next = 0
-    for (const [at, group] of groups.entries()) {
+    await new Slices(this.#clock).each(groups.entries(), ([at, group]) => {
       let commits: GroupSnapshot['offsets'] | undefined
       const latest = (topic: string, partition: number) => {
         commits ??= this.#node.groups.groupSnapshot(group.groupId)?.offsets
@@ -230,17 +276,39 @@ export class GroupSamples {
         )
       }
       const measured = positions[at]!.map(({ topic, partition, offset }, index) => {
-        const { isKnown, records, oldestTimestampMs, endOffset, ...log } = lags[next++]!
-        const lag = isKnown ? records : Number.NaN
-        const ageMs = ageOf(lag, oldestTimestampMs, wallMs)
+        const waiting = lags[next++]!
+        const { isKnown, records, oldestTimestampMs, startOffset, endOffset } = waiting
+        const committedAtMs = group.offsets[index]?.committedAtMs ?? wallMs
         // A streams application may commit and delete its records during the measurement.
-        const isOutdated = log.startOffset > offset && latest(topic, partition) >= log.startOffset
-        const startOffset = isOutdated ? offset : log.startOffset
-        const isCommitted = index < group.offsets.length
-        return { topic, partition, offset, isCommitted, lag, ageMs, startOffset, endOffset }
+        const isOutdated = startOffset > offset && latest(topic, partition) >= startOffset
+        return {
+          topic,
+          partition,
+          offset,
+          isCommitted: index < group.offsets.length,
+          lag: isKnown ? records : Number.NaN,
+          startOffset: isOutdated ? offset : startOffset,
+          endOffset,
+          waitingOffset: offset,
+          waiting,
+          arrivalMs: this.#arrivalMs({ topic, partition, offset }, endOffset, atMs),
+          storedAgeMs:
+            oldestTimestampMs < 0 ? 0 : wallMs - Math.max(oldestTimestampMs, committedAtMs),
+        }
       })
-      histories[at]!.add(group, [...measured, ...shared[at]!], atMs, wallMs)
-    }
+      const allowanceOf = (topic: string) => this.#allowanceOf(group, topic)
+      const offsets = [...measured, ...shared[at]!]
+      histories[at]!.add({ group, offsets, atMs, wallMs, allowanceOf })
+    })
+  }
+
+  /** Records the end of a partition, and returns when the record at the position arrived. */
+  #arrivalMs({ topic, partition, offset }: Position, endOffset: number, atMs: number): number {
+    const key = keyOf(this.#node.quorum.image.topics.get(topic)?.id ?? '', partition)
+    const history = this.#logEnds.get(key) ?? new LogEndHistory()
+    this.#logEnds.set(key, history)
+    history.add(atMs, endOffset)
+    return history.arrivalMs(offset)
   }
 
   /**
@@ -264,34 +332,56 @@ export class GroupSamples {
   }
 
   /** A share group has start offsets instead of committed ones, and measures its own lag. */
-  async #shareOffsetsOf({ groupId, kind, members }: GroupSnapshot): Promise<Measured[]> {
+  async #shareOffsetsOf(
+    { groupId, kind, members }: GroupSnapshot,
+    atMs: number,
+  ): Promise<Measured[]> {
     if (kind !== 'share') return []
-    const positions = await this.#node.groups.share.positions(groupId)
-    // The leader counts deleted records when a member fetches, and then skips them.
-    const idle = members.length === 0 ? positions : []
-    const logs = await this.#node.lags.measure(
-      idle.map(({ topic, partition, startOffset: offset }) => ({ topic, partition, offset })),
-    )
-    return positions.flatMap((position, at) => {
-      const { topic, partition, startOffset, finishedCount, lag, errorCode } = position
-      const ageMs = ageOf(lag, position.oldestTimestampMs, this.#clock.nowMs())
-      const log = { startOffset: logs[at]?.startOffset ?? 0, endOffset: logs[at]?.endOffset ?? 0 }
-      const pace = this.#paceOf(groupId, topic)
-      const place = { topic, partition, ageMs, isCommitted: true, ...log, ...pace }
-      if (errorCode !== NONE) return [{ ...place, offset: Number.NaN, lag: Number.NaN }]
-      // No member has fetched from a partition without a start offset.
-      if (startOffset < 0) return []
-      return [{ ...place, offset: startOffset, finishedCount, lag: lag < 0 ? Number.NaN : lag }]
+    // No member has fetched from a partition without a start offset.
+    const positions = (await this.#node.groups.share.positions(groupId))
+      .filter(({ errorCode, startOffset }) => errorCode !== NONE || startOffset >= 0)
+      .map((one) => ({ ...one, offset: one.startOffset }))
+    const lags = await this.#node.lags.measureWaiting(positions, groupId)
+    return positions.map(({ topic, partition, offset, lag, errorCode }, at) => {
+      const waiting = errorCode === NONE ? lags[at]! : UNKNOWN_LAG
+      const waitingOffset = Math.max(offset, waiting.waitingOffset)
+      // The leader counts deleted records when a member fetches, and then skips them.
+      const { startOffset, endOffset } = members.length === 0 ? waiting : UNKNOWN_LAG
+      return {
+        topic,
+        partition,
+        offset: errorCode === NONE ? offset : Number.NaN,
+        isCommitted: true,
+        lag: errorCode === NONE && lag >= 0 ? lag : Number.NaN,
+        startOffset,
+        endOffset,
+        waitingOffset,
+        waiting,
+        arrivalMs: this.#arrivalMs(
+          { topic, partition, offset: waitingOffset },
+          waiting.endOffset,
+          atMs,
+        ),
+        storedAgeMs: 0,
+      }
     })
   }
 
-  #paceOf(groupId: string, topic: string): Pick<Measured, 'delayMs' | 'rateIntervalMs'> {
+  #allowanceOf({ groupId, kind }: GroupSnapshot, topic: string): Allowance {
     const overrides = overridesOf(this.#node.quorum.image, RESOURCE.group, groupId)
     const text = (name: string) => groupSettingValue(name, overrides, this.#node.settings, topic)
-    if (text('share.paused').toLowerCase() === 'true') return { delayMs: Infinity }
-    const isLimited = Number(text('share.rate.limit.records')) > 0
-    const rateIntervalMs = isLimited ? Number(text('share.rate.limit.interval.ms')) : 0
-    return { rateIntervalMs, delayMs: Number(text('share.delivery.delay.ms')) }
+    const declaredMs = Number(text('lag.max.wait.ms'))
+    const limitMs = declaredMs < 0 ? Infinity : Math.max(SAMPLE_MS, declaredMs)
+    const isDeclared = overrides.has(MAX_WAIT)
+    if (kind !== 'share') return { limitMs, isDeclared }
+    const isRateLimited = Number(text('share.rate.limit.records')) > 0
+    const intervalMs = isRateLimited ? Number(text('share.rate.limit.interval.ms')) : 0
+    return {
+      limitMs: limitMs + intervalMs + Number(text('share.delivery.delay.ms')),
+      isDeclared,
+      isRateLimited,
+      isPaused: text('share.paused').toLowerCase() === 'true',
+    }
   }
 
   *findings(): Generator<Guarded<Finding>> {
@@ -327,15 +417,12 @@ export class GroupSamples {
   }
 
   #nextGroups(): GroupSnapshot[] {
-    if (this.#due.length === 0) {
-      const ids = new Set(Array.from(this.#node.groups.stats(), ({ groupId }) => groupId))
-      for (const id of this.#histories.keys()) if (!ids.has(id)) this.#histories.delete(id)
-      this.#due = [...ids]
-    }
     const groups: GroupSnapshot[] = []
-    for (let budget = OFFSETS_PER_SAMPLE; budget > 0 && this.#due.length > 0; ) {
+    for (let budget = OFFSETS_PER_BATCH; budget > 0 && this.#due.length > 0; ) {
       const group = this.#node.groups.groupSnapshot(this.#due.pop()!)
       if (group === undefined || recordsReplays(group, this.#node)) continue
+      // `odradek cluster verify` reports on its own groups.
+      if (group.groupId.startsWith(VERIFY_PREFIX)) continue
       groups.push({ ...group, offsets: group.offsets.filter(({ offset }) => offset >= 0) })
       budget -= group.kind === 'share' ? SHARE_GROUP_COST : Math.max(1, partitionCountOf(group))
     }

@@ -6,7 +6,6 @@
 import type { Clock, Timer } from '../../base/clock.ts'
 import { stackOf } from '../../base/errors.ts'
 import type { World } from '../../base/world.ts'
-import { coordinatedTransactions } from '../coordination/transaction-views.ts'
 import type { Finding } from '../health/findings.ts'
 import { FINDING_KINDS, WARNING_KINDS } from '../health/findings.ts'
 import type { Guarded } from '../health/visibility.ts'
@@ -20,7 +19,6 @@ import { availabilityFindings } from './rules/availability.ts'
 import { clientStateNearLimit } from './rules/client-state.ts'
 import { diskFilling } from './rules/disk-filling.ts'
 import { IsrDepartures } from './rules/isr-flapping.ts'
-import { longTransactions } from './rules/long-transaction.ts'
 import {
   backupOverdue,
   certificateExpiry,
@@ -146,12 +144,11 @@ export class Sampler {
   }
 
   *#localFindings(atMs: number): Generator<Guarded<Finding>> {
-    const { settings, health, server, member, transactions, quorum } = this.#node
+    const { settings, health, server, member } = this.#node
     const { nodeId } = settings
     const nowMs = this.#clock.nowMs()
     yield* health.findings()
     yield* this.queues.sample(atMs)
-    yield* longTransactions(coordinatedTransactions(transactions, quorum.image).transactions, nowMs)
     yield* connectionsNearLimit(nodeId, server.counts.usage())
     const { clientState } = this.#node
     yield* clientStateNearLimit(nodeId, clientState.usage(), clientState.mainSource)

@@ -1,44 +1,86 @@
-/** Tracks how long a group has had work waiting without making progress. */
+/**
+ * Measures how long records have waited for a group: the time since the end of the log passed the
+ * group's offset. Every result is a lower bound, so a missing sample cannot raise an alert.
+ */
+import { MINUTE_MS } from './series.ts'
 
-const DELAYS_MAX = 5
+/** Older samples are thinned out, which shortens a wait by at most this share. */
+const PRECISION = 1 / 20
 
-export interface Observation {
-  /** Identifies a partition or a topic. */
-  readonly key: string
-  /** Changes with each progress. NaN means that it is unknown, which ends the wait. */
-  readonly mark: number
-  readonly isWaiting: boolean
-}
+/** The past end offsets of one partition, which all groups share. */
+export class LogEndHistory {
+  /** The time of the newest sample. */
+  lastMs = 0
+  readonly #times: number[] = []
+  readonly #ends: number[] = []
 
-export class Waits {
-  /** How long work waited before each recent progress. */
-  delaysMs: readonly number[] = []
-  #known = new Map<string, { readonly mark: number; readonly sinceMs: number | undefined }>()
-
-  isWaiting(key: string): boolean {
-    return this.#known.get(key)?.sinceMs !== undefined
+  add(atMs: number, endOffset: number): void {
+    const [times, ends] = [this.#times, this.#ends]
+    this.lastMs = atMs
+    if (endOffset <= (ends.at(-1) ?? -1)) return
+    times.push(atMs)
+    ends.push(endOffset)
+    for (let at = times.length - 2; at > 0; at--) {
+      if (times[at + 1]! - times[at - 1]! > PRECISION * (atMs - times[at + 1]!)) continue
+      times.splice(at, 1)
+      ends.splice(at, 1)
+    }
   }
 
-  /** Returns the observations that are waiting, and forgets the keys that are not observed. */
-  update<T extends Observation>(
-    observed: readonly T[],
-    atMs: number,
-  ): (T & { waitedMs: number })[] {
-    const known = this.#known
-    this.#known = new Map()
-    let delayMs = -1
-    const waiting = observed.flatMap((one) => {
-      const { key, mark, isWaiting } = one
-      const before = known.get(key)
-      let sinceMs = before?.sinceMs ?? atMs
-      if (before !== undefined && before.mark !== mark) {
-        if (!Number.isNaN(mark - before.mark)) delayMs = Math.max(delayMs, atMs - sinceMs)
-        sinceMs = atMs
-      }
-      this.#known.set(key, { mark, sinceMs: isWaiting ? sinceMs : undefined })
-      return isWaiting ? [{ ...one, waitedMs: atMs - sinceMs }] : []
-    })
-    if (delayMs >= 0) this.delaysMs = [...this.delaysMs, delayMs].slice(-DELAYS_MAX)
-    return waiting
+  /** Returns the first time at which the record at `offset` is known to have been in the log. */
+  arrivalMs(offset: number): number {
+    return this.#times[this.#ends.findLastIndex((end) => end <= offset) + 1] ?? Infinity
+  }
+}
+
+export interface Observation {
+  /** The next record that the group has to process. */
+  readonly offset: number
+  readonly hasWork: boolean
+  readonly isAssigned: boolean
+  /** When that record arrived, according to the LogEndHistory. */
+  readonly arrivalMs: number
+  /** The age of that record or of the group's last commit, whichever is less. */
+  readonly storedAgeMs: number
+}
+
+/** The position of one group in one partition. */
+export class Wait {
+  /** How long the next record has waited. */
+  waitedMs = 0
+  /** How long the offset has stayed the same although records were waiting. */
+  stalledMs = 0
+  /** The part of `stalledMs` since which the partition has had a consumer. */
+  assignedMs = 0
+  /** How long the records had waited that the group passed when it last advanced, and when. */
+  passedWaitMs = 0
+  advancedMs = Number.NEGATIVE_INFINITY
+  isAssigned = false
+  #offset = -1
+  #lastMs = 0
+  /** Whether the last sample had work, and whether it has been the same since the first one. */
+  #work: 'unsampled' | 'inherited' | 'some' | 'none' = 'unsampled'
+
+  update({ offset, hasWork, isAssigned, arrivalMs, storedAgeMs }: Observation, atMs: number): void {
+    const elapsedMs = atMs - this.#lastMs
+    // Records that a group reads again, or that precede its start, have not waited for it.
+    const continues =
+      hasWork && ['inherited', 'some'].includes(this.#work) && offset >= this.#offset
+    const isStalled = continues && offset === this.#offset
+    if (offset > this.#offset) [this.passedWaitMs, this.advancedMs] = [this.waitedMs, atMs]
+    this.stalledMs = isStalled ? this.stalledMs + elapsedMs : 0
+    this.assignedMs = isStalled && isAssigned && this.isAssigned ? this.assignedMs + elapsedMs : 0
+    this.waitedMs = continues ? this.waitedMs + elapsedMs : 0
+    if (!isStalled) {
+      this.waitedMs = Math.max(0, Math.min(this.waitedMs, atMs - arrivalMs))
+      this.#work = hasWork ? (this.#work === 'unsampled' ? 'inherited' : 'some') : 'none'
+    } else if (this.#work === 'inherited' && this.stalledMs >= MINUTE_MS) {
+      // Otherwise each restart of the coordinator would renew a wait that may last for a day.
+      this.stalledMs = Math.max(this.stalledMs, storedAgeMs)
+      this.waitedMs = this.stalledMs
+    }
+    this.isAssigned = isAssigned
+    this.#offset = offset
+    this.#lastMs = atMs
   }
 }

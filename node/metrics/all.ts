@@ -15,7 +15,6 @@ import { REGISTRY_FAMILIES } from './registry.ts'
 import { REPLICATION_FAMILIES } from './replication.ts'
 import { SERVER_FAMILIES } from './server.ts'
 import { SHARE_GROUP_FAMILIES } from './share-groups.ts'
-import { ShareLags } from './share-lags.ts'
 import { type Family, type ScrapedNode, Source, type SourceDeps } from './source.ts'
 import { TIER_FAMILIES } from './tier.ts'
 import { TRANSACTION_FAMILIES } from './transactions.ts'
@@ -39,18 +38,7 @@ export const FAMILIES: readonly Family[] = [
 
 /** Creates the source from which the families read this node's state. */
 export function sourceOf(node: ScrapedNode, deps: SourceDeps): Source {
-  const lags = new GroupLags({
-    clock: deps.clock,
-    groups: () => node.groups.stats(),
-    share: new ShareLags({
-      clock: deps.clock,
-      groupIds: () =>
-        [...node.groups.stats()].flatMap((one) => (one.kind === 'share' ? one.groupId : [])),
-      positions: (groupId) => node.groups.share.positions(groupId),
-    }),
-    measure: (positions) => node.lags.measure(positions),
-  })
-  return new Source(node, { ...deps, lags })
+  return new Source(node, { ...deps, lags: new GroupLags(node, deps.clock) })
 }
 
 /** Registers the families with a metrics registry. */

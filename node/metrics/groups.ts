@@ -1,7 +1,4 @@
-/** Metrics for the consumer groups that this node coordinates, including their lag. */
-import type { Labels } from '../../base/metrics.ts'
 import { errorName } from '../../base/wire/errors.ts'
-import type { GroupStats } from '../../kafka/coordinator/group/group-reads.ts'
 import { MISMATCHES } from '../../kafka/coordinator/snapshots/log-table.ts'
 import { STORE_OPERATIONS } from '../../kafka/coordinator/timed-kv.ts'
 import { type Family, type Source, single } from './source.ts'
@@ -15,23 +12,23 @@ const GROUPS: readonly Family[] = [
     type: 'gauge',
     help: 'Number of groups coordinated by this node, by state and protocol.',
     collect({ node }, emit) {
-      const counts = new Map<string, { labels: Labels; count: number }>()
-      for (const { state, kind } of node.groups.stats()) {
-        const key = `${state} ${kind}`
-        const row = counts.get(key) ?? { labels: { state, protocol: kind }, count: 0 }
-        row.count++
-        counts.set(key, row)
-      }
-      for (const { labels, count } of counts.values()) emit(labels, count)
+      for (const { count, ...labels } of node.census.latest.counts) emit(labels, count)
     },
   },
+  single(
+    'odradek_unreported_groups',
+    'gauge',
+    'Number of groups without members that have no series, because this node has too many.',
+    ({ node: { census } }) => census.latest.groupCount - census.latest.reported.size,
+  ),
   {
     name: 'odradek_group_members',
     type: 'gauge',
     help: 'Number of members in the group.',
-    collect({ node }, emit) {
-      for (const { groupId: group, memberCount } of node.groups.stats()) {
+    *collect({ node }, emit) {
+      for (const { groupId: group, memberCount } of node.census.latest.reported.values()) {
         emit({ group }, memberCount)
+        yield
       }
     },
   },
@@ -55,9 +52,10 @@ const GROUPS: readonly Family[] = [
     name: 'odradek_group_rebalancing_seconds',
     type: 'gauge',
     help: 'How long the group has been rebalancing. Stable and empty groups have no series.',
-    collect({ node }, emit) {
-      for (const { groupId: group, rebalancingMs } of node.groups.stats()) {
+    *collect({ node }, emit) {
+      for (const { groupId: group, rebalancingMs } of node.census.latest.reported.values()) {
         if (rebalancingMs !== undefined) emit({ group }, rebalancingMs / 1000)
+        yield
       }
     },
   },
@@ -132,9 +130,15 @@ const LAG: readonly Family[] = [
     name: 'odradek_group_committed_offset',
     type: 'gauge',
     help: 'Committed offset of the group, which is the next offset that it will consume.',
-    collect(source, emit) {
+    *collect(source, emit) {
       if (!hasPartitionSeries(source)) return
-      for (const { labels, offset } of committed(source)) emit(labels, offset)
+      for (const lag of source.lags.all()) {
+        const { group, topic, isShared } = lag
+        for (const [index, offset] of isShared ? [] : lag.partitions()) {
+          emit({ group, topic, partition: String(index) }, offset)
+        }
+        yield
+      }
     },
   },
   {
@@ -145,28 +149,28 @@ const LAG: readonly Family[] = [
       'offset, or the high watermark if the group is past that or a transaction has blocked it ' +
       'for a minute; 0 if only transaction markers and aborted records remain. For a share ' +
       'group, the unfinished records of each topic.',
-    collect(source, emit) {
-      if (source.level === 'none') return
-      for (const { labels, records } of shareLags(source)) emit(labels, records)
-      if (hasPartitionSeries(source)) {
-        for (const { labels, lag } of committed(source)) if (lag !== undefined) emit(labels, lag)
-        return
+    *collect(source, emit) {
+      const isByPartition = hasPartitionSeries(source)
+      for (const lag of source.lags.all()) {
+        const { group, topic, isShared, records: sum } = lag
+        if (isByPartition && !isShared) {
+          for (const [index, , records] of lag.partitions()) {
+            if (records >= 0) emit({ group, topic, partition: String(index) }, records)
+          }
+        } else if (sum !== undefined) emit({ group, topic }, sum)
+        yield
       }
-      for (const [labels, lag] of sumsByTopic(source)) emit(labels, lag)
     },
   },
   {
     name: 'odradek_group_lag_seconds',
     type: 'gauge',
     help: 'Age of the oldest record that a group has not committed or finished yet.',
-    collect(source, emit) {
-      if (source.level === 'none') return
-      for (const { labels, ageMs } of shareLags(source)) emit(labels, ageMs / 1000)
-      for (const group of source.node.groups.stats()) {
-        for (const topic of group.offsets.keys()) {
-          const ageMs = oldestMs(source, group, topic)
-          if (ageMs !== undefined) emit({ group: group.groupId, topic }, ageMs / 1000)
-        }
+    *collect({ lags, clock }, emit) {
+      for (const lag of lags.all()) {
+        const ageMs = lag.ageMs(clock.nowMs())
+        if (ageMs !== undefined) emit({ group: lag.group, topic: lag.topic }, ageMs / 1000)
+        yield
       }
     },
   },
@@ -186,69 +190,10 @@ const LAG: readonly Family[] = [
 
 export const GROUP_FAMILIES: readonly Family[] = [...GROUPS, ...COORDINATOR, ...LAG]
 
-interface Committed {
-  readonly labels: Labels
-  readonly offset: number
-  /** Undefined if no replica of the partition has responded. */
-  readonly lag: number | undefined
-}
-
-function* committed({ node, lags }: Source): Generator<Committed> {
-  for (const { groupId: group, offsets } of node.groups.stats()) {
-    for (const [topic, partitions] of offsets) {
-      for (const [index, { offset }] of partitions) {
-        const labels = { group, topic, partition: String(index) }
-        yield { labels, offset, lag: lags.records(group, topic, index, offset) }
-      }
-    }
-  }
-}
-
-function* shareLags({ lags, clock }: Source) {
-  for (const [group, positions] of lags.ofShareGroups) {
-    const topics = new Map<string, { labels: Labels; records: number; ageMs: number }>()
-    for (const { topic, lag, oldestTimestampMs: oldestMs } of positions) {
-      const sum = topics.get(topic) ?? { labels: { group, topic }, records: 0, ageMs: 0 }
-      sum.records += lag
-      if (oldestMs >= 0) sum.ageMs = Math.max(sum.ageMs, clock.nowMs() - oldestMs)
-      topics.set(topic, sum)
-    }
-    yield* topics.values()
-  }
-}
-
-function hasPartitionSeries(source: Source): boolean {
-  if (source.level !== 'partition') return false
+function hasPartitionSeries({ level, node }: Source): boolean {
+  const { reported, groupCount } = node.census.latest
+  if (level !== 'partition' || reported.size < groupCount) return false
   let count = 0
-  for (const { offsets } of source.node.groups.stats()) {
-    for (const partitions of offsets.values()) count += partitions.size
-  }
+  for (const { offsetCount } of reported.values()) count += offsetCount
   return count <= OFFSET_SERIES_MAX
-}
-
-function* sumsByTopic({ node, lags }: Source): Generator<[Labels, number]> {
-  for (const { groupId: group, offsets } of node.groups.stats()) {
-    for (const [topic, partitions] of offsets) {
-      let sum: number | undefined
-      for (const [index, { offset }] of partitions) {
-        const lag = lags.records(group, topic, index, offset)
-        if (lag !== undefined) sum = (sum ?? 0) + lag
-      }
-      if (sum !== undefined) yield [{ group, topic }, sum]
-    }
-  }
-}
-
-/** Returns the age of the oldest unread record: 0 if there is none, undefined if unknown. */
-function oldestMs(
-  { lags }: Source,
-  { groupId, offsets }: GroupStats,
-  topic: string,
-): number | undefined {
-  let oldest: number | undefined
-  for (const [index, { offset }] of offsets.get(topic) ?? []) {
-    const ageMs = lags.ageMs(groupId, topic, index, offset)
-    if (ageMs !== undefined && (oldest === undefined || ageMs > oldest)) oldest = ageMs
-  }
-  return oldest
 }

@@ -2,9 +2,6 @@
 import { LISTED_PER_KIND_MAX, WARNING_KINDS } from '../health/findings.ts'
 import type { Family } from './source.ts'
 
-/** More than a page lists, because each group with a finding may belong to another team. */
-const SERIES_PER_KIND_MAX = 500
-
 export const HEALTH_FAMILIES: readonly Family[] = [
   {
     name: 'odradek_findings',
@@ -21,10 +18,9 @@ export const HEALTH_FAMILIES: readonly Family[] = [
     type: 'gauge',
     help:
       'Duration of each finding, or 0 if it is unknown, by kind, severity and resource, and by ' +
-      'broker, topic, group, client and condition where they apply. ' +
-      `At most ${SERIES_PER_KIND_MAX} of a kind.`,
-    collect({ diagnosis }, emit) {
-      const seen = new Map<string, Set<string>>()
+      'broker, topic, group, client and condition where they apply.',
+    *collect({ diagnosis }, emit) {
+      const seen = new Set<string>()
       for (const finding of diagnosis?.exported() ?? []) {
         const { kind, severity, resource, subject, conditions, durationMs } = finding
         const { node, topic, group, clientHost } = subject
@@ -37,11 +33,12 @@ export const HEALTH_FAMILIES: readonly Family[] = [
           ...(group !== undefined && { group }),
           ...(clientHost !== undefined && { client: clientHost }),
         }
-        const [key, keys] = [JSON.stringify(labels), seen.get(kind) ?? new Set<string>()]
-        if (keys.has(key) || keys.size === SERIES_PER_KIND_MAX) continue
-        seen.set(kind, keys.add(key))
+        const key = JSON.stringify([labels, conditions])
+        if (seen.has(key)) continue
+        seen.add(key)
         if (conditions === undefined) emit(labels, durationMs / 1000)
         else for (const condition of conditions) emit({ ...labels, condition }, durationMs / 1000)
+        yield
       }
     },
   },

@@ -86,32 +86,29 @@ const EXPORTER_GROUPS: readonly Family[] = [
     help: 'Lag of the consumer group for the partition, in records.',
     collect: (source, emit) =>
       eachCommitted(source, (labels, _offset, lag) => {
-        if (lag !== undefined) emit(labels, lag)
+        if (lag >= 0) emit(labels, lag)
       }),
   },
   {
     name: 'kafka_consumergroup_lag_sum',
     type: 'gauge',
     help: 'Lag of the consumer group in records, summed over the partitions of the topic.',
-    collect(source, emit) {
-      const sums = new Map<string, { labels: Record<string, string>; lag: number }>()
-      eachCommitted(source, ({ consumergroup, topic }, _offset, lag) => {
-        if (lag === undefined) return
-        const key = `${consumergroup}\n${topic}`
-        const row = sums.get(key) ?? { labels: { consumergroup, topic }, lag: 0 }
-        row.lag += lag
-        sums.set(key, row)
-      })
-      for (const { labels, lag } of sums.values()) emit(labels, lag)
+    *collect({ level, lags }, emit) {
+      if (level !== 'partition') return
+      for (const { group: consumergroup, topic, isShared, records } of lags.all()) {
+        if (!isShared && records !== undefined) emit({ consumergroup, topic }, records)
+        yield
+      }
     },
   },
   {
     name: 'kafka_consumergroup_members',
     type: 'gauge',
     help: 'Number of members in the consumer group.',
-    collect({ node }, emit) {
-      for (const { groupId, memberCount } of node.groups.stats()) {
+    *collect({ node }, emit) {
+      for (const { groupId, memberCount } of node.census.latest.reported.values()) {
         emit({ consumergroup: groupId }, memberCount)
+        yield
       }
     },
   },
@@ -366,22 +363,22 @@ function requests(
   })
 }
 
-function eachCommitted(
+/** An unknown lag is NaN. */
+function* eachCommitted(
   source: Source,
   visit: (
     labels: { consumergroup: string; topic: string; partition: string },
     offset: number,
-    lag: number | undefined,
+    lag: number,
   ) => void,
-): void {
+): Generator<void> {
   if (source.level !== 'partition') return
-  for (const { groupId: consumergroup, offsets } of source.node.groups.stats()) {
-    for (const [topic, committed] of offsets) {
-      for (const [index, { offset }] of committed) {
-        const lag = source.lags.records(consumergroup, topic, index, offset)
-        visit({ consumergroup, topic, partition: String(index) }, offset, lag)
-      }
+  for (const lag of source.lags.all()) {
+    const { group: consumergroup, topic, isShared } = lag
+    for (const [index, offset, records] of isShared ? [] : lag.partitions()) {
+      visit({ consumergroup, topic, partition: String(index) }, offset, records)
     }
+    yield
   }
 }
 

@@ -78,11 +78,9 @@ const REQUESTS: readonly Family[] = [
     collect({ node }, emit) {
       let produces = 0
       for (const partition of node.partitions.all()) produces += partition.writes.waiting
-      let joins = 0
-      for (const group of node.groups.stats()) joins += group.waitingJoins
       emit({ operation: 'produce' }, produces)
       emit({ operation: 'fetch' }, node.server.probe.waitingFetches)
-      emit({ operation: 'join' }, joins)
+      emit({ operation: 'join' }, node.census.latest.waitingJoins)
     },
   },
 ]

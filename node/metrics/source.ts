@@ -5,11 +5,11 @@
 
 import type { Clock } from '../../base/clock.ts'
 import type { Disk, DiskSpace } from '../../base/disk.ts'
-import type { Histogram, Labels, MetricType } from '../../base/metrics.ts'
+import type { Collection, Histogram, Labels, MetricType } from '../../base/metrics.ts'
 import { FixedLabels } from '../../base/real/exposition.ts'
 import type { PartitionStatus } from '../../base/wire/messages/mirror.ts'
 import type { World } from '../../base/world.ts'
-import type { GroupStats } from '../../kafka/coordinator/group/group-reads.ts'
+import type { GroupSnapshot } from '../../kafka/coordinator/group/group-reads.ts'
 import type { ShareGroups } from '../../kafka/coordinator/group/share/share-groups.ts'
 import type { CoordinatorProbe } from '../../kafka/coordinator/probe.ts'
 import type { LedPartitions } from '../../kafka/coordinator/share/leader/led-partitions.ts'
@@ -33,6 +33,7 @@ import type { TierProbe } from '../../storage/tier/probe.ts'
 import type { Sampler } from '../diagnosis/sampler.ts'
 import type { HealthReport, Warning } from '../health/findings.ts'
 import type { ClusterLags } from '../monitoring/cluster-lags.ts'
+import type { GroupCensus } from '../monitoring/group-census.ts'
 import type { RpcProbe } from '../peers/rpc-probe.ts'
 import type { GroupLags } from './group-lags.ts'
 
@@ -43,7 +44,7 @@ export interface Family {
   readonly name: string
   readonly type: MetricType
   readonly help: string
-  collect(source: Source, emit: Emit): void
+  collect(source: Source, emit: Emit): Collection
 }
 
 /** The fields of a replica that metrics read. */
@@ -127,8 +128,9 @@ export interface ScrapedNode {
     readonly probe: CoordinatorProbe
     readonly lateRequests: { readonly rejected: number }
     readonly share: Pick<ShareGroups, 'positions'>
-    stats(): Iterable<GroupStats>
+    groupSnapshot(groupId: string): GroupSnapshot | undefined
   }
+  readonly census: GroupCensus
   readonly coordinators: {
     readonly shares: {
       readonly queues: { all(): readonly QueuePartition[] }

@@ -24,7 +24,7 @@ const REQUEST_POSITIONS_MAX = 5000
 export interface ClusterLagsDeps {
   readonly self: SelfIdentity
   readonly clock: Clock
-  readonly local: Pick<PartitionLags, 'measure'>
+  readonly local: Pick<PartitionLags, 'measure' | 'measureWaiting'>
   readonly logEnds: Pick<LogEnds, 'ask'>
   image(): MetadataImage
   peer(nodeId: number): RpcPeer
@@ -60,6 +60,23 @@ export class ClusterLags {
     return lags
   }
 
+  /** Asks the leaders for the records after these start offsets that no member has received. */
+  async measureWaiting(
+    positions: readonly CommittedPosition[],
+    shareGroup: string,
+  ): Promise<PartitionLag[]> {
+    const { topics } = this.#deps.image()
+    const lags = positions.map(() => UNKNOWN_LAG)
+    const leaders = positions.map((one) => topics.get(one.topic)?.partitions[one.partition]?.leader)
+    await this.#fill(
+      positions,
+      lags,
+      (at) => leaders[at],
+      (id, some) => this.#ask(id, some, shareGroup),
+    )
+    return lags
+  }
+
   /** Returns the high watermark of each partition, or undefined if its leader does not respond. */
   async highWatermarks(
     partitions: readonly Omit<CommittedPosition, 'offset'>[],
@@ -73,14 +90,14 @@ export class ClusterLags {
     return lags.map(({ isKnown, records }) => (isKnown ? records : undefined))
   }
 
-  async #answer({ positions }: LagRequest) {
+  async #answer({ positions, shareGroup }: LagRequest) {
     if (positions.length > REQUEST_POSITIONS_MAX) {
       throw new RpcError(
         'denied',
         `the request has ${positions.length} offsets; the limit is ${REQUEST_POSITIONS_MAX}`,
       )
     }
-    return { lags: await this.#deps.local.measure(positions) }
+    return { lags: await this.#ask(this.#deps.self.nodeId, positions, shareGroup) }
   }
 
   /** Asks the chosen node for each lag that is still unknown. */
@@ -122,10 +139,15 @@ export class ClusterLags {
   async #ask(
     nodeId: number,
     positions: readonly CommittedPosition[],
+    shareGroup = '',
   ): Promise<readonly PartitionLag[]> {
     const { self, local, peer } = this.#deps
-    if (nodeId === self.nodeId) return local.measure(positions)
-    const request = lagRequest.encode({ hello: helloOf(self, nodeId), positions })
+    if (nodeId === self.nodeId) {
+      return shareGroup === ''
+        ? local.measure(positions)
+        : local.measureWaiting(positions, shareGroup)
+    }
+    const request = lagRequest.encode({ hello: helloOf(self, nodeId), positions, shareGroup })
     try {
       return lagResponse.decode(await peer(nodeId).call(CLUSTER_LAG, request, TIMEOUT_MS)).lags
     } catch (error) {

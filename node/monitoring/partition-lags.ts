@@ -5,9 +5,13 @@
  * between requests, so a committed offset that does not move costs no further reads, and a long run
  * of aborted records is scanned over several requests.
  */
+
 import type { Clock } from '../../base/clock.ts'
 import { CorruptionError, StorageError } from '../../base/errors.ts'
+import { Slices } from '../../base/slices.ts'
 import { NONE } from '../../base/wire/errors.ts'
+import type { LedPartition } from '../../kafka/coordinator/share/leader/led-partition.ts'
+import { ACQUIRED, AVAILABLE } from '../../kafka/coordinator/share/state-batches.ts'
 import { SCAN_READ_BYTES, UnreadRecords } from '../../libraries/client/unread-records.ts'
 import type { CommittedPosition, PartitionLag } from '../../proto/generated/messages.ts'
 import type { Partition } from '../../replication/partition.ts'
@@ -30,6 +34,7 @@ export const UNKNOWN_LAG: PartitionLag = {
   endOffset: 0,
   blockedRecords: 0,
   blockedMs: 0,
+  waitingOffset: 0,
 }
 
 interface Scan {
@@ -43,6 +48,7 @@ export interface PartitionLagsDeps {
   find(topic: string, index: number): Partition | undefined
   /** How long an open transaction has held back the last stable offset. */
   blockedMs(partition: Partition): number
+  inFlight(shareGroup: string, partition: Partition): LedPartition['inFlight']
 }
 
 export class PartitionLags {
@@ -73,6 +79,7 @@ export class PartitionLags {
     const ordered = [...pending.slice(first), ...pending.slice(0, first)]
     ordered.sort((a, b) => b.scan.deferrals - a.scan.deferrals)
     const deadlineMs = clock.monotonicMs() + REQUEST_MS_MAX
+    const slices = new Slices(clock)
     let budgetBytes = REQUEST_BYTES_MAX
     const hasBudget = () => budgetBytes > 0 && clock.monotonicMs() < deadlineMs
     for (const { partition, endOffset, scan } of ordered) {
@@ -87,6 +94,7 @@ export class PartitionLags {
         const readBytes = await readNext(partition, scan.unread, endOffset)
         if (readBytes === 0) break
         budgetBytes -= readBytes
+        if (slices.isOver()) await slices.rest()
       }
     }
     return rows.map((row) => {
@@ -103,6 +111,29 @@ export class PartitionLags {
         ...(blockedMs >= BLOCKED_AFTER_MS && { blockedMs, blockedRecords: heldRecords }),
       }
     })
+  }
+
+  /** Like `measure`, from the first record that waits for a member of the share group. */
+  async measureWaiting(
+    positions: readonly CommittedPosition[],
+    shareGroup: string,
+  ): Promise<PartitionLag[]> {
+    const { clock, find, inFlight } = this.#deps
+    const waiting = positions.map((position) => {
+      const partition = find(position.topic, position.partition)
+      const window = partition && inFlight(shareGroup, partition)
+      if (window === undefined) return position
+      const isIdle = window.count(ACQUIRED) === 0
+      const nowMs = clock.nowMs()
+      // While members work, a retry is about to be delivered, and says nothing about the backlog.
+      const first = window.ranges.find(
+        ({ deliveryState, deliveryCount, dueMs }) =>
+          deliveryState === AVAILABLE && dueMs <= nowMs && (deliveryCount === 0 || isIdle),
+      )
+      return { ...position, offset: first?.firstOffset ?? window.endOffset }
+    })
+    const lags = await this.measure(waiting)
+    return waiting.map(({ offset }, at) => ({ ...lags[at]!, waitingOffset: offset }))
   }
 
   #scanOf(partition: Partition, offset: number, endOffset: number): Scan {

@@ -295,6 +295,7 @@ export interface PartitionRate {
 export interface LagRequest {
   readonly hello: Hello | null
   readonly positions: readonly CommittedPosition[]
+  readonly shareGroup: string
 }
 
 export interface CommittedPosition {
@@ -316,6 +317,7 @@ export interface PartitionLag {
   readonly endOffset: number
   readonly blockedRecords: number
   readonly blockedMs: number
+  readonly waitingOffset: number
 }
 
 export interface ShareRequest {

@@ -1,6 +1,8 @@
-/** odradek group list|describe|reset|delete */
+/** odradek group list|describe|alter|reset|delete */
 
 import type { Command } from 'commander'
+import { UserError } from '../../../base/errors.ts'
+import { alterConfigs } from '../../../libraries/client/admin/configs.ts'
 import {
   deleteGroup,
   deleteOffsets,
@@ -11,19 +13,21 @@ import { groupLag } from '../../../libraries/client/admin/lag.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { MemberDescription, TopicPartition } from '../../../libraries/client/admin/types.ts'
 import { fromEachNode } from '../../client/each-node.ts'
-import { type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
+import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
 import { ask } from '../../confirm.ts'
 import { forEach } from '../../outcomes.ts'
 import { type Format, print, printRows, printStatus } from '../../output.ts'
+import { splitSetting } from '../topics/topic.ts'
 import { addResetCommand } from './group-reset.ts'
 import { printShareGroup } from './group-share.ts'
 
 export function addGroupCommands(program: Command): void {
   const group = program
     .command('group')
-    .description('List, describe, reset or delete consumer groups')
+    .description('List, describe, configure, reset or delete consumer groups')
   addList(group)
   addDescribe(group)
+  addAlter(group)
   addResetCommand(group)
   addDelete(group)
 }
@@ -143,6 +147,24 @@ function readersOf(members: readonly DescribedMember[]): Map<string, string> {
       assignment.map((partition) => [partition, `${clientId} ${clientHost}`] as const),
     ),
   )
+}
+
+function addAlter(group: Command): void {
+  withSharedOptions(group.command('alter <name>').description('Change the settings of a group'))
+    .option('-c, --config <key=value...>', 'Group settings to add or change')
+    .option('-d, --delete-config <key...>', 'Group settings to reset to their defaults')
+    .action(
+      (name: string, options: SharedOptions & { config?: string[]; deleteConfig?: string[] }) => {
+        const resets = (options.deleteConfig ?? []).map((key) => [key, null] as const)
+        const changes = [...(options.config ?? []).map(splitSetting), ...resets]
+        if (changes.length === 0)
+          throw new UserError('Specify --config or --delete-config', EXIT.usage)
+        return withCluster(options, async (cluster) => {
+          await alterConfigs(remoteRequests(cluster), { group: name }, Object.fromEntries(changes))
+          printStatus(`altered group ${name}`)
+        })
+      },
+    )
 }
 
 function addDelete(group: Command): void {

@@ -11,7 +11,6 @@ import { diskFilling, type TopicUsage } from './disk-filling.ts'
 import { hotPartitions } from './hot-partition.ts'
 import { backupOverdue, failingHandshakes, leaderLacksRecords } from './node-state.ts'
 import { rebalanceStorms } from './rebalance-storm.ts'
-import { stuckConsumers } from './stuck-consumer.ts'
 import { DeletedRecords } from './unread-records.ts'
 
 const GB = 1e9
@@ -24,31 +23,6 @@ function seriesOf(minutes: number, valueAt: (minute: number) => number): Series 
 }
 
 describe('node/diagnosis/rules', () => {
-  describe('stuck consumer', () => {
-    const examine = (waitedMs: number, commitDelaysMs: number[], group = 'g') => {
-      const wait = { topic: 't', offset: 7, isCommitted: true, lag: 3, waitedMs, owner: undefined }
-      const waits = [0, 1].map((partition) => ({ ...wait, partition }))
-      return stuckConsumers({ group, waits, commitDelaysMs })
-    }
-
-    it('reports a topic once, after two minutes', () => {
-      assert.deepEqual(examine(110_000, [0]), [])
-      assert.deepEqual(
-        examine(120_000, [0, 0, 900_000]).map(({ subject }) => subject),
-        [{ group: 'g', topic: 't', partition: 0, offset: '7' }],
-      )
-    })
-
-    it('allows three intervals to a consumer that commits rarely', () => {
-      assert.deepEqual(examine(14 * MINUTE_MS, [5 * MINUTE_MS]), [])
-      assert.equal(examine(15 * MINUTE_MS, [5 * MINUTE_MS]).length, 1)
-    })
-
-    it('does not let a group name pose as a command', () => {
-      assert.doesNotMatch(examine(120_000, [], '`rm`\n')[0]!.title, /[`\n]/)
-    })
-  })
-
   it('ranks an outage before a forecast, whatever their severities', () => {
     for (const kind of ['link-down', 'partition-not-writable', 'leader-without-clients'] as const) {
       assert.ok(rankOf(ofKind(kind)) < rankOf(ofKind('disk-filling')), kind)

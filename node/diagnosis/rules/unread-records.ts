@@ -1,14 +1,8 @@
-/** The rules for records that a group has not read, and that are old or have been deleted. */
-
-import { groupBy } from '../../../base/group-by.ts'
-import { counted, durationText, nameText } from '../../../base/units.ts'
+import { counted, nameText } from '../../../base/units.ts'
 import { ofKind } from '../../health/catalogue.ts'
 import type { Finding } from '../../health/findings.ts'
 import { describeGroup, describeTopic, type Guarded } from '../../health/visibility.ts'
 import { type RecentCount, RecentCounts } from '../recent-counts.ts'
-import { MINUTE_MS } from '../series.ts'
-
-const STALE_MS = 5 * MINUTE_MS
 
 /** A committed offset in its partition. The lag is NaN if nothing is known of the partition. */
 export interface Reading {
@@ -88,22 +82,4 @@ export function unreadRecordsDeleted({ group = '', topic, count }: RecentCount):
       'Raise the retention of the topic, and restore the records if the application needs them. ' +
       'Then reset the offsets, or delete the group if it is retired.',
   }
-}
-
-/** The age comes from the record's timestamp, so it does not restart when the coordinator moves. */
-export function staleConsumers(
-  group: string,
-  partitions: readonly { readonly topic: string; readonly ageMs: number | undefined }[],
-): Guarded<Finding>[] {
-  const stale = partitions.filter(({ ageMs = 0 }) => ageMs > STALE_MS)
-  return [...groupBy(stale, ({ topic }) => topic)].map(([topic, some]) => {
-    const ageMs = some.reduce((most, one) => Math.max(most, one.ageMs!), 0)
-    return {
-      ...ofKind('consumer-stale'),
-      ...ofReader(group, topic),
-      title: `Group ${nameText(group)} is behind on ${topic}`,
-      evidence: `The oldest record that it has not finished is ${durationText(ageMs)} old.`,
-      action: 'Start or add consumers, or delete the group if it is retired.',
-    }
-  })
 }

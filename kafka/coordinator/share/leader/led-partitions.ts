@@ -39,6 +39,10 @@ export class LedPartitions {
     return this.#partitions.values()
   }
 
+  find(key: ShareKey): LedPartition | undefined {
+    return this.#partitions.get(keyText(key))
+  }
+
   /** Returns an error code unless this node leads the partition. The caller must `retain` it. */
   open(key: ShareKey): LedPartition | number {
     const topic = this.#deps.data.topicById(key.topicId)

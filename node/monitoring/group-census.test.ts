@@ -1,0 +1,68 @@
+import assert from 'node:assert/strict'
+import { SimRandom } from '../../base/sim/random.ts'
+import { SimWorld } from '../../base/sim/world.ts'
+import { SEED } from '../../base/testing/test-run.ts'
+import type { GroupStats } from '../../kafka/coordinator/group/group-reads.ts'
+import { EMPTY_IMAGE } from '../../kafka/metadata/image/image.ts'
+import { GroupCensus } from './group-census.ts'
+
+function groupOf(
+  groupId: string,
+  topic: string,
+  offset: number,
+  commitTimestampMs: number,
+): GroupStats {
+  const commit = {
+    offset,
+    commitTimestampMs,
+    leaderEpoch: -1,
+    metadata: '',
+    expireTimestampMs: -1,
+    topicId: '',
+  }
+  const offsets = new Map([[topic, new Map([[0, commit]])]])
+  return {
+    groupId,
+    offsets,
+    kind: 'classic',
+    state: 'Empty',
+    memberCount: 0,
+    waitingJoins: 0,
+    rebalancingMs: undefined,
+  }
+}
+
+describe('node/monitoring/group-census', () => {
+  const random = new SimRandom(String(SEED))
+  const abandoned = Array.from({ length: 5000 }, (_, at) =>
+    groupOf(`socket-${at}`, 'chat', random.pick([5, 6, 7]), random.pick([10, 20, 30])),
+  )
+  const notable = [
+    { ...groupOf('active', 'chat', 9, 0), memberCount: 1 },
+    groupOf('furthest-behind', 'chat', 4, 0),
+    groupOf('only-reader', 'orders', 9, 0),
+    groupOf('just-stopped', 'chat', 9, 40),
+  ]
+  const all = abandoned.toSpliced(2500, 0, ...notable)
+
+  function take(reported: number) {
+    const world = new SimWorld(1)
+    const { clock } = world.host('node').world
+    const groups = { stats: () => all, groupSnapshot: () => undefined }
+    const census = new GroupCensus(
+      { clock, groups, image: () => EMPTY_IMAGE },
+      { reported, recent: 110 },
+    )
+    return world.complete(census.take(), 1000)
+  }
+
+  it('reports every group within its limit', async () => {
+    assert.equal((await take(2 * all.length)).reported.size, all.length)
+  })
+
+  it('does not let abandoned groups hide another one, and still counts them', async () => {
+    const { watched, reported, counts } = await take(1000)
+    for (const { groupId } of notable) assert.ok(watched.has(groupId), groupId)
+    assert.deepEqual([reported.size, counts[0]!.count], [13, all.length])
+  })
+})
