@@ -10,7 +10,7 @@ import {
   type Resource,
 } from '../base/security/acls.ts'
 import type { Subject } from '../base/security/authorizer.ts'
-import type { AdminChange, Audit } from './audit.ts'
+import type { AdminChange, Audit, Denial } from './audit.ts'
 
 /** The part of the authorizer that permission checks use. */
 export interface AclChecks {
@@ -34,6 +34,8 @@ export interface ClientPermissions {
   allows(to: Operation, on: Resource, name?: string): boolean
   /** Like `allows`, for what the client explicitly requested. A denial goes to the audit log. */
   check(to: Operation, on: Resource, name?: string): boolean
+  /** The last request that `check` has denied. */
+  readonly lastDenial?: Denial | undefined
   /** Records an administrative change in the audit log. */
   noteChange(change: AdminChange): void
   /** Whether the operation is allowed on at least one resource of the type. */
@@ -75,6 +77,7 @@ const KNOWN_MAX = 10_000
 export class CheckedAcls implements ClientPermissions {
   readonly topicOf: (id: string) => string | undefined
   readonly hasTopic: (name: string) => boolean
+  lastDenial: Denial | undefined
   readonly #port: AclChecks
   readonly #audit: Audit
   readonly #subject: Subject
@@ -109,7 +112,8 @@ export class CheckedAcls implements ClientPermissions {
 
   check(to: Operation, on: Resource, name = CLUSTER_NAME): boolean {
     if (this.allows(to, on, name)) return true
-    this.#audit.refused(this.#subject, { to, on, name })
+    this.lastDenial = { to, on, name }
+    this.#audit.refused(this.#subject, this.lastDenial)
     return false
   }
 

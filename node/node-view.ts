@@ -44,6 +44,7 @@ export interface NodeView {
     HealthMonitor,
     'report' | 'warnings' | 'findings' | 'demotions' | 'isOutdated'
   >
+  readonly store: { readonly lastEnd: 'none' | 'stopped' | 'crashed' }
   readonly replicationProbe: { readonly objections: number }
   readonly backups?: { readonly ageMs: number | undefined; readonly intervalMs: number | undefined }
   readonly lags: Pick<ClusterLags, 'measure' | 'measureWaiting' | 'highWatermarks'>

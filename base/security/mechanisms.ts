@@ -20,6 +20,8 @@ export const isPasswordMechanism = (name: string): name is PasswordMechanism =>
 
 /** The server side of one SASL authentication exchange. */
 export interface Exchange {
+  /** The user that the client has named, if it exists. Any other name may be a password. */
+  readonly claimedUser?: string | undefined
   /** Handles a client message. It is called again only if the result is 'next'. */
   step(message: Buffer): Step | Promise<Step>
 }

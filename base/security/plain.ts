@@ -87,6 +87,7 @@ export interface PlainDeps extends Pick<ScramDeps, 'secret' | 'randomBytes'> {
 }
 
 export class PlainExchange implements Exchange {
+  claimedUser: string | undefined
   readonly #deps: PlainDeps
 
   constructor(deps: PlainDeps) {
@@ -103,6 +104,7 @@ export class PlainExchange implements Exchange {
     }
     const { checks } = this.#deps
     const known = this.#newest(user)?.credential
+    if (known !== undefined) this.claimedUser = user
     if (known !== undefined && checks.isKnown(known, password)) {
       return { kind: 'done', answer: Buffer.alloc(0), user }
     }

@@ -44,6 +44,7 @@ const LAST =
 
 /** The server side of one SCRAM exchange. */
 export class ScramExchange implements Exchange {
+  claimedUser: string | undefined
   readonly #deps: ScramDeps
   #challenge: Challenge | undefined
 
@@ -118,6 +119,7 @@ export class ScramExchange implements Exchange {
     const proof = Buffer.from(proofText!, 'base64')
     for (let at = 0; at < keyBytes; at++) proof[at] = proof[at]! ^ signature[at]!
     const isValid = timingSafeEqual(createHash(hash).update(proof).digest(), storedKey)
+    if (offer.isKnown) this.claimedUser = offer.user
     if (!isValid || !offer.isKnown) return refused('unknown user or wrong password')
     const { user, token } = offer
     // A client can delay its final message until after its credential has been revoked.

@@ -6,6 +6,7 @@ import type { Exchange, Step } from './mechanisms.ts'
 const digestOf = (password: string) => createHash('sha256').update(password).digest()
 
 export class StaticPlainExchange implements Exchange {
+  claimedUser: string | undefined
   readonly #passwords: ReadonlyMap<string, string>
 
   /** `passwords` is keyed by user name. */
@@ -21,6 +22,7 @@ export class StaticPlainExchange implements Exchange {
     if (actsAs !== '' && actsAs !== user) {
       return { kind: 'refused', reason: 'the authorization ID does not match the username' }
     }
+    if (this.#passwords.has(user)) this.claimedUser = user
     // An unknown user is compared with the empty password, which was rejected above.
     return timingSafeEqual(digestOf(password), digestOf(this.#passwords.get(user) ?? ''))
       ? { kind: 'done', answer: Buffer.alloc(0), user }

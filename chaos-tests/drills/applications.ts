@@ -14,7 +14,7 @@ import { sleep } from '../../tools/rig/processes.ts'
 import { consumerCommands } from './consumers.ts'
 import type { Monitoring } from './monitoring.ts'
 import { BOOTSTRAP, DISK_SIZE, type Site } from './site.ts'
-import { type Drill, type Stage, startNodes, textTopic } from './stage.ts'
+import { BUSY_MACHINE, type Drill, type Stage, startNodes, textTopic } from './stage.ts'
 
 interface Scene {
   readonly site: Site
@@ -38,9 +38,7 @@ export const APPLICATIONS: Stage = {
   isConcurrent: true,
   quiet: ['FetchSlow', 'LeaderWithoutClients'],
   async prepare(site, monitoring) {
-    // A stall of the busy test machine must not move the coordinators, which keep the samples.
-    const settings = ['broker.session.timeout.ms=9000', 'broker.slow.threshold.ms=0']
-    const scene = { site, monitoring, client: await startNodes(site, { settings }) }
+    const scene = { site, monitoring, client: await startNodes(site, BUSY_MACHINE) }
     monitoring.timeoutMs = 840_000
     const ofConsumers = Object.entries(await consumerCommands()).flatMap(([library, command]) => {
       const { stdin } = site.spawn(library, [...command, BOOTSTRAP])
@@ -68,6 +66,7 @@ async function applicationOf(
 ): Promise<Application> {
   const { client, monitoring } = scene
   await client.admin.createTopics([{ name: group, partitions: 1 }])
+  await client.admin.alterConfigs({ group }, { 'lag.max.wait.ms': 120_000 })
   const has = (metric: string, condition: string) =>
     monitoring.holds(`odradek_group_${metric}{group="${group}"} ${condition}`)
   return {

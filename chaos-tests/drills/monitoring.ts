@@ -48,6 +48,7 @@ export class Monitoring {
   notifications: Notification[] = []
   /** The limit for an alert to fire or to clear. */
   timeoutMs = 300_000
+  shortensDelays = true
   readonly #site: Site
   #processes: ChildProcess[] = []
   #starts = 0
@@ -66,7 +67,7 @@ export class Monitoring {
     await Promise.all(this.#processes.map((child) => end(child, 'SIGKILL')))
     this.notifications = []
     this.#starts++
-    site.write('alerts.yml', shortened(alerts))
+    site.write('alerts.yml', this.shortensDelays ? shortened(alerts) : alerts)
     site.write('recording.yml', read('deploy/prometheus/recording.yml'))
     site.write('verify.json', '[]')
     site.write(

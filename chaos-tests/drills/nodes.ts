@@ -30,6 +30,7 @@ export const NODES: Stage = {
         critical: ['FileDescriptorsExhausted'],
         run: () => leak(site, monitoring),
       },
+      { name: 'a node keeps crashing', run: () => crashing(site, monitoring) },
       { name: 'a wrong clock', run: () => wrongClock(site, monitoring) },
       {
         name: 'a full disk',
@@ -70,6 +71,7 @@ async function healthy(site: Site, monitoring: Monitoring): Promise<void> {
 /** The restart moves every coordinator, which must not make the alert of a group start again. */
 async function rollingRestart(site: Site, monitoring: Monitoring, client: Client): Promise<void> {
   await leaveStaleGroup(site, client, 'retired')
+  await site.odradek('group alter retired --config lag.max.wait.ms=20s')
   await whileVerifying(site, monitoring, async () => {
     const { activeAt, labels } = await monitoring.fires('ConsumerStale', { group: 'retired' })
     assert.ok(labels['instance'] && labels['job'])
@@ -146,6 +148,16 @@ async function leak(site: Site, monitoring: Monitoring): Promise<void> {
   for (const socket of sockets) socket.destroy()
   await monitoring.clears('FileDescriptorsExhausted')
   await monitoring.clears('FdNearLimit')
+}
+
+async function crashing(site: Site, monitoring: Monitoring): Promise<void> {
+  for (let crash = 0; crash < 5; crash++) {
+    await end(site.nodes.get(2)!, 'SIGKILL')
+    await site.start(2)
+  }
+  await monitoring.notifies('NodeCrashing', { broker: '2' })
+  await site.restart(2)
+  await monitoring.clears('NodeCrashing')
 }
 
 async function wrongClock(site: Site, monitoring: Monitoring): Promise<void> {

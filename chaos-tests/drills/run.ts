@@ -4,6 +4,7 @@
  *
  * Usage: run.js [STAGE...] [--only PATTERN]. Each stage runs in temporary namespaces.
  */
+
 import { spawnSync } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { parseArgs } from 'node:util'
@@ -13,9 +14,11 @@ import { whyNot } from '../cluster/machine.ts'
 import { APPLICATIONS } from './applications.ts'
 import { CERTIFICATES } from './certificates.ts'
 import { consumerCommands } from './consumers.ts'
+import { HEALTHY } from './healthy.ts'
 import { Monitoring } from './monitoring.ts'
 import { NETWORK } from './network.ts'
 import { NODES } from './nodes.ts'
+import { REJECTIONS } from './rejections.ts'
 import { Site, shell } from './site.ts'
 import type { Drill, Stage } from './stage.ts'
 import { previousProgram, UPGRADE } from './upgrade.ts'
@@ -26,6 +29,8 @@ const STAGES: Readonly<Record<string, Stage>> = {
   certificates: CERTIFICATES,
   upgrade: UPGRADE,
   applications: APPLICATIONS,
+  rejections: REJECTIONS,
+  healthy: HEALTHY,
 }
 const INSIDE = 'DRILLS_IN_NAMESPACE'
 
@@ -77,7 +82,7 @@ async function runInNamespaces(name: string, only: string): Promise<void> {
   if (obstacle !== undefined) throw new Unavailable(obstacle)
   requireCommands('prometheus', 'prometheus-alertmanager', 'openssl')
   // The namespaces have no network from which to install these.
-  if (name === 'applications' || name === 'certificates') await consumerCommands()
+  if (['applications', 'certificates', 'healthy'].includes(name)) await consumerCommands()
   if (name === 'upgrade') await previousProgram()
   const namespaces = ['--net', '--mount', '--pid', '--kill-child', '--mount-proc']
   const command = [...namespaces, ...process.argv.slice(0, 2), name, `--only=${only}`]

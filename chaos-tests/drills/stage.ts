@@ -20,6 +20,11 @@ export interface Stage {
   prepare(site: Site, monitoring: Monitoring): Promise<readonly Drill[]>
 }
 
+/** A stall of the test machine must not move the coordinators, which keep the samples. */
+export const BUSY_MACHINE = {
+  settings: ['broker.session.timeout.ms=9000', 'broker.slow.threshold.ms=0'],
+}
+
 export const textTopic = (name: string) => topic(name, { value: string })
 
 export async function startNodes(site: Site, options?: NodeOptions): Promise<Client> {

@@ -15,6 +15,7 @@ export const UPGRADE: Stage = {
     const client = await startNodes(site, { program: [await previousProgram()] })
     await startTraffic(client)
     await leaveStaleGroup(site, client, 'retired')
+    monitoring.timeoutMs = 480_000
     const stale = () => monitoring.fires('ConsumerStale', { group: 'retired' }, OLD)
     return [
       {

@@ -17,8 +17,6 @@ const CANDIDATE_COUNT = 500
 const FETCH_WAIT_MS = 100
 /** Below any practical `transaction.max.timeout.ms`, and ends a failed attempt soon. */
 const TRANSACTION_TIMEOUT_MS = 10_000
-/** An offset past every log end leaves the group without lag, so it raises no alert. */
-const COMMITTED_OFFSET = 2 ** 48
 
 interface Written {
   readonly value: Buffer
@@ -79,7 +77,7 @@ export class NodeProbe {
     return this.#readBack(this.#written!)
   }
 
-  /** Commits an offset, and fetches it again. */
+  /** Commits the offset after the last record that was read, and fetches it again. */
   commit(): Promise<void> {
     const { timeoutMs } = this.#cluster.options
     const groupId = this.keys.commit!
@@ -91,8 +89,8 @@ export class NodeProbe {
     }
     const commit = {
       ...this.#place,
-      offset: COMMITTED_OFFSET,
-      metadata: `${++this.#count}`,
+      offset: this.#written!.offset + 1,
+      metadata: String(this.#cluster.clock.nowMs()),
     }
     return this.#retried(async () => {
       const link = new CoordinatorLink(this.#cluster, groupId)
@@ -118,6 +116,7 @@ export class NodeProbe {
     const written = await this.#send(producer)
     await producer.commit()
     await this.#readBack(written)
+    this.#written = written
   }
 
   get partition(): number {

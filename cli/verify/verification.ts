@@ -25,6 +25,9 @@ import { Cluster } from '../../libraries/client/cluster.ts'
 import { BrokerConnection } from '../../libraries/client/connection.ts'
 import { ClientError, hasCode } from '../../libraries/client/errors.ts'
 import { inTime } from '../../libraries/client/within.ts'
+import { healthOfNode } from '../client/node-health.ts'
+import { isExpected } from '../traffic/traffic.ts'
+import { leftoversOfKilledRuns } from './leftovers.ts'
 import { NodeProbe } from './node-probe.ts'
 import {
   type NodeReport,
@@ -78,6 +81,7 @@ export class Verification {
   readonly #created = new Map<string, Report['leftovers'][number]>()
   /** The brokers for which a watch has last replaced its topic, and when it may do so again. */
   #placed = { ids: '', untilMs: 0 }
+  #nextSweepMs = Number.NEGATIVE_INFINITY
   #traffic: TrafficReport | null = null
 
   constructor(cluster: Cluster, options: VerifyOptions) {
@@ -142,6 +146,7 @@ export class Verification {
       if (!(await this.#createTopic(WATCH_TOPIC))) return
     }
     await this.#probeAll(reached, WATCH_TOPIC)
+    await this.#sweep(reached)
   }
 
   #clientOf(bootstrap: readonly string[]): Cluster {
@@ -217,6 +222,9 @@ export class Verification {
     if (isCreated || !this.#problems.at(-1)!.isDenied) this.#remember('topic', name)
     if (!isCreated) return
     const partitions = await this.#probeAll(reached, name)
+    if (this.#problems.length === 0 && !signal.aborted)
+      await this.#attempt('describe', null, () => this.#failUnchecked(reached))
+    await this.#sweep(reached)
     if (durationMs === 0 || this.#problems.length > 0 || signal.aborted) return
     this.#remember('group', name)
     onSoak?.()
@@ -225,6 +233,41 @@ export class Verification {
     const { traffic, problems } = await soak(this.#cluster, options, this.#options.periodMs)
     this.#traffic = traffic
     this.#problems.push(...problems)
+  }
+
+  /** Only a broker that an operator has kept free of replicas may pass without being checked. */
+  async #failUnchecked(reached: readonly NodeReport[]): Promise<void> {
+    const unchecked = reached.filter(({ node }) => !this.#probes.has(node))
+    if (unchecked.length === 0) return
+    const [topic] = (await this.#cluster.metadata([this.#options.name])).topics
+    const { brokers } = await describeNodes(remoteRequests(this.#cluster))
+    const health = await Promise.all(brokers.map((one) => healthOfNode(this.#cluster, one)))
+    for (const { node } of unchecked) {
+      const hasReplica = topic?.partitions.some(({ replicaNodes }) => replicaNodes.includes(node))
+      const isFaulty = health.some((one) =>
+        one.node === node
+          ? one.findingCount > 0 || one.status === 'unreachable'
+          : one.findings.some(({ resource }) => resource === `node-${node}`),
+      )
+      if (!hasReplica && !isFaulty) continue
+      const message = 'the node leads no partition of a new topic; it has failed or is demoted'
+      this.#fail('write', node, unavailable(message))
+    }
+  }
+
+  /** Removes what killed runs have left. That is no part of the check, so it may fail. */
+  async #sweep(reached: readonly NodeReport[]): Promise<void> {
+    const nowMs = this.#cluster.clock.monotonicMs()
+    if (this.#problems.length > 0 || nowMs < this.#nextSweepMs) return
+    this.#nextSweepMs = nowMs + PERIOD_MS
+    try {
+      const ids = reached.map(({ node }) => node)
+      for (const { type, name } of await leftoversOfKilledRuns(this.#cluster, ids)) {
+        await (type === 'topic' ? deleteTopic : deleteGroup)(remoteRequests(this.#cluster), name)
+      }
+    } catch (error) {
+      if (!isExpected(error)) throw error
+    }
   }
 
   /** The controller spreads the leaders evenly over the brokers. */

@@ -1,4 +1,4 @@
-# Makes one incident page once. Give the two receivers your integrations, or copy the routes and the
+# Makes one incident page once. Give pager and tickets your integrations, or copy the routes and the
 # inhibition rules into your own configuration.
 route:
   receiver: tickets
@@ -12,15 +12,21 @@ route:
     - matchers: ['severity="critical"']
       receiver: pager
       group_by: [cluster]
+      # An outage that follows a brief alert waits for this interval.
+      group_interval: 1m
       repeat_interval: 4h
+    # These alerts imply no harm, so they appear only in Alertmanager.
+    - matchers: ['severity="info"']
+      receiver: nobody
 
 receivers:
   - name: pager
   - name: tickets
+  - name: nobody
 
 inhibit_rules:
   # A failed node, link or disk explains replicas that are out of sync.
-  - source_matchers: ['alertname=~"NodeDown|LinkDown|SlowNode|DiskFull"']
+  - source_matchers: ['alertname=~"NodeDown|NodeCrashing|LinkDown|SlowNode|DiskFull"']
     target_matchers: ['alertname=~"UnderReplicated|ReplicaBehind|IsrFlapping|RaftPeerBehind|RaftLeaderChanges|QuorumAtRisk|ProduceSlow|RequestErrors"']
     equal: [cluster]
   # Only a critical alert inhibits another, so an outage always pages.
@@ -33,7 +39,7 @@ inhibit_rules:
     equal: [cluster]
   # An outage stops the applications too.
   - source_matchers: ['alertname=~"NoController|OfflinePartitions|UnderMinIsr|ClientsNotServed"']
-    target_matchers: ['alertname=~"StuckConsumer|ConsumerStale|ConsumerLagGrowing|RebalanceStorm|GroupRebalanceStuck|TransactionOpenForLong|ShareStateWritesFailing|LeaderWithoutClients|NoTraffic"']
+    target_matchers: ['alertname=~"StuckConsumer|ConsumerStale|ConsumerLagGrowing|RebalanceStorm|GroupRebalanceStuck|TransactionOpenForLong|ShareStateWritesFailing|LeaderWithoutClients|NoTraffic|RequestsRejected"']
     equal: [cluster]
   # These alerts name the reason why clients cannot connect.
   - source_matchers: ['alertname=~"CertificateExpired|FileDescriptorsExhausted"']
@@ -54,6 +60,10 @@ inhibit_rules:
   - source_matchers: ['alertname=~"DirReadonly"']
     target_matchers: ['alertname=~"LogFailed|ReplicaOffline"']
     equal: [cluster, instance]
+  # This alert names the client and the cause.
+  - source_matchers: ['alertname=~"RequestsRejected"']
+    target_matchers: ['alertname=~"RequestErrors"']
+    equal: [cluster]
   # These alerts say why a group is behind.
   - source_matchers: ['alertname=~"StuckConsumer|GroupEmptyWithLag|RebalanceStorm"']
     target_matchers: ['alertname=~"ConsumerStale|ConsumerLagGrowing|GroupRebalanceStuck"']

@@ -1544,3 +1544,179 @@ tests:
       - expr: ALERTS{alertname="GroupEmptyWithLag", alertstate="firing"}
         eval_time: 650s
         exp_samples: []
+  - name: NodeCrashing fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="node-crashing",instance="n1"}'
+        values: '0x5'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="NodeCrashing", alertstate="firing"}) > bool 0
+        eval_time: 50s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: NodeCrashing stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="node-crashing",instance="n1"}'
+        values: '0x5 stale'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="NodeCrashing", alertstate="firing"}) > bool 0
+        eval_time: 200s
+        exp_samples: []
+  - name: RequestsRejected fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="requests-rejected",instance="n1"}'
+        values: '0x5'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RequestsRejected", alertstate="firing"}) > bool 0
+        eval_time: 50s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: RequestsRejected stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="requests-rejected",instance="n1"}'
+        values: '0x5 stale'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RequestsRejected", alertstate="firing"}) > bool 0
+        eval_time: 200s
+        exp_samples: []
+  - name: GroupEmptyWithLag, for a stopped group, fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="consumer-stale",instance="n1",group="g",topic="t",condition="stopped"}'
+        values: '0x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="GroupEmptyWithLag", alertstate="firing"}) > bool 0
+        eval_time: 250s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: GroupEmptyWithLag, for a group that keeps up without members, stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_unreported_groups{instance="n1"}'
+        values: '0x70'
+      - series: 'odradek_group_lag_records{instance="n1",group="g",topic="t"}'
+        values: '5x70'
+      - series: 'odradek_group_members{instance="n1",group="g"}'
+        values: '0x70'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="GroupEmptyWithLag", alertstate="firing"}) > bool 0
+        eval_time: 700s
+        exp_samples: []
+  - name: ConsumerLagGrowing, within the allowed wait, stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_unreported_groups{instance="n1"}'
+        values: '0x70'
+      - series: 'odradek_group_lag_records{instance="n1",group="g",topic="t"}'
+        values: '20000+100x70'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ConsumerLagGrowing", alertstate="firing"}) > bool 0
+        eval_time: 700s
+        exp_samples: []
+  - name: ConsumerLagGrowing, for a stale group, fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_unreported_groups{instance="n1"}'
+        values: '0x70'
+      - series: 'odradek_group_lag_records{instance="n1",group="g",topic="t"}'
+        values: '20000+100x70'
+      - series: 'odradek_finding_seconds{kind="consumer-stale",instance="n1",group="g",topic="t"}'
+        values: '0x70'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ConsumerLagGrowing", alertstate="firing"}) > bool 0
+        eval_time: 700s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: ConsumerStale, while a new coordinator measures the wait, fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{kind="consumer-stale",instance="n1",group="g",topic="t"}'
+        values: '0x35 stale'
+      - series: 'odradek_group_lag_seconds{instance="n2",group="g",topic="t"}'
+        values: '900x70'
+      - series: 'odradek_findings{instance="n2"}'
+        values: '0x70'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ConsumerStale", alertstate="firing"}) > bool 0
+        eval_time: 700s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: RequestErrors, for redirections, stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_requests_total{instance="n1",api="EndTxn",result="error"}'
+        values: '0+500x40'
+      - series: 'odradek_requests_rejected_total{instance="n1",api="EndTxn"}'
+        values: '0x40'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RequestErrors", alertstate="firing"}) > bool 0
+        eval_time: 320s
+        exp_samples: []
+  - name: RequestErrors, for one burst, stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_requests_total{instance="n1",api="EndTxn",result="error"}'
+        values: '0+500x40'
+      - series: 'odradek_requests_rejected_total{instance="n1",api="EndTxn"}'
+        values: '0 500 1000 1500 2000x40'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RequestErrors", alertstate="firing"}) > bool 0
+        eval_time: 320s
+        exp_samples: []
+  - name: RequestErrors, for rejections, fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_requests_total{instance="n1",api="EndTxn",result="error"}'
+        values: '0+500x40'
+      - series: 'odradek_requests_rejected_total{instance="n1",api="EndTxn"}'
+        values: '0+50x40'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RequestErrors", alertstate="firing"}) > bool 0
+        eval_time: 320s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: ManyControllers, between two scrapes of a handover, stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_controller_active{instance="n1"}'
+        values: '1 _x4 1 _x5 0'
+      - series: 'odradek_controller_active{instance="n2"}'
+        values: '0 _x5 1 _x5 1'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ManyControllers", alertstate="firing"}) > bool 0
+        eval_time: 100s
+        exp_samples: []
+  - name: NoController, between two scrapes of a handover, stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_controller_active{instance="n1"}'
+        values: '1 _x5 0'
+      - series: 'odradek_controller_active{instance="n2"}'
+        values: '0 _x4 0 _x5 1'
+      - series: 'odradek_raft_leader_id{instance="n1"}'
+        values: '1 _x5 2'
+      - series: 'odradek_raft_term{instance="n1"}'
+        values: '1 _x5 2'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="NoController", alertstate="firing"}) > bool 0
+        eval_time: 100s
+        exp_samples: []
+  - name: RaftLeaderChanges, in a rolling restart, stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_raft_term{instance="n1"}'
+        values: '1+1x4'
+      - series: 'process_start_time_seconds{job="odradek",instance="n1"}'
+        values: '0x6'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RaftLeaderChanges", alertstate="firing"}) > bool 0
+        eval_time: 60s
+        exp_samples: []
+  - name: ReplicaBehind, for a new replica, stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_replica_lag_seconds{instance="n1"}'
+        values: '60x10'
+      - series: 'odradek_partitions_under_replicated{instance="n1"}'
+        values: '0x10'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ReplicaBehind", alertstate="firing"}) > bool 0
+        eval_time: 100s
+        exp_samples: []

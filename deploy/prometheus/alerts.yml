@@ -57,9 +57,10 @@ groups:
         expr: 'odradek_queue_retention_hold_ratio > 0.5 unless on (cluster, instance) odradek_findings'
         labels: {kind: retention-hold-filling, severity: warning}
       # These findings move with a coordinator or the controller. They keep the labels of the node
-      # that first reported them, so that their alerts do not start again.
+      # that first reported them, so that their alerts do not start again. A new coordinator needs minutes
+      # to see that a group is stale, so a firing alert also lasts while the unread records are old.
       - record: odradek:moving_finding
-        expr: '(odradek:moving_finding * 0 + on (cluster, kind, group, topic, broker) group_left max by (cluster, kind, group, topic, broker) (max_over_time(odradek_finding_seconds{kind=~"consumer-stale|transaction-open-for-long|isr-flapping"}[1m]))) or on (cluster, kind, group, topic, broker) odradek_finding_seconds{kind=~"consumer-stale|transaction-open-for-long|isr-flapping"}'
+        expr: '(odradek:moving_finding * 0 + on (cluster, kind, group, topic, broker) group_left max by (cluster, kind, group, topic, broker) (max_over_time(odradek_finding_seconds{kind=~"consumer-stale|transaction-open-for-long|isr-flapping"}[1m]) or (max_over_time(odradek_finding_seconds{kind="consumer-stale"}[8m]) and on (cluster, group, topic) ALERTS{alertname="ConsumerStale",alertstate="firing"} and on (cluster, group, topic) (max_over_time(odradek_group_lag_seconds[1m]) or odradek_group_lag_seconds) > 300))) or on (cluster, kind, group, topic, broker) odradek_finding_seconds{kind=~"consumer-stale|transaction-open-for-long|isr-flapping"}'
 
   - name: odradek-cluster
     rules:
@@ -79,8 +80,17 @@ groups:
           summary: 'Node {{ or $labels.broker $labels.instance }} is not responding to Prometheus scrapes.'
           description: 'A three-node cluster tolerates one node being down. If a second one fails, partitions stop accepting writes.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#nodedown'
+      - alert: NodeCrashing
+        expr: 'max by (cluster, broker) (max_over_time(odradek_finding_seconds{kind="node-crashing"}[2m]))'
+        for: 0s
+        labels: {severity: warning}
+        annotations:
+          summary: 'Node {{ $labels.broker }} has crashed at least three times within an hour.'
+          description: 'Each crash interrupts its clients, and can lose records that were written with acks=1.'
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#nodecrashing'
+      # Nodes are scraped at different times, so an election can appear to leave no controller, or two.
       - alert: NoController
-        expr: 'sum by (cluster) (odradek_controller_active unless on (cluster, instance) up{job="odradek"} == 0) == 0'
+        expr: 'sum by (cluster) (odradek_controller_active unless on (cluster, instance) up{job="odradek"} == 0) == 0 unless on (cluster) ((odradek_raft_leader_id >= 0 unless on (cluster, instance) up{job="odradek"} == 0) and on (cluster) idelta(odradek_raft_term[5m]) > 0)'
         for: 15s
         labels: {severity: critical}
         annotations:
@@ -88,7 +98,7 @@ groups:
           description: 'Topics cannot be created or changed, and the partitions of a failed node get no new leader.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#nocontroller'
       - alert: ManyControllers
-        expr: 'sum by (cluster) (odradek_controller_active unless on (cluster, instance) up{job="odradek"} == 0) > 1'
+        expr: 'sum by (cluster) (odradek_controller_active unless on (cluster, instance) up{job="odradek"} == 0 unless idelta(odradek_controller_active[5m]) > 0) > 1'
         for: 15s
         labels: {severity: critical}
         annotations:
@@ -151,8 +161,9 @@ groups:
           summary: 'Controller {{ $labels.instance }} performed {{ $value | printf "%.0f" }} unclean leader elections in the last 5 minutes.'
           description: 'The affected partitions may have lost acknowledged records.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#uncleanelection'
+      # Each node that restarts may hand over the quorum once.
       - alert: RaftLeaderChanges
-        expr: 'changes((max by (cluster) (odradek_raft_term))[15m:10s]) > 3'
+        expr: 'changes((max by (cluster) (odradek_raft_term))[15m:10s]) > 3 unless on (cluster) changes((max by (cluster) (odradek_raft_term))[15m:10s]) <= 3 + count by (cluster) (time() - process_start_time_seconds{job="odradek"} < 900)'
         for: 0s
         labels: {severity: warning}
         annotations:
@@ -326,8 +337,9 @@ groups:
           summary: 'Replicas{{ with $labels.broker }} on node {{ . }}{{ end }} keep leaving their ISRs.'
           description: 'Writes with acks=all see latency spikes, and are rejected if an ISR falls below min.insync.replicas.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#isrflapping'
+      # A replica that a reassignment adds is behind without reducing the redundancy.
       - alert: ReplicaBehind
-        expr: 'odradek_replica_lag_seconds > 30'
+        expr: 'odradek_replica_lag_seconds > 30 unless on (cluster, instance) odradek_partitions_under_replicated == 0'
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -485,8 +497,17 @@ groups:
           summary: 'The p99 latency of Fetch requests is {{ $value | humanizeDuration }}, including the wait for new records.'
           description: 'Consumers may receive records late.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#fetchslow'
+      - alert: RequestsRejected
+        expr: 'max by (cluster, resource, condition, topic, group) (max_over_time(odradek_finding_seconds{kind="requests-rejected"}[1m]) or odradek_finding_seconds{kind="requests-rejected"})'
+        for: 0s
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.resource }} has been rejected or throttled ({{ $labels.condition }}){{ with $labels.topic }} on topic {{ . }}{{ end }}{{ with $labels.group }} in group {{ . }}{{ end }} for {{ $value | humanizeDuration }}.'
+          description: 'The requests of this client keep failing, or are delayed by a quota.'
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#requestsrejected'
+      # One burst must not fire it. Older nodes do not tell rejections from redirections.
       - alert: RequestErrors
-        expr: 'sum by (cluster, api) (rate(odradek_requests_total{result="error"}[5m])) / (sum by (cluster, api) (rate(odradek_requests_total[5m])) > 1) > 0.01'
+        expr: 'sum by (cluster, api) (rate(odradek_requests_rejected_total[5m]) or on (cluster, instance, api) rate(odradek_requests_total{result="error"}[5m])) / (sum by (cluster, api) (rate(odradek_requests_total[5m])) > 1) > 0.01 unless on (cluster, api) sum by (cluster, api) (rate(odradek_requests_rejected_total[2m]) or on (cluster, instance, api) rate(odradek_requests_total{result="error"}[2m])) == 0'
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -529,12 +550,12 @@ groups:
   - name: odradek-groups
     rules:
       - alert: ConsumerLagGrowing
-        expr: '(last_over_time(group:odradek_lag_records:sum[1m]) or group:odradek_lag_records:sum) > 10000 and deriv(group:odradek_lag_records:sum[10m]) > 0'
+        expr: '(last_over_time(group:odradek_lag_records:sum[1m]) or group:odradek_lag_records:sum) > 10000 and deriv(group:odradek_lag_records:sum[10m]) > 0 and on (cluster, group, topic) (odradek:moving_finding{kind="consumer-stale"} or (odradek_group_lag_records unless on (cluster, instance) odradek_unreported_groups))'
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: 'The lag of group {{ $labels.group }} on topic {{ $labels.topic }} is {{ $value | printf "%.0f" }} records and growing.'
-          description: 'The group is consuming more slowly than records are produced, so its results are increasingly delayed.'
+          description: 'The group is consuming more slowly than records are produced. If such a wait is normal, declare it in the group setting lag.max.wait.ms.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#consumerlaggrowing'
       - alert: UnreadRecordsDeleted
         expr: 'max by (cluster, group, topic) (max_over_time(odradek_finding_seconds{kind="unread-records-deleted"}[30s]) or odradek_finding_seconds{kind="unread-records-deleted"})'
@@ -551,24 +572,25 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'Group {{ $labels.group }} {{ if $labels.condition }}has committed nothing{{ else }}makes no progress{{ end }} on topic {{ $labels.topic }}.'
-          description: 'A consumer may be failing or hanging on a record.'
+          description: 'A consumer may be failing or hanging on a record. If such a wait is normal, declare it in the group setting lag.max.wait.ms.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#stuckconsumer'
       - alert: ConsumerStale
-        expr: 'max without (kind, severity, resource) (odradek:moving_finding{kind="consumer-stale"})'
+        expr: 'max without (kind, severity, resource, condition) (odradek:moving_finding{kind="consumer-stale"})'
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: 'The oldest record of topic {{ $labels.topic }} that group {{ $labels.group }} has not committed is more than five minutes old.'
-          description: 'The results of this group are delayed by that long.'
+          summary: 'Records of topic {{ $labels.topic }} have waited for group {{ $labels.group }} for longer than it allows.'
+          description: 'The results of this group are delayed. If such a wait is normal, declare it in the group setting lag.max.wait.ms.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#consumerstale'
-      # A group that records the progress of `queue replay` has no application.
+      # The second half stands in for nodes that are too old to export odradek_unreported_groups. The groups
+      # of `queue replay` and `cluster verify` have no application.
       - alert: GroupEmptyWithLag
-        expr: '(max by (cluster, group) (max_over_time(odradek_group_members[1m]) or odradek_group_members) == 0) and on (cluster, group) (max by (cluster, group) ((last_over_time(odradek_group_lag_records[1m]) or odradek_group_lag_records) unless odradek_group_lag_records{group=~".+[.]replay[.].+",topic=~"dlq[.].+"}) > 0)'
-        for: 10m
+        expr: 'max by (cluster, group) (max_over_time(odradek_finding_seconds{kind="consumer-stale",condition="stopped"}[2m])) or (max by (cluster, group) (max_over_time(odradek_group_members{group!~"odradek-verify-.*"}[7m])) == 0 and on (cluster, group) (min_over_time(odradek_group_lag_records[6m]) > 0 and odradek_group_lag_records offset 6m and odradek_group_lag_records unless odradek_group_lag_records{group=~".+[.]replay[.].+",topic=~"dlq[.].+"} unless on (cluster, instance) odradek_unreported_groups))'
+        for: 4m
         labels: {severity: warning}
         annotations:
-          summary: 'Group {{ $labels.group }} has lag but no members.'
-          description: 'No consumer is processing its records, and retention may delete them before they are read.'
+          summary: 'Group {{ $labels.group }} has no members, and has stopped reading its records.'
+          description: 'Retention may delete them before they are read. If such a wait is normal, declare it in the group setting lag.max.wait.ms.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#groupemptywithlag'
       - alert: RebalanceStorm
         expr: 'max by (cluster, group) (max_over_time(odradek_finding_seconds{kind="rebalance-storm"}[30s]) or odradek_finding_seconds{kind="rebalance-storm"})'
@@ -624,7 +646,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'A transaction{{ with $labels.topic }} on topic {{ . }}{{ end }} has been open for {{ $value | humanizeDuration }}.'
-          description: 'Consumers with read_committed cannot read past it in any of its partitions.'
+          description: 'A group with read_committed cannot read past it. If such a wait is normal, declare it in the group setting lag.max.wait.ms.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#transactionopenforlong'
 
   - name: odradek-optional

@@ -36,7 +36,11 @@ export const Finding = named('Finding', {
   resource: text('A partition (`orders-0`), a group, a directory or a node (`node-2`).'),
   subject: Subject,
   conditions: optional(
-    list(text(), '`low` or `forecast` for a disk, and `uncommitted` for a stuck consumer.'),
+    list(
+      text(),
+      '`low` or `forecast` for a disk, `uncommitted` for a stuck consumer, `stopped` for a ' +
+        'stale one, and the cause of rejected requests.',
+    ),
   ),
   evidence: text('What was observed.'),
   action: text('What to do about it.'),

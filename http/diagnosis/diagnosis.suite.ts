@@ -6,6 +6,7 @@ import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../base/securit
 import { SimWorld } from '../../base/sim/world.ts'
 import { encodeBatch } from '../../base/wire/batch/records.ts'
 import { partitionOf } from '../../base/wire/coordinator-partition.ts'
+import { metadata } from '../../base/wire/messages/03-metadata.ts'
 import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { createAcls } from '../../kafka/api/30-create-acls.ts'
@@ -235,9 +236,10 @@ describe('node/diagnosis: consumers', function () {
     await declareWait('ignored', -1)
     for (const group of ['nightly', 'ignored', 'dead']) await commitAs(group, 'orders', 0)
     const old = await join('old-timestamps', 'orders', 0)
+    const timestampMs = client.clock.nowMs() - 86_400_000
     const reported = new Set<string>()
     for (let step = 0; step <= 60; step++) {
-      await run(producer.send('orders', [{ value: Buffer.alloc(1), timestampMs: 1 }]))
+      await run(producer.send('orders', [{ value: Buffer.alloc(1), timestampMs }]))
       await run(old.commit([{ topic: 'orders', partition: 0, offset: step }]))
       if (step % 30 === 0) await commitAs('checkpoints', 'orders', step)
       await commitAs('too-slow', 'orders', Math.floor(step / 5))
@@ -253,7 +255,7 @@ describe('node/diagnosis: consumers', function () {
       )
       await world.runFor(10_000)
       for (const { kind, subject, conditions = [] } of await api(1).findings()) {
-        reported.add([kind, subject.group, ...conditions].join(' '))
+        if (subject.group) reported.add([kind, subject.group, ...conditions].join(' '))
       }
     }
     assert.deepEqual([...reported], ['consumer-stale dead stopped', 'consumer-stale too-slow'])
@@ -534,6 +536,41 @@ describe('node/diagnosis: partitions', function () {
       await world.runFor(60_000)
     }
     assert.deepEqual(await found(), [`isr-flapping node-${victim}`])
+  })
+
+  it('reports a node that keeps crashing, until it stops cleanly', async () => {
+    for (const expected of [false, false, true]) {
+      world.host('node-2').kill()
+      await run(boot(2))
+      await world.runFor(1000)
+      assert.equal((await found()).includes('node-crashing node-2'), expected)
+    }
+    await run(nodes.get(2)!.node.stop())
+    world.host('node-2').kill()
+    await run(boot(2))
+    await world.runFor(20_000)
+    assert.deepEqual(await found(), [])
+  })
+
+  it('reports requests that keep failing, inside any response', async () => {
+    await run(createTopic(client, 'small', 1, { 'max.message.bytes': '100' }))
+    for (let minute = 0; minute < 4; minute++) {
+      assert.deepEqual(await found(), [])
+      await assert.rejects(run(new Producer(client).send('small', records(1, 0, 200))))
+      await run(
+        client.request(1, metadata, { topics: [{ name: 'typo' }], allowAutoTopicCreation: false }),
+      )
+      await run((await join('restarted', 'orders', 0)).close())
+      await world.runFor(50_000)
+    }
+    const causes = (await api(1).findings()).map(
+      ({ resource, conditions, subject }) => `${resource} ${conditions} ${subject.topic}`,
+    )
+    assert.deepEqual(causes, [
+      'shop MESSAGE_TOO_LARGE small',
+      'shop UNKNOWN_TOPIC_OR_PARTITION typo',
+    ])
+    assert.deepEqual(await found(1, 'User:ann'), [])
   })
 
   it('forecasts a full disk, but not where retention will stop the growth', async () => {

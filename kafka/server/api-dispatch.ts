@@ -25,6 +25,7 @@ import type { ClientPermissions } from '../client-permissions.ts'
 import { passAndAudit } from '../gate.ts'
 import { Unavailable } from '../unavailable.ts'
 import { handleInPortions, needsPortions } from './portions.ts'
+import { isMissingTopic, rejectionIn } from './response-errors.ts'
 import { Chunk } from './response-writer.ts'
 import type { Ticket } from './ticket.ts'
 
@@ -127,6 +128,8 @@ export class SlowRequests {
     const clock = this.#clock
     const give = (value: unknown) => {
       const parts = encodeParts(api, ticket, value)
+      if (ticket.error !== 0 && !isMissingTopic(ticket.error))
+        ticket.resource = ownerOf(request) ?? ticket.resource
       if (parts.length > 1)
         return concatInSlices(clock, parts).then((whole) => store(ticket, whole))
       store(ticket, parts[0]!)
@@ -236,5 +239,17 @@ function encodeParts(api: Api, ticket: Ticket, value: unknown): Buffer[] {
   writeResponseHeader(parts[0]!, 0, sizeOf(parts) - headerBytes, correlationId, headerVersion)
   const { errorCode } = value as { errorCode?: unknown }
   if (typeof errorCode === 'number') ticket.error = errorCode
+  const rejection = rejectionIn(value as Record<string, unknown>, api.name)
+  if (rejection === undefined) return parts
+  ticket.error = 0
+  ticket.noteError(rejection.error, rejection.topic)
   return parts
+}
+
+/** Returns the transactional ID or the group on whose behalf a request was sent. */
+function ownerOf(request: unknown): Ticket['resource'] {
+  const fields = request as Record<string, string | null | undefined>
+  const id = fields['transactionalId'] || fields['v3AndBelowTransactionalId']
+  if (id) return { on: 'transactionalId', name: id }
+  return fields['groupId'] ? { on: 'group', name: fields['groupId'] } : undefined
 }

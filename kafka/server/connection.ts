@@ -19,6 +19,7 @@ import { stackOf } from '../../base/errors.ts'
 import type { Connection, ConnectionHandler } from '../../base/network.ts'
 import type { Flushable } from '../../base/turn.ts'
 import type { BatchSummaries, BatchTask } from '../../base/wire/batch/batch-summary.ts'
+import { errorName } from '../../base/wire/errors.ts'
 import { type FrameHeader, SIZE_BYTES } from '../../base/wire/frame.ts'
 import { WireError } from '../../base/wire/reader.ts'
 import { VERIFY_PREFIX } from '../../base/wire/topic-names.ts'
@@ -34,6 +35,8 @@ import type { CloseReason } from './probe.ts'
 import type { ProduceOwner } from './produce/produce.ts'
 import type { ClientAccount } from './quotas.ts'
 import { BULK_BYTES } from './read-turns.ts'
+import type { Rejection } from './rejections.ts'
+import { isMissingTopic, isRejection } from './response-errors.ts'
 import { ResponseQueue } from './response-queue.ts'
 import { Ticket } from './ticket.ts'
 import { type WaitingRequest, WaitingRequests } from './waiting-requests.ts'
@@ -57,6 +60,11 @@ const DEFERRED_BYTES = 1024
 /** A command may look at a node without a controller, but a client that asks this much is stuck. */
 const OUTDATED_COUNT = 3
 const OUTDATED_FOR_MS = 1000
+/** A quota that only smooths bursts does no harm. */
+const THROTTLE_GAP_MS = 15_000
+/** Clients refresh their metadata of a deleted topic every few minutes, without needing it. */
+const MISSING_TOPIC_GAP_MS = 90_000
+const CLIENT_ID_BYTES_MAX = 200
 
 /** Coordinators keep this handle, so it must not retain a closed connection and its buffers. */
 class ConnectionHandle implements RequestConnection {
@@ -133,7 +141,9 @@ export class KafkaConnection
   #throttledUntilMs = 0
   #outdated: { readonly sinceMs: number; count: number } | undefined
   #softwareRow: string | undefined
-  #isVerifier: boolean | undefined
+  /** The client ID of the first request. */
+  #clientId: string | undefined
+  #isVerifier = false
   readonly remote: string
   software: { readonly name: string; readonly version: string } | undefined = undefined
 
@@ -346,12 +356,12 @@ export class KafkaConnection
   #handle(header: FrameHeader, buffer: Buffer, start: number, end: number): boolean {
     const { slow } = this.#deps
     const { apiKey, apiVersion } = header
+    if (this.#clientId === undefined) {
+      this.#clientId = shortClientId(header, buffer)
+      this.#isVerifier = this.#clientId.startsWith(VERIFY_PREFIX)
+    }
     const api = slow.find(apiKey)
     if (api === undefined) return false
-    const { clientIdStart, clientIdEnd } = header
-    this.#isVerifier ??= buffer
-      .toString('latin1', clientIdStart, clientIdEnd)
-      .startsWith(VERIFY_PREFIX)
     const counters = this.#deps.probe.apis[apiKey]
     if (counters !== undefined && !this.#isVerifier) counters.fromApplications++
     if (apiKey !== API_VERSIONS && this.requestConnection.firstUsedMs > this.activeMs) {
@@ -400,6 +410,8 @@ export class KafkaConnection
     if (this.isClosed || this.#isDraining || untilMs <= this.#throttledUntilMs) return
     this.#throttle?.cancel()
     this.#throttledUntilMs = untilMs
+    const cause = this.#account?.exceeded ?? 'THROTTLING_QUOTA_EXCEEDED'
+    this.#noteRejection({ cause, throttleMs: waitMs, gapMs: THROTTLE_GAP_MS })
     this.#throttle = this.#deps.clock.after(waitMs, () => {
       this.#throttle = undefined
       this.#proceed()
@@ -504,11 +516,27 @@ export class KafkaConnection
   }
 
   onDone(ticket: Ticket): void {
-    const { error, apiKey } = ticket
-    if (error !== 0) this.#deps.misdirected.look(error, apiKey, this.#connection.remote)
+    if (ticket.error !== 0) this.#noteError(ticket)
     this.#responses.onDone(ticket)
     if (ticket.throttleMs > 0) this.throttle(ticket.throttleMs)
     if (!this.queued) this.#deps.turn.connections(this)
+  }
+
+  #noteError({ error, apiKey, resource }: Ticket): void {
+    this.#deps.misdirected.look(error, apiKey, this.#connection.remote)
+    const api = this.#deps.slow.find(apiKey)?.name ?? ''
+    if (!isRejection(error, api)) return
+    const cause = errorName(error)
+    const denial = cause.endsWith('_AUTHORIZATION_FAILED') ? this.permissions.lastDenial : undefined
+    const gapMs = api === 'Metadata' && isMissingTopic(error) ? MISSING_TOPIC_GAP_MS : undefined
+    this.#noteRejection({ cause, api, resource: denial ?? resource, operation: denial?.to, gapMs })
+  }
+
+  #noteRejection(rejection: Omit<Rejection, 'host'>): void {
+    const { probe, clock } = this.#deps
+    const principal = this.principal === ANONYMOUS ? undefined : this.principal
+    const client = { principal, clientId: this.#clientId, host: this.clientHost }
+    probe.rejections.add({ ...rejection, ...client }, clock.monotonicMs())
   }
 
   closeAfterProduceError(): void {
@@ -646,6 +674,12 @@ export class KafkaConnection
 
   #reject(reason: CloseReason, message: string, fields: Record<string, unknown>): void {
     if (this.isClosed) return
+    // Port scanners and health checks send no valid request at all.
+    if (this.#clientId !== undefined && (reason === 'malformed' || reason === 'unsupported')) {
+      this.#noteRejection({
+        cause: reason === 'malformed' ? 'INVALID_REQUEST' : 'UNSUPPORTED_VERSION',
+      })
+    }
     this.#deps.logger.warn(`Connection closed: ${message}`, {
       event: 'connection.closed',
       closeReason: reason,
@@ -663,6 +697,14 @@ export class KafkaConnection
     this.#frames.close()
     this.#connection.destroy()
   }
+}
+
+export function shortClientId({ clientIdStart, clientIdEnd }: FrameHeader, frame: Buffer): string {
+  return frame.toString(
+    'utf8',
+    clientIdStart,
+    Math.min(clientIdEnd, clientIdStart + CLIENT_ID_BYTES_MAX),
+  )
 }
 
 const HTTP_VERBS = [

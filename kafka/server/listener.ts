@@ -337,6 +337,7 @@ export class KafkaServer {
     let timer: Timer | undefined
     if (refusedAfterMs > 0) {
       this.probe.onRejected(listener, 'limit')
+      this.#noteRejection('connection_creation_rate', address)
       timer = clock.after(refusedAfterMs, () => connection.destroy())
     } else if (waitMs > 0) timer = clock.after(waitMs, () => connection.startHandshake())
     else connection.startHandshake()
@@ -360,6 +361,7 @@ export class KafkaServer {
     let accepted: ManagedConnection & ConnectionHandler
     if (refusedAfterMs > 0) {
       this.probe.onRejected(listener, 'limit')
+      this.#noteRejection('connection_creation_rate', address)
       const { clock } = this.#world
       accepted = new RejectedConnection({ connection, clock, waitMs: refusedAfterMs, onGone })
     } else {
@@ -394,9 +396,13 @@ export class KafkaServer {
     })
   }
 
+  #noteRejection(cause: string, host: string): void {
+    this.probe.rejections.add({ cause, host }, this.#world.clock.monotonicMs())
+  }
+
   #rejectConnection(
     listener: string,
-    connection: Pick<Connection, 'remote' | 'destroy'>,
+    connection: Pick<Connection, 'remote' | 'remoteAddress' | 'destroy'>,
     reason: 'stopping' | 'limit' | 'denied' | 'descriptors',
   ): ConnectionHandler {
     this.probe.onRejected(listener, reason === 'descriptors' ? 'limit' : reason)
@@ -415,6 +421,8 @@ export class KafkaServer {
         )
       })
     } else if (reason !== 'stopping') {
+      const setting = reason === 'limit' ? 'max.connections' : 'ssl.principal.mapping.rules'
+      this.#noteRejection(setting, connection.remoteAddress)
       const { clock, logger } = this.#world
       const log = (leftOut?: number) => {
         logger.warn(`Rejected a connection: ${REJECTION_REASONS[reason]}`, {

@@ -1,5 +1,8 @@
 /** Server metrics, kept as plain fields that the metrics endpoint reads. */
+
 import { BYTES_BUCKETS, Histogram, SECONDS_BUCKETS } from '../../base/metrics.ts'
+import { Rejections } from './rejections.ts'
+import { isRejection } from './response-errors.ts'
 import type { Ticket } from './ticket.ts'
 
 export type CloseReason =
@@ -21,6 +24,8 @@ export class ApiCounters {
   readonly name: string
   succeeded = 0
   failed = 0
+  /** The failed requests, without redirections and other ordinary parts of the protocol. */
+  rejected = 0
   /** Requests that got no response because the connection closed. */
   dropped = 0
   /** Requests that took `SLOW_MS` longer than their allowed wait. */
@@ -63,6 +68,7 @@ export class ServerProbe {
   /** Number of delayed fetches (the fetch purgatory size). */
   waitingFetches = 0
   readonly apis: (ApiCounters | undefined)[] = []
+  readonly rejections = new Rejections()
 
   #untimed = 0
 
@@ -85,6 +91,7 @@ export class ServerProbe {
     if (ticket.error === 0) api.succeeded++
     else {
       api.failed++
+      if (isRejection(ticket.error, api.name)) api.rejected++
       increment(api.errors, ticket.error)
     }
     api.seconds.observe((nowMs - ticket.receivedMs) / 1000)

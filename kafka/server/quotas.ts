@@ -19,6 +19,12 @@ const MS_PER_PERCENT = 10
 
 export type ThrottleKind = 'produce' | 'fetch' | 'request' | 'connection'
 
+const QUOTA_NAMES = {
+  produce: 'producer_byte_rate',
+  fetch: 'consumer_byte_rate',
+  request: 'request_percentage',
+} as const
+
 export interface QuotaOptions {
   /** The allowed burst: `quota.window.num` - 1 windows of `quota.window.size.seconds`. */
   readonly burstMs: number
@@ -32,6 +38,8 @@ export const DEFAULT_QUOTA_OPTIONS: QuotaOptions = { burstMs: 10_000, waitMsMax:
 export class ClientAccount {
   readonly clientId: string
   readonly generation: number
+  /** The quota that has throttled the last request, if any. */
+  exceeded: QuotaName | undefined
   readonly #quotas: ClientQuotas
   readonly #clock: Clock
   readonly #produce: Allowance | undefined
@@ -98,9 +106,10 @@ export class ClientAccount {
   /** Reports the longer of the byte-rate and request throttle times, as Kafka does. */
   #report(kind: 'produce' | 'fetch' | 'request', ownMs: number): number {
     const requestMs = Math.min(this.#requestWaitMs(), this.#quotas.options.waitMsMax)
-    return kind === 'request' || requestMs > ownMs
-      ? this.#quotas.recordThrottle('request', requestMs)
-      : this.#quotas.recordThrottle(kind, ownMs)
+    const reported = requestMs > ownMs ? 'request' : kind
+    const waitMs = reported === 'request' ? requestMs : ownMs
+    this.exceeded = waitMs > 0 ? QUOTA_NAMES[reported] : undefined
+    return this.#quotas.recordThrottle(reported, waitMs)
   }
 
   /** The largest Fetch response that can be sent without throttling. */

@@ -2,8 +2,11 @@
  * A ticket is a request's place in its connection's response queue. Requests may complete in any
  * order, but responses are sent in request order.
  */
+
 import { assert } from '../../base/assert.ts'
 import { Deadline } from './deadlines.ts'
+import type { Rejection } from './rejections.ts'
+import { outranks } from './response-errors.ts'
 import type { Chunk } from './response-writer.ts'
 
 /** The callbacks from a ticket to its connection. */
@@ -40,8 +43,9 @@ export class Ticket extends Deadline {
   plannedBytes = 0
   /** The throttle time for the response. */
   throttleMs = 0
-  /** The first error in the response, for metrics. */
+  /** The first rejection in the response, or else its first error, and what it concerns. */
   error = 0
+  resource: Rejection['resource'] = undefined
   /** The complete response including its size prefix, or undefined if there is none to send. */
   chunk: Chunk | undefined = undefined
   start = 0
@@ -61,6 +65,7 @@ export class Ticket extends Deadline {
     this.apiVersion = apiVersion
     this.correlationId = correlationId
     this.error = 0
+    this.resource = undefined
     this.heapBytes = 0
     this.plannedBytes = 0
     this.throttleMs = 0
@@ -70,6 +75,12 @@ export class Ticket extends Deadline {
     this.partedBytes = 0
     this.isDone = false
     this.isAbandoned = false
+  }
+
+  noteError(error: number, topic?: string): void {
+    if (error === 0 || !outranks(error, this.error)) return
+    this.error = error
+    this.resource = topic ? { on: 'topic', name: topic } : undefined
   }
 
   done(): void {

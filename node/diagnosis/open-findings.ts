@@ -17,8 +17,10 @@ export interface FindingChanges {
 }
 
 /** A stuck group keeps its finding when another of the topic's partitions becomes the worst. */
-const keyOf = ({ kind, resource, subject: { group, topic } }: Guarded<Finding>) =>
-  JSON.stringify([kind, group, group === undefined ? resource : topic])
+function keyOf({ kind, resource, conditions, subject: { group, topic } }: Guarded<Finding>) {
+  if (kind === 'requests-rejected') return JSON.stringify([resource, conditions, group, topic])
+  return JSON.stringify([kind, group, group === undefined ? resource : topic])
+}
 
 export class OpenFindings {
   readonly #open = new Map<string, Open>()

@@ -10,6 +10,7 @@ import type { Finding } from '../health/findings.ts'
 import { FINDING_KINDS, WARNING_KINDS } from '../health/findings.ts'
 import type { Guarded } from '../health/visibility.ts'
 import type { NodeView } from '../node-view.ts'
+import { Crashes } from './crashes.ts'
 import { DiskSamples } from './disk-samples.ts'
 import { EventLog } from './event-log.ts'
 import { GroupSamples } from './group-samples.ts'
@@ -28,6 +29,7 @@ import {
   leaderLacksRecords,
   shareStateWritesFailing,
 } from './rules/node-state.ts'
+import { rejectedRequests } from './rules/rejected-requests.ts'
 import { MINUTE_MS, SAMPLE_MS, Series } from './series.ts'
 import { TrafficComparison } from './traffic-comparison.ts'
 
@@ -41,6 +43,7 @@ export class Sampler {
   readonly queues: QueueSamples
   readonly events: EventLog
   readonly #disks: DiskSamples
+  readonly #crashes: Crashes
   readonly #findings = new OpenFindings()
   readonly #node: NodeView
   readonly #clock: Clock
@@ -71,6 +74,8 @@ export class Sampler {
     )
     this.events = new EventLog(node, clock)
     this.#disks = new DiskSamples(node, world.disk)
+    this.#crashes = new Crashes(node)
+    void this.#crashes.load(world.disk, clock.nowMs())
     this.#timer = clock.after(0, () => void this.#tick(Math.floor(this.#startedMs)))
   }
 
@@ -149,6 +154,11 @@ export class Sampler {
     const nowMs = this.#clock.nowMs()
     yield* health.findings()
     yield* this.queues.sample(atMs)
+    yield* this.#crashes.findings(nowMs)
+    const monotonicMs = this.#clock.monotonicMs()
+    for (const episode of server.probe.rejections.persistent(monotonicMs)) {
+      yield rejectedRequests(nodeId, episode, monotonicMs)
+    }
     yield* connectionsNearLimit(nodeId, server.counts.usage())
     const { clientState } = this.#node
     yield* clientStateNearLimit(nodeId, clientState.usage(), clientState.mainSource)

@@ -18,6 +18,7 @@ export const CATALOGUE = {
   'certificate-expired': ['critical', 'CertificateExpired'],
   'file-descriptors-exhausted': ['critical', 'FileDescriptorsExhausted'],
   'slow-node': ['warning', 'SlowNode'],
+  'node-crashing': ['warning', 'NodeCrashing'],
   // The cluster fails some of its clients.
   'metadata-log-stalled': ['critical', 'MetadataLogStalled'],
   'offline-partitions': ['critical', 'OfflinePartitions'],
@@ -38,6 +39,7 @@ export const CATALOGUE = {
   'isr-flapping': ['warning', 'IsrFlapping'],
   'leader-lacks-records': ['warning', 'LeaderLacksRecords'],
   // An application does not work.
+  'requests-rejected': ['warning', 'RequestsRejected'],
   'unread-records-deleted': ['warning', 'UnreadRecordsDeleted'],
   'transaction-open-for-long': ['warning', 'TransactionOpenForLong'],
   'dead-letters-blocked': ['warning', 'DeadLettersBlocked'],

@@ -20,6 +20,16 @@ const REQUESTS: readonly Family[] = [
     },
   },
   {
+    name: 'odradek_requests_rejected_total',
+    type: 'counter',
+    help:
+      'Requests with an error at any depth of the response, by API. Redirections and other ' +
+      'ordinary parts of the protocol do not count.',
+    collect(source, emit) {
+      for (const api of apis(source)) emit({ api: api.name }, api.rejected)
+    },
+  },
+  {
     name: 'odradek_request_errors_total',
     type: 'counter',
     help: 'Error responses, by API and Kafka error name.',

@@ -3,6 +3,7 @@ import { SimRandom } from '../../base/sim/random.ts'
 import { SimWorld } from '../../base/sim/world.ts'
 import { SEED } from '../../base/testing/test-run.ts'
 import type { GroupStats } from '../../kafka/coordinator/group/group-reads.ts'
+import { Offsets } from '../../kafka/coordinator/group/offsets.ts'
 import { EMPTY_IMAGE } from '../../kafka/metadata/image/image.ts'
 import { GroupCensus } from './group-census.ts'
 
@@ -10,20 +11,21 @@ function groupOf(
   groupId: string,
   topic: string,
   offset: number,
-  commitTimestampMs: number,
+  commitTimestamp: number,
 ): GroupStats {
   const commit = {
     offset,
-    commitTimestampMs,
+    commitTimestamp,
     leaderEpoch: -1,
     metadata: '',
-    expireTimestampMs: -1,
+    expireTimestamp: -1,
     topicId: '',
   }
-  const offsets = new Map([[topic, new Map([[0, commit]])]])
+  const offsets = new Offsets()
+  offsets.replay({ type: 'offset-commit', group: groupId, topic, partition: 0, value: commit })
   return {
     groupId,
-    offsets,
+    offsets: offsets.of(groupId),
     kind: 'classic',
     state: 'Empty',
     memberCount: 0,

@@ -92,7 +92,9 @@ export const PARTS: readonly Part[] = [
     commands: ['node dist/chaos-tests/firewalls/run.js'],
   },
   ...Object.entries({
-    nodes: 'nodes upgrade',
+    nodes: 'nodes',
+    upgrade: 'upgrade rejections',
+    healthy: 'healthy',
     network: 'network',
     clients: 'applications certificates',
   }).map(([name, stages]) => ({

@@ -3,9 +3,9 @@
 import { type Command, Option } from 'commander'
 import type { Address } from '../../../base/address.ts'
 import { UserError } from '../../../base/errors.ts'
+import { realClock } from '../../../base/real/clock.ts'
 import { realRandom } from '../../../base/real/random.ts'
 import { commandOf } from '../../../base/shell-command.ts'
-import { VERIFY_PREFIX } from '../../../base/wire/topic-names.ts'
 import {
   durationIn,
   EXIT,
@@ -15,6 +15,7 @@ import {
   withSharedOptions,
 } from '../../client/session.ts'
 import { type Format, print, printResult, printRows, printStatus } from '../../output.ts'
+import { runNameOf } from '../../verify/leftovers.ts'
 import { serveMetrics } from '../../verify/metrics.ts'
 import {
   NODE_STEPS,
@@ -66,7 +67,7 @@ async function verify(options: VerifyFlags): Promise<void> {
   const address = metricsAddress(options)
   const durationMs =
     options.for === undefined ? 0 : durationIn(options.for, '--for', 's', 1000, DURATION_MS_MAX)
-  const name = `${VERIFY_PREFIX}${realRandom.bytes(6).toString('hex')}`
+  const name = runNameOf(realClock.nowMs(), realRandom)
   const end = new AbortController()
   // Every remaining step has a timeout. A second signal is ignored, because npx repeats the first.
   const interrupt = () => {
@@ -153,7 +154,7 @@ function printReport({ verdict, nodes, traffic, problems, leftovers }: Report): 
   for (const line of nodes.flatMap(notesOn)) print(line)
   for (const { node, address, latenciesMs } of verdict === 'passed' ? nodes : []) {
     if (address === null || latenciesMs.write !== undefined) continue
-    print(`node ${node} was given no partition to check; it may be demoted, cordoned or leaving`)
+    print(`node ${node} was skipped, because it accepts no replicas; it is cordoned or leaving`)
   }
   if (traffic !== null) print(trafficLine(traffic))
   for (const line of new Set(problems.map(problemLine))) print(line)

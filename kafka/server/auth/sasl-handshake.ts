@@ -29,7 +29,7 @@ import { saslAuthenticate } from '../../api/36-sasl-authenticate.ts'
 import type { Api } from '../../api/define.ts'
 import { ANONYMOUS, DENY_ALL } from '../../client-permissions.ts'
 import { API_VERSIONS, encode, type Peer } from '../api-dispatch.ts'
-import { guessProtocol, KafkaConnection } from '../connection.ts'
+import { guessProtocol, KafkaConnection, shortClientId } from '../connection.ts'
 import type { ServerDeps } from '../deps.ts'
 import type { ManagedConnection } from '../managed-connection.ts'
 import type { CloseReason } from '../probe.ts'
@@ -77,6 +77,7 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
   #lifetimeMs = 0
   /** True after SaslHandshake v0, when SASL messages have no request header. */
   #isBare = false
+  #clientId: string | undefined
   #software: readonly [name: string, version: string] | undefined
 
   constructor(options: SaslConnectionOptions) {
@@ -198,6 +199,7 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
     const header = new FrameHeader()
     header.parse(frame, 0, frame.length)
     const { apiKey, apiVersion } = header
+    this.#clientId = shortClientId(header, frame)
     const ticket = new Ticket()
     ticket.apiKey = apiKey
     ticket.apiVersion = apiVersion
@@ -217,6 +219,7 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
     } else {
       const message =
         'the client did not authenticate; configure its SASL mechanism and credentials'
+      this.#noteRejection('ILLEGAL_SASL_STATE')
       this.#reject('denied', message, { apiKey, apiVersion })
     }
   }
@@ -229,6 +232,7 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
     if (!isMechanism(name) || !mechanisms.includes(name)) {
       encode(saslHandshake, ticket, { errorCode: UNSUPPORTED_SASL_MECHANISM, mechanisms })
       this.#send(ticket)
+      this.#noteRejection('UNSUPPORTED_SASL_MECHANISM')
       this.#logFailure('the requested mechanism is not in sasl.enabled.mechanisms')
       this.#end()
       return
@@ -262,6 +266,7 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
     if (step.kind === 'refused') {
       const { logins, deps, connection } = this.#options
       const retriable = logins.retriableReason(this.#mechanism!, step)
+      this.#noteRejection('SASL_AUTHENTICATION_FAILED')
       if (retriable === undefined) this.#logFailure(step.reason)
       else logUnavailable(deps.logger, connection.remote, retriable)
       this.#isBusy = true
@@ -341,6 +346,12 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
   }
 
   // Closing
+
+  #noteRejection(cause: string): void {
+    const { probe, clock } = this.#options.deps
+    const client = { clientId: this.#clientId, claimedUser: this.#exchange?.claimedUser }
+    probe.rejections.add({ cause, host: this.clientHost, ...client }, clock.monotonicMs())
+  }
 
   #logFailure(reason: string): void {
     this.#options.deps.logger.warn('SASL authentication failed', {

@@ -17,6 +17,7 @@ import {
 } from '../../../base/wire/errors.ts'
 import type { Isolation, PartitionPort } from '../../broker.ts'
 import type { LeaderHints } from '../leader-hints.ts'
+import { outranks } from '../response-errors.ts'
 import type { ResponseWriter } from '../response-writer.ts'
 import type { FetchEntry, IncludedEntries } from './fetch-entries.ts'
 import { FLEXIBLE_SINCE, TOPIC_IDS_SINCE } from './fetch-request.ts'
@@ -41,8 +42,9 @@ export interface ResponseFrame {
   readonly error: number
   readonly sessionId: number
   readonly throttleMs: number
-  /** The first partition error. Set by the encoder. */
+  /** The partition error that ranks highest, and its topic. Set by the encoder. */
   partitionError: number
+  errorTopic?: string | undefined
 }
 
 export class FetchEncoder {
@@ -198,7 +200,10 @@ export class FetchEncoder {
 
   #writeError(frame: ResponseFrame, entry: FetchEntry): void {
     const { writer } = this
-    if (frame.partitionError === 0) frame.partitionError = entry.error
+    if (outranks(entry.error, frame.partitionError)) {
+      frame.partitionError = entry.error
+      frame.errorTopic = frame.version >= TOPIC_IDS_SINCE ? entry.topicName : entry.topicKey
+    }
     // Make the session report the partition again once the error clears.
     entry.toldHighWatermark = -1
     entry.toldLogStartOffset = -1

@@ -571,7 +571,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
       if (hasRecords) ticket.session?.entries.moveToEnd(row)
     }
     encoder.end(frame, included.topicCount)
-    ticket.error = frame.partitionError
+    ticket.noteError(frame.partitionError, frame.errorTopic)
     encoder.writer.finish(ticket)
   }
 
@@ -643,7 +643,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     if (isWanted()) {
       if (session !== undefined) for (const row of moved) session.entries.moveToEnd(row)
       encoder.end(frame, included.topicCount)
-      ticket.error = frame.partitionError
+      ticket.noteError(frame.partitionError, frame.errorTopic)
       encoder.writer.finish(ticket)
     } else encoder.writer.abandon()
     encoder.writer.close()

@@ -92,7 +92,7 @@ class ProduceTicket extends Ticket implements AckWaiter {
     assert(this.pending > 0, 'each slot is acknowledged once')
     if (error !== 0) {
       if (this.chunk !== undefined) writeInt16(this.chunk.buffer, this.start + slot, error)
-      if (this.error === 0) this.error = error
+      this.noteError(error)
     }
     if (--this.pending === 0) this.done()
   }
@@ -137,6 +137,7 @@ export class ProduceHandler {
   #requestError = 0
   /** The authorization error for the whole request or the current topic, or 0. */
   #denial = 0
+  #topicName: string | undefined
   #hasTransactional = false
   /** Position of the transactional ID in the request. `#idStart` is -1 if there is none. */
   #idStart = -1
@@ -328,6 +329,7 @@ export class ProduceHandler {
       name = this.#names.get(buffer, at, at + length)
       topic = this.#data.topic(name)
     }
+    this.#topicName = name
     if (this.#denial === 0 && name !== undefined && !permissions.check('write', 'topic', name)) {
       this.#denial = TOPIC_AUTHORIZATION_FAILED
     }
@@ -423,6 +425,7 @@ export class ProduceHandler {
       baseSequence: baseSequenceAt(source, start),
       proceed: (refusal) => {
         if (refusal !== 0) {
+          ticket.noteError(refusal, partition.topic)
           ticket.onAck(slot, refusal)
           return refusal
         }
@@ -430,6 +433,7 @@ export class ProduceHandler {
         options.nowMs = this.#clock.nowMs()
         partition.writes.append(records, 0, records.length, options, outcome)
         if (outcome.error !== 0) {
+          ticket.noteError(outcome.error, partition.topic)
           ticket.onAck(slot, outcome.error)
           return outcome.error
         }
@@ -497,8 +501,7 @@ export class ProduceHandler {
     error: number,
     reason: AppendOutcome | string | null,
   ): void {
-    const ticket = this.#ticket!
-    if (ticket.error === 0) ticket.error = error
+    this.#ticket!.noteError(error, this.#topicName)
     const version = this.#version
     const isFlexible = this.#isFlexible
     const writer = this.#writer

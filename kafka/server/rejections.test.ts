@@ -1,0 +1,94 @@
+import assert from 'node:assert/strict'
+import {
+  MESSAGE_TOO_LARGE,
+  NOT_COORDINATOR,
+  UNKNOWN_TOPIC_OR_PARTITION,
+} from '../../base/wire/errors.ts'
+import { type Rejection, Rejections } from './rejections.ts'
+import { rejectionIn } from './response-errors.ts'
+
+const DENIED: Rejection = {
+  cause: 'DENIED',
+  principal: 'User:checkout',
+  host: 'h',
+  operation: 'write',
+  resource: { on: 'topic', name: 'orders' },
+}
+
+/** Returns the seconds of two hours in which an episode is reported. */
+function reportedSeconds(rejectionAt: (second: number) => Rejection | false): number[] {
+  const rejections = new Rejections()
+  return Array.from({ length: 7200 }, (_, second) => second).filter((second) => {
+    const rejection = rejectionAt(second)
+    if (rejection) rejections.add(rejection, 1000 * second)
+    return [...rejections.persistent(1000 * second)].length > 0
+  })
+}
+
+describe('kafka/server/rejections', () => {
+  it('reports a rejection without interruption, at any rate and from any process', () => {
+    for (const period of [1, 20, 60, 300, 900]) {
+      const seconds = reportedSeconds(
+        (at) =>
+          at % period === 0 && {
+            ...DENIED,
+            clientId: `p-${at}`,
+            resource: { on: 'group', name: `g-${at}` },
+          },
+      )
+      assert.deepEqual(
+        [seconds[0], seconds[0]! + seconds.length],
+        [Math.max(120, 3 * period), 7200],
+      )
+    }
+  })
+
+  it('ignores bursts, and clears a minute after the last rejection', () => {
+    assert.deepEqual(
+      reportedSeconds((at) => at % 1800 < 100 && DENIED),
+      [],
+    )
+    assert.equal(reportedSeconds((at) => at <= 600 && DENIED).at(-1), 660)
+  })
+
+  it('reports one long throttle time, but not a quota that smooths bursts', () => {
+    const quota = { cause: 'producer_byte_rate', host: 'h', gapMs: 15_000 }
+    assert.equal(reportedSeconds((at) => at === 0 && { ...quota, throttleMs: 600_000 })[0], 120)
+    assert.deepEqual(
+      reportedSeconds((at) => at % 60 < 20 && { ...quota, throttleMs: 1000 }),
+      [],
+    )
+  })
+
+  it('stays bounded, and still reports a client, during a flood of other names', () => {
+    for (const hasManyUsers of [false, true]) {
+      const rejections = new Rejections()
+      for (let minute = 0; minute < 4; minute++) {
+        for (let at = 0; at < 2000; at++) {
+          const resource = { on: 'topic', name: `t${at}` } as const
+          rejections.add(
+            { cause: 'OTHER', principal: hasManyUsers ? `u${at}` : 'u', host: 'h', resource },
+            60_000 * minute,
+          )
+        }
+        rejections.add(DENIED, 60_000 * minute)
+      }
+      const all = [...rejections.persistent(180_000)]
+      assert.deepEqual([all.length, all.at(-1)!.latest], [hasManyUsers ? 1002 : 502, DENIED])
+    }
+  })
+
+  it('finds a rejection inside a response, but no redirection or answer', () => {
+    const responseOf = (...codes: number[]) => ({
+      topics: codes.map((errorCode, at) => ({ name: `t${at}`, partitions: [{ errorCode }] })),
+    })
+    assert.deepEqual(
+      rejectionIn(responseOf(0, NOT_COORDINATOR, MESSAGE_TOO_LARGE), 'OffsetCommit'),
+      { error: MESSAGE_TOO_LARGE, topic: 't2' },
+    )
+    assert.equal(
+      rejectionIn(responseOf(NOT_COORDINATOR, UNKNOWN_TOPIC_OR_PARTITION), 'DeleteTopics'),
+      undefined,
+    )
+  })
+})

@@ -1,0 +1,136 @@
+/**
+ * Remembers whom this node rejects or throttles, why and since when. A rejection matters if it
+ * persists, however rare it is among the other requests.
+ */
+import type { Operation, Resource } from '../../base/security/acls.ts'
+import { shorten } from '../audit.ts'
+
+const MINUTE_MS = 60_000
+/** Rejections that are closer together than this are one occasion, such as one failover. */
+const OCCASION_MS = 40_000
+const PERSISTENT_OCCASIONS = 4
+/** A job that runs every quarter of an hour and always fails is still one episode. */
+const GAP_MS = 16 * MINUTE_MS
+/** Beyond each multiple of this, new episodes are merged: first by user, and then by cause. */
+const EPISODES_MAX = 500
+
+export interface Rejection {
+  /** The name of a Kafka error or of a quota, or why a connection was closed. */
+  readonly cause: string
+  readonly api?: string | undefined
+  /** Undefined for a client that has not authenticated. */
+  readonly principal?: string | undefined
+  /** The existing user as whom the client has failed to authenticate. */
+  readonly claimedUser?: string | undefined
+  readonly clientId?: string | undefined
+  readonly host: string
+  readonly resource?: { readonly on: Resource; readonly name: string } | undefined
+  /** The operation that the ACLs deny. */
+  readonly operation?: Operation | undefined
+  /** Set if healthy clients meet the cause now and then. A longer gap ends the episode. */
+  readonly gapMs?: number | undefined
+  readonly throttleMs?: number
+}
+
+/** Rejections of the same user, cause and resource. */
+export interface Episode {
+  /** The user, or else the first client's ID or address. */
+  readonly client: string
+  latest: Rejection
+  /** True if the rejections differ in more than the process that sent them. */
+  isMixed: boolean
+  readonly operations: Set<Operation>
+  count: number
+  occasions: number
+  occasionMs: number
+  longestGapMs: number
+  readonly sinceMs: number
+  /** The time of the last rejection, or the end of its throttle time. */
+  lastMs: number
+}
+
+export class Rejections {
+  readonly #episodes = new Map<string, Episode>()
+
+  add(rejection: Rejection, nowMs: number): void {
+    const latest = bounded(rejection)
+    const key = this.#keyOf(latest)
+    let episode = this.#episodes.get(key)
+    if (episode === undefined || hasEnded(episode, nowMs)) {
+      const times = { sinceMs: nowMs, lastMs: nowMs, occasionMs: nowMs, longestGapMs: 0 }
+      const client =
+        key === latest.cause
+          ? 'A further client'
+          : (latest.principal?.replace(/^User:/, '') ?? (latest.clientId || latest.host))
+      episode = {
+        client,
+        latest,
+        isMixed: false,
+        operations: new Set(),
+        count: 0,
+        occasions: 1,
+        ...times,
+      }
+      this.#episodes.set(key, episode)
+    }
+    const { principal, resource } = episode.latest
+    episode.isMixed ||= principal !== latest.principal || resource?.name !== latest.resource?.name
+    episode.latest = latest
+    episode.count++
+    if (latest.operation !== undefined) episode.operations.add(latest.operation)
+    episode.longestGapMs = Math.max(episode.longestGapMs, nowMs - episode.lastMs)
+    episode.lastMs = Math.max(episode.lastMs, nowMs + (latest.throttleMs ?? 0))
+    if (nowMs - episode.occasionMs < OCCASION_MS) return
+    episode.occasions++
+    episode.occasionMs = nowMs
+  }
+
+  /** Yields the episodes that persist, and forgets those that have ended. */
+  *persistent(nowMs: number): Generator<Readonly<Episode>> {
+    for (const [key, episode] of this.#episodes) {
+      if (hasEnded(episode, nowMs)) this.#episodes.delete(key)
+      else if (isPersistent(episode, nowMs)) yield episode
+    }
+  }
+
+  #keyOf({
+    cause,
+    principal,
+    claimedUser,
+    clientId,
+    host,
+    resource,
+    operation,
+    throttleMs,
+  }: Rejection): string {
+    // Client IDs, addresses and denied groups can change with every restart of an application.
+    const name = operation !== undefined && resource?.on !== 'topic' ? '' : resource?.name
+    const client = throttleMs === undefined ? host : clientId
+    const user = principal ?? claimedUser ?? (resource === undefined ? client : '')
+    const keys = [JSON.stringify([cause, user, resource?.on, name]), JSON.stringify([cause, user])]
+    const { size } = this.#episodes
+    return (
+      keys.find((key, at) => this.#episodes.has(key) || size < (at + 1) * EPISODES_MAX) ?? cause
+    )
+  }
+}
+
+function isPersistent({ latest, occasions, sinceMs, lastMs }: Episode, nowMs: number): boolean {
+  if (latest.throttleMs === undefined) return occasions >= PERSISTENT_OCCASIONS
+  return Math.min(nowMs, lastMs) - sinceMs >= (PERSISTENT_OCCASIONS - 1) * OCCASION_MS
+}
+
+/** A persistent episode ends sooner, once its usual rejection is overdue. */
+function hasEnded(episode: Episode, nowMs: number): boolean {
+  const { latest, lastMs, longestGapMs } = episode
+  const overdueMs = isPersistent(episode, nowMs) ? Math.max(MINUTE_MS, 2 * longestGapMs) : Infinity
+  return nowMs - lastMs > Math.min(overdueMs, latest.gapMs ?? GAP_MS)
+}
+
+/** Copies a long name, because a slice would retain all of it. */
+function bounded(rejection: Rejection): Rejection {
+  const { resource } = rejection
+  if (resource === undefined || shorten(resource.name) === resource.name) return rejection
+  const name = Buffer.from(shorten(resource.name)).toString()
+  return { ...rejection, resource: { on: resource.on, name } }
+}

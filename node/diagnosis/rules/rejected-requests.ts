@@ -1,0 +1,64 @@
+/** The rule for a client that this node keeps rejecting or throttling. */
+
+import { counted, durationText, nameText } from '../../../base/units.ts'
+import type { Episode } from '../../../kafka/server/rejections.ts'
+import { ofKind } from '../../health/catalogue.ts'
+import type { Finding } from '../../health/findings.ts'
+import {
+  DESCRIBE_CLUSTER,
+  detailsOf,
+  type Guarded,
+  type Permission,
+} from '../../health/visibility.ts'
+
+const ACTIONS: readonly (readonly [causes: RegExp, action: string])[] = [
+  [/AUTHORIZATION/, 'Grant the operation with `odradek acl allow`, or stop the client.'],
+  [/SASL|AUTHENTICAT/, 'Give the client its current credentials and an enabled SASL mechanism.'],
+  [/TOO_LARGE/, 'Send less at a time, or raise the limit, such as `max.message.bytes`.'],
+  [
+    /PRODUCER_FENCED|PRODUCER_EPOCH/,
+    'Give each producer its own transactional ID, and end transactions within their timeout.',
+  ],
+  [/INSTANCE_ID/, 'Give each consumer its own `group.instance.id`.'],
+  [/UNKNOWN_TOPIC/, 'Create the topic, or correct its name in the client.'],
+  [/_rate|_percentage/, 'Raise the quota that `odradek quota list` shows, unless it is intended.'],
+]
+
+/** Metrics reveal neither transactional IDs nor which users exist, so those are only details. */
+export function rejectedRequests(
+  node: number,
+  episode: Readonly<Episode>,
+  nowMs: number,
+): Guarded<Finding> {
+  const { latest, isMixed, operations, count, sinceMs } = episode
+  const { cause, api, claimedUser, clientId, host, resource, throttleMs } = latest
+  const who = nameText(episode.client)
+  const needs: Permission[] =
+    resource === undefined ? [] : [['describe', resource.on, resource.name]]
+  const named = !isMixed && (resource?.on === 'topic' || resource?.on === 'group') && resource
+  const type = resource?.on.replace('Id', ' ID')
+  const target = named
+    ? `${type} ${nameText(named.name)}`
+    : type && `${type === 'cluster' ? 'the' : 'a'} ${type}`
+  const denied = [...operations].map((one) => one[0]!.toUpperCase() + one.slice(1)).join(' and ')
+  const how = throttleMs === undefined ? 'rejected with' : 'throttled by'
+  const what = `${denied ? `denied ${denied}` : `${how} ${cause}`}${target ? ` on ${target}` : ''}`
+  const durationMs = Math.round(nowMs - sinceMs)
+  return {
+    ...ofKind('requests-rejected'),
+    title: `${who} has been ${what} for ${durationText(durationMs)}`,
+    resource: who,
+    subject: { node, clientHost: host, ...(named && { [named.on]: named.name }) },
+    conditions: [cause],
+    evidence:
+      `This has happened ${counted(count, 'time')} on node ${node}, most recently to a request ` +
+      `${api ? `of type ${api} ` : ''}from ${host}.`,
+    action: ACTIONS.find(([causes]) => causes.test(cause))?.[1] ?? 'Check the log of the client.',
+    details: [
+      ...detailsOf({ User: claimedUser, 'Client ID': clientId }),
+      ...(resource && !named ? [{ label: `Latest ${type}`, value: resource.name, needs }] : []),
+    ],
+    durationMs,
+    needs: [DESCRIBE_CLUSTER, ...(named ? needs : [])],
+  }
+}
