@@ -56,6 +56,9 @@ export function isRejection(error: number, api: string): boolean {
 export const outranks = (error: number, known: number): boolean =>
   known === codes.NONE || (ORDINARY.has(known) && !ORDINARY.has(error))
 
+/** A longer list may be encoded already, and decoding all of it would block the event loop. */
+const SEARCHED_ELEMENTS_MAX = 1000
+
 type Struct = Readonly<Record<string, unknown>>
 
 const isErrorField = (field: string) => field === 'errorCode' || field.endsWith('ErrorCode')
@@ -72,7 +75,8 @@ export function rejectionIn(
       if (value !== codes.NONE && isErrorField(field) && isRejection(value, api))
         return { error: value }
     } else if (Array.isArray(value) && mayHaveErrors(value[0])) {
-      for (const part of value as Struct[]) {
+      for (let at = 0; at < Math.min(value.length, SEARCHED_ELEMENTS_MAX); at++) {
+        const part = value[at] as Struct
         const found = rejectionIn(part, api)
         if (found === undefined) continue
         const topic = part['topicName'] ?? part['topic'] ?? (/topic/i.test(field) && part['name'])

@@ -76,6 +76,16 @@ export class EventLog implements AdminLog {
     return nowMs - (this.#fencedAtMs.get(nodeId) ?? nowMs)
   }
 
+  /** Whether any partition changed its leader between two wall-clock times. */
+  hasLeaderChange(fromMs: number, toMs: number): boolean {
+    return this.steps.some(
+      ({ atMs, events }) =>
+        atMs >= fromMs &&
+        atMs <= toMs &&
+        events.some(({ event }) => event === 'partition.leader_changed'),
+    )
+  }
+
   addFindings({ raised, cleared }: FindingChanges): void {
     const eventOf = (finding: Guarded<Finding>): Occurrence => {
       const { kind, severity, title: summary, subject, needs } = finding

@@ -15,6 +15,7 @@ import type { Guarded } from '../health/visibility.ts'
 import type { PartitionLag } from '../monitoring/cluster-lags.ts'
 import { UNKNOWN_LAG } from '../monitoring/partition-lags.ts'
 import type { NodeView } from '../node-view.ts'
+import type { EventLog } from './event-log.ts'
 import type { LagTrend } from './lag-trend.ts'
 import { lagTrendOf, NO_TREND, type Progress } from './lag-trend.ts'
 import { lateConsumers, type Owner } from './rules/late-consumer.ts'
@@ -226,13 +227,15 @@ function uncommittedOf(
 export class GroupSamples {
   readonly #node: SampledNode
   readonly #clock: Clock
+  readonly #events: EventLog
   readonly #histories = new Map<string, GroupHistory>()
   /** By topic ID and partition. */
   readonly #logEnds = new Map<string, LogEndHistory>()
   /** The groups that have not had their turn in this round. */
   #due: string[] = []
 
-  constructor(node: SampledNode, clock: Clock) {
+  constructor(node: SampledNode, clock: Clock, events: EventLog) {
+    this.#events = events
     this.#node = node
     this.#clock = clock
   }
@@ -416,6 +419,12 @@ export class GroupSamples {
     })
   }
 
+  /** KafkaJS rejoins its group whenever a partition moves, as many do in a rolling restart. */
+  #followsLeader({ reason, atMs }: RebalanceEntry): boolean {
+    if (reason !== 'member-rejoined' || this.#clock.nowMs() - atMs > STORM_WINDOW_MS) return false
+    return this.#events.hasLeaderChange(atMs - REJOIN_MS, atMs + SAMPLE_MS)
+  }
+
   #nextGroups(): GroupSnapshot[] {
     const groups: GroupSnapshot[] = []
     for (let budget = OFFSETS_PER_BATCH; budget > 0 && this.#due.length > 0; ) {
@@ -423,7 +432,9 @@ export class GroupSamples {
       if (group === undefined || recordsReplays(group, this.#node)) continue
       // `odradek cluster verify` reports on its own groups.
       if (group.groupId.startsWith(VERIFY_PREFIX)) continue
-      groups.push({ ...group, offsets: group.offsets.filter(({ offset }) => offset >= 0) })
+      const offsets = group.offsets.filter(({ offset }) => offset >= 0)
+      const rebalances = group.rebalances.filter((one) => !this.#followsLeader(one))
+      groups.push({ ...group, offsets, rebalances })
       budget -= group.kind === 'share' ? SHARE_GROUP_COST : Math.max(1, partitionCountOf(group))
     }
     return groups

@@ -65,14 +65,14 @@ export class Sampler {
     this.#clock = clock
     this.#world = world
     this.#startedMs = clock.monotonicMs()
-    this.groups = new GroupSamples(node, clock)
+    this.events = new EventLog(node, clock)
+    this.groups = new GroupSamples(node, clock, this.events)
     this.traffic = new TrafficComparison(node, () => this.groups.consumedTopics())
     this.queues = new QueueSamples(node)
     this.#departures = new IsrDepartures(node.quorum.image)
     this.#unsubscribe = node.quorum.onApplied((image, delta) =>
       this.#departures.apply(image, delta, clock.monotonicMs()),
     )
-    this.events = new EventLog(node, clock)
     this.#disks = new DiskSamples(node, world.disk)
     this.#crashes = new Crashes(node)
     void this.#crashes.load(world.disk, clock.nowMs())
