@@ -5,6 +5,10 @@
  */
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { realClock } from '../../base/real/clock.ts'
+import { realNetwork } from '../../base/real/network.ts'
+import { Cluster } from '../../libraries/client/cluster.ts'
+import { churnAsFault } from '../../tools/rig/churn.ts'
 import type { LinkFaults } from '../../tools/rig/link.ts'
 import { type ServerProcess, sleep } from '../../tools/rig/processes.ts'
 import { POWER_FILE } from './machine.ts'
@@ -27,6 +31,7 @@ const KILLS_IN_A_ROW = 4
 const CALLS_MAX = 200
 const ENDS_WITHIN_MS = 10_000
 const FLIPS = 20
+const CHURN_MS = 5000
 
 export const rulesFileOf = (node: { readonly directory: string }): string =>
   join(node.directory, 'storage-faults')
@@ -170,6 +175,24 @@ function wipe(node: ServerProcess): void {
     if (name === 'lost+found' || name === POWER_FILE) continue // not the node's data
     rmSync(join(node.dataDirectory, name), { recursive: true, force: true })
   }
+}
+
+async function churn({ nodes, random, note }: Stage): Promise<void> {
+  const client = new Cluster(
+    { network: realNetwork, clock: realClock },
+    { bootstrap: nodes.map((node) => node.bootstrap), clientId: 'churner', timeoutMs: CHURN_MS },
+  )
+  const prefix = `churn-${random.below(2 ** 30)}`
+  const [{ accepted, rejected }] = await Promise.all([
+    churnAsFault(client, {
+      prefix,
+      count: Number.POSITIVE_INFINITY,
+      nodes: nodes.length,
+      lanes: 16,
+    }),
+    sleep(CHURN_MS).then(() => client.close()),
+  ])
+  note(`${accepted} accepted, ${rejected} rejected`)
 }
 
 const TIER_0: readonly ClusterFault[] = [
@@ -341,6 +364,11 @@ const TIER_0: readonly ClusterFault[] = [
         note(`${await mesh.ofClients('writers', id).replay()} bytes`)
       }
     },
+  },
+  {
+    name: 'churn',
+    about: 'a client creates and abandons producers, groups and transactional IDs for 5 s',
+    inflict: churn,
   },
   {
     name: 'slow-disk',

@@ -7,6 +7,8 @@ import { assert } from '../../../base/assert.ts'
 import type { StorageCode } from '../../../base/errors.ts'
 import type { DiskOperation } from '../../../base/sim/disk.ts'
 import type { SimRandom } from '../../../base/sim/random.ts'
+import { Cluster } from '../../../libraries/client/cluster.ts'
+import { churnAsFault } from '../../../tools/rig/churn.ts'
 import { KAFKA_PORT, type SimCluster, type SimNode } from '../runner/cluster.ts'
 import { DESTRUCTIVE_FAULTS, type FaultName, type FaultStep, type Target } from '../runner/plan.ts'
 import { fetchWithoutReading } from '../workloads/stalled-clients.ts'
@@ -58,6 +60,9 @@ const CLOG_MAX_MS = 2000
 /** The machine that replays captured requests. */
 const REPLAYER = 'replayer'
 const DEAF = 'deaf'
+const CHURNER = 'churner'
+/** One `churn` fault creates up to this many each of producers, groups and transactional IDs. */
+const CHURN_MAX = 100
 
 /** Matches the faults that end processes. */
 const ENDING = /^(kill|power-loss|restart|rolling-restart|upgrade|wipe|unreadable-ends)/
@@ -66,7 +71,7 @@ const ENDING = /^(kill|power-loss|restart|rolling-restart|upgrade|wipe|unreadabl
 const UNTARGETED = [
   [/^(kill-all|power-loss-all|rolling-restart|unreadable-ends)$/, 'all'],
   [/^(split|bandwidth|slow-links|jitter|loss)$/, 'the network'],
-  [/^(client-crash|client-pause|half-open|slow-reader)$/, 'a client'],
+  [/^(client-crash|client-pause|half-open|slow-reader|churn)$/, 'a client'],
 ] as const
 
 export class Faults {
@@ -443,6 +448,22 @@ const ACTIONS: Readonly<Record<FaultName, Action>> = {
     return () => {
       void fetching.then((connection) => connection?.destroy())
     }
+  },
+  churn: ({ cluster, step }) => {
+    const bootstrap = cluster.nodes.map(({ name }) => `${name}:${KAFKA_PORT}`)
+    const client = new Cluster(cluster.clientWorld(CHURNER), {
+      bootstrap,
+      clientId: CHURNER,
+      timeoutMs: 2000,
+    })
+    const count = Math.ceil(step.draw * CHURN_MAX)
+    void churnAsFault(client, {
+      prefix: `churn-${step.atMs}`,
+      count,
+      nodes: bootstrap.length,
+      lanes: 2,
+    })
+    return () => void client.close()
   },
   'slow-reader': ({ cluster, clients, random }) => {
     const name = random.pick(clients.names)

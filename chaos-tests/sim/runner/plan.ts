@@ -78,6 +78,7 @@ export const FAULT_NAMES = [
   'late-replay',
   'slow-reader',
   'deaf-client',
+  'churn',
 ] as const
 
 export type FaultName = (typeof FAULT_NAMES)[number]
