@@ -50,7 +50,10 @@ function withHeap(options: ServerOptions, heapMb: number): ServerOptions {
     return { ...options, runtimeArguments: [...heap, '-XX:+ExitOnOutOfMemoryError', '-Xlog:gc'] }
   }
   const flags = `--max-old-space-size=${heapMb} --max-semi-space-size=16`
-  return { ...options, environment: { NODE_OPTIONS: flags } }
+  // The churn runs many times faster than in real life, so the time for retries is shortened too.
+  const retries = options.program === undefined && { 'producer.id.expiration.min.ms': '30000' }
+  const properties = { ...options.properties, ...retries }
+  return { ...options, properties, environment: { NODE_OPTIONS: flags } }
 }
 
 class ChurnRun {
