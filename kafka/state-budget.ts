@@ -14,7 +14,7 @@ import type { RequestContext } from './api/request-context.ts'
 export const BUDGET_SETTING = 'client.state.max.bytes'
 export const RESERVE_SHARE = 0.1
 
-/** `metadata` consists of ACLs, users, quotas, delegation tokens and settings. */
+/** `metadata` consists of ACLs, users, quotas, delegation tokens, settings and schemas. */
 export type StateKind = 'producers' | 'transactional-ids' | 'groups' | 'partitions' | 'metadata'
 /** New members of existing groups are admitted separately from new groups. */
 export type NewState = StateKind | 'members'

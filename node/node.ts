@@ -337,7 +337,14 @@ export class Node {
       peer: (id) => member.mesh.peer(id),
     })
     const { coordinators, relay } = this
-    this.clientState = new ClientState({ world, member, store, coordinators, relay })
+    this.clientState = new ClientState({
+      world,
+      member,
+      store,
+      coordinators,
+      relay,
+      schemas: this.schemas,
+    })
     serveRegistry(this.relay, this.schemas, member.quorum)
     this.relay.serve(BACKUP_SERVICE, (_user, request) => this.backups.serve(request))
     this.relay.serve(MIRROR_SERVICE, (_user, request) => this.mirror.serve(request))

@@ -45,6 +45,8 @@ export const HOLD_MS_MAX = 2000
 /** A copy ends if the controller has not asked about it for this long. */
 const IDLE_MS_MAX = 30_000
 const POLL_MS = 5
+/** The heap that a committed offset takes while a node builds or reads the catalog. */
+const SAVED_OFFSET_BYTES = 450
 const CONCURRENT_COPIES = 16
 /** A node reads about this many blocks of up to 1 MiB that a backup shares with earlier ones. */
 const SAMPLED_BLOCKS = 128
@@ -165,7 +167,14 @@ export class Cut {
   }
 
   async savePositions(): Promise<void> {
-    const { groups, shares } = this.#deps.coordinators
+    const { groups, shares, heapShortage } = this.#deps.coordinators
+    const offsetCount = groups.estimateOffsets()
+    if (heapShortage(offsetCount * SAVED_OFFSET_BYTES) !== undefined) {
+      throw failed(
+        `A backup of about ${offsetCount} committed offsets does not fit in the heap. Delete ` +
+          'unused groups, or give the nodes more memory',
+      )
+    }
     const read = async <T>(topic: string, of: { positions(at: number): Promise<T[] | number> }) => {
       const found = this.#led(topic).map(async ({ topicId, index }) => {
         const positions = await of.positions(index)

@@ -24,6 +24,7 @@ import type { ClusterMember } from '../cluster-member.ts'
 import type { Coordinators } from '../coordination/coordinators.ts'
 import type { Relay } from '../relay/relay.ts'
 import { budgetOf, shortageMessage } from './heap.ts'
+import type { SchemaRegistry } from '../../kafka/registry/registry.ts'
 
 const USAGE_SERVICE = 'client-state'
 const REPORT_TIMEOUT_MS = 1000
@@ -40,6 +41,7 @@ export interface ClientStateDeps {
   readonly member: Pick<ClusterMember, 'self' | 'quorum' | 'settings' | 'budget'>
   readonly store: Pick<LogStore, 'idleProducers'>
   readonly coordinators: Coordinators
+  readonly schemas: Pick<SchemaRegistry, 'state'>
   readonly relay: Relay
 }
 
@@ -121,7 +123,7 @@ export class ClientState {
   }
 
   usage(): StateUsage {
-    const { world, member, store, coordinators } = this.#deps
+    const { world, member, store, coordinators, schemas } = this.#deps
     const { groups, transactions, shares } = coordinators
     this.#followImage()
     const bytesByKind = {
@@ -130,9 +132,10 @@ export class ClientState {
       groups:
         this.#afterFailure(groups) +
         this.#afterFailure(shares.coordinator) +
+        shares.fetches.partitions.sizeBytes +
         groups.lateRequests.sizeBytes,
       partitions: this.#partitionBytes,
-      metadata: this.#metadataBytes,
+      metadata: this.#metadataBytes + schemas.state.sizeBytes + schemas.state.settingsBytes,
     }
     const configured = member.settings().number(BUDGET_SETTING)
     const kinds = Object.keys(bytesByKind) as StateKind[]

@@ -92,6 +92,7 @@ export class Coordinators {
   readonly shares: Shares
   readonly cluster: ImageClusterView
   readonly offsetsTopic: CoordinatorTopicLookup
+  readonly heapShortage: HeapShortage
   readonly #byTopic: ReadonlyMap<string, Coordinator>
 
   constructor(deps: CoordinatorsDeps) {
@@ -106,6 +107,7 @@ export class Coordinators {
     const lookUp = ({ name }: InternalTopic) => new CoordinatorTopicLookup(name, partitions, topics)
     const offsetsTopic = lookUp(OFFSETS_TOPIC)
     this.offsetsTopic = offsetsTopic
+    this.heapShortage = heapShortage
     const markers = new TransactionMarkers(clock, logger, partitions, (name) =>
       this.#byTopic.get(name),
     )

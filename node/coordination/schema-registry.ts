@@ -19,6 +19,7 @@ import { Unavailable } from '../../kafka/unavailable.ts'
 import type { NodeTopics } from '../adapters/topics.ts'
 import type { ClusterMember } from '../cluster-member.ts'
 import type { Relay } from '../relay/relay.ts'
+import { budgetOf } from '../client-state/heap.ts'
 
 /** Calls to this service carry no user, because the calling node has authorized the request. */
 const REGISTRY_SERVICE = 'schema-registry'
@@ -46,7 +47,8 @@ export function schemaRegistryOf(deps: {
     logger,
     maybe: world.maybe,
     refreshMetadata,
-    bytesMax: () => member.settings().number('schema.registry.max.bytes'),
+    bytesMax: () =>
+      Math.min(member.settings().number('schema.registry.max.bytes'), budgetOf(world.heapBytes)),
     topicId: () => topic()?.id,
     topicSetting: (of, setting) =>
       overridesOf(member.quorum.image, RESOURCE.topic, of).get(setting),

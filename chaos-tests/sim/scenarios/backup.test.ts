@@ -35,6 +35,18 @@ describe('chaos-tests/sim/scenarios/backup', () => {
       ])
     }))
 
+  it('fails instead of exhausting the heap with committed offsets', () =>
+    BackedUp.play('heap', async (one) => {
+      await one.create('plain')
+      // A simulated node has no heap limit of its own.
+      for (const { running } of one.all.cluster.running) {
+        running!.clientState.heapShortage = (bytes) => (bytes > 0 ? 'full' : undefined)
+      }
+      await one.wait(one.admin.createBackup())
+      await one.all.commit('billing', 'plain', 1)
+      await assert.rejects(one.wait(one.admin.createBackup()), /does not fit in the heap/)
+    }))
+
   it('names the newest backup of a topic if the search through all of them would time out', () =>
     BackedUp.play('many backups', async (one) => {
       const { objects } = one.bucket

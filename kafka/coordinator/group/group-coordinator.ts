@@ -250,6 +250,13 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     }
   }
 
+  /** Estimates the number of committed offsets in the cluster from the shards on this node. */
+  estimateOffsets(): number {
+    const sizes = [...this.#runtime.shards()].flatMap(({ state }) => state?.offsets.size ?? [])
+    const mean = sizes.reduce((sum, size) => sum + size, 0) / Math.max(1, sizes.length)
+    return Math.round(mean * this.#stateTopic.partitionCount())
+  }
+
   /** Returns the replicated offsets in one partition of the offsets topic, or an error code. */
   async positions(partition: number): Promise<GroupPosition[] | number> {
     const shard = this.#runtime.shard(partition)

@@ -27,7 +27,13 @@ export class Offsets {
   readonly #groups = new Map<string, TopicOffsets | Map<string, TopicOffsets>>()
   /** The latest ID of each topic, and the number of groups that have offsets for its name. */
   readonly #topics = new Map<string, { topic: CommittedTopic; groups: number }>()
+  #size = 0
   #sizeBytes = 0
+
+  /** Number of offsets across all groups. */
+  get size(): number {
+    return this.#size
+  }
 
   get sizeBytes(): number {
     return this.#sizeBytes
@@ -57,6 +63,7 @@ export class Offsets {
   replay({ group, topic, partition, value }: OffsetCommitRecord): void {
     const offsets = this.#find(group, topic) ?? (value && this.#add(group, topic, value.topicId))
     if (offsets === null) return
+    this.#size -= offsets.size
     this.#sizeBytes -= offsets.sizeBytes
     if (value === null) offsets.delete(partition)
     else {
@@ -70,6 +77,7 @@ export class Offsets {
         topicId: value.topicId,
       })
     }
+    this.#size += offsets.size
     this.#sizeBytes += offsets.sizeBytes
     if (offsets.size === 0) this.#remove(group, offsets)
   }

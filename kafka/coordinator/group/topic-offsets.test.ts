@@ -39,6 +39,7 @@ describe('stored offsets', () => {
         }
       }
       assert.deepEqual(found, model)
+      assert.equal(offsets.size, model.size)
       for (const [group, topic, index] of steps)
         offsets.replay(offsetTombstone(group, topic, index))
       assert.deepEqual(

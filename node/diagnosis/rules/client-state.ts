@@ -20,7 +20,10 @@ const KINDS: Record<StateKind, readonly [noun: string, remedy: string]> = {
   'transactional-ids': ['transactional IDs', 'Make the application reuse its transactional IDs.'],
   groups: ['groups', 'Make the application reuse its group, and delete the unused groups.'],
   partitions: ['partitions', 'Delete unused topics, or add a node.'],
-  metadata: ['ACLs, users and settings', 'Delete unused ACLs, users, quotas, tokens and settings.'],
+  metadata: [
+    'metadata and schemas',
+    'Delete unused ACLs, users, quotas, tokens, settings and schemas.',
+  ],
 }
 
 export function* clientStateNearLimit(

@@ -18,6 +18,9 @@ export interface LedPartitionsDeps extends Omit<LedPartitionDeps, 'timers' | 'pr
   replica(topic: string, index: number): ShareReplica | undefined
 }
 
+/** The heap size of a share-partition with few records in flight. */
+const LED_PARTITION_BYTES = 6000
+
 export class LedPartitions {
   readonly probe = new ShareProbe()
   readonly timers: Timers
@@ -33,6 +36,10 @@ export class LedPartitions {
       probe: this.probe,
       onClosed: ({ key }) => this.#partitions.delete(keyText(key)),
     }
+  }
+
+  get sizeBytes(): number {
+    return this.#partitions.size * LED_PARTITION_BYTES
   }
 
   all(): Iterable<LedPartition> {

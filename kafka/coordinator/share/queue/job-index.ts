@@ -42,12 +42,6 @@ export class JobIndex {
     return this.#size
   }
 
-  /** The memory of the index, all of which is outside the heap. */
-  get sizeBytes(): number {
-    const arrays = [this.#states, this.#words, this.#offsets, this.#times, this.#table, this.#heap]
-    return arrays.reduce((sum, { byteLength }) => sum + byteLength, 0)
-  }
-
   get delayedCount(): number {
     return this.#delayed
   }

@@ -1,0 +1,210 @@
+/** Careless applications fill a tiny memory budget, and everything else must continue. */
+import assert from 'node:assert/strict'
+import { SimRandom } from '../../../base/sim/random.ts'
+import { SEED } from '../../../base/testing/test-run.ts'
+import { encodeBatch } from '../../../base/wire/batch/records.ts'
+import {
+  GROUP_MAX_SIZE_REACHED,
+  MEMBER_ID_REQUIRED,
+  NONE,
+  POLICY_VIOLATION,
+} from '../../../base/wire/errors.ts'
+import { produce } from '../../../base/wire/messages/00-produce.ts'
+import { joinGroup } from '../../../base/wire/messages/11-join-group.ts'
+import { deleteTopics } from '../../../base/wire/messages/20-delete-topics.ts'
+import { incrementalAlterConfigs } from '../../../base/wire/messages/44-incremental-alter-configs.ts'
+import { ZERO_UUID } from '../../../base/wire/schema.ts'
+import { RESOURCE } from '../../../kafka/metadata/image/image.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { CoordinatorLink } from '../../../libraries/client/coordinator.ts'
+import { TransactionalProducer } from '../../../libraries/client/transactional-producer.ts'
+import { clientStateNearLimit } from '../../../node/diagnosis/rules/client-state.ts'
+import { Churn, type ChurnKind } from '../../../tools/rig/churn.ts'
+import { Operated } from './operated-cluster.ts'
+
+const LIMIT_BYTES = 1_000_000
+const RETRY_MS = 8000
+
+function play(
+  scenario: (all: Operated) => Promise<void>,
+  nodes = 3,
+  limitOf = (_id: number) => LIMIT_BYTES,
+) {
+  const settingsOf = (id: number) => ({
+    'client.state.max.bytes': `${limitOf(id)}`,
+    'producer.id.expiration.min.ms': `${RETRY_MS}`,
+    'offsets.topic.num.partitions': '6',
+    'transaction.state.log.num.partitions': '3',
+  })
+  return Operated.play(`budget ${SEED}`, scenario, { nodes, settingsOf, isEven: true })
+}
+
+const stateOf = (all: Operated, id: number) => all.node(id).running!.clientState
+
+/** Creates state until a request is rejected. Long names fill the budget with few requests. */
+async function fill(all: Operated, client: Cluster, kind: ChurnKind, error: string): Promise<void> {
+  const churn = new Churn(client, { partitions: 3, replicas: 3 })
+  await all.ask(churn.prepare())
+  for (let i = 0; (churn.counts.errors[error] ?? 0) < 20; i++) {
+    assert.ok(i < 2000, JSON.stringify(churn.counts))
+    const running = churn.run(kind, `${i}-`.padEnd(kind === 'topics' ? 0 : 4000, 'x'))
+    await (i === 0 ? all.ask(running) : all.runFor(100))
+  }
+  await all.runFor(2500)
+}
+
+describe('a tiny budget for the state of clients', () => {
+  for (const [kind, mainKind, error] of [
+    ['groups', 'groups', 'OffsetCommit INVALID_COMMIT_OFFSET_SIZE'],
+    ['transactional-ids', 'transactional-ids', 'InitProducerId COORDINATOR_LOAD_IN_PROGRESS'],
+    ['topics', 'partitions', 'CreateTopics POLICY_VIOLATION'],
+  ] as const) {
+    it(`stops only the client that creates ${kind}, also after a failover`, () =>
+      play(async (all) => {
+        await all.make('orders', [1, 2, 3])
+        await all.commit('billing', 'orders', 1)
+        await fill(all, all.connect('careless-7'), kind, error)
+        const [fullest] = [1, 2, 3]
+          .map((id) => stateOf(all, id))
+          .sort((a, b) => b.usage().usedBytes - a.usage().usedBytes)
+        const usage = fullest!.usage()
+        assert.ok(
+          usage.usedBytes > 0.8 * LIMIT_BYTES && usage.usedBytes < LIMIT_BYTES,
+          `${usage.usedBytes}`,
+        )
+        const [finding] = clientStateNearLimit(1, usage, fullest!.mainSource)
+        assert.deepEqual([usage.mainKind, finding?.details[0]?.value], [mainKind, 'careless-*'])
+        all.kill(1)
+        await all.runFor(4000)
+        await all.commit('billing', 'orders', 2)
+        await all.commit('audit', 'orders', 2)
+        assert.deepEqual(await all.write('orders', 2), await all.read('orders'))
+      }))
+  }
+
+  it('rejects a new group, but admits a member of an existing one', () =>
+    play(async (all) => {
+      await all.make('orders', [1, 2, 3])
+      await all.commit('billing', 'orders', 1)
+      const client = all.connect()
+      await fill(all, client, 'groups', 'OffsetCommit INVALID_COMMIT_OFFSET_SIZE')
+      const protocols = [{ name: 'range', metadata: Buffer.alloc(50_000) }]
+      const join = async (groupId: string) => {
+        const body = {
+          groupId,
+          sessionTimeoutMs: 10_000,
+          memberId: '',
+          protocolType: 'x',
+          protocols,
+        }
+        const link = new CoordinatorLink(client, groupId)
+        return (await all.ask(link.ask(joinGroup, () => body, { timeoutMs: 5000 }))).errorCode
+      }
+      assert.deepEqual(
+        [await join('new'), await join('billing')],
+        [GROUP_MAX_SIZE_REACHED, MEMBER_ID_REQUIRED],
+      )
+    }))
+
+  it('protects a small node that is not the controller, until topics are deleted', () =>
+    play(
+      async (all) => {
+        const client = all.connect()
+        await fill(all, client, 'topics', 'CreateTopics POLICY_VIOLATION')
+        assert.ok(stateOf(all, 4).usage().usedBytes < LIMIT_BYTES)
+        const topics = ['0-', '1-', '2-', '3-'].map((name) => ({ name, topicId: ZERO_UUID }))
+        await all.ask(client.request(undefined, deleteTopics, { topics, timeoutMs: 5000 }))
+        await all.runFor(2000)
+        const churn = new Churn(client, { partitions: 3, replicas: 3 })
+        await all.ask(churn.run('topics', 'again'))
+        assert.equal(churn.counts.accepted, 1)
+      },
+      4,
+      (id) => (id === 4 ? LIMIT_BYTES : -1),
+    ))
+
+  it('limits settings, but lets an operator delete them or raise the budget', () =>
+    play(async (all) => {
+      const client = all.connect()
+      const alter = async (
+        resourceType: number,
+        resourceName: string,
+        name: string,
+        value: string | null,
+      ) => {
+        const configs = [{ name, value, configOperation: value === null ? 1 : 0 }]
+        const body = { resources: [{ resourceType, resourceName, configs }], validateOnly: false }
+        return (await all.ask(client.request(undefined, incrementalAlterConfigs, body)))
+          .responses[0]!.errorCode
+      }
+      const set = (i: number, value: string | null = '50000') =>
+        alter(RESOURCE.group, `${i}`.padEnd(20_000, 'g'), 'consumer.session.timeout.ms', value)
+      for (let i = 0; i < 30; i++) await set(i)
+      assert.deepEqual(
+        [await set(30), await set(0, '55000'), await set(0, null)],
+        [POLICY_VIOLATION, NONE, NONE],
+      )
+      assert.equal(await alter(RESOURCE.broker, '', 'client.state.max.bytes', '9000000'), NONE)
+      await all.runFor(2000)
+      assert.equal(await set(30), NONE)
+    }))
+
+  it('forgets producers without accepting a duplicate or a zombie', () =>
+    play(async (all) => {
+      await all.make('orders', [1, 2, 3], 2)
+      const client = all.connect()
+      const transact = async (producer: TransactionalProducer, value: string) => {
+        producer.begin()
+        await producer.send('orders', [{ value: Buffer.from(value), partition: 0 }])
+        await producer.commit()
+      }
+      const expected = ['zombie', 'successor']
+      const [zombie, successor] = expected.map(
+        () => new TransactionalProducer(client, { transactionalId: 't' }),
+      )
+      await all.ask(zombie!.open().then(() => transact(zombie!, 'zombie')))
+      await all.ask(successor!.open().then(() => transact(successor!, 'successor')))
+      await fill(all, client, 'topics', 'CreateTopics POLICY_VIOLATION')
+
+      const send = async (i: number) => {
+        const header = { producerId: 1_000_000 + i, producerEpoch: 0, baseSequence: 0 }
+        const records = encodeBatch(
+          [{ timestampMs: 0, key: null, value: Buffer.from(`${i}`) }],
+          header,
+        )
+        const topicData = [{ name: 'orders', partitionData: [{ index: 0, records }] }]
+        const connection = await client.node(all.partition('orders')!.leader)
+        const { responses } = await connection.request(
+          produce,
+          { acks: -1, timeoutMs: 5000, topicData },
+          5000,
+          9,
+        )
+        assert.equal(responses[0]!.partitionResponses[0]!.errorCode, NONE)
+      }
+      const random = new SimRandom(SEED)
+      const sentMs: number[] = []
+      for (let i = 0; i < 600; i++) {
+        if (i % 200 === 199) {
+          all.restart(all.partition('orders')!.leader)
+          await all.runFor(4000)
+        }
+        sentMs.push(all.cluster.nowMs)
+        expected.push(`${i}`)
+        await all.ask(send(i))
+        const oldest = sentMs.findIndex((atMs) => all.cluster.nowMs - atMs < RETRY_MS - 200)
+        await all.ask(send(random.pick([oldest, random.between(oldest, i)])))
+        await all.runFor(30)
+      }
+      await all.runFor(2 * RETRY_MS)
+      for (const { running } of all.cluster.nodes) {
+        const { producers } = running!.partitions.find('orders', 0)!.log
+        assert.ok(
+          producers.size <= 100 && producers.describe().every((one) => one.producerId > 1e6),
+        )
+      }
+      await assert.rejects(all.ask(transact(zombie!, 'fenced')), { name: 'KafkaError' })
+      await all.ask(transact(successor!, 'resumed'))
+      assert.deepEqual(await all.read('orders'), [...expected, 'resumed'])
+    }))
+})
