@@ -154,6 +154,8 @@ async function crashing(site: Site, monitoring: Monitoring): Promise<void> {
   for (let crash = 0; crash < 5; crash++) {
     await end(site.nodes.get(2)!, 'SIGKILL')
     await site.start(2)
+    // Slow starts in a row would be one outage, which NodeDown reports.
+    await sleep(10_000)
   }
   await monitoring.notifies('NodeCrashing', { broker: '2' })
   await site.restart(2)

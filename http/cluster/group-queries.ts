@@ -18,6 +18,8 @@ import { rebalancesOf } from './rebalances.ts'
 import { type ShareOffset, shareOffsetsOf } from './share-offsets.ts'
 import { type NodeQuery, OFFSETS_TOPIC, type UserCluster } from './user-cluster.ts'
 
+/** Longer than usual, because a user is waiting while the scan competes with other work. */
+const SCAN_SLICE_MS = 10
 const GROUPS_PER_BATCH = 100
 /** A list can be paged this far into the groups of one node. A search finds the others. */
 const PAGED_GROUPS_MAX = 20_000
@@ -123,7 +125,7 @@ async function candidatesOf(
   const ids = new Set<string>()
   let others: SortedGroup[] = []
   let otherCount = 0
-  await new Slices(clock).each(node.groups.stats(), (stats) => {
+  await new Slices(clock, SCAN_SLICE_MS).each(node.groups.stats(), (stats) => {
     const { groupId: group, kind, state, memberCount } = stats
     if (!isWanted(group) || kind !== (page?.type ?? kind)) return
     if (!permissions.allows('describe', 'group', group)) return

@@ -32,6 +32,8 @@ export const OFFSETS_TOPIC = '__consumer_offsets'
 const CLIENT_ID = 'odradek-console'
 /** Limits how long a stalled node can delay a page. It leaves time for measuring lag. */
 const QUERY_TIMEOUT_MS = 3000
+/** Some queries scan every group, and the other nodes have about as many as this one. */
+const SCANNED_GROUPS_PER_MS = 5
 const READ_TIMEOUT_MS = 3000
 /** The time that a broker or the controller may take for a change. */
 export const CHANGE_TIMEOUT_MS = 8000
@@ -160,7 +162,8 @@ export class UserCluster {
       user: this.user,
       service: query.name,
       body: Buffer.from(JSON.stringify(request)),
-      timeoutMs: QUERY_TIMEOUT_MS,
+      timeoutMs:
+        QUERY_TIMEOUT_MS + Math.floor(this.node.census.latest.groupCount / SCANNED_GROUPS_PER_MS),
     })
     return response === undefined ? undefined : (JSON.parse(response.toString()) as R)
   }
