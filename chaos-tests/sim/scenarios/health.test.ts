@@ -75,7 +75,9 @@ async function expectFinding(all: Operated, kind: FindingKind, resource: string,
     })
   }
   const { offsets } = finding
-  assert.deepEqual(series, [{ kind }, { kind, resource, ...(offsets !== '' && { offsets }) }])
+  const topic = /^(?!node-)(.+)-\d+$/.exec(resource)?.[1]
+  const labels = { kind, resource, ...(topic && { topic }), ...(offsets && { offsets }) }
+  assert.deepEqual(series, [{ kind }, labels])
   return finding
 }
 
