@@ -180,6 +180,11 @@ const GUARANTEES: readonly Guarantee[] = [
     count: sum('leader'),
   },
   {
+    text: 'No two nodes hold the lease of one partition',
+    codes: 'two-leases',
+    unit: 'overlaps',
+  },
+  {
     text: 'Raft votes survive a power loss',
     codes: 'vote-goes-back vote-not-durable',
     unit: 'votes',
@@ -222,6 +227,11 @@ const GUARANTEES: readonly Guarantee[] = [
     codes: 'unavailable slow-writes',
     unit: 'batches',
     count: (history) => writesAfterHealing(history).length,
+  },
+  {
+    text: 'Nodes regain their ISRs and leaderships under load',
+    codes: 'no-return',
+    unit: 'partitions',
   },
   {
     text: 'Writes continue during a tolerable fault',

@@ -7,6 +7,7 @@ import type { Put, Send } from '../../checkers/history.ts'
 import type { SimCluster } from '../runner/cluster.ts'
 import { hostsOf, InSync, type Replica } from './in-sync.ts'
 import { IntegrityWatch } from './integrity.ts'
+import { LeaseWatch } from './leases.ts'
 import { MemoryWatch } from './memory.ts'
 import type { Recorder } from './recorder.ts'
 import { durableVote, durableVoter } from './votes.ts'
@@ -30,6 +31,7 @@ export class Watch {
   readonly #recorder: Recorder
   readonly inSync: InSync
   readonly integrity: IntegrityWatch
+  readonly leases: LeaseWatch
   readonly #memory: MemoryWatch
   readonly #others: (() => void)[] = []
   readonly #leaders = new Set<string>()
@@ -43,6 +45,7 @@ export class Watch {
     this.#recorder = recorder
     this.inSync = new InSync(cluster, recorder)
     this.integrity = new IntegrityWatch(cluster)
+    this.leases = new LeaseWatch(cluster)
     this.#memory = new MemoryWatch(cluster, recorder)
     cluster.onStarted = ({ id }, running) => {
       cluster.countCheck('crash')
@@ -83,6 +86,7 @@ export class Watch {
     const hosts = hostsOf(this.#cluster)
     this.inSync.sample(hosts)
     this.integrity.sample(hosts)
+    this.leases.sample(hosts)
     this.#memory.sample()
     for (const sample of this.#others) sample()
     const atMs = this.#recorder.nowMs

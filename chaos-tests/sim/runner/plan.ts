@@ -111,6 +111,10 @@ export interface Plan {
   /** See `World.sizeDivisor`. */
   readonly sizeDivisor?: number
   readonly settings: Readonly<Record<string, string>>
+  /** The settings in which the nodes differ, in the order of their IDs. */
+  readonly nodeSettings?: readonly Readonly<Record<string, string>>[] | undefined
+  /** The lasting distance of each node. A link has the longer round trip of its two ends. */
+  readonly roundTripsMs?: readonly number[] | undefined
   readonly latency: 'near' | 'typical' | 'far'
   readonly disk: 'fast' | 'typical' | 'slow'
   readonly topics: readonly Topic[]
@@ -195,7 +199,7 @@ export function makePlan(seed: number, random: SimRandom, options: PlanOptions =
   const layout = makeLayout(random.split('layout'), nodes)
   const only = options.faults
   const faults = makeFaults(random.split('faults'), { nodes, safetyMs, only, pace })
-  const plan: Plan = {
+  const alike: Plan = {
     seed,
     nodes,
     ...layout,
@@ -222,9 +226,39 @@ export function makePlan(seed: number, random: SimRandom, options: PlanOptions =
     isCoreOnly: nodes > 2 && swarm.chance(0.3) && !faults.some(({ name }) => name === ALL_DISKS),
     livenessMs: options.livenessMs ?? 8000,
   }
+  const plan = withUnequalNodes(alike, random.split('unequal'))
   if (pace.hasStore) return withStore(plan, random.split('store'))
   if (!pace.isOperated) return plan
   return withOperator(plan, random.split('operator'), options.acts ?? ACT_NAMES)
+}
+
+/** Session timeouts, each with a heartbeat interval that suits it. */
+const SESSIONS = [
+  ['1200', '200'],
+  ['1200', '200'],
+  ['800', '100'],
+  ['3000', '500'],
+  ['6000', '2000'],
+] as const
+
+function withUnequalNodes(plan: Plan, random: SimRandom): Plan {
+  if (plan.nodes === 1) return plan
+  const forEachNode = <T>(draw: () => T) => Array.from({ length: plan.nodes }, draw)
+  const roundTripsMs = forEachNode(() => random.pick([0, 2, 2, 10, 30, 80]))
+  const nodeSettings = forEachNode(() => {
+    const [timeoutMs, heartbeatMs] = random.pick(SESSIONS)
+    return {
+      'broker.session.timeout.ms': timeoutMs,
+      'broker.heartbeat.interval.ms': heartbeatMs,
+      ...(random.chance(0.3) && { 'replica.lag.time.max.ms': random.pick(['2000', '10000']) }),
+    }
+  })
+  return {
+    ...plan,
+    // The latency `far` would add to the distances, and take them beyond what is supported.
+    ...(random.chance(0.5) && plan.latency !== 'far' && { roundTripsMs }),
+    ...(random.chance(0.3) && { nodeSettings }),
+  }
 }
 
 /** A topic name that collides with `t0` on a case-insensitive file system. */

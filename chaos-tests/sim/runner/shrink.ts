@@ -114,6 +114,8 @@ class Shrinking {
     const { plan } = this
     if (plan.maybeProbability > 0) await this.#try({ ...plan, maybeProbability: 0 })
     if (plan.isCoreOnly) await this.#try({ ...this.plan, isCoreOnly: false })
+    if (plan.roundTripsMs) await this.#try({ ...this.plan, roundTripsMs: undefined })
+    if (plan.nodeSettings) await this.#try({ ...this.plan, nodeSettings: undefined })
     if (plan.disk !== 'typical') await this.#try({ ...this.plan, disk: 'typical' })
     if (plan.latency !== 'typical') await this.#try({ ...this.plan, latency: 'typical' })
   }

@@ -29,6 +29,7 @@ import { undurableAck } from '../observers/disk-contents.ts'
 import { readEverything } from '../observers/final-state.ts'
 import { Recorder } from '../observers/recorder.ts'
 import { RetentionWatch } from '../observers/retention.ts'
+import { awaitReturns } from '../observers/returns.ts'
 import { watchRejections } from '../observers/unhandled-rejections.ts'
 import { Watch } from '../observers/watch.ts'
 import { type Actor, type ActorSpec, groupOf } from '../workloads/actors.ts'
@@ -141,9 +142,10 @@ class SimRun {
       disks: plan.disks,
       hasMetadataDisk: plan.hasMetadataDisk,
       ignoresCase: plan.ignoresCase,
-      settingsOf: (id) => settingsOf(plan, id),
+      settingsOf: (id) => ({ ...settingsOf(plan, id), ...plan.nodeSettings?.[id - 1] }),
       otherBuild,
     })
+    setDistances(this.#cluster, plan)
     this.#recorder = new Recorder(() => this.#cluster.nowMs)
     this.#watch = new Watch(this.#cluster, this.#recorder)
     this.#store = plan.storeSteps && new StoreRun(plan, this.#cluster, this.#recorder)
@@ -210,6 +212,7 @@ class SimRun {
     for (const message of this.#watch.integrity.violations()) {
       this.#violations.push({ checker: 'integrity', message })
     }
+    this.#violations.push(...this.#watch.leases.violations)
     const history = this.#recorder.entries
     sim.scheduler.note('history', hashText(serialize(history), 0))
     return {
@@ -242,6 +245,7 @@ class SimRun {
     this.#isCalm = true
     for (const { context } of this.#clients) if (context !== undefined) context.isCalm = true
     await sim.runFor(plan.livenessMs)
+    if (!plan.isCoreOnly) this.#violations.push(...(await awaitReturns(this.#cluster)))
     this.#recorder.add(this.#marker('load ends', 0))
     this.#isLoadOver = true
     for (const { context } of this.#clients) if (context !== undefined) context.isOver = true
@@ -447,6 +451,16 @@ class SimRun {
       }
     }
     await cluster.close()
+  }
+}
+
+function setDistances({ nodes, sim }: SimCluster, { roundTripsMs }: Plan): void {
+  if (roundTripsMs === undefined) return
+  for (const one of nodes) {
+    for (const other of nodes.slice(one.id)) {
+      const roundTripMs = Math.max(roundTripsMs[one.id - 1]!, roundTripsMs[other.id - 1]!)
+      sim.links.setRoundTrip(one.name, other.name, roundTripMs)
+    }
   }
 }
 
