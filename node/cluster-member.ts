@@ -6,11 +6,11 @@
 
 import type { Logger } from '../base/logger.ts'
 import type { Vault } from '../base/security/vault.ts'
+import { HANG_MS, STALE_FOR_MS, WITHOUT_CONTROLLER_MS } from '../base/timings.ts'
 import type { World } from '../base/world.ts'
 import { authorizerOptionsOf } from '../kafka/config/security.ts'
 import type { Settings } from '../kafka/config/settings.ts'
 import { registrationRequest } from '../kafka/metadata/brokers/broker-registrations.ts'
-import { HANG_MS } from '../kafka/metadata/brokers/slowness.ts'
 import { Controller } from '../kafka/metadata/controller/controller.ts'
 import type { Claim } from '../kafka/metadata/identity/meta-properties.ts'
 import { demotedNodes } from '../kafka/metadata/image/demoted-nodes.ts'
@@ -78,10 +78,6 @@ export interface ClusterMemberDeps {
 }
 
 const SUCCESSOR_POLL_MS = 50
-/** Keeps a disk that responds now and then from disconnecting the clients again and again. */
-const STALE_FOR_MS = 5000
-/** A quorum that has had no leader for this long has most likely lost its majority. */
-const WITHOUT_CONTROLLER_MS = 3000
 
 export class ClusterMember {
   readonly self: SelfIdentity

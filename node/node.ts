@@ -20,7 +20,7 @@ import { topicLogConfig } from '../kafka/config/topic-log-config.ts'
 import type { GroupCoordinator } from '../kafka/coordinator/group/group-coordinator.ts'
 import type { Tables } from '../kafka/coordinator/snapshots/table-store.ts'
 import type { TransactionCoordinator } from '../kafka/coordinator/transaction/transaction-coordinator.ts'
-import { longestLeaseMs } from '../kafka/metadata/brokers/lease-lengths.ts'
+import { longestLeaseMs } from '../kafka/metadata/fitness/lease-lengths.ts'
 import { rejectForeignDirectories } from '../kafka/metadata/identity/foreign-directories.ts'
 import {
   adoptClusterId,

@@ -27,6 +27,7 @@ import {
   RPC_RESPONSE_BYTES_MAX,
   RPC_WINDOW_BYTES,
 } from '../base/size-limits.ts'
+import { KEEP_ALIVE_MS } from '../base/timings.ts'
 import { type AuthenticationDeps, authenticator } from './authentication.ts'
 import { BulkClient, BulkServer, PREFACE_START } from './bulk-sockets.ts'
 import { identityIn, type NodeCertificates, rejectionReason } from './certificates.ts'
@@ -43,9 +44,6 @@ import { orPlain, TLS_HANDSHAKE } from './mixed-links.ts'
 import { channelTo } from './name-resolver.ts'
 import { ChannelSockets } from './sockets.ts'
 
-/** The keepalive interval and timeout together detect an unresponsive peer within a second. */
-const KEEP_ALIVE_AFTER_MS = 400
-const KEEP_ALIVE_WITHIN_MS = 400
 /** Only clients detect failures. A server just frees the connections of clients that are gone. */
 const SERVER_KEEP_ALIVE_MS = 3000
 const RECONNECT_AFTER_MS = 100
@@ -117,8 +115,8 @@ export class GrpcRpc implements Rpc {
       options.certificates && new LinkCertificates(options.certificates, options.versions)
     this.#isMixed = options.certificates !== undefined && options.takesPlain === true
     this.#options = {
-      'grpc.keepalive_time_ms': KEEP_ALIVE_AFTER_MS,
-      'grpc.keepalive_timeout_ms': KEEP_ALIVE_WITHIN_MS,
+      'grpc.keepalive_time_ms': KEEP_ALIVE_MS,
+      'grpc.keepalive_timeout_ms': KEEP_ALIVE_MS,
       'grpc.enable_channelz': 0,
     }
   }

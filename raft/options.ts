@@ -2,6 +2,7 @@
 
 import type { Random } from '../base/random.ts'
 import { METADATA_CHANGE_BYTES_MAX, RAFT_UNCOMMITTED_BYTES_MAX } from '../base/size-limits.ts'
+import { ELECTION_MS, ELECTION_MS_MAX, RAFT_HEARTBEAT_MS } from '../base/timings.ts'
 import type { Member, Membership } from './messages.ts'
 import type { ElectionEndings } from './probe.ts'
 import type { RaftStorage } from './storage.ts'
@@ -42,9 +43,9 @@ export interface RaftTiming {
 }
 
 export const DEFAULT_TIMING: RaftTiming = {
-  heartbeatMs: 150,
-  electionTimeoutMinMs: 1000,
-  electionTimeoutMaxMs: 1500,
+  heartbeatMs: RAFT_HEARTBEAT_MS,
+  electionTimeoutMinMs: ELECTION_MS,
+  electionTimeoutMaxMs: ELECTION_MS_MAX,
   startTimeoutMs: 150,
   deadLeaderStaggerMs: 25,
   deadLeaderRetryMs: 150,

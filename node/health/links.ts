@@ -3,7 +3,7 @@ import {
   involves,
   type LinkCause,
   type LinkFailure,
-} from '../../kafka/metadata/brokers/connectivity.ts'
+} from '../../kafka/metadata/fitness/connectivity.ts'
 import { demotedNodes } from '../../kafka/metadata/image/demoted-nodes.ts'
 import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
 import type { Mesh } from '../peers/mesh.ts'

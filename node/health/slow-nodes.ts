@@ -1,6 +1,7 @@
 /** Reports the nodes that the controller has demoted because they are slow. */
+
+import { HANG_MS } from '../../base/timings.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
-import { HANG_MS } from '../../kafka/metadata/brokers/slowness.ts'
 import {
   type Demotion,
   type Demotions,

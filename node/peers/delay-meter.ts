@@ -8,14 +8,14 @@ import type { DiskFile } from '../../base/disk.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import type { RpcStream, RpcStreamHandler } from '../../base/rpc.ts'
+import { HANG_MS } from '../../base/timings.ts'
 import type { World } from '../../base/world.ts'
 import {
   type Delay,
-  HANG_MS,
   type NodeDelays,
   SAMPLE_COUNT,
   summarize,
-} from '../../kafka/metadata/brokers/slowness.ts'
+} from '../../kafka/metadata/fitness/slowness.ts'
 import { REPLICATION_ECHO } from '../../proto/methods.ts'
 import type { Peers } from './peers.ts'
 

@@ -24,7 +24,7 @@
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
-import { LEASE_MS_MAX } from '../../kafka/metadata/brokers/lease-lengths.ts'
+import { LEASE_MS_MAX } from '../../kafka/metadata/fitness/lease-lengths.ts'
 
 /** Shortens the lease by 5% to allow for clock drift between machines. */
 const CLOCK_RATE = 0.95

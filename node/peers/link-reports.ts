@@ -9,11 +9,12 @@
 import { hostPort } from '../../base/address.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { RpcStream, RpcStreamHandler } from '../../base/rpc.ts'
+import { LASTING_MS, LINK_REPORT_MS } from '../../base/timings.ts'
 import type {
   LinkCause,
   LinkFailure,
   LinkGraph,
-} from '../../kafka/metadata/brokers/connectivity.ts'
+} from '../../kafka/metadata/fitness/connectivity.ts'
 import { linkReport, ProtocolError } from '../../proto/codecs.ts'
 import type { RemoteNode } from './hello.ts'
 import type { PeerLink } from './link.ts'
@@ -34,9 +35,6 @@ interface Received extends Report {
   readonly sequence: number
 }
 
-const TICK_MS = 250
-/** A failure is lasting once the link has been down for this long. */
-const LASTING_MS = 1500
 /** Time in which a link works offsets this share of its downtime, so that brief failures add up. */
 const RECOVERY_RATE = 0.2
 
@@ -126,7 +124,7 @@ export class LinkReports {
   onChange(): void {
     if (this.#isUpdateDue || this.#isClosed || this.#deps.links.size === 0) return
     this.#isUpdateDue = true
-    this.#timer ??= this.#deps.clock.after(TICK_MS, () => this.#tick())
+    this.#timer ??= this.#deps.clock.after(LINK_REPORT_MS, () => this.#tick())
     this.#deps.clock.soon(() => {
       this.#isUpdateDue = false
       if (!this.#isClosed) this.#update()
@@ -144,7 +142,7 @@ export class LinkReports {
     const down = new Set(this.#graph.failures.map(keyOf))
     for (const key of new Set([...down, ...this.#downtimesMs.keys()])) {
       const downtimeMs =
-        (this.#downtimesMs.get(key) ?? 0) + TICK_MS * (down.has(key) ? 1 : -RECOVERY_RATE)
+        (this.#downtimesMs.get(key) ?? 0) + LINK_REPORT_MS * (down.has(key) ? 1 : -RECOVERY_RATE)
       if (downtimeMs <= 0) this.#downtimesMs.delete(key)
       else this.#downtimesMs.set(key, Math.min(downtimeMs, LASTING_MS))
     }
@@ -155,7 +153,7 @@ export class LinkReports {
     const isQuiet =
       this.#downtimesMs.size + this.#graph.failures.length === 0 &&
       [...links.values()].every(({ isUp }) => isUp)
-    this.#timer = isQuiet ? undefined : clock.after(TICK_MS, () => this.#tick())
+    this.#timer = isQuiet ? undefined : clock.after(LINK_REPORT_MS, () => this.#tick())
   }
 
   #update(): void {

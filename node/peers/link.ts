@@ -19,7 +19,8 @@ import {
   type RpcStream,
   type RpcStreamHandler,
 } from '../../base/rpc.ts'
-import type { LinkCause } from '../../kafka/metadata/brokers/connectivity.ts'
+import { KEEP_ALIVE_MS, SENDING_FOR_MS } from '../../base/timings.ts'
+import type { LinkCause } from '../../kafka/metadata/fitness/connectivity.ts'
 import { CLUSTER_PULSE } from '../../proto/methods.ts'
 import { openWithHandshake } from './handshake.ts'
 import type { RemoteNode, SelfIdentity } from './hello.ts'
@@ -67,16 +68,14 @@ const RETRY_AFTER_MS: readonly number[] = [10, 25, 50, 100, 200, 400, 1000]
 const BRIEF_MS = 100
 const RETRY_DENIED_AFTER_MS = 1000
 /** How long a connection is silent, at least and at most, before the transport closes it. */
-const SILENT_BEFORE_DOWN_MS_MIN = 400
-const SILENT_BEFORE_DOWN_MS_MAX = 1000
+const SILENT_BEFORE_DOWN_MS_MIN = KEEP_ALIVE_MS
+const SILENT_BEFORE_DOWN_MS_MAX = 2.5 * KEEP_ALIVE_MS
 const OFTEN_MS = 500
 /** How long a node must be unreachable before that is logged. */
 const WAIT_LIMIT_MS = 3000
 /** Death notifications repeat at this interval, for listeners that ignored the earlier ones. */
 const DEAD_AGAIN_AFTER_MS = 1000
-/** A node that cannot be called counts as running for this long after each of its messages. */
-const SENDING_FOR_MS = 1000
-/** The time in which such a node learns of the failure and sends its report. */
+/** The time in which a node that cannot be called learns of the failure and sends its report. */
 const FIRST_MESSAGE_MS = 400
 
 /** gRPC passes on the error of a connection only as text. */

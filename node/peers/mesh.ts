@@ -8,6 +8,7 @@ import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Rpc, RpcPeer, RpcServer } from '../../base/rpc.ts'
+import { CUT_OFF_AFTER_MS } from '../../base/timings.ts'
 import type { VoterAddress } from '../../kafka/config/listeners.ts'
 import type { ControllerContact } from '../../kafka/control.ts'
 import type { Controller } from '../../kafka/metadata/controller/controller.ts'
@@ -57,8 +58,6 @@ export interface MeshDeps {
 
 /** Caps how long a status request may wait for this node to apply an offset. */
 const STATUS_WAIT_MAX_MS = 1000
-/** Longer than it takes to elect a controller, or to move it to a better connected node. */
-const CUT_OFF_AFTER_MS = 3500
 
 /** The part of RaftQuorum that the mesh uses. */
 export interface MeshQuorum

@@ -10,8 +10,8 @@ import type {
   BrokerHeartbeatRequest,
   BrokerHeartbeatResponse,
 } from '../../base/wire/messages/63-broker-heartbeat.ts'
-import type { Delay, NodeDelays } from '../../kafka/metadata/brokers/slowness.ts'
 import type { Controller } from '../../kafka/metadata/controller/controller.ts'
+import type { Delay, NodeDelays } from '../../kafka/metadata/fitness/slowness.ts'
 import { NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
 import { ProtocolError, sessionRequest, sessionResponse } from '../../proto/codecs.ts'
 import type { Delays, Heartbeat, HeartbeatResult } from '../../proto/generated/messages.ts'

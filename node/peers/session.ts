@@ -10,6 +10,7 @@ import { type Clock, delay, type Timer } from '../../base/clock.ts'
 import { isShortage, UserError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { RpcStream } from '../../base/rpc.ts'
+import { ELECTION_MS, SESSION_MS } from '../../base/timings.ts'
 import {
   BROKER_ID_NOT_REGISTERED,
   DUPLICATE_BROKER_REGISTRATION,
@@ -25,13 +26,12 @@ import type {
 } from '../../base/wire/messages/62-broker-registration.ts'
 import { brokerRegistration } from '../../kafka/api/62-broker-registration.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
-import type { NodeDelays } from '../../kafka/metadata/brokers/slowness.ts'
 import type { Controller } from '../../kafka/metadata/controller/controller.ts'
+import type { NodeDelays } from '../../kafka/metadata/fitness/slowness.ts'
 import { type MetadataQuorum, NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
 import { ProtocolError, sessionRequest, sessionResponse } from '../../proto/codecs.ts'
 import type { Heartbeat, HeartbeatResult } from '../../proto/generated/messages.ts'
 import { CLUSTER_SESSION } from '../../proto/methods.ts'
-import { DEFAULT_TIMING } from '../../raft/options.ts'
 import type { ClusterTime } from './cluster-time.ts'
 import { ForwardFailure } from './controller-client.ts'
 import type { SelfIdentity } from './hello.ts'
@@ -79,7 +79,6 @@ const REGISTER_AGAIN_AFTER_MS = 50
 /** Limits after which a stream without responses is reopened. */
 const UNANSWERED_MAX = 20
 const UNANSWERED_FOR_MS_MAX = 2000
-const SESSION_TIMEOUT_MS = 1200
 const HEARTBEATS_PER_LEASE = 4
 /** A heartbeat this late means that the process was paused, not merely busy. */
 const PAUSE_THRESHOLD_MS = 1000
@@ -115,7 +114,7 @@ export class BrokerSession {
   constructor(deps: BrokerSessionDeps) {
     this.#deps = deps
     const appliedOffset = () => deps.quorum.image.offset
-    this.timeoutMs = deps.sessionTimeoutMs ?? SESSION_TIMEOUT_MS
+    this.timeoutMs = deps.sessionTimeoutMs ?? SESSION_MS
     this.#heartbeatMs = deps.heartbeatMs
     this.lease = new Lease(deps.clock, this.timeoutMs, appliedOffset)
   }
@@ -360,7 +359,7 @@ export class BrokerSession {
     )
     if (!isConfirmed || this.isFenced) return
     this.lease.isEndless = this.#deps.isAlone()
-    this.#accept(answer, this.#deps.electionTimeoutMs ?? DEFAULT_TIMING.electionTimeoutMinMs)
+    this.#accept(answer, this.#deps.electionTimeoutMs ?? ELECTION_MS)
   }
 
   /** A lease that is shorter than this node's settings assume needs more frequent heartbeats. */

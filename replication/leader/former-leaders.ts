@@ -9,16 +9,12 @@
  * the election.
  */
 import { assert } from '../../base/assert.ts'
+import { LEASE_GRACE_MS } from '../../base/timings.ts'
 import type { Leadership, ReplicaDeps } from '../role.ts'
 
 /** A placeholder node ID for the leader of an epoch that this node never saw in the metadata. */
 export const UNKNOWN_LEADER = -1
 
-/**
- * How long a leader keeps serving reads and writes after its lease expires. Heartbeats go
- * unanswered during a controller failover, which does not mean that another node leads.
- */
-export const LEASE_GRACE_MS = 3000
 /** LEASE_GRACE_MS with a 5% allowance for clock drift between nodes. */
 const LEASE_GRACE_WITH_DRIFT_MS = 1.05 * LEASE_GRACE_MS
 

@@ -10,6 +10,7 @@
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
+import { DISCONNECTED_MAX_MS } from '../../base/timings.ts'
 import type { ReplicationProbe } from '../probe.ts'
 import type { Subscribe } from '../stream/messages.ts'
 import { Isr, type IsrMember, type IsrPort, type IsrVerdict } from './isr.ts'
@@ -18,12 +19,6 @@ import { type Feed, RemoteReplica } from './remote-replica.ts'
 /** Delay before the next ISR proposal after one was rejected or lost. */
 const PROPOSE_AGAIN_MS = 200
 
-/**
- * How long a follower may stay disconnected before it is removed from the ISR. A failed link
- * normally demotes a node sooner, and the leader may be that node (decision 42). This limit applies
- * where the controller cannot do so, for example while it runs an earlier release.
- */
-const DISCONNECTED_MAX_MS = 5000
 /**
  * Disconnected followers are removed early only if the ISR keeps at least this many members: the
  * leader and one follower.

@@ -1,6 +1,7 @@
 /** The node's leader lease, as it applies to one partition (decision 4). */
+
+import { LEASE_GRACE_MS } from '../../base/timings.ts'
 import type { Replica, ReplicaDeps } from '../role.ts'
-import { LEASE_GRACE_MS } from './former-leaders.ts'
 
 export class Lease {
   readonly #replica: Replica

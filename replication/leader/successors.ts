@@ -5,8 +5,9 @@
  * acknowledges no record that the successor lacks. An announcement lapses earlier only if the
  * successor leaves the ISR, or if the controller has evidently abandoned the handover.
  */
+
+import { LEASE_GRACE_MS } from '../../base/timings.ts'
 import type { ReplicaDeps } from '../role.ts'
-import { LEASE_GRACE_MS } from './former-leaders.ts'
 import type { Leader } from './leader.ts'
 
 /** The time that the controller has after its last announcement to write the leader change. */

@@ -1,9 +1,11 @@
 /** Broker settings for nodes, controllers and the metadata quorum. */
+
+import { HEARTBEAT_MS, SESSION_MS } from '../../../base/timings.ts'
 import { FIXED, int, LONG_MAX, list, long, type Setting, text } from '../definition.ts'
 import { anyList, atLeast, listOf } from '../validators.ts'
 
 export const CLUSTER_SETTINGS: readonly Setting[] = [
-  int('broker.heartbeat.interval.ms', 200, atLeast(10), FIXED).is(
+  int('broker.heartbeat.interval.ms', HEARTBEAT_MS, atLeast(10), FIXED).is(
     "The interval between a broker's heartbeats to the controller.",
     {
       deviation: {
@@ -18,7 +20,7 @@ export const CLUSTER_SETTINGS: readonly Setting[] = [
   text('broker.rack', null, null, FIXED).is(
     'The rack of this node. The replicas of a partition are spread across racks.',
   ),
-  int('broker.session.timeout.ms', 1200, atLeast(50), FIXED).is(
+  int('broker.session.timeout.ms', SESSION_MS, atLeast(50), FIXED).is(
     'How long a broker can go without a heartbeat before it is fenced. A fenced broker leads ' +
       'no partitions.',
     {

@@ -1,4 +1,6 @@
 /** Settings that Kafka does not have. */
+
+import { SLOW_THRESHOLD_MS } from '../../../base/timings.ts'
 import { bool, CLUSTER, FIXED, int, long, password, type Setting, text } from '../definition.ts'
 import {
   atLeast,
@@ -10,7 +12,7 @@ import {
 } from '../validators.ts'
 
 export const OWN_SETTINGS: readonly Setting[] = [
-  int('broker.slow.threshold.ms', 100, atLeast(0), CLUSTER).is(
+  int('broker.slow.threshold.ms', SLOW_THRESHOLD_MS, atLeast(0), CLUSTER).is(
     'The delay of a disk, a link or the CPU from which a node that is much slower than its ' +
       'peers is [demoted](../operate/slow-nodes.md). With 0, no node counts as slow.',
   ),

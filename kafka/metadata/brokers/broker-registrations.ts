@@ -23,6 +23,7 @@ import type {
 } from '../../../base/wire/messages/62-broker-registration.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import type { Decision, View } from '../controller/decision.ts'
+import { leaseFeature } from '../fitness/lease-lengths.ts'
 import { replay } from '../image/apply.ts'
 import { REGISTRY_FEATURE, SUPPORTED_FEATURES } from '../image/features.ts'
 import type { BrokerImage, MetadataImage, PartitionImage } from '../image/image.ts'
@@ -36,7 +37,6 @@ import {
   type PartitionTarget,
 } from '../partitions/partition-change.ts'
 import { keyFeature } from '../security/secrets.ts'
-import { leaseFeature } from './lease-lengths.ts'
 
 /** The information that a starting broker sends to the controller. */
 export interface Registration {

@@ -21,6 +21,8 @@ import type {
 } from '../../../base/wire/messages/64-unregister-broker.ts'
 import type { Settings } from '../../config/settings.ts'
 import type { Decisions } from '../controller/decision.ts'
+import { leaseMsOf } from '../fitness/lease-lengths.ts'
+import { Liveness } from '../fitness/liveness.ts'
 import { demotedNodes } from '../image/demoted-nodes.ts'
 import { type BrokerImage, isActive, type MetadataImage } from '../image/image.ts'
 import { ClusterRules } from '../partitions/cluster-rules.ts'
@@ -37,8 +39,6 @@ import {
   type Step,
   stepRecords,
 } from './broker-states.ts'
-import { leaseMsOf } from './lease-lengths.ts'
-import { Liveness } from './liveness.ts'
 
 export interface BrokerSessionsDeps {
   readonly nodeId: number

@@ -5,8 +5,33 @@
  */
 import type { Clock } from '../../../base/clock.ts'
 import type { Logger } from '../../../base/logger.ts'
+import {
+  HANG_MS,
+  NEWCOMER_MS,
+  NEWCOMER_PROBATION_MS,
+  PROBATION_MS,
+  PROBATION_MS_MAX,
+  RELAPSE_MS,
+  REPORT_AGE_MS,
+  SILENCE_MS,
+} from '../../../base/timings.ts'
 import type { Settings } from '../../config/settings.ts'
 import type { Decisions } from '../controller/decision.ts'
+import {
+  bestController,
+  type Direction,
+  involves,
+  type LinkGraph,
+  outsideMajority,
+} from '../fitness/connectivity.ts'
+import {
+  Comparison,
+  commonStallMs,
+  demotionsMax,
+  type NodeDelays,
+  SLOW_FACTOR,
+  type Slowness,
+} from '../fitness/slowness.ts'
 import {
   type Demotion,
   type Demotions,
@@ -18,22 +43,6 @@ import { isDedicated } from '../placement/cluster-layout.ts'
 import { type MetadataQuorum, ProposalRefusedError, QuorumTimeoutError } from '../quorum/quorum.ts'
 import type { BrokerSessions } from './broker-sessions.ts'
 import { withRepairs } from './broker-states.ts'
-import {
-  bestController,
-  type Direction,
-  involves,
-  type LinkGraph,
-  outsideMajority,
-} from './connectivity.ts'
-import {
-  Comparison,
-  commonStallMs,
-  demotionsMax,
-  HANG_MS,
-  type NodeDelays,
-  SLOW_FACTOR,
-  type Slowness,
-} from './slowness.ts'
 
 export interface DemoterDeps {
   readonly nodeId: number
@@ -53,20 +62,6 @@ interface Report {
   readonly atMs: number
 }
 
-/** An older report says nothing about the present. */
-const REPORT_AGE_MS = 5000
-/** A demoted node that has been silent for this long is down, and no longer merely slow. */
-const SILENCE_MS = 900_000
-/** The first probation. It doubles whenever the node is demoted again within RELAPSE_MS. */
-const PROBATION_MS = 20_000
-const PROBATION_MS_MAX = 640_000
-const RELAPSE_MS = 600_000
-/**
- * A node that has just registered may be unreachable only because its new address is not in DNS
- * yet. Its first probation is short, so that it does not hold up a rolling restart.
- */
-const NEWCOMER_MS = 5000
-const NEWCOMER_PROBATION_MS = 1000
 /** A quorum that is transferring its leadership accepts no changes, so attempts are spaced out. */
 const TRANSFER_AGAIN_MS = 3000
 

@@ -11,6 +11,7 @@ import { messageOf } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/logger.ts'
 import type { Random } from '../../../base/random.ts'
 import type { Vault } from '../../../base/security/vault.ts'
+import { CHECK_MS, PAUSE_MS } from '../../../base/timings.ts'
 import { INVALID_REQUEST, NONE } from '../../../base/wire/errors.ts'
 import type {
   CreateTopicsRequest,
@@ -69,9 +70,9 @@ import type { StateBudget } from '../../state-budget.ts'
 import { Unavailable } from '../../unavailable.ts'
 import { BrokerSessions } from '../brokers/broker-sessions.ts'
 import { decideDiskGeneration } from '../brokers/broker-states.ts'
-import type { LinkGraph } from '../brokers/connectivity.ts'
 import { Demoter } from '../brokers/demoter.ts'
-import type { NodeDelays } from '../brokers/slowness.ts'
+import type { LinkGraph } from '../fitness/connectivity.ts'
+import type { NodeDelays } from '../fitness/slowness.ts'
 import type { MetadataRecord } from '../image/records.ts'
 import { ElectionCounts } from '../partitions/election-counts.ts'
 import { BALANCE_MAX, balanceRecords, decideElectLeaders } from '../partitions/elections.ts'
@@ -178,10 +179,6 @@ export interface ControllerDeps {
   readonly internalReplicas?: PlanningContext['internalReplicas']
 }
 
-/** Interval between session expiry checks: a twelfth of the default session timeout. */
-const CHECK_MS = 100
-/** If a periodic check runs this much too late, this node's own process was paused. */
-const PAUSE_MS = 500
 /** Minimum interval between log lines about failed writes, such as on a full disk. */
 const ERROR_LOG_INTERVAL_MS = 10_000
 

@@ -3,7 +3,7 @@
  * majority. A demoted node leads a partition only if no other in-sync replica can, and is in an ISR
  * only if `min.insync.replicas` needs it.
  */
-import type { LinkFailure } from '../brokers/connectivity.ts'
+import type { LinkFailure } from '../fitness/connectivity.ts'
 import { stateRecords, storedState } from './cluster-state.ts'
 import type { MetadataImage } from './image.ts'
 import type { MetadataRecord } from './records.ts'

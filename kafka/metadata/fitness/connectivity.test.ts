@@ -12,7 +12,7 @@ const graphs = fc.integer({ min: 2, max: 8 }).chain((count) => {
   })
 })
 
-describe('kafka/metadata/brokers/connectivity', () => {
+describe('kafka/metadata/fitness/connectivity', () => {
   it('chooses a connected majority that is as cheap as the best of all subsets', () => {
     const property = fc.property(graphs, ({ costs, voters, failures }) => {
       const running = [...costs.keys()]

@@ -30,7 +30,7 @@ function judge(...shapes: Shape[]): string {
   return slowestOf(new Map(reports))
 }
 
-describe('kafka/metadata/brokers/slowness', () => {
+describe('kafka/metadata/fitness/slowness', () => {
   it('names the node and the cause', () => {
     assert.equal(judge({}, { diskMs: 150 }, {}), '1 disk')
     assert.equal(judge({}, {}, { linkMs: 150 }, {}, {}), '2 link')

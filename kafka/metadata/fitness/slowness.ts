@@ -6,6 +6,8 @@
  * by its typical delay and the peers by their worst ones, so nodes that differ only by chance, or
  * that become slow a moment apart, are never told apart.
  */
+
+import { HANG_MS } from '../../../base/timings.ts'
 import type { SlowCause } from '../image/demoted-nodes.ts'
 
 /** A summary of the last SAMPLE_COUNT measurements of one delay. */
@@ -45,8 +47,6 @@ export interface Slowness {
 
 export const SAMPLE_COUNT = 20
 const TYPICAL_RANK = 8
-/** A measurement that has taken this long counts immediately. */
-export const HANG_MS = 2000
 /** How many times slower than its peers a slow node is. */
 export const SLOW_FACTOR = 4
 /** A node must also be this many times slower than the peers have been even once. */

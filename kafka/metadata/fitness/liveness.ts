@@ -8,6 +8,7 @@
  * - A known process exit applies only to the broker epoch that was current at the time.
  */
 import { assert } from '../../../base/assert.ts'
+import { STRETCHED_SESSION_MS_MAX } from '../../../base/timings.ts'
 
 /** The ID and epoch of a registered broker. */
 export interface LivenessBroker {
@@ -34,7 +35,6 @@ interface Death {
 
 /** A session lasts for this many of the stalls that most nodes have, up to Kafka's default. */
 const STALLS_PER_SESSION = 6
-const STRETCHED_SESSION_MS_MAX = 9000
 
 export class Liveness {
   readonly #configuredMs: number

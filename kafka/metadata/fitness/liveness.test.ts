@@ -10,7 +10,7 @@ const live = () => {
   return liveness
 }
 
-describe('kafka/metadata/brokers/liveness', () => {
+describe('kafka/metadata/fitness/liveness', () => {
   it('starts each session at the failover, less the time that the broker was silent', () => {
     const liveness = live()
     assert.deepEqual(liveness.expired([ONE, TWO], 1099), [])
