@@ -6,6 +6,7 @@ import {
   type Demotion,
   type Demotions,
   demotedNodes,
+  type SlowPart,
 } from '../../kafka/metadata/image/demoted-nodes.ts'
 import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
 import { placementNodes } from '../../kafka/metadata/placement/cluster-layout.ts'
@@ -26,12 +27,13 @@ export function reportedDemotions(image: MetadataImage, settings: Settings): Dem
 
 export function* slowNodeSymptoms(demotions: Demotions): Generator<Symptom> {
   for (const [id, demotion] of demotions) {
+    if (demotion.failure !== undefined) continue
     const explain = () => explanationOf(id, demotion)
     yield { kind: 'slow-node', resource: { node: id }, graceMs: 0, explain }
   }
 }
 
-function explanationOf(id: number, demotion: Demotion): Explanation {
+function explanationOf(id: number, demotion: Demotion & SlowPart): Explanation {
   const { cause, where, delayMs, peerMs, probationMs } = demotion
   const [subject, measured, suspects] = {
     disk: ['its disk', `a write to ${where} took`, `the device of ${where}`],

@@ -192,7 +192,7 @@ export const METADATA_BUGS: readonly Bug[] = [
   {
     id: 'fence-one-by-one',
     name: 'of two brokers that died together, one counts as the last complete replica',
-    file: 'kafka/metadata/brokers/broker-sessions.js',
+    file: 'kafka/metadata/fitness/fencing.js',
     mutation: always,
     test: 'kafka/metadata/brokers/broker-sessions.test.js',
   },

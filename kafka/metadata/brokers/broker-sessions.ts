@@ -21,8 +21,9 @@ import type {
 } from '../../../base/wire/messages/64-unregister-broker.ts'
 import type { Settings } from '../../config/settings.ts'
 import type { Decisions } from '../controller/decision.ts'
-import { leaseMsOf } from '../fitness/lease-lengths.ts'
-import { Liveness } from '../fitness/liveness.ts'
+import { type FencingReason, isReplaced, isTooEarly, judgeSessions } from '../fitness/fencing.ts'
+import type { Liveness } from '../fitness/liveness.ts'
+import type { Observer } from '../fitness/observer.ts'
 import { demotedNodes } from '../image/demoted-nodes.ts'
 import { type BrokerImage, isActive, type MetadataImage } from '../image/image.ts'
 import { ClusterRules } from '../partitions/cluster-rules.ts'
@@ -45,30 +46,21 @@ export interface BrokerSessionsDeps {
   readonly decisions: Decisions
   readonly clock: Clock
   readonly logger: Logger
-  readonly sessionTimeoutMs: number
+  readonly observer: Observer
   settings(): Settings
   /** The latest committed image that this node has applied. */
   image(): MetadataImage
-  /** Returns the incarnation ID of the process running at the node's address, if known. */
-  runningAs?(nodeId: number): string | undefined
-  /** See `Demoter.commonStallMs`. */
-  commonStallMs(): number
-  /** See `Demoter.majorityDespite`. */
-  majorityDespite(silentIds: readonly number[]): readonly number[]
   /** Called when a step fails for any reason other than loss of leadership. */
   onError(error: unknown): void
   /** Fault injection hook for simulations; see `World`. */
   readonly maybe?: (name: string) => boolean
 }
 
-const ALL_DOWN = 'full cluster restart'
 const POLL_AGAIN_MS = 10
 /**
  * An unresponsive broker is fenced within this many session timeouts, unless writes are stalled.
  */
 const CONFIRM_SESSIONS = 3
-/** A controller outside the connected majority hands over within this many session timeouts. */
-const HANDOVER_SESSIONS = 5
 
 /**
  * Records the metadata offset from which no partition needs a broker that is in controlled
@@ -92,33 +84,18 @@ export class BrokerSessions {
 
   constructor(deps: BrokerSessionsDeps) {
     this.#deps = deps
-    this.#liveness = new Liveness({ sessionTimeoutMs: deps.sessionTimeoutMs })
+    this.#liveness = deps.observer.liveness
   }
 
-  /**
-   * Called when this node becomes the active controller. `silent` maps a node ID to the
-   * milliseconds since that node was last heard from, where that is known.
-   */
-  begin(silent: ReadonlyMap<number, number>): void {
+  /** Called when this node becomes the active controller. */
+  begin(): void {
     this.#departures.clear()
     this.#fencing.clear()
-    const brokers = [...this.#image.brokers.values()].map((broker) => {
-      return { ...broker, leaseMs: leaseMsOf(broker, this.#deps.sessionTimeoutMs) }
-    })
-    this.#liveness.begin(brokers, this.#nowMs(), silent)
     this.check()
     this.settle()
   }
 
-  /** Extends all sessions after this node itself was paused for `pauseMs`. */
-  extendSessions(pauseMs: number): void {
-    this.#liveness.extendSessions(pauseMs)
-  }
-
-  /**
-   * Fences brokers whose session has expired. Must be called frequently. The broker in this process
-   * is exempt, because it is alive whenever the controller is.
-   */
+  /** Fences brokers whose session has expired. Must be called frequently. */
   check(): void {
     this.#fenceExpired()
     if (this.#isUnsettled) this.settle()
@@ -134,23 +111,19 @@ export class BrokerSessions {
     if (this.#deps.decisions.leads && !broker.isFenced) this.#fenceExpired()
   }
 
-  isKnownDead(broker: BrokerImage): boolean {
-    return this.#liveness.isKnownDead(broker)
-  }
-
   /**
    * Resolves once each of the brokers has sent a new heartbeat or is fenced. Until then, the ISR
    * may still include a broker that has died and lost its disk.
    */
   async confirm(brokerIds: readonly number[]): Promise<void> {
-    const { decisions, clock, sessionTimeoutMs } = this.#deps
+    const { decisions, clock, observer } = this.#deps
     const sinceMs = this.#nowMs()
     const isUnsure = (id: number) => {
       const broker = this.#image.brokers.get(id)
       return broker?.isFenced === false && !this.#liveness.wasHeardSince(broker, sinceMs)
     }
     while (decisions.leads && brokerIds.some(isUnsure)) {
-      if (this.#nowMs() - sinceMs > CONFIRM_SESSIONS * sessionTimeoutMs) {
+      if (this.#nowMs() - sinceMs > CONFIRM_SESSIONS * observer.sessionTimeoutMs) {
         throw new NotLeaderError('the controller could not confirm in time which brokers are alive')
       }
       await delay(clock, POLL_AGAIN_MS)
@@ -282,35 +255,12 @@ export class BrokerSessions {
   }
 
   #fenceExpired(): void {
-    this.#liveness.allowFor(this.#deps.commonStallMs())
-    const unfenced = [...this.#image.brokers.values()].filter((broker) => {
-      const isOwn = broker.id === this.#deps.nodeId && broker.epoch === this.#ownEpoch
-      return !broker.isFenced && (!isOwn || this.#liveness.isKnownDead(broker))
-    })
-    const expired = this.#liveness.expired(unfenced, this.#nowMs())
-    if (expired.length === 0) return
-    const spared = this.#spared(unfenced)
-    this.#fence(expired.filter((id) => !spared.includes(id)))
+    this.#fence(judgeSessions(this.#deps.observer.observe(), this.#ownEpoch))
   }
 
-  /**
-   * Returns the silent brokers that belong to the connected majority, in which case this node does
-   * not. Fencing them would shrink the ISRs to a node from which they cannot fetch.
-   */
-  #spared(brokers: readonly BrokerImage[]): number[] {
-    const silent = brokers.flatMap((broker) => {
-      const { id, incarnationId } = broker
-      const isReplaced = (this.#deps.runningAs?.(id) ?? incarnationId) !== incarnationId
-      if (isReplaced || this.#liveness.isKnownDead(broker)) return []
-      const sessions = this.#liveness.silentSessions(broker, this.#nowMs())
-      return sessions > 0.5 && sessions < HANDOVER_SESSIONS ? id : []
-    })
-    return this.#deps.majorityDespite(silent).filter((id) => silent.includes(id))
-  }
-
-  #fence(all: readonly number[], knownReason?: string): void {
-    const ids = all.filter((id) => !this.#fencing.has(id))
-    if (ids.length === 0 || this.#isTooEarly(ids)) return
+  #fence(reasons: ReadonlyMap<number, FencingReason>): void {
+    const ids = [...reasons.keys()].filter((id) => !this.#fencing.has(id))
+    if (ids.length === 0 || isTooEarly(this.#deps.observer.observe(), ids)) return
     for (const id of ids) this.#fencing.add(id)
     const fenced = this.#deps.decisions.add((view) => {
       const silent = ids.flatMap((id) => view.image.brokers.get(id) ?? [])
@@ -323,9 +273,8 @@ export class BrokerSessions {
       .then((brokers) => {
         if (brokers.length === 0) return
         for (const broker of brokers) {
-          const isEnded = this.#liveness.isKnownDead(broker)
-          const reason = knownReason ?? (isEnded ? 'process exited' : 'session timeout')
-          const level = reason === ALL_DOWN ? 'info' : 'warn' // expected after a full restart
+          const reason = reasons.get(broker.id)
+          const level = reason === 'full cluster restart' ? 'info' : 'warn'
           this.#deps.logger[level]('Fenced a broker', {
             event: 'controller.broker_fenced',
             broker: broker.id,
@@ -341,68 +290,26 @@ export class BrokerSessions {
   }
 
   /**
-   * Returns true if fencing now would leave an ISR with only brokers that may also be dead. If the
-   * whole ISR failed together, all its members must stay eligible. The wait is bounded: within one
-   * session timeout, each broker either sends a heartbeat or expires.
-   */
-  #isTooEarly(goneIds: readonly number[]): boolean {
-    const { brokers, topics } = this.#image
-    const gone = goneIds.flatMap((id) => brokers.get(id) ?? [])
-    const unsure = new Set<number>()
-    for (const broker of brokers.values()) {
-      if (broker.isFenced || goneIds.includes(broker.id)) continue
-      if (!this.#isSureOf(broker, gone)) unsure.add(broker.id)
-    }
-    // Mutation test: fence-one-by-one
-    if (unsure.size === 0) return false
-    for (const { partitions } of topics.values()) {
-      for (const { isr } of partitions) {
-        const left = isr.filter((id) => !goneIds.includes(id))
-        if (left.length > 0 && left.length < isr.length && left.every((id) => unsure.has(id)))
-          return true
-      }
-    }
-    return false
-  }
-
-  #isSureOf(broker: BrokerImage, gone: readonly BrokerImage[]): boolean {
-    if (!this.#liveness.wasHeard(broker)) return false
-    const nowMs = this.#nowMs()
-    return gone.every((one) => {
-      const isReachable = this.#liveness.isKnownDead(one) && this.#isConnected(broker)
-      return isReachable || this.#liveness.hasOutlived(broker, one, nowMs)
-    })
-  }
-
-  #isConnected({ id, incarnationId }: BrokerImage): boolean {
-    return this.#deps.runningAs === undefined || this.#deps.runningAs(id) === incarnationId
-  }
-
-  /**
    * After a full cluster outage, the metadata still lists dead brokers as unfenced. Resolves once
    * every broker other than `brokerId` has sent a heartbeat or is about to be fenced. The dead
    * brokers are fenced in one batch, including the old process of `brokerId`. Otherwise the new
    * registration would remove that broker from every ISR and leave only dead brokers in them.
    */
   async #awaitOtherBrokers(brokerId: number): Promise<void> {
-    const { decisions, clock } = this.#deps
+    const { decisions, clock, observer } = this.#deps
     const unfenced = () => [...this.#image.brokers.values()].filter(({ isFenced }) => !isFenced)
     const isUnheard = (broker: BrokerImage) =>
       broker.id !== brokerId && this.#isAlive(broker) && !this.#liveness.wasHeard(broker)
-    const mustWait = () => unfenced().some(isUnheard) || this.#isTooEarly([brokerId])
+    const mustWait = () => unfenced().some(isUnheard) || isTooEarly(observer.observe(), [brokerId])
     while (decisions.leads && mustWait()) await delay(clock, POLL_AGAIN_MS)
     const gone = unfenced().filter((broker) => !this.#isAlive(broker))
-    if (gone.some(({ id }) => id !== brokerId))
-      this.#fence(
-        gone.map(({ id }) => id),
-        ALL_DOWN,
-      )
+    if (gone.every(({ id }) => id === brokerId)) return
+    this.#fence(new Map(gone.map(({ id }) => [id, 'full cluster restart'])))
   }
 
   /** Returns false if the session has expired or a newer process of the broker has responded. */
   #isAlive(broker: BrokerImage): boolean {
-    const running = this.#deps.runningAs?.(broker.id)
-    if (running !== undefined && running !== broker.incarnationId)
+    if (isReplaced(this.#deps.observer.observe(), broker))
       this.#liveness.died(broker, this.#nowMs())
     return this.#liveness.isAlive(broker, this.#nowMs())
   }

@@ -71,7 +71,7 @@ import { Unavailable } from '../../unavailable.ts'
 import { BrokerSessions } from '../brokers/broker-sessions.ts'
 import { decideDiskGeneration } from '../brokers/broker-states.ts'
 import { Demoter } from '../brokers/demoter.ts'
-import type { LinkGraph } from '../fitness/connectivity.ts'
+import { Observer, type ObserverDeps } from '../fitness/observer.ts'
 import type { NodeDelays } from '../fitness/slowness.ts'
 import type { MetadataRecord } from '../image/records.ts'
 import { ElectionCounts } from '../partitions/election-counts.ts'
@@ -142,7 +142,7 @@ import { MutationQuotas, type Mutations } from './mutation-quotas.ts'
 import type { PortionDeps } from './portions.ts'
 import { decideAllocation } from './producer-id-blocks.ts'
 
-export interface ControllerDeps {
+export interface ControllerDeps extends ObserverDeps {
   readonly nodeId: number
   readonly quorum: MetadataQuorum
   readonly clock: Clock
@@ -160,14 +160,6 @@ export interface ControllerDeps {
   readonly budget?: StateBudget
   /** Encrypts secrets. If undefined, they are stored in the metadata log unencrypted. */
   readonly vault?: (() => Vault) | undefined
-  /** Returns the milliseconds since each node was last heard from. Called on becoming leader. */
-  silentFor?(): ReadonlyMap<number, number>
-  /** See `BrokerSessionsDeps.runningAs`. */
-  runningAs?(nodeId: number): string | undefined
-  /** Returns the delays that this node has measured. */
-  ownDelays?(): NodeDelays | undefined
-  /** Returns what this node knows about the links between all nodes. */
-  links?(): LinkGraph
   /** True if this node's file system is case-insensitive. */
   readonly ignoresCase?: boolean
   /** Fault injection hook for simulations; see `World`. */
@@ -186,9 +178,6 @@ const ERROR_LOG_INTERVAL_MS = 10_000
 const REENCRYPT_INTERVAL_MS = 1000
 const REENCRYPT_BATCH_SIZE = 200
 
-const NO_LINKS: LinkGraph = { running: [], failures: [], lasting: [] }
-const NOBODY: ReadonlyMap<number, number> = new Map()
-
 interface Handler {
   readonly api: Api
   handle(request: unknown, caller: Caller | undefined): Promise<unknown>
@@ -200,6 +189,7 @@ export class Controller implements ControllerPort {
   readonly mutationQuotas: MutationQuotas
   readonly #deps: ControllerDeps
   readonly #decisions: Decisions
+  readonly #observer: Observer
   readonly #sessions: BrokerSessions
   readonly #demoter: Demoter
   readonly #recovered: RecoveredPartitions
@@ -236,31 +226,18 @@ export class Controller implements ControllerPort {
       postponement: () => handovers?.postponement(),
       onCommitted: (records, before) => this.elections.committed(records, before),
     })
+    this.#observer = new Observer(deps)
+    const common = { logger, decisions: this.#decisions, observer: this.#observer }
     this.#sessions = new BrokerSessions({
+      ...common,
       nodeId: deps.nodeId,
-      decisions: this.#decisions,
       clock,
-      logger,
-      sessionTimeoutMs: deps.settings().number('broker.session.timeout.ms'),
       image: () => quorum.image,
       settings: () => deps.settings(),
-      commonStallMs: () => this.#demoter.commonStallMs,
-      majorityDespite: (silentIds) => this.#demoter.majorityDespite(silentIds),
       onError: (error) => this.#onError(error),
       ...(deps.maybe && { maybe: deps.maybe }),
-      ...(deps.runningAs && { runningAs: (id: number) => deps.runningAs!(id) }),
     })
-    this.#demoter = new Demoter({
-      nodeId: deps.nodeId,
-      clock,
-      logger,
-      quorum,
-      decisions: this.#decisions,
-      sessions: this.#sessions,
-      settings: () => deps.settings(),
-      links: () => deps.links?.() ?? NO_LINKS,
-      ownDelays: () => deps.ownDelays?.(),
-    })
+    this.#demoter = new Demoter({ ...common, quorum, onChange: () => this.#sessions.settle() })
     this.#recovered = new RecoveredPartitions({
       clock,
       logger,
@@ -603,7 +580,7 @@ export class Controller implements ControllerPort {
     loopProgress: number,
     delays?: NodeDelays,
   ): Promise<BrokerHeartbeatResponse> {
-    if (delays !== undefined) this.#demoter.onReport(request.brokerId, request.brokerEpoch, delays)
+    if (delays !== undefined) this.#observer.onReport(request.brokerId, request.brokerEpoch, delays)
     return this.#sessions.heartbeat(request, loopProgress)
   }
 
@@ -617,8 +594,9 @@ export class Controller implements ControllerPort {
     void this.#createFirstUsers()
     this.#checkedAtMs = clock.monotonicMs()
     this.#balancedAtMs = this.#checkedAtMs
+    this.#observer.begin()
     this.#demoter.begin()
-    this.#sessions.begin(this.#deps.silentFor?.() ?? NOBODY)
+    this.#sessions.begin()
     this.#recovered.begin()
     this.#schedule()
   }
@@ -667,7 +645,7 @@ export class Controller implements ControllerPort {
     const nowMs = this.#deps.clock.monotonicMs()
     const lateMs = nowMs - this.#checkedAtMs - CHECK_MS
     this.#checkedAtMs = nowMs
-    if (lateMs > PAUSE_MS) this.#sessions.extendSessions(lateMs)
+    if (lateMs > PAUSE_MS) this.#observer.liveness.extendSessions(lateMs)
     if (!this.#decisions.leads) return
     // Bootstrap the cluster again if the first attempt failed, for example on a full disk.
     if (this.#deps.quorum.image.clusterId === undefined) this.#bootstrap()

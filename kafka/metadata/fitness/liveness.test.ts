@@ -10,13 +10,16 @@ const live = () => {
   return liveness
 }
 
+const expired = (liveness: Liveness, brokers: (typeof ONE)[], nowMs: number) =>
+  brokers.filter((one) => !liveness.isAlive(one, nowMs)).map(({ id }) => id)
+
 describe('kafka/metadata/fitness/liveness', () => {
   it('starts each session at the failover, less the time that the broker was silent', () => {
     const liveness = live()
-    assert.deepEqual(liveness.expired([ONE, TWO], 1099), [])
-    assert.deepEqual(liveness.expired([ONE, TWO], 1100), [1, 2])
+    assert.deepEqual(expired(liveness, [ONE, TWO], 1099), [])
+    assert.deepEqual(expired(liveness, [ONE, TWO], 1100), [1, 2])
     liveness.begin([ONE, TWO], 2000, new Map([[2, 60]]))
-    assert.deepEqual(liveness.expired([ONE, TWO], 2040), [2])
+    assert.deepEqual(expired(liveness, [ONE, TWO], 2040), [2])
   })
 
   it('accepts only heartbeats of the current broker epoch that show progress', () => {
@@ -24,8 +27,8 @@ describe('kafka/metadata/fitness/liveness', () => {
     assert.equal(liveness.heard({ id: 1, epoch: 9 }, 1, 5, 1050), false)
     assert.equal(liveness.heard(ONE, 1, 5, 1050), true)
     assert.equal(liveness.heard(ONE, 1, 6, 1080), false, 'its loop stands still')
-    assert.deepEqual(liveness.expired([ONE], 1149), [])
-    assert.deepEqual(liveness.expired([ONE], 1150), [1])
+    assert.deepEqual(expired(liveness, [ONE], 1149), [])
+    assert.deepEqual(expired(liveness, [ONE], 1150), [1])
     assert.equal(liveness.metadataOffset(1), 5)
     assert.equal(liveness.metadataOffset(2), -1)
     assert.equal(liveness.heard(ONE, -1, 7, 1140), true, 'who does not say is believed')
@@ -46,10 +49,10 @@ describe('kafka/metadata/fitness/liveness', () => {
 
   it('ignores unregistered brokers, and extends sessions after its own pause', () => {
     const liveness = live()
-    assert.deepEqual(liveness.expired([{ id: 7, epoch: 1 }], 1000), [7])
+    assert.deepEqual(expired(liveness, [{ id: 7, epoch: 1 }], 1000), [7])
     liveness.extendSessions(500)
-    assert.deepEqual(liveness.expired([ONE, TWO], 1599), [])
+    assert.deepEqual(expired(liveness, [ONE, TWO], 1599), [])
     liveness.unregistered(1)
-    assert.deepEqual(liveness.expired([ONE, TWO], 1599), [1])
+    assert.deepEqual(expired(liveness, [ONE, TWO], 1599), [1])
   })
 })

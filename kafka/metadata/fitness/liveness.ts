@@ -164,13 +164,6 @@ export class Liveness {
     for (const contact of this.#contacts.values()) contact.heardAtMs += pauseMs
   }
 
-  /** Returns the IDs of the brokers that should be fenced. */
-  expired(brokers: Iterable<LivenessBroker>, nowMs: number): number[] {
-    const ids: number[] = []
-    for (const broker of brokers) if (!this.isAlive(broker, nowMs)) ids.push(broker.id)
-    return ids
-  }
-
   /** Returns the metadata offset that the broker last reported, or -1 if unknown. */
   metadataOffset(id: number): number {
     return this.#contacts.get(id)?.metadataOffset ?? -1

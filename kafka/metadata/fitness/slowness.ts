@@ -8,7 +8,7 @@
  */
 
 import { HANG_MS } from '../../../base/timings.ts'
-import type { SlowCause } from '../image/demoted-nodes.ts'
+import type { SlowCause, SlowPart } from '../image/demoted-nodes.ts'
 
 /** A summary of the last SAMPLE_COUNT measurements of one delay. */
 export interface Delay {
@@ -35,15 +35,7 @@ export interface NodeDelays {
   readonly links: readonly (Delay & { readonly nodeId: number })[]
 }
 
-export interface Slowness {
-  readonly nodeId: number
-  readonly cause: SlowCause
-  /** The directory of a slow disk, or the node at the other end of a slow link. */
-  readonly where: string
-  readonly delayMs: number
-  /** The same delay on the peers. */
-  readonly peerMs: number
-}
+type Slowness = SlowPart & { readonly nodeId: number }
 
 export const SAMPLE_COUNT = 20
 const TYPICAL_RANK = 8

@@ -11,17 +11,19 @@ import type { MetadataRecord } from './records.ts'
 /** These names are an interface: they appear in JSON and in metric labels. */
 export type SlowCause = 'disk' | 'link' | 'cpu'
 
-export interface Demotion {
-  /** A demotion ends with the registration that it names, so a restart ends it. */
-  readonly brokerEpoch: number
+export interface SlowPart {
   readonly cause: SlowCause
   /** The directory of a slow disk, or the node at the other end of a slow link. */
   readonly where: string
   readonly delayMs: number
   /** The same delay on the other nodes. */
   readonly peerMs: number
-  /** Set if the link is down rather than slow. The fields above then describe a link that hangs. */
-  readonly failure?: LinkFailure
+  readonly failure?: undefined
+}
+
+export type Demotion = (SlowPart | { readonly cause: 'link'; readonly failure: LinkFailure }) & {
+  /** A demotion ends with the registration that it names, so a restart ends it. */
+  readonly brokerEpoch: number
   /** How long the node must be well before it returns. */
   readonly probationMs: number
 }
@@ -48,6 +50,17 @@ export function demotedNodes(image: MetadataImage): Demotions {
 
 /** Returns the records that replace all demotions. */
 export function demotionRecords(image: MetadataImage, demotions: Demotions): MetadataRecord[] {
-  const values = [...demotions].map(([id, one]) => [String(id), JSON.stringify(one)] as const)
+  const values = [...demotions].map(([id, one]) => [String(id), encode(id, one)] as const)
   return stateRecords(image, RESOURCE, new Map(values))
+}
+
+export function otherEnd({ from, to }: LinkFailure, nodeId: number): number {
+  return from === nodeId ? to : from
+}
+
+/** Earlier releases expect a delay, so a failed link is also stored as a link that hangs. */
+function encode(nodeId: number, demotion: Demotion): string {
+  if (demotion.failure === undefined) return JSON.stringify(demotion)
+  const where = String(otherEnd(demotion.failure, nodeId))
+  return JSON.stringify({ ...demotion, where, delayMs: 2000, peerMs: 0 })
 }

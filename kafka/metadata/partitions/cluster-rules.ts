@@ -3,7 +3,7 @@
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import type { Settings } from '../../config/settings.ts'
 import { effectiveValue, topicSetting } from '../../config/topic-log-config.ts'
-import { demotedNodes } from '../image/demoted-nodes.ts'
+import { demotedNodes, otherEnd } from '../image/demoted-nodes.ts'
 import { ELR_FEATURE } from '../image/features.ts'
 import {
   type BrokerImage,
@@ -92,8 +92,9 @@ export class ClusterRules {
         image.brokers.get(id)?.isFenced === false && isHere(partition, id),
       isDemoted: (id) => demoted.has(id),
       hasBadLink: (id, otherId) => {
-        const { cause, where } = demoted.get(id) ?? {}
-        return cause === 'link' && where === String(otherId)
+        const demotion = demoted.get(id)
+        if (demotion?.failure !== undefined) return otherEnd(demotion.failure, id) === otherId
+        return demotion?.cause === 'link' && demotion.where === String(otherId)
       },
       isDedicated: (id) => this.#dedicated.has(id),
       directoryOf: (id) => directoryOn(image.brokers.get(id)),
