@@ -12,7 +12,7 @@ export function readinessOf(
 ): Readiness {
   const { state, settings, partitions, member } = node
   const reasons =
-    state === 'running'
+    state === 'running' || state === 'fenced'
       ? notReadyReasons(settings.nodeId, partitions.image, member.hasController())
       : [state]
   return { isReady: reasons.length === 0, state, reasons }

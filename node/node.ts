@@ -21,6 +21,7 @@ import type { GroupCoordinator } from '../kafka/coordinator/group/group-coordina
 import type { Tables } from '../kafka/coordinator/snapshots/table-store.ts'
 import type { TransactionCoordinator } from '../kafka/coordinator/transaction/transaction-coordinator.ts'
 import { longestLeaseMs } from '../kafka/metadata/fitness/lease-lengths.ts'
+import { type NodePhase, type NodeStatus, statusOf } from '../kafka/metadata/fitness/status.ts'
 import { rejectForeignDirectories } from '../kafka/metadata/identity/foreign-directories.ts'
 import {
   adoptClusterId,
@@ -108,8 +109,6 @@ const POLL_AGAIN_MS = 20
 /** How long Metadata requests may wait for a live broker. Clients time out after 30 s or more. */
 const JUST_STARTED_MS = 20_000
 
-export type NodeState = 'starting' | 'recovering' | 'running' | 'draining' | 'stopped'
-
 interface NodeDeps {
   readonly world: World
   readonly settings: Settings
@@ -146,7 +145,7 @@ export class Node {
   readonly #meter: ThroughputMeter
   #justStartedUntilMs = Number.NEGATIVE_INFINITY
   readonly #telemetry: ClientTelemetry | undefined
-  state: NodeState = 'starting'
+  #phase: NodePhase = 'starting'
   readonly #deps: NodeDeps
   readonly #producerExpiration: ProducerExpiration
   readonly #diskGenerations: DiskGenerations
@@ -443,6 +442,10 @@ export class Node {
     }
   }
 
+  get state(): NodeStatus {
+    return statusOf(this.partitions.image.brokers.get(this.settings.nodeId), this.#phase)
+  }
+
   get transactions(): TransactionCoordinator {
     return this.coordinators.transactions
   }
@@ -549,7 +552,7 @@ export class Node {
         intervalMs: () => member.settings().number('log.scrub.interval.ms'),
       },
     })
-    this.state = 'running'
+    this.#phase = 'running'
   }
 
   #apply(image: MetadataImage, delta: MetadataDelta): void {
@@ -591,8 +594,8 @@ export class Node {
 
   /** Controlled shutdown: sends responses, fsyncs logs and marks them clean, releases locks. */
   async stop(): Promise<void> {
-    if (this.state === 'stopped' || this.state === 'draining') return
-    this.state = 'draining'
+    if (this.#phase === 'stopped' || this.#phase === 'draining') return
+    this.#phase = 'draining'
     this.#beginStopping()
     const { clock } = this.#deps.world
     const startedMs = clock.monotonicMs()
@@ -608,7 +611,7 @@ export class Node {
     // Mutation test: restart-forgets-crash
     const mayMarkClean = ![...this.partitions.all()].some((one) => one.isUnconfirmed)
     await release(this.#deps, { mayMarkClean })
-    this.state = 'stopped'
+    this.#phase = 'stopped'
     const tookMs = Math.round(clock.monotonicMs() - startedMs)
     this.#deps.closeLines()
     this.#deps.logger.info('Node stopped', { event: 'node.stopped', tookMs })

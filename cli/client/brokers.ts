@@ -39,7 +39,8 @@ export async function expectNotIsolated(cluster: Cluster, ids: readonly number[]
   const brokers = (await describeNodes(remoteRequests(cluster))).brokers.filter(({ brokerId }) =>
     ids.includes(brokerId),
   )
-  const isolated = await isolatedAmong(cluster, brokers)
+  const responding = await respondingFenced(cluster, brokers)
+  const isolated = [...responding.keys()].filter((id) => responding.get(id) === 'isolated')
   if (isolated.length === 0) return
   throw new UserError(
     `these nodes are not lost, but running and cut off from the quorum: ${isolated.join(', ')}. ` +
@@ -47,12 +48,16 @@ export async function expectNotIsolated(cluster: Cluster, ids: readonly number[]
   )
 }
 
-/** Returns the fenced brokers that respond, but know no controller. */
-export async function isolatedAmong(
+/** Returns the fenced brokers that respond. Those that know no controller are isolated. */
+export async function respondingFenced(
   { deps, options }: Cluster,
   brokers: ClusterDescription['brokers'],
-): Promise<number[]> {
+): Promise<Map<number, 'fenced' | 'isolated'>> {
   const fenced = brokers.filter(({ isFenced }) => isFenced)
   const views = await Promise.all(fenced.map((one) => viewAt(deps, options, hostPort(one))))
-  return fenced.filter((_, at) => isCutOff(views[at])).map(({ brokerId }) => brokerId)
+  return new Map(
+    fenced.flatMap(({ brokerId }, at) =>
+      views[at] === undefined ? [] : [[brokerId, isCutOff(views[at]) ? 'isolated' : 'fenced']],
+    ),
+  )
 }

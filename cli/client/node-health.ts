@@ -24,12 +24,20 @@ export type ClusterWarning = Pick<NodeFinding, 'kind' | 'resource' | 'evidence' 
 export interface NodeHealth {
   readonly node: number
   /**
+   * `fenced`: the node responds, but is fenced, as after a drain.
    * `isolated`: the node responds, but is cut off from a quorum that works.
    * `unsupported`: the node lacks the health API, as Apache Kafka does.
    * `denied`: an ACL is missing.
    * `no-listener`: the node is alive, but does not have the listener that the client uses.
    */
-  readonly status: 'checked' | 'unreachable' | 'isolated' | 'unsupported' | 'denied' | 'no-listener'
+  readonly status:
+    | 'checked'
+    | 'unreachable'
+    | 'fenced'
+    | 'isolated'
+    | 'unsupported'
+    | 'denied'
+    | 'no-listener'
   /** Includes the findings that the node did not list. */
   readonly findingCount: number
   readonly findings: readonly NodeFinding[]

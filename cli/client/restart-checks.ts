@@ -1,7 +1,7 @@
 /** Applies the restart check to the state of a cluster, as a Kafka client sees it. */
 
 import type { RestartCheck } from '../../http/api/cluster.ts'
-import { type NodeState, restartChecks } from '../../http/cluster/restart-check.ts'
+import { type RestartCandidate, restartChecks } from '../../http/cluster/restart-check.ts'
 import { readTopicSetting } from '../../libraries/client/admin/configs.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
@@ -28,7 +28,7 @@ export async function restartsOf(cluster: Cluster): Promise<Restarts> {
   const { brokers, unlistedNodes } = await brokersOf(cluster)
   const healths = await Promise.all(brokers.map((broker) => healthOfNode(cluster, broker)))
   const { topics } = await cluster.metadata([...minIsrs.keys()])
-  const states = new Map<number, NodeState['state']>(voterIds.map((id) => [id, 'down']))
+  const states = new Map<number, RestartCandidate['state']>(voterIds.map((id) => [id, 'down']))
   for (const { node, status } of [...healths, ...unlistedNodes.map(healthOfUnlistedNode)]) {
     const isFenced = brokers.find(({ brokerId }) => brokerId === node)?.isFenced ?? true
     states.set(node, status !== 'unreachable' ? 'up' : isFenced ? 'down' : 'unreachable')

@@ -18,9 +18,9 @@ import { cutsFileOf } from '../server/settings-file.ts'
 import { DevNode, type DevPlan, type NodeEnd } from './dev-node.ts'
 import { LossProbe, PROBE_TOPIC } from './loss-probe.ts'
 
-type NodeState = Faults['nodes'][number]['state']
+type FaultState = Faults['nodes'][number]['state']
 
-const ACTIONS: Readonly<Record<NodeState, readonly FaultAction[]>> = {
+const ACTIONS: Readonly<Record<FaultState, readonly FaultAction[]>> = {
   running: ['kill', 'pause', 'isolate'],
   killed: ['restart'],
   paused: ['resume', 'kill'],
@@ -99,7 +99,7 @@ export class DevCluster {
     }
   }
 
-  #actionsIn(state: NodeState): FaultAction[] {
+  #actionsIn(state: FaultState): FaultAction[] {
     if (this.nodes.length === 1) return []
     // Windows has no SIGSTOP.
     return ACTIONS[state].filter((action) => action !== 'pause' || process.platform !== 'win32')
@@ -185,7 +185,7 @@ export class DevCluster {
     }
   }
 
-  #stateOf(node: DevNode): NodeState {
+  #stateOf(node: DevNode): FaultState {
     const pid = pidOf(node)
     if (pid === undefined) return 'killed'
     const status = systemText(`/proc/${pid}/status`)

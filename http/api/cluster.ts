@@ -37,6 +37,7 @@ const NODE = {
     ['up', 'unreachable', 'down', 'stopping'],
     'An unreachable node did not respond to this request; a node that is down has been fenced.',
   ),
+  status: nullable(text(), '`running` or `fenced`, if the process of the node responds.'),
   slowCause: nullable(
     oneOf(['disk', 'link', 'cpu']),
     'Set while the node is demoted. `link` stands for a slow or a failed link.',

@@ -2,6 +2,7 @@
 
 import { isUnderReplicated } from '../../base/wire/replication-factor.ts'
 import { effectiveValue, topicSetting } from '../../kafka/config/topic-log-config.ts'
+import { statusOf } from '../../kafka/metadata/fitness/status.ts'
 import { demotedNodes } from '../../kafka/metadata/image/demoted-nodes.ts'
 import {
   leaderOf,
@@ -76,10 +77,12 @@ export function nodeSummaries(cluster: UserCluster, rates: Rates): NodeSummary[]
     else if (rates.unreachableNodes.includes(id)) state = 'unreachable'
     else if (broker.isInControlledShutdown) state = 'stopping'
     const isHeard = state === 'up' || state === 'stopping'
+    const responds = id === node.settings.nodeId || node.member.mesh.peers.isUp(id)
     const address = cluster.address(id)
     return {
       id,
       state,
+      status: responds ? statusOf(broker) : null,
       slowCause: demotedNodes(image).get(id)?.cause ?? null,
       isController: node.quorum.leaderId === id,
       isVoter: voters.includes(id),

@@ -12,7 +12,7 @@ const LISTED_MAX = 100
 
 type Affected = RestartCheck['affected'][number]
 
-export type NodeState = Pick<NodeSummary, 'id' | 'state' | 'isVoter'>
+export type RestartCandidate = Pick<NodeSummary, 'id' | 'state' | 'isVoter'>
 
 export interface TopicState {
   readonly name: string
@@ -23,7 +23,7 @@ export interface TopicState {
 
 /** Every topic counts towards the verdict, but only those for which `isListed` holds are named. */
 export function restartChecks(
-  nodes: readonly NodeState[],
+  nodes: readonly RestartCandidate[],
   topics: readonly TopicState[],
   isListed: (topic: string) => boolean = () => true,
 ): Map<number, RestartCheck> {
@@ -80,7 +80,7 @@ function risksOf(affected: readonly Affected[]): string[] {
 }
 
 function verdictOf(
-  { id, state }: NodeState,
+  { id, state }: RestartCandidate,
   risks: readonly string[],
 ): Pick<RestartCheck, 'verdict' | 'reasons'> {
   if (state === 'down') return { verdict: 'down', reasons: [`Node ${id} is down.`] }

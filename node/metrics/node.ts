@@ -3,6 +3,7 @@ import { getHeapStatistics } from 'node:v8'
 import { REVISION, VERSION } from '../version.ts'
 import { type Family, type Source, single } from './source.ts'
 
+/** No node is ever `recovering`. The series remains for the queries that name it. */
 const STATES = ['starting', 'recovering', 'fenced', 'running', 'draining']
 
 const IDENTITY: readonly Family[] = [

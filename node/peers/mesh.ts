@@ -80,7 +80,7 @@ export interface MeshQuorum
 export interface Membership {
   readonly quorum: MeshQuorum
   readonly controller: Pick<Controller, 'ask' | 'api' | 'heartbeat' | 'nodeIsDead'>
-  /** For `cluster/status`: starting, recovering, running, draining. */
+  /** The node's status, for `cluster/status`. */
   state(): string
 }
 

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { quorumOf } from '../../../cli/client/quorum.ts'
 import { healthOf, summaryOf } from '../../../cli/commands/cluster/cluster.ts'
 import { elect } from '../../../cli/commands/cluster/partition.ts'
+import { readinessOf } from '../../../http/readiness.ts'
 import { createTopic } from '../../../libraries/client/admin/setup.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
 import { Operated } from './operated-cluster.ts'
@@ -83,5 +84,21 @@ describe('commands with an isolated node', () => {
       await all.ask(client.close())
     }
     await Operated.play('alone', play, { nodes: 4 })
+  })
+
+  it('report a drained node as fenced, as the node itself does, until it stops', async () => {
+    const play = async (all: Operated) => {
+      const { client } = commandClient(all, IDS)
+      const node = all.node(4).running!
+      await all.ask(node.drain(10_000))
+      await all.runFor(200)
+      assert.equal(summaryOf(await all.ask(healthOf(client))), 'fenced nodes: node 4')
+      const reasons = ['fenced by the controller']
+      assert.deepEqual(readinessOf(node), { isReady: false, state: 'fenced', reasons })
+      all.kill(4)
+      assert.equal(summaryOf(await all.ask(healthOf(client))), 'unreachable nodes: node 4')
+      await all.ask(client.close())
+    }
+    await Operated.play('drained', play, { nodes: 4 })
   })
 })

@@ -3,11 +3,12 @@
 import type { Command } from 'commander'
 import { messageOf, UserError } from '../../../base/errors.ts'
 import { SINGLE_REPLICA_RISK } from '../../../base/wire/replication-factor.ts'
+import { statusOf } from '../../../kafka/metadata/fitness/status.ts'
 import { partitionHealth } from '../../../libraries/client/admin/replicas.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { type NodeView, viewAt } from '../../../libraries/client/majority.ts'
-import { brokersOf, isolatedAmong } from '../../client/brokers.ts'
+import { brokersOf, respondingFenced } from '../../client/brokers.ts'
 import {
   type ClusterWarning,
   healthOfNode,
@@ -86,7 +87,7 @@ async function info(cluster: Cluster, format: Format): Promise<void> {
       { title: 'NODE', value: (row) => row.node },
       { title: 'KAFKA', value: (row) => row.address },
       { title: 'RACK', value: (row) => row.rack ?? '-' },
-      { title: 'STATE', value: (row) => (row.isFenced ? 'fenced' : 'running') },
+      { title: 'STATE', value: (row) => statusOf(row) },
     ],
     format,
   )
@@ -142,17 +143,19 @@ export async function healthOf(cluster: Cluster): Promise<ClusterHealth> {
   // Any further result would describe only one of the clusters, without saying which.
   if (mixed.length > 0) return unhealthy(mixed)
   const { brokers, controllerId, unlistedNodes } = await brokersOf(cluster)
-  const cutOff = isolatedAmong(cluster, controllerId < 0 ? [] : brokers)
+  const responding = respondingFenced(cluster, controllerId < 0 ? [] : brokers)
   const checked = brokers.map(async (broker): Promise<NodeHealth> => {
-    const isIsolated = broker.isFenced && (await cutOff).includes(broker.brokerId)
-    if (!isIsolated) return healthOfNode(cluster, broker)
+    const status = broker.isFenced ? (await responding).get(broker.brokerId) : undefined
+    if (status === undefined) return healthOfNode(cluster, broker)
+    if (status === 'fenced') return { node: broker.brokerId, status, findingCount: 0, findings: [] }
     // Only the node itself knows why its links fail, but others have taken over its partitions.
     const own = await healthOfNode(cluster, { ...broker, isFenced: false })
     const findings = own.findings.filter(({ kind }) => kind !== 'partition-not-writable')
-    return { ...own, findings, status: 'isolated' }
+    return { ...own, findings, status }
   })
   const nodes = [...(await Promise.all(checked)), ...unlistedNodes.map(healthOfUnlistedNode)]
-  const isolated = await cutOff
+  const isolated = idsOf(nodes, 'isolated')
+  const fenced = idsOf(nodes, 'fenced')
   const silent = idsOf(nodes, 'unreachable')
   const findings = nodes.flatMap((one) => one.findings)
   const kinds = [...new Set(findings.map(({ kind }) => kind))]
@@ -161,7 +164,8 @@ export async function healthOf(cluster: Cluster): Promise<ClusterHealth> {
     ...(controllerId < 0
       ? [`${NO_LEADER}${asked === '' ? '' : ` that these nodes can reach: ${asked}`}`]
       : []),
-    ...(isolated.length > 0 ? [`nodes cut off from the quorum: ${idsOf(nodes, 'isolated')}`] : []),
+    ...(isolated !== '' ? [`nodes cut off from the quorum: ${isolated}`] : []),
+    ...(fenced !== '' ? [`fenced nodes: ${fenced}`] : []),
     ...(silent !== '' ? [`unreachable nodes: ${silent}`] : []),
     ...nodes.flatMap(({ rejection }) => rejection ?? []),
     // Without a controller, the metadata of the partitions is out of date.

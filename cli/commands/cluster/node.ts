@@ -1,6 +1,7 @@
 /** odradek node status|drain|empty|unregister */
 
 import type { Command } from 'commander'
+import { statusOf } from '../../../kafka/metadata/fitness/status.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { brokersOf } from '../../client/brokers.ts'
 import { type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
@@ -30,7 +31,7 @@ async function status(cluster: Cluster, format: Format): Promise<void> {
   const rows = response.brokers.map(({ brokerId, host, port, isFenced }) => ({
     node: brokerId,
     address: `${host}:${port}`,
-    state: isFenced ? 'fenced' : 'running',
+    state: statusOf({ isFenced }),
     leads: partitions.filter((one) => one.leaderId === brokerId).length,
     replicas: partitions.filter((one) => one.replicaNodes.includes(brokerId)).length,
     outOfSync: partitions.filter(

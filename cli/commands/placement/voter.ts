@@ -5,7 +5,7 @@ import { hostPort } from '../../../base/address.ts'
 import { UserError } from '../../../base/errors.ts'
 import { DUPLICATE_VOTER, INVALID_REQUEST, VOTER_NOT_FOUND } from '../../../base/wire/errors.ts'
 import type { RebalancePlan } from '../../../base/wire/messages/rebalance.ts'
-import type { NodeState, PlacementNode } from '../../../kafka/metadata/placement/layout.ts'
+import type { PlacementNode, PlacementState } from '../../../kafka/metadata/placement/layout.ts'
 import { addVoter, removeVoter } from '../../../libraries/client/admin/nodes.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
@@ -65,7 +65,12 @@ export const without = (ids: readonly number[], others: readonly number[]): numb
   ids.filter((id) => !others.includes(id))
 
 export const nodesOf = ({ nodes }: RebalancePlan): PlacementNode[] =>
-  nodes.map(({ nodeId: id, rack, host, state }) => ({ id, rack, host, state: state as NodeState }))
+  nodes.map(({ nodeId: id, rack, host, state }) => ({
+    id,
+    rack,
+    host,
+    state: state as PlacementState,
+  }))
 
 /** Adds and then removes voters, one at a time, and prints the resulting setting. */
 export async function changeVoters(

@@ -30,7 +30,7 @@ export function NodeBadges({ node }: { node: NodeSummary }) {
   const [tone, label] = NODE_STATES[node.state]
   return (
     <>
-      <Badge tone={tone}>{label}</Badge>
+      <Badge tone={tone}>{node.status === 'fenced' ? 'Fenced' : label}</Badge>
       {node.slowCause && <Badge tone="warn">{SLOW_CAUSES[node.slowCause]}</Badge>}
       {node.isController && <Badge>Controller</Badge>}
     </>

@@ -5,7 +5,7 @@ import { demotedNodes } from '../image/demoted-nodes.ts'
 import { type BrokerImage, isActive, type MetadataImage } from '../image/image.ts'
 import { wantedReplicas } from '../partitions/partition-change.ts'
 import { leavingNodes } from '../rebalance/stored-plan.ts'
-import { Layout, type NodeState, type PlacementNode } from './layout.ts'
+import { Layout, type PlacementNode, type PlacementState } from './layout.ts'
 
 /** Returns the registered nodes, sorted by ID. */
 export function placementNodes(
@@ -14,7 +14,7 @@ export function placementNodes(
   leaving: readonly number[] = leavingNodes(image),
 ): PlacementNode[] {
   const demoted = demotedNodes(image)
-  const stateOf = (broker: BrokerImage): NodeState => {
+  const stateOf = (broker: BrokerImage): PlacementState => {
     const { id } = broker
     if (leaving.includes(id)) return 'leaving'
     if (isCordoned(broker)) return 'cordoned'

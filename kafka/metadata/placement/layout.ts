@@ -14,14 +14,14 @@ import { assert } from '../../../base/assert.ts'
  * - `cordoned`: keeps its replicas, and receives none.
  * - `leaving`: gives up its replicas.
  */
-export type NodeState = 'available' | 'down' | 'dedicated' | 'cordoned' | 'leaving'
+export type PlacementState = 'available' | 'down' | 'dedicated' | 'cordoned' | 'leaving'
 
 export interface PlacementNode {
   readonly id: number
   readonly rack: string | null
   /** Null if unknown. Hosts in different racks are treated as distinct. */
   readonly host: string | null
-  readonly state: NodeState
+  readonly state: PlacementState
 }
 
 /** Numbers of replicas and of preferred leaders, by node. */
@@ -68,7 +68,7 @@ export class Layout {
     this.#hosts = numbered(nodes.map(({ rack, host }) => JSON.stringify([rack ?? '', host ?? ''])))
   }
 
-  nodesIn(...states: NodeState[]): number[] {
+  nodesIn(...states: PlacementState[]): number[] {
     return this.nodes.flatMap(({ state }, node) => (states.includes(state) ? [node] : []))
   }
 

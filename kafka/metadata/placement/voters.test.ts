@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
-import type { NodeState, PlacementNode } from './layout.ts'
+import type { PlacementNode, PlacementState } from './layout.ts'
 import { planVoters } from './voters.ts'
 
 /** Each word is a node's rack, with an optional digit for its host. */
-function nodesOf(text: string, states: Record<number, NodeState> = {}): PlacementNode[] {
+function nodesOf(text: string, states: Record<number, PlacementState> = {}): PlacementNode[] {
   return text.split(' ').map(([rack, host], at) => {
     return { id: at + 1, rack: rack!, host: host ?? null, state: states[at + 1] ?? 'available' }
   })
