@@ -1,16 +1,14 @@
 /** A broker's lease must end before the controller fences the broker (decision 4). */
 import assert from 'node:assert/strict'
+import { hostsOf } from '../observers/in-sync.ts'
+import { LeaseWatch, leaseLeftMs } from '../observers/leases.ts'
+import { awaitReturns } from '../observers/returns.ts'
 import { Operated } from './operated-cluster.ts'
 
 const IDS = [1, 2, 3]
 const KAFKA_DEFAULTS = {
   'broker.session.timeout.ms': '9000',
   'broker.heartbeat.interval.ms': '2000',
-}
-
-function leaseLeftMs(all: Operated, id: number): number {
-  const { running, host } = all.node(id)
-  return running!.member.session.lease.untilMs - host.world.clock.monotonicMs()
 }
 
 function isolate(all: Operated, id: number): void {
@@ -20,7 +18,7 @@ function isolate(all: Operated, id: number): void {
 async function expectFencedAfterLease(all: Operated, id: number, limitMs: number): Promise<void> {
   const isFenced = () => all.image?.brokers.get(id)?.isFenced === true
   await all.until(`node ${id} is fenced`, isFenced, limitMs)
-  assert.ok(leaseLeftMs(all, id) <= 0, `${leaseLeftMs(all, id)} ms of the lease are left`)
+  assert.ok(leaseLeftMs(all.node(id)) <= 0, `${leaseLeftMs(all.node(id))} ms of the lease are left`)
 }
 
 /** Node 1 is the controller, and the nodes in `longIds` have Kafka's long sessions. */
@@ -38,7 +36,7 @@ describe('chaos-tests/sim: leases', () => {
   scenario("a lease is no longer than the controller's session timeout", [3], async (all) => {
     for (let i = 0; i < 50; i++) {
       await all.runFor(100)
-      assert.ok(leaseLeftMs(all, 3) > 0 && !all.image!.brokers.get(3)!.isFenced)
+      assert.ok(leaseLeftMs(all.node(3)) > 0 && !all.image!.brokers.get(3)!.isFenced)
     }
     isolate(all, 3)
     await expectFencedAfterLease(all, 3, 1500)
@@ -47,7 +45,7 @@ describe('chaos-tests/sim: leases', () => {
   scenario('a controller with rare heartbeats keeps its own lease', IDS, async (all) => {
     for (let i = 0; i < 30; i++) {
       await all.runFor(100)
-      assert.ok(leaseLeftMs(all, 1) > 0)
+      assert.ok(leaseLeftMs(all.node(1)) > 0)
     }
   })
 
@@ -65,7 +63,7 @@ describe('chaos-tests/sim: leases', () => {
     await all.runFor(100)
     const replica = all.node(2).running!.partitions.find('orders', 0)!
     await all.until('the high watermark may advance', () => !replica.watermarkDelay.isOn)
-    assert.ok(leaseLeftMs(all, 3) <= 0, `${leaseLeftMs(all, 3)} ms of the lease are left`)
+    assert.ok(leaseLeftMs(all.node(3)) <= 0, `${leaseLeftMs(all.node(3))} ms of the lease are left`)
   })
 
   scenario("a delayed timeout-now does not cut the controller's lease short", [], async (all) => {
@@ -78,5 +76,20 @@ describe('chaos-tests/sim: leases', () => {
     quorum.receive(1, { type: 'timeout-now', ...head }, identity.clusterId, '')
     await all.until('node 3 is elected', () => all.cluster.controller()?.id === 3, 100)
     await expectFencedAfterLease(all, 1, 3000)
+  })
+
+  scenario('the checkers report a node that stays away and keeps its lease', [], async (all) => {
+    await all.make('orders', [3, 2])
+    isolate(all, 3)
+    await all.runFor(3000)
+    const watch = new LeaseWatch(all.cluster)
+    watch.sample(hostsOf(all.cluster))
+    all.node(3).running!.member.session.lease.isEndless = true
+    watch.sample(hostsOf(all.cluster))
+    const violations = [...watch.violations, ...(await awaitReturns(all.cluster))]
+    assert.deepEqual(
+      violations.map(({ checker }) => checker),
+      ['two-leases', 'no-return'],
+    )
   })
 })
