@@ -124,4 +124,16 @@ describe('kafka/metadata/fitness/demotion', () => {
     assert.equal(chosen({ fenced: [2, 3], lasting: '2>1 1>2' }, 1), 1)
     assert.equal(chosen({ lasting: '3>1' }, 3), 2)
   })
+
+  it('demotes a second slow node among five, although the first is slower', () => {
+    const { demotions } = judge({ ...slow, nodes: 5, disksMs: { 2: 900, 3: 500 } })
+    assert.deepEqual([...demotions.keys()], [2, 3])
+  })
+
+  it('demotes a node for a single write that hangs', () => {
+    const reports = new Map(observationsOf({}).reports)
+    const report = reports.get(2)!
+    reports.set(2, { ...report, disks: [{ ...report.disks[0]!, pendingMs: 2000 }] })
+    assert.deepEqual([...judge({ more: { reports } }).demotions.keys()], [2])
+  })
 })
