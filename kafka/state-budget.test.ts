@@ -65,6 +65,18 @@ describe('the budget for the state of clients', () => {
     assert.ok(setUp(300 * MB, 250 * MB).create('groups', 'billing'), 'producers will be forgotten')
   })
 
+  for (const kind of ['members', 'producers'] as const) {
+    it(`only delays the ${kind} of a service that has restarted often`, async () => {
+      const { create, wait, usage } = setUp(0)
+      for (let i = 0; i < 400; i++) create(kind, 'billing')
+      usage.usedBytes = 100 * MB
+      let seconds = 0
+      do await wait(1000)
+      while (!create(kind, 'billing') && ++seconds < 600)
+      assert.ok(seconds > 0 && seconds < 60, `${seconds} s`)
+    })
+  }
+
   it('does not charge a dry run, and ignores a node that has stopped reporting', async () => {
     const { scheduler, budget, create } = setUp(0)
     const creator = { principal: 'User:app', clientId: null, clientHost: 'a' }

@@ -16,8 +16,8 @@ export const RESERVE_SHARE = 0.1
 
 /** `metadata` consists of ACLs, users, quotas, delegation tokens, settings and schemas. */
 export type StateKind = 'producers' | 'transactional-ids' | 'groups' | 'partitions' | 'metadata'
-/** New members of existing groups are admitted separately from new groups. */
-export type NewState = StateKind | 'members'
+/** New members and offsets of existing groups are admitted separately from new groups. */
+export type NewState = StateKind | 'members' | 'offsets'
 
 export type Creator = Pick<RequestContext, 'principal' | 'clientId' | 'clientHost'>
 
@@ -56,6 +56,7 @@ interface Report extends NodeUsage {
 }
 
 const HALF_LIFE_MS = 3_600_000
+const TRANSIENT_HALF_LIFE_MS = 60_000
 /** The shares of the remaining reserve that one client, and all clients of a host, may create. */
 const CLIENT_SHARE = 1 / 16
 const HOST_SHARE = 1 / 2
@@ -73,15 +74,20 @@ function patternOf(clientId: string | null): string {
   return Buffer.from(pattern.replace(/\*.*\*/s, '*')).toString()
 }
 
-const decayOf = ({ askedMs }: Account, nowMs: number) => 2 ** ((askedMs - nowMs) / HALF_LIFE_MS)
+/** This state disappears on its own within minutes, so its source is slowed but never stopped. */
+const isTransient = (kind: NewState) => kind === 'producers' || kind === 'members'
+const isOfGroup = (kind: NewState) => kind === 'members' || kind === 'offsets'
+
+const decayOf = ({ kind, askedMs }: Account, nowMs: number) =>
+  2 ** ((askedMs - nowMs) / (isTransient(kind) ? TRANSIENT_HALF_LIFE_MS : HALF_LIFE_MS))
 
 /** Returns what is left of the reserve, or infinity if the new state does not need the reserve. */
 function reserveLeft(report: Report, kind: NewState, bytes: number): number {
   const reserveBytes = report.limitBytes * RESERVE_SHARE
   const freeBytes = report.limitBytes - report.usedBytes - report.admittedBytes
   if (freeBytes - bytes >= reserveBytes) return Number.POSITIVE_INFINITY
-  // Producers and members disappear on their own, so their overdraft does not accumulate.
-  if (kind === 'producers' || kind === 'members') return Math.max(freeBytes, OVERDRAFT_BYTES)
+  // An existing service needs these in order to restart, however full the node is.
+  if (kind === 'producers' || isOfGroup(kind)) return Math.max(freeBytes, OVERDRAFT_BYTES)
   const leftBytes = Math.min(reserveBytes, freeBytes + report.producerBytes)
   return kind === 'metadata' ? leftBytes + OVERDRAFT_BYTES : leftBytes
 }
@@ -124,9 +130,9 @@ export class StateBudget {
       needsReserve ||= Number.isFinite(leftBytes)
       const isClientOver = clientBytes > leftBytes * CLIENT_SHARE
       if (!isClientOver && hostBytes <= leftBytes * HOST_SHARE) continue
-      // An account does not decay while it is rejected, or it would slowly use up the reserve.
+      // If the account decayed while it is rejected, lasting state would use up the reserve.
       const rejected = isClientOver ? client : host
-      rejected.askedMs = nowMs
+      if (!isTransient(kind)) rejected.askedMs = nowMs
       return this.#reject(client, nodeId, report)
     }
     if (isDryRun) return undefined
@@ -146,7 +152,7 @@ export class StateBudget {
     let main: Account | undefined
     let mainBytes = 0
     for (const account of this.#accounts.values()) {
-      if ((account.kind === 'members' ? 'groups' : account.kind) !== kind) continue
+      if ((isOfGroup(account.kind) ? 'groups' : account.kind) !== kind) continue
       // A host is named only if none of its clients explains half of its state.
       const bytes =
         (account.bytes * decayOf(account, nowMs)) / (account.clientId === undefined ? 2 : 1)
@@ -190,8 +196,8 @@ export class StateBudget {
     })
     return (
       `Node ${nodeId} has no memory for more ${kind} of this client: ${bytesText(usedBytes)} of ` +
-      `${BUDGET_SETTING} (${bytesText(limitBytes)}) are in use. Delete unused groups or topics, ` +
-      'or give the nodes more memory.'
+      `${BUDGET_SETTING} (${bytesText(limitBytes)}) are in use. ` +
+      'Run `odradek doctor` to see what takes that memory.'
     )
   }
 }

@@ -4,6 +4,11 @@
  */
 import { assert } from '../../base/assert.ts'
 import { Slices } from '../../base/slices.ts'
+import {
+  COORDINATOR_LOAD_IN_PROGRESS,
+  COORDINATOR_NOT_AVAILABLE,
+  NONE,
+} from '../../base/wire/errors.ts'
 import type { CoordinatorLog } from './log.ts'
 import { Shard, type ShardDeps, type StateMachine } from './shard.ts'
 
@@ -39,6 +44,15 @@ export class CoordinatorRuntime<S extends StateMachine<R>, R> {
 
   shards(): IterableIterator<Shard<S, R>> {
     return this.#shards.values()
+  }
+
+  /** A listing must fail with this error, or a client would take a partial list for the whole. */
+  get listingError(): number {
+    for (const { phase, unloadedBytes } of this.#shards.values()) {
+      if (phase === 'loading') return COORDINATOR_LOAD_IN_PROGRESS
+      if (unloadedBytes > 0) return COORDINATOR_NOT_AVAILABLE
+    }
+    return NONE
   }
 
   /** Cancels all deadlines and fails all pending requests. */

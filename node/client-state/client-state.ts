@@ -13,6 +13,7 @@ import {
   type TopicImage,
 } from '../../kafka/metadata/image/image.ts'
 import { metadataGrowth, partitionGrowth } from '../../kafka/metadata/image/image-size.ts'
+import type { SchemaRegistry } from '../../kafka/registry/registry.ts'
 import {
   BUDGET_SETTING,
   type MainSource,
@@ -24,7 +25,6 @@ import type { ClusterMember } from '../cluster-member.ts'
 import type { Coordinators } from '../coordination/coordinators.ts'
 import type { Relay } from '../relay/relay.ts'
 import { budgetOf, shortageMessage } from './heap.ts'
-import type { SchemaRegistry } from '../../kafka/registry/registry.ts'
 
 const USAGE_SERVICE = 'client-state'
 const REPORT_TIMEOUT_MS = 1000

@@ -26,6 +26,7 @@ export function heapAdvice(stateBytes: number): string {
 export function shortageMessage(stateBytes: number, heapBytes: number): string {
   return (
     `The stored partitions, groups and transactional IDs need at least ${bytesText(stateBytes)}, ` +
-    `which does not fit in a heap of ${bytesText(heapBytes)}. ${heapAdvice(stateBytes)}`
+    `but a heap of ${bytesText(heapBytes)} leaves ${bytesText(budgetOf(heapBytes))} for them. ` +
+    heapAdvice(stateBytes)
   )
 }

@@ -17,9 +17,9 @@ import { SchemaRegistry } from '../../kafka/registry/registry.ts'
 import { schemaFilter } from '../../kafka/registry/validation.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import type { NodeTopics } from '../adapters/topics.ts'
+import { budgetOf } from '../client-state/heap.ts'
 import type { ClusterMember } from '../cluster-member.ts'
 import type { Relay } from '../relay/relay.ts'
-import { budgetOf } from '../client-state/heap.ts'
 
 /** Calls to this service carry no user, because the calling node has authorized the request. */
 const REGISTRY_SERVICE = 'schema-registry'

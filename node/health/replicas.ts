@@ -246,8 +246,8 @@ function unavailableCoordinator(replica: Partition, phase: string): Symptom {
         `${log.logStartOffset} to ${log.logEndOffset}, so its groups or transactions ` +
         'cannot commit.',
       action:
-        `Resolve the other findings for ${topic}-${index} first; this node's log has the load ` +
-        'error, if there is one.',
+        `Resolve any other findings for ${topic}-${index} first. This node's log has the load ` +
+        'error, such as corruption or a heap that is too small.',
     }),
   }
 }

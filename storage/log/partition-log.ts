@@ -62,6 +62,7 @@ export class PartitionLog implements CleanableLog {
     | 'describe'
     | 'describeOpen'
     | 'copy'
+    | 'pack'
     | 'sizeBytes'
     | 'idleSinceMs'
     | 'firstOpenOffset'

@@ -484,7 +484,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     const shard = this.#shardOf(groupId)
     if (shard === undefined) return NOT_COORDINATOR
     const generationId = request.generationIdOrMemberEpoch
-    if (generationId < 0 && !this.#admission.allowsCommit(context, groupId, request.topics)) {
+    if (!this.#admission.allowsCommit(context, groupId, request.topics)) {
       return INVALID_COMMIT_OFFSET_SIZE
     }
     const commit = { groupId, memberId, groupInstanceId, generationId, retentionTimeMs }
@@ -547,10 +547,8 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   ): Promise<ListGroupsResponse> {
     const filter = new GroupFilter(request.statesFilter, request.typesFilter)
     const shards = [...this.#runtime.shards()]
-    // Fail, because the client would take a partial list for the complete one.
-    if (shards.some(({ phase }) => phase === 'loading')) {
-      return { errorCode: COORDINATOR_LOAD_IN_PROGRESS, groups: [] }
-    }
+    const { listingError } = this.#runtime
+    if (listingError !== NONE) return { errorCode: listingError, groups: [] }
     const groups = groupListing(apiVersion)
     await visitInSlices(this.#clock, itemsOf<Group>(shards.map(({ state }) => state)), (group) => {
       if (filter.passes(group) && mayDescribe(group.groupId)) groups.push(list(group))

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { retainedBytes } from '../../../base/testing/retained-bytes.ts'
+import { COORDINATOR_NOT_AVAILABLE, INVALID_COMMIT_OFFSET_SIZE } from '../../../base/wire/errors.ts'
 import { ConsumerWorld } from './testing/consumer-world.ts'
 import { context } from './testing/group-world.ts'
 
@@ -74,6 +75,31 @@ describe('the memory of groups', () => {
       await measure(await worldWith((world, groupId) => join(world, groupId())))
     })
   }
+
+  it('limits the new offsets of an existing group, but never its updates', async () => {
+    const world = new ConsumerWorld()
+    await world.lead()
+    await world.complete(world.commit(1))
+    world.admitState = () => 'full'
+    const commits = [{}, { partition: 1 }, { topic: 'clicks' }].map((one) => world.commit(2, one))
+    assert.deepEqual(await world.complete(Promise.all(commits)), [
+      0,
+      INVALID_COMMIT_OFFSET_SIZE,
+      INVALID_COMMIT_OFFSET_SIZE,
+    ])
+  })
+
+  it('fails a listing that would lack the groups that do not fit', async () => {
+    const world = await worldWith((one, groupId) => one.commit(0, { groupId: groupId() }))
+    world.heapShortage = 'full'
+    await world.lead()
+    const listing = world.coordinator.listGroups(
+      context(5),
+      { statesFilter: [], typesFilter: [] },
+      () => true,
+    )
+    assert.equal((await world.complete(listing)).errorCode, COORDINATOR_NOT_AVAILABLE)
+  })
 
   it('is freed in small batches when a topic is deleted', async () => {
     const world = await worldWith((one, groupId) => commit(one, groupId()))

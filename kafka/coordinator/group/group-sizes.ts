@@ -3,7 +3,7 @@ import { COORDINATOR_LOAD_IN_PROGRESS, GROUP_MAX_SIZE_REACHED } from '../../../b
 import type { Failure } from '../../api/spec.ts'
 import type { AdmitState, Creator } from '../../state-budget.ts'
 import type { CommitTopic, GroupDirectory } from './group.ts'
-import { ROW_BYTES } from './topic-offsets.ts'
+import type { Offsets } from './offsets.ts'
 
 export const EMPTY_GROUP_BYTES = 280
 /** What a group needs in addition while it has members, including its rebalance history. */
@@ -17,14 +17,16 @@ export type AdmitMember = (
   metadataBytes?: number,
 ) => Failure | undefined
 
+type Directory = GroupDirectory & { readonly offsets: Offsets }
+
 export class GroupAdmission {
   readonly #admitState: AdmitState | undefined
-  readonly #directoryOf: (groupId: string) => GroupDirectory | undefined
+  readonly #directoryOf: (groupId: string) => Directory | undefined
 
   /** `directoryOf` returns undefined unless this node coordinates the group. */
   constructor(
     admitState: AdmitState | undefined,
-    directoryOf: (groupId: string) => GroupDirectory | undefined,
+    directoryOf: (groupId: string) => Directory | undefined,
   ) {
     this.#admitState = admitState
     this.#directoryOf = directoryOf
@@ -41,15 +43,15 @@ export class GroupAdmission {
     return { errorCode: isNew ? GROUP_MAX_SIZE_REACHED : COORDINATOR_LOAD_IN_PROGRESS, message }
   }
 
-  /** A commit is rejected only if it would create a group. */
+  /** A commit is rejected only if it would create a group, or add a partition to one. */
   allowsCommit(creator: Creator, groupId: string, topics: readonly CommitTopic[]): boolean {
     const groups = this.#directoryOf(groupId)
-    if (groups === undefined || groups.get(groupId) !== undefined) return true
-    let bytes = 2 * (EMPTY_GROUP_BYTES + groupId.length)
-    for (const { partitions } of topics) {
-      for (const { committedMetadata } of partitions)
-        bytes += ROW_BYTES + (committedMetadata?.length ?? 0)
-    }
-    return this.#admitState?.('groups', creator, bytes) === undefined
+    if (groups === undefined) return true
+    const isNew = groups.get(groupId) === undefined
+    const bytes =
+      groups.offsets.growthOf(groupId, topics) + (isNew ? EMPTY_GROUP_BYTES + groupId.length : 0)
+    return (
+      bytes === 0 || this.#admitState?.(isNew ? 'groups' : 'offsets', creator, bytes) === undefined
+    )
   }
 }

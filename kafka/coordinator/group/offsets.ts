@@ -4,9 +4,16 @@
  * Invariant: there are no entries for topics without offsets or groups without topics.
  */
 import { assert } from '../../../base/assert.ts'
+import type { OffsetCommitRequest } from '../../../base/wire/messages/08-offset-commit.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import type { OffsetCommitRecord } from './records.ts'
-import { type CommittedOffset, type CommittedTopic, TopicOffsets } from './topic-offsets.ts'
+import {
+  type CommittedOffset,
+  type CommittedTopic,
+  ROW_BYTES,
+  TOPIC_BYTES,
+  TopicOffsets,
+} from './topic-offsets.ts'
 
 export type { CommittedOffset }
 
@@ -58,6 +65,20 @@ export class Offsets {
 
   get(group: string, topic: string, partition: number): CommittedOffset | undefined {
     return this.#find(group, topic)?.get(partition)
+  }
+
+  /** Returns the memory for those partitions of a commit that have no offset yet. */
+  growthOf(group: string, topics: OffsetCommitRequest['topics']): number {
+    let bytes = 0
+    for (const { name, partitions } of topics) {
+      const offsets = this.#find(group, name)
+      if (offsets === undefined) bytes += ENTRY_BYTES + group.length + TOPIC_BYTES
+      for (const { partitionIndex, committedMetadata } of partitions) {
+        if (offsets?.get(partitionIndex) === undefined)
+          bytes += ROW_BYTES + (committedMetadata?.length ?? 0)
+      }
+    }
+    return bytes
   }
 
   replay({ group, topic, partition, value }: OffsetCommitRecord): void {

@@ -28,7 +28,7 @@ const ROW_LENGTH = 4
 /** A shorter array is copied in order to grow, because V8 would add spare capacity. */
 const EXACT_LENGTH_MAX = 64 * ROW_LENGTH
 export const ROW_BYTES = ROW_LENGTH * 8
-const TOPIC_BYTES = 120
+export const TOPIC_BYTES = 120
 const RARE_BYTES = 120
 
 export class TopicOffsets {

@@ -335,10 +335,8 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     if (pattern === undefined) return fail(INVALID_REGULAR_EXPRESSION)
     const unknownStateFilters = unknownStates(request)
     const isListed = await listFilter(request, clock)
-    for (const { errorCode } of this.#runtime.shards()) {
-      if (errorCode === COORDINATOR_LOAD_IN_PROGRESS)
-        return { ...fail(errorCode), unknownStateFilters }
-    }
+    const { listingError } = this.#runtime
+    if (listingError !== NONE) return { ...fail(listingError), unknownStateFilters }
     const cost = costPerCharacter(text)
     const transactionStates = transactionListing(apiVersion)
     const all = itemsOf([...this.#runtime.shards()].map(({ state }) => state))

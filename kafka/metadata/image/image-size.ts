@@ -2,6 +2,7 @@
 import type { ConfigOverrides, MetadataImage, TopicImage } from './image.ts'
 import type { SharedMap } from './shared-map.ts'
 
+/** Producers are counted separately. */
 export const REPLICA_BYTES = 10_200
 export const PARTITION_BYTES = 150
 export const TOPIC_BYTES = 600

@@ -37,8 +37,8 @@ export function* clientStateNearLimit(
   const sentences = [
     `The state of clients needs ${bytesText(usedBytes)}, ` +
       `of which ${noun} take ${bytesText(bytesByKind[mainKind])}.`,
-    `New state is rejected from ${100 * (1 - RESERVE_SHARE)}% of ${BUDGET_SETTING}, ` +
-      `which is ${bytesText(limitBytes)}.`,
+    `The budget (${BUDGET_SETTING}) is ${bytesText(limitBytes)}, ` +
+      `and new state is rejected from ${100 * (1 - RESERVE_SHARE)}% of it.`,
   ]
   if (source)
     sentences.push(`${source.principal} at ${source.clientHost} has recently created the most.`)
@@ -51,6 +51,8 @@ export function* clientStateNearLimit(
     title: `Node ${node} is running out of memory for ${noun}`,
     evidence: sentences.join(' '),
     details: source?.clientId ? [{ label: 'Client ID', value: source.clientId, needs }] : [],
-    action: isOutOfHeap ? heapAdvice(usedBytes) : `${remedy} Otherwise give the node more memory.`,
+    action: isOutOfHeap
+      ? heapAdvice(usedBytes)
+      : `${remedy} Otherwise raise the budget, which by default follows the heap limit.`,
   }
 }

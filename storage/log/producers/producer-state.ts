@@ -31,7 +31,7 @@ import { type AbortedEntry, type Marker, readMarker } from './transaction-index.
 
 const SEQUENCE_MAX = 2_147_483_647
 /** The range of the number of producers that a log keeps unpacked. */
-const RECENT_MIN = 8
+const RECENT_MIN = 1
 const RECENT_MAX = 4096
 /** The heap size of an unpacked producer with five batches. */
 const UNPACKED_BYTES = 700
@@ -299,6 +299,12 @@ export class Producers {
     return { producerId, firstOffset, lastOffset: offset, lastStableOffset }
   }
 
+  /** Packs the recent producers. Each is unpacked again by its next batch. */
+  pack(): void {
+    this.#recentMax = RECENT_MIN
+    this.#packExcess()
+  }
+
   /**
    * Applies `expireOne` to all producers, and returns how many were removed. It also packs the
    * recent ones, some of which are no longer steady.
@@ -310,8 +316,7 @@ export class Producers {
       this.#forgetLookup()
       count++
     }
-    this.#recentMax = RECENT_MIN
-    this.#packExcess()
+    this.pack()
     for (const producer of this.#recent.values()) {
       if (producer.idleSinceMs > expiredToMs) continue
       this.#recent.delete(producer.producerId)
@@ -355,8 +360,7 @@ export class Producers {
     assert(!this.has(producer.producerId), 'a snapshot names a producer once')
     this.#forgetLookup()
     if (producer.transactionStart >= 0) this.#open.set(producer.producerId, producer)
-    else if (this.#recent.size < RECENT_MIN) this.#addRecent(producer)
-    else this.#packed.add(producer)
+    else this.#addRecent(producer)
   }
 
   /** Orders the open transactions after all producers have been restored. */
@@ -377,6 +381,7 @@ export class Producers {
   }
 
   #packExcess(): void {
+    if (this.#recent.size <= this.#recentMax) return
     for (const producer of this.#recent.values()) {
       if (this.#recent.size <= this.#recentMax) return
       this.#recent.delete(producer.producerId)

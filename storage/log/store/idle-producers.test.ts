@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { SimClock } from '../../../base/sim/clock.ts'
+import { Scheduler } from '../../../base/sim/scheduler.ts'
 import { finish } from '../../../base/slices.ts'
 import { Producers } from '../producers/producer-state.ts'
 import { IdleProducers } from './idle-producers.ts'
@@ -20,6 +22,7 @@ function setUp(...counts: number[]) {
     return { producers, upkeep: { expireProducers } }
   })
   const idle = new IdleProducers({
+    clock: new SimClock(new Scheduler()),
     logs: () => logs,
     async maintain(visit) {
       for (const log of logs) await visit(log)
@@ -35,6 +38,19 @@ describe('idle producers', () => {
     const { idle, oldest } = setUp(3000)
     await idle.forget(0, 600_000)
     assert.deepEqual(oldest(), [1])
+  })
+
+  it('are packed before any is forgotten, even if they are few and may retry', async () => {
+    const { idle, logs } = setUp(50)
+    const { producers } = logs[0]!
+    for (let id = 1; id < 50; id++) {
+      const batch = { producerId: id, producerEpoch: 0, baseSequence: 1, lastOffsetDelta: 0 }
+      producers.replay({ ...batch, maxTimestampMs: 0, isTransactional: false }, 50, 50, 3_000_000)
+    }
+    const { sizeBytes } = idle
+    await idle.forget(1, 600_000)
+    assert.ok(idle.sizeBytes < sizeBytes / 3)
+    assert.equal(producers.size, 50)
   })
 
   it('are forgotten oldest first, and only as far as needed', async () => {

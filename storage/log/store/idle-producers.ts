@@ -2,6 +2,9 @@
  * Frees memory by expiring producers early, oldest first across all logs. Decision 47 explains why
  * that is safe once a producer can no longer retry.
  */
+
+import type { Clock } from '../../../base/clock.ts'
+import { Slices } from '../../../base/slices.ts'
 import type { PartitionLog } from '../partition-log.ts'
 
 /** A log with fewer producers keeps them all, so that only the topics with churn are affected. */
@@ -13,11 +16,12 @@ const STEP_SHARE = 1 / 16
 const STEP_MS = 1000
 
 interface ProducerLog {
-  readonly producers: Pick<PartitionLog['producers'], 'size' | 'sizeBytes' | 'idleSinceMs'>
+  readonly producers: Pick<PartitionLog['producers'], 'size' | 'sizeBytes' | 'idleSinceMs' | 'pack'>
   readonly upkeep: Pick<PartitionLog['upkeep'], 'expireProducers'>
 }
 
 export interface IdleProducersDeps {
+  readonly clock: Clock
   logs(): Iterable<ProducerLog>
   /** Visits the logs in slices. */
   maintain(visit: (log: ProducerLog) => Promise<void>): Promise<void>
@@ -41,13 +45,20 @@ export class IdleProducers {
     return bytes
   }
 
-  /** Frees `excessBytes`, as far as producers have been idle for longer than `retryMs`. */
+  /** Frees `excessBytes` by packing producers, and then by expiring those idle for `retryMs`. */
   async forget(excessBytes: number, retryMs: number): Promise<void> {
     if (this.#isRunning) return
     this.#isRunning = true
     const { logs, maintain, nowMs, sizeDivisor } = this.#deps
     const safeToMs = nowMs() - retryMs
     let leftBytes = excessBytes
+    const slices = new Slices(this.#deps.clock)
+    await slices.each(excessBytes > 0 ? logs() : [], ({ producers }) => {
+      if (leftBytes <= 0) return
+      const { sizeBytes } = producers
+      producers.pack()
+      leftBytes -= sizeBytes - producers.sizeBytes
+    })
     for (let toMs = Number.NEGATIVE_INFINITY; toMs < safeToMs; ) {
       const kept = leftBytes > 0 ? FEW_PRODUCERS / sizeDivisor : MANY_PRODUCERS
       let oldestMs = Number.POSITIVE_INFINITY

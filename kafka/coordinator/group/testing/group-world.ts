@@ -14,6 +14,7 @@ import { ZERO_UUID } from '../../../../base/wire/schema.ts'
 import { Writer } from '../../../../base/wire/writer.ts'
 import type { RequestContext } from '../../../api/define.ts'
 import type { Admission } from '../../../control.ts'
+import type { AdmitState } from '../../../state-budget.ts'
 import { emptyResult } from '../../share/operations.ts'
 import { MemoryLog, MemoryPartition } from '../../testing/memory-log.ts'
 import { GroupCoordinator } from '../group-coordinator.ts'
@@ -75,6 +76,8 @@ export class GroupWorld {
       logger,
       options: { ...DEFAULT_GROUP_OPTIONS, initialRebalanceDelayMs: 0, ...rest },
       cluster: this.cluster,
+      admitState: (...request) => this.admitState(...request),
+      heapShortage: () => this.heapShortage,
       admit: async (admission) => this.admit(admission),
       stateTopic: {
         partitionCount: () => this.partitions.length,
@@ -86,6 +89,9 @@ export class GroupWorld {
     })
     for (const name of ['orders', 'clicks']) this.addTopic(name)
   }
+
+  admitState: AdmitState = () => undefined
+  heapShortage: string | undefined
 
   /** Stands in for the transaction coordinator. */
   admit: (admission: Admission) => Promise<number> | number = () => 0
