@@ -43,6 +43,15 @@ describe('kafka/server/rejections', () => {
     }
   })
 
+  it('names the anonymous client that keeps failing, and then keeps that name', () => {
+    const rejections = new Rejections()
+    const names = ['once', 'job', 'job', 'job', 'job-restarted'].flatMap((clientId, minute) => {
+      rejections.add({ ...DENIED, principal: undefined, clientId }, 60_000 * minute)
+      return [...rejections.persistent(60_000 * minute)].map(({ client }) => client)
+    })
+    assert.deepEqual(names, ['job', 'job'])
+  })
+
   it('ignores bursts, and clears a minute after the last rejection', () => {
     assert.deepEqual(
       reportedSeconds((at) => at % 1800 < 100 && DENIED),

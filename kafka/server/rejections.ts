@@ -34,8 +34,8 @@ export interface Rejection {
 
 /** Rejections of the same user, cause and resource. */
 export interface Episode {
-  /** The user, or else the first client's ID or address. */
-  readonly client: string
+  /** The user, or else a client ID or address. It labels an alert, so it is fixed once reported. */
+  client: string
   latest: Rejection
   /** True if the rejections differ in more than the process that sent them. */
   isMixed: boolean
@@ -55,13 +55,13 @@ export class Rejections {
   add(rejection: Rejection, nowMs: number): void {
     const latest = bounded(rejection)
     const key = this.#keyOf(latest)
+    const client =
+      key === latest.cause
+        ? 'A further client'
+        : (latest.principal?.replace(/^User:/, '') ?? (latest.clientId || latest.host))
     let episode = this.#episodes.get(key)
     if (episode === undefined || hasEnded(episode, nowMs)) {
       const times = { sinceMs: nowMs, lastMs: nowMs, occasionMs: nowMs, longestGapMs: 0 }
-      const client =
-        key === latest.cause
-          ? 'A further client'
-          : (latest.principal?.replace(/^User:/, '') ?? (latest.clientId || latest.host))
       episode = {
         client,
         latest,
@@ -73,6 +73,7 @@ export class Rejections {
       }
       this.#episodes.set(key, episode)
     }
+    if (!isPersistent(episode, nowMs)) episode.client = client
     const { principal, resource } = episode.latest
     episode.isMixed ||= principal !== latest.principal || resource?.name !== latest.resource?.name
     episode.latest = latest
