@@ -82,6 +82,7 @@ class GroupHistory {
   topics = new Map<string, Progress>()
   findings: readonly Guarded<Finding>[] = []
   hasMembers = false
+  sampledMs = 0
   assignedTopics: readonly string[] = []
   /** Where each assigned partition without a committed offset ended when it was first seen. */
   baselines = new Map<string, Position>()
@@ -94,6 +95,7 @@ class GroupHistory {
   add(sample: Sample): void {
     const { group, offsets, atMs, wallMs, allowanceOf } = sample
     const { groupId, rebalances } = group
+    this.sampledMs = atMs
     this.hasMembers = group.members.length > 0
     const assigned = group.members.flatMap(({ assignment }) => assignment ?? [])
     this.assignedTopics = [...new Set(assigned.map(({ topic }) => topic))]
@@ -243,7 +245,11 @@ export class GroupSamples {
   async sample(atMs: number): Promise<void> {
     if (this.#due.length === 0) {
       const { watched } = await this.#node.census.take()
-      for (const id of this.#histories.keys()) if (!watched.has(id)) this.#histories.delete(id)
+      for (const [id, { baselines, topics, sampledMs }] of this.#histories) {
+        // A group without offsets can expire while its only member restarts.
+        const mayRejoin = baselines.size > 0 && topics.size === 0 && atMs - sampledMs <= REJOIN_MS
+        if (!watched.has(id) && !mayRejoin) this.#histories.delete(id)
+      }
       for (const [key, { lastMs }] of this.#logEnds)
         if (atMs - lastMs > HOUR_MS) this.#logEnds.delete(key)
       this.#due = [...watched.keys()]

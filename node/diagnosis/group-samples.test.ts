@@ -1,0 +1,51 @@
+import assert from 'node:assert/strict'
+import { SimWorld } from '../../base/sim/world.ts'
+import { simNodeSettings } from '../../kafka/config/testing/node-settings.ts'
+import { Cluster } from '../../libraries/client/cluster.ts'
+import { GroupMember } from '../../libraries/client/group-member.ts'
+import { Producer } from '../../libraries/client/producer.ts'
+import { Node } from '../node.ts'
+import { EventLog } from './event-log.ts'
+import { GroupSamples } from './group-samples.ts'
+import { SAMPLE_MS } from './series.ts'
+
+describe('node/diagnosis/group-samples', () => {
+  it('continues the wait of a group that expires while its only member restarts', async () => {
+    const world = new SimWorld(1)
+    const run = <T>(work: Promise<T>) => world.complete(work, 60_000)
+    const own = world.host('node-1').boot()
+    const settings = {
+      'controller.quorum.voters': '1@node-1:9093',
+      'offsets.topic.num.partitions': '1',
+      'offsets.retention.check.interval.ms': '1000',
+    }
+    const node = await run(Node.start(own, simNodeSettings({ id: 1 }, settings), assert.ifError))
+    const samples = new GroupSamples(node, own.clock, new EventLog(node, own.clock))
+    const kindsAfter = async (count: number) => {
+      for (let at = 0; at < count; at++) {
+        await world.runFor(SAMPLE_MS)
+        await run(samples.sample(Math.floor(own.clock.monotonicMs())))
+      }
+      return [...samples.findings()].map(({ kind }) => kind)
+    }
+    const options = { bootstrap: ['node-1:9092'], clientId: 'test', timeoutMs: 20_000 }
+    const client = new Cluster(world.host('outside').world, options)
+    const producer = new Producer(client)
+    const produce = () => run(producer.send('t', [{ value: Buffer.alloc(1), partition: 0 }]))
+    await produce()
+    let kinds: string[] = []
+    for (let restart = 0; restart < 4; restart++) {
+      const member = new GroupMember(client, { group: 'g', topics: ['t'] })
+      await run(member.join())
+      await kindsAfter(1)
+      await produce()
+      kinds = await kindsAfter(9)
+      await run(member.close())
+      await kindsAfter(1)
+      assert.equal(node.groups.groupSnapshot('g'), undefined)
+    }
+    assert.deepEqual(kinds, ['stuck-consumer'])
+    assert.deepEqual(await kindsAfter(3), [])
+    for (const name of ['outside', 'node-1']) world.host(name).kill()
+  })
+})
