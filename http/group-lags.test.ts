@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { PrometheusMetrics } from '../base/real/exposition.ts'
 import { SimWorld } from '../base/sim/world.ts'
 import { parseExposition } from '../base/testing/exposition.ts'
+import { VERIFY_PREFIX } from '../base/wire/topic-names.ts'
 import { createTopics } from '../kafka/api/19-create-topics.ts'
 import { ALLOW_ALL } from '../kafka/client-permissions.ts'
 import { simNodeSettings } from '../kafka/config/testing/node-settings.ts'
@@ -144,6 +145,17 @@ describe('node/metrics/group-lags', () => {
     await assertLag(800)
     await commit(250)
     await assertLag(0)
+  })
+
+  it('reports no lag for the groups of `cluster verify`', async () => {
+    await start(1)
+    await run(new Producer(client).send('t', everywhere(2)))
+    await commit(1)
+    await run(member.close())
+    member = new GroupMember(client, { group: `${VERIFY_PREFIX}run-1-0`, topics: ['t'] })
+    await run(member.join())
+    await commit(0)
+    await assertLag(PARTITIONS.length)
   })
 
   it('includes them in the sum per topic and in the age', async () => {

@@ -5,6 +5,7 @@
 import type { Clock } from '../../base/clock.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { Slices } from '../../base/slices.ts'
+import { VERIFY_PREFIX } from '../../base/wire/topic-names.ts'
 import type { GroupSnapshot } from '../../kafka/coordinator/group/group-reads.ts'
 import type { ShareGroups } from '../../kafka/coordinator/group/share/share-groups.ts'
 import type { ClusterLags, PartitionLag } from '../monitoring/cluster-lags.ts'
@@ -104,7 +105,8 @@ export class GroupLags {
     for (const id of reported.keys()) {
       const group = this.#node.groups.groupSnapshot(id)
       if (slices.isOver()) await slices.rest()
-      if (group === undefined) {
+      // `odradek cluster verify` does not commit all that it writes, which must raise no lag alert.
+      if (group === undefined || id.startsWith(VERIFY_PREFIX)) {
         this.#groups.delete(id)
         continue
       }
