@@ -10,9 +10,11 @@ import type { Readiness } from './api/node.ts'
 export function readinessOf(
   node: Pick<NodeView, 'state' | 'settings' | 'partitions' | 'member'>,
 ): Readiness {
-  const { state, settings, partitions, member } = node
+  const { settings, partitions, member } = node
+  // Liveness checks end a node that is not `running`, so fencing appears only among the reasons.
+  const state = node.state === 'fenced' ? 'running' : node.state
   const reasons =
-    state === 'running' || state === 'fenced'
+    state === 'running'
       ? notReadyReasons(settings.nodeId, partitions.image, member.hasController())
       : [state]
   return { isReady: reasons.length === 0, state, reasons }

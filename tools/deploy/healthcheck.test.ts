@@ -23,8 +23,6 @@ describe('deploy/docker/healthcheck', () => {
     assert.equal(await check(), 1, 'it is starting')
     show({ isReady: false, state: 'running', reasons: ['1 replicas are not in sync yet'] })
     assert.equal(await check(), 0)
-    show({ isReady: false, state: 'fenced', reasons: ['fenced by the controller'] })
-    assert.equal(await check(), 0)
     show({ isReady: false, state: 'draining', reasons: ['draining'] })
     assert.equal(await check(), 1)
     await admin.close()
