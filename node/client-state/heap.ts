@@ -2,8 +2,8 @@
 import { bytesText } from '../../base/units.ts'
 
 const MIB = 1024 * 1024
-/** The heap of a node without any topics. */
-const IDLE_BYTES = 24 * MIB
+/** The heap of a node without any topics, once it has been scraped. */
+const IDLE_BYTES = 28 * MIB
 /** Requests and the garbage collector need the rest. */
 const STATE_SHARE = 0.75
 const ADVICE_STEP_MIB = 64
