@@ -8,31 +8,41 @@ import { Node } from '../node.ts'
 import { EventLog } from './event-log.ts'
 import { GroupSamples } from './group-samples.ts'
 import { SAMPLE_MS } from './series.ts'
+import { TransactionalProducer } from '../../libraries/client/transactional-producer.ts'
+
+async function setUp() {
+  const world = new SimWorld(1)
+  const run = <T>(work: Promise<T>) => world.complete(work, 60_000)
+  const own = world.host('node-1').boot()
+  const settings = {
+    'controller.quorum.voters': '1@node-1:9093',
+    'offsets.topic.num.partitions': '1',
+    'transaction.state.log.num.partitions': '1',
+    'offsets.retention.check.interval.ms': '1000',
+  }
+  const node = await run(Node.start(own, simNodeSettings({ id: 1 }, settings), assert.ifError))
+  const samples = new GroupSamples(node, own.clock, new EventLog(node, own.clock))
+  const kindsAfter = async (count: number) => {
+    for (let at = 0; at < count; at++) {
+      await world.runFor(SAMPLE_MS)
+      await run(samples.sample(Math.floor(own.clock.monotonicMs())))
+    }
+    return [...samples.findings()].map(({ kind }) => kind)
+  }
+  const options = { bootstrap: ['node-1:9092'], clientId: 'test', timeoutMs: 20_000 }
+  const client = new Cluster(world.host('outside').world, options)
+  const producer = new Producer(client)
+  const produce = () => run(producer.send('t', [{ value: Buffer.alloc(1), partition: 0 }]))
+  await produce()
+  const close = () => {
+    for (const host of ['outside', 'node-1']) world.host(host).kill()
+  }
+  return { node, client, run, produce, kindsAfter, close }
+}
 
 describe('node/diagnosis/group-samples', () => {
   it('continues the wait of a group that expires while its only member restarts', async () => {
-    const world = new SimWorld(1)
-    const run = <T>(work: Promise<T>) => world.complete(work, 60_000)
-    const own = world.host('node-1').boot()
-    const settings = {
-      'controller.quorum.voters': '1@node-1:9093',
-      'offsets.topic.num.partitions': '1',
-      'offsets.retention.check.interval.ms': '1000',
-    }
-    const node = await run(Node.start(own, simNodeSettings({ id: 1 }, settings), assert.ifError))
-    const samples = new GroupSamples(node, own.clock, new EventLog(node, own.clock))
-    const kindsAfter = async (count: number) => {
-      for (let at = 0; at < count; at++) {
-        await world.runFor(SAMPLE_MS)
-        await run(samples.sample(Math.floor(own.clock.monotonicMs())))
-      }
-      return [...samples.findings()].map(({ kind }) => kind)
-    }
-    const options = { bootstrap: ['node-1:9092'], clientId: 'test', timeoutMs: 20_000 }
-    const client = new Cluster(world.host('outside').world, options)
-    const producer = new Producer(client)
-    const produce = () => run(producer.send('t', [{ value: Buffer.alloc(1), partition: 0 }]))
-    await produce()
+    const { node, client, run, produce, kindsAfter, close } = await setUp()
     let kinds: string[] = []
     for (let restart = 0; restart < 4; restart++) {
       const member = new GroupMember(client, { group: 'g', topics: ['t'] })
@@ -46,6 +56,22 @@ describe('node/diagnosis/group-samples', () => {
     }
     assert.deepEqual(kinds, ['stuck-consumer'])
     assert.deepEqual(await kindsAfter(3), [])
-    for (const name of ['outside', 'node-1']) world.host(name).kill()
+    close()
+  })
+
+  it('blames an open transaction for a group that has yet to commit', async () => {
+    const { client, run, produce, kindsAfter, close } = await setUp()
+    const producer = new TransactionalProducer(client, {
+      transactionalId: 'x',
+      transactionTimeoutMs: 900_000,
+    })
+    await run(producer.open())
+    producer.begin()
+    await run(producer.send('t', [{ value: Buffer.alloc(1), partition: 0 }]))
+    await run(new GroupMember(client, { group: 'g', topics: ['t'] }).join())
+    await kindsAfter(1)
+    await produce()
+    assert.deepEqual(await kindsAfter(40), ['transaction-open-for-long'])
+    close()
   })
 })

@@ -153,7 +153,10 @@ class GroupHistory {
       const { limitMs, isPaused } = allowance
       const partitions = some.flatMap((one) => {
         const { partition, isCommitted, waitingOffset: offset, arrivalMs, storedAgeMs } = one
-        const { isKnown, records: lag, blockedMs } = one.waiting
+        const { isKnown, records, blockedRecords } = one.waiting
+        // Until a group commits, nothing shows that it can read past an open transaction.
+        const blockedMs = blockedRecords > 0 || !isCommitted ? one.waiting.blockedMs : 0
+        const lag = blockedMs > 0 && !isCommitted ? 0 : records
         const key = keyOf(topic, partition)
         const wait = known.get(key) ?? new Wait()
         if (!isPaused) this.#waits.set(key, wait)

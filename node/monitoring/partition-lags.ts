@@ -100,7 +100,8 @@ export class PartitionLags {
     return rows.map((row) => {
       if (row === undefined) return UNKNOWN_LAG
       const { partition, endOffset, startOffset, heldRecords, scan } = row
-      const blockedMs = heldRecords > 0 ? Math.floor(this.#deps.blockedMs(partition)) : 0
+      const isBlocked = partition.lastStableOffset < partition.highWatermark
+      const blockedMs = isBlocked ? Math.floor(this.#deps.blockedMs(partition)) : 0
       return {
         ...UNKNOWN_LAG,
         isKnown: true,
