@@ -4,11 +4,11 @@ import { simNodeSettings } from '../../kafka/config/testing/node-settings.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
 import { GroupMember } from '../../libraries/client/group-member.ts'
 import { Producer } from '../../libraries/client/producer.ts'
+import { TransactionalProducer } from '../../libraries/client/transactional-producer.ts'
 import { Node } from '../node.ts'
 import { EventLog } from './event-log.ts'
 import { GroupSamples } from './group-samples.ts'
 import { SAMPLE_MS } from './series.ts'
-import { TransactionalProducer } from '../../libraries/client/transactional-producer.ts'
 
 async function setUp() {
   const world = new SimWorld(1)
