@@ -66,6 +66,9 @@ class Page {
   lastId = -1
   idleSinceMs = Number.POSITIVE_INFINITY
   liveFrom = Number.POSITIVE_INFINITY
+  /** The ID and position of the last change. The next new producer usually follows it closely. */
+  #changedId = 0
+  #changedAt = 0
 
   constructor(capacityBytes: number) {
     this.bytes = Buffer.allocUnsafeSlow(capacityBytes)
@@ -89,13 +92,14 @@ class Page {
   /** Returns the position of the first entry whose ID is not lower. */
   seek(producerId: number): number {
     const { bytes, usedBytes } = this
-    let at = producerId > this.lastId ? usedBytes : 0
+    if (producerId > this.lastId) return usedBytes
+    let at = producerId >= this.#changedId ? this.#changedAt : 0
     while (at < usedBytes && idAt(bytes, at) < producerId) at += bytes[at]!
     return at
   }
 
   insert(producer: Producer): void {
-    const at = this.seek(producer.producerId)
+    const at = this.#seekToChange(producer.producerId)
     const length = pack(producer)
     if (this.usedBytes + length > this.bytes.length) this.#resize(this.usedBytes + GROWTH_BYTES)
     if (at < this.usedBytes) this.bytes.copyWithin(at + length, at, this.usedBytes)
@@ -107,10 +111,16 @@ class Page {
   }
 
   remove(producerId: number): void {
-    const at = this.seek(producerId)
+    const at = this.#seekToChange(producerId)
     const length = this.bytes[at]!
     this.bytes.copyWithin(at, at + length, this.usedBytes)
     this.usedBytes -= length
+  }
+
+  #seekToChange(producerId: number): number {
+    this.#changedAt = this.seek(producerId)
+    this.#changedId = producerId
+    return this.#changedAt
   }
 
   #resize(capacityBytes: number): void {

@@ -16,8 +16,15 @@ function write(
   fields = {},
 ) {
   const baseSequence = (producers.get(producerId)?.lastSequence ?? -1) + 1
-  const header = { producerId, producerEpoch: 0, baseSequence, lastOffsetDelta: 0 }
-  const batch = { ...header, maxTimestampMs: nowMs, isTransactional: false, ...fields }
+  const batch = {
+    producerId,
+    producerEpoch: 0,
+    baseSequence,
+    lastOffsetDelta: 0,
+    maxTimestampMs: nowMs,
+    isTransactional: false,
+    ...fields,
+  }
   producers.replay(batch, offset, offset, nowMs)
 }
 
