@@ -84,5 +84,12 @@ export interface Rpc {
     service: RpcService,
   ): Promise<RpcServer>
   /** Returns a peer that connects lazily and reconnects automatically. */
-  peer(options: { readonly host: string; readonly port: number }): RpcPeer
+  peer(options: PeerOptions): RpcPeer
+}
+
+export interface PeerOptions {
+  readonly host: string
+  readonly port: number
+  /** The interval between pings, and their timeout. The default is KEEP_ALIVE_MS. */
+  readonly keepAliveMs?: number
 }

@@ -30,6 +30,8 @@ export const PAUSE_MS = 5 * CHECK_MS
 
 /** A link is pinged at this interval, and closed if a response takes as long. */
 export const KEEP_ALIVE_MS = 400
+/** The same for connections that detect no failures, on which a ping can wait behind megabytes. */
+export const LONG_KEEP_ALIVE_MS = 3000
 /** A node that cannot be called counts as running for this long after each of its messages. */
 export const SENDING_FOR_MS = 1000
 export const LINK_REPORT_MS = SENDING_FOR_MS / 4
