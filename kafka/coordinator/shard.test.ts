@@ -4,7 +4,11 @@ import { SimClock } from '../../base/sim/clock.ts'
 import { Scheduler } from '../../base/sim/scheduler.ts'
 import { Turn } from '../../base/turn.ts'
 import { encodeBatch } from '../../base/wire/batch/records.ts'
-import { NOT_LEADER_OR_FOLLOWER } from '../../base/wire/errors.ts'
+import {
+  COORDINATOR_LOAD_IN_PROGRESS,
+  NOT_COORDINATOR,
+  NOT_LEADER_OR_FOLLOWER,
+} from '../../base/wire/errors.ts'
 import { type Decision, UNCHANGED } from './decision.ts'
 import { CoordinatorProbe } from './probe.ts'
 import { Shard, type ShardPort, type StateMachine } from './shard.ts'
@@ -71,6 +75,15 @@ function setUp(logger = SILENT, heapShortage?: (bytes: number) => string | undef
 }
 
 describe('a coordinator shard', () => {
+  it('asks for a retry of a read while its lease has only just expired', async () => {
+    const { log, load, read } = setUp()
+    await load()
+    log.holdsLease = false
+    assert.equal(await read('a'), reject(COORDINATOR_LOAD_IN_PROGRESS))
+    log.appendError = () => NOT_LEADER_OR_FOLLOWER
+    assert.equal(await read('a'), reject(NOT_COORDINATOR))
+  })
+
   it('returns NOT_COORDINATOR until it leads, and LOAD_IN_PROGRESS while it loads', async () => {
     const { scheduler, shard, log, add } = setUp()
     assert.equal(await add('a'), reject(16))
