@@ -6,21 +6,20 @@
 
 import type { Logger } from '../base/logger.ts'
 import type { Vault } from '../base/security/vault.ts'
-import { HANG_MS, STALE_FOR_MS, WITHOUT_CONTROLLER_MS } from '../base/timings.ts'
+import { STALE_FOR_MS, WITHOUT_CONTROLLER_MS } from '../base/timings.ts'
 import type { World } from '../base/world.ts'
 import { authorizerOptionsOf } from '../kafka/config/security.ts'
 import type { Settings } from '../kafka/config/settings.ts'
 import { registrationRequest } from '../kafka/metadata/brokers/broker-registrations.ts'
 import { Controller } from '../kafka/metadata/controller/controller.ts'
+import { isStale } from '../kafka/metadata/fitness/self-judgement.ts'
 import type { Claim } from '../kafka/metadata/identity/meta-properties.ts'
-import { demotedNodes } from '../kafka/metadata/image/demoted-nodes.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../kafka/metadata/image/image.ts'
 import { snapshotRecords } from '../kafka/metadata/image/snapshot-records.ts'
 import {
   NotLeaderError,
   ProposalRefusedError,
   QuorumTimeoutError,
-  type VoterState,
 } from '../kafka/metadata/quorum/quorum.ts'
 import { RaftQuorum } from '../kafka/metadata/quorum/raft-quorum.ts'
 import { openOverrides } from '../kafka/metadata/security/secrets.ts'
@@ -168,8 +167,6 @@ export class ClusterMember {
     this.mesh.join({ quorum, controller, state: () => deps.state() })
     this.session = this.mesh.openSession({
       registration: () => this.#registration(),
-      // Whole directories never go offline; replica-failures.ts reports each failed replica.
-      offlineDirectoryIds: () => [],
       delays: () => this.meter.delays(),
       heartbeatMs: settings.number('broker.heartbeat.interval.ms'),
       sessionTimeoutMs: settings.number('broker.session.timeout.ms'),
@@ -316,29 +313,13 @@ export class ClusterMember {
     })
   }
 
-  /**
-   * Whether this node is too slow to keep following the metadata. It would then name itself as
-   * the leader of partitions that have moved, and leave their writes waiting. Only a demotion shows
-   * that the other nodes can serve its clients better. A hung disk may never recover, so its node
-   * gives way as a dead one would, even if some partitions have no other replica.
-   */
+  /** Only a demotion shows that the other nodes can serve the clients of a stale node better. */
   #isStale(): boolean {
-    const { session, meter } = this
+    const { session, meter, self, quorum } = this
     const nowMs = this.#deps.world.clock.monotonicMs()
-    const expiredMs = nowMs - session.lease.untilMs
-    if (meter.hasHungDisk ? expiredMs > 0 : expiredMs > HANG_MS && this.#mayGiveWay()) {
-      this.#staleAtMs = nowMs
-    }
+    const waits = { leaseExpiredMs: nowMs - session.lease.untilMs, diskWaitMs: meter.diskWaitMs }
+    if (isStale(self.nodeId, quorum.image, waits)) this.#staleAtMs = nowMs
     return session.isDemoted && nowMs - this.#staleAtMs < STALE_FOR_MS
-  }
-
-  /** Commands need a node whose links have failed, and clients need a partition's only replica. */
-  #mayGiveWay(): boolean {
-    const { nodeId } = this.self
-    if (demotedNodes(this.quorum.image).get(nodeId)?.failure !== undefined) return false
-    return ![...this.quorum.image.topics.values()].some(({ partitions }) =>
-      partitions.some(({ isr }) => isr.length === 1 && isr[0] === nodeId),
-    )
   }
 
   #createQuorum(): RaftQuorum {
@@ -380,10 +361,7 @@ export class ClusterMember {
     const { quorum, mesh, self } = this
     if (quorum.leaderId !== self.nodeId) return
     const others = quorum.voters.filter(({ nodeId }) => mesh.peers.isUp(nodeId))
-    const best = others.reduce<VoterState | undefined>(
-      (found, one) => (found !== undefined && found.logEndOffset >= one.logEndOffset ? found : one),
-      undefined,
-    )
+    const [best] = others.sort((a, b) => b.logEndOffset - a.logEndOffset)
     if (best === undefined) return
     try {
       await quorum.transferLeadership(best.nodeId)

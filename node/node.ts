@@ -299,7 +299,7 @@ export class Node {
       health: this.health,
       clock,
       contact: () => member.mesh.contact(),
-      isUnreachable: (id) => member.mesh.isUnreachable(id),
+      isUnreachable: (id) => member.mesh.contactWith(id) === 'unreachable',
       hasJustStarted: () => clock.monotonicMs() < this.#justStartedUntilMs,
       nodeId,
       clusterId: identity.clusterId,

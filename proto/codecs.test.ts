@@ -24,7 +24,6 @@ describe('proto/codecs', () => {
       appliedOffset: Number.MAX_SAFE_INTEGER,
       wantsFence: true,
       wantsShutdown: false,
-      offlineDirectoryIds: ['a', 'b'],
       loopProgress: 0,
       wallClockMs: 0,
       delays: null,

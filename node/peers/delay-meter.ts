@@ -8,7 +8,6 @@ import type { DiskFile } from '../../base/disk.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import type { RpcStream, RpcStreamHandler } from '../../base/rpc.ts'
-import { HANG_MS } from '../../base/timings.ts'
 import type { World } from '../../base/world.ts'
 import {
   type Delay,
@@ -164,10 +163,6 @@ export class DelayMeter {
   get diskWaitMs(): number {
     const nowMs = this.#deps.world.clock.monotonicMs()
     return Math.max(0, ...this.#disks.map(({ series }) => series.pendingMs(nowMs)))
-  }
-
-  get hasHungDisk(): boolean {
-    return this.diskWaitMs >= HANG_MS
   }
 
   async close(): Promise<void> {

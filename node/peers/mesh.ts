@@ -8,10 +8,10 @@ import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Rpc, RpcPeer, RpcServer } from '../../base/rpc.ts'
-import { CUT_OFF_AFTER_MS } from '../../base/timings.ts'
 import type { VoterAddress } from '../../kafka/config/listeners.ts'
 import type { ControllerContact } from '../../kafka/control.ts'
 import type { Controller } from '../../kafka/metadata/controller/controller.ts'
+import { judgeContact, type PeerContact } from '../../kafka/metadata/fitness/self-judgement.ts'
 import { demotedNodes } from '../../kafka/metadata/image/demoted-nodes.ts'
 import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
 import type { MetadataQuorum } from '../../kafka/metadata/quorum/quorum.ts'
@@ -86,14 +86,7 @@ export interface Membership {
 
 export type SessionOptions = Pick<
   BrokerSessionDeps,
-  | 'registration'
-  | 'offlineDirectoryIds'
-  | 'heartbeatMs'
-  | 'sessionTimeoutMs'
-  | 'registrationTimeoutMs'
-  | 'delays'
-  | 'onFencing'
-  | 'maybe'
+  'registration' | 'heartbeatMs' | 'sessionTimeoutMs' | 'registrationTimeoutMs' | 'delays' | 'maybe'
 >
 
 export class Mesh {
@@ -172,19 +165,15 @@ export class Mesh {
   contact(): ControllerContact {
     const quorum = this.#membership?.quorum
     const silentMs = this.#session?.unansweredForMs ?? 0
-    if (quorum === undefined || silentMs < CUT_OFF_AFTER_MS) return 'current'
-    const { leaderId, voters } = quorum
-    // A controller that is merely slow is as slow for every other node.
-    if (leaderId === this.#deps.self.nodeId || this.peers.isUp(leaderId)) return 'current'
-    const dead = voters.filter(({ nodeId }) => this.peers.isDead(nodeId))
-    const isHidden = voters.some(({ nodeId }) => this.isUnreachable(nodeId))
-    return isHidden && 2 * dead.length < voters.length ? 'cut-off' : 'no-quorum'
+    return quorum ? judgeContact(silentMs, quorum, (id) => this.contactWith(id)) : 'current'
   }
 
-  /** Whether the link to a node fails, although the node may be running. */
-  isUnreachable(nodeId: number): boolean {
+  contactWith(nodeId: number): PeerContact {
     const { peers } = this
-    return !peers.isDead(nodeId) && peers.reports.ownFailures().some(({ to }) => to === nodeId)
+    if (nodeId === this.#deps.self.nodeId || peers.isUp(nodeId)) return 'connected'
+    if (peers.isDead(nodeId)) return 'exited'
+    const hasFailed = peers.reports.ownFailures().some(({ to }) => to === nodeId)
+    return hasFailed ? 'unreachable' : 'connecting'
   }
 
   /** Connects to the voters. Must be called before the quorum starts. */

@@ -124,7 +124,7 @@ export function heartbeatRequest(nodeId: number, heartbeat: Heartbeat): BrokerHe
     currentMetadataOffset: heartbeat.appliedOffset,
     wantFence: heartbeat.wantsFence,
     wantShutDown: heartbeat.wantsShutdown,
-    offlineLogDirs: [...heartbeat.offlineDirectoryIds],
+    offlineLogDirs: [],
     cordonedLogDirs: null,
   }
 }

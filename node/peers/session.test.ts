@@ -32,7 +32,6 @@ class Seat {
   readonly time: ClusterTime
   readonly heartbeats: { readonly request: BrokerHeartbeatRequest; readonly progress: number }[] =
     []
-  readonly fencings: boolean[] = []
   registrations = 0
   mayShutDown = false
   registrationError = 0
@@ -58,12 +57,10 @@ class Seat {
       isConfirmed,
       time: this.time,
       isAlone: () => this.isAlone,
-      offlineDirectoryIds: () => [idOf(7)],
       heartbeatMs: HEARTBEAT_MS,
       sessionTimeoutMs: SESSION_MS,
       electionTimeoutMs: ELECTION_MS,
       registrationTimeoutMs: node.stage.isSimulated ? 500 : 3000,
-      onFencing: (isFenced) => this.fencings.push(isFenced),
     })
     const forwards = new ForwardService({ ...deps, controller })
     const metadataOffset = () => this.quorum.nextOffset - 1
@@ -76,6 +73,11 @@ class Seat {
     })
     node.service.routeCall(CLUSTER_FORWARD, forwards.answer)
     node.service.routeStream(CLUSTER_SESSION, (remote, stream) => sessions.accept(remote, stream))
+  }
+
+  get fencings(): boolean[] {
+    const events = this.node.place.lines.map(({ fields }) => String(fields['event']))
+    return events.filter((one) => one.endsWith('fenced')).map((one) => one === 'broker.fenced')
   }
 
   get last(): BrokerHeartbeatRequest | undefined {
@@ -194,7 +196,7 @@ function lifeTests(scene: () => Scene): void {
       currentMetadataOffset: 33,
       wantFence: true,
       wantShutDown: false,
-      offlineLogDirs: [idOf(7)],
+      offlineLogDirs: [],
       cordonedLogDirs: null,
     })
     assert.equal(session.isFenced, true)

@@ -51,8 +51,6 @@ export interface BrokerSessionDeps {
   readonly local: Pick<Controller, 'heartbeat'>
   /** Builds the request for each registration. */
   registration(): BrokerRegistrationRequest
-  /** IDs of unusable log directories. */
-  offlineDirectoryIds(): readonly string[]
   /** Returns the delays that this node has measured. */
   delays?(): NodeDelays | undefined
   readonly time: ClusterTime
@@ -69,8 +67,6 @@ export interface BrokerSessionDeps {
   readonly registrationTimeoutMs: number
   /** Fault injection in simulations; see `World`. */
   readonly maybe?: (name: string) => boolean
-  /** Called when the broker is fenced or unfenced. */
-  onFencing?(isFenced: boolean): void
 }
 
 /** Heartbeat interval while the broker waits to be unfenced or to shut down. */
@@ -300,7 +296,6 @@ export class BrokerSession {
       appliedOffset: this.#deps.quorum.image.offset,
       wantsFence: this.#wantsFence,
       wantsShutdown: this.#wantsShutdown,
-      offlineDirectoryIds: this.#deps.offlineDirectoryIds(),
       loopProgress: sequence,
       wallClockMs: this.#deps.clock.nowMs(),
       delays: delays === undefined ? null : delaysMessage(delays),
@@ -396,7 +391,6 @@ export class BrokerSession {
       const { logger } = this.#deps
       if (isFenced) logger.info('This broker is fenced', { event: 'broker.fenced' })
       else logger.info('This broker is unfenced', { event: 'broker.unfenced' })
-      this.#deps.onFencing?.(isFenced)
     }
     if (this.#wantsShutdown && shouldShutDown) this.#mayShutDown = true
     this.#changed()

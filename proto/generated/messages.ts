@@ -175,7 +175,6 @@ export interface Heartbeat {
   readonly appliedOffset: number
   readonly wantsFence: boolean
   readonly wantsShutdown: boolean
-  readonly offlineDirectoryIds: readonly string[]
   readonly loopProgress: number
   readonly wallClockMs: number
   readonly delays: Delays | null

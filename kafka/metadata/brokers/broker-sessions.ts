@@ -27,7 +27,6 @@ import type { Observer } from '../fitness/observer.ts'
 import { demotedNodes } from '../image/demoted-nodes.ts'
 import { type BrokerImage, isActive, type MetadataImage } from '../image/image.ts'
 import { ClusterRules } from '../partitions/cluster-rules.ts'
-import { offlineRecords } from '../partitions/failed-replicas.ts'
 import { isNeeded, nextRepairs, urgentRepairs } from '../partitions/leadership.ts'
 import { NotLeaderError } from '../quorum/quorum.ts'
 import { decideRegistration, unregistrationRecords } from './broker-registrations.ts'
@@ -79,6 +78,8 @@ export class BrokerSessions {
   readonly #fencing = new Set<number>()
   /** Epoch of the broker in this process, or -1 before its first heartbeat. */
   #ownEpoch = -1
+  /** The image at the last check. */
+  #checked: MetadataImage | undefined
   #isSettling = false
   #isUnsettled = false
 
@@ -98,7 +99,9 @@ export class BrokerSessions {
   /** Fences brokers whose session has expired. Must be called frequently. */
   check(): void {
     this.#fenceExpired()
-    if (this.#isUnsettled) this.settle()
+    const [before = this.#image, image] = [this.#checked, this.#image]
+    this.#checked = image
+    if (this.#isUnsettled || involvesDemotion(before, image)) this.settle()
   }
 
   /**
@@ -162,7 +165,6 @@ export class BrokerSessions {
     const isHeard = this.#liveness.heard(broker, loopProgress, offset, this.#nowMs())
     if (isFirst) this.check() // fencing other brokers may have been waiting for this heartbeat
     if (!isHeard) return heartbeatResponse(this.#image, request)
-    if (request.offlineLogDirs.length > 0) await this.#onOffline(broker, request.offlineLogDirs)
     // While the broker is being fenced, the image still shows it as unfenced. A response based on
     // that image would wrongly renew the broker's lease.
     const isSettled = !this.#fencing.has(broker.id)
@@ -184,26 +186,6 @@ export class BrokerSessions {
       this.settle()
     }
     return heartbeatResponse(this.#image, request)
-  }
-
-  /**
-   * Takes the replicas in failed log directories offline. Runs on each heartbeat that lists any.
-   */
-  async #onOffline(broker: BrokerImage, directories: readonly string[]): Promise<void> {
-    const offline = [...directories]
-    for (;;) {
-      const count = await this.#deps.decisions.add((view) => {
-        const isSame = view.image.brokers.get(broker.id)?.epoch === broker.epoch
-        const records = isSame ? offlineRecords(view, broker.id, offline) : []
-        return { records, result: records.length }
-      }, true)
-      if (count === 0) return
-      this.#deps.logger.warn('Took replicas offline because their log directory failed', {
-        event: 'controller.directory_failed',
-        broker: broker.id,
-        count,
-      })
-    }
   }
 
   async unregister({ brokerId }: UnregisterBrokerRequest): Promise<UnregisterBrokerResponse> {
@@ -382,6 +364,12 @@ export class BrokerSessions {
   #nowMs(): number {
     return this.#deps.clock.monotonicMs()
   }
+}
+
+/** A new partition counts too, because it starts with all of its active replicas in the ISR. */
+function involvesDemotion(before: MetadataImage, after: MetadataImage): boolean {
+  const hasChanged = before.configs !== after.configs || before.topics !== after.topics
+  return hasChanged && demotedNodes(before).size + demotedNodes(after).size > 0
 }
 
 function lostDirectories(

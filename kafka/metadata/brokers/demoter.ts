@@ -7,7 +7,6 @@ import type { Decisions } from '../controller/decision.ts'
 import { fittestController, type History, judgeDemotions } from '../fitness/demotion.ts'
 import type { Observer } from '../fitness/observer.ts'
 import { type Demotions, demotedNodes, demotionRecords } from '../image/demoted-nodes.ts'
-import type { MetadataImage } from '../image/image.ts'
 import { type MetadataQuorum, ProposalRefusedError, QuorumTimeoutError } from '../quorum/quorum.ts'
 import { withRepairs } from './broker-states.ts'
 
@@ -16,8 +15,6 @@ export interface DemoterDeps {
   readonly decisions: Decisions
   readonly observer: Observer
   readonly quorum: Pick<MetadataQuorum, 'image' | 'transferLeadership'>
-  /** Called when leaders and ISRs may no longer match the demotions. */
-  onChange(): void
 }
 
 /** A quorum that is transferring its leadership accepts no changes, so attempts are spaced out. */
@@ -26,7 +23,6 @@ const TRANSFER_AGAIN_MS = 3000
 export class Demoter {
   readonly #deps: DemoterDeps
   #history: History = { unwellAtMs: new Map(), earlier: new Map() }
-  #settledTopics: MetadataImage['topics'] | undefined
   #transferAtMs = Number.NEGATIVE_INFINITY
   #isChecking = false
 
@@ -44,15 +40,10 @@ export class Demoter {
     if (this.#isChecking) return
     this.#isChecking = true
     try {
-      const { observer, quorum, onChange } = this.#deps
-      const seen = observer.observe()
+      const seen = this.#deps.observer.observe()
       const verdict = judgeDemotions(seen, this.#history)
       this.#history = verdict
       await this.#commit(verdict.demotions)
-      const { image } = quorum
-      // A new partition starts with all of its active replicas in the ISR.
-      if (demotedNodes(image).size > 0 && image.topics !== this.#settledTopics) onChange()
-      this.#settledTopics = image.topics
       if (verdict.demotions.size + seen.links.lasting.length === 0) return
       await this.#handOverQuorum(verdict.outside)
     } finally {
@@ -61,13 +52,12 @@ export class Demoter {
   }
 
   async #commit(wanted: Demotions): Promise<void> {
-    const { quorum, decisions, onChange, logger } = this.#deps
+    const { quorum, decisions, logger } = this.#deps
     const before = demotedNodes(quorum.image)
     if (demotionRecords(quorum.image, wanted).length === 0) return
     await decisions.add((view) => {
       return { records: withRepairs(view, demotionRecords(view.image, wanted)), result: undefined }
     }, true)
-    onChange()
     for (const [broker, demotion] of wanted) {
       if (before.has(broker)) continue
       if (demotion.failure !== undefined) {

@@ -237,7 +237,7 @@ export class Controller implements ControllerPort {
       onError: (error) => this.#onError(error),
       ...(deps.maybe && { maybe: deps.maybe }),
     })
-    this.#demoter = new Demoter({ ...common, quorum, onChange: () => this.#sessions.settle() })
+    this.#demoter = new Demoter({ ...common, quorum })
     this.#recovered = new RecoveredPartitions({
       clock,
       logger,

@@ -22,7 +22,7 @@ interface Contact {
   isHeard: boolean
   heardAtMs: number
   /** The end of the longest lease that an earlier controller may have granted. */
-  readonly leasedUntilMs?: number
+  leasedUntilMs?: number
   progress: number
   /** The metadata offset that the broker has applied, or -1 if unknown. */
   metadataOffset: number
@@ -68,11 +68,16 @@ export class Liveness {
     silent: ReadonlyMap<number, number> = new Map(),
   ): void {
     this.#contacts.clear()
-    for (const { id, epoch, leaseMs = 0 } of brokers) {
-      const heardAtMs = nowMs - (silent.get(id) ?? 0)
-      const contact = { epoch, isHeard: false, heardAtMs, progress: -1, metadataOffset: -1 }
-      this.#contacts.set(id, { ...contact, leasedUntilMs: heardAtMs + leaseMs })
+    for (const broker of brokers) {
+      const sinceMs = nowMs - (silent.get(broker.id) ?? 0)
+      this.#open(broker, sinceMs).leasedUntilMs = sinceMs + (broker.leaseMs ?? 0)
     }
+  }
+
+  #open({ id, epoch }: LivenessBroker, heardAtMs: number): Contact {
+    const contact = { epoch, isHeard: false, heardAtMs, progress: -1, metadataOffset: -1 }
+    this.#contacts.set(id, contact)
+    return contact
   }
 
   /** Starts a session. A new registration is treated like a heartbeat. */
@@ -80,8 +85,7 @@ export class Liveness {
     const before = this.#contacts.get(id)
     assert(before === undefined || epoch >= before.epoch, 'a broker epoch must not decrease')
     if (before?.epoch === epoch) return
-    const contact = { epoch, isHeard: true, heardAtMs: nowMs, progress: -1, metadataOffset: -1 }
-    this.#contacts.set(id, contact)
+    this.#open({ id, epoch }, nowMs).isHeard = true
     if (this.#dead.get(id)?.epoch !== epoch) this.#dead.delete(id)
   }
 
@@ -93,11 +97,7 @@ export class Liveness {
   /** Records a heartbeat. Returns false if it is stale. `progress` is -1 if not reported. */
   heard(broker: LivenessBroker, progress: number, metadataOffset: number, nowMs: number): boolean {
     const { id, epoch } = broker
-    let contact = this.#contacts.get(id)
-    if (contact === undefined) {
-      contact = { epoch, isHeard: true, heardAtMs: nowMs, progress: -1, metadataOffset: -1 }
-      this.#contacts.set(id, contact)
-    }
+    const contact = this.#contacts.get(id) ?? this.#open(broker, nowMs)
     if (contact.epoch !== epoch) return false
     if (progress !== -1 && progress <= contact.progress) return false
     contact.isHeard = true

@@ -1,5 +1,5 @@
 /**
- * Handles replicas that their brokers report as failed, individually or by log directory.
+ * Handles replicas that their brokers report as failed.
  *
  * After a disk failure, the replica is offline until its broker registers again or its leader
  * reports that it has caught up. A leader whose log is corrupt hands leadership to an in-sync
@@ -16,9 +16,8 @@ import {
 } from '../../../base/wire/errors.ts'
 import type { Decision, View } from '../controller/decision.ts'
 import { type PartitionImage, topicById } from '../image/image.ts'
-import type { MetadataRecord, RecordOf } from '../image/records.ts'
+import type { RecordOf } from '../image/records.ts'
 import { ClusterRules, LOST_DIRECTORY } from './cluster-rules.ts'
-import { CHANGES_PER_BATCH } from './leadership.ts'
 import {
   changedPartition,
   changePartition,
@@ -55,26 +54,6 @@ export function decideFailedReplica(view: View, report: FailedReplica): Decision
   const decide = report.isCorrupt ? afterBadData : afterStorageFailure
   const record = decide(topic.id, partition, report.brokerId, rules)
   return { records: record === undefined ? [] : [record], result: NONE }
-}
-
-/** Takes offline the replicas in a broker's failed log directories (KIP-858). */
-export function offlineRecords(
-  { image, settings }: View,
-  brokerId: number,
-  offline: readonly string[],
-): MetadataRecord[] {
-  const records: MetadataRecord[] = []
-  const rules = new ClusterRules(image, settings)
-  for (const topic of image.topics.values()) {
-    for (const partition of topic.partitions) {
-      const directory = partition.directories[partition.replicas.indexOf(brokerId)]
-      if (directory === undefined || !offline.includes(directory)) continue
-      const record = afterStorageFailure(topic.id, partition, brokerId, rules.of(topic.name))
-      if (record !== undefined) records.push(record)
-      if (records.length >= CHANGES_PER_BATCH) return records
-    }
-  }
-  return records
 }
 
 type Change = RecordOf<'PartitionChangeRecord'> | undefined

@@ -261,17 +261,4 @@ describe('metadata/failed-replicas', () => {
     await fixture.unfence(2)
     assert.equal(fixture.partition('a').leader, 2)
   })
-
-  it('takes all replicas of a failed directory offline', async () => {
-    const fixture = await ControllerFixture.start({ brokers: 3 })
-    await fixture.create('a', [1, 2, 3], [2, 1, 3], [3, 2, 1])
-    await fixture.beat(2, { offlineLogDirs: fixture.broker(2).registration.directoryIds.slice() })
-    for (const index of [0, 1, 2]) {
-      const { leader, isr } = fixture.partition('a', index)
-      assert.deepEqual([leader !== 2, [...isr].sort()], [true, [1, 3]])
-    }
-    const { offset } = fixture.image
-    await fixture.beat(2, { offlineLogDirs: fixture.broker(2).registration.directoryIds.slice() })
-    assert.equal(fixture.image.offset, offset, 'said once is enough')
-  })
 })

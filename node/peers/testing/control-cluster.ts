@@ -89,7 +89,6 @@ export class ControlNode {
           directoryIds: [self.directoryId],
           previousEpoch: -1,
         }),
-      offlineDirectoryIds: () => [],
       heartbeatMs: 200,
       registrationTimeoutMs: 60_000,
     })
