@@ -7,6 +7,7 @@ import { readCertificates } from '../../proto/certificates.ts'
 import { checkReleasedAlerts } from './released-alerts.ts'
 import type { Report } from './report.ts'
 import { checkRuleCollisions } from './rule-collisions.ts'
+import { checkRuleTests } from './rule-tests.ts'
 import { must, need, ROOT } from './tools.ts'
 
 const UNIT = 'deploy/systemd/odradek.service'
@@ -27,8 +28,7 @@ export async function checkFiles(report: Report): Promise<void> {
     const promtool = need('promtool')
     const cwd = join(ROOT, 'deploy/prometheus')
     await must(promtool, ['check', 'config', 'prometheus.yml'], { cwd })
-    await must(promtool, ['test', 'rules', 'alerts.test.yml'], { cwd })
-    return undefined
+    return inTemporary(checkRuleTests)
   })
   await report.check('prometheus: released alerts', () => inTemporary(checkReleasedAlerts))
   await report.check('compose: the Prometheus configuration', () => inTemporary(composeRules))

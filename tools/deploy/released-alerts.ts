@@ -3,45 +3,35 @@
  * release beside the present ones, on that release's test cases. Each alert must fire in the same
  * cases, with the same severity and with every label that it had.
  */
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { must, need, ROOT } from './tools.ts'
+import { casesOf, rulesFor, rulesOf, testRules } from './rule-tests.ts'
+import { must, ROOT } from './tools.ts'
 
 const RELEASES = join(ROOT, 'chaos-tests/upgrade/releases.ts')
 /** Labels that a scrape configuration adds to every series. */
 const TARGET_LABELS = { cluster: 'main', team: 'platform' }
 
 export async function checkReleasedAlerts(directory: string): Promise<string> {
-  const promtool = need('promtool')
   const commit = readFileSync(RELEASES, 'utf8')
     .match(/(?<=commit: ')\w+/g)!
     .at(-1)
   const released = (name: string) => must('git', ['show', `${commit}:deploy/prometheus/${name}`])
   const before = rulesOf(await released('alerts.yml'))
-  const present = ['recording.yml', 'alerts.yml'].flatMap((name) =>
-    rulesOf(readFileSync(join(ROOT, 'deploy/prometheus', name), 'utf8')),
-  )
-  const cases = (await released('alerts.test.yml')).split(/^(?= {2}- name: )/m)
+  const cases = casesOf(await released('alerts.test.yml'))
   const alerts = before.flatMap((rule) => alertOf(rule) ?? [])
   for (const alert of alerts) {
     const [firing, quiet] = ['fires', 'stays quiet'].map((outcome) =>
       withTargetLabels(cases.find((one) => one.startsWith(`  - name: ${alert} ${outcome}\n`))!),
     )
-    // Other alerts are left out, because evaluating them takes most of the time.
-    const rules = [
-      ...present.filter((rule) => (alertOf(rule) ?? alert) === alert),
-      before.find((rule) => alertOf(rule) === alert)!.replace('alert: ', '$&Released'),
-    ].join('')
+    const old = before.find((rule) => alertOf(rule) === alert)!
+    const rules = rulesFor(old) + old.replace('alert: ', '$&Released')
     const tests = `${firing}${comparison(alert, firing!)}${quiet}`
-    const head = `rule_files: [rules.yml]\nevaluation_${/interval: \w+/.exec(tests)![0]}`
-    writeFileSync(join(directory, 'rules.yml'), `groups:\n  - name: all\n    rules:\n${rules}`)
-    writeFileSync(join(directory, 'test.yml'), `${head}\ntests:\n${tests}`)
-    await must(promtool, ['test', 'rules', 'test.yml'], { cwd: directory })
+    await testRules(directory, rules, tests, /interval: (\w+)/.exec(tests)![1]!)
   }
   return `${alerts.length} alerts`
 }
 
-const rulesOf = (text: string): string[] => text.match(/^ {6}- .*\n( {8}.*\n)+/gm)!
 const alertOf = (rule: string): string | undefined => /- alert: (\w+)/.exec(rule)?.[1]
 
 function withTargetLabels(test: string): string {
