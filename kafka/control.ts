@@ -166,6 +166,8 @@ export interface ClusterPort {
   nodesWithout?(listener: string): readonly { nodeId: number; isFenced: boolean }[]
   /** Identifies the last forced recovery in this node's metadata. */
   readonly history?: string
+  /** Whether this node has given up its partitions on request. */
+  readonly isDrained?: boolean
   features(): Features
   health(): NodeHealth
   /** Starts moving a replica to another of this node's log directories. Returns an error code. */

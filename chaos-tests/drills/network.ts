@@ -60,10 +60,13 @@ async function failLink(
     await site.follow('LinkDown'),
     RegExp(`Node ${link.from} cannot connect to node ${link.to}`),
   )
-  // The demoted node is given no partition, but only a fenced one fails the check.
-  await site.odradek('cluster verify --timeout 20s', {
-    codes: [rules.includes(FROM_PEERS) ? 7 : 0],
-  })
+  // One end of the link is demoted or fenced, so it cannot be checked. The other nodes pass.
+  const report = await site.odradek('cluster verify --timeout 20s', { codes: [7] })
+  assert.match(
+    String(report.match(/(?<=failed on node )\d/g)),
+    RegExp(`^[${link.from}${link.to}]$`),
+    report,
+  )
   await repair(site, id)
   await monitoring.clears('LinkDown')
 }

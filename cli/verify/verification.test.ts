@@ -2,17 +2,20 @@ import assert from 'node:assert/strict'
 import { realRandom } from '../../base/real/random.ts'
 import { SimWorld } from '../../base/sim/world.ts'
 import { simNodeSettings } from '../../kafka/config/testing/node-settings.ts'
+import { demotedNodes } from '../../kafka/metadata/image/demoted-nodes.ts'
 import { adminOf } from '../../libraries/client/admin/admin.ts'
 import { groupOffsets } from '../../libraries/client/admin/offsets.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { listTopics } from '../../libraries/client/admin/topics.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
 import { CoordinatorLink } from '../../libraries/client/coordinator.ts'
+import { check } from '../../libraries/client/errors.ts'
 import { commitOnce } from '../../libraries/client/group/offsets.ts'
+import { Producer } from '../../libraries/client/producer.ts'
 import { Node } from '../../node/node.ts'
 import { startCluster } from '../../testing/cluster.ts'
 import { withCluster } from '../client/session.ts'
-import { runNameOf } from './leftovers.ts'
+import { leftoversOfKilledRuns, runNameOf } from './leftovers.ts'
 import { NodeProbe } from './node-probe.ts'
 import { NODE_STEPS } from './report.ts'
 import { Verification } from './verification.ts'
@@ -33,7 +36,7 @@ describe('cli/verify/verification', () => {
     })
   })
 
-  it('does not pass a node that has lost or been spared its partition', async () => {
+  it('passes a node without a partition only while it is drained', async () => {
     const world = new SimWorld(1)
     const ids = [1, 2, 3]
     const settings = {
@@ -48,7 +51,7 @@ describe('cli/verify/verification', () => {
         assert.ifError,
       ),
     )
-    await world.complete(Promise.all(starts), 60_000)
+    const nodes = await world.complete(Promise.all(starts), 60_000)
     const client = { bootstrap: ['node-1:9092'], clientId: 'test', timeoutMs: 30_000 }
     const cluster = new Cluster(world.host('outside').world, client)
     const blamed = async (name: string) => {
@@ -63,7 +66,46 @@ describe('cli/verify/verification', () => {
     disk.latencyUs = () => 150_000
     await world.runFor(15_000)
     assert.deepEqual(await blamed('demoted'), ['3 write'])
-    for (const name of ['outside', ...ids.map((id) => `node-${id}`)]) world.host(name).kill()
+    disk.latencyUs = () => 100
+    while (demotedNodes(nodes[0]!.quorum.image).size > 0) await world.runFor(5000)
+    await world.complete(nodes[2]!.drain(30_000), 60_000)
+    await world.runFor(5000)
+
+    assert.deepEqual(await blamed('drained'), [])
+    world.host('node-3').kill()
+    assert.deepEqual(await blamed('stopped'), ['3 connect'])
+    for (const name of ['outside', 'node-1', 'node-2']) world.host(name).kill()
+  })
+
+  it('judges the run of an older release by its records', async () => {
+    await using nodes = await startCluster({ nodes: 1 })
+    const shared = { bootstrap: nodes.bootstrap, output: 'text', timeout: '30000' }
+    await withCluster(shared, async (cluster) => {
+      const admin = adminOf(cluster, realRandom)
+      const names = ['a', 'b', 'c'].map((digit) => `odradek-verify-${digit.repeat(12)}`)
+      await admin.createTopics(names.map((name) => ({ name, partitions: 2 })))
+      for (const [at, ageMs] of [600_000, 0].entries()) {
+        const [topic, groupId] = [names[at]!, `${names[at]}-1-0`]
+        const timestampMs = cluster.clock.nowMs() - ageMs
+        await new Producer(cluster).send(topic, [{ value: null, partition: 1, timestampMs }])
+        const committer = {
+          groupId,
+          memberId: '',
+          generationIdOrMemberEpoch: -1,
+          groupInstanceId: null,
+        }
+        const commit = { topic, partition: 1, offset: 2 ** 48, metadata: '2' }
+        const link = new CoordinatorLink(cluster, groupId)
+        await remoteRequests(cluster).retried(async () =>
+          check((await commitOnce(link, committer, [commit], 30_000))[0] ?? 0, groupId),
+        )
+      }
+      const leftovers = await leftoversOfKilledRuns(cluster, [1])
+      assert.deepEqual(
+        leftovers.map(({ name }) => name),
+        [`${names[0]}-1-0`, names[0]],
+      )
+    })
   })
 
   it('removes what a killed run has left, but nothing of a live one', async () => {

@@ -24,6 +24,7 @@ import { certificateProblem } from '../../libraries/client/certificate-problem.t
 import { Cluster } from '../../libraries/client/cluster.ts'
 import { BrokerConnection } from '../../libraries/client/connection.ts'
 import { ClientError, hasCode } from '../../libraries/client/errors.ts'
+import { viewAt } from '../../libraries/client/majority.ts'
 import { inTime } from '../../libraries/client/within.ts'
 import { healthOfNode } from '../client/node-health.ts'
 import { isExpected } from '../traffic/traffic.ts'
@@ -169,7 +170,6 @@ export class Verification {
       if (isFenced && !skipsFenced)
         this.#fail('connect', node, unavailable('the node is down or fenced'))
     }
-    if (brokers.length === 0) this.#fail('connect', null, unavailable('no broker is registered'))
     const reached = brokers.map(async (broker) => {
       const report = {
         node: broker.brokerId,
@@ -179,16 +179,26 @@ export class Verification {
       }
       this.#nodes.push(report)
       if (broker.isFenced && skipsFenced) return []
-      return (await this.#timed('connect', report, () => this.#connect(broker, clusterId)))
-        ? [report]
-        : []
+      const isUp = await this.#timed('connect', report, () =>
+        broker.isFenced ? this.#expectDrained(broker, clusterId) : this.#connect(broker, clusterId),
+      )
+      return isUp && !broker.isFenced ? [report] : []
     })
-    return (await Promise.all(reached)).flat()
+    const serving = (await Promise.all(reached)).flat()
+    if (serving.length === 0 && this.#problems.length === 0)
+      this.#fail('connect', null, unavailable('no broker serves clients'))
+    return serving
+  }
+
+  /** Only the node itself can show that it was drained, and has not stopped since. */
+  async #expectDrained(broker: ClusterDescription['brokers'][number], clusterId: string) {
+    const view = await viewAt(this.#cluster.deps, this.#cluster.options, hostPort(broker))
+    if (view?.clusterId !== clusterId || view.drainedNodeId !== broker.brokerId)
+      throw unavailable('the node is down, fenced or cut off from the controller')
   }
 
   async #connect(broker: ClusterDescription['brokers'][number], clusterId: string): Promise<void> {
-    const { brokerId, host, port, isFenced } = broker
-    if (isFenced) throw unavailable('the node is down, drained or cut off from the controller')
+    const { brokerId, host, port } = broker
     const {
       deps,
       options: { clientId, login, timeoutMs },

@@ -53,6 +53,7 @@ export const describeCluster = defineApi(schema, {
       ...(request.includeUnlistedNodes && {
         unlistedNodes: cluster.nodesWithout?.(context.listener) ?? [],
         history: cluster.history ?? '',
+        drainedNodeId: cluster.isDrained ? cluster.nodeId : -1,
       }),
       ...(request.includeHealth && healthOf(context)),
     }

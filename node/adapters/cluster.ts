@@ -79,6 +79,10 @@ export class NodeCluster implements ClusterPort {
     return this.#quorum.leaderId === -1 ? -1 : this.nodeId
   }
 
+  get isDrained(): boolean {
+    return this.#quorum.image.brokers.get(this.nodeId)?.isInControlledShutdown ?? false
+  }
+
   get history(): string {
     return historyOf(this.#quorum.image)
   }

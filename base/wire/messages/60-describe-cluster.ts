@@ -19,6 +19,7 @@ const HEALTH_TAG = 10_000
 const UNLISTED_TAG = 10_001
 const WARNINGS_TAG = 10_002
 const HISTORY_TAG = 10_003
+const DRAINED_TAG = 10_004
 
 const request = struct({
   includeClusterAuthorizedOperations: bool(),
@@ -67,6 +68,8 @@ const response = struct({
   ),
   /** Identifies the last forced recovery in the node's metadata. Sent with `unlistedNodes`. */
   history: string({ tag: HISTORY_TAG }),
+  /** The ID of the responding node, if it has been drained. Sent with `unlistedNodes`. */
+  drainedNodeId: int32({ tag: DRAINED_TAG, default: -1 }),
 })
 
 export const describeCluster = defineApiSchema({

@@ -154,7 +154,7 @@ function printReport({ verdict, nodes, traffic, problems, leftovers }: Report): 
   for (const line of nodes.flatMap(notesOn)) print(line)
   for (const { node, address, latenciesMs } of verdict === 'passed' ? nodes : []) {
     if (address === null || latenciesMs.write !== undefined) continue
-    print(`node ${node} was skipped, because it accepts no replicas; it is cordoned or leaving`)
+    print(`node ${node} was skipped, because it is drained, cordoned or leaving`)
   }
   if (traffic !== null) print(trafficLine(traffic))
   for (const line of new Set(problems.map(problemLine))) print(line)
