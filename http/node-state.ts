@@ -6,6 +6,7 @@ import { brokerSetting } from '../kafka/config/settings.ts'
 import type { GroupSnapshot } from '../kafka/coordinator/group/group-reads.ts'
 import { type Finding, findingOfWarning } from '../node/health/findings.ts'
 import { visible } from '../node/health/visibility.ts'
+import { LISTED_MAX } from '../node/monitoring/group-census.ts'
 import type { NodeView } from '../node/node-view.ts'
 import { VERSION } from '../node/version.ts'
 import { expectPermission, HttpError } from './server/errors.ts'
@@ -134,12 +135,21 @@ function topicHandlers(node: Source) {
   } satisfies Handlers
 }
 
+const TOO_MANY_GROUPS =
+  `The heap of this node is too small to list more than ${LISTED_MAX} groups and offsets; ` +
+  'use `odradek group list`'
+
 function groupHandlers(node: Source) {
   return {
     async localGroups(_request: object, { permissions }: Caller) {
       const groups: ReturnType<typeof withVisibleTopics>[] = []
-      await node.census.each((group) => {
-        if (!permissions.allows('describe', 'group', group.groupId)) return
+      let size = 0
+      await node.census.each(({ groupId }) => {
+        const group =
+          permissions.allows('describe', 'group', groupId) && node.groups.groupSnapshot(groupId)
+        if (!group) return
+        size += 1 + group.offsets.length
+        if (size > LISTED_MAX) throw new HttpError(503, 'TOO_MANY_GROUPS', TOO_MANY_GROUPS)
         groups.push(withVisibleTopics(group, permissions))
       })
       return groups

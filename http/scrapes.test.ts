@@ -99,7 +99,7 @@ function nodeWith(partitionCount: number, level = 'auto'): ScrapedNode {
     },
     census: new GroupCensus({
       clock: realClock,
-      groups: { stats: () => [], groupSnapshot: () => undefined },
+      groups: { stats: () => [] },
       image: () => EMPTY_IMAGE,
     }),
     lags: { measure: () => Promise.resolve([]) },

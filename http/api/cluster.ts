@@ -10,6 +10,7 @@ import {
   nullable,
   object,
   oneOf,
+  optional,
   real,
   text,
 } from './schema.ts'
@@ -151,6 +152,7 @@ export const TopicDetail = named('TopicDetail', {
   partitions: list(PartitionDetail),
   settings: nullable(list(Setting), 'Null without DescribeConfigs on the topic.'),
   consumers: list(object({ group: text(), state: text(), lag: nullable(int64()) })),
+  omittedConsumers: optional(int('The number of further groups, none of which has members.')),
   allowed: object({
     read: bool(),
     write: bool(),

@@ -3,6 +3,7 @@
  * its offsets and assignments also need Describe on their topics.
  */
 
+import { RpcError } from '../../base/rpc.ts'
 import { nextTurn, Slices } from '../../base/slices.ts'
 import { partitionOf } from '../../base/wire/coordinator-partition.ts'
 import type { ClientPermissions } from '../../kafka/client-permissions.ts'
@@ -10,6 +11,7 @@ import { groupSettingValue } from '../../kafka/config/group-values.ts'
 import type { GroupSnapshot } from '../../kafka/coordinator/group/group-reads.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
 import { recordsReplays } from '../../node/diagnosis/group-samples.ts'
+import { LISTED_MAX } from '../../node/monitoring/group-census.ts'
 import type { NodeView } from '../../node/node-view.ts'
 import type { GroupDetail, GroupMember, GroupSummary, GroupType } from '../api/groups.ts'
 import type { RequestOf } from '../api/routes.ts'
@@ -186,7 +188,7 @@ export interface CommittedOffset {
   readonly offset: number
 }
 
-/** Finds the committed offsets of the reported groups in the given partitions. */
+/** Finds the committed offsets of all groups in the given partitions. */
 export const COMMITTED_OFFSETS: NodeQuery<
   { readonly partitions: readonly { readonly topic: string; readonly partition: number }[] },
   CommittedOffset[]
@@ -198,10 +200,14 @@ export const COMMITTED_OFFSETS: NodeQuery<
     const found: CommittedOffset[] = []
     await node.census.each(({ groupId: group, offsets }) => {
       if (!permissions.allows('describe', 'group', group)) return
-      for (const { topic, partition, offset } of offsets) {
-        if (offset >= 0 && wanted.has(`${topic}/${partition}`))
-          found.push({ group, topic, partition, offset })
+      for (const [topic, commits] of offsets) {
+        for (const [partition, { offset }] of commits) {
+          if (offset >= 0 && wanted.has(`${topic}/${partition}`))
+            found.push({ group, topic, partition, offset })
+        }
       }
+      // The caller then reports that its list lacks this node.
+      if (found.length > LISTED_MAX) throw new RpcError('unavailable', 'too many offsets to list')
     })
     return found
   },
@@ -226,12 +232,13 @@ export const WAITING_GROUPS: NodeQuery<
   async answer({ partitions }, node, permissions, cluster) {
     const keyOf = (one: Omit<Barrier, 'firstOffset'>) => `${one.topic}/${one.partition}`
     const barriers = new Map(partitions.map((one) => [keyOf(one), one.firstOffset]))
-    const queues = [...(await node.census.take()).reported.values()]
-      .filter(({ kind }) => kind === 'share')
-      .filter(
-        ({ groupId }) => groupValue(node, groupId, 'share.isolation.level') === 'read_committed',
-      )
-      .flatMap(({ groupId }) => node.groups.groupSnapshot(groupId) ?? [])
+    const queues: GroupSnapshot[] = []
+    await node.census.each(({ groupId, kind }) => {
+      const mayWait =
+        kind === 'share' && groupValue(node, groupId, 'share.isolation.level') === 'read_committed'
+      const queue = mayWait && node.groups.groupSnapshot(groupId)
+      if (queue) queues.push(queue)
+    })
     const started = [...(await shareOffsetsOf(cluster, queues))].flatMap(([group, offsets]) =>
       offsets.map(({ topic, partition, offset }) => ({ group, topic, partition, offset })),
     )

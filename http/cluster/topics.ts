@@ -121,6 +121,8 @@ async function describe(
     consumers: pageOf(consumers, { limit: consumers.length }, ({ group }) => group).items.map(
       ({ group, state, lag }) => ({ group, state, lag }),
     ),
+    omittedConsumers:
+      [...groups.results.values()].reduce((sum, { omitted = 0 }) => sum + omitted, 0) || undefined,
     allowed: {
       read: may('read'),
       write: may('write'),

@@ -35,11 +35,14 @@ export const timelineQuery = (log: EventLog): TimelineQuery => ({
       FILTERS.every(
         (field) => covers?.includes(field) || subject[field] === (request[field] ?? subject[field]),
       )
-    const own = visible<TimelineEvent>([...log.own, ...log.admin], permissions)
+    let own = visible<TimelineEvent>([...log.own, ...log.admin], permissions).filter(isWanted)
     if (!request.categories?.length || request.categories.includes('rebalance')) {
-      await node.census.each((group) => {
-        if (permissions.allows('describe', 'group', group.groupId))
-          own.push(...rebalancesOf(group).filter(isWanted))
+      await node.census.each(({ groupId }) => {
+        if (groupId !== (request.group ?? groupId)) return
+        const group =
+          permissions.allows('describe', 'group', groupId) && node.groups.groupSnapshot(groupId)
+        if (group) own.push(...rebalancesOf(group).filter(isWanted))
+        if (own.length > 2 * (request.limit ?? LIMIT_DEFAULT)) own = newest(own, request).reverse()
       })
     }
     return {
@@ -47,7 +50,7 @@ export const timelineQuery = (log: EventLog): TimelineQuery => ({
         ...step,
         events: visible<TimelineEvent>(step.events, permissions).filter(isWanted),
       })),
-      own: newest(own.filter(isWanted), request).reverse(),
+      own: newest(own, request).reverse(),
       authorships: permissions.allows('describe', 'cluster') ? log.authorships : [],
       sinceMs: log.sinceMs,
     }

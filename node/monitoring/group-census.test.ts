@@ -47,15 +47,22 @@ describe('node/monitoring/group-census', () => {
   ]
   const all = abandoned.toSpliced(2500, 0, ...notable)
 
-  function take(reported: number) {
+  async function take(reported: number) {
     const world = new SimWorld(1)
     const { clock } = world.host('node').world
-    const groups = { stats: () => all, groupSnapshot: () => undefined }
+    const groups = { stats: () => all }
     const census = new GroupCensus(
       { clock, groups, image: () => EMPTY_IMAGE },
       { reported, recent: 110 },
     )
-    return world.complete(census.take(), 1000)
+    const result = await world.complete(census.take(), 1000)
+    let visits = 0
+    await world.complete(
+      census.each(() => visits++),
+      1000,
+    )
+    assert.equal(visits, all.length, 'no limit shortens a list of groups')
+    return result
   }
 
   it('reports every group within its limit', async () => {

@@ -7,7 +7,7 @@ import { getHeapStatistics } from 'node:v8'
 import type { Clock } from '../../base/clock.ts'
 import { Slices } from '../../base/slices.ts'
 import { MAX_WAIT } from '../../kafka/config/group-settings.ts'
-import type { GroupSnapshot, GroupStats } from '../../kafka/coordinator/group/group-reads.ts'
+import type { GroupStats } from '../../kafka/coordinator/group/group-reads.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
 
 /** The history of a group takes as much memory as that of this many offsets. */
@@ -42,17 +42,17 @@ export interface Census {
 
 export interface GroupCensusDeps {
   readonly clock: Clock
-  readonly groups: {
-    stats(): Iterable<GroupStats>
-    groupSnapshot(groupId: string): GroupSnapshot | undefined
-  }
+  readonly groups: { stats(): Iterable<GroupStats> }
   image(): MetadataImage
 }
 
-function limitsOfHeap(): CensusLimits {
-  const heapKiB = getHeapStatistics().heap_size_limit / 1024
-  return { reported: Math.min(120_000, heapKiB / 2), recent: Math.min(30_000, heapKiB / 16) }
+const HEAP_KIB = Math.floor(getHeapStatistics().heap_size_limit / 1024)
+const LIMITS = {
+  reported: Math.min(120_000, HEAP_KIB / 2),
+  recent: Math.min(30_000, HEAP_KIB / 16),
 }
+/** A list of more groups and offsets than this could exhaust the heap. */
+export const LISTED_MAX = HEAP_KIB
 
 export class GroupCensus {
   /** The result of the last scan. */
@@ -62,7 +62,7 @@ export class GroupCensus {
   #scanning: Promise<Census> | undefined
   #reusedUntilMs = Number.NEGATIVE_INFINITY
 
-  constructor(deps: GroupCensusDeps, limits = limitsOfHeap()) {
+  constructor(deps: GroupCensusDeps, limits: CensusLimits = LIMITS) {
     this.#deps = deps
     this.#limits = limits
     this.latest = new Tally(limits).finish()
@@ -79,19 +79,15 @@ export class GroupCensus {
     return isLong ? this.latest : this.#scanning
   }
 
-  /** Visits the present state of each reported group, in slices. */
-  async each(visit: (group: GroupSnapshot) => void): Promise<void> {
-    const { reported } = await this.take()
-    await new Slices(this.#deps.clock).each(reported.keys(), (id) => {
-      const group = this.#deps.groups.groupSnapshot(id)
-      if (group !== undefined) visit(group)
-    })
+  /** Visits every group, including those that are not reported, in slices. */
+  each(visit: (group: GroupStats) => void): Promise<void> {
+    return new Slices(this.#deps.clock).each(this.#deps.groups.stats(), visit)
   }
 
   async #scan(): Promise<Census> {
-    const { clock, groups, image } = this.#deps
+    const { clock, image } = this.#deps
     const tally = new Tally(this.#limits)
-    await new Slices(clock).each(groups.stats(), (group) =>
+    await this.each((group) =>
       tally.add(group, overridesOf(image(), RESOURCE.group, group.groupId).has(MAX_WAIT)),
     )
     this.latest = tally.finish()

@@ -183,6 +183,9 @@ function AddPartitions({ topic }: { topic: TopicDetail }) {
 function ConsumersTab({ topic }: { topic: TopicDetail }) {
   return (
     <Card isFlush>
+      {topic.omittedConsumers !== undefined && (
+        <p class="card-body">{count(topic.omittedConsumers)} idle groups are not listed.</p>
+      )}
       <PagedTable
         label="Consumers"
         rows={topic.consumers}
