@@ -34,7 +34,7 @@ export interface NodeView {
   readonly partitions: Pick<Partitions, 'image' | 'all' | 'find'>
   readonly groups: Pick<
     GroupCoordinator,
-    'snapshot' | 'groupSnapshot' | 'stats' | 'phase' | 'share'
+    'snapshot' | 'groupSnapshot' | 'isSubscribedTo' | 'stats' | 'phase' | 'share'
   >
   readonly transactions: Pick<TransactionCoordinator, 'unfinished' | 'phase'>
   readonly clientState: Pick<ClientState, 'usage' | 'mainSource'>

@@ -59,6 +59,28 @@ describe('node/diagnosis/group-samples', () => {
     close()
   })
 
+  it('judges a group on the topics that it subscribes to, also once it has stopped', async () => {
+    const { client, run, produce, kindsAfter, close } = await setUp()
+    await run(new Producer(client).send('kept', [{ value: Buffer.alloc(1), partition: 0 }]))
+    const join = async (...topics: string[]) => {
+      const member = new GroupMember(client, { group: 'g', topics })
+      await run(member.join())
+      await run(
+        member.commit(topics.map((topic) => ({ topic, partition: 0, offset: 1, epoch: -1 }))),
+      )
+      return member
+    }
+    await run((await join('kept', 't')).close())
+    const member = await join('kept')
+    await produce()
+    assert.deepEqual(await kindsAfter(40), [])
+    await run(member.close())
+    assert.deepEqual(await kindsAfter(10), [])
+    await join('kept', 't')
+    assert.deepEqual(await kindsAfter(40), ['stuck-consumer', 'consumer-stale'])
+    close()
+  })
+
   it('blames an open transaction for a group that has yet to commit', async () => {
     const { client, run, produce, kindsAfter, close } = await setUp()
     const producer = new TransactionalProducer(client, {

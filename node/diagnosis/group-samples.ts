@@ -16,8 +16,7 @@ import type { PartitionLag } from '../monitoring/cluster-lags.ts'
 import { UNKNOWN_LAG } from '../monitoring/partition-lags.ts'
 import type { NodeView } from '../node-view.ts'
 import type { EventLog } from './event-log.ts'
-import type { LagTrend } from './lag-trend.ts'
-import { lagTrendOf, NO_TREND, type Progress } from './lag-trend.ts'
+import { type LagTrend, lagTrendOf, NO_TREND, type Progress } from './lag-trend.ts'
 import { lateConsumers, type Owner } from './rules/late-consumer.ts'
 import { rebalanceStorms, STORM_WINDOW_MS } from './rules/rebalance-storm.ts'
 import { DeletedRecords, type Reading } from './rules/unread-records.ts'
@@ -84,6 +83,8 @@ class GroupHistory {
   hasMembers = false
   sampledMs = 0
   assignedTopics: readonly string[] = []
+  /** The topics with offsets to which no member subscribed when the group was last stable. */
+  droppedTopics: ReadonlySet<string> = new Set()
   /** Where each assigned partition without a committed offset ended when it was first seen. */
   baselines = new Map<string, Position>()
   uncommitted: readonly Measured[] = []
@@ -263,9 +264,11 @@ export class GroupSamples {
   }
 
   async #sampleBatch(groups: readonly GroupSnapshot[], atMs: number): Promise<void> {
-    const histories = groups.map(({ groupId }) => {
+    const histories = groups.map((group) => {
+      const { groupId } = group
       const history = this.#histories.get(groupId) ?? new GroupHistory()
       this.#histories.set(groupId, history)
+      history.droppedTopics = this.#droppedTopicsOf(group) ?? history.droppedTopics
       return history
     })
     await this.#updateBaselines(groups, histories)
@@ -309,9 +312,17 @@ export class GroupSamples {
         }
       })
       const allowanceOf = (topic: string) => this.#allowanceOf(group, topic)
-      const offsets = [...measured, ...shared[at]!]
+      const { droppedTopics } = histories[at]!
+      const offsets = [...measured.filter(({ topic }) => !droppedTopics.has(topic)), ...shared[at]!]
       histories[at]!.add({ group, offsets, atMs, wallMs, allowanceOf })
     })
+  }
+
+  /** Returns undefined unless the group consists of consumers whose subscriptions have settled. */
+  #droppedTopicsOf({ groupId, state, protocolType, offsets }: GroupSnapshot) {
+    if (state !== 'Stable' || protocolType !== 'consumer') return undefined
+    const topics = offsets.map(({ topic }) => topic)
+    return new Set(topics.filter((topic) => !this.#node.groups.isSubscribedTo(groupId, topic)))
   }
 
   /** Records the end of a partition, and returns when the record at the position arrived. */
@@ -382,7 +393,7 @@ export class GroupSamples {
   #allowanceOf({ groupId, kind }: GroupSnapshot, topic: string): Allowance {
     const overrides = overridesOf(this.#node.quorum.image, RESOURCE.group, groupId)
     const text = (name: string) => groupSettingValue(name, overrides, this.#node.settings, topic)
-    const declaredMs = Number(text('lag.max.wait.ms'))
+    const declaredMs = Number(text(MAX_WAIT))
     const limitMs = declaredMs < 0 ? Infinity : Math.max(SAMPLE_MS, declaredMs)
     const isDeclared = overrides.has(MAX_WAIT)
     if (kind !== 'share') return { limitMs, isDeclared }

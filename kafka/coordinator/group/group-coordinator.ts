@@ -277,6 +277,10 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     return group === undefined ? undefined : snapshot(shard!.state!, group, shard!.partition)
   }
 
+  isSubscribedTo(groupId: string, topic: string): boolean {
+    return this.#shardOf(groupId)?.state?.get(groupId)?.isSubscribedTo(topic) ?? false
+  }
+
   /** Counts shards by state, for readiness checks and metrics. */
   shardCounts(): Record<'unloaded' | 'loading' | 'active' | 'failed', number> {
     const counts = { unloaded: 0, loading: 0, active: 0, failed: 0 }
