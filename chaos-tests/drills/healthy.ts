@@ -1,6 +1,6 @@
 /** Unusual but healthy workloads run together through a rolling restart, and no alert may fire. */
 import assert from 'node:assert/strict'
-import { Kafka, logLevel } from 'kafkajs'
+import { Kafka, logLevel, Partitioners } from 'kafkajs'
 import { type Client, string } from '../../libraries/client/client.ts'
 import { queue } from '../../libraries/queue/queue.ts'
 import { sleep } from '../../tools/rig/processes.ts'
@@ -13,18 +13,31 @@ const DAY_MS = 86_400_000
 /** Longer than records may wait by default. It passes both before and after the restart. */
 const PHASE_MS = 420_000
 
+const NODE = {
+  settings: [...BUSY_MACHINE.settings, 'expected.rejections=backfill:producer_byte_rate'],
+}
+
+const kafkaOf = (clientId: string) =>
+  new Kafka({
+    clientId,
+    brokers: BOOTSTRAP.split(','),
+    logLevel: logLevel.NOTHING,
+    connectionTimeout: 10_000,
+  })
+
 export const HEALTHY: Stage = {
   async prepare(site, monitoring) {
-    const client = await startNodes(site, BUSY_MACHINE)
+    const client = await startNodes(site, NODE)
     monitoring.shortensDelays = false
     const run = async () => {
       await startTraffic(client)
       await Promise.all([startStreams(site, client), startBacklog(client), startQueues(site)])
+      await startSideJobs(site, client)
       const words = `cluster verify --watch --metrics ${VERIFY_ADDRESS} -b ${BOOTSTRAP}`.split(' ')
       site.spawn('verify', [process.execPath, PROGRAM, ...words])
       await monitoring.scrapeVerify()
       await sleep(PHASE_MS)
-      for (const id of IDS) await site.restart(id, BUSY_MACHINE)
+      for (const id of IDS) await site.restart(id, NODE)
       await sleep(PHASE_MS)
       // A workload that has never started would raise no alert either.
       await monitoring.holds('sum(odradek_group_committed_offset{group="backlog"}) == 6000')
@@ -34,8 +47,13 @@ export const HEALTHY: Stage = {
       await monitoring.holds(
         'count(odradek_group_lag_records{group=~"nightly|retired|paused|late|long"} > 0) == 5',
       )
+      await monitoring.holds('odradek_finding_seconds{topic="optional",severity="info"}')
+      await monitoring.holds('count(odradek_group_members{group=~"moved|broadcast"} > 0) == 2')
       // An alert with a long delay has had no time to fire, so its finding must not appear at all.
-      const ofApplications = ['group!=""', 'kind=~"requests-rejected|transaction-open-for-long"']
+      const ofApplications = [
+        'group!=""',
+        'kind=~"requests-rejected|transaction-open-for-long",severity!="info"',
+      ]
       for (const selector of ofApplications) {
         assert.deepEqual(
           await monitoring.query(`max_over_time(odradek_finding_seconds{${selector}}[1h])`),
@@ -68,18 +86,40 @@ async function startStreams(site: Site, client: Client): Promise<void> {
 /** KafkaJS handles one partition after another. */
 async function startBacklog(client: Client): Promise<void> {
   await client.admin.createTopics([{ name: 'backlog', partitions: 6 }])
-  const kafka = new Kafka({
-    brokers: BOOTSTRAP.split(','),
-    logLevel: logLevel.NOTHING,
-    connectionTimeout: 10_000,
-  })
-  const consumer = kafka.consumer({ groupId: 'backlog' })
+  const consumer = kafkaOf('backlog').consumer({ groupId: 'backlog' })
   await consumer.subscribe({ topic: 'backlog', fromBeginning: true })
   await consumer.run({ eachMessage: () => sleep(40) })
   await sleep(15_000)
   await client.send(
     textTopic('backlog'),
     Array.from({ length: 6000 }, (_, at) => ({ value: 'order', partition: at % 6 })),
+  )
+}
+
+/** A dropped topic, a group without commits, an intended quota and a poll for an optional topic. */
+async function startSideJobs(site: Site, client: Client): Promise<void> {
+  await client.admin.createTopics([{ name: 'backfill', partitions: 1 }])
+  await site.odradek('group reset moved --topic events --to beginning --yes')
+  await site.odradek('group alter broadcast --config lag.max.wait.ms=-1')
+  await site.odradek('quota set producer_byte_rate=1000 --client-id backfill')
+  for (const groupId of ['moved', 'broadcast']) {
+    const consumer = kafkaOf(groupId).consumer({ groupId })
+    await consumer.subscribe({ topic: 'backfill' })
+    await consumer.run({ autoCommit: groupId === 'moved', eachMessage: async () => {} })
+  }
+  const producer = kafkaOf('backfill').producer({
+    createPartitioner: Partitioners.DefaultPartitioner,
+  })
+  await producer.connect()
+  const repeat = async (pauseMs: number, work: () => Promise<unknown>): Promise<never> => {
+    for (;;) await Promise.allSettled([work(), sleep(pauseMs)])
+  }
+  void repeat(1000, () =>
+    producer.send({ topic: 'backfill', messages: [{ value: Buffer.alloc(4000) }] }),
+  )
+  const admin = kafkaOf('poller').admin({ retry: { retries: 0 } })
+  void repeat(10_000, () =>
+    admin.connect().then(() => admin.fetchTopicMetadata({ topics: ['optional'] })),
   )
 }
 

@@ -60,10 +60,6 @@ inhibit_rules:
   - source_matchers: ['alertname=~"DirReadonly"']
     target_matchers: ['alertname=~"LogFailed|ReplicaOffline"']
     equal: [cluster, instance]
-  # This alert names the client and the cause.
-  - source_matchers: ['alertname=~"RequestsRejected"']
-    target_matchers: ['alertname=~"RequestErrors"']
-    equal: [cluster]
   # These alerts say why a group is behind.
   - source_matchers: ['alertname=~"StuckConsumer|GroupEmptyWithLag|RebalanceStorm"']
     target_matchers: ['alertname=~"ConsumerStale|ConsumerLagGrowing|GroupRebalanceStuck"']

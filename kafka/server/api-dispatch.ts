@@ -25,7 +25,7 @@ import type { ClientPermissions } from '../client-permissions.ts'
 import { passAndAudit } from '../gate.ts'
 import { Unavailable } from '../unavailable.ts'
 import { handleInPortions, needsPortions } from './portions.ts'
-import { isMissingTopic, rejectionIn } from './response-errors.ts'
+import { eachError, isRejection } from './response-errors.ts'
 import { Chunk } from './response-writer.ts'
 import type { Ticket } from './ticket.ts'
 
@@ -128,8 +128,7 @@ export class SlowRequests {
     const clock = this.#clock
     const give = (value: unknown) => {
       const parts = encodeParts(api, ticket, value)
-      if (ticket.error !== 0 && !isMissingTopic(ticket.error))
-        ticket.resource = ownerOf(request) ?? ticket.resource
+      if (ticket.error !== 0) ticket.resource = ownerOf(request)
       if (parts.length > 1)
         return concatInSlices(clock, parts).then((whole) => store(ticket, whole))
       store(ticket, parts[0]!)
@@ -239,10 +238,10 @@ function encodeParts(api: Api, ticket: Ticket, value: unknown): Buffer[] {
   writeResponseHeader(parts[0]!, 0, sizeOf(parts) - headerBytes, correlationId, headerVersion)
   const { errorCode } = value as { errorCode?: unknown }
   if (typeof errorCode === 'number') ticket.error = errorCode
-  const rejection = rejectionIn(value as Record<string, unknown>, api.name)
-  if (rejection === undefined) return parts
-  ticket.error = 0
-  ticket.noteError(rejection.error, rejection.topic)
+  eachError(value as Record<string, unknown>, (error, topic) => {
+    if (isRejection(error, api.name)) ticket.noteError(error, topic)
+    else ticket.noteFailure(error, topic)
+  })
   return parts
 }
 

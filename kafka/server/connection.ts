@@ -35,7 +35,7 @@ import type { CloseReason } from './probe.ts'
 import type { ProduceOwner } from './produce/produce.ts'
 import type { ClientAccount } from './quotas.ts'
 import { BULK_BYTES } from './read-turns.ts'
-import type { Rejection } from './rejections.ts'
+import { MISSING_TOPIC, type Rejection } from './rejections.ts'
 import { isMissingTopic, isRejection } from './response-errors.ts'
 import { ResponseQueue } from './response-queue.ts'
 import { Ticket } from './ticket.ts'
@@ -62,8 +62,6 @@ const OUTDATED_COUNT = 3
 const OUTDATED_FOR_MS = 1000
 /** A quota that only smooths bursts does no harm. */
 const THROTTLE_GAP_MS = 15_000
-/** Clients refresh their metadata of a deleted topic every few minutes, without needing it. */
-const MISSING_TOPIC_GAP_MS = 90_000
 const CLIENT_ID_BYTES_MAX = 200
 
 /** Coordinators keep this handle, so it must not retain a closed connection and its buffers. */
@@ -516,20 +514,27 @@ export class KafkaConnection
   }
 
   onDone(ticket: Ticket): void {
-    if (ticket.error !== 0) this.#noteError(ticket)
+    if (ticket.error !== 0)
+      this.#deps.misdirected.look(ticket.error, ticket.apiKey, this.#connection.remote)
+    if (ticket.failures !== undefined) this.#noteFailures(ticket)
     this.#responses.onDone(ticket)
     if (ticket.throttleMs > 0) this.throttle(ticket.throttleMs)
     if (!this.queued) this.#deps.turn.connections(this)
   }
 
-  #noteError({ error, apiKey, resource }: Ticket): void {
-    this.#deps.misdirected.look(error, apiKey, this.#connection.remote)
+  #noteFailures({ failures = [], apiKey, resource: owner }: Ticket): void {
     const api = this.#deps.slow.find(apiKey)?.name ?? ''
-    if (!isRejection(error, api)) return
-    const cause = errorName(error)
-    const denial = cause.endsWith('_AUTHORIZATION_FAILED') ? this.permissions.lastDenial : undefined
-    const gapMs = api === 'Metadata' && isMissingTopic(error) ? MISSING_TOPIC_GAP_MS : undefined
-    this.#noteRejection({ cause, api, resource: denial ?? resource, operation: denial?.to, gapMs })
+    for (const { error, topic } of failures) {
+      const isLookup = api === 'Metadata' && isMissingTopic(error)
+      if (!isLookup && !isRejection(error, api)) continue
+      const cause = isLookup ? MISSING_TOPIC : errorName(error)
+      const denial = cause.endsWith('_AUTHORIZATION_FAILED')
+        ? this.permissions.lastDenial
+        : undefined
+      const named = topic ? ({ on: 'topic', name: topic } as const) : undefined
+      const resource = cause.includes('TOPIC') ? (named ?? denial) : (denial ?? owner ?? named)
+      this.#noteRejection({ cause, api, resource, operation: denial?.to })
+    }
   }
 
   #noteRejection(rejection: Omit<Rejection, 'host'>): void {

@@ -1,11 +1,5 @@
 import assert from 'node:assert/strict'
-import {
-  MESSAGE_TOO_LARGE,
-  NOT_COORDINATOR,
-  UNKNOWN_TOPIC_OR_PARTITION,
-} from '../../base/wire/errors.ts'
 import { type Rejection, Rejections } from './rejections.ts'
-import { rejectionIn } from './response-errors.ts'
 
 const DENIED: Rejection = {
   cause: 'DENIED',
@@ -87,17 +81,28 @@ describe('kafka/server/rejections', () => {
     }
   })
 
-  it('finds a rejection inside a response, but no redirection or answer', () => {
-    const responseOf = (...codes: number[]) => ({
-      topics: codes.map((errorCode, at) => ({ name: `t${at}`, partitions: [{ errorCode }] })),
-    })
-    assert.deepEqual(
-      rejectionIn(responseOf(0, NOT_COORDINATOR, MESSAGE_TOO_LARGE), 'OffsetCommit'),
-      { error: MESSAGE_TOO_LARGE, topic: 't2' },
-    )
-    assert.equal(
-      rejectionIn(responseOf(NOT_COORDINATOR, UNKNOWN_TOPIC_OR_PARTITION), 'DeleteTopics'),
-      undefined,
-    )
+  it('reports an hourly or nightly job from its fourth run, but not as many deployments', () => {
+    for (const period of [17, 60, 360, 1440]) {
+      const reportedMinutes = (cause: string) => {
+        const rejections = new Rejections()
+        return Array.from({ length: 12 * period }, (_, minute) => minute).filter((minute) => {
+          if (minute % period === 0 && minute <= 6 * period)
+            rejections.add({ ...DENIED, cause }, 60_000 * minute)
+          return [...rejections.persistent(60_000 * minute)].length > 0
+        })
+      }
+      const minutes = reportedMinutes('TOPIC_AUTHORIZATION_FAILED')
+      assert.deepEqual(
+        [minutes[0], minutes.length - 1],
+        [3 * period, 3 * period + Math.min(2 * period, 26 * 60)],
+      )
+      assert.deepEqual(reportedMinutes('PRODUCER_FENCED'), [])
+    }
+  })
+
+  it('does not let an earlier mistake prolong the report of an incident', () => {
+    const mistake = { cause: 'SASL_AUTHENTICATION_FAILED', host: 'h' }
+    const seconds = reportedSeconds((at) => (at === 0 || (at >= 3000 && at <= 3600)) && mistake)
+    assert.deepEqual([seconds[0], seconds.at(-1)], [3120, 3660])
   })
 })

@@ -9,10 +9,23 @@ const MINUTE_MS = 60_000
 /** Rejections that are closer together than this are one occasion, such as one failover. */
 const OCCASION_MS = 40_000
 const PERSISTENT_OCCASIONS = 4
-/** A job that runs every quarter of an hour and always fails is still one episode. */
+/** A longer gap ends a run of rejections. */
 const GAP_MS = 16 * MINUTE_MS
+/**
+ * No failover or deployment has these causes, so their runs add up, as those of an hourly or a
+ * nightly job that always fails.
+ */
+const PERMANENT_CAUSES = [
+  /AUTHORIZATION|SASL|TOO_LARGE|UNSUPPORTED|POLICY/,
+  /^INVALID_(RECORD$|TIMESTAMP|TOPIC|CONFIG|REQUEST|REQUIRED_ACKS|\w+_TIMEOUT)/,
+]
+const PERSISTENT_RUNS = 4
+const RUN_GAP_MS = 26 * 60 * MINUTE_MS
 /** Beyond each multiple of this, new episodes are merged: first by user, and then by cause. */
 const EPISODES_MAX = 500
+
+/** The cause for a client that asks for the metadata of a topic that it may or may not need. */
+export const MISSING_TOPIC = 'MISSING_TOPIC'
 
 export interface Rejection {
   /** The name of a Kafka error or of a quota, or why a connection was closed. */
@@ -41,10 +54,15 @@ export interface Episode {
   isMixed: boolean
   readonly operations: Set<Operation>
   count: number
+  runs: number
+  longestRunGapMs: number
+  readonly firstMs: number
+  /** The next three fields describe the present run. */
   occasions: number
   occasionMs: number
   longestGapMs: number
-  readonly sinceMs: number
+  /** The start of the present run, or of the first one if the runs persist. */
+  sinceMs: number
   /** The time of the last rejection, or the end of its throttle time. */
   lastMs: number
 }
@@ -61,19 +79,28 @@ export class Rejections {
         : (latest.principal?.replace(/^User:/, '') ?? (latest.clientId || latest.host))
     let episode = this.#episodes.get(key)
     if (episode === undefined || hasEnded(episode, nowMs)) {
-      const times = { sinceMs: nowMs, lastMs: nowMs, occasionMs: nowMs, longestGapMs: 0 }
+      const times = {
+        firstMs: nowMs,
+        sinceMs: nowMs,
+        lastMs: nowMs,
+        occasionMs: nowMs,
+        longestGapMs: 0,
+      }
       episode = {
         client,
         latest,
         isMixed: false,
         operations: new Set(),
         count: 0,
+        runs: 1,
+        longestRunGapMs: 0,
         occasions: 1,
         ...times,
       }
       this.#episodes.set(key, episode)
     }
     if (!isPersistent(episode, nowMs)) episode.client = client
+    if (nowMs - episode.lastMs > GAP_MS) startRun(episode, nowMs)
     const { principal, resource } = episode.latest
     episode.isMixed ||= principal !== latest.principal || resource?.name !== latest.resource?.name
     episode.latest = latest
@@ -88,8 +115,10 @@ export class Rejections {
 
   /** Yields the episodes that persist, and forgets those that have ended. */
   *persistent(nowMs: number): Generator<Readonly<Episode>> {
+    const isFull = this.#episodes.size >= EPISODES_MAX
     for (const [key, episode] of this.#episodes) {
-      if (hasEnded(episode, nowMs)) this.#episodes.delete(key)
+      const isOneOff = episode.runs === 1 && nowMs - episode.lastMs > GAP_MS
+      if (hasEnded(episode, nowMs) || (isFull && isOneOff)) this.#episodes.delete(key)
       else if (isPersistent(episode, nowMs)) yield episode
     }
   }
@@ -116,16 +145,32 @@ export class Rejections {
   }
 }
 
-function isPersistent({ latest, occasions, sinceMs, lastMs }: Episode, nowMs: number): boolean {
-  if (latest.throttleMs === undefined) return occasions >= PERSISTENT_OCCASIONS
+function startRun(episode: Episode, nowMs: number): void {
+  episode.runs++
+  episode.longestRunGapMs = Math.max(episode.longestRunGapMs, nowMs - episode.lastMs)
+  episode.sinceMs = episode.runs < PERSISTENT_RUNS ? nowMs : episode.firstMs
+  episode.occasions = 0
+  episode.longestGapMs = 0
+  episode.lastMs = nowMs
+}
+
+function isPersistent(
+  { latest, runs, occasions, sinceMs, lastMs }: Episode,
+  nowMs: number,
+): boolean {
+  if (latest.throttleMs === undefined)
+    return occasions >= PERSISTENT_OCCASIONS || runs >= PERSISTENT_RUNS
   return Math.min(nowMs, lastMs) - sinceMs >= (PERSISTENT_OCCASIONS - 1) * OCCASION_MS
 }
 
 /** A persistent episode ends sooner, once its usual rejection is overdue. */
 function hasEnded(episode: Episode, nowMs: number): boolean {
-  const { latest, lastMs, longestGapMs } = episode
-  const overdueMs = isPersistent(episode, nowMs) ? Math.max(MINUTE_MS, 2 * longestGapMs) : Infinity
-  return nowMs - lastMs > Math.min(overdueMs, latest.gapMs ?? GAP_MS)
+  const { latest, lastMs, occasions, longestGapMs, longestRunGapMs } = episode
+  const usualGapMs = Math.max(longestGapMs, occasions < PERSISTENT_OCCASIONS ? longestRunGapMs : 0)
+  const overdueMs = isPersistent(episode, nowMs) ? Math.max(MINUTE_MS, 2 * usualGapMs) : Infinity
+  const isPermanent = PERMANENT_CAUSES.some((causes) => causes.test(latest.cause))
+  const gapMs = latest.gapMs ?? (isPermanent ? RUN_GAP_MS : GAP_MS)
+  return nowMs - lastMs > Math.min(overdueMs, gapMs)
 }
 
 /** Copies a long name, because a slice would retain all of it. */

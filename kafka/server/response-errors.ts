@@ -17,7 +17,8 @@ const ORDINARY: ReadonlySet<number> = new Set([
   codes.CONCURRENT_TRANSACTIONS,
   codes.UNSTABLE_OFFSET_COMMIT,
   codes.REBOOTSTRAP_REQUIRED,
-  // Requests to join a group or to open a session again.
+  // Requests to reset a position, to join a group or to open a session again.
+  codes.OFFSET_OUT_OF_RANGE,
   codes.MEMBER_ID_REQUIRED,
   codes.REBALANCE_IN_PROGRESS,
   codes.ILLEGAL_GENERATION,
@@ -44,17 +45,18 @@ const ORDINARY: ReadonlySet<number> = new Set([
 export const isMissingTopic = (error: number): boolean =>
   error === codes.UNKNOWN_TOPIC_OR_PARTITION || error === codes.UNKNOWN_TOPIC_ID
 
+/** For these APIs, a missing topic answers a question, or has already been deleted. */
+const NEEDS_NO_TOPIC = /Describe|Delete|List|Metadata|OffsetFetch|OffsetForLeaderEpoch/
+
+export const isOrdinary = (error: number): boolean => ORDINARY.has(error)
+
 /** `api` is the API's name in the protocol. */
 export function isRejection(error: number, api: string): boolean {
   if (error === codes.UNSUPPORTED_VERSION) return api !== 'ApiVersions'
   if (error === codes.UNKNOWN_MEMBER_ID) return api.endsWith('OffsetCommit')
-  if (isMissingTopic(error)) return !/^(Describe|Delete)/.test(api)
+  if (isMissingTopic(error)) return !NEEDS_NO_TOPIC.test(api)
   return !ORDINARY.has(error)
 }
-
-/** Returns whether `error` says more about a response than the one that is already `known`. */
-export const outranks = (error: number, known: number): boolean =>
-  known === codes.NONE || (ORDINARY.has(known) && !ORDINARY.has(error))
 
 /** A longer list may be encoded already, and decoding all of it would block the event loop. */
 const SEARCHED_ELEMENTS_MAX = 1000
@@ -64,27 +66,25 @@ type Struct = Readonly<Record<string, unknown>>
 const isErrorField = (field: string) => field === 'errorCode' || field.endsWith('ErrorCode')
 const isStruct = (value: unknown): value is Struct => typeof value === 'object' && value !== null
 
-/** Returns the first rejection at any depth of a response, with the topic that encloses it. */
-export function rejectionIn(
+/** Visits the errors at any depth of a response, each with the topic that encloses it. */
+export function eachError(
   response: Struct,
-  api: string,
-): { error: number; topic?: string } | undefined {
+  visit: (error: number, topic: string | undefined) => void,
+  topic?: string,
+): void {
   for (const field in response) {
     const value = response[field]
     if (typeof value === 'number') {
-      if (value !== codes.NONE && isErrorField(field) && isRejection(value, api))
-        return { error: value }
+      if (value !== codes.NONE && isErrorField(field)) visit(value, topic)
     } else if (Array.isArray(value) && mayHaveErrors(value[0])) {
+      const isOfTopics = /topic/i.test(field)
       for (let at = 0; at < Math.min(value.length, SEARCHED_ELEMENTS_MAX); at++) {
         const part = value[at] as Struct
-        const found = rejectionIn(part, api)
-        if (found === undefined) continue
-        const topic = part['topicName'] ?? part['topic'] ?? (/topic/i.test(field) && part['name'])
-        return typeof topic === 'string' ? { ...found, topic } : found
+        const name = part['topicName'] ?? part['topic'] ?? (isOfTopics && part['name'])
+        eachError(part, visit, typeof name === 'string' ? name : topic)
       }
     }
   }
-  return undefined
 }
 
 /** Spares a long listing from being searched. */

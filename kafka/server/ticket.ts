@@ -6,8 +6,10 @@
 import { assert } from '../../base/assert.ts'
 import { Deadline } from './deadlines.ts'
 import type { Rejection } from './rejections.ts'
-import { outranks } from './response-errors.ts'
+import { isOrdinary } from './response-errors.ts'
 import type { Chunk } from './response-writer.ts'
+
+const FAILURES_MAX = 100
 
 /** The callbacks from a ticket to its connection. */
 export interface TicketOwner {
@@ -43,8 +45,11 @@ export class Ticket extends Deadline {
   plannedBytes = 0
   /** The throttle time for the response. */
   throttleMs = 0
-  /** The first rejection in the response, or else its first error, and what it concerns. */
+  /** The first rejection in the response, or else its first error. */
   error = 0
+  /** The errors in the response that may be rejections. */
+  failures: { readonly error: number; readonly topic: string | undefined }[] | undefined = undefined
+  /** The transactional ID or the group on whose behalf a failed request was sent. */
   resource: Rejection['resource'] = undefined
   /** The complete response including its size prefix, or undefined if there is none to send. */
   chunk: Chunk | undefined = undefined
@@ -65,6 +70,7 @@ export class Ticket extends Deadline {
     this.apiVersion = apiVersion
     this.correlationId = correlationId
     this.error = 0
+    this.failures = undefined
     this.resource = undefined
     this.heapBytes = 0
     this.plannedBytes = 0
@@ -78,9 +84,17 @@ export class Ticket extends Deadline {
   }
 
   noteError(error: number, topic?: string): void {
-    if (error === 0 || !outranks(error, this.error)) return
-    this.error = error
-    this.resource = topic ? { on: 'topic', name: topic } : undefined
+    if (this.error === 0 || (isOrdinary(this.error) && !isOrdinary(error))) this.error = error
+    this.noteFailure(error, topic)
+  }
+
+  /** Unlike `noteError`, this does not count the request as failed. */
+  noteFailure(error: number, topic?: string): void {
+    if (isOrdinary(error)) return
+    this.failures ??= []
+    if (this.failures.length === FAILURES_MAX) return
+    if (!this.failures.some((one) => one.error === error && one.topic === (topic ?? one.topic)))
+      this.failures.push({ error, topic })
   }
 
   done(): void {

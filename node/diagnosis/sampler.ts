@@ -155,10 +155,8 @@ export class Sampler {
     yield* health.findings()
     yield* this.queues.sample(atMs)
     yield* this.#crashes.findings(nowMs)
-    const monotonicMs = this.#clock.monotonicMs()
-    for (const episode of server.probe.rejections.persistent(monotonicMs)) {
-      yield rejectedRequests(nodeId, episode, monotonicMs)
-    }
+    const expected = member.settings().text('expected.rejections')
+    yield* rejectedRequests(nodeId, server.probe.rejections, expected, this.#clock.monotonicMs())
     yield* connectionsNearLimit(nodeId, server.counts.usage())
     const { clientState } = this.#node
     yield* clientStateNearLimit(nodeId, clientState.usage(), clientState.mainSource)

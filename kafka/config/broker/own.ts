@@ -23,6 +23,10 @@ export const OWN_SETTINGS: readonly Setting[] = [
   int('controlled.shutdown.max.wait.ms', 30_000, atLeast(0), FIXED).is(
     'The maximum time that a shutdown waits for leaderships to be handed over.',
   ),
+  text('expected.rejections', '', null, CLUSTER).is(
+    'A comma-separated list of `CLIENT:CAUSE`, such as `backfill:producer_byte_rate`. These ' +
+      '[rejections](findings.md#rejections) are intended, so no finding reports them.',
+  ),
   text('http.address', '127.0.0.1:9644', hostAndPort, FIXED).is(
     'The address of the web console and the HTTP API, which also serves metrics and probes. An ' +
       'empty value disables HTTP.',

@@ -17,8 +17,8 @@ import {
 } from '../../../base/wire/errors.ts'
 import type { Isolation, PartitionPort } from '../../broker.ts'
 import type { LeaderHints } from '../leader-hints.ts'
-import { outranks } from '../response-errors.ts'
 import type { ResponseWriter } from '../response-writer.ts'
+import type { Ticket } from '../ticket.ts'
 import type { FetchEntry, IncludedEntries } from './fetch-entries.ts'
 import { FLEXIBLE_SINCE, TOPIC_IDS_SINCE } from './fetch-request.ts'
 
@@ -42,9 +42,8 @@ export interface ResponseFrame {
   readonly error: number
   readonly sessionId: number
   readonly throttleMs: number
-  /** The partition error that ranks highest, and its topic. Set by the encoder. */
-  partitionError: number
-  errorTopic?: string | undefined
+  /** Receives the errors of the partitions. */
+  readonly ticket: Pick<Ticket, 'noteError'>
 }
 
 export class FetchEncoder {
@@ -200,10 +199,8 @@ export class FetchEncoder {
 
   #writeError(frame: ResponseFrame, entry: FetchEntry): void {
     const { writer } = this
-    if (outranks(entry.error, frame.partitionError)) {
-      frame.partitionError = entry.error
-      frame.errorTopic = frame.version >= TOPIC_IDS_SINCE ? entry.topicName : entry.topicKey
-    }
+    const topic = frame.version >= TOPIC_IDS_SINCE ? entry.topicName : entry.topicKey
+    frame.ticket.noteError(entry.error, topic)
     // Make the session report the partition again once the error clears.
     entry.toldHighWatermark = -1
     entry.toldLogStartOffset = -1

@@ -500,7 +500,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
       error,
       sessionId: error === 0 ? (ticket.session?.id ?? NO_SESSION) : NO_SESSION,
       throttleMs: 0,
-      partitionError: 0,
+      ticket,
     }
   }
 
@@ -571,7 +571,6 @@ export class FetchHandler implements Flushable, FetchTicketListener {
       if (hasRecords) ticket.session?.entries.moveToEnd(row)
     }
     encoder.end(frame, included.topicCount)
-    ticket.noteError(frame.partitionError, frame.errorTopic)
     encoder.writer.finish(ticket)
   }
 
@@ -643,7 +642,6 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     if (isWanted()) {
       if (session !== undefined) for (const row of moved) session.entries.moveToEnd(row)
       encoder.end(frame, included.topicCount)
-      ticket.noteError(frame.partitionError, frame.errorTopic)
       encoder.writer.finish(ticket)
     } else encoder.writer.abandon()
     encoder.writer.close()
@@ -660,7 +658,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     this.#enter(ticket, 'ready')
     this.#encoder.begin(frame, 0)
     this.#encoder.end(frame, 0)
-    ticket.error = frame.error
+    ticket.noteError(frame.error)
     this.#encoder.writer.finish(ticket)
     this.#finish(ticket)
   }

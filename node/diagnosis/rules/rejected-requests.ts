@@ -1,7 +1,7 @@
 /** The rule for a client that this node keeps rejecting or throttling. */
 
 import { counted, durationText, nameText } from '../../../base/units.ts'
-import type { Episode } from '../../../kafka/server/rejections.ts'
+import { type Episode, MISSING_TOPIC, type Rejections } from '../../../kafka/server/rejections.ts'
 import { ofKind } from '../../health/catalogue.ts'
 import type { Finding } from '../../health/findings.ts'
 import {
@@ -20,16 +20,29 @@ const ACTIONS: readonly (readonly [causes: RegExp, action: string])[] = [
     'Give each producer its own transactional ID, and end transactions within their timeout.',
   ],
   [/INSTANCE_ID/, 'Give each consumer its own `group.instance.id`.'],
-  [/UNKNOWN_TOPIC/, 'Create the topic, or correct its name in the client.'],
-  [/_rate|_percentage/, 'Raise the quota that `odradek quota list` shows, unless it is intended.'],
+  [/(UNKNOWN|MISSING)_TOPIC/, 'Create the topic, or correct its name in the client.'],
+  [/_rate|_percentage/, 'Raise the quota that `odradek quota list` shows.'],
 ]
 
-/** Metrics reveal neither transactional IDs nor which users exist, so those are only details. */
-export function rejectedRequests(
+/** `expected` is the setting `expected.rejections`. */
+export function* rejectedRequests(
   node: number,
-  episode: Readonly<Episode>,
+  rejections: Rejections,
+  expected: string,
   nowMs: number,
-): Guarded<Finding> {
+): Generator<Guarded<Finding>> {
+  // The list is searched as text, because the name of a certificate's user contains commas.
+  const delimited = (text: string) => `,${text},`.replace(/\s*,\s*/g, ',')
+  const list = delimited(expected)
+  for (const episode of rejections.persistent(nowMs)) {
+    if (!list.includes(delimited(entryOf(episode)))) yield findingOf(node, episode, nowMs)
+  }
+}
+
+const entryOf = ({ client, latest }: Episode) => `${nameText(client)}:${latest.cause}`
+
+/** Metrics reveal neither transactional IDs nor which users exist, so those are only details. */
+function findingOf(node: number, episode: Readonly<Episode>, nowMs: number): Guarded<Finding> {
   const { latest, isMixed, operations, count, sinceMs } = episode
   const { cause, api, claimedUser, clientId, host, resource, throttleMs } = latest
   const who = nameText(episode.client)
@@ -43,17 +56,25 @@ export function rejectedRequests(
   const denied = [...operations].map((one) => one[0]!.toUpperCase() + one.slice(1)).join(' and ')
   const how = throttleMs === undefined ? 'rejected with' : 'throttled by'
   const what = `${denied ? `denied ${denied}` : `${how} ${cause}`}${target ? ` on ${target}` : ''}`
+  const remedy =
+    ACTIONS.find(([causes]) => causes.test(cause))?.[1] ?? 'Check the log of the client.'
   const durationMs = Math.round(nowMs - sinceMs)
   return {
     ...ofKind('requests-rejected'),
     title: `${who} has been ${what} for ${durationText(durationMs)}`,
+    ...(cause === MISSING_TOPIC && {
+      severity: 'info',
+      title: `${who} has been asking for ${target ?? 'a topic'}, which does not exist`,
+    }),
     resource: who,
     subject: { node, clientHost: host, ...(named && { [named.on]: named.name }) },
     conditions: [cause],
     evidence:
       `This has happened ${counted(count, 'time')} on node ${node}, most recently to a request ` +
       `${api ? `of type ${api} ` : ''}from ${host}.`,
-    action: ACTIONS.find(([causes]) => causes.test(cause))?.[1] ?? 'Check the log of the client.',
+    action:
+      `${remedy} If this is intended, add ${entryOf(episode)} to the broker setting ` +
+      '`expected.rejections`.',
     details: [
       ...detailsOf({ User: claimedUser, 'Client ID': clientId }),
       ...(resource && !named ? [{ label: `Latest ${type}`, value: resource.name, needs }] : []),

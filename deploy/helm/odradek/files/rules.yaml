@@ -525,12 +525,12 @@ groups:
           description: 'Consumers may receive records late.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#fetchslow'
       - alert: RequestsRejected
-        expr: 'max by (cluster, resource, condition, topic, group) (max_over_time(odradek_finding_seconds{kind="requests-rejected"}[1m]) or odradek_finding_seconds{kind="requests-rejected"})'
+        expr: 'max by (cluster, resource, condition, topic, group) (max_over_time(odradek_finding_seconds{kind="requests-rejected",severity!="info"}[1m]) or odradek_finding_seconds{kind="requests-rejected",severity!="info"})'
         for: 0s
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.resource }} has been rejected or throttled ({{ $labels.condition }}){{ with $labels.topic }} on topic {{ . }}{{ end }}{{ with $labels.group }} in group {{ . }}{{ end }} for {{ $value | humanizeDuration }}.'
-          description: 'The requests of this client keep failing, or are delayed by a quota.'
+          description: 'The requests of this client keep failing, or are delayed by a quota. If that is intended, add {{ $labels.resource }}:{{ $labels.condition }} to the broker setting expected.rejections.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#requestsrejected'
       # One burst must not fire it. Older nodes do not tell rejections from redirections.
       - alert: RequestErrors
@@ -599,7 +599,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'Group {{ $labels.group }} {{ if $labels.condition }}has committed nothing{{ else }}makes no progress{{ end }} on topic {{ $labels.topic }}.'
-          description: 'A consumer may be failing or hanging on a record. If such a wait is normal, declare it in the group setting lag.max.wait.ms.'
+          description: 'A consumer may be failing or hanging on a record. {{ if $labels.condition }}If the group never commits by design, set its lag.max.wait.ms to -1{{ else }}If such a wait is normal, declare it in the group setting lag.max.wait.ms{{ end }} with odradek group alter.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#stuckconsumer'
       - alert: ConsumerStale
         expr: 'max without (kind, severity, resource, condition) (odradek:moving_finding{kind="consumer-stale"})'

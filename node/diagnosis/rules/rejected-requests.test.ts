@@ -1,0 +1,54 @@
+import assert from 'node:assert/strict'
+import { SimWorld } from '../../../base/sim/world.ts'
+import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
+import { simNodeSettings } from '../../../kafka/config/testing/node-settings.ts'
+import { Rejections } from '../../../kafka/server/rejections.ts'
+import { Cluster } from '../../../libraries/client/cluster.ts'
+import { Node } from '../../node.ts'
+import { rejectedRequests } from './rejected-requests.ts'
+
+describe('node/diagnosis/rules/rejected-requests', () => {
+  it('warns of every rejection in a response, and of no answer to a question', async () => {
+    const world = new SimWorld(1)
+    const run = <T>(work: Promise<T>) => world.complete(work, 60_000)
+    const own = world.host('node-1').boot()
+    const settings = simNodeSettings({ id: 1 }, { 'controller.quorum.voters': '1@node-1:9093' })
+    const { probe } = (await run(Node.start(own, settings, assert.ifError))).server
+    const options = { bootstrap: ['node-1:9092'], clientId: 'job', timeoutMs: 20_000 }
+    const client = new Cluster(world.host('outside').world, options)
+    const topics = Object.entries({ exists: 1, first: 0, second: 0 }).map(
+      ([name, numPartitions]) => {
+        return { name, numPartitions, replicationFactor: 1, assignments: [], configs: [] }
+      },
+    )
+    for (let attempt = 0; attempt < 5; attempt++) {
+      await run(
+        client.request(undefined, createTopics, { topics, timeoutMs: 5000, validateOnly: false }),
+      )
+      await run(client.metadata(['optional']))
+      await world.runFor(45_000)
+    }
+    const findings = [...rejectedRequests(1, probe.rejections, '', own.clock.monotonicMs())]
+    assert.deepEqual(
+      findings.map(({ severity, subject }) => `${severity} ${subject.topic}`),
+      ['warning first', 'warning second', 'info optional'],
+    )
+    assert.deepEqual(
+      probe.apis.flatMap((api) => (api?.failed ? api.name : [])),
+      ['CreateTopics'],
+    )
+    for (const host of ['outside', 'node-1']) world.host(host).kill()
+  })
+
+  it('omits only the client and cause that are declared as the finding advises', () => {
+    const rejections = new Rejections()
+    for (const user of ['fill', 'backfill', 'CN=backfill, O=shop'])
+      for (const cause of ['producer_byte_rate', 'request_percentage'])
+        rejections.add({ cause, principal: `User:${user}`, host: 'h', throttleMs: 200_000 }, 0)
+    const findings = (expected: string) => [...rejectedRequests(1, rejections, expected, 150_000)]
+    const all = findings('')
+    assert.equal(all.length, 6)
+    for (const [at, { action }] of all.entries())
+      assert.deepEqual(findings(`a:b, ${/add (.+) to the/.exec(action)![1]}`), all.toSpliced(at, 1))
+  })
+})
