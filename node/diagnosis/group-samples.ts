@@ -149,7 +149,8 @@ class GroupHistory {
     this.#waits = new Map()
     // All workers of a queue share its partitions.
     const busy = new Set<Owner | string | undefined>()
-    const topics = [...groupBy(offsets, ({ topic }) => topic)].map(([topic, some]) => {
+    const wanted = offsets.filter(({ topic }) => !this.droppedTopics.has(topic))
+    const topics = [...groupBy(wanted, ({ topic }) => topic)].map(([topic, some]) => {
       const allowance = allowanceOf(topic)
       const { limitMs, isPaused } = allowance
       const partitions = some.flatMap((one) => {
@@ -312,8 +313,7 @@ export class GroupSamples {
         }
       })
       const allowanceOf = (topic: string) => this.#allowanceOf(group, topic)
-      const { droppedTopics } = histories[at]!
-      const offsets = [...measured.filter(({ topic }) => !droppedTopics.has(topic)), ...shared[at]!]
+      const offsets = [...measured, ...shared[at]!]
       histories[at]!.add({ group, offsets, atMs, wallMs, allowanceOf })
     })
   }

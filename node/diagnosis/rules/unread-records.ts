@@ -80,6 +80,7 @@ export function unreadRecordsDeleted({ group = '', topic, count }: RecentCount):
       "group's offsets. The lag does not include them.",
     action:
       'Raise the retention of the topic, and restore the records if the application needs them. ' +
-      'Then reset the offsets, or delete the group if it is retired.',
+      'Then reset the offsets, or, if the group has given up the topic, delete them with ' +
+      '`odradek group delete NAME --topic TOPIC`.',
   }
 }
