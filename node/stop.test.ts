@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { SimWorld } from '../base/sim/world.ts'
+import { SEED } from '../base/testing/test-run.ts'
 import { simNodeSettings } from '../kafka/config/testing/node-settings.ts'
 import { Node } from './node.ts'
 
-const SEED = 43
 const IDS = [1, 2]
 const VOTERS = '1@node-1:9093'
 

@@ -5,6 +5,7 @@ import type { RpcError, RpcPeer, RpcService } from '../base/rpc.ts'
 import { SimRandom } from '../base/sim/random.ts'
 import { realDriver } from '../base/testing/driver.ts'
 import { rpcSuite } from '../base/testing/rpc-suite.ts'
+import { seeds } from '../base/testing/test-run.ts'
 import { FrameReader } from './frame-reader.ts'
 import { GrpcRpc, type GrpcRpcOptions } from './rpc.ts'
 import { TestAuthority } from './testing/certificates.ts'
@@ -155,7 +156,7 @@ describe('proto/bulk-sockets', () => {
   })
 
   it('finds the same frames however the bytes are split', () => {
-    for (let seed = 0; seed < 20; seed++) {
+    for (const seed of seeds(20)) {
       const random = new SimRandom(seed)
       const frames = Array.from({ length: 30 }, (_, i) => {
         return Buffer.alloc(random.below(random.pick([5, 100, 70_000, 600_000])), i)

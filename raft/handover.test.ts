@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { seeds } from '../base/testing/test-run.ts'
 import { Group } from './testing/group.ts'
 
 function led(options: { learners?: number[]; timing?: Record<string, number | boolean> } = {}) {
@@ -242,7 +243,7 @@ describe('raft/reads', () => {
   })
 
   it('sees all previously committed entries, in any order of delivery', () => {
-    for (let seed = 1; seed < 60; seed++) {
+    for (const seed of seeds(59, 1)) {
       const group = led()
       group.propose(1, 'b')
       group.deliver()

@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { shortOrLong } from '../base/testing/test-run.ts'
+import { seeds, shortOrLong } from '../base/testing/test-run.ts'
 import { Group, memberOf } from './testing/group.ts'
 
 type Act =
@@ -206,8 +206,7 @@ class Run {
 }
 
 describe('raft: properties', () => {
-  const seed = Number(process.env['RAFT_SEED'] ?? 20_261_125)
-  const numRuns = Number(process.env['RAFT_RUNS'] ?? shortOrLong(40, 100))
+  const { 0: seed, length: numRuns } = seeds(shortOrLong(40, 100), 20_261_125)
 
   for (const isBootstrap of [false, true]) {
     it(`hold in any schedule, ${isBootstrap ? 'from nothing' : 'with known voters'}`, () => {
@@ -218,7 +217,7 @@ describe('raft: properties', () => {
           for (const one of acts) run.play(one)
           run.recover()
         }),
-        { seed, numRuns, endOnFailure: process.env['RAFT_SHRINK'] !== '1' },
+        { seed: seed!, numRuns, endOnFailure: process.env['RAFT_SHRINK'] !== '1' },
       )
     })
   }

@@ -1,6 +1,7 @@
 /** Tests of interactions between features that are also tested separately. */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../base/sim/random.ts'
+import { seeds } from '../base/testing/test-run.ts'
 import { RaftCore } from './core.ts'
 import type { Message } from './messages.ts'
 import { DEFAULT_TIMING } from './options.ts'
@@ -155,7 +156,7 @@ describe('raft: elections', () => {
     const { electionTimeoutMinMs: min, electionTimeoutMaxMs: max } = DEFAULT_TIMING
     const tenths = new Set<number>()
     const voters = [1, 2, 3].map(memberOf)
-    for (let seed = 0; seed < 200; seed++) {
+    for (const seed of seeds(200)) {
       const core = new RaftCore(
         {
           member: memberOf(2),

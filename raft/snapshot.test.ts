@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { seeds } from '../base/testing/test-run.ts'
 import { Group } from './testing/group.ts'
 
 /** Creates a group in which member 3 is down while the log is compacted by a snapshot. */
@@ -40,7 +41,7 @@ describe('raft/snapshot', () => {
   }
 
   it('survives lost, duplicated and reordered chunks', () => {
-    for (let seed = 0; seed < 10; seed++) {
+    for (const seed of seeds(10)) {
       const group = away({ timing: { snapshotPartBytes: 2 } })
       group.start(3)
       let step = seed

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import { StorageError } from '../errors.ts'
+import { seeds } from '../testing/test-run.ts'
 import { SimDisk } from './disk.ts'
 import { SimRandom } from './random.ts'
 import { Scheduler } from './scheduler.ts'
 
-const SEEDS = 150
+const SEEDS = seeds(150)
 
 function filled(length: number, byte: number): Buffer {
   return Buffer.alloc(length, byte)
@@ -24,7 +25,7 @@ async function diskWithFile(seed: number) {
 /** Collects the contents that `path` has after a power failure, across many seeds. */
 async function outcomes(prepare: (disk: SimDisk) => Promise<void>, path: string) {
   const seen = new Map<string, number>()
-  for (let seed = 0; seed < SEEDS; seed++) {
+  for (const seed of SEEDS) {
     const disk = new SimDisk({ random: new SimRandom(seed) })
     await prepare(disk)
     disk.powerLoss()
@@ -52,7 +53,7 @@ describe('base/sim/disk', () => {
     let kept = 0
     let lost = 0
     let torn = 0
-    for (let seed = 0; seed < SEEDS; seed++) {
+    for (const seed of SEEDS) {
       const { disk, file } = await diskWithFile(seed)
       file.write(filled(3000, 1), 0, 3000, 0)
       await file.sync()
@@ -151,7 +152,7 @@ describe('base/sim/disk', () => {
   it('makes only the writes before an fsync durable', async () => {
     const scheduler = new Scheduler()
     let lost = 0
-    for (let seed = 0; seed < SEEDS; seed++) {
+    for (const seed of SEEDS) {
       const disk = new SimDisk({ random: new SimRandom(seed), scheduler })
       const file = disk.open('/a', 'new')
       const names = disk.syncDirectory('/')
@@ -164,7 +165,7 @@ describe('base/sim/disk', () => {
       disk.powerLoss()
       if (disk.readFile('/a').toString() === 'abc') lost++
     }
-    assert.ok(lost > 10 && lost < SEEDS)
+    assert.ok(lost > 10 && lost < SEEDS.length)
   })
 
   it('never settles the calls of a process that ended', async () => {
@@ -211,7 +212,7 @@ describe('base/sim/disk', () => {
   })
 
   it('can be case-insensitive and case-preserving', async () => {
-    for (let seed = 0; seed < SEEDS; seed++) {
+    for (const seed of SEEDS) {
       const disk = new SimDisk({ random: new SimRandom(seed), ignoresCase: true })
       disk.makeDirectory('/Data')
       disk.open('/data/Orders', 'new').close()
@@ -250,7 +251,7 @@ describe('base/sim/disk', () => {
   })
 
   it('agrees with a plain model through random operations and power losses', async () => {
-    for (let seed = 0; seed < SEEDS; seed++) {
+    for (const seed of SEEDS) {
       const { random, disk } = await diskWithFile(seed)
       let file = disk.open('/d/a', 'write')
       let model: Buffer = Buffer.alloc(0)

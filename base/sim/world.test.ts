@@ -4,6 +4,7 @@ import { crc32c } from '../crc32c.ts'
 import { CorruptionError } from '../errors.ts'
 import type { Connection, ConnectionHandler } from '../network.ts'
 import type { RpcError, RpcService, RpcStream, RpcStreamHandler } from '../rpc.ts'
+import { seeds } from '../testing/test-run.ts'
 import { SIM_EPOCH_MS } from './clock.ts'
 import { SimWorld } from './world.ts'
 
@@ -176,7 +177,7 @@ describe('base/sim/world', () => {
     })
 
     it('tells a writer whose window is full that the reader has closed', async () => {
-      for (let seed = 0; seed < 40; seed++) {
+      for (const seed of seeds(40)) {
         const sim = new SimWorld(seed)
         const { client, server } = await connected(sim)
         if (seed % 2 === 0) server.connection?.pause()
@@ -191,7 +192,7 @@ describe('base/sim/world', () => {
 
     it('delivers part of the data in flight on a reset', async () => {
       const lengths = new Set<number>()
-      for (let seed = 0; seed < 40; seed++) {
+      for (const seed of seeds(40)) {
         const sim = new SimWorld(seed)
         const { client, server } = await connected(sim)
         const sent = sim.random.bytes(50_000)
@@ -296,7 +297,7 @@ describe('base/sim/world', () => {
 
     it('loses unsynced batches from the end', async () => {
       const kept = new Set<string>()
-      for (let seed = 0; seed < 40; seed++) {
+      for (const seed of seeds(40)) {
         const sim = new SimWorld(seed)
         const kv = await sim.complete(sim.host('a').world.kv.open('/store'))
         await sim.complete(kv.batch(write('1'), { sync: true }))

@@ -3,6 +3,15 @@
 /** The seed of generated cases. It changes only with `--seed`, so a commit has one verdict. */
 export const SEED: number = Number(process.env['SEED'] ?? 1)
 
+/**
+ * Returns the seeds of a test that runs `count` generated cases. `--seed` replaces `first` and
+ * `--seeds` replaces `count`, so `--seed N --seeds 1` repeats the case with the seed N.
+ */
+export function seeds(count: number, first = 0): number[] {
+  const { SEED: from = first, SEEDS: length = count } = process.env
+  return Array.from({ length: Number(length) }, (_, index) => Number(from) + index)
+}
+
 /** Selects the size of a test: `short` for `npm test`, and `long` for `npm test -- --long`. */
 export function shortOrLong<T>(short: T, long: T): T {
   return process.env['LONG_TESTS'] === 'true' ? long : short

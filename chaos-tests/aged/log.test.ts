@@ -7,6 +7,7 @@ import { SIM_EPOCH_MS, SimClock } from '../../base/sim/clock.ts'
 import { SimDisk } from '../../base/sim/disk.ts'
 import { SimRandom } from '../../base/sim/random.ts'
 import { Scheduler } from '../../base/sim/scheduler.ts'
+import { seeds } from '../../base/testing/test-run.ts'
 import { baseOffsetAt } from '../../base/wire/batch/batch-layout.ts'
 import { encodeBatch } from '../../base/wire/batch/records.ts'
 import { Cleaner } from '../../storage/log/compaction/cleaner.ts'
@@ -168,7 +169,7 @@ describe('an aged log', function () {
   }
 
   it('gives the right results if an index file is damaged while the log is open', async () => {
-    for (let seed = 0; seed < 36; seed++) {
+    for (const seed of seeds(36)) {
       const random = new SimRandom(seed)
       const segmentBytes = random.pick([80_000, 2 ** 30])
       const bench = await Bench.of({ ...SMALL, batches: 1200, producers: 3, segmentBytes })

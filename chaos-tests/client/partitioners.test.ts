@@ -26,7 +26,7 @@ describe('the partitioners of odradek/client', () => {
       const agrees = fc.property(keys, fc.integer({ min: 1, max: 100 }), (key, count) => {
         assert.equal(PARTITIONERS[name]!(key, count), expected(key, count))
       })
-      fc.assert(agrees, { seed: 1, numRuns: 1000 })
+      fc.assert(agrees, { numRuns: 1000 })
     })
   }
 })

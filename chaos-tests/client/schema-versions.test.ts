@@ -151,7 +151,7 @@ describe('odradek/schemas: versions, types and permissions', () => {
   it('produces what it shows as the same key and the same data, with any version', async () => {
     const catalog = new Catalog(admin)
     for (const format of ['AVRO', 'PROTOBUF'] as const) {
-      for (const [at, chain] of fc.sample(chains(format), { numRuns: 3, seed: 1 }).entries()) {
+      for (const [at, chain] of fc.sample(chains(format), { numRuns: 3 }).entries()) {
         for (const part of PARTS) {
           const subject = `${format}${at}-${part}`
           await admin.call('PUT', `/config/${subject}`, { compatibility: 'NONE' })

@@ -4,12 +4,13 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { SimRandom } from '../../base/sim/random.ts'
+import { seeds } from '../../base/testing/test-run.ts'
 import { TIER_0_NAMES } from './faults.ts'
 import { Deck } from './presets.ts'
 import { LASTING_FAULTS } from './progress.ts'
 
 const RUN = fileURLToPath(new URL('run.js', import.meta.url))
-const SEEDS = [1, 2, 3, 4]
+const SEEDS = seeds(4, 1)
 const FAULTS_OF_A_RUN = 7
 const MINUTES = '0.5'
 

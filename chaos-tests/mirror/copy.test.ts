@@ -1,6 +1,7 @@
-/** The nodes' side of the mirror, in the simulation. MIRROR_SEEDS sets the number of seeds. */
+/** The nodes' side of the mirror, in the simulation. */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../base/sim/random.ts'
+import { seeds } from '../../base/testing/test-run.ts'
 import {
   BASE_TIMESTAMP_AT,
   MAX_TIMESTAMP_AT,
@@ -19,7 +20,7 @@ const COMPACTED = {
   'min.cleanable.dirty.ratio': '0',
   'segment.ms': '200',
 }
-const SEEDS = Number(process.env['MIRROR_SEEDS'] ?? 1)
+const SEEDS = seeds(1, 1)
 
 const keyed = (count: number, key = 'key') => textRecords(count, { key: Buffer.from(key) })
 
@@ -57,7 +58,7 @@ async function writeFor({ source, cluster }: SimPair, durationMs: number): Promi
 }
 
 describe('chaos-tests/mirror: the copy of records', () => {
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of SEEDS) {
     it(`equals its source after kills and power losses on both sides (seed ${seed})`, () =>
       SimPair.play(seed, 3, async (pair) => {
         const { cluster, here, source } = pair

@@ -1,6 +1,6 @@
 /** Runs generated plans with all checkers, while the nodes forget every producer that they may. */
 import assert from 'node:assert/strict'
-import { SEED } from '../../base/testing/test-run.ts'
+import { seeds } from '../../base/testing/test-run.ts'
 import { Producers } from '../../storage/log/producers/producer-state.ts'
 import { FAULT_NAMES } from './runner/plan.ts'
 import { describeFailure, planOfSeed } from './runner/run-seed.ts'
@@ -29,7 +29,7 @@ describe('generated plans with a tiny budget', function () {
     assert.ok(forgotten > RUNS, `only ${forgotten} producers were forgotten`)
   })
 
-  for (let seed = SEED; seed < SEED + RUNS; seed++) {
+  for (const seed of seeds(RUNS, 1)) {
     it(`keep all guarantees with seed ${seed}`, async () => {
       const plan = planOfSeed(seed, { pace: 'crowded', faults: FAULTS })
       const settings = { ...plan.settings, ...SETTINGS }

@@ -1,10 +1,10 @@
-/** Random programs on a backlog, compared with brute force. BACKLOG_SEEDS=100-199 runs others. */
+/** Random programs on a backlog, compared with brute force. */
+
+import { seeds } from '../../base/testing/test-run.ts'
 import { playBacklog } from './backlog/play.ts'
 
-const [first = 1, last = first] = (process.env['BACKLOG_SEEDS'] ?? '1-20').split('-').map(Number)
-
 describe('random programs on a backlog, with live traffic, kills and skewed partitions', () => {
-  for (let seed = first; seed <= last; seed++) {
+  for (const seed of seeds(20, 1)) {
     it(`equal brute force with seed ${seed}`, () => playBacklog(seed))
   }
 })

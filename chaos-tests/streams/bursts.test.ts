@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { delay } from '../../base/clock.ts'
 import { SimRandom } from '../../base/sim/random.ts'
-import { shortOrLong } from '../../base/testing/test-run.ts'
+import { seeds, shortOrLong } from '../../base/testing/test-run.ts'
 import { clientOn } from '../../libraries/client/connected-client.ts'
 import { app, json, string, topic } from '../../libraries/streams/app.ts'
 import { Site } from './backlog/site.ts'
@@ -98,7 +98,7 @@ describe('closing during bursts of one key', () => {
         }))
     }
 
-    for (let seed = 1; seed <= shortOrLong(3, 20); seed++) {
+    for (const seed of seeds(shortOrLong(3, 20), 1)) {
       it(`drains a long burst within a few slowed calls in ${runner} (seed ${seed})`, () =>
         Site.play('generated', async (site) => {
           const random = new SimRandom(seed)

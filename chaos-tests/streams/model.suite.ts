@@ -1,8 +1,9 @@
 /**
  * Random programs under random schedules, compared with the reference interpreter. The seeds cover
- * every pair of operators. MODEL_SEEDS=2000-3999 runs others.
+ * every pair of operators.
  */
 import assert from 'node:assert/strict'
+import { seeds } from '../../base/testing/test-run.ts'
 import { playForeign } from './model/foreign.ts'
 import { playModel } from './model/play.ts'
 import { OPERATORS } from './model/programs.ts'
@@ -10,16 +11,15 @@ import { OPERATORS } from './model/programs.ts'
 const names = Object.keys(OPERATORS)
 const PAIRS = names.length ** 2
 const SEEDS_PER_TEST = 50
-const given = process.env['MODEL_SEEDS'] ?? `0-${PAIRS - 1}`
-const [first = 0, last = first] = given.split('-').map(Number)
+const SEEDS = seeds(PAIRS)
 
 describe('random stream programs', () => {
   const counts = new Map<string, number>()
 
-  for (let from = first; from <= last; from += SEEDS_PER_TEST) {
-    const to = Math.min(last, from + SEEDS_PER_TEST - 1)
-    it(`equal the reference interpreter with seeds ${from} to ${to}`, async () => {
-      for (let seed = from; seed <= to; seed++) {
+  for (let start = 0; start < SEEDS.length; start += SEEDS_PER_TEST) {
+    const some = SEEDS.slice(start, start + SEEDS_PER_TEST)
+    it(`equal the reference interpreter with seeds ${some[0]} to ${some.at(-1)}`, async () => {
+      for (const seed of some) {
         const { operators } = await playModel(seed)
         for (const [at, name] of operators.slice(1).entries()) {
           const pair = `${operators[at]}, ${name}`
@@ -30,10 +30,10 @@ describe('random stream programs', () => {
   }
 
   it('match the keys and keep the rows that other programs have written', async () => {
-    for (let seed = first; seed <= Math.min(last, first + 500); seed++) await playForeign(seed)
+    for (const seed of SEEDS.slice(0, 501)) await playForeign(seed)
   })
 
-  if (last - first + 1 < PAIRS) return
+  if (SEEDS.length < PAIRS) return
   it('have had each operator after each other one', () => {
     const rows = names.map((before) => names.map((name) => counts.get(`${before}, ${name}`) ?? 0))
     const lines = rows.map((row, at) => {

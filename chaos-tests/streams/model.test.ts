@@ -1,12 +1,12 @@
 /** A few random programs, compared with the reference interpreter. `model.suite.ts` runs more. */
 
-import { shortOrLong } from '../../base/testing/test-run.ts'
+import { seeds, shortOrLong } from '../../base/testing/test-run.ts'
 import { playModel } from './model/play.ts'
 
-const SEEDS = [3, 47, 94, 136, 195, 243, 420, 555, 666, 777, 888, 999, 1132, 1382, 1538]
+const SEEDS = [47, 94, 136, 195, 243, 420, 555, 666, 777, 888, 999, 1132, 1382, 1538]
 
 describe('a random stream program', () => {
-  for (const seed of shortOrLong(SEEDS.slice(0, 4), SEEDS)) {
+  for (const seed of [...seeds(1, 3), ...shortOrLong(SEEDS.slice(0, 3), SEEDS)]) {
     it(`equals the reference interpreter with seed ${seed}`, async () => {
       await playModel(seed)
     })

@@ -1,5 +1,6 @@
 /** Tests releases that change a program, and the reference programs, on a simulated cluster. */
 import assert from 'node:assert/strict'
+import { seeds } from '../../base/testing/test-run.ts'
 import { app, json, string, topic, tumbling } from '../../libraries/streams/app.ts'
 import { Site } from './backlog/site.ts'
 import { expectedOf, linesOf } from './model/play.ts'
@@ -179,14 +180,14 @@ describe('a release with a changed key function', () => {
     return site.all.ask(Promise.all(['old', 'new'].map(async (key) => (await n.get(key)) ?? 0)))
   }
 
-  for (let seed = 0; seed < 4; seed++) {
+  for (const seed of seeds(4)) {
     it(`is rejected before it joins, while the old one is busy or killed (seed ${seed})`, () => {
       return Site.play(`changed key ${seed}`, async (site) => {
         const random = site.all.cluster.sim.random.split('rows')
         const old = release('old')
         await site.create('orders', PARTITIONS)
         await site.write('orders', [{ key: 'a', value: -1, partition: seed % PARTITIONS }])
-        await site.write('orders', rowsOf(seed === 0 ? 10_000 : 10))
+        await site.write('orders', rowsOf(seed % 4 === 0 ? 10_000 : 10))
         await site.start('a', () => old, 1)
         await site.runFor(2000)
         let isWriting = true
@@ -314,10 +315,8 @@ describe('a query', () => {
   })
 })
 
-const [first = 0, last = first] = (process.env['CLUSTER_SEEDS'] ?? '1-6').split('-').map(Number)
-
 describe('a random program on a cluster', () => {
-  for (let number = first; number <= last; number++) {
+  for (const number of seeds(6, 1)) {
     // Neighbouring seeds have similar programs.
     const seed = number * 211
     it(`equals the reference interpreter with seed ${seed}, although instances are killed`, () => {

@@ -107,7 +107,7 @@ describe('cli/deploy/rollout', () => {
         availabilityOf(model),
       )
     })
-    await fc.assert(property, { numRuns: 3000, seed: 48 })
+    await fc.assert(property, { numRuns: 3000 })
   })
 
   it('replaces every pod of a healthy cluster, and the controller last', async () => {

@@ -125,7 +125,7 @@ describe('cli/restore/target-topic', () => {
         assert.ok(value('retention.ms') === '-1' || sent.every(({ days }) => days > -6))
         assert.ok(value('retention.bytes') !== '4000' || sent.every(({ size }) => size < 4000))
       })
-      await fc.assert(property, { seed: 1, numRuns: 60 })
+      await fc.assert(property, { numRuns: 60 })
     })
   })
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../base/sim/random.ts'
+import { seeds } from '../../base/testing/test-run.ts'
 import { Tally } from './tally.ts'
 
 const at = (offset: number, partition = 0) => ({ partition, offset })
@@ -44,7 +45,7 @@ describe('cli/traffic/tally', () => {
   })
 
   it('finds the same faults with the group, with audits and with both', async () => {
-    for (let seed = 0; seed < 60; seed++) {
+    for (const seed of seeds(60)) {
       const random = new SimRandom(`tally-${seed}`)
       const tally = new Tally()
       const log: (number | undefined)[] = []

@@ -12,6 +12,6 @@ describe('http/console/line-diff', () => {
       const mixed = before.flatMap((line, at) => [line, ...after.slice(at, at + 1)])
       assert.ok(diffLines(before, mixed).every(({ change }) => change !== 'removed'))
     })
-    fc.assert(property, { seed: 1 })
+    fc.assert(property)
   })
 })

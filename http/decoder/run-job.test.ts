@@ -120,7 +120,7 @@ describe('http/decoder: filters', () => {
         const [match] = (await resultOf(stored, filter)).matches
         assert.equal(match?.shown?.excerpt?.match.toLowerCase(), filter.toLowerCase())
       }),
-      { seed: 1, numRuns: 300 },
+      { numRuns: 300 },
     )
   })
 

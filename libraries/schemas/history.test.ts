@@ -84,7 +84,7 @@ describe('libraries/schemas/history', () => {
           }
         }
       })
-      fc.assert(check, { numRuns: 60, seed: 1 })
+      fc.assert(check, { numRuns: 60 })
       assert.ok(compared > 300)
     })
   }
@@ -151,7 +151,7 @@ describe('libraries/schemas/history', () => {
     const all = versionsOf('AVRO', ...types.map((type) => record('R', { name: 'x', type })))
     const { read, write } = programOf(all)
     const check = fc.property(fc.double(), (x) => assert.deepEqual(read(write({ x })), { x }))
-    fc.assert(check, { seed: 1, examples: [[52.520008123]] })
+    fc.assert(check, { examples: [[52.520008123]] })
     assert.equal(write({ x: 0.1 }).readInt32BE(1), 3)
   })
 

@@ -157,7 +157,7 @@ describe('libraries/schemas/spellings: Protobuf', () => {
       const bytes = native.encode({ value: one, the_struct: { fields }, values: fields })
       assert.deepEqual(encode(parseJson(printJson(decode(bytes)))), bytes)
     })
-    fc.assert(check, { numRuns: 200, seed: 1 })
+    fc.assert(check, { numRuns: 200 })
   })
 })
 
@@ -214,7 +214,7 @@ describe('libraries/schemas/spellings: the precision of encoded values', () => {
         assert.equal(printJson(value), `${n}`)
       }
     })
-    fc.assert(check, { numRuns: 200, seed: 1 })
+    fc.assert(check, { numRuns: 200 })
   })
 
   it('takes a large float as other languages print it', () => {
@@ -224,7 +224,7 @@ describe('libraries/schemas/spellings: the precision of encoded values', () => {
       for (const text of texts.filter((one) => Math.fround(Number(one)) === float))
         assert.equal(encode(parseJson(text)).readFloatLE(), float)
     })
-    fc.assert(check, { seed: 1 })
+    fc.assert(check)
     assert.equal(encode(parseJson('123456790.0')).readFloatLE(), 123456792)
   })
 

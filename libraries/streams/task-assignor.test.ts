@@ -1,11 +1,11 @@
 /** Checks the assignment in each generation while instances join and leave at random. */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../base/sim/random.ts'
-import { shortOrLong } from '../../base/testing/test-run.ts'
+import { seeds, shortOrLong } from '../../base/testing/test-run.ts'
 import type { Assigned } from '../client/assignor.ts'
 import { processIdOf, TaskAssignor } from './task-assignor.ts'
 
-const SEEDS = shortOrLong(20, 50)
+const SEEDS = seeds(shortOrLong(20, 50))
 const STEPS = 12
 /** One generation revokes tasks, the next assigns them, and the third changes nothing. */
 const ROUNDS_MAX = 3
@@ -138,7 +138,7 @@ function fewestMoves(sizes: readonly number[], total: number): number {
 
 describe('libraries/streams/task-assignor', () => {
   it('balances tasks with the minimum number of moves', () => {
-    for (let seed = 0; seed < SEEDS; seed++) {
+    for (const seed of SEEDS) {
       const random = new SimRandom(seed)
       const group = new Group(random, shapeOf(random))
       try {
@@ -172,7 +172,7 @@ describe('libraries/streams/task-assignor', () => {
   })
 
   it('gives a restarted instance its previous tasks', () => {
-    for (let seed = 0; seed < SEEDS; seed++) {
+    for (const seed of SEEDS) {
       const random = new SimRandom(seed)
       const group = new Group(random, shapeOf(random))
       for (let at = 0; at < 2 + random.below(4); at++) group.join(`process-${at}`)

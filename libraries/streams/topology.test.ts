@@ -1,7 +1,7 @@
 /** Tests that a change between releases either gives right results or stops the start. */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../base/sim/random.ts'
-import { shortOrLong } from '../../base/testing/test-run.ts'
+import { seeds, shortOrLong } from '../../base/testing/test-run.ts'
 import { type Codec, NotReadyError } from '../client/topics/codec.ts'
 import { app, type Builder, json, session, string, topic, tumbling } from './app.ts'
 import { driver } from './testing/driver.ts'
@@ -124,7 +124,7 @@ describe('libraries/streams/topology', () => {
   }
 
   it('stops for a changed key function exactly if a row is in another group', async () => {
-    for (let seed = 0; seed < shortOrLong(8, 20); seed++) {
+    for (const seed of seeds(shortOrLong(8, 20))) {
       const random = new SimRandom(`groups ${seed}`)
       const version = (odd: number, name = 'n') =>
         app('shop', (t) => {

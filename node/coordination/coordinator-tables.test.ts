@@ -4,6 +4,7 @@ import { SimClock } from '../../base/sim/clock.ts'
 import { SimDisk } from '../../base/sim/disk.ts'
 import { SimRandom } from '../../base/sim/random.ts'
 import { Scheduler } from '../../base/sim/scheduler.ts'
+import { seeds } from '../../base/testing/test-run.ts'
 import { encodeBatch } from '../../base/wire/batch/records.ts'
 import { loadLog } from '../../kafka/coordinator/load.ts'
 import { DEFAULT_LOG_CONFIG } from '../../storage/log/config.ts'
@@ -12,7 +13,7 @@ import { LogStore } from '../../storage/log/store/store.ts'
 import { isEmptyFrom, readBatches } from './coordinator-log.ts'
 import { TableModel } from './testing/table-model.ts'
 
-const SEEDS = 12
+const SEEDS = seeds(12)
 const LIVES = 10
 /** Seeds that have found bugs in the tables or in the model. */
 const ONCE_FAILED: readonly number[] = []
@@ -20,9 +21,9 @@ const ONCE_FAILED: readonly number[] = []
 const REACHED = ['loads', 'topic', 'start', 'history', 'compacted', 'damaged', 'storage']
 
 describe('node/coordination/coordinator-tables', () => {
-  it(`loads the same state as a full replay in ${SEEDS} random histories`, async () => {
+  it(`loads the same state as a full replay in ${SEEDS.length} random histories`, async () => {
     const reached = new Map<string, number>()
-    for (const seed of [...ONCE_FAILED, ...Array.from({ length: SEEDS }, (_, i) => i)]) {
+    for (const seed of [...ONCE_FAILED, ...SEEDS]) {
       const model = new TableModel(seed)
       try {
         await model.run(LIVES)

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { RpcError } from '../../base/rpc.ts'
 import { SimWorld } from '../../base/sim/world.ts'
+import { SEED } from '../../base/testing/test-run.ts'
 import { simNodeSettings } from '../../kafka/config/testing/node-settings.ts'
 import { EMPTY_IMAGE, type MetadataImage } from '../../kafka/metadata/image/image.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
@@ -11,7 +12,6 @@ import { helloOf, type SelfIdentity } from '../peers/hello.ts'
 import { ClusterThroughput, type ThroughputOfCluster } from './cluster-throughput.ts'
 import { type Flow, ThroughputMeter } from './throughput.ts'
 
-const SEED = 41
 const IDS = [1, 2, 3]
 const VOTERS = IDS.map((id) => `${id}@node-${id}:9093`).join(',')
 

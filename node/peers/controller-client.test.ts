@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { StorageError } from '../../base/errors.ts'
+import { SEED } from '../../base/testing/test-run.ts'
 import { listGroups } from '../../kafka/api/16-list-groups.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
@@ -27,8 +28,6 @@ import { ForwardService } from './forward-service.ts'
 import { helloOf } from './hello.ts'
 import { elsewhere, ScriptedQuorum } from './testing/controllers.ts'
 import { realStage, type Stage, type StageNode, simStage, startNodes } from './testing/stage.ts'
-
-const SEED = 919
 
 interface Seat {
   readonly node: StageNode

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict'
 import { SimWorld } from '../../base/sim/world.ts'
+import { seeds } from '../../base/testing/test-run.ts'
 import { DelayMeter, type DelayMeterDeps } from './delay-meter.ts'
 
 const THRESHOLD_MS = 100
-const SEEDS = 100
+const SEEDS = seeds(100)
 /** Writes must recover within 15 s, and the demotion needs some of that time. */
 const LIMIT_MS = 14_000
 
@@ -39,8 +40,8 @@ describe('node/peers/delay-meter', () => {
   for (const periodMs of [450, 500, 550, 700, 1000, 2000]) {
     it(`does not keep step with a disk that stalls every ${periodMs} ms`, async () => {
       let misses = 0
-      for (let seed = 0; seed < SEEDS; seed++) if (!(await isNoticed(seed, periodMs))) misses++
-      assert.ok(misses <= 2, `${misses} of ${SEEDS} runs missed the stalls`)
+      for (const seed of SEEDS) if (!(await isNoticed(seed, periodMs))) misses++
+      assert.ok(misses <= 2, `${misses} of ${SEEDS.length} runs missed the stalls`)
     })
   }
 })

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { SEED } from '../../base/testing/test-run.ts'
+import { SEED, seeds } from '../../base/testing/test-run.ts'
 import { demotedNodes } from '../../kafka/metadata/image/demoted-nodes.ts'
 import { statusRequest, statusResponse } from '../../proto/codecs.ts'
 import { CLUSTER_STATUS } from '../../proto/methods.ts'
@@ -224,7 +224,7 @@ describe('node/peers/mesh with a controller that cannot connect to other nodes',
 })
 
 describe('node/peers/mesh with an unreachable voter', () => {
-  for (const seed of [1, 2, 3]) {
+  for (const seed of seeds(3, 1)) {
     it(`elects another leader and keeps the others unfenced, seed ${seed}`, async () => {
       const { world, nodes } = new ControlCluster(seed)
       for (const id of [1, 2, 3]) {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import type { RpcError, RpcStreamHandler } from '../../base/rpc.ts'
+import { SEED } from '../../base/testing/test-run.ts'
 import { firstFrame } from '../../proto/codecs.ts'
 import { CLUSTER_SESSION, CLUSTER_STATUS } from '../../proto/methods.ts'
 import { TestAuthority, whyNoCertificates } from '../../proto/testing/certificates.ts'
@@ -12,8 +13,6 @@ import {
   simStage,
   startNodes,
 } from './testing/stage.ts'
-
-const SEED = 20_251_125
 
 /** Time limit for detecting a process exit. On real machines it depends on the load. */
 const DEATH_KNOWN_WITHIN_MS = 50

@@ -1,13 +1,12 @@
 import assert from 'node:assert/strict'
 import { METADATA_CHANGE_BYTES_MAX, RAFT_QUEUE_BYTES_MAX } from '../../base/size-limits.ts'
+import { SEED } from '../../base/testing/test-run.ts'
 import { raftFrame } from '../../proto/codecs.ts'
 import { RAFT_EXCHANGE } from '../../proto/methods.ts'
 import type { Message } from '../../raft/messages.ts'
 import { toProto } from './raft-codec.ts'
 import { PeerRaftTransport } from './raft-transport.ts'
 import { realStage, type Stage, StageNode, simStage, startNodes } from './testing/stage.ts'
-
-const SEED = 7_331
 
 interface Arrived {
   readonly from: number

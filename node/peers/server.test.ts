@@ -1,13 +1,12 @@
 import assert from 'node:assert/strict'
 import { RpcError, type RpcStream } from '../../base/rpc.ts'
 import { SimWorld } from '../../base/sim/world.ts'
+import { SEED } from '../../base/testing/test-run.ts'
 import { firstFrame, statusRequest, statusResponse } from '../../proto/codecs.ts'
 import { CLUSTER_PULSE, CLUSTER_SESSION, CLUSTER_STATUS } from '../../proto/methods.ts'
 import { callRoute } from './call-route.ts'
 import { helloOf, type SelfIdentity } from './hello.ts'
 import { PeerServer } from './server.ts'
-
-const SEED = 31
 
 const identityOf = (nodeId: number): SelfIdentity => ({
   nodeId,

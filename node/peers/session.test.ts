@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { UserError } from '../../base/errors.ts'
+import { SEED } from '../../base/testing/test-run.ts'
 import type {
   BrokerHeartbeatRequest,
   BrokerHeartbeatResponse,
@@ -18,7 +19,6 @@ import { SessionService } from './session-service.ts'
 import { elsewhere, ScriptedQuorum } from './testing/controllers.ts'
 import { realStage, type Stage, StageNode, simStage, startNodes } from './testing/stage.ts'
 
-const SEED = 4_242
 const HEARTBEAT_MS = 30
 const SESSION_MS = 400
 const ELECTION_MS = 300

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../base/sim/random.ts'
-import { shortOrLong } from '../../base/testing/test-run.ts'
+import { seeds, shortOrLong } from '../../base/testing/test-run.ts'
 import { encodeBatch } from '../../base/wire/batch/records.ts'
 import { TestCluster, type TestNode, TOPIC, TOPIC_ID } from '../testing/cluster.ts'
 import { readAll, type Sent, send } from '../testing/records.ts'
@@ -305,7 +305,7 @@ describe('replication of divergent logs', () => {
   })
 
   it('reconciles logs with random leader histories', async () => {
-    for (let seed = 1; seed <= shortOrLong(30, 60); seed++) {
+    for (const seed of seeds(shortOrLong(30, 60), 1)) {
       const [leader, follower] = history(new SimRandom(seed))
       const cluster = await meet(`histories ${seed}`, 20, leader, follower)
       try {

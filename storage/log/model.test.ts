@@ -1,8 +1,8 @@
-import { shortOrLong } from '../../base/testing/test-run.ts'
+import { seeds, shortOrLong } from '../../base/testing/test-run.ts'
 import { ModelDriver } from './testing/model-driver.ts'
 
 const STEPS = 80
-const SEEDS = shortOrLong(15, 100)
+const SEEDS = seeds(shortOrLong(15, 100))
 /** Each of these seeds once found a bug in the log or in the model. */
 const ONCE_FAILED = [
   559, 580, 616, 1155, 1234, 1486, 1573, 1701, 1730, 2243, 2274, 2386, 2560, 2732, 4277, 9288,
@@ -11,8 +11,8 @@ const ONCE_FAILED = [
   4937, 5669, 5691, 6680, 174, 339,
 ]
 
-async function run(seeds: readonly number[], snapshotBytes?: number): Promise<void> {
-  for (const seed of seeds) {
+async function run(chosen: readonly number[], snapshotBytes?: number): Promise<void> {
+  for (const seed of chosen) {
     const driver = new ModelDriver(seed, snapshotBytes)
     try {
       await driver.run(STEPS)
@@ -25,15 +25,12 @@ async function run(seeds: readonly number[], snapshotBytes?: number): Promise<vo
 }
 
 describe('log/model', () => {
-  it(`matches the model in ${SEEDS} histories with crashes at any operation`, async () => {
-    await run(Array.from({ length: SEEDS }, (_, seed) => seed))
+  it(`matches the model in ${SEEDS.length} histories with crashes at any operation`, async () => {
+    await run(SEEDS)
   })
 
   it('matches the model when each checkpoint saves the active indexes', async () => {
-    await run(
-      Array.from({ length: SEEDS / 2 }, (_, seed) => seed),
-      1,
-    )
+    await run(seeds(shortOrLong(7, 50)), 1)
   })
 
   it('matches the model for the seeds that once found a bug', async () => {

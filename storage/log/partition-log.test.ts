@@ -4,14 +4,14 @@ import { SimClock } from '../../base/sim/clock.ts'
 import { SimDisk } from '../../base/sim/disk.ts'
 import { SimRandom } from '../../base/sim/random.ts'
 import { Scheduler } from '../../base/sim/scheduler.ts'
-import { shortOrLong } from '../../base/testing/test-run.ts'
+import { seeds, shortOrLong } from '../../base/testing/test-run.ts'
 import { decodeBatches, encodeBatch } from '../../base/wire/batch/records.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from './config.ts'
 import { LogShared } from './files/shared-resources.ts'
 import { AppendOutcome, PartitionLog, ReadPlan } from './partition-log.ts'
 import { LogProbe } from './probe.ts'
 
-const SEEDS = shortOrLong(20, 60)
+const SEEDS = seeds(shortOrLong(20, 60))
 const STEPS = 80
 const DIRECTORY = 'data/t-0'
 const EVERYTHING = Number.MAX_SAFE_INTEGER
@@ -172,9 +172,9 @@ async function step(bench: Bench): Promise<void> {
 }
 
 describe('storage/log/partition-log', () => {
-  it(`matches the model in ${SEEDS} histories of appends, rolls and crashes`, async () => {
+  it(`matches the model in ${SEEDS.length} histories of appends, rolls and crashes`, async () => {
     let promised = 0
-    for (let seed = 0; seed < SEEDS; seed++) {
+    for (const seed of SEEDS) {
       const bench = new Bench(seed)
       try {
         await bench.open()
@@ -291,7 +291,7 @@ describe('storage/log/partition-log', () => {
   })
 
   it('never serves a flipped byte', async () => {
-    for (let seed = 0; seed < 60; seed++) {
+    for (const seed of seeds(60)) {
       const bench = new Bench(seed)
       await bench.open()
       for (let i = 0; i < 30; i++) bench.append(2, 20)

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { missingObject } from '../../base/object-store.ts'
 import { SimRandom } from '../../base/sim/random.ts'
+import { seeds } from '../../base/testing/test-run.ts'
 import { emptyRange, extentOf, historyOf, newName, type ObjectIndex, type Span } from './format.ts'
 import { findObjects } from './rebuild.ts'
 
@@ -39,7 +40,7 @@ function generate(seed: number) {
 
 describe('storage/tier/rebuild', () => {
   it('finds exactly the accepted objects, or nothing if the index of one is corrupt', async () => {
-    for (let seed = 1; seed <= 200; seed++) {
+    for (const seed of seeds(200, 1)) {
       const { accepted, indexes, find, lost } = generate(seed)
       assert.deepEqual(await find(), accepted)
       indexes.set(`${lost.name}.meta`, undefined)

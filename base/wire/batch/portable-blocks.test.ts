@@ -26,7 +26,7 @@ describe('base/wire/batch/portable-blocks', () => {
         assert.ok(uncompress(compressSync(input)).equals(input))
         assert.ok(uncompressSync(compress(input)).equals(input))
       })
-      fc.assert(agrees, { seed: 1 })
+      fc.assert(agrees)
       assert.ok(compress(Buffer.from('record '.repeat(1000))).length < 400)
     })
 
@@ -40,7 +40,7 @@ describe('base/wire/batch/portable-blocks', () => {
           assert.ok(error instanceof RangeError)
         }
       })
-      fc.assert(survives, { seed: 2 })
+      fc.assert(survives)
     })
   }
 })

@@ -1,9 +1,10 @@
-/** Runs many seeds of the schema registry's simulation. `REGISTRY_SEEDS` sets their number. */
+/** Runs many seeds of the schema registry's simulation. */
 import assert from 'node:assert/strict'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { simulateRegistry } from './simulation.ts'
 
 describe('chaos-tests/sim: the schema registry under faults', () => {
-  for (let seed = 1; seed <= Number(process.env['REGISTRY_SEEDS'] ?? 20); seed++) {
+  for (const seed of seeds(20, 1)) {
     it(`keeps its invariants with seed ${seed}`, async () => {
       const { violations, ids, isCompacted } = await simulateRegistry(seed)
       assert.deepEqual(violations.slice(0, 5), [])

@@ -1,13 +1,14 @@
 /**
  * Backups of running transactions, with a faulty store. A restored cluster must equal the original
- * at one moment during the backup. The SEEDS variable sets the number of runs.
+ * at one moment during the backup.
  */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import type { Client } from '../../../libraries/client/client.ts'
 import { BackedUp, topicOf } from './backed-up-cluster.ts'
 
-const SEEDS = Number(process.env['SEEDS'] ?? 10)
+const SEEDS = seeds(10, 1)
 
 /** Step N writes N to two topics, and sets or deletes a key in a third, all in one transaction. */
 async function transact(client: Client, state: { done: number; isOver: boolean }): Promise<void> {
@@ -37,7 +38,7 @@ function tableOf(changes: readonly (readonly [string | null, string | null])[]) 
 }
 
 describe('chaos-tests/sim/scenarios/backup: transactions', () => {
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of SEEDS) {
     it(`restores whole transactions after every disk is lost, under faults, seed ${seed}`, () =>
       BackedUp.play(`backup ${seed}`, async (one) => {
         const { all, bucket } = one

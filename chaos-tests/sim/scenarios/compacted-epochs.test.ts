@@ -2,12 +2,13 @@
 
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import type { CorruptedTopic } from './corrupted-topic.ts'
 import { ALL, appendUncommitted, story } from './crash-stories.ts'
 import type { Operated } from './operated-cluster.ts'
 
 const OPTIONS = { voterIds: [4], cleanerIds: [2] }
-const SEEDS = Number(process.env['EPOCH_SEEDS'] ?? 6)
+const SEEDS = seeds(6)
 
 function epochsOf(topic: CorruptedTopic, id: number): number[] {
   const { log } = topic.replica(id)!
@@ -48,7 +49,7 @@ async function copyCompacted(
 }
 
 describe('chaos-tests/sim: epochs that begin in a compaction gap', () => {
-  for (let seed = 0; seed < SEEDS; seed++) {
+  for (const seed of SEEDS) {
     const uncommitted = seed % 2 === 0 ? 0 : 2
     const restart = (['none', 'clean', 'crash'] as const)[seed % 3]
     story(

@@ -1,7 +1,7 @@
 /** Every record that is intact on one replica is served, and the other copies are repaired. */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { shortOrLong, variants } from '../../../base/testing/test-run.ts'
+import { seeds, shortOrLong, variants } from '../../../base/testing/test-run.ts'
 import { partitionOf } from '../../../base/wire/coordinator-partition.ts'
 import { skipCorrupt } from '../../../cli/commands/cluster/skip-corrupt.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
@@ -17,13 +17,7 @@ const COMPACTED = {
 }
 /** Seeds that have found a bug. */
 const KEPT_SEEDS = [107, 201]
-/** `CORRUPTION_SEEDS=100-130` runs other seeds. */
-const [FIRST = 0, LAST = shortOrLong(0, 8)] =
-  process.env['CORRUPTION_SEEDS']?.split('-').map(Number) ?? []
-const SEEDS = new Set([
-  ...KEPT_SEEDS,
-  ...Array.from({ length: LAST - FIRST + 1 }, (_, i) => FIRST + i),
-])
+const SEEDS = new Set([...KEPT_SEEDS, ...seeds(shortOrLong(1, 9))])
 
 type Story = (topic: CorruptedTopic, all: Operated) => Promise<void>
 

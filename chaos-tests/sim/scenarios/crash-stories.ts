@@ -8,8 +8,6 @@ import { CorruptedTopic } from './corrupted-topic.ts'
 import { Operated } from './operated-cluster.ts'
 
 export const ALL = [1, 2, 3]
-/** `UNREADABLE_SEEDS=100-130` runs other seeds. */
-export const [FIRST = 0, LAST = 11] = process.env['UNREADABLE_SEEDS']?.split('-').map(Number) ?? []
 
 export function story(
   name: string,

@@ -2,16 +2,13 @@
 
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { shortOrLong, variants } from '../../../base/testing/test-run.ts'
+import { seeds, shortOrLong, variants } from '../../../base/testing/test-run.ts'
 import { replicaSymptoms } from '../../../node/health/replicas.ts'
 import { DATA_DIRECTORY } from '../runner/cluster.ts'
 import { CorruptedTopic, DAMAGE_KINDS } from './corrupted-topic.ts'
 import { Operated } from './operated-cluster.ts'
 
 const ALL = [1, 2, 3]
-/** `DAMAGE_SEEDS=100-130` runs other seeds. */
-const [FIRST = 0, LAST = shortOrLong(0, 3)] =
-  process.env['DAMAGE_SEEDS']?.split('-').map(Number) ?? []
 
 function story(
   name: string,
@@ -367,7 +364,7 @@ describe('chaos-tests/sim: unreadable and lost files', () => {
     })
   }
 
-  for (let seed = FIRST; seed <= LAST; seed++) {
+  for (const seed of seeds(shortOrLong(1, 4))) {
     story(`random damage to all replicas, seed ${seed}`, ALL, async (topic, all) => {
       const random = new SimRandom(`damage/${seed}`)
       const isRunning = seed % 2 === 0

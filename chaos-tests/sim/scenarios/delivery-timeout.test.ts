@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { delay } from '../../../base/clock.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { shortOrLong } from '../../../base/testing/test-run.ts'
+import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import { SendError, string, topic } from '../../../libraries/client/client.ts'
 import { clientOn } from '../../../libraries/client/connected-client.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
@@ -66,7 +66,7 @@ async function sendThroughCut(all: Operated, random: SimRandom): Promise<void> {
 }
 
 describe('chaos-tests/sim: deliveryTimeout', () => {
-  for (let seed = 1; seed <= Number(process.env['SEEDS'] ?? shortOrLong(2, 6)); seed++) {
+  for (const seed of seeds(shortOrLong(2, 6), 1)) {
     it(`ends each call whose request hangs, with seed ${seed}`, () =>
       playQueues(`${seed}`, (all) => sendThroughCut(all, new SimRandom(seed))))
   }

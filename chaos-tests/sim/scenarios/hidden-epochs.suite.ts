@@ -2,10 +2,11 @@
 
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { electLeaders, UNCLEAN_ELECTION } from '../../../base/wire/messages/43-elect-leaders.ts'
 import { replicaSymptoms } from '../../../node/health/replicas.ts'
 import type { CorruptedTopic } from './corrupted-topic.ts'
-import { ALL, appendUncommitted, FIRST, LAST, recovers, story } from './crash-stories.ts'
+import { ALL, appendUncommitted, recovers, story } from './crash-stories.ts'
 import type { Operated } from './operated-cluster.ts'
 
 async function beginEpoch(topic: CorruptedTopic, all: Operated): Promise<void> {
@@ -89,7 +90,7 @@ describe('chaos-tests/sim: hidden leader epochs', () => {
     }
   }
 
-  for (let seed = FIRST; seed <= LAST; seed++) {
+  for (const seed of seeds(12)) {
     const random = new SimRandom(`hidden/${seed + 1}`)
     story(`holes on all replicas hide unsaved epochs, seed ${seed}`, async (topic, all) => {
       await crashAfterElections(topic, all)

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { shortOrLong } from '../../../base/testing/test-run.ts'
+import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import { skipCorrupt } from '../../../cli/commands/cluster/skip-corrupt.ts'
 import { replicaSymptoms } from '../../../node/health/replicas.ts'
 import type { CorruptedTopic } from './corrupted-topic.ts'
@@ -11,9 +11,6 @@ import type { Operated } from './operated-cluster.ts'
 
 /** The controller is on a node of its own, so that any replica can run alone. */
 const APART = { voterIds: [4] }
-/** `LOST_SEEDS=100-130` runs other seeds. */
-const [FIRST = 0, LAST = shortOrLong(1, 5)] =
-  process.env['LOST_SEEDS']?.split('-').map(Number) ?? []
 
 /** Runs the command that the leader's health finding prints. */
 async function skipAsAdvised(topic: CorruptedTopic, all: Operated): Promise<void> {
@@ -42,7 +39,7 @@ async function writeTwoEpochs(topic: CorruptedTopic, all: Operated, random: SimR
 }
 
 describe('chaos-tests/sim: lost replicas', () => {
-  for (let seed = FIRST; seed <= LAST; seed++) {
+  for (const seed of seeds(shortOrLong(2, 6))) {
     story(
       `a removed replica keeps the only intact copy of a record, seed ${seed}`,
       async (topic, all) => {

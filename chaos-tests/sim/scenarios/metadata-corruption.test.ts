@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { shortOrLong } from '../../../base/testing/test-run.ts'
+import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import { baseOffsetAt, batchSizeAt, RECORDS_AT } from '../../../base/wire/batch/batch-layout.ts'
 import { newUuid } from '../../../kafka/metadata/identity/meta-properties.ts'
 import { quarantineLog, VOTER_ID } from '../../../kafka/metadata/identity/voter-identity.ts'
@@ -13,7 +13,7 @@ const LOG = `${DATA_DIRECTORY}/${METADATA_LOG}`
 const STATE = `${DATA_DIRECTORY}/${QUORUM_STATE}`
 const TOPICS = ['alpha', 'bravo', 'charlie', 'delta']
 const VOTERS = [1, 2, 3]
-const SEEDS = Number(process.env['METADATA_CORRUPTION_SEEDS'] ?? shortOrLong(1, 4))
+const SEEDS = seeds(shortOrLong(1, 4))
 const WITH_SNAPSHOTS = {
   settingsOf: () => ({ 'metadata.log.max.record.bytes.between.snapshots': '1024' }),
 }
@@ -167,7 +167,7 @@ class Scenario {
 
 describe('simulation: corrupt metadata logs', () => {
   it('repairs flipped bits in different batches of every node', async () => {
-    for (let seed = 0; seed < SEEDS; seed++) {
+    for (const seed of SEEDS) {
       const options = { nodes: seed % 4 < 2 ? 3 : 5, idleMs: seed % 2 === 0 ? 1500 : 50 }
       await Scenario.play(`flips-${seed}`, options, async (scenario) => {
         const { ids, random, operated } = scenario
@@ -233,7 +233,7 @@ describe('simulation: corrupt metadata logs', () => {
   }
 
   it('repairs the last batch and a middle one while the third voter is down', async () => {
-    for (let seed = 0; seed < SEEDS; seed++) {
+    for (const seed of SEEDS) {
       await Scenario.play(`last-${seed}`, {}, async (scenario) => {
         scenario.operated.kill(...VOTERS)
         scenario.flip(2, scenario.creationOf('bravo'))

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { shortOrLong } from '../../../base/testing/test-run.ts'
+import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
@@ -12,7 +12,7 @@ import { segmentsOf } from '../observers/disk-contents.ts'
 import { Operated } from './operated-cluster.ts'
 
 const TOPIC = 'table'
-const SEEDS = Number(process.env['GAP_SEEDS'] ?? shortOrLong(2, 7))
+const SEEDS = seeds(shortOrLong(2, 7), 1)
 const GAPS = [2 ** 31 - 3, 2 ** 31 - 2, 2 ** 31 - 1, 2 ** 31, 3e9, 2 ** 32, 2 ** 32 + 1, 2e10]
 const SETTINGS = {
   'log.cleanup.policy': 'compact',
@@ -129,7 +129,7 @@ describe('chaos-tests/sim: gaps between offsets that exceed an index', () => {
     await Operated.play('skipped gaps', scenario, { settingsOf: () => SETTINGS })
   })
 
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of SEEDS) {
     it(`are replicated, recovered, compacted and repaired (seed ${seed})`, async () => {
       const random = new SimRandom(seed)
       const scenario = async (all: Operated) => {

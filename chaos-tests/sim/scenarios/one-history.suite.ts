@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import {
   baseOffsetAt,
   leaderEpochAt,
@@ -10,7 +11,7 @@ import {
 import { deleteRecords } from '../../../base/wire/messages/21-delete-records.ts'
 import { intactBatches } from '../../../storage/log/repair/donors.ts'
 import type { CorruptedTopic } from './corrupted-topic.ts'
-import { ALL, appendUncommitted, FIRST, LAST, recovers, story } from './crash-stories.ts'
+import { ALL, appendUncommitted, recovers, story } from './crash-stories.ts'
 import type { Operated } from './operated-cluster.ts'
 
 /** The controller is on a node of its own, so that any replica can run alone. */
@@ -78,7 +79,7 @@ function hide(topic: CorruptedTopic, id: number, fromOffset: number, toOffset: n
 }
 
 describe('chaos-tests/sim: one history', () => {
-  for (let seed = FIRST; seed <= LAST; seed++) {
+  for (const seed of seeds(12)) {
     story(
       `a diverged follower and its leader both have holes, seed ${seed}`,
       async (topic, all) => {

@@ -5,13 +5,13 @@
 import assert from 'node:assert/strict'
 import { delay } from '../../../base/clock.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { shortOrLong } from '../../../base/testing/test-run.ts'
+import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import { type ConsumeOptions, json, string, topic } from '../../../libraries/client/client.ts'
 import { clientOn } from '../../../libraries/client/connected-client.ts'
 import { playQueues, SimQueue } from '../share/sim-queue.ts'
 import { Operated } from './operated-cluster.ts'
 
-const SEEDS = Number(process.env['SEEDS'] ?? shortOrLong(1, 2))
+const SEEDS = shortOrLong(1, 2)
 const SESSION_MS = 6000
 const SETTINGS = {
   'offsets.topic.num.partitions': '1',
@@ -156,7 +156,7 @@ async function drain(all: Operated, random: SimRandom) {
 
 describe('chaos-tests/sim: ownership', () => {
   for (const [protocol, options] of Object.entries(PROTOCOLS)) {
-    for (let seed = 1; seed <= SEEDS; seed++) {
+    for (const seed of seeds(SEEDS, 1)) {
       it(`stops a ${protocol} member that is cut off, with seed ${seed}`, () =>
         Operated.play(`${seed}`, (all) => takeOver(all, new SimRandom(seed), options), ONE_NODE))
     }
@@ -164,7 +164,7 @@ describe('chaos-tests/sim: ownership', () => {
       Operated.play('outage', (all) => outlastOutage(all, options), ONE_NODE))
   }
 
-  for (let seed = 1; seed <= 2 * SEEDS; seed++) {
+  for (const seed of seeds(2 * SEEDS, 1)) {
     it(`closes in time despite a hot key, and repeats nothing, with seed ${seed}`, () =>
       Operated.play(`${seed}`, (all) => drain(all, new SimRandom(seed)), ONE_NODE))
   }

@@ -1,7 +1,7 @@
 /** A power cut of all nodes loses no acknowledged record, so it must not be reported as a loss. */
 
 import assert from 'node:assert/strict'
-import { shortOrLong } from '../../../base/testing/test-run.ts'
+import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import { segmentsOf } from '../observers/disk-contents.ts'
 import { withJournal } from '../observers/journal-contents.ts'
 import { DATA_DIRECTORY } from '../runner/cluster.ts'
@@ -28,7 +28,7 @@ async function cutPower(day: BusyCluster): Promise<void> {
 }
 
 describe('chaos-tests/sim: a power cut of all nodes', () => {
-  for (let seed = 1; seed <= shortOrLong(1, 3); seed++) {
+  for (const seed of seeds(shortOrLong(1, 3), 1)) {
     it(`causes no unclean election, although every log is torn (seed ${seed})`, async () => {
       await BusyCluster.play(`power cut ${seed}`, async (day) => {
         const logged = (event: string) =>

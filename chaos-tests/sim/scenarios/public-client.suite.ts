@@ -6,6 +6,7 @@
 import assert from 'node:assert/strict'
 import { delay } from '../../../base/clock.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import {
   type Client,
   type Consumer,
@@ -16,7 +17,6 @@ import {
 import { clientOn } from '../../../libraries/client/connected-client.ts'
 import { Operated } from './operated-cluster.ts'
 
-const SEEDS = Number(process.env['SEEDS'] ?? 3)
 const NODES = [1, 2, 3]
 const MEMBERS = [0, 1, 2]
 const KEYS = 10
@@ -156,7 +156,7 @@ async function readAll(client: Client): Promise<number[]> {
 
 describe('chaos-tests/sim: odradek/client', function () {
   this.timeout('5m')
-  for (let run = 1; run <= SEEDS; run++) {
+  for (const run of seeds(3, 1)) {
     for (const protocol of ['consumer', 'classic'] as const) {
       const seed = `public-client-${protocol}-${run}`
       it(`skips, reorders and copies twice nothing, with seed ${seed}`, () =>

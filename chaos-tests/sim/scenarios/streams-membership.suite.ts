@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { delay } from '../../../base/clock.ts'
-import { shortOrLong } from '../../../base/testing/test-run.ts'
+import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import { createPartitions } from '../../../base/wire/messages/37-create-partitions.ts'
 import { GroupMember } from '../../../libraries/client/group-member.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
@@ -66,7 +66,7 @@ function handOver(seed: number): Promise<void> {
 }
 
 describe('chaos-tests/sim: streams', () => {
-  for (let seed = 1; seed <= Number(process.env['SEEDS'] ?? shortOrLong(1, 4)); seed++) {
+  for (const seed of seeds(shortOrLong(1, 4), 1)) {
     it(`repeat no call when they hand over a hot key, with seed ${seed}`, () => handOver(seed))
   }
 

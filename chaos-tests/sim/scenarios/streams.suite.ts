@@ -1,10 +1,10 @@
 /** Runs the randomized scenarios of streams-membership.suite.ts with more seeds. */
+
+import { seeds } from '../../../base/testing/test-run.ts'
 import { playAtRandom, playWithBadDisks } from '../workloads/streams-app.ts'
 
-const SEEDS = 20
-
 describe('chaos-tests/sim: streams at random', () => {
-  for (let seed = 2; seed <= SEEDS; seed++) {
+  for (const seed of seeds(19, 2)) {
     it(`count each record once while processes and nodes come and go, seed ${seed}`, () => {
       return playAtRandom(seed)
     })

@@ -5,6 +5,7 @@
 
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { listOffsets } from '../../../base/wire/messages/02-list-offsets.ts'
 import { deleteRecords } from '../../../base/wire/messages/21-delete-records.ts'
 import { alterReplicaLogDirs } from '../../../base/wire/messages/34-alter-replica-log-dirs.ts'
@@ -14,7 +15,7 @@ import { clientOn } from '../../../libraries/client/connected-client.ts'
 import { decodeDocument, type Manifest, tierDirectory } from '../../../storage/tier/format.ts'
 import { Operated } from './operated-cluster.ts'
 
-const SEEDS = Number(process.env['SEEDS'] ?? 1)
+const SEEDS = seeds(1, 1)
 const NAME = 'history'
 const history = topic(NAME, { value: string })
 const SETTINGS = {
@@ -138,7 +139,7 @@ class Tiered {
 }
 
 describe('chaos-tests/sim/scenarios/tier', () => {
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of SEEDS) {
     it(`keeps every committed record readable under faults, seed ${seed}`, () =>
       Tiered.play(`tier ${seed}`, async (tiered) => {
         const { all, bucket, client } = tiered

@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import type { SimRandom } from '../../../base/sim/random.ts'
-import { shortOrLong } from '../../../base/testing/test-run.ts'
+import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import { INVALID_TXN_STATE } from '../../../base/wire/errors.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
 import { CoordinatorLink, fetchCommitted } from '../../../libraries/client/coordinator.ts'
@@ -123,7 +123,7 @@ function committedOffset(all: Operated): Promise<number> {
 }
 
 describe('chaos-tests/sim: transactions', () => {
-  for (let seed = 1; seed <= shortOrLong(1, 6); seed++) {
+  for (const seed of seeds(shortOrLong(1, 6), 1)) {
     it(`are atomic while nodes are killed, seed ${seed}`, async () => {
       const play = async (all: Operated) => {
         const random = all.cluster.sim.random.split('transactions')

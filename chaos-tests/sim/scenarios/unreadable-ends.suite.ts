@@ -2,12 +2,13 @@
 
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { electLeaders } from '../../../base/wire/messages/43-elect-leaders.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { replicaSymptoms } from '../../../node/health/replicas.ts'
 import { breakEnds } from '../faults/unreadable-ends.ts'
 import type { CorruptedTopic } from './corrupted-topic.ts'
-import { ALL, append, appendUncommitted, FIRST, LAST, recovers, story } from './crash-stories.ts'
+import { ALL, append, appendUncommitted, recovers, story } from './crash-stories.ts'
 import type { Operated } from './operated-cluster.ts'
 
 const UNCLEAN = 1
@@ -305,7 +306,7 @@ describe('chaos-tests/sim: unreadable log ends', () => {
     })
   }
 
-  for (let seed = FIRST; seed <= LAST; seed++) {
+  for (const seed of seeds(12)) {
     const random = new SimRandom(`unreadable/${seed}`)
     const play = async (topic: CorruptedTopic, all: Operated) => {
       topic.valueBytes = random.pick([200, 1500, 9000])

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../../base/security/acls.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import { INVALID_CONFIG } from '../../../base/wire/errors.ts'
 import { produce } from '../../../base/wire/messages/00-produce.ts'
@@ -58,7 +59,7 @@ describe('chaos-tests/sim: job queues', () => {
 })
 
 function failoverTests(): void {
-  for (let seed = 1; seed <= 3; seed++) {
+  for (const seed of seeds(3, 1)) {
     const play = async (all: Operated) => {
       const q = await SimQueue.open(all)
       const done = new Set<string>()
@@ -79,7 +80,7 @@ function failoverTests(): void {
 }
 
 function lockTests(): void {
-  for (let seed = 1; seed <= 6; seed++) {
+  for (const seed of seeds(6, 1)) {
     const play = async (all: Operated) => {
       const random = new SimRandom(seed)
       const q = await SimQueue.open(all, 'jobs', 1 + random.below(3))

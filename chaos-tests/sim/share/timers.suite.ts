@@ -1,9 +1,10 @@
 /**
  * Adds delayed jobs, IDs and a schedule while nodes fail, and then compares the queue's log with
- * what was confirmed. `TIMER_SEEDS` sets the number of seeds.
+ * what was confirmed.
  */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { CANCEL, UNSCHEDULE } from '../../../base/wire/messages/1000-queue-jobs.ts'
 import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { headerOf } from '../../../libraries/queue/context.ts'
@@ -78,7 +79,7 @@ async function play(all: Operated, random: SimRandom): Promise<void> {
 }
 
 describe('chaos-tests/sim: queue timers under faults', () => {
-  for (let seed = 1; seed <= Number(process.env['TIMER_SEEDS'] ?? 12); seed++) {
+  for (const seed of seeds(12, 1)) {
     it(`queues each job and tick once with seed ${seed}`, () => {
       const options = { nodes: 3, settings: { 'min.insync.replicas': '2' } }
       return playQueues(`timers ${seed}`, (all) => play(all, new SimRandom(seed)), options)

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { context, GroupWorld, subscription } from './testing/group-world.ts'
 
 const ROUNDS = 1500
@@ -88,7 +89,7 @@ async function fuzz(seed: number): Promise<void> {
 }
 
 describe('a group with misbehaving clients', () => {
-  for (let seed = 1; seed <= 12; seed++) {
+  for (const seed of seeds(12, 1)) {
     it(`responds to every request, with seed ${seed}`, () => fuzz(seed))
   }
 })

@@ -1,15 +1,16 @@
 import assert from 'node:assert/strict'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { GroupSimulation } from './testing/group-simulation.ts'
 
-const SEEDS = 40
+const SEEDS = seeds(40, 1)
 const STEPS = 60
 
 describe('a group under random failures', () => {
-  it(`keeps its invariants and becomes stable again, for ${SEEDS} seeds`, async () => {
+  it(`keeps its invariants and becomes stable again, for ${SEEDS.length} seeds`, async () => {
     let commits = 0
     let restarts = 0
     let generations = 0
-    for (let seed = 1; seed <= SEEDS; seed++) {
+    for (const seed of SEEDS) {
       const simulation = new GroupSimulation(seed)
       try {
         await simulation.run(STEPS)
@@ -23,9 +24,9 @@ describe('a group under random failures', () => {
       generations += simulation.checker.generations
     }
     // Check that the runs exercised enough commits, restarts and rebalances.
-    assert.ok(commits > 20 * SEEDS, `${commits} commits`)
-    assert.ok(restarts > SEEDS, `${restarts} restarts`)
-    assert.ok(generations > 5 * SEEDS, `${generations} generations`)
+    assert.ok(commits > 20 * SEEDS.length, `${commits} commits`)
+    assert.ok(restarts > SEEDS.length, `${restarts} restarts`)
+    assert.ok(generations > 5 * SEEDS.length, `${generations} generations`)
   })
 
   it('is reproducible from its seed', async () => {

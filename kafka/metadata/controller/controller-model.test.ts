@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { ControllerModel } from '../testing/controller-model.ts'
 
 /** Seeds that have found bugs. */
@@ -10,7 +11,7 @@ const KEPT: readonly (readonly [seed: number, steps: number])[] = [
 
 describe('metadata/controller/controller-model', () => {
   it('keeps acknowledged records and its own rules through random histories', () => {
-    const fresh = Array.from({ length: 30 }, (_, at) => [at + 1, 200] as const)
+    const fresh = seeds(30, 1).map((seed) => [seed, 200] as const)
     for (const [seed, steps] of [...KEPT, ...fresh]) {
       const model = new ControllerModel(seed)
       try {

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { UserError } from '../../../base/errors.ts'
 import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import {
   adoptClusterId,
   claimDirectories,
@@ -103,7 +104,7 @@ describe('kafka/metadata/identity/meta-properties', () => {
   })
 
   it('keeps a new metadata directory after a power loss', async () => {
-    for (let seed = 0; seed < 20; seed++) {
+    for (const seed of seeds(20)) {
       const deps = fixture(seed)
       const { disk } = deps
       await lockMetadataDirectory(disk, '/disks/metadata', ['/a'])

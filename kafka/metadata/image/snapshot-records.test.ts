@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { ControllerModel } from '../testing/controller-model.ts'
 import { brokerRecord, idOf, imageOf, partitionRecord, topicRecord } from '../testing/records.ts'
 import { EMPTY_IMAGE, type MetadataImage } from './image.ts'
@@ -27,7 +28,7 @@ const roundTrip = (image: MetadataImage) => {
 
 describe('kafka/metadata/image/snapshot-records', () => {
   it('restores the same image after any history', () => {
-    for (let seed = 1; seed <= 12; seed++) {
+    for (const seed of seeds(12, 1)) {
       const model = new ControllerModel(seed)
       for (let part = 0; part < 5; part++) {
         model.run(30)

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { Layout, type PlacementNode } from './layout.ts'
 import { type ExistingTopic, finish, type Plan, placePartitions, planMoves } from './planner.ts'
 
 const MIB = 1024 * 1024
-const SEEDS = Number(process.env['SEEDS'] ?? 150)
+const SEEDS = seeds(150, 1)
 
 const nodesOf = (racks: readonly (string | null)[]): PlacementNode[] =>
   racks.map((rack, at) => ({ id: at + 1, rack, host: `h${at}`, state: 'available' }))
@@ -109,7 +110,7 @@ function randomCluster(random: SimRandom) {
 
 describe('kafka/metadata/placement/planner', () => {
   it('creates topics under the rack rule, and spreads them evenly', () => {
-    for (let seed = 1; seed <= SEEDS; seed++) {
+    for (const seed of SEEDS) {
       const random = new SimRandom(seed)
       const { nodes } = randomCluster(random)
       const layout = new Layout(nodes)
@@ -151,7 +152,7 @@ describe('kafka/metadata/placement/planner', () => {
   })
 
   it('rebalances any cluster under the rack rule, after which nothing is left to do', () => {
-    for (let seed = 1; seed <= SEEDS; seed++) {
+    for (const seed of SEEDS) {
       const { nodes, topics } = randomCluster(new SimRandom(seed))
       const after = rebalanced(nodes, topics)
       const lengths = (all: ExistingTopic[]) => listsOf(all).map(({ length }) => length)
@@ -167,7 +168,7 @@ describe('kafka/metadata/placement/planner', () => {
   })
 
   it('copies at most one replica more than the share of a new node', () => {
-    for (let seed = 1; seed <= SEEDS; seed++) {
+    for (const seed of SEEDS) {
       const random = new SimRandom(seed)
       const nodes = equalNodes(4 + random.below(5))
       const layout = new Layout(nodes.slice(0, -1))
@@ -182,7 +183,7 @@ describe('kafka/metadata/placement/planner', () => {
   })
 
   it('empties a node under the rack rule, and moves nothing else', () => {
-    for (let seed = 1; seed <= SEEDS; seed++) {
+    for (const seed of SEEDS) {
       const random = new SimRandom(seed)
       const cluster = seed === 1 ? undefined : randomCluster(random)
       const all = cluster?.nodes ?? nodesOf(['a', 'b', 'c', 'c', 'a'])

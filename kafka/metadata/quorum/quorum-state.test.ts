@@ -3,6 +3,7 @@ import { AssertionFailed } from '../../../base/assert.ts'
 import { CorruptionError } from '../../../base/errors.ts'
 import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { idOf } from '../testing/records.ts'
 import { NO_VOTE, QuorumState } from './quorum-state.ts'
 
@@ -79,7 +80,7 @@ describe('kafka/metadata/quorum/quorum-state', () => {
   })
 
   it('after a power loss at any write has the old vote or the new one', async () => {
-    for (let seed = 0; seed < 300; seed++) {
+    for (const seed of seeds(300)) {
       const disk = await newDisk(seed)
       const state = await QuorumState.open(disk, '/data')
       await state.save(vote(1))

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { shortOrLong } from '../../../base/testing/test-run.ts'
+import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import { LogProbe } from '../../../storage/log/probe.ts'
 import { VOTER_ID } from '../identity/voter-identity.ts'
 import { topicById } from '../image/image.ts'
@@ -48,11 +48,11 @@ const LOG_HEAD = 70
 describe('metadata/raft-quorum: failover', () => {
   it('replaces a killed leader in the first election', async () => {
     const gaps: number[] = []
-    for (let seed = 0; seed < shortOrLong(6, 20); seed++) {
+    for (const seed of seeds(shortOrLong(6, 20))) {
       const cluster = await agreed(seed)
       const { world } = cluster
       const { id } = await cluster.leads()
-      await world.runFor(seed * 7)
+      await world.runFor((seed % 20) * 7)
       cluster.kill(id)
       const killedMs = world.scheduler.nowMs
       const next = await cluster.leads()
@@ -65,11 +65,11 @@ describe('metadata/raft-quorum: failover', () => {
 
   it('a silent leader is replaced in about an election timeout', async () => {
     const gaps: number[] = []
-    for (let seed = 0; seed < shortOrLong(6, 20); seed++) {
+    for (const seed of seeds(shortOrLong(6, 20))) {
       const cluster = await agreed(seed)
       const { world } = cluster
       const { id } = await cluster.leads()
-      await world.runFor(seed * 7)
+      await world.runFor((seed % 20) * 7)
       if (seed % 2 === 0) cluster.host(id).freeze()
       else cluster.isolate(id)
       const silentMs = world.scheduler.nowMs
@@ -89,7 +89,7 @@ describe('metadata/raft-quorum: failover', () => {
   })
 
   it('a leader that was frozen commits nothing in its old epoch when it wakes', async () => {
-    for (let seed = 0; seed < 20; seed++) {
+    for (const seed of seeds(20)) {
       const cluster = await agreed(seed)
       const { world } = cluster
       const { id, quorum } = await cluster.leads()
@@ -113,7 +113,7 @@ describe('metadata/raft-quorum: failover', () => {
   })
 
   it('transfers leadership before it stops', async () => {
-    for (let seed = 0; seed < 10; seed++) {
+    for (const seed of seeds(10)) {
       const cluster = await agreed(seed, { proofMs: 10_000 })
       const { id } = await cluster.leads()
       await cluster.stop(id)
@@ -125,7 +125,7 @@ describe('metadata/raft-quorum: failover', () => {
   })
 
   it('needs at most one election after one link is partitioned', async () => {
-    for (let seed = 0; seed < 12; seed++) {
+    for (const seed of seeds(12)) {
       const cluster = await agreed(seed)
       const { world } = cluster
       const { id } = await cluster.leads()
@@ -526,7 +526,7 @@ describe('metadata/raft-quorum: disk faults and foreign clusters', () => {
   })
 
   it('two wiped voters do not bootstrap a cluster while the third is down', async () => {
-    for (let seed = 0; seed < 10; seed++) {
+    for (const seed of seeds(10)) {
       const cluster = await agreed(seed)
       const { world } = cluster
       const { offset } = (await cluster.leads()).quorum.image

@@ -6,6 +6,7 @@ import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
 import { UNDAMAGED } from '../../../base/testing/corruption-events.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import { LogProbe } from '../../../storage/log/probe.ts'
 import { entryOf, RaftLog } from './raft-log.ts'
@@ -63,7 +64,7 @@ describe('kafka/metadata/quorum/raft-log', () => {
   })
 
   it('reports a lost segment although the torn .sums before it allows gaps', async () => {
-    for (let seed = 0; seed < 10; seed++) {
+    for (const seed of seeds(10)) {
       const bench = new Bench(seed)
       const { disk } = bench
       const log = await bench.open()
@@ -79,7 +80,7 @@ describe('kafka/metadata/quorum/raft-log', () => {
   })
 
   it('keeps all fsynced entries after a power loss, and none after a gap', async () => {
-    for (let seed = 0; seed < ROUNDS; seed++) {
+    for (const seed of seeds(ROUNDS)) {
       const bench = new Bench(seed)
       let log = await bench.open()
       for (let life = 0; life < 3; life++) {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import type { SimRandom } from '../../../base/sim/random.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { type MetadataImage, topicById } from '../image/image.ts'
 import type { MetadataRecord } from '../image/records.ts'
 import { RaftCluster } from '../testing/raft-fixture.ts'
@@ -60,7 +61,7 @@ describe('kafka/metadata/quorum/raft-quorum: one voter', () => {
   })
 
   it('loses nothing that was acknowledged after a power loss', async () => {
-    for (let seed = 0; seed < 20; seed++) {
+    for (const seed of seeds(20)) {
       const cluster = new RaftCluster(seed, { voterIds: [1] })
       const acknowledged = new Set<number>()
       let number = 1
@@ -95,7 +96,7 @@ describe('kafka/metadata/quorum/raft-quorum: one voter', () => {
   })
 
   it('rejects proposals while the disk is full, and resumes when there is space', async () => {
-    for (let seed = 0; seed < 20; seed++) {
+    for (const seed of seeds(20)) {
       const cluster = new RaftCluster(seed, { voterIds: [1] })
       const quorum = await cluster.start(1)
       const { world } = cluster
@@ -184,7 +185,7 @@ describe('kafka/metadata/quorum/raft-quorum: three voters', () => {
 
   it('keeps every acknowledged record through kills, power losses and cuts', async () => {
     let acknowledged = 0
-    for (let seed = 0; seed < 15; seed++) acknowledged += await storm(seed)
+    for (const seed of seeds(15)) acknowledged += await storm(seed)
     assert.ok(acknowledged > 150, `${acknowledged} are enough to lose some`)
   })
 })
@@ -192,7 +193,7 @@ describe('kafka/metadata/quorum/raft-quorum: three voters', () => {
 describe('kafka/metadata/quorum/raft-quorum: voters come and go', () => {
   it('loses no acknowledged record', async () => {
     let acknowledged = 0
-    for (let seed = 0; seed < 6; seed++) acknowledged += await storm(seed, [1, 2, 3, 4, 5])
+    for (const seed of seeds(6)) acknowledged += await storm(seed, [1, 2, 3, 4, 5])
     assert.ok(acknowledged > 50, `${acknowledged} are enough to lose some`)
   })
 })

@@ -5,6 +5,7 @@ import { SILENT } from '../../../base/logger.ts'
 import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { brokerRecord, idOf, partitionRecord, topicRecord } from '../testing/records.ts'
 import { Checkpoints, checkpointName, readCheckpoint } from './snapshot-files.ts'
 import { takeSnapshot } from './snapshot-writer.ts'
@@ -67,7 +68,7 @@ describe('kafka/metadata/quorum/snapshot-files', () => {
     const arriving = await checkpointBytes(new SimRandom(1))
     const sizeBytes = arriving.length
     const sent = { ...ID, endOffset: 20, sizeBytes, checksum: crc32c(arriving) }
-    for (let seed = 0; seed < 30; seed++) {
+    for (const seed of seeds(30)) {
       const scheduler = new Scheduler()
       const disk = new SimDisk({ random: new SimRandom(seed), scheduler })
       disk.makeDirectory(DIRECTORY)

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { NOT_LEADER_OR_FOLLOWER } from '../../../base/wire/errors.ts'
 import { ALLOW_ALL } from '../../client-permissions.ts'
 import { FakePartition } from '../testing/fake-partition.ts'
@@ -132,7 +133,7 @@ function change(scene: Scene, random: SimRandom, partitions: number): void {
 
 describe('kafka/server/fetch/session-watch', () => {
   it('plans what a full scan plans, in the same order', () => {
-    for (let seed = 0; seed < 100; seed++) {
+    for (const seed of seeds(100)) {
       const random = new SimRandom(seed)
       const partitions = random.pick([2, 6, 40])
       const scene = new Scene(partitions)

@@ -54,7 +54,7 @@ describe('libraries/client/group/sticky-assignor', () => {
         owned = next
       }
     })
-    fc.assert(property, { seed: 1, numRuns: 200 })
+    fc.assert(property, { numRuns: 200 })
   })
 
   it('settles with every partition owned when subscriptions differ', () => {
@@ -79,6 +79,6 @@ describe('libraries/client/group/sticky-assignor', () => {
         }
       },
     )
-    fc.assert(property, { seed: 1, numRuns: 200 })
+    fc.assert(property, { numRuns: 200 })
   })
 })

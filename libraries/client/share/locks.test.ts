@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import { INVALID_RECORD_STATE, REQUEST_TIMED_OUT } from '../../../base/wire/errors.ts'
 import { visitAcquired } from './acquired.ts'
@@ -71,7 +72,7 @@ describe('libraries/client/share', () => {
 
   it('disowns exactly the offsets that it does not hold, after any failure', () => {
     const offsets = Array.from({ length: 30 }, (_, offset) => offset)
-    for (let seed = 0; seed < 200; seed++) {
+    for (const seed of seeds(200)) {
       const random = new SimRandom(seed)
       locks = new PartitionLocks(() => {})
       locks.onFetch()

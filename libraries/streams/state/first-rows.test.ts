@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import type { StoredValue } from './committed-store.ts'
 import { FirstRows } from './first-rows.ts'
 
 describe('libraries/streams/state/first-rows', () => {
   it('returns the first rows of the whole table, however many were deleted', async () => {
-    for (let seed = 0; seed < 200; seed++) {
+    for (const seed of seeds(200)) {
       const random = new SimRandom(`first rows ${seed}`)
       const log = Array.from({ length: 300 }, (_, at): [string, StoredValue | null] => {
         const isDeleted = random.chance(at % 150 < 60 ? 0.1 : 0.9)

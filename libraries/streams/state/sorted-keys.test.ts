@@ -5,7 +5,7 @@ import { SortedKeys } from './sorted-keys.ts'
 describe('SortedKeys', () => {
   it('behaves like a sorted array while it grows to many pages and shrinks again', () => {
     const unit = fc.constantFrom('\0', 'a', 'b', '\x80', '\xff')
-    const keys = fc.sample(fc.string({ unit, maxLength: 7 }), { numRuns: 4000, seed: 1 })
+    const keys = fc.sample(fc.string({ unit, maxLength: 7 }), { numRuns: 4000 })
     keys.push('b'.repeat(100_000))
     let set = new SortedKeys()
     const model = new Set<string>()

@@ -1,7 +1,7 @@
 /** Tests stores whose keys are in a producer's encoding, as version 0.2 has written them. */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { shortOrLong } from '../../../base/testing/test-run.ts'
+import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import { app, json, string, topic } from '../app.ts'
 import { driver } from '../testing/driver.ts'
 
@@ -70,7 +70,7 @@ describe('keys that version 0.2 has stored as they were written', () => {
     assert.deepEqual(Object.fromEntries(d.store('count')), { [spaced(1)]: 2, [spaced(2)]: 2 })
   })
 
-  for (let seed = 1; seed <= shortOrLong(5, 20); seed++) {
+  for (const seed of seeds(shortOrLong(5, 20), 1)) {
     it(`give the results of one encoding, with seed ${seed}`, async () => {
       const resultsOf = async (isMixed: boolean) => {
         const random = new SimRandom(seed)

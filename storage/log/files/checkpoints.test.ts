@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { CheckpointTable } from './checkpoints.ts'
 
 const PATH = '/data/recovery-point-offset-checkpoint'
@@ -46,7 +47,7 @@ describe('storage/log/files/checkpoints', () => {
   })
 
   it('is one of the saved states after a power loss, never a mixture', async () => {
-    for (let seed = 0; seed < 100; seed++) {
+    for (const seed of seeds(100)) {
       const disk = emptyDisk(seed)
       await disk.syncDirectory('')
       const table = new CheckpointTable(disk, PATH)

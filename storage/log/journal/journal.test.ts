@@ -5,7 +5,7 @@ import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimLogger } from '../../../base/sim/logger.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
-import { shortOrLong } from '../../../base/testing/test-run.ts'
+import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import { decodeBatches, encodeBatch } from '../../../base/wire/batch/records.ts'
 import { DEFAULT_LOG_CONFIG } from '../config.ts'
 import { AppendOutcome } from '../partition-log.ts'
@@ -299,7 +299,7 @@ describe('storage/log/journal', () => {
     assert.deepEqual(fixture.store.failedLogs(), [])
   })
 
-  for (let seed = 1; seed <= shortOrLong(3, 12); seed++) {
+  for (const seed of seeds(shortOrLong(3, 12), 1)) {
     const end = (['a kill', 'a power loss', 'a failed fsync'] as const)[seed % 3]!
     const isCopyOnWrite = seed % 2 === 0
     const where = isCopyOnWrite ? 'a full copy-on-write disk' : 'a full disk'

@@ -5,7 +5,7 @@ import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimLogger } from '../../../base/sim/logger.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
-import { shortOrLong } from '../../../base/testing/test-run.ts'
+import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import { CONTROL_ABORT } from '../../../base/wire/batch/batch-layout.ts'
 import { type BatchOptions, decodeBatches, encodeBatch } from '../../../base/wire/batch/records.ts'
 import { Cleaner } from '../compaction/cleaner.ts'
@@ -300,7 +300,7 @@ describe('log under flipped bits', () => {
     it(`serves no wrong data for any of ${FLIPS / 2} random bit flips, after ${how}`, async () => {
       const { files, before } = await template(isClean)
       const seen = new Map<string, number>()
-      for (let seed = 0; seed < FLIPS / 2; seed++) {
+      for (const seed of seeds(FLIPS / 2)) {
         try {
           const kind = await flipOne(seed, files, before)
           seen.set(kind, (seen.get(kind) ?? 0) + 1)

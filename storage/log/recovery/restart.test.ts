@@ -4,6 +4,7 @@ import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimLogger } from '../../../base/sim/logger.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import { DEFAULT_LOG_CONFIG } from '../config.ts'
 import { AppendOutcome } from '../partition-log.ts'
@@ -172,7 +173,7 @@ describe('log/recovery/restart', () => {
 describe('log/recovery/restart after corruption', () => {
   it('takes no misdirected write in a compacted log for a torn one', async () => {
     const path = '/data/t-0/00000000000000000000.log'
-    for (let seed = 1; seed <= 30; seed++) {
+    for (const seed of seeds(30, 1)) {
       const random = new SimRandom(seed)
       const bench = await Bench.withLog({ ...DEFAULT_LOG_CONFIG, isCompacted: true })
       await bench.append(BATCHES, 441)

@@ -5,6 +5,7 @@ import { SIM_EPOCH_MS, SimClock } from '../../../base/sim/clock.ts'
 import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import { DEFAULT_LOG_CONFIG } from '../config.ts'
 import { AppendOutcome, type PartitionLog } from '../partition-log.ts'
@@ -270,7 +271,7 @@ describe('a scrub of an intact log reports nothing', () => {
   }
   for (const [what, truncate] of Object.entries(TRUNCATIONS)) {
     it(`while ${what} is truncated`, async () => {
-      for (let seed = 1; seed < 60; seed++) {
+      for (const seed of seeds(59, 1)) {
         const bench = new Bench(seed)
         await bench.open({ segmentBytes: 400, value: 'v', batches: 19 })
         const { log, store, scheduler } = bench

@@ -5,6 +5,7 @@ import { SimClock } from '../../../base/sim/clock.ts'
 import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { decodeBatches, encodeBatch } from '../../../base/wire/batch/records.ts'
 import { DEFAULT_LOG_CONFIG } from '../config.ts'
 import { AppendOutcome, PartitionLog, ReadPlan } from '../partition-log.ts'
@@ -51,7 +52,7 @@ function valuesOf(log: PartitionLog): string[] {
 }
 
 describe('storage/log/state/failed-sync', () => {
-  for (let seed = 0; seed < 20; seed++) {
+  for (const seed of seeds(20)) {
     it(`records of a failed fsync are durable after a restart, seed ${seed}`, async () => {
       const disk = new SimDisk({ random: new SimRandom(seed) })
       disk.makeDirectory('data')

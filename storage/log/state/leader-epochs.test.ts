@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { LeaderEpochs } from './leader-epochs.ts'
 
 const END = 40
 
 describe('storage/log: hidden leader epochs', () => {
   it('are all restored from records in any order, also after a reload', () => {
-    for (let seed = 1; seed <= 500; seed++) {
+    for (const seed of seeds(500, 1)) {
       const random = new SimRandom(seed)
       let latest = 0
       const truth = Array.from({ length: END }, () => (latest += random.chance(0.2) ? 2 : 0))

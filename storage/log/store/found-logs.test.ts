@@ -4,6 +4,7 @@ import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimLogger } from '../../../base/sim/logger.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import { DEFAULT_LOG_CONFIG } from '../config.ts'
 import { LAST_RUN } from '../files/checkpoints.ts'
@@ -124,7 +125,7 @@ describe('storage/log/store/found-logs: missing logs', () => {
 
   it('does not report a deleted log, whenever the power is lost', async () => {
     let gone = 0
-    for (let seed = 0; seed < 80; seed++) {
+    for (const seed of seeds(80)) {
       const bench = await filled(seed)
       await bench.scheduler.runFor(6000) // its recovery point is saved
       const deletion = seed % 2 === 0 ? bench.store.delete('t', 0) : bench.store.quarantine('t', 0)

@@ -5,6 +5,7 @@ import { SIM_EPOCH_MS, SimClock } from '../../../base/sim/clock.ts'
 import { type DiskOperation, SimDisk } from '../../../base/sim/disk.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { decodeBatches, encodeBatch } from '../../../base/wire/batch/records.ts'
 import { DEFAULT_LOG_CONFIG } from '../config.ts'
 import { AppendOutcome, type PartitionLog, ReadPlan } from '../partition-log.ts'
@@ -102,7 +103,7 @@ const ALL = Array.from({ length: RECORDS }, (_, i) => `v${i}`)
 
 describe('storage/log/store/log-opener', () => {
   it('opens a log on a full disk, and saves its indexes when there is space', async () => {
-    for (let seed = 0; seed < 10; seed++) {
+    for (const seed of seeds(10)) {
       const bench = new Bench(seed)
       await bench.fill()
       bench.disk.killProcess()
@@ -125,7 +126,7 @@ describe('storage/log/store/log-opener', () => {
   })
 
   it('opens a log on a full disk again, whichever checksum files are empty', async () => {
-    for (let seed = 0; seed < 20; seed++) {
+    for (const seed of seeds(20)) {
       const bench = new Bench(seed)
       const { disk, random } = bench
       await bench.fill()
@@ -222,14 +223,14 @@ describe('storage/log/store/log-opener', () => {
   })
 
   it('stops retrying a deleted log, even during an attempt', async () => {
-    for (let seed = 0; seed < 30; seed++) {
+    for (const seed of seeds(30)) {
       const bench = new Bench(seed)
       await bench.fill()
       bench.disk.killProcess()
       bench.failing('EMFILE', (operation) => operation === 'list')
       await bench.start()
       bench.heal()
-      await bench.scheduler.runFor(4995 + seed / 3)
+      await bench.scheduler.runFor(4995 + (seed % 30) / 3)
       await bench.complete(bench.store.delete('t', 0))
       assert.deepEqual(bench.store.failedLogs(), [], `seed ${seed}`)
       assert.ok(!bench.disk.exists(DIRECTORY), `seed ${seed}`)

@@ -1,14 +1,14 @@
-import { shortOrLong } from '../../../base/testing/test-run.ts'
+import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import { StoreModel } from '../testing/store-model.ts'
 
-const SEEDS = shortOrLong(2, 10)
+const SEEDS = seeds(shortOrLong(2, 10))
 const LIVES = 12
 /** Each of these seeds once found a bug in the store or in the model. */
 const ONCE_FAILED = [5154, 13, 112, 117, 204]
 
 describe('log/store/store-model', () => {
-  it(`keeps what is durable through ${SEEDS} histories of a whole store`, async () => {
-    for (const seed of [...ONCE_FAILED, ...Array.from({ length: SEEDS }, (_, i) => i)]) {
+  it(`keeps what is durable through ${SEEDS.length} histories of a whole store`, async () => {
+    for (const seed of [...ONCE_FAILED, ...SEEDS]) {
       const model = new StoreModel(seed)
       try {
         await model.run(LIVES)

@@ -5,7 +5,7 @@ import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimLogger } from '../../../base/sim/logger.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
-import { shortOrLong } from '../../../base/testing/test-run.ts'
+import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import { decodeBatches, encodeBatch } from '../../../base/wire/batch/records.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from '../config.ts'
 import { AppendOutcome, type PartitionLog, ReadPlan } from '../partition-log.ts'
@@ -238,7 +238,7 @@ describe('storage/log/store/store', () => {
 
   it('has every newest record after a power loss at any moment of a compaction', async () => {
     let cut = 0
-    for (let seed = 0; seed < shortOrLong(15, 60); seed++) {
+    for (const seed of seeds(shortOrLong(15, 60))) {
       const bench = await filled(seed)
       const isBegun = () => bench.disk.list(`${ROOT}/t-0`).some(({ name }) => /cleaned$/.test(name))
       await bench.scheduler.runUntil(isBegun, 60_000)
@@ -338,7 +338,7 @@ describe('storage/log/store/store', () => {
   })
 
   it('creates a new log with the name of a deleted one', async () => {
-    for (let seed = 0; seed < 20; seed++) {
+    for (const seed of seeds(20)) {
       const bench = await filled(seed)
       await bench.scheduler.runFor(10_000) // checkpoints
       const deletion = bench.store.delete('t', 0)

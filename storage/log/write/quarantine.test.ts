@@ -4,7 +4,7 @@ import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimLogger } from '../../../base/sim/logger.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
-import { shortOrLong } from '../../../base/testing/test-run.ts'
+import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import { decodeBatches, encodeBatch } from '../../../base/wire/batch/records.ts'
 import { DEFAULT_LOG_CONFIG } from '../config.ts'
 import type { PartitionLog } from '../partition-log.ts'
@@ -96,7 +96,7 @@ describe('storage/log/write/quarantine', () => {
   })
 
   it('leaves a complete copy or none after a power loss, and startup ignores it', async () => {
-    for (let seed = 1; seed <= shortOrLong(12, 40); seed++) {
+    for (const seed of seeds(shortOrLong(12, 40), 1)) {
       const bench = new Bench(`power ${seed}`)
       await bench.open()
       const log = await bench.fill(40)

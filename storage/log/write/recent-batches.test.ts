@@ -5,7 +5,7 @@ import { SimClock } from '../../../base/sim/clock.ts'
 import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
-import { SEED, shortOrLong } from '../../../base/testing/test-run.ts'
+import { SEED, seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import { decodeBatches, encodeBatch } from '../../../base/wire/batch/records.ts'
 import { DEFAULT_LOG_CONFIG } from '../config.ts'
 import { AppendOutcome, PartitionLog, ReadPlan } from '../partition-log.ts'
@@ -359,16 +359,16 @@ describe('storage/log/write/recent-batches', () => {
     await fixture.restart()
   })
 
-  const SEEDS = Number(process.env['SEEDS'] ?? shortOrLong(6, 25))
-  it(`keeps every record in ${SEEDS} histories with full disks and crashes`, async () => {
+  const SEEDS = seeds(shortOrLong(6, 25))
+  it(`keeps every record in ${SEEDS.length} histories with full disks and crashes`, async () => {
     let deferred = 0
-    for (let seed = 0; seed < SEEDS; seed++) {
+    for (const seed of SEEDS) {
       deferred += await runHistory(seed).catch((cause) => {
         throw new Error(`seed ${seed}: ${cause.message}`, { cause })
       })
     }
-    assert.ok(deferred > 10 * SEEDS, `records were deferred in only ${deferred} steps`)
-  }).timeout(120_000 + 1500 * SEEDS)
+    assert.ok(deferred > 10 * SEEDS.length, `records were deferred in only ${deferred} steps`)
+  }).timeout(120_000 + 1500 * SEEDS.length)
 })
 
 /** Returns the number of steps after which a log deferred records. */

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../../base/sim/random.ts'
+import { seeds } from '../../../../base/testing/test-run.ts'
 import { assignedTopics, encodeAssignedTopics } from '../../../../base/wire/consumer-protocol.ts'
 import * as errors from '../../../../base/wire/errors.ts'
 import { type ConsumerGroupOptions, DEFAULT_GROUP_OPTIONS } from '../options.ts'
@@ -62,7 +63,7 @@ describe('conversion between classic and consumer groups', () => {
   })
 
   it('survives compaction during a load, and still rebalances (KAFKA-21117)', async () => {
-    for (let seed = 0; seed < 20; seed++) {
+    for (const seed of seeds(20)) {
       const { w, member } = await classic()
       const random = new SimRandom(`${seed}`)
       await w.complete(w.commit(3, { memberId: member.memberId, generationIdOrMemberEpoch: 1 }))

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { patternOf } from '../../../../base/pattern.ts'
 import { SimLogger, type SimLogLine } from '../../../../base/sim/logger.ts'
 import { SimRandom } from '../../../../base/sim/random.ts'
+import { seeds } from '../../../../base/testing/test-run.ts'
 import { recordCountAt } from '../../../../base/wire/batch/batch-layout.ts'
 import * as errors from '../../../../base/wire/errors.ts'
 import { consumerGroupHeartbeat } from '../../../api/68-consumer-group-heartbeat.ts'
@@ -149,7 +150,7 @@ describe('ConsumerGroupHeartbeat', () => {
   })
 
   it('loads the same state from any compacted log (KAFKA-19862)', async () => {
-    for (let seed = 0; seed < 20; seed++) {
+    for (const seed of seeds(20)) {
       const w = await revoking()
       await w.ack('a', 2, LOW)
       await w.beat('b', 3)

@@ -1,14 +1,15 @@
 import assert from 'node:assert/strict'
+import { seeds } from '../../../../base/testing/test-run.ts'
 import { ConsumerSimulation } from '../testing/consumer-simulation.ts'
 
-const SEEDS = Number(process.env['CONSUMER_SEEDS'] ?? 20)
+const SEEDS = seeds(20, 1)
 const STEPS = 40
 
 describe('a consumer group under random failures', () => {
-  it(`never has two owners of a partition, and becomes stable, for ${SEEDS} seeds`, async () => {
+  it(`never has two owners of a partition, and becomes stable, for ${SEEDS.length} seeds`, async () => {
     let checks = 0
     let conversions = 0
-    for (let seed = 1; seed <= SEEDS; seed++) {
+    for (const seed of SEEDS) {
       const simulation = new ConsumerSimulation(seed)
       await simulation.run(STEPS).catch((error: Error) => {
         throw new Error(`seed ${seed}: ${error.stack}`, { cause: error })
@@ -16,7 +17,7 @@ describe('a consumer group under random failures', () => {
       checks += simulation.checks
       conversions += simulation.conversions
     }
-    assert.ok(checks > 20 * SEEDS, `${checks} checks`)
-    assert.ok(conversions > SEEDS / 2, `${conversions} conversions`)
+    assert.ok(checks > 20 * SEEDS.length, `${checks} checks`)
+    assert.ok(conversions > SEEDS.length / 2, `${conversions} conversions`)
   })
 })

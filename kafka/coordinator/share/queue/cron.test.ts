@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { SimRandom } from '../../../../base/sim/random.ts'
 import { nextCronMs } from './cron.ts'
 
-const ROUNDS = Number(process.env['SEEDS'] ?? 6)
+const ROUNDS = 6
 const STEP_MS = 15 * 60_000
 const DAY_MS = 86_400_000
 /** Changes at midnight, of half an hour and of two hours, and offsets of 30 and 45 minutes. */

@@ -8,7 +8,7 @@ import { driver } from '../../testing/driver.ts'
 const text = (name: string) => topic(name, { key: string, value: string })
 const [left, right, joined] = [text('left'), text('right'), text('joined')]
 const [lonelyLeft, lonelyRight] = [text('lonely-left'), text('lonely-right')]
-const RUNS = { numRuns: 40, seed: 40 }
+const RUNS = { numRuns: 40 }
 const FAR_MS = 100_000
 
 async function rowsOf<K, V>(rows: AsyncIterable<{ key: K; value: V }>): Promise<Map<K, V>> {
