@@ -5,6 +5,7 @@ import { realClock } from '../base/real/clock.ts'
 import type { RpcPeer, RpcServer } from '../base/rpc.ts'
 import { SimLogger } from '../base/sim/logger.ts'
 import { realDriver } from '../base/testing/driver.ts'
+import { until } from '../base/testing/until.ts'
 import { CONNECTION_LIMITS, type ConnectionLimits } from './listener.ts'
 import { CLUSTER_STATUS } from './methods.ts'
 import { GrpcRpc } from './rpc.ts'
@@ -82,6 +83,6 @@ describe('proto/listener', () => {
     await assert.rejects(node()(), { code: 'unavailable' })
     peers[0]!.close()
     const connects = () => node()().then(Boolean, () => false)
-    while (!(await connects())) await new Promise(setImmediate)
+    await until('a connection is accepted', connects)
   })
 })

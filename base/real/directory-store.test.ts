@@ -5,8 +5,8 @@ import { mkdtempSync, promises, readdirSync, rmSync } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout } from 'node:timers/promises'
 import { skip } from '../testing/skip.ts'
+import { until } from '../testing/until.ts'
 import { DirectoryStore } from './directory-store.ts'
 
 describe('base/real/directory-store', () => {
@@ -49,7 +49,7 @@ describe('base/real/directory-store', () => {
     await store.put('x', bytes)
     bytes.write('other')
     hang.emit('over')
-    while (readdirSync(root).length > 1) await setTimeout(5)
+    await until('only one entry is left', () => readdirSync(root).length <= 1)
     assert.equal(String(await store.get('x')), 'first')
   })
 

@@ -3,6 +3,7 @@ import { connect } from 'node:net'
 import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
+import { PROGRAM } from '../../base/testing/program.ts'
 import type { ServerProcess } from '../../tools/rig/processes.ts'
 import type { GroupOptions } from '../../tools/rig/server-group.ts'
 
@@ -25,7 +26,7 @@ const socketIn = (directory: string): string => join(directory, 'probe.sock')
 export const PROBED_NODES = {
   peer: 'odradek',
   count: 3,
-  program: pathOf('../../node/odradek.cjs'),
+  program: PROGRAM,
   // V8 chooses this heap limit in a container of 1 GiB.
   runtimeArguments: ['--max-old-space-size=512', '--expose-gc', '--require', pathOf('probe.cjs')],
   environmentOf: (directory: string) => ({ PROBE_SOCKET: socketIn(directory) }),

@@ -13,6 +13,7 @@ import { copyFileSync, existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { stackOf } from '../../base/errors.ts'
 import { checkedArgs, exitWithUsage, POSITIVE, whole } from '../../base/testing/flags.ts'
+import { printUnchecked } from '../../base/testing/unchecked.ts'
 import type { ServerProcess } from '../../tools/rig/processes.ts'
 import { ServerGroup } from '../../tools/rig/server-group.ts'
 import { checkAll } from '../checkers/all.ts'
@@ -339,7 +340,7 @@ function runs(flags: Flags): Flags[] {
   }
   if (preset === 'mixes') {
     for (const [name, needs] of all) {
-      if (!canDo(name)) print(`skipped ${name}: ${reasons.get(needs!)}`)
+      if (!canDo(name)) printUnchecked(`${name}: ${reasons.get(needs!)}`)
     }
   }
   return runsOf(preset, seed, canDo).map((first, at) => {
@@ -368,7 +369,7 @@ async function mainOfMany(first: Flags, all: readonly Flags[]): Promise<number> 
 async function main(all: readonly Flags[]): Promise<number> {
   const count = { passed: 0, failed: 0, skipped: 0, records: 0, faults: 0 }
   for (const flags of all) {
-    for (const [name, reason] of flags.skipped) print(`skipped ${name}: ${reason}`)
+    for (const [name, reason] of flags.skipped) printUnchecked(`${name}: ${reason}`)
     if (flags.faults.length === 0) {
       count.skipped++
       continue

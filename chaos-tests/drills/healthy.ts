@@ -1,12 +1,13 @@
 /** Unusual but healthy workloads run together through a rolling restart, and no alert may fire. */
 import assert from 'node:assert/strict'
 import { Kafka, logLevel, Partitioners } from 'kafkajs'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { type Client, string } from '../../libraries/client/client.ts'
 import { queue } from '../../libraries/queue/queue.ts'
 import { sleep } from '../../tools/rig/processes.ts'
 import { consumerCommands } from './consumers.ts'
 import { VERIFY_ADDRESS } from './monitoring.ts'
-import { BOOTSTRAP, IDS, PROGRAM, type Site } from './site.ts'
+import { BOOTSTRAP, IDS, type Site } from './site.ts'
 import { BUSY_MACHINE, type Stage, startNodes, startTraffic, textTopic } from './stage.ts'
 
 const DAY_MS = 86_400_000

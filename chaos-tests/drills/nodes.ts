@@ -1,10 +1,11 @@
 /** Incidents of one node. */
 import assert from 'node:assert/strict'
 import { createConnection } from 'node:net'
+import { PROGRAM } from '../../base/testing/program.ts'
 import type { Client } from '../../libraries/client/client.ts'
 import { sleep } from '../../tools/rig/processes.ts'
 import { type Monitoring, VERIFY_ADDRESS } from './monitoring.ts'
-import { BOOTSTRAP, CLIENT_HOST, DISK_SIZE, end, IDS, PROGRAM, type Site, shell } from './site.ts'
+import { BOOTSTRAP, CLIENT_HOST, DISK_SIZE, end, IDS, type Site, shell } from './site.ts'
 import { leaveStaleGroup, type Stage, startNodes, startTraffic } from './stage.ts'
 
 export const NODES: Stage = {

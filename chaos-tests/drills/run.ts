@@ -9,6 +9,7 @@ import { spawnSync } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { messageOf } from '../../base/errors.ts'
+import { printUnchecked } from '../../base/testing/unchecked.ts'
 import { requireCommands, Unavailable } from '../../tools/rig/toolchains.ts'
 import { whyNot } from '../cluster/machine.ts'
 import { APPLICATIONS } from './applications.ts'
@@ -101,6 +102,6 @@ for (const name of positionals.length > 0 ? positionals : Object.keys(STAGES)) {
     process.exit((await runStage(stage, RegExp(values.only))) ? 0 : 1)
   await runInNamespaces(name, values.only).catch((error: unknown) => {
     if (!(error instanceof Unavailable)) throw error
-    print(`skipped ${name}: ${error.message}`)
+    printUnchecked(`${name}: ${error.message}`)
   })
 }

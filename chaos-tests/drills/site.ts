@@ -9,11 +9,11 @@ import { mkdirSync, mkdtempSync, openSync, readFileSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { until } from '../../base/testing/until.ts'
 import { type Output, run } from '../../tools/rig/toolchains.ts'
 
 export const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
-export const PROGRAM = join(ROOT, 'dist/node/odradek.cjs')
 export const IDS = [1, 2, 3]
 export const CLIENT_HOST = '10.0.0.100'
 export const BOOTSTRAP = IDS.map((id) => `10.0.0.${id}:9092`).join()

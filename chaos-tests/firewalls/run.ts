@@ -12,6 +12,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { messageOf } from '../../base/errors.ts'
+import { printUnchecked } from '../../base/testing/unchecked.ts'
 import { until } from '../../base/testing/until.ts'
 import { type ServerProcess, sleep } from '../../tools/rig/processes.ts'
 import { ServerGroup } from '../../tools/rig/server-group.ts'
@@ -149,7 +150,7 @@ async function checkAll(only: RegExp): Promise<void> {
 
 const { values } = parseArgs({ options: { only: { type: 'string', default: '' } } })
 const obstacle = whyNot('packets')
-if (obstacle !== undefined) print(`skipped: ${obstacle}`)
+if (obstacle !== undefined) printUnchecked(`firewalls: ${obstacle}`)
 else if (process.env[INSIDE] === '1') await checkAll(new RegExp(values.only))
 else {
   const script = ['sh', '-c', 'ip link set lo up && exec "$@"', 'sh', ...process.argv]

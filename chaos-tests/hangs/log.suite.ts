@@ -3,13 +3,12 @@ import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { prepareServer, type ServerProcess } from '../../tools/rig/processes.ts'
 import { configure, connectionTo, expectService } from './stage.ts'
 
-const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
 const GROUP = 32
 /** Runs the node twice on the same output, and stores its process ID and its exit codes. */
 const RUNS =

@@ -1,8 +1,6 @@
 /** Runs a command of the CLI as a process, and returns what it printed. */
 import { execFile } from 'node:child_process'
-import { fileURLToPath } from 'node:url'
-
-const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
+import { PROGRAM } from '../../base/testing/program.ts'
 
 export function runCommand(
   words: readonly string[],

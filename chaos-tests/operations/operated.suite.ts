@@ -7,11 +7,10 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { until } from '../../base/testing/until.ts'
 import { ServerGroup } from '../../tools/rig/server-group.ts'
 
-const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
 const LIMIT_MS = 60_000
 
 class Operator {

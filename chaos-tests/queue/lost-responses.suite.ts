@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { freePorts } from '../../base/testing/free-ports.ts'
+import { until } from '../../base/testing/until.ts'
 import { Link } from '../../tools/rig/link.ts'
 import { type ServerProcess, sleep, startServer } from '../../tools/rig/processes.ts'
 import { numbered, QUICK_SETTINGS, QueueFixture } from './queue-fixture.ts'
@@ -62,7 +63,7 @@ describe('odradek/queue with late and lost responses', function () {
       { concurrency: 2, lockDuration: '10s', onCompleted: q.onCompleted },
       async (job) => {
         runs.push(job)
-        while (!isLost) await sleep(20)
+        await until('the response is lost', () => isLost)
         for (let i = 0; job === 'busy' && i < 20 && runs.length === 1; i++) {
           block(900)
           await sleep(200)

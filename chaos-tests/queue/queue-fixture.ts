@@ -1,6 +1,6 @@
 /** A queue with a name of its own, and what the tests of `odradek/queue` need to observe it. */
 import assert from 'node:assert/strict'
-import { fileURLToPath } from 'node:url'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { until } from '../../base/testing/until.ts'
 import {
   type LogFields,
@@ -12,7 +12,6 @@ import {
 import { run } from '../../tools/rig/toolchains.ts'
 import { Client } from '../streams/client.ts'
 
-const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
 const WAIT = { timeoutMs: 90_000 }
 
 /** Broker settings that allow short locks, and make the internal topics quick to create. */

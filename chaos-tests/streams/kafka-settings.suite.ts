@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { rmSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
 import { freePorts } from '../../base/testing/free-ports.ts'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { produce } from '../../base/wire/messages/00-produce.ts'
@@ -37,7 +37,6 @@ import { prepareKafkaLibs, run, Unavailable } from '../../tools/rig/toolchains.t
 import { Client } from './client.ts'
 import { KafkaProxy } from './kafka-proxy.ts'
 
-const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
 const SESSION_MS = 2000
 const WAIT = { timeoutMs: 60_000 }
 const SMALL_JVM = ['-Xms128m', '-Xmx256m', '-XX:TieredStopAtLevel=1']

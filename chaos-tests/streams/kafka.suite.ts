@@ -3,7 +3,8 @@ import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath, pathToFileURL } from 'node:url'
+import { pathToFileURL } from 'node:url'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { type ServerProcess, startServer } from '../../tools/rig/processes.ts'
@@ -12,7 +13,6 @@ import { Client, type Pair } from './client.ts'
 import { compileExampleFiles } from './examples.ts'
 import { Programs } from './programs.ts'
 
-const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
 const WITHIN_MS = 90_000
 const WAIT = { timeoutMs: WITHIN_MS }
 const VIP_FROM = 1000

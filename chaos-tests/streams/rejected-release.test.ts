@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { delay } from '../../base/clock.ts'
 import { realClock } from '../../base/real/clock.ts'
+import { until } from '../../base/testing/until.ts'
 import { partitionForKey } from '../../libraries/client/partitioner.ts'
 import { app, json, string, topic } from '../../libraries/streams/app.ts'
 import { startCluster } from '../../testing/cluster.ts'
@@ -73,7 +74,7 @@ describe('chaos-tests/streams: a release with a changed key function', () => {
         counts: t.table('rows', wide).groupBy('groups', groupOf, string).count('counts'),
       })).start({ brokers: nodes.bootstrap, log: () => {} })
     await using first = await start(() => 'all')
-    while ((await first.stores.counts.get('all')) !== count) await delay(realClock, 20)
+    await until('all are counted', async () => (await first.stores.counts.get('all')) === count)
     await first.close()
     let calls = 0
     const heapBytes: number[] = []

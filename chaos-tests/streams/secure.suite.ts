@@ -5,14 +5,12 @@ import { once } from 'node:events'
 import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
 import { freePorts } from '../../base/testing/free-ports.ts'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { accessOf, clusterOf } from '../../libraries/client/options/access.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { app, type Login, type StartOptions, string, topic } from '../../libraries/streams/app.ts'
 import { temporaryDirectory } from '../../tools/rig/processes.ts'
-
-const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
 
 const clicks = topic('clicks', { key: string, value: string })
 const counter = app('counter', (t) => ({ counts: t.stream(clicks).count('counts') }))

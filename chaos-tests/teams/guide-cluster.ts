@@ -5,13 +5,12 @@ import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { freePorts } from '../../base/testing/free-ports.ts'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { connect } from '../../libraries/client/client.ts'
 import { temporaryDirectory } from '../../tools/rig/processes.ts'
 import { runCommand } from '../operations/command.ts'
 
-const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
 const SECURITY = 'docs/operate/security.md'
 const IDS = [1, 2, 3]
 const PORTS = [9092, 9093, 9644, 8081]

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { fileURLToPath } from 'node:url'
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { until } from '../../base/testing/until.ts'
 import { HANG_MS } from '../../base/timings.ts'
 import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
@@ -16,7 +16,6 @@ import { Cluster } from '../../libraries/client/cluster.ts'
 import { planNodes } from './dev-node.ts'
 import { PROBE_TOPIC } from './loss-probe.ts'
 
-const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
 const PORT = Number(process.env['TEST_PORT'] ?? 16_000 + (process.pid % 40) * 2)
 
 describe('cli/dev/dev-faults', function () {

@@ -6,14 +6,13 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { until } from '../../base/testing/until.ts'
 import { PROGRAM } from '../../node/version.ts'
 import { freeDevPort } from './testing/free-port.ts'
 
 const MAIN = fileURLToPath(PROGRAM)
 const AS_WINDOWS = new URL('../testing/as-windows.js', import.meta.url).href
 const READY_MS = 50_000
-const GONE_MS = 50_000
-const POLL_MS = 50
 
 const exists = (pid: number): boolean => {
   try {
@@ -24,13 +23,7 @@ const exists = (pid: number): boolean => {
   }
 }
 
-async function allGone(pids: readonly number[]): Promise<boolean> {
-  for (let waitedMs = 0; pids.some(exists); waitedMs += POLL_MS) {
-    if (waitedMs > GONE_MS) return false
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS))
-  }
-  return true
-}
+const allGone = (pids: readonly number[]) => until('the nodes exit', () => !pids.some(exists))
 
 /** The process ids that the table of `odradek dev` shows. */
 async function nodesOf(dev: ChildProcess): Promise<number[]> {
@@ -73,7 +66,7 @@ describe('cli/dev/dev', () => {
     assert.equal(nodes.length, 2)
     shell.kill('SIGTERM')
     await once(shell, 'exit')
-    assert.ok(await allGone(nodes), 'the nodes are still running')
+    await allGone(nodes)
   })
 
   it('does not overwrite the settings of running nodes', async () => {
@@ -139,6 +132,6 @@ describe('cli/dev/dev', () => {
     nodes = await nodesOf(shell)
     shell.kill('SIGKILL')
     await once(shell, 'exit')
-    assert.ok(await allGone(nodes), 'the nodes are still running')
+    await allGone(nodes)
   })
 })

@@ -5,9 +5,9 @@ import { join } from 'node:path'
 import { realClock } from '../../base/real/clock.ts'
 import { SimWorld } from '../../base/sim/world.ts'
 import { skip } from '../../base/testing/skip.ts'
+import { SEED } from '../../base/testing/test-run.ts'
+import { until } from '../../base/testing/until.ts'
 import { SystemdNotice, sendToSystemd } from './systemd.ts'
-
-const SEED = 29
 
 describe('cli/server/systemd', () => {
   const sent: string[] = []
@@ -49,7 +49,7 @@ describe('cli/server/systemd', () => {
       process.env['NOTIFY_SOCKET'] = '/nobody'
       sendToSystemd('READY=1', 'STATUS=It serves.')
       const pause = (ms: number) => new Promise<void>((resolve) => realClock.after(ms, resolve))
-      while (!existsSync(note)) await pause(5)
+      await until('the note exists', () => existsSync(note))
       const [, pid, output] = /^(\d+) (.*)\n$/.exec(readFileSync(note, 'utf8'))!
       assert.equal(output, 'READY=1 STATUS=It serves.')
       await pause(100) // it has ended by now

@@ -313,7 +313,7 @@ const PURE_BUILTINS: ReadonlySet<string> = new Set(['node:assert', 'node:assert/
 /** The formatter keeps an import of one name on one line, however long it is. */
 const SINGLE_IMPORT = /^import (type )?\{ \w+( as \w+)? \} from /
 const LOG_CALL = /[lL]ogger\??\.(?:debug|info|warn|error)\(/g
-const FILE_NAME = /^[a-z0-9]+(-[a-z0-9]+)*(\.(test|suite))?\.tsx?$/
+const FILE_NAME = /^[a-z0-9]+(-[a-z0-9]+)*(\.(test|slow\.test|suite))?\.tsx?$/
 // The words are split so that this file does not violate the rule itself.
 const UNFINISHED = new RegExp(`\\b(${['TO' + 'DO', 'FIX' + 'ME', 'XX' + 'X'].join('|')})\\b`)
 const ONLY = new RegExp(`\\b(describe|it|context)\\.${'only'}\\(`)

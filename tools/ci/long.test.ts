@@ -1,4 +1,4 @@
-/** Runs a copy of `.ci/long` with two tiny parts in a temporary repository. */
+/** Runs a copy of `.ci/long` with three tiny parts in a temporary repository. */
 import assert from 'node:assert/strict'
 import { execFileSync, type SpawnSyncReturns, spawnSync } from 'node:child_process'
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -7,13 +7,23 @@ import { join } from 'node:path'
 import { skip } from '../../base/testing/skip.ts'
 import { ROOT } from '../test/files.ts'
 
-const MODULES = ['tools/ci/long', 'tools/ci/outcomes', 'tools/test/files', 'base/testing/flags']
+const MODULES = [
+  'tools/ci/long',
+  'tools/ci/outcomes',
+  'tools/test/files',
+  'base/testing/flags',
+  'base/testing/unchecked',
+]
 const PARTS = `
 export const PARTS = [
   { name: 'good', commands: ['true'] },
   { name: 'bad', commands: ['false $SEED'] },
+  { name: 'partial', commands: ['node skips.js'] },
 ]
 export const commandsOf = (part) => part.commands`
+const SKIPS = `
+import { printUnchecked } from './dist/base/testing/unchecked.js'
+printUnchecked('disks: this needs root')`
 
 describe('tools/ci/long', () => {
   let cwd: string
@@ -30,11 +40,12 @@ describe('tools/ci/long', () => {
     execFileSync('git', [...settings.flatMap((one) => ['-c', one]), 'commit', '-nm.'], { cwd })
   }
 
-  it('resumes on the same commit, and prints the seed of a failure', function () {
+  it('resumes on the same commit, and explains each part that has not passed', function () {
     if (spawnSync('bash', ['-c', 'git init'], { cwd }).status !== 0)
       skip(this, 'needs bash and git')
     for (const name of MODULES) cpSync(join(ROOT, `dist/${name}.js`), join(cwd, `dist/${name}.js`))
     writeFileSync(join(cwd, 'dist/tools/ci/parts.js'), PARTS)
+    writeFileSync(join(cwd, 'skips.js'), SKIPS)
     writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }')
     writeFileSync(join(cwd, '.gitignore'), 'dist')
     commit()
@@ -44,7 +55,9 @@ describe('tools/ci/long', () => {
     assert.equal(resumed.status, 1)
     assert.doesNotMatch(resumed.stdout, /\[good\]/)
     assert.match(resumed.stdout, /good: passed.*\nbad: FAILED.*\n {2}false \d+\n/)
-    assert.match(long('--resume').stdout, /\[bad\]/)
+    assert.match(resumed.stdout, /partial: incomplete.*\n {2}disks: this needs root\n/)
+    assert.equal(long('--status', 'partial').status, 1)
+    assert.match(long('--resume').stdout, /\[bad\].*\[partial\]/s)
     writeFileSync(join(cwd, 'change'), '')
     assert.match(long('--resume').stdout, /\[good\]/)
     commit()

@@ -4,20 +4,26 @@
  */
 import { spawnSync } from 'node:child_process'
 import { randomInt } from 'node:crypto'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { checkedArgs, exitWithUsage } from '../../base/testing/flags.ts'
+import { UNCHECKED_FILE } from '../../base/testing/unchecked.ts'
 import { ROOT } from '../test/files.ts'
-import { type Outcome, Outcomes } from './outcomes.ts'
+import { type Outcome, Outcomes, verdictOf } from './outcomes.ts'
 import { commandsOf, PARTS, type Part } from './parts.ts'
 
 const PART_MINUTES_MAX = 30
 
 const USAGE = `Usage: .ci/long [OPTION] [PART]...
 
-Run the named parts, or all of them.
+Run the named parts, or all of them. A part that has to skip a check, for lack of root or of a
+tool, is incomplete. The exit code is 0 only if every part has passed.
 
   --resume       Skip the parts that have passed on the present commit
   --status       Only show which parts have passed on the present commit
   --dry-run      Only print the commands
+  --list         Only print the names of the parts, as JSON
 
 Parts:
 ${PARTS.map(({ name, description }) => `  ${name.padEnd(15)}${description}`).join('\n')}`
@@ -26,26 +32,32 @@ function run(part: Part): Outcome {
   const startMs = performance.now()
   const seed = String(randomInt(2 ** 31))
   const commands = commandsOf(part).map((command) => command.replaceAll('$SEED', seed))
+  const folder = mkdtempSync(join(tmpdir(), 'odradek-part-'))
+  const file = join(folder, 'unchecked')
+  writeFileSync(file, '')
+  const env = { ...process.env, [UNCHECKED_FILE]: file }
   const failedCommands = commands.filter((command) => {
     process.stdout.write(`\n[${part.name}] ${command}\n`)
-    return spawnSync('bash', ['-c', command], { cwd: ROOT, stdio: 'inherit' }).status !== 0
+    return spawnSync('bash', ['-c', command], { cwd: ROOT, stdio: 'inherit', env }).status !== 0
   })
-  return { minutes: (performance.now() - startMs) / 60_000, failedCommands }
+  const unchecked = [...new Set(readFileSync(file, 'utf8').match(/.+/g))]
+  rmSync(folder, { recursive: true })
+  return { minutes: (performance.now() - startMs) / 60_000, failedCommands, unchecked }
 }
 
 function hasPassed(outcome: Outcome | undefined): boolean {
-  return outcome?.failedCommands.length === 0
+  return verdictOf(outcome) === 'passed'
 }
 
 function describeOutcome(part: Part, outcome: Outcome | undefined): string {
-  if (outcome === undefined) return `${part.name}: not run`
-  const { minutes, failedCommands } = outcome
-  const verdict = hasPassed(outcome) ? 'passed' : 'FAILED'
+  const verdict = verdictOf(outcome)
+  if (outcome === undefined) return `${part.name}: ${verdict}`
+  const { minutes, failedCommands, unchecked } = outcome
   const excess = minutes > PART_MINUTES_MAX ? `, over the budget of ${PART_MINUTES_MAX}` : ''
-  const heading = `${part.name}: ${verdict} in ${minutes.toFixed(1)} minutes${excess}`
-  return hasPassed(outcome)
-    ? heading
-    : [`${heading}. To repeat the failure, run:`, ...failedCommands].join('\n  ')
+  const heading = `${part.name}: ${verdict} after ${minutes.toFixed(1)} minutes${excess}`
+  if (verdict === 'passed') return heading
+  if (verdict === 'incomplete') return [`${heading}. It skipped:`, ...unchecked].join('\n  ')
+  return [`${heading}. To repeat the failure, run:`, ...failedCommands].join('\n  ')
 }
 
 function partNamed(name: string): Part {
@@ -61,6 +73,7 @@ const { values, positionals } = checkedArgs(
       resume: { type: 'boolean' },
       status: { type: 'boolean' },
       'dry-run': { type: 'boolean' },
+      list: { type: 'boolean' },
       help: { type: 'boolean', short: 'h' },
     },
   },
@@ -68,6 +81,8 @@ const { values, positionals } = checkedArgs(
 const parts = positionals.length === 0 ? PARTS : positionals.map(partNamed)
 if (values.help === true) {
   process.stdout.write(`${USAGE}\n`)
+} else if (values.list === true) {
+  process.stdout.write(`${JSON.stringify(parts.map(({ name }) => name))}\n`)
 } else if (values['dry-run'] === true) {
   for (const part of parts) {
     for (const command of commandsOf(part)) process.stdout.write(`[${part.name}] ${command}\n`)

@@ -7,6 +7,16 @@ export interface Outcome {
   readonly minutes: number
   /** The commands include their seeds, so running one repeats its failure. */
   readonly failedCommands: readonly string[]
+  /** The checks that were skipped, each with its reason. */
+  readonly unchecked: readonly string[]
+}
+
+export type Verdict = 'passed' | 'incomplete' | 'FAILED' | 'not run'
+
+export function verdictOf(outcome: Outcome | undefined): Verdict {
+  if (outcome === undefined) return 'not run'
+  if (outcome.failedCommands.length > 0) return 'FAILED'
+  return outcome.unchecked.length > 0 ? 'incomplete' : 'passed'
 }
 
 export class Outcomes {

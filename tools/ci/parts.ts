@@ -26,12 +26,12 @@ export const PARTS: readonly Part[] = [
   {
     name: 'unit',
     description: 'Lint, and the long form of all tests with a fresh seed',
-    commands: ['npm run lint', 'npm test -- --long --seed $SEED'],
+    commands: ['npm run lint', 'npm run test:all -- --long --seed $SEED'],
   },
   {
     name: 'latest-node',
-    description: 'All quick tests on the latest release of Node',
-    commands: ['.ci/with-node latest dist/tools/test/run.js --seed $SEED'],
+    description: 'Both tiers of tests on the latest release of Node',
+    commands: ['.ci/with-node latest dist/tools/test/run.js --tier all --seed $SEED'],
   },
   {
     name: 'models',
@@ -51,7 +51,7 @@ export const PARTS: readonly Part[] = [
     name: 'sim-suites',
     description: "The simulation's stored plans, coverage goals and scenarios",
     suites: /^chaos-tests\/sim\//,
-    commands: ['SEEDS=100 node dist/tools/test/run.js chaos-tests/sim/scenarios/tier.test.ts'],
+    commands: ['npm test -- --seeds 100 chaos-tests/sim/scenarios/tier.test.ts'],
   },
   {
     name: 'sim-fresh',

@@ -1,6 +1,7 @@
 /** Prints each interop check as it finishes, followed by the failure details and the totals. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { recordUnchecked } from '../../base/testing/unchecked.ts'
 import { Unavailable } from '../rig/toolchains.ts'
 import type { DriverLine } from './driver.ts'
 
@@ -28,7 +29,7 @@ export class Report {
   add(client: string, line: DriverLine): void {
     const name = line.check ?? ''
     if (line.skip !== undefined) {
-      this.skip(client, name, line.skip)
+      this.#omit(client, name, line.skip)
     } else if (line.ok === true) {
       this.#passed++
       const detail = line.detail ? `: ${line.detail.split('\n')[0]!.slice(0, 80)}` : ''
@@ -56,7 +57,14 @@ export class Report {
     this.add(client, { check, ok: false, ms: 0, detail })
   }
 
+  /** Reports a check that this machine lacks the tools for. */
   skip(client: string, check: string, reason: string): void {
+    recordUnchecked(`${client}: ${check}: ${reason}`)
+    this.#omit(client, check, reason)
+  }
+
+  /** By itself, this is for a feature that the client does not have. */
+  #omit(client: string, check: string, reason: string): void {
     this.#skipped++
     print(`skip ${client}: ${check}, skipped: ${reason}`)
   }

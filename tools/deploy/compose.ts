@@ -5,6 +5,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePorts } from '../../base/testing/free-ports.ts'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { docker, tryDocker } from './engine.ts'
 import { inTemporary } from './files.ts'
 import type { ScrapeLogin } from './prometheus.ts'
@@ -191,7 +192,7 @@ function scrapeLogin(secrets: string): ScrapeLogin {
 }
 
 async function bothListeners(compose: Compose): Promise<undefined> {
-  const cli = join(ROOT, 'dist/node/odradek.cjs')
+  const cli = PROGRAM
   const outside = (args: string[], input = '') =>
     must(process.execPath, [cli, ...args, '-b', `localhost:${compose.kafkaPorts[0]}`], { input })
   const inside = (args: string[], input = '') =>

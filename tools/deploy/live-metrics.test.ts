@@ -10,6 +10,7 @@ import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { planNodes } from '../../cli/dev/dev-node.ts'
 import { freeDevPort } from '../../cli/dev/testing/free-port.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
@@ -113,7 +114,7 @@ describe('tools/deploy/live-metrics', () => {
     plans = planNodes('', NODES, first)
     const args = ['dev', '--ephemeral', '--tiered', '--port', String(first)]
     args.push('--set', 'backup.interval.ms=3600000')
-    dev = spawn(process.execPath, [join(ROOT, 'dist/node/odradek.cjs'), ...args], {
+    dev = spawn(process.execPath, [PROGRAM, ...args], {
       stdio: ['ignore', 'pipe', 'ignore'],
     })
     let output = ''

@@ -6,6 +6,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { messageOf } from '../../base/errors.ts'
+import { recordUnchecked } from '../../base/testing/unchecked.ts'
 
 /** Thrown by a check that cannot run on this machine. The message says what is missing. */
 export class Skip extends Error {}
@@ -73,6 +74,7 @@ export class Report {
   }
 
   #add(result: 'ok' | 'FAIL' | 'skip', text: string): void {
+    if (result === 'skip') recordUnchecked(text)
     this.#counts[result]++
     this.#print(`${result.padEnd(6)}${text}`)
   }

@@ -5,12 +5,12 @@
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { EXIT } from '../../cli/client/session.ts'
 import { Prometheus, type ScrapeLogin } from './prometheus.ts'
 import type { Report } from './report.ts'
 import { eventually, must, need, ROOT, run } from './tools.ts'
 
-export const PROGRAM = join(ROOT, 'dist/node/odradek.cjs')
 const WAIT_MS = 60_000
 /** Prints how a local port responds to a TLS connection without a client certificate. */
 const WITHOUT_CERTIFICATE = `

@@ -7,6 +7,7 @@ import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
+import { skip } from '../../base/testing/skip.ts'
 import { startCluster } from '../../testing/cluster.ts'
 import { must, ROOT, run } from '../deploy/tools.ts'
 import { commandFor, type Example, printedExamples } from './examples.ts'
@@ -80,7 +81,8 @@ describe('tools/docs/examples', function () {
   }
 
   before(async function () {
-    if (process.platform !== 'linux' || process.arch !== 'x64') this.skip()
+    if (process.platform !== 'linux' || process.arch !== 'x64')
+      skip(this, 'the packages of Node.js exist only for Linux x64')
     root = mkdtempSync(join(tmpdir(), 'odradek-examples-'))
     const name = await must('npm', ['pack', ROOT, '--ignore-scripts', '--silent'], { cwd: root })
     tarball = join(root, name.trim())

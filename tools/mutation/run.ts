@@ -10,7 +10,7 @@ import {
 } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
 import { checkedArgs, exitWithUsage, oneOf } from '../../base/testing/flags.ts'
-import { filesBelow, ROOT } from '../test/files.ts'
+import { filesBelow, ROOT, tierOf } from '../test/files.ts'
 import { bundleTests } from './bundle.ts'
 import { instrument, KINDS, type Mutant } from './instrument.ts'
 import { type Candidate, groupsOf, search } from './search.ts'
@@ -18,7 +18,8 @@ import { type Test, TestProcess } from './test-process.ts'
 
 const HELP = `npm run mutate -- FOLDER | FILE [OPTION]...
   --kind KIND   try only one kind of mutant: ${KINDS.join(', ')}
-  --tests PATH  use this test file or folder; repeatable (default: the mutated folder)
+  --tests PATH  use this test file or folder; repeatable
+                (default: the quick tests of the mutated folder)
   -g, --grep    use only the tests whose titles match this regular expression
   --survivors   keep the previous results, and try only the mutants that were not caught
   --alone       never switch on several mutants together, which is slower but exact`
@@ -122,6 +123,7 @@ async function main(): Promise<void> {
   const testFiles = (values.tests ?? [statSync(target).isFile() ? dirname(target) : target])
     .flatMap(filesOf)
     .filter((file) => file.endsWith('.test.ts'))
+    .filter((file) => values.tests !== undefined || tierOf(file) === 'quick')
   const { mutants, modules } = instrument(
     Object.fromEntries(sources.map((file) => [file, readFileSync(join(ROOT, file), 'utf8')])),
     KINDS.filter((kind) => kind === (values.kind ?? kind)),

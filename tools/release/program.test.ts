@@ -13,6 +13,7 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { ROOT } from '../deploy/tools.ts'
 import { writeCompiled } from './program.ts'
 import { recordStartCache } from './start-cache.ts'
@@ -38,7 +39,7 @@ describe('tools/release/program', () => {
     root = mkdtempSync(join(tmpdir(), 'odradek-program-'))
     folder = join(root, 'dist/node')
     mkdirSync(folder, { recursive: true })
-    copyFileSync(join(ROOT, 'dist/node/odradek.cjs'), join(folder, 'odradek.cjs'))
+    copyFileSync(PROGRAM, join(folder, 'odradek.cjs'))
     mkdirSync(join(root, 'dist/cli'))
     writeFileSync(join(root, 'dist/cli/main.js'), `process.stdout.write('modules')`)
     mkdirSync(join(root, 'dist/.tsbuildinfo'))

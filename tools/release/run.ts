@@ -8,7 +8,10 @@
 import { createHash } from 'node:crypto'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { groupBy } from '../../base/group-by.ts'
 import { VERSION } from '../../node/version.ts'
+import { Outcomes, verdictOf } from '../ci/outcomes.ts'
+import { PARTS } from '../ci/parts.ts'
 import { must, ROOT, run } from '../deploy/tools.ts'
 import { billOfMaterials } from './bill-of-materials.ts'
 import { problemsWith } from './changelog.ts'
@@ -30,6 +33,15 @@ async function problems(version: string): Promise<string[]> {
     found.push(`the tag v${version} exists: choose the next version`)
   }
   return found
+}
+
+/** This does not stop a release, because the parts may have passed on another machine. */
+function reportParts(): void {
+  const outcomes = new Outcomes(ROOT)
+  for (const [verdict, parts] of groupBy(PARTS, ({ name }) => verdictOf(outcomes.get(name)))) {
+    const names = parts.map(({ name }) => name).join(' ')
+    if (verdict !== 'passed') say(`warning: parts of .ci/long on this commit, ${verdict}: ${names}`)
+  }
 }
 
 async function make(version: string): Promise<void> {
@@ -65,6 +77,7 @@ if (version === undefined || (flag !== undefined && flag !== '--draft')) {
   process.stderr.write('usage: npm run release -- VERSION [--draft]\n')
   process.exit(2)
 }
+reportParts()
 const found = await problems(version)
 for (const one of found) say(`- ${one}`)
 if (found.length > 0 && flag !== '--draft') {

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
+import { until } from '../../base/testing/until.ts'
 import { Link } from './link.ts'
 
 describe('tools/rig/link', () => {
@@ -72,7 +73,7 @@ describe('tools/rig/link', () => {
     let count = 0
     socket.on('data', () => count++)
     socket.write('b')
-    while (accepted[0]!.bytesRead < 2) await new Promise((resolve) => setTimeout(resolve, 1))
+    await until('the bytes arrive', () => accepted[0]!.bytesRead >= 2)
     assert.equal(count, 0)
     link.heal()
     if (count === 0) await once(socket, 'data')

@@ -6,10 +6,9 @@ import { spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { freePorts } from '../../base/testing/free-ports.ts'
+import { PROGRAM } from '../../base/testing/program.ts'
 
-const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
 /** The unit of the CPU counters in /proc. */
 const TICK_MS = 10
 const START_LIMIT_MS = 120_000

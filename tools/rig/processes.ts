@@ -13,6 +13,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { reportsCorruption } from '../../base/testing/corruption-events.ts'
 import { freePorts } from '../../base/testing/free-ports.ts'
+import { PROGRAM } from '../../base/testing/program.ts'
 
 export type Peer = 'odradek' | 'kafka'
 
@@ -223,7 +224,7 @@ export class ServerProcess {
   #main(): string {
     if (this.options.program !== undefined) return this.options.program
     const useBundle = this.options.runtimeArguments === undefined
-    return join(REPOSITORY, useBundle ? 'dist/node/odradek.cjs' : 'dist/cli/main.js')
+    return useBundle ? PROGRAM : join(REPOSITORY, 'dist/cli/main.js')
   }
 
   #javaFlags(): readonly string[] {

@@ -17,3 +17,7 @@ export function filesBelow(folder: string, suffix: string): string[] {
       return entry.isDirectory() && isSource ? filesBelow(path, suffix) : []
     })
 }
+
+/** `npm test` runs the quick tier, and `npm run test:all` runs both. */
+export const tierOf = (path: string): 'quick' | 'slow' =>
+  path.endsWith('.slow.test.ts') ? 'slow' : 'quick'

@@ -3,6 +3,7 @@
  * final machine-readable line: `N passed, N failed, N skipped`.
  */
 import { skipReasonOf } from '../../base/testing/skip.ts'
+import { printUnchecked } from '../../base/testing/unchecked.ts'
 import { withSourcePositions } from './source-positions.ts'
 
 const SLOW_TESTS_SHOWN = 3
@@ -96,7 +97,7 @@ class MochaReporter {
 export function printSummary({ passed, failures, skipped, slow }: Summary, note?: string): void {
   const slowest = [...slow].sort((a, b) => b.tookMs - a.tookMs)
   for (const one of slowest.slice(0, SLOW_TESTS_SHOWN)) print(`slow: ${one.tookMs} ms  ${one.path}`)
-  for (const one of skipped) print(`skipped: ${one}`)
+  for (const one of skipped) printUnchecked(one)
   failures.forEach((one, index) => {
     print(`\n${index + 1}) ${one.path}\n${indented(one.error)}`)
   })

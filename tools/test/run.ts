@@ -1,4 +1,4 @@
-/** `npm test`: runs all tests, or the named ones, in several worker processes. */
+/** `npm test`: runs a tier of the tests, or the named ones, in several worker processes. */
 
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
@@ -15,10 +15,11 @@ import {
 import { availableParallelism, loadavg, tmpdir } from 'node:os'
 import { join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { checkedArgs, whole } from '../../base/testing/flags.ts'
+import { checkedArgs, oneOf, whole } from '../../base/testing/flags.ts'
+import { UNCHECKED_FILE } from '../../base/testing/unchecked.ts'
 import { TOOL_CACHE } from '../rig/tool-cache.ts'
 import { cpuTimeMs } from './cpu-time.ts'
-import { filesBelow, ROOT } from './files.ts'
+import { filesBelow, ROOT, tierOf } from './files.ts'
 import { EMPTY_SUMMARY, printSummary, type Summary } from './reporter.ts'
 import type { FileResult, Job, Report } from './worker.ts'
 
@@ -29,12 +30,15 @@ const SUITE_TIMEOUT_S = 300
 const HELP = `npm test -- [FILE | FOLDER]... [OPTION]...
   FILE         a test source file, such as storage/log/compaction/cleaner.test.ts
   FOLDER       all *.test.ts files below a folder (default: the whole repository)
+  --tier TIER  slow (the *.slow.test.ts files), quick (the others) or all
+               (default: quick, or all if a file or folder is named)
   -g, --grep   run only the tests whose titles match this regular expression
   -j, --jobs   number of files to run concurrently (default: the number of cores plus two)
   --timeout    timeout of tests that do not set their own
                (default: ${TEST_TIMEOUT_S}, or ${SUITE_TIMEOUT_S} in *.suite.ts files)
   --long       run the long form of each test, which has more seeds and cases
   --seed N     generate cases from this seed instead of the fixed one
+  --seeds N    run this many consecutive seeds in each test that loops over seeds
   --times      print the elapsed time and the CPU time of each file
 
 The output of a test is shown only if it fails, or if all arguments are files.`
@@ -155,15 +159,17 @@ function durationOf(files: number): string {
 
 async function main(): Promise<void> {
   const { values, positionals } = checkedArgs(
-    { jobs: whole(1), seed: whole(0) },
+    { tier: oneOf(['quick', 'slow', 'all']), jobs: whole(1), seed: whole(0), seeds: whole(1) },
     {
       allowPositionals: true,
       options: {
+        tier: { type: 'string' },
         grep: { type: 'string', short: 'g' },
         jobs: { type: 'string', short: 'j', default: `${availableParallelism() + 2}` },
         timeout: { type: 'string' },
         long: { type: 'boolean', default: false },
         seed: { type: 'string' },
+        seeds: { type: 'string' },
         times: { type: 'boolean', default: false },
         help: { type: 'boolean', short: 'h' },
       },
@@ -179,7 +185,9 @@ async function main(): Promise<void> {
     process.exit(2)
   }
   const named = positionals.length === 0 ? [ROOT] : positionals
-  const queue = [...new Set(named.flatMap(testsOf))]
+  const tier = values.tier ?? (positionals.length === 0 ? 'quick' : 'all')
+  const files = [...new Set(named.flatMap(testsOf))]
+  const queue = files.filter((path) => tier === 'all' || tier === tierOf(path))
   const { length } = queue
   const run: Run = {
     grep: values.grep,
@@ -192,6 +200,9 @@ async function main(): Promise<void> {
   process.stdout.write(`Running ${length} test ${length === 1 ? 'file' : 'files'}\n`)
   if (values.long) process.env['LONG_TESTS'] = 'true'
   if (values.seed !== undefined) process.env['SEED'] = values.seed
+  if (values.seeds !== undefined) process.env['SEEDS'] = values.seeds
+  // The summary records the skipped tests. Tests of the checks themselves must not add to them.
+  delete process.env[UNCHECKED_FILE]
   // Only suites download anything, and these certificates double the cost of starting Node.
   if (queue.every((path) => path.endsWith('.test.ts'))) delete process.env['NODE_EXTRA_CA_CERTS']
   // Keep stream applications from storing test state in the user's home directory.
@@ -209,7 +220,8 @@ async function main(): Promise<void> {
   )
   const summary = sumOf((await Promise.all(workers)).flat())
   rmSync(cache, { recursive: true, force: true })
-  printSummary(summary, durationOf(length))
+  const rest = `\nTo run the ${files.length - length} slow files as well, use: npm run test:all`
+  printSummary(summary, durationOf(length) + (tier === 'quick' ? rest : ''))
   process.exitCode = summary.failures.length === 0 && summary.passed > 0 ? 0 : 1
 }
 

@@ -6,6 +6,7 @@
  */
 import { messageOf } from '../../../base/errors.ts'
 import { checkedArgs, whole } from '../../../base/testing/flags.ts'
+import { printUnchecked } from '../../../base/testing/unchecked.ts'
 import { Unavailable } from '../../../tools/rig/toolchains.ts'
 import { checkRandom } from './check.ts'
 import { JavaSide } from './java-side.ts'
@@ -23,7 +24,7 @@ const { values } = checkedArgs(
 )
 await using java = await JavaSide.start().catch((error: unknown) => {
   if (!(error instanceof Unavailable)) throw error
-  process.stdout.write(`skipped, ${error.message}\n`)
+  printUnchecked(`the comparison with Kafka Streams: ${error.message}`)
   process.exit(0)
 })
 if (values.record) {

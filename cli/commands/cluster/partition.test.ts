@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { until } from '../../../base/testing/until.ts'
 import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import { alterPartitionReassignments } from '../../../base/wire/messages/45-alter-partition-reassignments.ts'
 import { unregisterBroker } from '../../../base/wire/messages/64-unregister-broker.ts'
@@ -7,20 +8,9 @@ import { Producer } from '../../../libraries/client/producer.ts'
 import { startCluster } from '../../../testing/cluster.ts'
 import { brokersOf } from '../../client/brokers.ts'
 import { withCluster } from '../../client/session.ts'
-import { type Move, movesOf, progressOf } from '../placement/reassignments.ts'
+import { movesOf, progressOf } from '../placement/reassignments.ts'
 import { emptyNodes } from '../placement/resize.ts'
 import { elect } from './partition.ts'
-
-const WITHIN_MS = 50_000
-
-async function seen<T>(attempt: () => Promise<T | undefined>): Promise<T> {
-  for (const untilMs = Date.now() + WITHIN_MS; ; ) {
-    const found = await attempt()
-    if (found !== undefined) return found
-    assert.ok(Date.now() < untilMs, 'timed out waiting for the condition')
-    await new Promise((resolve) => setTimeout(resolve, 50))
-  }
-}
 
 async function partitionOf(cluster: Cluster) {
   const { topics } = await cluster.metadata(['a'])
@@ -56,23 +46,23 @@ describe('cli/commands/cluster/partition', () => {
     const lost = { unclean: true, yes: true, lost: '3' }
     await withCluster(options, async (cluster) => {
       await create(cluster, [3, 1])
-      const until = (isSo: (one: Awaited<ReturnType<typeof partitionOf>>) => boolean) =>
-        seen(async () => (isSo(await partitionOf(cluster)) ? true : undefined))
-      await until((one) => one?.leaderId === 3)
+      const untilPartition = (isSo: (one: Awaited<ReturnType<typeof partitionOf>>) => boolean) =>
+        until('the partition changes', async () => isSo(await partitionOf(cluster)))
+      await untilPartition((one) => one?.leaderId === 3)
       await first!.kill()
-      await until((one) => one?.isrNodes.length === 1)
+      await untilPartition((one) => one?.isrNodes.length === 1)
       await new Producer(cluster).send('a', [{ value: Buffer.from('x'), partition: 0 }])
       await third!.kill()
-      await until((one) => one?.leaderId === -1)
+      await untilPartition((one) => one?.leaderId === -1)
       await assert.rejects(elect(cluster, [], lost), /also down.*: 1\. .* --lost 3,1$/)
       await first!.start()
-      await seen(async () => {
+      await until('node 1 is unfenced', async () => {
         const { brokers } = await brokersOf(cluster)
-        return brokers.some((one) => one.brokerId === 1 && !one.isFenced) ? true : undefined
+        return brokers.some((one) => one.brokerId === 1 && !one.isFenced)
       })
       assert.equal((await partitionOf(cluster))?.leaderId, -1)
       await elect(cluster, [], lost)
-      await until((one) => one?.leaderId === 1)
+      await untilPartition((one) => one?.leaderId === 1)
       await elect(cluster, [], lost)
       await assert.rejects(elect(cluster, [], { ...lost, lost: '9' }), /node 9 does not exist/)
       await assert.rejects(elect(cluster, [], { lost: '3' }), /--lost requires --unclean/)
@@ -85,16 +75,16 @@ describe('cli/commands/cluster/partition', () => {
     const lost = { unclean: true, yes: true, lost: '4' }
     await withCluster(options, async (cluster) => {
       await create(cluster, [4])
-      await seen(async () => ((await partitionOf(cluster))?.leaderId === 4 ? true : undefined))
+      await until('node 4 leads', async () => (await partitionOf(cluster))?.leaderId === 4)
       await nodes.nodes[3]!.kill()
-      await seen(async () => ((await partitionOf(cluster))?.leaderId === -1 ? true : undefined))
+      await until('no node leads', async () => (await partitionOf(cluster))?.leaderId === -1)
       await assert.rejects(elect(cluster, [], lost), /odradek node empty NODE/)
       await assert.rejects(
         emptyNodes(cluster, 'text', [4], { yes: true, wait: true }),
         /elect --unclean --lost 4/,
       )
       await elect(cluster, [], lost)
-      await seen(async () => ((await partitionOf(cluster))!.leaderId > 0 ? true : undefined))
+      await until('a node leads', async () => (await partitionOf(cluster))!.leaderId > 0)
       await emptyNodes(cluster, 'text', [4], { yes: true, wait: true })
     })
   })
@@ -104,11 +94,14 @@ describe('cli/commands/cluster/partition', () => {
     const options = { bootstrap: nodes.bootstrap, output: 'text', timeout: '20000' }
     await withCluster(options, async (cluster) => {
       await create(cluster, [4])
-      await seen(async () => ((await partitionOf(cluster))?.leaderId === 4 ? true : undefined))
+      await until('node 4 leads', async () => (await partitionOf(cluster))?.leaderId === 4)
       await nodes.nodes[3]!.kill()
-      await seen(async () => ((await partitionOf(cluster))?.leaderId === -1 ? true : undefined))
+      await until('no node leads', async () => (await partitionOf(cluster))?.leaderId === -1)
       await cluster.request(undefined, unregisterBroker, { brokerId: 4 })
-      await seen(async () => ((await brokersOf(cluster)).brokers.length === 3 ? true : undefined))
+      await until(
+        'node 4 is unregistered',
+        async () => (await brokersOf(cluster)).brokers.length === 3,
+      )
       const lost = { unclean: true, yes: true, lost: '4' }
       await assert.rejects(elect(cluster, [], lost), /odradek node empty NODE/)
     })
@@ -119,13 +112,15 @@ describe('cli/commands/cluster/partition', () => {
     const options = { bootstrap: nodes.bootstrap, output: 'text', timeout: '20000' }
     await withCluster(options, async (cluster) => {
       await create(cluster, [1, 2, 3])
-      await seen(async () => ((await partitionOf(cluster))?.leaderId === 1 ? true : undefined))
+      await until('node 1 leads', async () => (await partitionOf(cluster))?.leaderId === 1)
       await nodes.nodes[1]!.kill()
-      await seen(async () =>
-        (await partitionOf(cluster))?.isrNodes.length === 2 ? true : undefined,
+      await until(
+        'the ISR shrinks',
+        async () => (await partitionOf(cluster))?.isrNodes.length === 2,
       )
       await move(cluster, [1, 2])
-      const waiting = await seen<Move>(async () => (await movesOf(cluster, 'a'))[0])
+      await until('the reassignment begins', async () => (await movesOf(cluster, 'a')).length > 0)
+      const waiting = (await movesOf(cluster, 'a'))[0]!
       assert.deepEqual([waiting.waitsFor, waiting.away, waiting.removing], [[2], [2], [3]])
       assert.equal(
         progressOf(waiting),
@@ -133,7 +128,7 @@ describe('cli/commands/cluster/partition', () => {
       )
       assert.deepEqual([...(await partitionOf(cluster))!.replicaNodes], [1, 2, 3])
       await nodes.nodes[1]!.start()
-      await seen(async () => ((await movesOf(cluster)).length === 0 ? true : undefined))
+      await until('the reassignment ends', async () => (await movesOf(cluster)).length === 0)
       assert.deepEqual([...(await partitionOf(cluster))!.replicaNodes], [1, 2])
     })
   })

@@ -5,14 +5,13 @@ import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath, pathToFileURL } from 'node:url'
+import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
+import { PROGRAM } from '../../../base/testing/program.ts'
 import { until } from '../../../base/testing/until.ts'
 
 /** `TEST_PROGRAM` selects the `odradek.cjs` of an installed package. */
-const PROGRAM =
-  process.env['TEST_PROGRAM'] ??
-  fileURLToPath(new URL('../../../node/odradek.cjs', import.meta.url))
+const TESTED_PROGRAM = process.env['TEST_PROGRAM'] ?? PROGRAM
 /** Below the ports that the system assigns, and away from the default ones. */
 const PORTS = { from: 12_000, to: 16_000 }
 /** The Kafka port of the first node, for a machine on which only some ports may be used. */
@@ -55,7 +54,15 @@ export class DevCluster {
   async start(...flags: readonly string[]): Promise<void> {
     for (let attempt = 1; ; attempt++) {
       const port = FIXED_PORT ?? String(randomInt(PORTS.from, PORTS.to))
-      const args = [PROGRAM, 'dev', '--data', join(this.#folder, port), '--port', port, ...flags]
+      const args = [
+        TESTED_PROGRAM,
+        'dev',
+        '--data',
+        join(this.#folder, port),
+        '--port',
+        port,
+        ...flags,
+      ]
       const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'] })
       this.#child = child
       this.output = ''
@@ -83,7 +90,7 @@ export class DevCluster {
   /** Runs an `odradek` command against the cluster, and returns its output. */
   async run(words: readonly string[], input = ''): Promise<string> {
     const security = this.#clientFile === undefined ? [] : ['--command-config', this.#clientFile]
-    const args = [PROGRAM, ...words, '-b', this.brokers.join(','), ...security]
+    const args = [TESTED_PROGRAM, ...words, '-b', this.brokers.join(','), ...security]
     const running = promisify(execFile)(process.execPath, args)
     running.child.stdin!.end(input)
     return (await running).stdout

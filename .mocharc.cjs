@@ -1,0 +1,22 @@
+// The settings of `npx mocha FILE.test.ts`. Do not add `node-option`, which makes mocha ignore
+// `--inspect`.
+const { build } = require('./tools/test/mocha-typescript.cjs')
+
+const isWatching = process.argv.includes('--watch') || process.argv.includes('-w')
+if (!build() && !isWatching) process.exit(1)
+
+const tool = (name) => `${__dirname}/tools/test/${name}`
+
+module.exports = {
+  require: ['mocha-typescript.cjs', 'leak-check.ts', 'property-seed.ts'].map(tool),
+  extension: ['test.ts'],
+  timeout: 120000,
+  // Node cannot reload an ES module, so each run needs a new process, which parallel mode provides.
+  ...(isWatching && {
+    parallel: true,
+    jobs: 2,
+    reporter: tool('mocha-watch.cjs'),
+    'watch-files': ['**/*.ts'],
+    'watch-ignore': ['dist', 'node_modules', '.git'],
+  }),
+}
