@@ -13,7 +13,6 @@ import { assert } from '../base/assert.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import { type Logger, SILENT } from '../base/logger.ts'
 import {
-  type PeerOptions,
   type Rpc,
   RpcError,
   type RpcIdentity,
@@ -28,7 +27,7 @@ import {
   RPC_RESPONSE_BYTES_MAX,
   RPC_WINDOW_BYTES,
 } from '../base/size-limits.ts'
-import { KEEP_ALIVE_MS, LONG_KEEP_ALIVE_MS } from '../base/timings.ts'
+import { KEEP_ALIVE_MS } from '../base/timings.ts'
 import { type AuthenticationDeps, authenticator } from './authentication.ts'
 import { BulkClient, BulkServer, PREFACE_START } from './bulk-sockets.ts'
 import { identityIn, type NodeCertificates, rejectionReason } from './certificates.ts'
@@ -45,6 +44,8 @@ import { orPlain, TLS_HANDSHAKE } from './mixed-links.ts'
 import { channelTo } from './name-resolver.ts'
 import { ChannelSockets } from './sockets.ts'
 
+/** Only clients detect failures. A server just frees the connections of clients that are gone. */
+const SERVER_KEEP_ALIVE_MS = 3000
 const RECONNECT_AFTER_MS = 100
 const RECONNECT_AFTER_MS_MAX = 1000
 const STREAMS_PER_CONNECTION_MAX = 4096
@@ -52,12 +53,6 @@ const STREAMS_PER_CONNECTION_MAX = 4096
 const SHUTDOWN_MS = 500
 /** Rejected peers retry quickly, so each kind of rejection is logged at most this often. */
 const WARN_EVERY_MS = 10_000
-
-const commonOptions = (keepAliveMs: number): grpc.ChannelOptions => ({
-  'grpc.keepalive_time_ms': keepAliveMs,
-  'grpc.keepalive_timeout_ms': keepAliveMs,
-  'grpc.enable_channelz': 0,
-})
 
 const passThrough = (message: Buffer) => message
 const OPAQUE = {
@@ -100,6 +95,7 @@ export interface GrpcRpcOptions {
 
 export class GrpcRpc implements Rpc {
   readonly #clock: Clock
+  readonly #options: grpc.ChannelOptions
   readonly #messageBytesMax: number
   readonly #methods: readonly RpcMethod[]
   readonly #certificates: LinkCertificates | undefined
@@ -118,6 +114,11 @@ export class GrpcRpc implements Rpc {
     this.#certificates =
       options.certificates && new LinkCertificates(options.certificates, options.versions)
     this.#isMixed = options.certificates !== undefined && options.takesPlain === true
+    this.#options = {
+      'grpc.keepalive_time_ms': KEEP_ALIVE_MS,
+      'grpc.keepalive_timeout_ms': KEEP_ALIVE_MS,
+      'grpc.enable_channelz': 0,
+    }
   }
 
   /**
@@ -141,8 +142,9 @@ export class GrpcRpc implements Rpc {
         }),
     }
     const server = new grpc.Server({
-      // Only clients detect failures. A server just frees the connections of clients that are gone.
-      ...commonOptions(LONG_KEEP_ALIVE_MS),
+      ...this.#options,
+      'grpc.keepalive_time_ms': SERVER_KEEP_ALIVE_MS,
+      'grpc.keepalive_timeout_ms': SERVER_KEEP_ALIVE_MS,
       interceptors: [authenticator(authentication)],
       'grpc.max_receive_message_length': this.#messageBytesMax,
       'grpc.max_send_message_length': RPC_RESPONSE_BYTES_MAX,
@@ -222,7 +224,7 @@ export class GrpcRpc implements Rpc {
     this.#logger.warn(message, { ...fields, event, leftOut: last?.leftOut ?? 0 })
   }
 
-  peer(options: PeerOptions): RpcPeer {
+  peer(options: Address): RpcPeer {
     const { credentials: secure, refusal } = channelCredentials(this.#certificates)
     const credentials = this.#isMixed ? orPlain(secure) : secure
     const bulk = new BulkClient({
@@ -235,7 +237,7 @@ export class GrpcRpc implements Rpc {
     return new GrpcPeer(
       { ...deps, target: channel.target, credentials, refusal },
       {
-        ...commonOptions(options.keepAliveMs ?? KEEP_ALIVE_MS),
+        ...this.#options,
         ...channel.options,
         'grpc.max_receive_message_length': RPC_RESPONSE_BYTES_MAX,
         'grpc.max_send_message_length': this.#messageBytesMax,

@@ -57,6 +57,19 @@ class Bench {
 }
 
 describe('node/peers/cluster-time', () => {
+  it('schedules by the right time with one wrong clock, while a third node restarts', async () => {
+    for (const wrongMs of [-2 * HOUR_MS, 2 * HOUR_MS]) {
+      for (const wrong of [0, 1, 2]) {
+        const bench = new Bench([0, 0, 0].with(wrong, wrongMs))
+        for (const silent of [0, 1, 0]) {
+          await bench.run(30_000, silent)
+          const errorMs = bench.time.asScheduleClock().nowMs() - bench.right.nowMs()
+          assert.equal(errorMs, 0, `clocks ${bench.aheadMs}, ${silent} silent`)
+        }
+      }
+    }
+  })
+
   it('warns about clock skew, but not about heartbeats delayed by a pause', async () => {
     const bench = new Bench([0, 0, 0])
     await bench.run(1000)

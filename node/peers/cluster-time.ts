@@ -33,7 +33,7 @@ const GATHERING_MS = 60_000
 const JUMP_THRESHOLD_MS = 3_600_000
 /** How long a jump is ignored, so that an operator can correct the clock. */
 const JUMP_WAIT_MS = 86_400_000
-/** A local clock that is at most this far ahead of the median is more exact than the median. */
+/** A local clock that is at most this far from the median is more exact than the median. */
 const MEDIAN_ERROR_MS = 1000
 
 interface Moment {
@@ -52,7 +52,7 @@ export class ClusterTime {
   /** Brokers whose clock skew has been logged. */
   readonly #skewed = new Set<number>()
   #agreed: Moment | undefined
-  /** Differs from the agreed time only while a jump is ignored. */
+  /** Differs from the agreed time while a jump is ignored, or half of the clocks are behind. */
   #lastMedian: Moment | undefined
   /** Monotonic times at which this node became the controller and last responded to a heartbeat. */
   #leadsSinceMs = 0
@@ -101,7 +101,7 @@ export class ClusterTime {
   }
 
   /**
-   * Returns a clock for deciding what is due. It follows the median if the local clock is ahead, so
+   * Returns a clock for deciding what is due. It follows the median if the local clock differs, so
    * one wrong clock runs no job early. Unlike cluster time, it follows a jump of most clocks within
    * a heartbeat, as after a laptop has slept.
    */
@@ -110,7 +110,7 @@ export class ClusterTime {
     const nowMs = () => {
       const ownMs = clock.nowMs()
       const medianMs = this.medianMs()
-      return medianMs !== NO_TIME && ownMs - medianMs > MEDIAN_ERROR_MS ? medianMs : ownMs
+      return medianMs !== NO_TIME && Math.abs(ownMs - medianMs) > MEDIAN_ERROR_MS ? medianMs : ownMs
     }
     return { ...clock, nowMs }
   }
@@ -168,16 +168,20 @@ export class ClusterTime {
     const nowMs = this.#deps.clock.monotonicMs()
     if (nowMs - this.#respondedAtMs > SILENT_MS) this.#leadsSinceMs = nowMs
     this.#respondedAtMs = nowMs
-    const wallMs = this.#median(nowMs)
-    if (wallMs !== undefined) {
-      this.#lastMedian = { wallMs, monotonicMs: nowMs }
-      if (this.#isPlausible(wallMs, nowMs)) this.#agreed = this.#lastMedian
+    const medians = this.#medians(nowMs)
+    if (medians !== undefined) {
+      const [wallMs, upperMs] = medians
+      // Neither half of the clocks is a majority, so the previous median decides between them.
+      const previousMs = this.#lastMedian === undefined ? wallMs : at(this.#lastMedian, nowMs)
+      const medianMs = Math.min(Math.max(wallMs, previousMs), upperMs)
+      this.#lastMedian = { wallMs: medianMs, monotonicMs: nowMs }
+      if (this.#isPlausible(wallMs, nowMs)) this.#agreed = { wallMs, monotonicMs: nowMs }
     }
     return this.#agreed === undefined ? NO_TIME : Math.floor(at(this.#agreed, nowMs))
   }
 
-  /** Returns the lower median of the brokers' clocks, or undefined while too few are known. */
-  #median(nowMs: number): number | undefined {
+  /** Returns the medians of the brokers' clocks, or undefined while too few are known. */
+  #medians(nowMs: number): [lower: number, upper: number] | undefined {
     const wallsMs = [this.#deps.clock.nowMs()]
     for (const [broker, moment] of this.#clocks) {
       if (nowMs - moment.monotonicMs > SILENT_MS) this.#clocks.delete(broker)
@@ -188,7 +192,7 @@ export class ClusterTime {
     for (const { isFenced } of this.#deps.brokers()) if (isGathering || !isFenced) expected++
     if (2 * wallsMs.length <= expected) return undefined
     wallsMs.sort((a, b) => a - b)
-    return wallsMs[(wallsMs.length - 1) >> 1]
+    return [wallsMs[(wallsMs.length - 1) >> 1]!, wallsMs[wallsMs.length >> 1]!]
   }
 
   #isPlausible(wallMs: number, nowMs: number): boolean {
