@@ -3,6 +3,8 @@
  * must outwait a lease that another node has granted reads that length, so the nodes' settings may
  * differ. It is stored as a feature that is never finalized, which earlier releases keep unread.
  */
+
+import { ELECTION_MS } from '../../../base/timings.ts'
 import type { FeatureRange } from '../../control.ts'
 import { rangeOf } from '../image/features.ts'
 import type { BrokerImage, MetadataImage } from '../image/image.ts'
@@ -18,8 +20,16 @@ export function leaseFeature(leaseMs: number): FeatureRange {
 }
 
 /** `assumedMs` applies to a broker of a release that declares no length. */
-export function leaseMsOf(broker: BrokerImage, assumedMs: number): number {
+function leaseMsOf(broker: BrokerImage, assumedMs: number): number {
   return rangeOf(broker, FEATURE)[1] * MS_PER_LEVEL || assumedMs
+}
+
+/** A grantor limits a lease to its own length, unless its release declares none. */
+export function grantableLeaseMs(image: MetadataImage, to: BrokerImage, assumedMs: number): number {
+  const limitsMs = [...image.brokers.values()].map((grantor) =>
+    grantor.id === to.id ? ELECTION_MS : leaseMsOf(grantor, LEASE_MS_MAX),
+  )
+  return Math.min(leaseMsOf(to, assumedMs), Math.max(...limitsMs))
 }
 
 export function longestLeaseMs({ brokers }: MetadataImage, assumedMs: number): number {

@@ -5,7 +5,7 @@ import type { Settings } from '../../config/settings.ts'
 import type { MetadataImage } from '../image/image.ts'
 import type { MetadataQuorum } from '../quorum/quorum.ts'
 import type { LinkGraph } from './connectivity.ts'
-import { leaseMsOf } from './lease-lengths.ts'
+import { grantableLeaseMs } from './lease-lengths.ts'
 import { Liveness } from './liveness.ts'
 import { commonStallMs, type NodeDelays } from './slowness.ts'
 
@@ -63,9 +63,10 @@ export class Observer {
   /** Called when this node becomes the active controller. */
   begin(): void {
     this.#beganMs = this.#deps.clock.monotonicMs()
-    const brokers = [...this.#deps.quorum.image.brokers.values()].map((broker) => {
+    const { image } = this.#deps.quorum
+    const brokers = [...image.brokers.values()].map((broker) => {
       this.#registration(broker.id, broker.epoch, Number.NEGATIVE_INFINITY).report = undefined
-      return { ...broker, leaseMs: leaseMsOf(broker, this.sessionTimeoutMs) }
+      return { ...broker, leaseMs: grantableLeaseMs(image, broker, this.sessionTimeoutMs) }
     })
     this.liveness.begin(brokers, this.#beganMs, this.#deps.silentFor?.())
   }
