@@ -90,6 +90,6 @@ export interface Rpc {
 export interface PeerOptions {
   readonly host: string
   readonly port: number
-  /** The interval between pings, and their timeout. The default is KEEP_ALIVE_MS. */
-  readonly keepAliveMs?: number
+  /** The connection closes if a ping takes this long. The default is KEEP_ALIVE_MS. */
+  readonly pingTimeoutMs?: number
 }

@@ -21,7 +21,10 @@ export const LEASE_GRACE_MS = WITHOUT_CONTROLLER_MS
 /** The defaults of `broker.heartbeat.interval.ms` and `broker.session.timeout.ms`. */
 export const HEARTBEAT_MS = 200
 export const SESSION_MS = 6 * HEARTBEAT_MS
-/** Sessions grow up to Kafka's default while most nodes stall. */
+/** A controller outside the connected majority hands over within this many session timeouts. */
+export const HANDOVER_SESSIONS = 5
+/** A session lasts for this many of the stalls that most nodes have, up to Kafka's default. */
+export const STALLS_PER_SESSION = 6
 export const STRETCHED_SESSION_MS_MAX = 9000
 /** The interval at which the controller judges the nodes. */
 export const CHECK_MS = HEARTBEAT_MS / 2
@@ -30,11 +33,13 @@ export const PAUSE_MS = 5 * CHECK_MS
 
 /** A link is pinged at this interval, and closed if a response takes as long. */
 export const KEEP_ALIVE_MS = 400
-/** The same for connections that detect no failures, on which a ping can wait behind megabytes. */
-export const LONG_KEEP_ALIVE_MS = 3000
+/** The timeout on the connection for metadata, where a ping can wait behind a whole window. */
+export const QUEUED_PING_MS = 5 * KEEP_ALIVE_MS
 /** A node that cannot be called counts as running for this long after each of its messages. */
 export const SENDING_FOR_MS = 1000
 export const LINK_REPORT_MS = SENDING_FOR_MS / 4
+/** The time in which a node that cannot be called learns of the failure and sends its report. */
+export const FIRST_MESSAGE_MS = 400
 /** A link has failed once it has been down for this long. */
 export const LASTING_MS = 6 * LINK_REPORT_MS
 /** A node that has been without the controller for this long sends its clients elsewhere. */
@@ -65,6 +70,7 @@ assert(ROUND_TRIP_MS_MAX < SLOW_THRESHOLD_MS, 'a distant node is not slow')
 assert(RENEWAL_MS + HEARTBEAT_MS < ELECTION_MS, 'a lease survives a lost heartbeat')
 assert(RENEWAL_MS + PAUSE_MS < SESSION_MS, 'a pause that goes unnoticed ends no session')
 assert(2 * KEEP_ALIVE_MS < ELECTION_MS, "a new controller knows of its predecessor's silence")
+assert(10 * ROUND_TRIP_MS_MAX < QUEUED_PING_MS, "a full window gets through TCP's slow start")
 assert(SESSION_MS < HANG_MS, 'a frozen node is fenced instead of demoted')
 assert(LINK_FAILED_MS + ELECTION_MS < CUT_OFF_AFTER_MS, 'the controller moves before clients do')
 assert(LINK_FAILED_MS < DISCONNECTED_MAX_MS, 'the controller decides before a leader does')

@@ -13,6 +13,7 @@ import { assert } from '../base/assert.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import { type Logger, SILENT } from '../base/logger.ts'
 import {
+  type PeerOptions,
   type Rpc,
   RpcError,
   type RpcIdentity,
@@ -116,7 +117,6 @@ export class GrpcRpc implements Rpc {
     this.#isMixed = options.certificates !== undefined && options.takesPlain === true
     this.#options = {
       'grpc.keepalive_time_ms': KEEP_ALIVE_MS,
-      'grpc.keepalive_timeout_ms': KEEP_ALIVE_MS,
       'grpc.enable_channelz': 0,
     }
   }
@@ -224,7 +224,7 @@ export class GrpcRpc implements Rpc {
     this.#logger.warn(message, { ...fields, event, leftOut: last?.leftOut ?? 0 })
   }
 
-  peer(options: Address): RpcPeer {
+  peer(options: PeerOptions): RpcPeer {
     const { credentials: secure, refusal } = channelCredentials(this.#certificates)
     const credentials = this.#isMixed ? orPlain(secure) : secure
     const bulk = new BulkClient({
@@ -239,6 +239,7 @@ export class GrpcRpc implements Rpc {
       {
         ...this.#options,
         ...channel.options,
+        'grpc.keepalive_timeout_ms': options.pingTimeoutMs ?? KEEP_ALIVE_MS,
         'grpc.max_receive_message_length': RPC_RESPONSE_BYTES_MAX,
         'grpc.max_send_message_length': this.#messageBytesMax,
         'grpc-node.flow_control_window': RPC_WINDOW_BYTES,

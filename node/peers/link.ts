@@ -19,7 +19,12 @@ import {
   type RpcStream,
   type RpcStreamHandler,
 } from '../../base/rpc.ts'
-import { KEEP_ALIVE_MS, LONG_KEEP_ALIVE_MS, SENDING_FOR_MS } from '../../base/timings.ts'
+import {
+  FIRST_MESSAGE_MS,
+  KEEP_ALIVE_MS,
+  QUEUED_PING_MS,
+  SENDING_FOR_MS,
+} from '../../base/timings.ts'
 import type { LinkCause } from '../../kafka/metadata/fitness/connectivity.ts'
 import { CLUSTER_PULSE, CLUSTER_SESSION } from '../../proto/methods.ts'
 import { openWithHandshake } from './handshake.ts'
@@ -75,8 +80,6 @@ const OFTEN_MS = 500
 const WAIT_LIMIT_MS = 3000
 /** Death notifications repeat at this interval, for listeners that ignored the earlier ones. */
 const DEAD_AGAIN_AFTER_MS = 1000
-/** The time in which a node that cannot be called learns of the failure and sends its report. */
-const FIRST_MESSAGE_MS = 400
 
 /** gRPC passes on the error of a connection only as text. */
 const CAUSES: readonly (readonly [RegExp, LinkCause])[] = [
@@ -395,8 +398,8 @@ export class PeerLink {
     const lane = laneOf(method)
     let channel = this.#channels.get(lane)
     if (channel === undefined) {
-      const keepAliveMs = lane === 'control' ? KEEP_ALIVE_MS : LONG_KEEP_ALIVE_MS
-      channel = this.#deps.rpc.peer({ ...(this.#detour?.address ?? this.address), keepAliveMs })
+      const pingTimeoutMs = lane === 'metadata' ? QUEUED_PING_MS : KEEP_ALIVE_MS
+      channel = this.#deps.rpc.peer({ ...(this.#detour?.address ?? this.address), pingTimeoutMs })
       this.#channels.set(lane, channel)
     }
     return channel

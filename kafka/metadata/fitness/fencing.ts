@@ -1,12 +1,11 @@
 /** Decides which brokers to fence. `BrokerSessions` commits the result. */
+
+import { HANDOVER_SESSIONS } from '../../../base/timings.ts'
 import type { BrokerImage } from '../image/image.ts'
 import { leastMissed } from './demotion.ts'
 import type { Observations } from './observer.ts'
 
 export type FencingReason = 'process exited' | 'session timeout' | 'full cluster restart'
-
-/** A controller outside the connected majority hands over within this many session timeouts. */
-const HANDOVER_SESSIONS = 5
 
 /** The controller's own broker, with the epoch `ownEpoch`, is alive whenever the controller is. */
 export function judgeSessions(seen: Observations, ownEpoch: number): Map<number, FencingReason> {

@@ -8,7 +8,7 @@
  * - A known process exit applies only to the broker epoch that was current at the time.
  */
 import { assert } from '../../../base/assert.ts'
-import { STRETCHED_SESSION_MS_MAX } from '../../../base/timings.ts'
+import { STALLS_PER_SESSION, STRETCHED_SESSION_MS_MAX } from '../../../base/timings.ts'
 
 /** The ID and epoch of a registered broker. */
 export interface LivenessBroker {
@@ -32,9 +32,6 @@ interface Death {
   readonly epoch: number
   readonly knownAtMs: number
 }
-
-/** A session lasts for this many of the stalls that most nodes have, up to Kafka's default. */
-const STALLS_PER_SESSION = 6
 
 export class Liveness {
   readonly #configuredMs: number
