@@ -77,6 +77,19 @@ describe('the budget for the state of clients', () => {
     })
   }
 
+  it('admits a large member, and more offsets of a group that keeps retrying', async () => {
+    const { create, wait } = setUp(100 * MB)
+    assert.deepEqual(
+      [create('members', 'billing', MB), create('members', 'billing')],
+      [true, false],
+    )
+    while (create('offsets', 'billing'));
+    let seconds = 0
+    do await wait(1000)
+    while (!create('offsets', 'billing') && ++seconds < 600)
+    assert.ok(seconds < 60, `${seconds} s`)
+  })
+
   it('does not charge a dry run, and ignores a node that has stopped reporting', async () => {
     const { scheduler, budget, create } = setUp(0)
     const creator = { principal: 'User:app', clientId: null, clientHost: 'a' }

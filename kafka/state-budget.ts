@@ -74,9 +74,11 @@ function patternOf(clientId: string | null): string {
   return Buffer.from(pattern.replace(/\*.*\*/s, '*')).toString()
 }
 
-/** This state disappears on its own within minutes, so its source is slowed but never stopped. */
+/** This state disappears on its own within minutes. */
 const isTransient = (kind: NewState) => kind === 'producers' || kind === 'members'
 const isOfGroup = (kind: NewState) => kind === 'members' || kind === 'offsets'
+/** An existing service needs these, so their source is slowed but never stopped. */
+const isNeededToRestart = (kind: NewState) => kind === 'producers' || isOfGroup(kind)
 
 const decayOf = ({ kind, askedMs }: Account, nowMs: number) =>
   2 ** ((askedMs - nowMs) / (isTransient(kind) ? TRANSIENT_HALF_LIFE_MS : HALF_LIFE_MS))
@@ -86,8 +88,7 @@ function reserveLeft(report: Report, kind: NewState, bytes: number): number {
   const reserveBytes = report.limitBytes * RESERVE_SHARE
   const freeBytes = report.limitBytes - report.usedBytes - report.admittedBytes
   if (freeBytes - bytes >= reserveBytes) return Number.POSITIVE_INFINITY
-  // An existing service needs these in order to restart, however full the node is.
-  if (kind === 'producers' || isOfGroup(kind)) return Math.max(freeBytes, OVERDRAFT_BYTES)
+  if (isNeededToRestart(kind)) return Math.max(freeBytes, OVERDRAFT_BYTES)
   const leftBytes = Math.min(reserveBytes, freeBytes + report.producerBytes)
   return kind === 'metadata' ? leftBytes + OVERDRAFT_BYTES : leftBytes
 }
@@ -121,8 +122,10 @@ export class StateBudget {
       clientId: patternOf(creator.clientId),
     })
     const host = this.#accountOf({ kind, principal, clientHost, clientId: undefined })
-    const clientBytes = client.bytes * decayOf(client, nowMs) + bytes
-    const hostBytes = host.reserveBytes * decayOf(host, nowMs) + bytes
+    // A member retries until it is admitted, so its own size must not keep it out.
+    const askedBytes = kind === 'members' ? 0 : bytes
+    const clientBytes = client.bytes * decayOf(client, nowMs) + askedBytes
+    const hostBytes = host.reserveBytes * decayOf(host, nowMs) + askedBytes
     let needsReserve = false
     for (const [nodeId, report] of this.#reports) {
       if (nowMs - report.atMs > REPORT_LIFETIME_MS) continue
@@ -132,7 +135,7 @@ export class StateBudget {
       if (!isClientOver && hostBytes <= leftBytes * HOST_SHARE) continue
       // If the account decayed while it is rejected, lasting state would use up the reserve.
       const rejected = isClientOver ? client : host
-      if (!isTransient(kind)) rejected.askedMs = nowMs
+      if (!isNeededToRestart(kind)) rejected.askedMs = nowMs
       return this.#reject(client, nodeId, report)
     }
     if (isDryRun) return undefined

@@ -104,7 +104,7 @@ export class SlowRequests {
       .decodeRequest(frame, header.position, frame.length, (_, bytes) => {
         longestTextBytes = bytes
       })
-    const isLong = needsPortions(api, request, frame.length)
+    const isLong = needsPortions(api, request, this.#broker)
     if (!isLong) nameWorkCounter()(request, longestTextBytes)
     if (api.key === API_VERSIONS) noteSoftware(request, peer)
     const context: HandlerContext = {

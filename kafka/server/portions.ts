@@ -12,9 +12,10 @@ import { nameWorkCounter, repeatsMessage } from '../api/request-limits.ts'
 
 /** A portion ends once it has this many list elements, including nested ones. */
 const PORTION_ELEMENTS = 500
-/** A larger request may have many nested elements, even if its list is short. */
-const SMALL_FRAME_BYTES = 16 * 1024
+/** The work for a group depends on what it stores, of which this much counts as an element. */
+const BYTES_PER_ELEMENT = 256
 
+type Broker = HandlerContext['broker']
 type Message = Readonly<Record<string, unknown>>
 type Entry = string | { readonly groupId: string }
 
@@ -31,25 +32,28 @@ function elementsIn(value: unknown): number {
   return count
 }
 
-function* portionsOf(entries: readonly Entry[]): Generator<Entry[]> {
+const idOf = (entry: Entry) => (typeof entry === 'string' ? entry : entry.groupId)
+
+function* portionsOf(api: Api, request: unknown, { groups }: Broker): Generator<Entry[]> {
   let portion: Entry[] = []
   let elements = 0
-  for (const entry of entries) {
+  for (const entry of entriesOf(api, request)) {
     if (elements >= PORTION_ELEMENTS) {
       yield portion
       portion = []
       elements = 0
     }
     portion.push(entry)
-    elements += elementsIn(entry)
+    const storedBytes = api.portions!.readsGroups ? groups.sizeOf(idOf(entry)) : 0
+    elements += Math.max(elementsIn(entry), storedBytes / BYTES_PER_ELEMENT)
   }
   yield portion
 }
 
-export function needsPortions(api: Api, request: unknown, frameBytes: number): boolean {
+export function needsPortions(api: Api, request: unknown, broker: Broker): boolean {
   if (api.portions === undefined) return false
-  const { length } = entriesOf(api, request)
-  return length > PORTION_ELEMENTS || (length > 1 && frameBytes > SMALL_FRAME_BYTES)
+  const [first] = portionsOf(api, request, broker)
+  return first!.length < entriesOf(api, request).length
 }
 
 /**
@@ -70,12 +74,11 @@ export async function handleInPortions(
   const joined = new EncodedArray(api, context.apiVersion, results)
   const countNames = nameWorkCounter()
   const seen = new Set<string>()
-  const isNew = (entry: Entry) =>
-    seen.size < seen.add(typeof entry === 'string' ? entry : entry.groupId).size
+  const isNew = (entry: Entry) => seen.size < seen.add(idOf(entry)).size
   let repeats = 0
   let response: Message = {}
   await nextTurn(deps.clock)
-  for (const portion of portionsOf(entriesOf(api, request))) {
+  for (const portion of portionsOf(api, request, context.broker)) {
     countNames({ portion }, deps.longestTextBytes)
     const distinct = duplicates === 'allowed' ? portion : portion.filter(isNew)
     if (duplicates === 'limited') repeats += portion.length - distinct.length

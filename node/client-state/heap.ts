@@ -26,7 +26,8 @@ export function heapAdvice(stateBytes: number): string {
 export function shortageMessage(stateBytes: number, heapBytes: number): string {
   return (
     `The stored partitions, groups and transactional IDs need at least ${bytesText(stateBytes)}, ` +
-    `but a heap of ${bytesText(heapBytes)} leaves ${bytesText(budgetOf(heapBytes))} for them. ` +
+    `but a heap of ${Math.round(heapBytes / MIB)} MiB leaves ` +
+    `${bytesText(budgetOf(heapBytes))} for them. ` +
     heapAdvice(stateBytes)
   )
 }

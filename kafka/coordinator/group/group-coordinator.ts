@@ -17,7 +17,6 @@ import { partitionOf } from '../../../base/wire/coordinator-partition.ts'
 import {
   COORDINATOR_LOAD_IN_PROGRESS,
   COORDINATOR_NOT_AVAILABLE,
-  INVALID_COMMIT_OFFSET_SIZE,
   INVALID_GROUP_ID,
   INVALID_REQUEST,
   INVALID_SESSION_TIMEOUT,
@@ -110,7 +109,7 @@ import {
   snapshot,
   stats,
 } from './group-reads.ts'
-import { GroupAdmission } from './group-sizes.ts'
+import { GroupAdmission, MEMBER_BYTES } from './group-sizes.ts'
 import { Groups } from './groups.ts'
 import { type FetchedGroup, fetchOffsets } from './offset-fetch.ts'
 import type { PartitionError } from './offset-rules.ts'
@@ -248,6 +247,13 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
       if (groups === undefined) continue
       for (const group of groups.all()) yield stats(groups, group)
     }
+  }
+
+  sizeOf(groupId: string): number {
+    const groups = this.#shardOf(groupId)?.state
+    let bytes = (groups?.get(groupId)?.members.size ?? 0) * MEMBER_BYTES
+    for (const { sizeBytes } of groups?.committed(groupId).values() ?? []) bytes += sizeBytes
+    return bytes
   }
 
   /** Estimates the number of committed offsets in the cluster from the shards on this node. */
@@ -448,7 +454,8 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
       knowsAbortable: apiVersion >= KNOWS_ABORTABLE_SINCE,
     }
     const { memberId, groupInstanceId, generationId } = request
-    const commit = { groupId, memberId, groupInstanceId, generationId, retentionTimeMs: -1 }
+    const admit = this.#admission.commit(context, groupId)
+    const commit = { groupId, memberId, groupInstanceId, generationId, retentionTimeMs: -1, admit }
     const transaction = { producerId, producerEpoch }
     // Retry if the transaction ends while its coordinator is being asked.
     for (let tries = 0; tries < ADMISSIONS_MAX; tries++) {
@@ -468,8 +475,6 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
       if (!admission.adds && this.lateRequests.rejects(shard.partition, `${producerId}`, context)) {
         return NOT_COORDINATOR
       }
-      if (!this.#admission.allowsCommit(context, groupId, request.topics))
-        return INVALID_COMMIT_OFFSET_SIZE
       return shard.perform<number | PartitionError[][]>(
         (state) => state.commitInTransaction(commit, request.topics, transaction),
         (error) => error,
@@ -488,10 +493,8 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     const shard = this.#shardOf(groupId)
     if (shard === undefined) return NOT_COORDINATOR
     const generationId = request.generationIdOrMemberEpoch
-    if (!this.#admission.allowsCommit(context, groupId, request.topics)) {
-      return INVALID_COMMIT_OFFSET_SIZE
-    }
-    const commit = { groupId, memberId, groupInstanceId, generationId, retentionTimeMs }
+    const admit = this.#admission.commit(context, groupId)
+    const commit = { groupId, memberId, groupInstanceId, generationId, retentionTimeMs, admit }
     return shard.perform<number | PartitionError[][]>(
       (groups) => groups.commit(commit, request.topics, context.apiVersion),
       (error) => error,

@@ -117,6 +117,8 @@ export interface GroupStats {
   /** How long the group has been rebalancing, or undefined if it is not. */
   readonly rebalancingMs: number | undefined
   readonly offsets: GroupOffsets
+  /** Counts the partitions that are assigned to members. */
+  countAssigned(): number
 }
 
 export function stats(groups: Groups, group: Group): GroupStats {
@@ -128,6 +130,11 @@ export function stats(groups: Groups, group: Group): GroupStats {
     waitingJoins: group.awaitingJoin,
     rebalancingMs: groups.history.runningMs(group.groupId),
     offsets: groups.committed(group.groupId),
+    countAssigned: () =>
+      group
+        .details(groups.cluster)
+        .members.flatMap(({ assignment }) => assignment ?? [])
+        .reduce((sum, { partitions }) => sum + partitions.length, 0),
   }
 }
 

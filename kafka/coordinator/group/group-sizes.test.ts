@@ -89,6 +89,27 @@ describe('the memory of groups', () => {
     ])
   })
 
+  it('grows by no commit that the budget rejects, and still stores its updates', async () => {
+    const world = new ConsumerWorld()
+    await world.lead()
+    await world.complete(world.commit(1, { metadata: 'short' }))
+    let asked = 0
+    world.admitState = () => `full ${++asked}`
+    await world.complete(
+      world.commit(2, { partition: 1, memberId: 'gone', generationIdOrMemberEpoch: 1 }),
+    )
+    assert.equal(asked, 0, 'an invalid commit is not charged')
+    const withMetadata = (metadata: string) => world.complete(world.commit(2, { metadata }))
+    assert.equal(await withMetadata('a little longer'), 0)
+    assert.equal(await withMetadata('x'.repeat(4000)), INVALID_COMMIT_OFFSET_SIZE)
+    await world.complete(commit(world, 'group'))
+    const { offsets } = world.coordinator.groupSnapshot('group')!
+    assert.deepEqual(
+      offsets.map(({ offset }) => offset),
+      [5e9],
+    )
+  })
+
   it('fails a listing that would lack the groups that do not fit', async () => {
     const world = await worldWith((one, groupId) => one.commit(0, { groupId: groupId() }))
     world.heapShortage = 'full'

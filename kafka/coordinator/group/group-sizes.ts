@@ -2,8 +2,7 @@
 import { COORDINATOR_LOAD_IN_PROGRESS, GROUP_MAX_SIZE_REACHED } from '../../../base/wire/errors.ts'
 import type { Failure } from '../../api/spec.ts'
 import type { AdmitState, Creator } from '../../state-budget.ts'
-import type { CommitTopic, GroupDirectory } from './group.ts'
-import type { Offsets } from './offsets.ts'
+import type { GroupDirectory } from './group.ts'
 
 export const EMPTY_GROUP_BYTES = 280
 /** What a group needs in addition while it has members, including its rebalance history. */
@@ -17,16 +16,16 @@ export type AdmitMember = (
   metadataBytes?: number,
 ) => Failure | undefined
 
-type Directory = GroupDirectory & { readonly offsets: Offsets }
+export type AdmitBytes = (bytes: number) => boolean
 
 export class GroupAdmission {
   readonly #admitState: AdmitState | undefined
-  readonly #directoryOf: (groupId: string) => Directory | undefined
+  readonly #directoryOf: (groupId: string) => GroupDirectory | undefined
 
   /** `directoryOf` returns undefined unless this node coordinates the group. */
   constructor(
     admitState: AdmitState | undefined,
-    directoryOf: (groupId: string) => Directory | undefined,
+    directoryOf: (groupId: string) => GroupDirectory | undefined,
   ) {
     this.#admitState = admitState
     this.#directoryOf = directoryOf
@@ -43,15 +42,12 @@ export class GroupAdmission {
     return { errorCode: isNew ? GROUP_MAX_SIZE_REACHED : COORDINATOR_LOAD_IN_PROGRESS, message }
   }
 
-  /** A commit is rejected only if it would create a group, or add a partition to one. */
-  allowsCommit(creator: Creator, groupId: string, topics: readonly CommitTopic[]): boolean {
-    const groups = this.#directoryOf(groupId)
-    if (groups === undefined) return true
-    const isNew = groups.get(groupId) === undefined
-    const bytes =
-      groups.offsets.growthOf(groupId, topics) + (isNew ? EMPTY_GROUP_BYTES + groupId.length : 0)
-    return (
-      bytes === 0 || this.#admitState?.(isNew ? 'groups' : 'offsets', creator, bytes) === undefined
-    )
+  /** A commit needs admission only for a new partition, or for longer metadata. */
+  commit(creator: Creator, groupId: string): AdmitBytes {
+    return (bytes) => {
+      const isNew = this.#directoryOf(groupId)?.get(groupId) === undefined
+      const totalBytes = bytes + (isNew ? EMPTY_GROUP_BYTES + groupId.length : 0)
+      return this.#admitState?.(isNew ? 'groups' : 'offsets', creator, totalBytes) === undefined
+    }
   }
 }

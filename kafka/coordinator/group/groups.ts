@@ -41,7 +41,7 @@ import type {
   GroupStore,
   MemberClaim,
 } from './group.ts'
-import { EMPTY_GROUP_BYTES } from './group-sizes.ts'
+import { type AdmitBytes, EMPTY_GROUP_BYTES } from './group-sizes.ts'
 import type { JoinReply } from './join.ts'
 import { OffsetRules, type PartitionError } from './offset-rules.ts'
 import { type GroupOffsets, type GroupPosition, hasStaleTopicId, Offsets } from './offsets.ts'
@@ -60,6 +60,7 @@ const NOT_FOUND_SINCE = 9
 export interface CommitRequest extends MemberClaim {
   readonly groupId: string
   readonly retentionTimeMs: number
+  readonly admit?: AdmitBytes
 }
 
 export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
@@ -226,7 +227,7 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
   ): Decision<number | PartitionError[][], GroupRecord> {
     const error = this.#checkCommit(request, topics, apiVersion)
     if (error !== NONE) return response(error)
-    return this.#offsetRules.commit(request.groupId, topics, request.retentionTimeMs)
+    return this.#offsetRules.commit(request.groupId, topics, request.retentionTimeMs, request.admit)
   }
 
   /** Returns the offsets in all existing topics. */
@@ -248,7 +249,7 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
   /** A share group that now has the name keeps no committed offsets. */
   restore(groupId: string, topics: readonly CommitTopic[]): Decision<number, GroupRecord> {
     if (this.get(groupId)?.kind === 'share') return response(NONE)
-    const decision = this.#offsetRules.commit(groupId, topics, -1, Number.POSITIVE_INFINITY)
+    const decision = this.#offsetRules.commit(groupId, topics, -1, undefined, Infinity)
     return { records: decision.records, response: NONE }
   }
 
@@ -260,8 +261,8 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
   ): Decision<number | PartitionError[][], GroupRecord> {
     const error = this.#checkCommit(request, topics, undefined)
     if (error !== NONE) return response(error)
-    const { groupId, retentionTimeMs } = request
-    return { ...this.#offsetRules.commit(groupId, topics, retentionTimeMs), transaction }
+    const { groupId, retentionTimeMs, admit } = request
+    return { ...this.#offsetRules.commit(groupId, topics, retentionTimeMs, admit), transaction }
   }
 
   /** `apiVersion` is undefined for a commit in a transaction. */

@@ -5,6 +5,7 @@
 import { assert } from '../../../base/assert.ts'
 import {
   GROUP_SUBSCRIBED_TO_TOPIC,
+  INVALID_COMMIT_OFFSET_SIZE,
   NONE,
   OFFSET_METADATA_TOO_LARGE,
 } from '../../../base/wire/errors.ts'
@@ -12,6 +13,7 @@ import { isReplayGroup } from '../../../base/wire/queue/replay-groups.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import type { Decision } from '../decision.ts'
 import type { CommitTopic, Group } from './group.ts'
+import type { AdmitBytes } from './group-sizes.ts'
 import { type Offsets, offsetTombstone } from './offsets.ts'
 import type { GroupDeps } from './options.ts'
 import type { PendingOffsets } from './pending-offsets.ts'
@@ -38,10 +40,20 @@ export class OffsetRules {
     group: string,
     topics: readonly CommitTopic[],
     retentionTimeMs: number,
+    admit: AdmitBytes | undefined,
     offsetMetadataMax = this.#deps.options.offsetMetadataMax,
   ): Decision<PartitionError[][], GroupRecord> {
     const nowMs = this.#deps.clock.nowMs()
     const expireTimestamp = retentionTimeMs < 0 ? -1 : nowMs + retentionTimeMs
+    const growthOf = (topic: string, partition: number, metadata: string | null) =>
+      this.#offsets.growthOf(group, topic, partition, metadata ?? '')
+    let bytes = 0
+    for (const { name, partitions } of topics) {
+      bytes += this.#offsets.topicGrowthOf(group, name)
+      for (const one of partitions)
+        bytes += growthOf(name, one.partitionIndex, one.committedMetadata)
+    }
+    const mayGrow = bytes === 0 || admit?.(bytes) !== false
     const records: GroupRecord[] = []
     const response = topics.map(({ name, topicId, partitions }) =>
       partitions.map((partition) => {
@@ -49,6 +61,9 @@ export class OffsetRules {
         const metadata = partition.committedMetadata ?? ''
         if (metadata.length > offsetMetadataMax) {
           return { partitionIndex, errorCode: OFFSET_METADATA_TOO_LARGE }
+        }
+        if (!mayGrow && growthOf(name, partitionIndex, metadata) > 0) {
+          return { partitionIndex, errorCode: INVALID_COMMIT_OFFSET_SIZE }
         }
         assert(partitionIndex >= 0 && name !== '', 'the handler must reject unknown partitions')
         records.push({

@@ -4,7 +4,6 @@
  * Invariant: there are no entries for topics without offsets or groups without topics.
  */
 import { assert } from '../../../base/assert.ts'
-import type { OffsetCommitRequest } from '../../../base/wire/messages/08-offset-commit.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import type { OffsetCommitRecord } from './records.ts'
 import {
@@ -28,6 +27,10 @@ export type GroupOffsets = ReadonlyMap<string, Omit<TopicOffsets, 'set' | 'delet
 const NO_OFFSETS: GroupOffsets = new Map()
 /** The heap size of a map entry and its key, apart from the characters. */
 const ENTRY_BYTES = 60
+/** Metadata grows in these steps, so that an ordinary change of its length needs no admission. */
+const METADATA_STEP = 256
+
+const metadataBytes = ({ length }: string) => Math.ceil(length / METADATA_STEP) * METADATA_STEP
 
 export class Offsets {
   /** Most groups read one topic, and need no map of their own. */
@@ -67,18 +70,16 @@ export class Offsets {
     return this.#find(group, topic)?.get(partition)
   }
 
-  /** Returns the memory for those partitions of a commit that have no offset yet. */
-  growthOf(group: string, topics: OffsetCommitRequest['topics']): number {
-    let bytes = 0
-    for (const { name, partitions } of topics) {
-      const offsets = this.#find(group, name)
-      if (offsets === undefined) bytes += ENTRY_BYTES + group.length + TOPIC_BYTES
-      for (const { partitionIndex, committedMetadata } of partitions) {
-        if (offsets?.get(partitionIndex) === undefined)
-          bytes += ROW_BYTES + (committedMetadata?.length ?? 0)
-      }
-    }
-    return bytes
+  /** Returns the memory that a commit in one partition would add. */
+  growthOf(group: string, topic: string, partition: number, metadata: string): number {
+    const old = this.get(group, topic, partition)
+    if (old === undefined) return ROW_BYTES + metadataBytes(metadata)
+    return Math.max(0, metadataBytes(metadata) - metadataBytes(old.metadata))
+  }
+
+  /** Returns the memory that the first offset of a group in a topic needs in addition. */
+  topicGrowthOf(group: string, topic: string): number {
+    return this.#find(group, topic) === undefined ? ENTRY_BYTES + group.length + TOPIC_BYTES : 0
   }
 
   replay({ group, topic, partition, value }: OffsetCommitRecord): void {
