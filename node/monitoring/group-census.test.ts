@@ -30,6 +30,7 @@ function groupOf(
     state: 'Empty',
     memberCount: 0,
     waitingJoins: 0,
+    countAssigned: () => 80,
     rebalancingMs: undefined,
   }
 }
@@ -53,7 +54,7 @@ describe('node/monitoring/group-census', () => {
     const groups = { stats: () => all }
     const census = new GroupCensus(
       { clock, groups, image: () => EMPTY_IMAGE },
-      { reported, recent: 110 },
+      { reported, active: 1000, recent: 110 },
     )
     const result = await world.complete(census.take(), 1000)
     let visits = 0
@@ -64,6 +65,21 @@ describe('node/monitoring/group-census', () => {
     assert.equal(visits, all.length, 'no limit shortens a list of groups')
     return result
   }
+
+  it('watches a bounded number of live groups, with the earlier ones and a stuck one', async () => {
+    const world = new SimWorld(1)
+    const { clock } = world.host('node').world
+    const live = (group: GroupStats) => ({ ...group, memberCount: 1 })
+    const present = [groupOf('old', 'chat', 0, 0), live(groupOf('service', 'chat', 9, 0))]
+    const census = new GroupCensus(
+      { clock, groups: { stats: () => present }, image: () => EMPTY_IMAGE },
+      { reported: Infinity, active: 1000, recent: 110 },
+    )
+    await world.complete(census.take(), 1000)
+    present.unshift(...abandoned.map(live), live(groupOf('stuck', 'chat', 1, 0)))
+    const { watched } = await world.complete(census.take(), 1000)
+    assert.deepEqual([watched.size, watched.has('service'), watched.has('stuck')], [12, true, true])
+  })
 
   it('reports every group within its limit', async () => {
     assert.equal((await take(2 * all.length)).reported.size, all.length)
