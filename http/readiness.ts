@@ -11,13 +11,13 @@ export function readinessOf(
   node: Pick<NodeView, 'state' | 'settings' | 'partitions' | 'member'>,
 ): Readiness {
   const { settings, partitions, member } = node
-  // Liveness checks end a node that is not `running`, so fencing appears only among the reasons.
+  // Liveness checks end a node that is not `running`, so only `status` shows fencing.
   const state = node.state === 'fenced' ? 'running' : node.state
   const reasons =
     state === 'running'
       ? notReadyReasons(settings.nodeId, partitions.image, member.hasController())
       : [state]
-  return { isReady: reasons.length === 0, state, reasons }
+  return { isReady: reasons.length === 0, state, status: node.state, reasons }
 }
 
 /** Returns the reasons why the node is not ready; empty if it is ready. */

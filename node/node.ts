@@ -263,6 +263,7 @@ export class Node {
       heapShortage: (bytes) => this.clientState.heapShortage(bytes),
     })
     this.census = new GroupCensus({
+      heapBytes: world.heapBytes,
       clock,
       groups: this.coordinators.groups,
       image: () => quorum.image,
@@ -443,6 +444,8 @@ export class Node {
   }
 
   get state(): NodeStatus {
+    // A node that is cut off cannot learn that it has been fenced.
+    if (this.member.mesh.contact() === 'cut-off') return statusOf(undefined, this.#phase)
     return statusOf(this.partitions.image.brokers.get(this.settings.nodeId), this.#phase)
   }
 

@@ -18,7 +18,8 @@ export const DRAIN_MAX_MS = 600_000
 
 export const Readiness = named('Readiness', {
   isReady: bool(),
-  state: text(),
+  state: text('The phase of the process.'),
+  status: text('Like `state`, but `fenced` for a running node that leads nothing.'),
   reasons: list(text(), 'Why the node is not ready.'),
 })
 export type Readiness = Infer<typeof Readiness>

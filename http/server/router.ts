@@ -38,7 +38,12 @@ import { abortExchange, type Exchange, Limits, serveExchange } from './serving.t
 const HEARTBEAT_MS = 10_000
 const MIB = 1024 * 1024
 
-const STARTING: Readiness = { isReady: false, state: 'starting', reasons: ['starting'] }
+const STARTING: Readiness = {
+  isReady: false,
+  state: 'starting',
+  status: 'starting',
+  reasons: ['starting'],
+}
 /** The routes that the router serves itself. */
 const OWN_ROUTES = ['liveness', 'readiness', 'openApi', 'session', 'login', 'logout']
 

@@ -73,6 +73,7 @@ class TestApi implements Api {
   readiness = () => ({
     isReady: this.isReady,
     state: 'running',
+    status: 'running',
     reasons: this.isReady ? [] : ['fenced'],
   })
   clusterFor = () => undefined as never
@@ -142,6 +143,7 @@ describe('http/server/server', () => {
     assert.deepEqual(JSON.parse(answer.body), {
       isReady: false,
       state: 'running',
+      status: 'running',
       reasons: ['fenced'],
     })
   })

@@ -94,7 +94,12 @@ describe('commands with an isolated node', () => {
       await all.runFor(200)
       assert.equal(summaryOf(await all.ask(healthOf(client))), 'fenced nodes: node 4')
       const reasons = ['fenced by the controller']
-      assert.deepEqual(readinessOf(node), { isReady: false, state: 'running', reasons })
+      assert.deepEqual(readinessOf(node), {
+        isReady: false,
+        state: 'running',
+        status: 'fenced',
+        reasons,
+      })
       all.kill(4)
       assert.equal(summaryOf(await all.ask(healthOf(client))), 'unreachable nodes: node 4')
       await all.ask(client.close())
