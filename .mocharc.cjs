@@ -10,7 +10,7 @@ const tool = (name) => `${__dirname}/tools/test/${name}`
 module.exports = {
   require: ['mocha-typescript.cjs', 'leak-check.ts', 'property-seed.ts'].map(tool),
   extension: ['test.ts'],
-  timeout: 120000,
+  timeout: 300000,
   // Node cannot reload an ES module, so each run needs a new process, which parallel mode provides.
   ...(isWatching && {
     parallel: true,

@@ -1,4 +1,6 @@
-/** Polling on the real clock, for tests of real processes and sockets. */
+/** Polling, for tests of real processes and sockets. */
+import { type Clock, delay } from '../clock.ts'
+import { realClock } from '../real/clock.ts'
 
 export interface UntilOptions {
   /** Defaults to two minutes. */
@@ -8,6 +10,8 @@ export interface UntilOptions {
    * last check took, which leaves CPU time for the process that is being checked.
    */
   readonly intervalMs?: number
+  /** Defaults to the real clock. Something else must advance a simulated one. */
+  readonly clock?: Clock
 }
 
 const DEFAULT_TIMEOUT_MS = 120_000
@@ -20,18 +24,18 @@ const INTERVAL_MIN_MS = 20
 export async function until(
   description: string | (() => string),
   condition: () => boolean | Promise<boolean>,
-  { timeoutMs = DEFAULT_TIMEOUT_MS, intervalMs }: UntilOptions = {},
+  { timeoutMs = DEFAULT_TIMEOUT_MS, intervalMs, clock = realClock }: UntilOptions = {},
 ): Promise<void> {
-  const deadlineMs = performance.now() + timeoutMs
+  const deadlineMs = clock.monotonicMs() + timeoutMs
   for (;;) {
-    const startMs = performance.now()
+    const startMs = clock.monotonicMs()
     if (await condition()) return
-    const nowMs = performance.now()
+    const nowMs = clock.monotonicMs()
     if (nowMs > deadlineMs) {
       const text = typeof description === 'string' ? description : description()
       throw new Error(`Timed out after ${timeoutMs} ms waiting until ${text}`)
     }
     const pauseMs = intervalMs ?? Math.max(INTERVAL_MIN_MS, 2 * (nowMs - startMs))
-    await new Promise((resolve) => setTimeout(resolve, pauseMs))
+    await delay(clock, pauseMs)
   }
 }

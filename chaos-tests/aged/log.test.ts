@@ -126,9 +126,7 @@ class Bench {
   }
 }
 
-describe('an aged log', function () {
-  this.timeout(120_000)
-
+describe('an aged log', () => {
   for (const [shape, history] of Object.entries({
     'one large active segment': { ...SMALL, batches: 40_000 },
     'many segments': { ...SMALL, batches: 3000, segmentBytes: 1000, epochs: 1000 },

@@ -24,8 +24,7 @@ const DIRECTORY = tierDirectory('cluster', TOPIC_ID, 0)
 const DELETED = { ...EMPTY_IMAGE, deletedTopicIds: [TOPIC_ID] }
 const logger = new SimLogger(() => 0)
 
-describe('chaos-tests/aged/store', function () {
-  this.timeout(60_000)
+describe('chaos-tests/aged/store', () => {
   const generated = new MemoryStore()
   let ranges: StoredRange[]
   let tier: TierPointer

@@ -14,7 +14,7 @@ import { prepareKafkaLibs, Unavailable } from '../../tools/rig/toolchains.ts'
 import { attemptTests } from './testing/attempts.ts'
 import { groupTests, handlerTests } from './testing/consuming.ts'
 import { eventually, fixture, range } from './testing/fixture.ts'
-import { failureTests, positionTests } from './testing/guarantees.ts'
+import { failureTests, positionTests, programTests } from './testing/guarantees.ts'
 import { lostResponseTests } from './testing/lost-responses.ts'
 import { kafkaJsTests, migrationTests } from './testing/migrating.ts'
 import { adminTests, sendTests, transactionTests } from './testing/producing.ts'
@@ -67,6 +67,7 @@ for (const peer of ['odradek', 'kafka'] satisfies Peer[]) {
     describe('positions', () => positionTests(brokers))
     describe('failures', () => failureTests(brokers))
     describe('attempts', () => attemptTests(brokers))
+    describe('programs', () => programTests(brokers))
     describe('admin', () => adminTests(brokers))
     describe('lost responses', () => lostResponseTests(brokers))
     describe('migration', () => migrationTests(brokers))

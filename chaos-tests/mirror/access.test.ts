@@ -63,9 +63,7 @@ function permits(acls: readonly Acl[], request: Acl, isOpen = false): boolean {
   return matching.length > 0 && matching.every(isAllow)
 }
 
-describe('chaos-tests/mirror: copied permissions', function () {
-  this.timeout(120_000)
-
+describe('chaos-tests/mirror: copied permissions', () => {
   it('equal those of the source on what moves, and exceed them nowhere', () => {
     const random = new SimRandom(1)
     const pick = <const T>(...items: T[]) => items[random.below(items.length)]!

@@ -26,9 +26,7 @@ async function moveIn(pair: SimPair, topics: Record<string, Configs>): Promise<v
   await runCommand(pair, { command: 'promote' })
 }
 
-describe('chaos-tests/mirror: the commands', function () {
-  this.timeout(120_000)
-
+describe('chaos-tests/mirror: the commands', () => {
   it('agree with the model when they are interrupted after each change', () => playMove(1, 1, 8))
 
   it(

@@ -14,8 +14,7 @@ const properties = {
   'transaction.state.log.num.partitions': '1',
 }
 
-describe('chaos-tests/mirror: between two Odradek clusters', function () {
-  this.timeout(180_000)
+describe('chaos-tests/mirror: between two Odradek clusters', () => {
   this.bail(true)
   const random = new SimRandom(1)
   let groups: ServerGroup[] = []

@@ -63,7 +63,6 @@ describe('cli/server/launch', () => {
 
   it('stops on SIGTERM while it waits for the quorum, even as PID 1', async function () {
     if (process.platform === 'win32') skip(this, 'Windows has no signals')
-    this.timeout(30_000)
     const settings = [
       'node.id=1',
       `log.dirs=${join(directory, 'waiting')}`,

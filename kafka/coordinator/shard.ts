@@ -247,7 +247,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
   /** Reads the state, and responds once everything that the read could see is replicated. */
   read<T>(look: (state: S) => T, reject: (error: number) => T): Promise<T> | T {
     if (this.#phase !== 'active') return reject(this.errorCode)
-    // The lease usually returns. After NOT_COORDINATOR, librdkafka would wait for a new coordinator.
+    // The lease usually returns. After NOT_COORDINATOR, librdkafka waits for a new coordinator.
     if (!this.#log!.holdsLease) return reject(this.errorCode || COORDINATOR_LOAD_IN_PROGRESS)
     const response = look(this.#state!)
     const last = this.#gathered ?? this.#inFlight.at(-1)

@@ -15,9 +15,7 @@ async function withoutFollower(partitions: number) {
   return { cluster, leaders: cluster.node(0).partitions as Partition[] }
 }
 
-describe('a follower that catches up', function () {
-  this.timeout(120_000)
-
+describe('a follower that catches up', () => {
   it('costs the leader no lookup for the partitions that wait for a disk read', async () => {
     const { cluster, leaders } = await withoutFollower(40)
     let lookups = 0

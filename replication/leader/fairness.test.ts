@@ -17,9 +17,7 @@ async function backlogged(partitions: number) {
   return { cluster, leader, bulk }
 }
 
-describe('a replication stream with a backlog of live records', function () {
-  this.timeout(60_000)
-
+describe('a replication stream with a backlog of live records', () => {
   it('sends a small record before them', async () => {
     const { cluster, leader, bulk } = await backlogged(9)
     const small = send(leader(8), ['small'])

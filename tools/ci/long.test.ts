@@ -22,7 +22,7 @@ export const PARTS = [
 ]
 export const commandsOf = (part) => part.commands`
 const SKIPS = `
-import { printUnchecked } from './dist/base/testing/unchecked.js'
+const { printUnchecked } = await import(new URL('dist/base/testing/unchecked.js', import.meta.url))
 printUnchecked('disks: this needs root')`
 
 describe('tools/ci/long', () => {

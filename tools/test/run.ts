@@ -23,9 +23,8 @@ import { filesBelow, ROOT, tierOf } from './files.ts'
 import { EMPTY_SUMMARY, printSummary, type Summary } from './reporter.ts'
 import type { FileResult, Job, Report } from './worker.ts'
 
-/** The default timeouts only catch hangs, so they allow for a busy machine. */
-const TEST_TIMEOUT_S = 120
-const SUITE_TIMEOUT_S = 300
+/** The default timeout only catches hangs, so it allows for a very busy machine. */
+const TIMEOUT_S = 300
 
 const HELP = `npm test -- [FILE | FOLDER]... [OPTION]...
   FILE         a test source file, such as storage/log/compaction/cleaner.test.ts
@@ -34,8 +33,7 @@ const HELP = `npm test -- [FILE | FOLDER]... [OPTION]...
                (default: quick, or all if a file or folder is named)
   -g, --grep   run only the tests whose titles match this regular expression
   -j, --jobs   number of files to run concurrently (default: the number of cores plus two)
-  --timeout    timeout of tests that do not set their own
-               (default: ${TEST_TIMEOUT_S}, or ${SUITE_TIMEOUT_S} in *.suite.ts files)
+  --timeout    timeout of tests that do not set their own (default: ${TIMEOUT_S})
   --long       run the long form of each test, which has more seeds and cases
   --seed N     generate cases from this seed instead of the fixed one
   --seeds N    run this many consecutive seeds in each test that loops over seeds
@@ -91,8 +89,7 @@ async function runWorker(
     if (worker?.connected !== true) worker = startWorker(outputFile)
     const name = relative(ROOT, source)
     const file = join(ROOT, 'dist', name.replace(/\.ts$/, '.js'))
-    const defaultS = source.endsWith('.suite.ts') ? SUITE_TIMEOUT_S : TEST_TIMEOUT_S
-    const timeoutMs = (run.timeoutS ?? defaultS) * 1000
+    const timeoutMs = (run.timeoutS ?? TIMEOUT_S) * 1000
     const startMs = performance.now()
     const job = { file, grep: run.grep, timeoutMs, needsDefaultCompiler }
     const { summary, cpuMs } = await runInWorker(run, worker, job)

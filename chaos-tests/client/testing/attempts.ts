@@ -1,6 +1,5 @@
 /** Tests that nothing which a handler changes, throws or logs affects the consumer's guarantees. */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
 import { setImmediate } from 'node:timers/promises'
 import {
   bytes,
@@ -9,9 +8,8 @@ import {
   string,
   topic,
 } from '../../../libraries/client/client.ts'
-import { eventually, type Fixture, fixture, gate, range } from './fixture.ts'
+import { eventually, type Fixture, fixture, gate, range, stage } from './fixture.ts'
 
-const CLIENT = new URL('../../../libraries/client/client.js', import.meta.url).href
 const DAY_MS = 86_400_000
 
 async function deadLetters(f: Fixture, configs = {}) {
@@ -97,7 +95,7 @@ export function attemptTests(brokers: () => string): void {
   it('dates a dead letter by its failure, and reports a value that it leaves out', async () => {
     await using f = await fixture(brokers())
     const { deadLetter, arrived } = await deadLetters(f, { 'max.message.bytes': 20_000 })
-    const startMs = Date.now()
+    const startMs = stage.clock.nowMs()
     const timestampMs = startMs - DAY_MS
     const input = topic(f.numbers.name, { value: string })
     const records = [1, 30_000].map((length) => ({ value: 'x'.repeat(length), timestampMs }))
@@ -179,34 +177,5 @@ export function attemptTests(brokers: () => string): void {
     await f.client.admin.deleteTopics([doomed])
     await stopped
     assert.equal(await f.committed(), 5)
-  })
-
-  it("aborts a program's first transaction when the attempt that runs it times out", async () => {
-    await using f = await fixture(brokers())
-    const output = f.another()
-    await f.client.admin.createTopics([output], { partitions: 1 })
-    await f.client.transactional(f.group).transaction((tx) => tx.send(output, { value: 0 }))
-    await f.fill(0, 1)
-    const program = `
-      import { connect, string, topic } from '${CLIENT}'
-      const input = topic('${f.numbers.name}', { value: string })
-      const output = topic('${output.name}', { value: string })
-      const client = await connect({ brokers: '${brokers()}', log() {} })
-      const options = { group: '${f.group}', timeout: 500, attempts: 20 }
-      let producer
-      await client.consume(input, options, async (_, { attempt, signal }) => {
-        await null
-        producer ??= client.transactional('${f.group}')
-        await producer.transaction(async (tx) => {
-          await tx.send(output, { value: String(attempt) })
-          if (attempt === 1 && !signal.aborted) await new Promise((end) => (signal.onabort = end))
-        })
-        if (!signal.aborted) client.close()
-      })`
-    const child = spawn(process.execPath, ['--input-type=module', '-e', program])
-    assert.deepEqual(await child.stderr.toArray(), [])
-    const values = async () => (await f.readAll(output)).map(({ value }) => value!)
-    await eventually('a retry has committed', async () => (await values()).some((n) => n > 1))
-    assert.ok(!(await values()).includes(1))
   })
 }

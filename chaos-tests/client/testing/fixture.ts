@@ -1,5 +1,7 @@
 /** A client and a topic of its own for each test of `odradek/client`. */
 import { randomUUID } from 'node:crypto'
+import { realClock } from '../../../base/real/clock.ts'
+import { type Clock, delay } from '../../../base/clock.ts'
 import { until } from '../../../base/testing/until.ts'
 import {
   type Client,
@@ -12,6 +14,12 @@ import {
   type Topic,
   topic,
 } from '../../../libraries/client/client.ts'
+
+export const REAL_TIME = { clock: realClock as Clock, connect }
+/** Where the present test runs. `startSimulatedCluster` replaces both fields until it stops. */
+export const stage = { ...REAL_TIME }
+
+export const sleep = (delayMs: number): Promise<void> => delay(stage.clock, delayMs)
 
 export type Numbers = Topic<string, number>
 
@@ -35,7 +43,7 @@ export async function fixture(
   options: Partial<ClientOptions> = {},
 ): Promise<Fixture> {
   const logged: LogFields[] = []
-  const client = await connect({
+  const client = await stage.connect({
     brokers,
     handleSignals: false,
     log: (_, fields) => logged.push(fields),
@@ -78,7 +86,7 @@ export const sorted = (values: Iterable<number | null>): number[] =>
 export const eventually = (
   what: string,
   condition: () => boolean | Promise<boolean>,
-): Promise<void> => until(what, condition, { timeoutMs: 60_000 })
+): Promise<void> => until(what, condition, { clock: stage.clock })
 
 /** A promise that a test resolves when it wants a handler to continue. */
 export function gate(): { readonly opened: Promise<void>; open(): void } {

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
-import { setTimeout as sleep } from 'node:timers/promises'
 import {
   type Batch,
   bytes,
@@ -14,7 +13,7 @@ import {
   type Transaction,
   topic,
 } from '../../../libraries/client/client.ts'
-import { eventually, type Fixture, fixture, gate, type Numbers, range } from './fixture.ts'
+import { eventually, type Fixture, fixture, gate, type Numbers, range, sleep } from './fixture.ts'
 
 const MIB = 1024 * 1024
 const CLIENT = new URL('../../../libraries/client/client.js', import.meta.url).href
@@ -279,6 +278,25 @@ export function failureTests(brokers: () => string): void {
     await eventually('it is retried', () => calls === 2)
   })
 
+
+  it('writes every view as its bytes, and rejects invalid UTF-8 and unknown options', async () => {
+    await using f = await fixture(brokers())
+    const raw = topic(f.numbers.name, { value: bytes })
+    const { buffer } = new Uint8Array([0, 0, 0x22, 0xff, 0xfe, 0x22])
+    for (const view of [new DataView(buffer, 2), new Uint16Array(buffer, 2)] as never[])
+      await f.client.send(raw, { value: view, headers: { view } })
+    const written = (await f.readAll(raw)).flatMap(({ value, headers }) => [value, headers['view']])
+    assert.deepEqual(written, Array(4).fill(Buffer.from(buffer, 2)))
+    await assert.rejects(f.readAll(topic(raw.name, { value: json() })), /not valid json/)
+    assert.throws(() => topic('a', { value: string, keys: string } as never), /did you mean key/)
+    assert.throws(() => topic('a', { value: json } as never), /value of topic a must be a codec/)
+    const send = f.client.send as (...given: unknown[]) => Promise<unknown>
+    await assert.rejects(send(f.numbers, { value: 1 }, { acks: 0 }), /takes no options/)
+  })
+}
+
+/** These tests start programs, so they need real brokers. */
+export function programTests(brokers: () => string): void {
   it('writes the accepted sends, and lets the program close, before SIGTERM ends it', async () => {
     await using f = await fixture(brokers())
     const output = await created(f)
@@ -301,18 +319,32 @@ export function failureTests(brokers: () => string): void {
     assert.deepEqual([printed, offsets!.latest], ['closed\n', 100])
   })
 
-  it('writes every view as its bytes, and rejects invalid UTF-8 and unknown options', async () => {
+  it("aborts a program's first transaction when the attempt that runs it times out", async () => {
     await using f = await fixture(brokers())
-    const raw = topic(f.numbers.name, { value: bytes })
-    const { buffer } = new Uint8Array([0, 0, 0x22, 0xff, 0xfe, 0x22])
-    for (const view of [new DataView(buffer, 2), new Uint16Array(buffer, 2)] as never[])
-      await f.client.send(raw, { value: view, headers: { view } })
-    const written = (await f.readAll(raw)).flatMap(({ value, headers }) => [value, headers['view']])
-    assert.deepEqual(written, Array(4).fill(Buffer.from(buffer, 2)))
-    await assert.rejects(f.readAll(topic(raw.name, { value: json() })), /not valid json/)
-    assert.throws(() => topic('a', { value: string, keys: string } as never), /did you mean key/)
-    assert.throws(() => topic('a', { value: json } as never), /value of topic a must be a codec/)
-    const send = f.client.send as (...given: unknown[]) => Promise<unknown>
-    await assert.rejects(send(f.numbers, { value: 1 }, { acks: 0 }), /takes no options/)
+    const output = f.another()
+    await f.client.admin.createTopics([output], { partitions: 1 })
+    await f.client.transactional(f.group).transaction((tx) => tx.send(output, { value: 0 }))
+    await f.fill(0, 1)
+    const program = `
+      import { connect, string, topic } from '${CLIENT}'
+      const input = topic('${f.numbers.name}', { value: string })
+      const output = topic('${output.name}', { value: string })
+      const client = await connect({ brokers: '${brokers()}', log() {} })
+      const options = { group: '${f.group}', timeout: 500, attempts: 20 }
+      let producer
+      await client.consume(input, options, async (_, { attempt, signal }) => {
+        await null
+        producer ??= client.transactional('${f.group}')
+        await producer.transaction(async (tx) => {
+          await tx.send(output, { value: String(attempt) })
+          if (attempt === 1 && !signal.aborted) await new Promise((end) => (signal.onabort = end))
+        })
+        if (!signal.aborted) client.close()
+      })`
+    const child = spawn(process.execPath, ['--input-type=module', '-e', program])
+    assert.deepEqual(await child.stderr.toArray(), [])
+    const values = async () => (await f.readAll(output)).map(({ value }) => value!)
+    await eventually('a retry has committed', async () => (await values()).some((n) => n > 1))
+    assert.ok(!(await values()).includes(1))
   })
 }

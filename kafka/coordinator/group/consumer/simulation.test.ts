@@ -6,7 +6,7 @@ const SEEDS = seeds(20, 1)
 const STEPS = 40
 
 describe('a consumer group under random failures', () => {
-  it(`never has two owners of a partition, and becomes stable, for ${SEEDS.length} seeds`, async () => {
+  it('never has two owners of a partition, and becomes stable', async () => {
     let checks = 0
     let conversions = 0
     for (const seed of SEEDS) {
