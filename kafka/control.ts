@@ -254,8 +254,6 @@ export interface ConfigsPort {
 }
 
 export interface GroupsPort {
-  /** The approximate bytes of a group's members and offsets, or 0 if it is not on this node. */
-  sizeOf(groupId: string): number
   /** Returns one entry in `coordinators` for each group ID in `coordinatorKeys`. */
   findCoordinator(
     context: RequestContext,

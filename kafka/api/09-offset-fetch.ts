@@ -62,7 +62,7 @@ export const offsetFetch = defineApi(schema, {
         topics === null ? [`/${groupId}`] : partitionKeys(topics, groupId),
       ),
     ]),
-  portions: { list: 'groups', results: 'groups', duplicates: 'limited', readsGroups: true },
+  portions: { list: 'groups', results: 'groups', duplicates: 'limited' },
   errorResponse: ({ apiVersion }, request, { errorCode }) => {
     if (apiVersion < 8)
       return singleGroupResponse(apiVersion, request, {

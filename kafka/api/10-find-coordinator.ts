@@ -50,7 +50,12 @@ export const findCoordinator = defineApi(schema, {
   },
   // Returned if the coordinator's internal topic could not be created.
   unavailableCode: COORDINATOR_NOT_AVAILABLE,
-  portions: { list: 'coordinatorKeys', results: 'coordinators', duplicates: 'allowed' },
+  portions: {
+    list: 'coordinatorKeys',
+    results: 'coordinators',
+    duplicates: 'allowed',
+    isStateless: true,
+  },
   errorResponse({ apiVersion }, { coordinatorKeys }, { errorCode, message }) {
     if (apiVersion < 4) return nowhere(errorCode, message)
     return {

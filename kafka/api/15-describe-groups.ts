@@ -36,7 +36,7 @@ export const describeGroups = defineApi(schema, {
     }
   },
   excess: ({ groups }) => excessRepeats('groups', groups),
-  portions: { list: 'groups', results: 'groups', duplicates: 'limited', readsGroups: true },
+  portions: { list: 'groups', results: 'groups', duplicates: 'limited' },
   errorResponse: (_context, { groups }, { errorCode }) => ({
     groups: groups.map((groupId) => ({
       errorCode,

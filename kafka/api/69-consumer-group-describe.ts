@@ -37,7 +37,7 @@ export const consumerGroupDescribe = defineApi(schema, {
     }
   },
   excess: ({ groupIds }) => excessRepeats('groups', groupIds),
-  portions: { list: 'groupIds', results: 'groups', duplicates: 'limited', readsGroups: true },
+  portions: { list: 'groupIds', results: 'groups', duplicates: 'limited' },
   errorResponse: (_context, { groupIds }, failure) => ({
     groups: groupIds.map((groupId) => failed(groupId, failure)),
   }),

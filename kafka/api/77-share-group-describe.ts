@@ -38,7 +38,7 @@ export const shareGroupDescribe = defineApi(schema, {
     return { groups: await Promise.all(groups) }
   },
   excess: ({ groupIds }) => excessRepeats('groups', groupIds),
-  portions: { list: 'groupIds', results: 'groups', duplicates: 'limited', readsGroups: true },
+  portions: { list: 'groupIds', results: 'groups', duplicates: 'limited' },
   errorResponse: (_context, { groupIds }, failure) => ({
     groups: groupIds.map((groupId) => failed(groupId, failure)),
   }),

@@ -39,8 +39,8 @@ export interface ApiDefinition<Q extends Struct, S extends Struct> {
     readonly list: string
     readonly results: string
     readonly duplicates: 'allowed' | 'limited' | 'dropped'
-    /** The entries name groups, whose stored state counts toward the size of a portion. */
-    readonly readsGroups?: boolean
+    /** The work for an entry does not depend on what it stores, so portions can be longer. */
+    readonly isStateless?: boolean
   }
   /** The error code that clients get instead of the one in Unavailable. */
   readonly unavailableCode?: number

@@ -104,7 +104,7 @@ export class SlowRequests {
       .decodeRequest(frame, header.position, frame.length, (_, bytes) => {
         longestTextBytes = bytes
       })
-    const isLong = needsPortions(api, request, this.#broker)
+    const isLong = needsPortions(api, request, frame.length)
     if (!isLong) nameWorkCounter()(request, longestTextBytes)
     if (api.key === API_VERSIONS) noteSoftware(request, peer)
     const context: HandlerContext = {

@@ -12,15 +12,22 @@ import { nameWorkCounter, repeatsMessage } from '../api/request-limits.ts'
 
 /** A portion ends once it has this many list elements, including nested ones. */
 const PORTION_ELEMENTS = 500
-/** The work for a group depends on what it stores, of which this much counts as an element. */
-const BYTES_PER_ELEMENT = 256
+/**
+ * A group or a transaction can have state for every partition. With this many in a portion, its
+ * memory is about that of the partitions themselves, whatever the entries store.
+ */
+const PORTION_ENTRIES = 16
+/** A larger request may have many nested elements, even if its list is short. */
+const SMALL_FRAME_BYTES = 16 * 1024
 
-type Broker = HandlerContext['broker']
 type Message = Readonly<Record<string, unknown>>
 type Entry = string | { readonly groupId: string }
 
 const entriesOf = ({ portions }: Api, request: unknown) =>
   (request as Message)[portions!.list] as readonly Entry[]
+
+const lengthMaxOf = ({ portions }: Api) =>
+  portions!.isStateless ? PORTION_ELEMENTS : PORTION_ENTRIES
 
 /** Counts a list element and those below it. */
 function elementsIn(value: unknown): number {
@@ -32,28 +39,25 @@ function elementsIn(value: unknown): number {
   return count
 }
 
-const idOf = (entry: Entry) => (typeof entry === 'string' ? entry : entry.groupId)
-
-function* portionsOf(api: Api, request: unknown, { groups }: Broker): Generator<Entry[]> {
+function* portionsOf(api: Api, request: unknown): Generator<Entry[]> {
   let portion: Entry[] = []
   let elements = 0
   for (const entry of entriesOf(api, request)) {
-    if (elements >= PORTION_ELEMENTS) {
+    if (elements >= PORTION_ELEMENTS || portion.length >= lengthMaxOf(api)) {
       yield portion
       portion = []
       elements = 0
     }
     portion.push(entry)
-    const storedBytes = api.portions!.readsGroups ? groups.sizeOf(idOf(entry)) : 0
-    elements += Math.max(elementsIn(entry), storedBytes / BYTES_PER_ELEMENT)
+    elements += elementsIn(entry)
   }
   yield portion
 }
 
-export function needsPortions(api: Api, request: unknown, broker: Broker): boolean {
+export function needsPortions(api: Api, request: unknown, frameBytes: number): boolean {
   if (api.portions === undefined) return false
-  const [first] = portionsOf(api, request, broker)
-  return first!.length < entriesOf(api, request).length
+  const { length } = entriesOf(api, request)
+  return length > lengthMaxOf(api) || (length > 1 && frameBytes > SMALL_FRAME_BYTES)
 }
 
 /**
@@ -74,11 +78,12 @@ export async function handleInPortions(
   const joined = new EncodedArray(api, context.apiVersion, results)
   const countNames = nameWorkCounter()
   const seen = new Set<string>()
-  const isNew = (entry: Entry) => seen.size < seen.add(idOf(entry)).size
+  const isNew = (entry: Entry) =>
+    seen.size < seen.add(typeof entry === 'string' ? entry : entry.groupId).size
   let repeats = 0
   let response: Message = {}
   await nextTurn(deps.clock)
-  for (const portion of portionsOf(api, request, context.broker)) {
+  for (const portion of portionsOf(api, request)) {
     countNames({ portion }, deps.longestTextBytes)
     const distinct = duplicates === 'allowed' ? portion : portion.filter(isNew)
     if (duplicates === 'limited') repeats += portion.length - distinct.length

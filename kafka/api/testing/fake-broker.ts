@@ -58,7 +58,7 @@ export function fakeBroker(parts: FakeDeps): Broker {
     }),
     topics: only('topics', parts.topics),
     configs: only('configs', parts.configs),
-    groups: only('groups', { sizeOf: () => 0, ...parts.groups }),
+    groups: only('groups', parts.groups),
     shareGroups: only('shareGroups', parts.shareGroups ?? { isEnabled: false }),
     shareFetches: only('shareFetches'),
     transactions: only('transactions', parts.transactions),

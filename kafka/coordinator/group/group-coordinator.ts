@@ -109,7 +109,7 @@ import {
   snapshot,
   stats,
 } from './group-reads.ts'
-import { GroupAdmission, MEMBER_BYTES } from './group-sizes.ts'
+import { GroupAdmission } from './group-sizes.ts'
 import { Groups } from './groups.ts'
 import { type FetchedGroup, fetchOffsets } from './offset-fetch.ts'
 import type { PartitionError } from './offset-rules.ts'
@@ -247,13 +247,6 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
       if (groups === undefined) continue
       for (const group of groups.all()) yield stats(groups, group)
     }
-  }
-
-  sizeOf(groupId: string): number {
-    const groups = this.#shardOf(groupId)?.state
-    let bytes = (groups?.get(groupId)?.members.size ?? 0) * MEMBER_BYTES
-    for (const { sizeBytes } of groups?.committed(groupId).values() ?? []) bytes += sizeBytes
-    return bytes
   }
 
   /** Estimates the number of committed offsets in the cluster from the shards on this node. */
