@@ -70,6 +70,12 @@ describe('node/peers/cluster-time', () => {
     }
   })
 
+  it('schedules by its own clock if the only two clocks have never agreed', async () => {
+    const bench = new Bench([0, -HOUR_MS / 2, 0])
+    await bench.run(30_000, 1)
+    assert.equal(bench.time.asScheduleClock().nowMs(), bench.right.nowMs())
+  })
+
   it('warns about clock skew, but not about heartbeats delayed by a pause', async () => {
     const bench = new Bench([0, 0, 0])
     await bench.run(1000)

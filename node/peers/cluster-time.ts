@@ -52,7 +52,7 @@ export class ClusterTime {
   /** Brokers whose clock skew has been logged. */
   readonly #skewed = new Set<number>()
   #agreed: Moment | undefined
-  /** Differs from the agreed time while a jump is ignored, or half of the clocks are behind. */
+  /** The last median that was not a tie. Unlike the agreed time, it follows a jump. */
   #lastMedian: Moment | undefined
   /** Monotonic times at which this node became the controller and last responded to a heartbeat. */
   #leadsSinceMs = 0
@@ -171,11 +171,10 @@ export class ClusterTime {
     const medians = this.#medians(nowMs)
     if (medians !== undefined) {
       const [wallMs, upperMs] = medians
-      // Neither half of the clocks is a majority, so the previous median decides between them.
-      const previousMs = this.#lastMedian === undefined ? wallMs : at(this.#lastMedian, nowMs)
-      const medianMs = Math.min(Math.max(wallMs, previousMs), upperMs)
-      this.#lastMedian = { wallMs: medianMs, monotonicMs: nowMs }
-      if (this.#isPlausible(wallMs, nowMs)) this.#agreed = { wallMs, monotonicMs: nowMs }
+      const median = { wallMs, monotonicMs: nowMs }
+      // If the two halves of the clocks disagree, neither is known to be right.
+      if (upperMs - wallMs <= MEDIAN_ERROR_MS) this.#lastMedian = median
+      if (this.#isPlausible(wallMs, nowMs)) this.#agreed = median
     }
     return this.#agreed === undefined ? NO_TIME : Math.floor(at(this.#agreed, nowMs))
   }
