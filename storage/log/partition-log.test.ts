@@ -4,7 +4,7 @@ import { SimClock } from '../../base/sim/clock.ts'
 import { SimDisk } from '../../base/sim/disk.ts'
 import { SimRandom } from '../../base/sim/random.ts'
 import { Scheduler } from '../../base/sim/scheduler.ts'
-import { seeds, shortOrLong } from '../../base/testing/test-run.ts'
+import { assertCovered, seeds, shortOrLong } from '../../base/testing/test-run.ts'
 import { decodeBatches, encodeBatch } from '../../base/wire/batch/records.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from './config.ts'
 import { LogShared } from './files/shared-resources.ts'
@@ -186,7 +186,7 @@ describe('storage/log/partition-log', () => {
         throw new Error(`seed ${seed}: ${(error as Error).message}`, { cause: error })
       }
     }
-    assert.ok(promised > 100, `${promised} reads of a known size`)
+    assertCovered(promised > 100, `${promised} reads of a known size`)
   })
 
   it('makes each producer retry a batch that may have overtaken its first', async () => {

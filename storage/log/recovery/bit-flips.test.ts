@@ -5,7 +5,7 @@ import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimLogger } from '../../../base/sim/logger.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
-import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
+import { assertCovered, seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import { CONTROL_ABORT } from '../../../base/wire/batch/batch-layout.ts'
 import { type BatchOptions, decodeBatches, encodeBatch } from '../../../base/wire/batch/records.ts'
 import { Cleaner } from '../compaction/cleaner.ts'
@@ -308,7 +308,7 @@ describe('log under flipped bits', () => {
           throw new Error(`seed ${seed}: ${(error as Error).message}`, { cause: error })
         }
       }
-      for (const kind of KINDS) assert.ok((seen.get(`${kind} said`) ?? 0) > 0, `${kind} is met`)
+      for (const kind of KINDS) assertCovered((seen.get(`${kind} said`) ?? 0) > 0, `${kind} is met`)
     })
   }
 })

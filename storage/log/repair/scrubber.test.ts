@@ -283,7 +283,7 @@ describe('a scrub of an intact log reports nothing', () => {
           while (!isDone) await log.repair.scrub({ isDue: () => true, rest }).then(rest)
         }
         const truncating = async () => {
-          await delay(clock, seed / 7)
+          await delay(clock, (seed % 60) / 7)
           await truncate(log)
           isDone = true
         }
