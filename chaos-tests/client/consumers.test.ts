@@ -86,7 +86,6 @@ describe('odradek/client: consumers', () => {
       await sending
     }
   })
-
 })
 
 describe('odradek/client: outages', () => {

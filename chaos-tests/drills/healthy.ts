@@ -15,7 +15,10 @@ const DAY_MS = 86_400_000
 const PHASE_MS = 420_000
 
 const NODE = {
-  settings: [...BUSY_MACHINE.settings, 'expected.rejections=backfill:producer_byte_rate'],
+  settings: [
+    ...BUSY_MACHINE.settings,
+    'expected.rejections=backfill:producer_byte_rate,poller:MISSING_TOPIC',
+  ],
 }
 
 const kafkaOf = (clientId: string) =>
@@ -48,13 +51,9 @@ export const HEALTHY: Stage = {
       await monitoring.holds(
         'count(odradek_group_lag_records{group=~"nightly|retired|paused|late|long"} > 0) == 5',
       )
-      await monitoring.holds('odradek_finding_seconds{topic="optional",severity="info"}')
       await monitoring.holds('count(odradek_group_members{group=~"moved|broadcast"} > 0) == 2')
       // An alert with a long delay has had no time to fire, so its finding must not appear at all.
-      const ofApplications = [
-        'group!=""',
-        'kind=~"requests-rejected|transaction-open-for-long",severity!="info"',
-      ]
+      const ofApplications = ['group!=""', 'kind=~"requests-rejected|transaction-open-for-long"']
       for (const selector of ofApplications) {
         assert.deepEqual(
           await monitoring.query(`max_over_time(odradek_finding_seconds{${selector}}[1h])`),

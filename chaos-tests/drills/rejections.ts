@@ -95,18 +95,7 @@ export const REJECTIONS: Stage = {
       drill('a rotated password', 'reports', 'rejected with SASL_AUTH', (user) =>
         write(user, 1, 'old'),
       ),
-      {
-        name: 'a missing topic is named, without an alert',
-        async run() {
-          const found = monitoring
-            .holds('odradek_finding_seconds{resource="mailer"} > 150')
-            .then(() => true)
-          while (!(await Promise.race([found, sleep(10_000)])))
-            await write('mailer').catch(() => {})
-          assert.match(await site.odradek('doctor --http 10.0.0.1:9644'), /asking for topic mailer/)
-          assert.deepEqual(await monitoring.fired('resource="mailer"'), [])
-        },
-      },
+      drill('a missing topic', 'mailer', 'asking for topic mailer', write),
     ]
   },
 }

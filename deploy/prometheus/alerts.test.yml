@@ -1576,8 +1576,6 @@ tests:
     input_series:
       - series: 'odradek_finding_seconds{kind="requests-rejected",instance="n1"}'
         values: '0x5 stale'
-      - series: 'odradek_finding_seconds{kind="requests-rejected",severity="info",instance="n1"}'
-        values: '0x20'
     promql_expr_test:
       - expr: count(ALERTS{alertname="RequestsRejected", alertstate="firing"}) > bool 0
         eval_time: 200s

@@ -62,6 +62,8 @@ const OUTDATED_COUNT = 3
 const OUTDATED_FOR_MS = 1000
 /** A quota that only smooths bursts does no harm. */
 const THROTTLE_GAP_MS = 15_000
+/** Clients refresh their metadata of a deleted topic every few minutes, without needing it. */
+const MISSING_TOPIC_GAP_MS = 90_000
 const CLIENT_ID_BYTES_MAX = 200
 
 /** Coordinators keep this handle, so it must not retain a closed connection and its buffers. */
@@ -412,6 +414,8 @@ export class KafkaConnection
     this.#noteRejection({ cause, throttleMs: waitMs, gapMs: THROTTLE_GAP_MS })
     this.#throttle = this.#deps.clock.after(waitMs, () => {
       this.#throttle = undefined
+      // The throttle time is no part of the latency of the requests that have waited for it.
+      this.activeMs = this.#deps.clock.monotonicMs()
       this.#proceed()
     })
     this.#pause()
@@ -524,6 +528,7 @@ export class KafkaConnection
 
   #noteFailures({ failures = [], apiKey, resource: owner }: Ticket): void {
     const api = this.#deps.slow.find(apiKey)?.name ?? ''
+    let isCounted = false
     for (const { error, topic } of failures) {
       const isLookup = api === 'Metadata' && isMissingTopic(error)
       if (!isLookup && !isRejection(error, api)) continue
@@ -533,15 +538,18 @@ export class KafkaConnection
         : undefined
       const named = topic ? ({ on: 'topic', name: topic } as const) : undefined
       const resource = cause.includes('TOPIC') ? (named ?? denial) : (denial ?? owner ?? named)
-      this.#noteRejection({ cause, api, resource, operation: denial?.to })
+      const gapMs = isLookup ? MISSING_TOPIC_GAP_MS : undefined
+      const rejection = { cause, api, resource, operation: denial?.to, gapMs }
+      if (this.#noteRejection(rejection) && !isLookup) isCounted = true
     }
+    if (isCounted) this.#deps.probe.apis[apiKey]!.rejected++
   }
 
-  #noteRejection(rejection: Omit<Rejection, 'host'>): void {
+  #noteRejection(rejection: Omit<Rejection, 'host'>): boolean {
     const { probe, clock } = this.#deps
     const principal = this.principal === ANONYMOUS ? undefined : this.principal
     const client = { principal, clientId: this.#clientId, host: this.clientHost }
-    probe.rejections.add({ ...rejection, ...client }, clock.monotonicMs())
+    return probe.rejections.add({ ...rejection, ...client }, clock.monotonicMs())
   }
 
   closeAfterProduceError(): void {

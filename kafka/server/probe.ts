@@ -2,7 +2,6 @@
 
 import { BYTES_BUCKETS, Histogram, SECONDS_BUCKETS } from '../../base/metrics.ts'
 import { Rejections } from './rejections.ts'
-import { isRejection } from './response-errors.ts'
 import type { Ticket } from './ticket.ts'
 
 export type CloseReason =
@@ -91,7 +90,6 @@ export class ServerProbe {
     if (ticket.error === 0) api.succeeded++
     else {
       api.failed++
-      if (isRejection(ticket.error, api.name)) api.rejected++
       increment(api.errors, ticket.error)
     }
     api.seconds.observe((nowMs - ticket.receivedMs) / 1000)

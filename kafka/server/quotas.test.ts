@@ -79,6 +79,10 @@ describe('kafka/server/quotas', () => {
     assert.equal(partition().logEndOffset, 110)
     fixture.clock.advance(1)
     assert.equal(partition().logEndOffset, 111)
+    partition().commit()
+    fixture.clock.endTurn()
+    const { succeeded, seconds } = fixture.server.probe.apis[produce.key]!
+    assert.deepEqual([succeeded, seconds.sum], [3, 0], 'the throttle time is not latency')
   })
 
   it('lets a well-behaved client produce at its quota', () => {

@@ -3,6 +3,7 @@
  * persists, however rare it is among the other requests.
  */
 import type { Operation, Resource } from '../../base/security/acls.ts'
+import { nameText } from '../../base/units.ts'
 import { shorten } from '../audit.ts'
 
 const MINUTE_MS = 60_000
@@ -67,16 +68,35 @@ export interface Episode {
   lastMs: number
 }
 
+/** The entry of `expected.rejections` for a client and a cause. */
+export const entryOf = (client: string, cause: string): string => `${nameText(client)}:${cause}`
+
+const delimited = (text: string) => `,${text},`.replace(/\s*,\s*/g, ',')
+
 export class Rejections {
   readonly #episodes = new Map<string, Episode>()
+  #expected = ''
 
-  add(rejection: Rejection, nowMs: number): void {
+  /** Applies the setting `expected.rejections`. */
+  expect(list: string): void {
+    this.#expected = delimited(list)
+    for (const [key, { client, latest }] of this.#episodes) {
+      if (this.#isExpected(client, latest.cause)) this.#episodes.delete(key)
+    }
+  }
+
+  /** The list is searched as text, because the name of a certificate's user contains commas. */
+  #isExpected(client: string, cause: string): boolean {
+    return this.#expected.includes(delimited(entryOf(client, cause)))
+  }
+
+  /** Returns false, and remembers nothing, if the rejection is expected. */
+  add(rejection: Rejection, nowMs: number): boolean {
     const latest = bounded(rejection)
+    const name = latest.principal?.replace(/^User:/, '') ?? (latest.clientId || latest.host)
+    if (this.#isExpected(name, latest.cause)) return false
     const key = this.#keyOf(latest)
-    const client =
-      key === latest.cause
-        ? 'A further client'
-        : (latest.principal?.replace(/^User:/, '') ?? (latest.clientId || latest.host))
+    const client = key === latest.cause ? 'A further client' : name
     let episode = this.#episodes.get(key)
     if (episode === undefined || hasEnded(episode, nowMs)) {
       const times = {
@@ -108,9 +128,10 @@ export class Rejections {
     if (latest.operation !== undefined) episode.operations.add(latest.operation)
     episode.longestGapMs = Math.max(episode.longestGapMs, nowMs - episode.lastMs)
     episode.lastMs = Math.max(episode.lastMs, nowMs + (latest.throttleMs ?? 0))
-    if (nowMs - episode.occasionMs < OCCASION_MS) return
+    if (nowMs - episode.occasionMs < OCCASION_MS) return true
     episode.occasions++
     episode.occasionMs = nowMs
+    return true
   }
 
   /** Yields the episodes that persist, and forgets those that have ended. */

@@ -155,8 +155,8 @@ export class Sampler {
     yield* health.findings()
     yield* this.queues.sample(atMs)
     yield* this.#crashes.findings(nowMs)
-    const expected = member.settings().text('expected.rejections')
-    yield* rejectedRequests(nodeId, server.probe.rejections, expected, this.#clock.monotonicMs())
+    server.probe.rejections.expect(member.settings().text('expected.rejections'))
+    yield* rejectedRequests(nodeId, server.probe.rejections, this.#clock.monotonicMs())
     yield* connectionsNearLimit(nodeId, server.counts.usage())
     const { clientState } = this.#node
     yield* clientStateNearLimit(nodeId, clientState.usage(), clientState.mainSource)

@@ -24,7 +24,7 @@ const REQUESTS: readonly Family[] = [
     type: 'counter',
     help:
       'Requests with an error at any depth of the response, by API. Redirections and other ' +
-      'ordinary parts of the protocol do not count.',
+      'ordinary parts of the protocol do not count, and neither do expected.rejections.',
     collect(source, emit) {
       for (const api of apis(source)) emit({ api: api.name }, api.rejected)
     },

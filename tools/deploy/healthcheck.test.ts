@@ -21,7 +21,12 @@ describe('deploy/docker/healthcheck', () => {
     const show = (readiness: Readiness) =>
       admin.attach({ readiness: () => readiness, close() {} } as Api)
     assert.equal(await check(), 1, 'it is starting')
-    show({ isReady: false, state: 'running', status: 'running', reasons: ['1 replicas are not in sync yet'] })
+    show({
+      isReady: false,
+      state: 'running',
+      status: 'running',
+      reasons: ['1 replicas are not in sync yet'],
+    })
     assert.equal(await check(), 0)
     show({ isReady: false, state: 'draining', status: 'draining', reasons: ['draining'] })
     assert.equal(await check(), 1)

@@ -1,7 +1,7 @@
 /** Tests of consumers that every broker must pass. */
 import assert from 'node:assert/strict'
 import { type Consumer, ProcessingError, string, topic } from '../../../libraries/client/client.ts'
-import { eventually, fixture, gate, range, sorted, sleep } from './fixture.ts'
+import { eventually, fixture, gate, range, sleep, sorted } from './fixture.ts'
 
 export function handlerTests(brokers: () => string): void {
   it('runs keys concurrently, each in order, and commits only finished records', async () => {

@@ -1,7 +1,7 @@
 /** A client and a topic of its own for each test of `odradek/client`. */
 import { randomUUID } from 'node:crypto'
-import { realClock } from '../../../base/real/clock.ts'
 import { type Clock, delay } from '../../../base/clock.ts'
+import { realClock } from '../../../base/real/clock.ts'
 import { until } from '../../../base/testing/until.ts'
 import {
   type Client,

@@ -278,7 +278,6 @@ export function failureTests(brokers: () => string): void {
     await eventually('it is retried', () => calls === 2)
   })
 
-
   it('writes every view as its bytes, and rejects invalid UTF-8 and unknown options', async () => {
     await using f = await fixture(brokers())
     const raw = topic(f.numbers.name, { value: bytes })

@@ -350,7 +350,9 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
   #noteRejection(cause: string): void {
     const { probe, clock } = this.#options.deps
     const client = { clientId: this.#clientId, claimedUser: this.#exchange?.claimedUser }
-    probe.rejections.add({ cause, host: this.clientHost, ...client }, clock.monotonicMs())
+    const rejection = { cause, host: this.clientHost, ...client }
+    const counters = probe.apis[saslAuthenticate.key]
+    if (probe.rejections.add(rejection, clock.monotonicMs()) && counters) counters.rejected++
   }
 
   #logFailure(reason: string): void {

@@ -61,14 +61,13 @@ export function* lateConsumers(facts: ReaderFacts): Generator<Guarded<Finding>> 
     yield staleFinding(facts, worst, isStalled && !facts.hasMembers)
 }
 
-function declaration(group: string, isUncommitted = false): string {
-  const options = ['--config', `${MAX_WAIT}=${isUncommitted ? -1 : 'DURATION'}`]
+function declaration(group: string): string {
+  const options = ['--config', `${MAX_WAIT}=DURATION`]
   const command = commandOf(
     'odradek group alter',
     [nameText(group) === group ? group : 'NAME'],
     options,
   )
-  if (isUncommitted) return `If the group never commits by design, run \`${command}\`.`
   return `If such a wait is normal, declare it with \`${command}\`, where -1 means any wait.`
 }
 
@@ -102,7 +101,6 @@ function stuckFinding(
   const more = others.length === 0 ? '' : ` and ${counted(others.length, 'other partition')}`
   const waited = durationText(wait.assignedMs)
   const isUncommitted = !isCommitted && others.every((one) => !one.isCommitted)
-  const ifIntended = declaration(group, isUncommitted)
   return {
     ...ofKind('stuck-consumer'),
     ...ofReader(group, topic),
@@ -115,7 +113,7 @@ function stuckFinding(
         `partition is assigned and has ${counted(lag, 'unread record')}.`
       : `The group has no committed offset in ${place}, although the partition is assigned and ` +
         `has received ${counted(lag, 'record')} since then, the first of them ${waited} ago.`,
-    action: `Check the log of the consumer, which may fail or hang. ${ifIntended}`,
+    action: `Check the log of the consumer, which may fail or hang. ${declaration(group)}`,
     details: detailsOf({
       Member: owner?.memberId,
       'Client ID': owner?.clientId,

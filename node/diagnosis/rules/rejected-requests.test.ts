@@ -8,7 +8,7 @@ import { Node } from '../../node.ts'
 import { rejectedRequests } from './rejected-requests.ts'
 
 describe('node/diagnosis/rules/rejected-requests', () => {
-  it('warns of every rejection in a response, and of no answer to a question', async () => {
+  it('warns of every rejection in a response, and of a topic that stays missing', async () => {
     const world = new SimWorld(1)
     const run = <T>(work: Promise<T>) => world.complete(work, 60_000)
     const own = world.host('node-1').boot()
@@ -28,10 +28,10 @@ describe('node/diagnosis/rules/rejected-requests', () => {
       await run(client.metadata(['optional']))
       await world.runFor(45_000)
     }
-    const findings = [...rejectedRequests(1, probe.rejections, '', own.clock.monotonicMs())]
+    const findings = [...rejectedRequests(1, probe.rejections, own.clock.monotonicMs())]
     assert.deepEqual(
       findings.map(({ severity, subject }) => `${severity} ${subject.topic}`),
-      ['warning first', 'warning second', 'info optional'],
+      ['warning first', 'warning second', 'warning optional'],
     )
     assert.deepEqual(
       probe.apis.flatMap((api) => (api?.failed ? api.name : [])),
@@ -40,12 +40,28 @@ describe('node/diagnosis/rules/rejected-requests', () => {
     for (const host of ['outside', 'node-1']) world.host(host).kill()
   })
 
-  it('omits only the client and cause that are declared as the finding advises', () => {
+  it('lets no declared client hide another one that fails in the same way', () => {
     const rejections = new Rejections()
-    for (const user of ['fill', 'backfill', 'CN=backfill, O=shop'])
-      for (const cause of ['producer_byte_rate', 'request_percentage'])
-        rejections.add({ cause, principal: `User:${user}`, host: 'h', throttleMs: 200_000 }, 0)
-    const findings = (expected: string) => [...rejectedRequests(1, rejections, expected, 150_000)]
+    rejections.expect('loadtest:MESSAGE_TOO_LARGE')
+    const resource = { on: 'topic', name: 'orders' } as const
+    for (let atMs = 0; atMs <= 200_000; atMs += 50_000) {
+      const add = (clientId: string) =>
+        rejections.add({ cause: 'MESSAGE_TOO_LARGE', clientId, host: 'h', resource }, atMs)
+      assert.deepEqual(['loadtest', 'checkout'].map(add), [false, true])
+    }
+    const named = [...rejectedRequests(1, rejections, 200_000)].map((one) => one.resource)
+    assert.deepEqual(named, ['checkout'])
+  })
+
+  it('omits only the client and cause that are declared as the finding advises', () => {
+    const findings = (expected: string) => {
+      const rejections = new Rejections()
+      for (const user of ['fill', 'backfill', 'CN=backfill, O=shop'])
+        for (const cause of ['producer_byte_rate', 'request_percentage'])
+          rejections.add({ cause, principal: `User:${user}`, host: 'h', throttleMs: 200_000 }, 0)
+      rejections.expect(expected)
+      return [...rejectedRequests(1, rejections, 150_000)]
+    }
     const all = findings('')
     assert.equal(all.length, 6)
     for (const [at, { action }] of all.entries())

@@ -1,7 +1,12 @@
 /** The rule for a client that this node keeps rejecting or throttling. */
 
 import { counted, durationText, nameText } from '../../../base/units.ts'
-import { type Episode, MISSING_TOPIC, type Rejections } from '../../../kafka/server/rejections.ts'
+import {
+  type Episode,
+  entryOf,
+  MISSING_TOPIC,
+  type Rejections,
+} from '../../../kafka/server/rejections.ts'
 import { ofKind } from '../../health/catalogue.ts'
 import type { Finding } from '../../health/findings.ts'
 import {
@@ -24,22 +29,13 @@ const ACTIONS: readonly (readonly [causes: RegExp, action: string])[] = [
   [/_rate|_percentage/, 'Raise the quota that `odradek quota list` shows.'],
 ]
 
-/** `expected` is the setting `expected.rejections`. */
 export function* rejectedRequests(
   node: number,
   rejections: Rejections,
-  expected: string,
   nowMs: number,
 ): Generator<Guarded<Finding>> {
-  // The list is searched as text, because the name of a certificate's user contains commas.
-  const delimited = (text: string) => `,${text},`.replace(/\s*,\s*/g, ',')
-  const list = delimited(expected)
-  for (const episode of rejections.persistent(nowMs)) {
-    if (!list.includes(delimited(entryOf(episode)))) yield findingOf(node, episode, nowMs)
-  }
+  for (const episode of rejections.persistent(nowMs)) yield findingOf(node, episode, nowMs)
 }
-
-const entryOf = ({ client, latest }: Episode) => `${nameText(client)}:${latest.cause}`
 
 /** Metrics reveal neither transactional IDs nor which users exist, so those are only details. */
 function findingOf(node: number, episode: Readonly<Episode>, nowMs: number): Guarded<Finding> {
@@ -63,7 +59,6 @@ function findingOf(node: number, episode: Readonly<Episode>, nowMs: number): Gua
     ...ofKind('requests-rejected'),
     title: `${who} has been ${what} for ${durationText(durationMs)}`,
     ...(cause === MISSING_TOPIC && {
-      severity: 'info',
       title: `${who} has been asking for ${target ?? 'a topic'}, which does not exist`,
     }),
     resource: who,
@@ -73,8 +68,8 @@ function findingOf(node: number, episode: Readonly<Episode>, nowMs: number): Gua
       `This has happened ${counted(count, 'time')} on node ${node}, most recently to a request ` +
       `${api ? `of type ${api} ` : ''}from ${host}.`,
     action:
-      `${remedy} If this is intended, add ${entryOf(episode)} to the broker setting ` +
-      '`expected.rejections`.',
+      `${remedy} If this is intended, add ${entryOf(episode.client, cause)} to the broker ` +
+      'setting `expected.rejections`.',
     details: [
       ...detailsOf({ User: claimedUser, 'Client ID': clientId }),
       ...(resource && !named ? [{ label: `Latest ${type}`, value: resource.name, needs }] : []),

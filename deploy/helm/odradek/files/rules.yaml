@@ -525,7 +525,7 @@ groups:
           description: 'Consumers may receive records late.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#fetchslow'
       - alert: RequestsRejected
-        expr: 'max by (cluster, resource, condition, topic, group) (max_over_time(odradek_finding_seconds{kind="requests-rejected",severity!="info"}[1m]) or odradek_finding_seconds{kind="requests-rejected",severity!="info"})'
+        expr: 'max by (cluster, resource, condition, topic, group) (max_over_time(odradek_finding_seconds{kind="requests-rejected"}[1m]) or odradek_finding_seconds{kind="requests-rejected"})'
         for: 0s
         labels: {severity: warning}
         annotations:
@@ -590,7 +590,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'Records of topic {{ $labels.topic }} were deleted before group {{ $labels.group }} read them.'
-          description: 'The group has missed these records, although its lag has fallen.'
+          description: 'The group has missed these records, although its lag has fallen. If it no longer needs the topic, odradek doctor shows how to delete its offsets.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#unreadrecordsdeleted'
       # A new coordinator needs minutes to see it again, so the alert lasts while the group is stale.
       - alert: StuckConsumer
@@ -599,7 +599,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'Group {{ $labels.group }} {{ if $labels.condition }}has committed nothing{{ else }}makes no progress{{ end }} on topic {{ $labels.topic }}.'
-          description: 'A consumer may be failing or hanging on a record. {{ if $labels.condition }}If the group never commits by design, set its lag.max.wait.ms to -1{{ else }}If such a wait is normal, declare it in the group setting lag.max.wait.ms{{ end }} with odradek group alter.'
+          description: 'A consumer may be failing or hanging on a record. If such a wait is normal, declare it in the group setting lag.max.wait.ms with odradek group alter, where -1 suits a group that never commits.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#stuckconsumer'
       - alert: ConsumerStale
         expr: 'max without (kind, severity, resource, condition) (odradek:moving_finding{kind="consumer-stale"})'
@@ -673,7 +673,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'A transaction{{ with $labels.topic }} on topic {{ . }}{{ end }} has been open for {{ $value | humanizeDuration }}.'
-          description: 'A group with read_committed cannot read past it. If such a wait is normal, declare it in the group setting lag.max.wait.ms.'
+          description: 'A group with read_committed, which odradek doctor names, cannot read past it. If such a wait is normal, declare it in the group setting lag.max.wait.ms.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#transactionopenforlong'
 
   - name: odradek-optional
