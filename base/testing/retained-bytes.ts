@@ -2,6 +2,8 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 
+const NOISE_BYTES = 10_000
+
 function usedBytes(): number {
   setFlagsFromString('--expose-gc')
   const collect = runInNewContext('gc') as () => void
@@ -14,7 +16,9 @@ function usedBytes(): number {
 
 /** Returns the growth of the heap and of all buffers. The caller must keep using the structure. */
 export async function retainedBytes(fill: () => void | Promise<void>): Promise<number> {
-  const before = usedBytes()
+  // Earlier tests leave garbage that takes several collections to free.
+  let [earlier, before] = [Infinity, usedBytes()]
+  while (earlier - before > NOISE_BYTES) [earlier, before] = [before, usedBytes()]
   await fill()
   return usedBytes() - before
 }

@@ -1,4 +1,4 @@
-/** Longer generated moves than those of commands.test.ts. */
+/** Longer generated moves than those of commands.slow.test.ts. */
 
 import { seeds } from '../../base/testing/test-run.ts'
 import { playMove } from './move-model.ts'

@@ -1,6 +1,6 @@
 /**
  * The parts of `.ci/long`. Each part is meant to take less than 30 minutes on two idle cores.
- * `parts.test.ts` fails if a suite, a check script or a test program belongs to no part.
+ * `parts.slow.test.ts` fails if a suite, a check script or a test program belongs to no part.
  */
 import { relative } from 'node:path'
 import { filesBelow, ROOT } from '../test/files.ts'
@@ -51,7 +51,7 @@ export const PARTS: readonly Part[] = [
     name: 'sim-suites',
     description: "The simulation's stored plans, coverage goals and scenarios",
     suites: /^chaos-tests\/sim\//,
-    commands: ['npm test -- --seeds 100 chaos-tests/sim/scenarios/tier.test.ts'],
+    commands: ['npm test -- --seeds 100 chaos-tests/sim/scenarios/tier.slow.test.ts'],
   },
   {
     name: 'sim-fresh',

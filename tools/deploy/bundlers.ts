@@ -1,6 +1,6 @@
 /**
  * Bundles a program that uses every library with webpack and Rollup, and runs it where no package
- * can be resolved. `tools/release/bundling.test.ts` does the same with esbuild.
+ * can be resolved. `tools/release/bundling.slow.test.ts` does the same with esbuild.
  */
 import assert from 'node:assert/strict'
 import { copyFileSync, mkdtempSync, renameSync, rmSync } from 'node:fs'

@@ -102,7 +102,7 @@ describe('tools/docs/examples', function () {
       for (const example of printedExamples().filter(({ page }) => page !== TUTORIAL)) {
         // postgres.suite.ts runs this one, with a database.
         if (example.packages.includes('pg')) continue
-        // chaos-tests/streams/page.test.ts runs this one, with its files and two processes.
+        // chaos-tests/streams/page.slow.test.ts runs this one, with its files and two processes.
         if (example.file === 'analytics.mts') continue
         it(`${example.page}: ${example.file}`, () => check(example, project))
       }

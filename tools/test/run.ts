@@ -42,7 +42,7 @@ const HELP = `npm test -- [FILE | FOLDER]... [OPTION]...
 The output of a test is shown only if it fails, or if all arguments are files.`
 
 /** It measures optimized code, so it gets a new worker that compiles as a node does. */
-const ALLOCATION_TEST = join(ROOT, 'kafka/server/heap.test.ts')
+const ALLOCATION_TEST = join(ROOT, 'kafka/server/heap.slow.test.ts')
 const WORKER = fileURLToPath(new URL('./worker.js', import.meta.url))
 
 interface Run {

@@ -109,7 +109,7 @@ export const COORDINATOR_BUGS: readonly Bug[] = [
     name: 'a late request is applied after the coordinator has moved away and back',
     file: 'kafka/coordinator/late-requests.js',
     mutation: rewrite('@(@, @)', 'false'),
-    test: 'chaos-tests/sim/scenarios/transaction-edges.test.js',
+    test: 'chaos-tests/sim/scenarios/transaction-edges.slow.test.js',
   },
   {
     id: 'accept-late-marker',

@@ -2,7 +2,7 @@
 import { always, type Bug, never, rewrite, value } from '../mutations.ts'
 import { CORRUPTION, DIRECTORIES, DISKS, FAILOVER, POWER } from './detectors.ts'
 
-const RECOVERY = 'chaos-tests/sim/scenarios/recovery.test.js'
+const RECOVERY = 'chaos-tests/sim/scenarios/recovery.slow.test.js'
 const MODEL = 'kafka/metadata/controller/controller-model.test.js'
 
 export const METADATA_BUGS: readonly Bug[] = [
@@ -187,7 +187,7 @@ export const METADATA_BUGS: readonly Bug[] = [
     name: 'a reassignment completes on a node that has stopped responding',
     file: 'kafka/metadata/controller/controller.js',
     mutation: rewrite('(@(@, @))', '([])'),
-    test: 'chaos-tests/sim/scenarios/reassignment.test.js',
+    test: 'chaos-tests/sim/scenarios/reassignment.slow.test.js',
   },
   {
     id: 'fence-one-by-one',

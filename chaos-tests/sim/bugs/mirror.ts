@@ -1,8 +1,8 @@
 /** The deliberate bugs of the mirror. */
 import { type Bug, never, rewrite, value } from '../mutations.ts'
 
-const MIRROR_COMMANDS = 'chaos-tests/mirror/commands.test.js'
-const MIRROR_COPY = 'chaos-tests/mirror/copy.test.js'
+const MIRROR_COMMANDS = 'chaos-tests/mirror/commands.slow.test.js'
+const MIRROR_COPY = 'chaos-tests/mirror/copy.slow.test.js'
 
 export const MIRROR_BUGS: readonly Bug[] = [
   {

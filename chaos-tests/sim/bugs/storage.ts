@@ -11,14 +11,14 @@ export const STORAGE_BUGS: readonly Bug[] = [
     name: 'a clone deletes objects although it has seen the claims of its original',
     file: 'node/backup/store-owner.js',
     mutation: value('true'),
-    test: 'chaos-tests/sim/scenarios/store-ownership.test.js',
+    test: 'chaos-tests/sim/scenarios/store-ownership.slow.test.js',
   },
   {
     id: 'copy-without-pin',
     name: 'segments are deleted before a backup has copied them',
     file: 'storage/log/write/retention-policy.js',
     mutation: value('[]'),
-    test: 'chaos-tests/sim/scenarios/backup-completeness.test.js',
+    test: 'chaos-tests/sim/scenarios/backup-completeness.slow.test.js',
   },
   {
     id: 'sweep-backup-object',
@@ -155,7 +155,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
     name: 'the directory of a deleted topic is matched in any letter case',
     file: 'storage/log/store/removals.js',
     mutation: rewrite('@.list(@).some((@) => @ === @)', '$1.exists($2 + "/" + $5)'),
-    test: 'storage/log/store/store.test.js',
+    test: 'storage/log/store/store.slow.test.js',
   },
   {
     id: 'ack-volatile-deletion',

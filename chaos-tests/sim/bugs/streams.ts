@@ -2,8 +2,8 @@
 import { always, never, omit, rewrite, value } from '../mutations.ts'
 
 const STREAMS = 'chaos-tests/streams/model.test.js'
-const FOREIGN = 'chaos-tests/streams/foreign.test.js'
-const OUTLIERS = 'libraries/streams/tasks/outliers.test.js'
+const FOREIGN = 'chaos-tests/streams/foreign.slow.test.js'
+const OUTLIERS = 'libraries/streams/tasks/outliers.slow.test.js'
 
 export const STREAMS_BUGS = [
   {
@@ -60,7 +60,7 @@ export const STREAMS_BUGS = [
     name: 'keys in the wrong partition go unnoticed',
     file: 'libraries/streams/tasks/key-check.js',
     mutation: never,
-    test: 'libraries/streams/tasks/key-check.test.js',
+    test: 'libraries/streams/tasks/key-check.slow.test.js',
   },
   {
     id: 'streams-skip-merge',

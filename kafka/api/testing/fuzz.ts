@@ -1,7 +1,7 @@
 /**
  * A structure-aware fuzzer for the wire protocol. It generates valid requests from the registry's
  * schemas, then corrupts counts, lengths, varints, tags and UTF-8, or truncates them. The output is
- * used for decoders (`checkRequest`) and for a listening server (`kafka/server/fuzz.test.ts`).
+ * used for decoders (`checkRequest`) and for a listening server (`kafka/server/fuzz.slow.test.ts`).
  */
 import { assert } from '../../../base/assert.ts'
 import type { Random } from '../../../base/random.ts'

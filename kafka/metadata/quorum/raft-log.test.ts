@@ -83,6 +83,8 @@ describe('kafka/metadata/quorum/raft-log', () => {
     for (const seed of seeds(ROUNDS)) {
       const bench = new Bench(seed)
       let log = await bench.open()
+      // A real log is fsynced long before its first segment rolls.
+      while ((await log.sync()) === 0) bench.append(log)
       for (let life = 0; life < 3; life++) {
         bench.append(log)
         const synced = await log.sync()

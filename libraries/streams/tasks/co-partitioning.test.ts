@@ -1,4 +1,4 @@
-/** Tests keys with windows, global tables and JSON keys. `key-check.test.ts` tests partitioners. */
+/** Tests keys with windows, global tables and JSON keys. Partitioners have their own tests. */
 import assert from 'node:assert/strict'
 import { app, type Builder, json, type Stream, string, topic, tumbling } from '../app.ts'
 import { type Driver, driver } from '../testing/driver.ts'

@@ -307,6 +307,7 @@ describe('storage/log/journal', () => {
       const fixture = await Fixture.start(3, seed)
       const { disk, random } = fixture
       await fixture.scheduler.runFor(2000) // The reserve is allocated.
+      await fixture.scheduler.complete(disk.syncDirectory('/data')) // As each checkpoint does.
       // Depending on the seed, the records exceed the part of the reserve that recovery may use.
       const values = Array.from({ length: 1 + random.below(40) }, (_, i) => `${i}`.padEnd(4000))
       for (const value of values) await fixture.write([0, 1, 2], value)

@@ -1,6 +1,6 @@
 /**
  * Tests every API and version with truncated messages, and with counts and lengths that exceed the
- * message. Memory use per frame is tested in ../server/heap.test.ts.
+ * message. Memory use per frame is tested in ../server/heap.slow.test.ts.
  */
 import assert from 'node:assert/strict'
 import { WireError } from '../../base/wire/reader.ts'

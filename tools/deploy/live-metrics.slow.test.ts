@@ -30,7 +30,7 @@ const STATE_MS = 20_000
 const SENDS = 80
 /** These nodes do not use TLS, so they export no certificate metrics. */
 const OF_CERTIFICATES = 'odradek_certificate_'
-/** Exported only while a node has a finding; see chaos-tests/sim/scenarios/health.test.ts. */
+/** Exported only while a node has a finding; see chaos-tests/sim/scenarios/health.slow.test.ts. */
 const OF_FINDINGS = 'odradek_health_finding_seconds gauge'
 /** Exported from a group's first sample until its first commit; see chaos-tests/drills. */
 const OF_NEW_GROUPS = 'odradek_group_uncommitted_records gauge'
@@ -40,7 +40,7 @@ const OF_OUTAGES = 'odradek_store_outage_disk_seconds gauge'
 const OF_DEMOTIONS = 'odradek_node_demoted gauge'
 /** Exported only while a link is down; see chaos-tests/firewalls/run.ts. */
 const OF_LINKS = 'odradek_link_down gauge'
-/** Exported only while a mirror copies; see chaos-tests/mirror/mirror.test.ts. */
+/** Exported only while a mirror copies; see chaos-tests/mirror/mirror.slow.test.ts. */
 const OF_MIRRORS = 'odradek_mirror_'
 const TOO_LARGE_BYTES = 2_000_000
 
