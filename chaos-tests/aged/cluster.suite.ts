@@ -1,8 +1,8 @@
 /** Asserts the counted work of each operation. The benchmark `aged` measures their times. */
 import assert from 'node:assert/strict'
 import { skip } from '../../base/testing/skip.ts'
+import { PREVIOUS_RELEASE } from '../../tools/rig/releases.ts'
 import { prepareRelease, Unavailable } from '../../tools/rig/toolchains.ts'
-import { PREVIOUS_RELEASE } from '../upgrade/releases.ts'
 import { type AgedCluster, generateCluster, LIMIT_MS } from './generator.ts'
 import { countLines, measure } from './measure.ts'
 import { OPERATIONS, restart, settle } from './operations.ts'

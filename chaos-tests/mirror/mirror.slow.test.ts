@@ -14,7 +14,7 @@ const properties = {
   'transaction.state.log.num.partitions': '1',
 }
 
-describe('chaos-tests/mirror: between two Odradek clusters', () => {
+describe('chaos-tests/mirror: between two Odradek clusters', function () {
   this.bail(true)
   const random = new SimRandom(1)
   let groups: ServerGroup[] = []

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { freePorts } from '../../base/testing/free-ports.ts'
 import { temporaryDirectory } from '../../tools/rig/processes.ts'
+import { CURRENT_FORMAT } from '../../tools/rig/releases.ts'
 import { ServerGroup } from '../../tools/rig/server-group.ts'
 import { contentsOf, fill, firstUserFor, runJobs, settingsFor } from '../upgrade/contents.ts'
 import { registryUrlOf, serviceSettings } from '../upgrade/node.ts'
-import { CURRENT_FORMAT } from '../upgrade/releases.ts'
 import { expectRestore, fillServices } from '../upgrade/services.ts'
 
 describe('three real nodes', () => {

@@ -18,8 +18,8 @@ import {
   type RegistryGroup,
   startRegistryGroup,
 } from '../../tools/rig/registry-group.ts'
+import { RELEASES } from '../../tools/rig/releases.ts'
 import { prepareRelease, Unavailable } from '../../tools/rig/toolchains.ts'
-import { RELEASES } from '../upgrade/releases.ts'
 
 const CLUSTER = 'Zm9vYmFyYmF6cXV4cXV1eA'
 const INT = { schema: '"int"' }

@@ -1,6 +1,6 @@
 /** Checks the recordings. `run.ts` runs the programs. */
 import assert from 'node:assert/strict'
-import { PREVIOUS_RELEASE } from '../upgrade/releases.ts'
+import { PREVIOUS_RELEASE } from '../../tools/rig/releases.ts'
 import { caseNames, digestOf, indexLineOf, indexLines, recordingOf } from './corpus.ts'
 
 describe('chaos-tests/programs/corpus', () => {

@@ -7,6 +7,7 @@ import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { connect, json, string, topic } from '../../libraries/client/client.ts'
 import { sleep, temporaryDirectory } from '../../tools/rig/processes.ts'
+import { PEER_RELEASES, RELEASES, type Release } from '../../tools/rig/releases.ts'
 import { ServerGroup, waitUntilInSync } from '../../tools/rig/server-group.ts'
 import { prepareRelease, Unavailable } from '../../tools/rig/toolchains.ts'
 import { runCommand } from '../operations/command.ts'
@@ -19,7 +20,6 @@ import {
   settingsFor,
 } from './contents.ts'
 import { clientOf, registryUrlOf, serviceSettings } from './node.ts'
-import { PEER_RELEASES, RELEASES, type Release } from './releases.ts'
 import { expectRestore, expectServices, expectUploads, fillServices } from './services.ts'
 
 const numbers = topic('numbers', { key: string, value: json<number>() })

@@ -8,9 +8,9 @@ import { type Client, connect } from '../../libraries/client/client.ts'
 import * as current from '../../libraries/streams/app.ts'
 import { startCluster, type TestCluster } from '../../testing/cluster.ts'
 import { temporaryDirectory } from '../../tools/rig/processes.ts'
+import { RELEASES } from '../../tools/rig/releases.ts'
 import { prepareRelease, Unavailable } from '../../tools/rig/toolchains.ts'
 import { runCommand } from '../operations/command.ts'
-import { RELEASES } from './releases.ts'
 
 type Library = typeof current
 

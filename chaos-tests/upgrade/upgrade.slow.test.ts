@@ -6,12 +6,12 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { variants } from '../../base/testing/test-run.ts'
 import { Producer } from '../../libraries/client/producer.ts'
+import { RELEASES } from '../../tools/rig/releases.ts'
 import { contentsOf, expectFirstUser, runJobs } from './contents.ts'
 import { keyOf, meaningOf, requestOf, sendAgain } from './exchange.ts'
 import { FIXTURES, type Fixture, readFixture, writeFiles } from './fixture.ts'
 import { expectLevelFive } from './level-five.ts'
 import { clientOf, prepareNode } from './node.ts'
-import { RELEASES } from './releases.ts'
 import { expectRestore, expectServices } from './services.ts'
 
 const PRODUCE = 0

@@ -15,8 +15,8 @@ import {
   POSITIVE,
   whole,
 } from '../../base/testing/flags.ts'
-import { PREVIOUS_RELEASE } from '../../chaos-tests/upgrade/releases.ts'
 import { type ServerOptions, type ServerProcess, startServer } from '../rig/processes.ts'
+import { PREVIOUS_RELEASE } from '../rig/releases.ts'
 import type { ServerGroup } from '../rig/server-group.ts'
 import { prepareKafkaLibs, prepareNode, prepareRelease } from '../rig/toolchains.ts'
 import { BENCHMARKS } from './benchmarks.ts'

@@ -3,19 +3,15 @@
  * release beside the present ones, on that release's test cases. Each alert must fire in the same
  * cases, with the same severity and with every label that it had.
  */
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { PREVIOUS_RELEASE } from '../rig/releases.ts'
 import { casesOf, rulesFor, rulesOf, testRules } from './rule-tests.ts'
-import { must, ROOT } from './tools.ts'
+import { must } from './tools.ts'
 
-const RELEASES = join(ROOT, 'chaos-tests/upgrade/releases.ts')
 /** Labels that a scrape configuration adds to every series. */
 const TARGET_LABELS = { cluster: 'main', team: 'platform' }
 
 export async function checkReleasedAlerts(directory: string): Promise<string> {
-  const commit = readFileSync(RELEASES, 'utf8')
-    .match(/(?<=commit: ')\w+/g)!
-    .at(-1)
+  const { commit } = PREVIOUS_RELEASE
   const released = (name: string) => must('git', ['show', `${commit}:deploy/prometheus/${name}`])
   const before = rulesOf(await released('alerts.yml'))
   const cases = casesOf(await released('alerts.test.yml'))

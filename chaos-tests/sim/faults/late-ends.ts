@@ -6,7 +6,7 @@
 import type { Clock } from '../../../base/clock.ts'
 import type { Connection, Network } from '../../../base/network.ts'
 import type { SimRandom } from '../../../base/sim/random.ts'
-import { WrappedConnection, WrappedNetwork } from './wrapped-network.ts'
+import { WrappedConnection, WrappedNetwork } from '../../../base/testing/wrapped-network.ts'
 
 const PRODUCE = 0
 const END_TXN = 26

@@ -3,7 +3,7 @@
  * much later on a different connection. A node that fails to deduplicate them writes duplicates.
  */
 import type { Connection, ConnectionHandler, Network } from '../../../base/network.ts'
-import { WrappedConnection, WrappedNetwork } from './wrapped-network.ts'
+import { WrappedConnection, WrappedNetwork } from '../../../base/testing/wrapped-network.ts'
 
 const KEPT_MAX = 64
 const FRAME_BYTES_MAX = 1024 * 1024

@@ -1,8 +1,8 @@
 /** A client network on which Produce requests, and whatever follows them, arrive late. */
 import type { Clock } from '../../../base/clock.ts'
 import type { Connection, Network } from '../../../base/network.ts'
+import { WrappedConnection, WrappedNetwork } from '../../../base/testing/wrapped-network.ts'
 import { produce } from '../../../base/wire/messages/00-produce.ts'
-import { WrappedConnection, WrappedNetwork } from '../../sim/faults/wrapped-network.ts'
 
 /** The API key follows the length of the request. */
 const API_KEY_AT = 4

@@ -3,10 +3,7 @@ import { randomUUID } from 'node:crypto'
 import type { Connection } from '../../../base/network.ts'
 import { realClock } from '../../../base/real/clock.ts'
 import { realNetwork } from '../../../base/real/network.ts'
-import {
-  WrappedConnection,
-  WrappedNetwork,
-} from '../../../chaos-tests/sim/faults/wrapped-network.ts'
+import { WrappedConnection, WrappedNetwork } from '../../../base/testing/wrapped-network.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
 import { Churn, type ChurnKind } from '../../rig/churn.ts'
 

@@ -1,5 +1,5 @@
 /** Base class for client networks that intercept connections and forward calls by default. */
-import type { Connection, ConnectionHandler, Network } from '../../../base/network.ts'
+import type { Connection, ConnectionHandler, Network } from '../network.ts'
 
 export abstract class WrappedNetwork implements Network {
   readonly #network: Network
