@@ -566,7 +566,7 @@ describe('node/diagnosis: partitions', function () {
     const causes = (await api(1).findings()).map(
       ({ resource, conditions, subject }) => `${resource} ${conditions} ${subject.topic}`,
     )
-    assert.deepEqual(causes, ['shop MESSAGE_TOO_LARGE small', 'shop MISSING_TOPIC typo'])
+    assert.deepEqual(causes.sort(), ['shop MESSAGE_TOO_LARGE small', 'shop MISSING_TOPIC typo'])
     assert.deepEqual(await found(1, 'User:ann'), [])
   })
 

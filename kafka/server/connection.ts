@@ -62,7 +62,7 @@ const OUTDATED_COUNT = 3
 const OUTDATED_FOR_MS = 1000
 /** A quota that only smooths bursts does no harm. */
 const THROTTLE_GAP_MS = 15_000
-/** Clients refresh their metadata of a deleted topic every few minutes, without needing it. */
+/** A client that asks for a missing topic less often than this is not waiting for it. */
 const MISSING_TOPIC_GAP_MS = 90_000
 const CLIENT_ID_BYTES_MAX = 200
 

@@ -68,8 +68,11 @@ export interface Episode {
   lastMs: number
 }
 
-/** The entry of `expected.rejections` for a client and a cause. */
-export const entryOf = (client: string, cause: string): string => `${nameText(client)}:${cause}`
+/** Returns an entry of `expected.rejections`, which a topic makes more specific. */
+export function entryOf(client: string, cause: string, resource?: Rejection['resource']): string {
+  const topic = resource?.on === 'topic' ? `:${nameText(resource.name)}` : ''
+  return `${nameText(client)}:${cause}${topic}`
+}
 
 const delimited = (text: string) => `,${text},`.replace(/\s*,\s*/g, ',')
 
@@ -81,20 +84,21 @@ export class Rejections {
   expect(list: string): void {
     this.#expected = delimited(list)
     for (const [key, { client, latest }] of this.#episodes) {
-      if (this.#isExpected(client, latest.cause)) this.#episodes.delete(key)
+      if (this.#isExpected(client, latest)) this.#episodes.delete(key)
     }
   }
 
   /** The list is searched as text, because the name of a certificate's user contains commas. */
-  #isExpected(client: string, cause: string): boolean {
-    return this.#expected.includes(delimited(entryOf(client, cause)))
+  #isExpected(client: string, { cause, resource }: Rejection): boolean {
+    const entries = [entryOf(client, cause), entryOf(client, cause, resource)]
+    return entries.some((entry) => this.#expected.includes(delimited(entry)))
   }
 
   /** Returns false, and remembers nothing, if the rejection is expected. */
   add(rejection: Rejection, nowMs: number): boolean {
     const latest = bounded(rejection)
     const name = latest.principal?.replace(/^User:/, '') ?? (latest.clientId || latest.host)
-    if (this.#isExpected(name, latest.cause)) return false
+    if (this.#isExpected(name, latest)) return false
     const key = this.#keyOf(latest)
     const client = key === latest.cause ? 'A further client' : name
     let episode = this.#episodes.get(key)

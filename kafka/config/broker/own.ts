@@ -24,7 +24,7 @@ export const OWN_SETTINGS: readonly Setting[] = [
     'The maximum time that a shutdown waits for leaderships to be handed over.',
   ),
   text('expected.rejections', '', null, CLUSTER).is(
-    'A comma-separated list of `CLIENT:CAUSE`, such as `backfill:producer_byte_rate`. These ' +
+    'A list of `CLIENT:CAUSE[:TOPIC]`, such as `backfill:producer_byte_rate`. These ' +
       '[rejections](findings.md#rejections) are intended, so no finding reports them.',
   ),
   text('http.address', '127.0.0.1:9644', hostAndPort, FIXED).is(

@@ -53,6 +53,14 @@ describe('node/diagnosis/rules/rejected-requests', () => {
     assert.deepEqual(named, ['checkout'])
   })
 
+  it('expects only the topic that an entry names', () => {
+    const rejections = new Rejections()
+    rejections.expect('shop:MISSING_TOPIC:optional')
+    const lookup = { cause: 'MISSING_TOPIC', clientId: 'shop', host: 'h' }
+    const add = (name: string) => rejections.add({ ...lookup, resource: { on: 'topic', name } }, 0)
+    assert.deepEqual(['optional', 'typo'].map(add), [false, true])
+  })
+
   it('omits only the client and cause that are declared as the finding advises', () => {
     const findings = (expected: string) => {
       const rejections = new Rejections()

@@ -25,7 +25,11 @@ const ACTIONS: readonly (readonly [causes: RegExp, action: string])[] = [
     'Give each producer its own transactional ID, and end transactions within their timeout.',
   ],
   [/INSTANCE_ID/, 'Give each consumer its own `group.instance.id`.'],
-  [/(UNKNOWN|MISSING)_TOPIC/, 'Create the topic, or correct its name in the client.'],
+  [
+    /(UNKNOWN|MISSING)_TOPIC/,
+    'Create the topic, or correct its name. If it was deleted on purpose, restart the client.',
+  ],
+  [/UNKNOWN_MEMBER/, 'Check that the consumer polls within its `max.poll.interval.ms`.'],
   [/_rate|_percentage/, 'Raise the quota that `odradek quota list` shows.'],
 ]
 
@@ -54,6 +58,7 @@ function findingOf(node: number, episode: Readonly<Episode>, nowMs: number): Gua
   const what = `${denied ? `denied ${denied}` : `${how} ${cause}`}${target ? ` on ${target}` : ''}`
   const remedy =
     ACTIONS.find(([causes]) => causes.test(cause))?.[1] ?? 'Check the log of the client.'
+  const entry = entryOf(episode.client, cause, named || undefined)
   const durationMs = Math.round(nowMs - sinceMs)
   return {
     ...ofKind('requests-rejected'),
@@ -68,8 +73,8 @@ function findingOf(node: number, episode: Readonly<Episode>, nowMs: number): Gua
       `This has happened ${counted(count, 'time')} on node ${node}, most recently to a request ` +
       `${api ? `of type ${api} ` : ''}from ${host}.`,
     action:
-      `${remedy} If this is intended, add ${entryOf(episode.client, cause)} to the broker ` +
-      'setting `expected.rejections`.',
+      `${remedy} If this is intended, add ${entry} to the broker setting ` +
+      '`expected.rejections`.',
     details: [
       ...detailsOf({ User: claimedUser, 'Client ID': clientId }),
       ...(resource && !named ? [{ label: `Latest ${type}`, value: resource.name, needs }] : []),

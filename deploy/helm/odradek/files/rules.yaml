@@ -530,7 +530,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.resource }} has been rejected or throttled ({{ $labels.condition }}){{ with $labels.topic }} on topic {{ . }}{{ end }}{{ with $labels.group }} in group {{ . }}{{ end }} for {{ $value | humanizeDuration }}.'
-          description: 'The requests of this client keep failing, or are delayed by a quota. If that is intended, add {{ $labels.resource }}:{{ $labels.condition }} to the broker setting expected.rejections.'
+          description: 'The requests of this client keep failing, or are delayed by a quota. If that is intended, add {{ $labels.resource }}:{{ $labels.condition }}{{ with $labels.topic }}:{{ . }}{{ end }} to the broker setting expected.rejections.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#requestsrejected'
       # One burst must not fire it. Older nodes do not tell rejections from redirections.
       - alert: RequestErrors
