@@ -84,12 +84,5 @@ export interface Rpc {
     service: RpcService,
   ): Promise<RpcServer>
   /** Returns a peer that connects lazily and reconnects automatically. */
-  peer(options: PeerOptions): RpcPeer
-}
-
-export interface PeerOptions {
-  readonly host: string
-  readonly port: number
-  /** The connection closes if a ping takes this long. The default is KEEP_ALIVE_MS. */
-  readonly pingTimeoutMs?: number
+  peer(options: { readonly host: string; readonly port: number }): RpcPeer
 }

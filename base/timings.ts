@@ -33,7 +33,7 @@ export const PAUSE_MS = 5 * CHECK_MS
 
 /** A link is pinged at this interval, and closed if a response takes as long. */
 export const KEEP_ALIVE_MS = 400
-/** The timeout on the connection for metadata, where a ping can wait behind a whole window. */
+/** A ping that waits behind large messages gets up to this much longer. */
 export const QUEUED_PING_MS = 5 * KEEP_ALIVE_MS
 /** A node that cannot be called counts as running for this long after each of its messages. */
 export const SENDING_FOR_MS = 1000

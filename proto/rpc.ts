@@ -13,7 +13,6 @@ import { assert } from '../base/assert.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import { type Logger, SILENT } from '../base/logger.ts'
 import {
-  type PeerOptions,
   type Rpc,
   RpcError,
   type RpcIdentity,
@@ -43,6 +42,7 @@ import {
 import { grpcPath, METHODS, type RpcMethod } from './methods.ts'
 import { orPlain, TLS_HANDSHAKE } from './mixed-links.ts'
 import { channelTo } from './name-resolver.ts'
+import { PingTimeout } from './ping-timeout.ts'
 import { ChannelSockets } from './sockets.ts'
 
 /** Only clients detect failures. A server just frees the connections of clients that are gone. */
@@ -224,7 +224,7 @@ export class GrpcRpc implements Rpc {
     this.#logger.warn(message, { ...fields, event, leftOut: last?.leftOut ?? 0 })
   }
 
-  peer(options: PeerOptions): RpcPeer {
+  peer(options: Address): RpcPeer {
     const { credentials: secure, refusal } = channelCredentials(this.#certificates)
     const credentials = this.#isMixed ? orPlain(secure) : secure
     const bulk = new BulkClient({
@@ -239,7 +239,6 @@ export class GrpcRpc implements Rpc {
       {
         ...this.#options,
         ...channel.options,
-        'grpc.keepalive_timeout_ms': options.pingTimeoutMs ?? KEEP_ALIVE_MS,
         'grpc.max_receive_message_length': RPC_RESPONSE_BYTES_MAX,
         'grpc.max_send_message_length': this.#messageBytesMax,
         'grpc-node.flow_control_window': RPC_WINDOW_BYTES,
@@ -355,6 +354,7 @@ class GrpcPeer implements RpcPeer {
   readonly #paths: ReadonlyMap<string, string>
   readonly #refusal: () => string | undefined
   readonly #client: grpc.Client
+  readonly #pingTimeout: PingTimeout
   readonly #bulk: BulkClient
   readonly #bulkMethods: ReadonlySet<string>
   readonly #sockets = new ChannelSockets()
@@ -368,7 +368,11 @@ class GrpcPeer implements RpcPeer {
     this.#refusal = deps.refusal
     this.#bulk = deps.bulk
     this.#bulkMethods = bulkMethodsOf(deps.methods)
-    this.#client = new grpc.Client(deps.target, this.#sockets.watch(deps.credentials), options)
+    this.#pingTimeout = new PingTimeout(deps.clock)
+    this.#client = new grpc.Client(deps.target, this.#sockets.watch(deps.credentials), {
+      ...options,
+      'grpc.keepalive_timeout_ms': this.#pingTimeout as unknown as number,
+    })
   }
 
   get isReached(): boolean {
@@ -379,7 +383,7 @@ class GrpcPeer implements RpcPeer {
     const isBulk = this.#bulkMethods.has(method) && !this.#bulk.isRejected
     if (isBulk) return this.#bulk.stream(method, handler)
     const path = this.#path(method, true)
-    const call = this.#client.makeBidiStreamRequest(path, passThrough, passThrough)
+    const call = this.#client.makeBidiStreamRequest(path, this.#pingTimeout.serialize, passThrough)
     const deps = {
       clock: this.#clock,
       owner: this.#streams,
@@ -399,7 +403,7 @@ class GrpcPeer implements RpcPeer {
       let timer: Timer | undefined
       const call = this.#client.makeUnaryRequest(
         this.#path(method, false),
-        passThrough,
+        this.#pingTimeout.serialize,
         passThrough,
         asBuffer(request),
         (error: grpc.ServiceError | null, response?: Buffer) => {

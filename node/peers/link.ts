@@ -19,14 +19,9 @@ import {
   type RpcStream,
   type RpcStreamHandler,
 } from '../../base/rpc.ts'
-import {
-  FIRST_MESSAGE_MS,
-  KEEP_ALIVE_MS,
-  QUEUED_PING_MS,
-  SENDING_FOR_MS,
-} from '../../base/timings.ts'
+import { FIRST_MESSAGE_MS, KEEP_ALIVE_MS, SENDING_FOR_MS } from '../../base/timings.ts'
 import type { LinkCause } from '../../kafka/metadata/fitness/connectivity.ts'
-import { CLUSTER_PULSE, CLUSTER_SESSION } from '../../proto/methods.ts'
+import { CLUSTER_PULSE } from '../../proto/methods.ts'
 import { openWithHandshake } from './handshake.ts'
 import type { RemoteNode, SelfIdentity } from './hello.ts'
 
@@ -95,16 +90,10 @@ function causeOf(error: RpcError | undefined): LinkCause {
   return known?.[1] ?? (error?.code === 'denied' ? 'rejected' : 'timeout')
 }
 
-/**
- * Each lane has its own connection. The pings that detect a failure must never queue behind a large
- * message, and Raft must not queue behind records.
- */
-type Lane = 'control' | 'metadata' | 'bulk'
+/** Replication uses separate connections, so that heartbeats never queue behind records. */
+type Lane = 'control' | 'bulk'
 
-function laneOf(method: string): Lane {
-  if (method === CLUSTER_PULSE || method === CLUSTER_SESSION) return 'control'
-  return method.startsWith('replication/') ? 'bulk' : 'metadata'
-}
+const laneOf = (method: string): Lane => (method.startsWith('replication/') ? 'bulk' : 'control')
 
 export class PeerLink {
   readonly nodeId: number
@@ -398,8 +387,7 @@ export class PeerLink {
     const lane = laneOf(method)
     let channel = this.#channels.get(lane)
     if (channel === undefined) {
-      const pingTimeoutMs = lane === 'metadata' ? QUEUED_PING_MS : KEEP_ALIVE_MS
-      channel = this.#deps.rpc.peer({ ...(this.#detour?.address ?? this.address), pingTimeoutMs })
+      channel = this.#deps.rpc.peer(this.#detour?.address ?? this.address)
       this.#channels.set(lane, channel)
     }
     return channel
