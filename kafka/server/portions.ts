@@ -13,10 +13,10 @@ import { nameWorkCounter, repeatsMessage } from '../api/request-limits.ts'
 /** A portion ends once it has this many list elements, including nested ones. */
 const PORTION_ELEMENTS = 500
 /**
- * A group or a transaction can have state for every partition. With this many in a portion, its
- * memory is about that of the partitions themselves, whatever the entries store.
+ * A group or a transaction can have state for every partition. A handler gets this many at a time,
+ * so its memory is about that of the partitions themselves, whatever the entries store.
  */
-const PORTION_ENTRIES = 16
+const STATEFUL_ENTRIES = 16
 /** A larger request may have many nested elements, even if its list is short. */
 const SMALL_FRAME_BYTES = 16 * 1024
 
@@ -27,7 +27,7 @@ const entriesOf = ({ portions }: Api, request: unknown) =>
   (request as Message)[portions!.list] as readonly Entry[]
 
 const lengthMaxOf = ({ portions }: Api) =>
-  portions!.isStateless ? PORTION_ELEMENTS : PORTION_ENTRIES
+  portions!.isStateless ? PORTION_ELEMENTS : STATEFUL_ENTRIES
 
 /** Counts a list element and those below it. */
 function elementsIn(value: unknown): number {
@@ -39,11 +39,11 @@ function elementsIn(value: unknown): number {
   return count
 }
 
-function* portionsOf(api: Api, request: unknown): Generator<Entry[]> {
+function* portionsOf(entries: readonly Entry[]): Generator<Entry[]> {
   let portion: Entry[] = []
   let elements = 0
-  for (const entry of entriesOf(api, request)) {
-    if (elements >= PORTION_ELEMENTS || portion.length >= lengthMaxOf(api)) {
+  for (const entry of entries) {
+    if (elements >= PORTION_ELEMENTS) {
       yield portion
       portion = []
       elements = 0
@@ -61,7 +61,7 @@ export function needsPortions(api: Api, request: unknown, frameBytes: number): b
 }
 
 /**
- * Passes each portion to `handle` in a turn of its own, and joins the results. The limits on names
+ * Passes each portion to `handle` in turns of its own, and joins the results. The limits on names
  * and duplicates apply to the whole request, from the portion that exceeds them.
  */
 export async function handleInPortions(
@@ -83,18 +83,22 @@ export async function handleInPortions(
   let repeats = 0
   let response: Message = {}
   await nextTurn(deps.clock)
-  for (const portion of portionsOf(api, request)) {
+  for (const portion of portionsOf(entriesOf(api, request))) {
     countNames({ portion }, deps.longestTextBytes)
     const distinct = duplicates === 'allowed' ? portion : portion.filter(isNew)
     if (duplicates === 'limited') repeats += portion.length - distinct.length
-    const part = { ...(request as Message), [list]: duplicates === 'dropped' ? distinct : portion }
+    const entries = duplicates === 'dropped' ? distinct : portion
     const message = repeatsMessage('entries', repeats)
-    response = (
-      message === undefined
-        ? await deps.handle(part)
-        : api.errorResponse!(context, part, { errorCode: INVALID_REQUEST, message })
-    ) as Message
-    for (const result of response[results] as readonly unknown[]) joined.push(result)
+    while (entries.length > 0) {
+      const part = { ...(request as Message), [list]: entries.splice(0, lengthMaxOf(api)) }
+      response = (
+        message === undefined
+          ? await deps.handle(part)
+          : api.errorResponse!(context, part, { errorCode: INVALID_REQUEST, message })
+      ) as Message
+      for (const result of response[results] as readonly unknown[]) joined.push(result)
+      if (entries.length > 0) await nextTurn(deps.clock)
+    }
     await nextTurn(deps.clock)
   }
   return { ...response, [results]: joined.finish() }
