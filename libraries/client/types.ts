@@ -1,5 +1,5 @@
 /** The public types of `odradek/client`. `docs/build/client.md` describes them. */
-import type { Admin, TopicName, TopicPartition } from './admin/types.ts'
+import type { Admin, Offset, TopicName, TopicPartition } from './admin/types.ts'
 import type { LibraryOptions } from './options/connection-options.ts'
 import type { Duration } from './options/duration.ts'
 import type { Topic } from './topics/topic.ts'
@@ -166,7 +166,7 @@ export interface Consumer {
   pause(topic?: TopicName, partition?: number): void
   resume(topic?: TopicName, partition?: number): void
   /** Continues an assigned partition at another position, once its running handlers have ended. */
-  seek(topic: TopicName, partition: number, to: Position): Promise<void>
+  seek(topic: TopicName, partition: number, to: Position | Offset): Promise<void>
   /** Waits for running handlers, commits and leaves the group. A handler must not await it. */
   close(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
@@ -174,9 +174,9 @@ export interface Consumer {
 
 export interface ReadOptions {
   /** Default: 'earliest'. */
-  readonly from?: Position
+  readonly from?: Position | Offset
   /** Ends before this position, waiting for an offset that does not exist yet. Default: never. */
-  readonly until?: Position
+  readonly until?: Position | Offset
   /** Default: all. */
   readonly partitions?: readonly number[]
   /** Default: 'read_committed'. */

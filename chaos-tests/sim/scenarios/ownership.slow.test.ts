@@ -6,7 +6,13 @@ import assert from 'node:assert/strict'
 import { delay } from '../../../base/clock.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
-import { type ConsumeOptions, json, string, topic } from '../../../libraries/client/client.ts'
+import {
+  type ConsumeOptions,
+  type Consumer,
+  json,
+  string,
+  topic,
+} from '../../../libraries/client/client.ts'
 import { clientOn } from '../../../libraries/client/connected-client.ts'
 import { playQueues, SimQueue } from '../share/sim-queue.ts'
 import { Operated } from './operated-cluster.ts'
@@ -154,11 +160,94 @@ async function drain(all: Operated, random: SimRandom) {
   assert.deepEqual([group.finished.length, group.problems], [keys.length, []])
 }
 
+const CALLERS = ['onAssigned', 'both callbacks', 'onRevoked', 'handler'] as const
+const CHANGES = ['join', 'close', 'cut'] as const
+
+/** A program awaits a query and then uses its controls, while it is losing its partitions. */
+async function controlLate(
+  all: Operated,
+  random: SimRandom,
+  options: Partial<ConsumeOptions>,
+  caller: (typeof CALLERS)[number],
+  change: (typeof CHANGES)[number],
+) {
+  const { sim } = all.cluster
+  const group = `${caller} ${change}`
+  const name = group.replaceAll(' ', '-')
+  const cluster = all.connect(name)
+  const errors: unknown[] = []
+  let [started, ended] = [0, 0]
+  const control = async (places: readonly { partition: number }[]) => {
+    started++
+    await delay(cluster.clock, (change === 'cut' ? 2 * SESSION_MS : 3000) + random.below(1000))
+    for (const { partition } of places) {
+      consumer.resume(numbers, partition)
+      consumer.pause(numbers, partition)
+      const offset = random.pick([3, 3n, '3'])
+      await consumer.seek(numbers, partition, offset).catch((error) => errors.push(error))
+    }
+    ended++
+  }
+  const callbacks = {
+    onAssigned: { onAssigned: control },
+    'both callbacks': { onAssigned: control, onRevoked() {} },
+    onRevoked: { onRevoked: control },
+    handler: {},
+  }[caller]
+  const client = clientOn(cluster, new SimRandom(name))
+  const consumer: Consumer = await all.ask(
+    client.consume(numbers, { group, concurrency: 2, ...options, ...callbacks }, (record) => {
+      return caller === 'handler' && control([record])
+    }),
+  )
+  await sim.runFor(500)
+  const other = clientOn(all.connect(), new SimRandom(group))
+  if (change === 'join') await all.ask(other.consume(numbers, { group, ...options }, () => {}))
+  if (change === 'cut') sim.links.cut(name, 'n1')
+  if (change !== 'close') await sim.runFor(SESSION_MS + 1000)
+  sim.links.healAll()
+  await all.ask(consumer.close())
+  await all.until('the calls have ended', () => started > 0 && started === ended)
+  await consumer.done
+  assert.deepEqual(errors, [], group)
+  // Without onRevoked, the last commit does not wait for onAssigned.
+  if (change === 'close' && caller !== 'onAssigned') {
+    const committed = await all.ask(client.admin.listGroupOffsets(group))
+    assert.ok(
+      committed.some(({ offset }) => offset === 3),
+      group,
+    )
+  }
+  await sim.runFor(1)
+  await assert.rejects(consumer.seek(numbers, 0, 0), { code: 'conflict' })
+  await all.ask(Promise.all([client.close(), other.close()]))
+}
+
 describe('chaos-tests/sim: ownership', () => {
   for (const [protocol, options] of Object.entries(PROTOCOLS)) {
     for (const seed of seeds(SEEDS, 1)) {
       it(`stops a ${protocol} member that is cut off, with seed ${seed}`, () =>
         Operated.play(`${seed}`, (all) => takeOver(all, new SimRandom(seed), options), ONE_NODE))
+
+      it(`lets a ${protocol} member seek until onRevoked, with seed ${seed}`, () =>
+        Operated.play(
+          `${seed}`,
+          async (all) => {
+            await new Group(all).fill(
+              2,
+              keysOf(30, (at) => at),
+            )
+            const random = new SimRandom(seed)
+            for (const caller of CALLERS) {
+              for (const change of CHANGES) {
+                // The signal of a handler tells it that its partition is lost.
+                if (caller === 'handler' && change === 'cut') continue
+                await controlLate(all, random, options, caller, change)
+              }
+            }
+          },
+          ONE_NODE,
+        ))
     }
     it(`resumes a ${protocol} member after an outage, without repeating a record`, () =>
       Operated.play('outage', (all) => outlastOutage(all, options), ONE_NODE))

@@ -197,7 +197,7 @@ export interface Election extends TopicPartition {
 
 export interface ResetOptions {
   /** A number is an offset. The result is kept within each partition's range. */
-  readonly to: 'earliest' | 'latest' | number | Date | { readonly shift: number }
+  readonly to: 'earliest' | 'latest' | Offset | Date | { readonly shift: number }
   /** Default: all topics for which the group has offsets. */
   readonly topic?: TopicName
   /** Default: all partitions of `topic`. */
@@ -316,3 +316,6 @@ export interface ReplayResult {
   /** The dead letters that cannot be verified. Only `allowUnverified` replays them. */
   readonly unverified: number
 }
+
+/** An offset as a number, or as the bigint or string of digits that a database driver returns. */
+export type Offset = number | bigint | (string & {})

@@ -150,6 +150,7 @@ export class Claim {
     this.#inherited = finished?.ranges ?? []
     this.#inheritedAt = 0
     this.#readEpoch = finished?.epoch ?? -1
+    this.#checkDrained()
   }
 
   add(fetched: FetchedBatches): void {
@@ -266,7 +267,6 @@ export class Claim {
   drop(): void {
     this.state = 'dropped'
     this.moveTo(undefined)
-    this.#checkDrained()
   }
 
   #checkDrained(): void {

@@ -197,15 +197,8 @@ function controlsOf(subscription: Subscription, topics: readonly string[]): Cons
     health: () => subscription.health(),
     pause: setPaused(true),
     resume: setPaused(false),
-    async seek(topic, partition, to) {
-      const claim = subscription.claimOf({ topic: nameOf(topic), partition })
-      if (claim?.state === 'open') return subscription.seek(claim, offsetSpecOf('the position', to))
-      throw new UserError(
-        `cannot seek in ${nameOf(topic)}-${partition}, which this consumer does not have`,
-        1,
-        { code: 'conflict' },
-      )
-    },
+    seek: async (topic, partition, to) =>
+      subscription.seek({ topic: nameOf(topic), partition }, offsetSpecOf('the position', to)),
     close,
     [Symbol.asyncDispose]: close,
   }

@@ -5,6 +5,8 @@
  * only between the end of its `onAssigned` and the start of its `onRevoked`.
  */
 import type { Clock } from '../../../base/clock.ts'
+import type { Assigned } from '../assignor.ts'
+import { isAmong } from '../group/membership.ts'
 import type { ConsumeOptions } from '../types.ts'
 import type { Claim } from './claim.ts'
 
@@ -23,6 +25,8 @@ export class Listener {
   readonly #callbacks: Callbacks
   readonly #deps: ListenerDeps
   readonly #announced = new Set<Claim>()
+  /** The claims from the start of their `onAssigned` to the end of their `onRevoked`. */
+  readonly #held = new Set<Claim>()
   /** When the callback that is running began. */
   busySinceMs = Number.POSITIVE_INFINITY
   #last: Promise<unknown> = new Promise<void>((resolve) => {
@@ -34,6 +38,11 @@ export class Listener {
     this.#deps = deps
   }
 
+  /** Whether the callbacks have left the partition with the program, even if it has been lost. */
+  holds(place: Assigned): boolean {
+    return isAmong([...this.#held], place)
+  }
+
   assign(claims: readonly Claim[]): void {
     const { onAssigned, onRevoked } = this.#callbacks
     if (onAssigned === undefined && onRevoked === undefined) {
@@ -43,7 +52,10 @@ export class Listener {
     void this.#enqueue(async () => {
       const added = claims.filter((one) => one.state === 'open' && !this.#announced.has(one))
       if (added.length === 0 || !this.#deps.isOwner()) return
-      for (const claim of added) this.#announced.add(claim)
+      for (const claim of added) {
+        this.#announced.add(claim)
+        this.#held.add(claim)
+      }
       await onAssigned?.(placesOf(added))
       this.#activate(added.filter((one) => this.#announced.has(one)))
     })
@@ -54,10 +66,17 @@ export class Listener {
     const { onRevoked } = this.#callbacks
     for (const claim of claims) claim.setActive(false)
     const removed = claims.filter((one) => this.#announced.delete(one))
-    if (removed.length === 0 || onRevoked === undefined) return true
+    if (removed.length === 0) return true
     // The subscription does not wait forever for an earlier callback.
     const isLate = () => removed.some(({ state }) => state === 'dropped')
-    return this.#enqueue(() => onRevoked(placesOf(removed), { isLost: isLost || isLate() }))
+    const told = this.#enqueue(async () => {
+      try {
+        await onRevoked?.(placesOf(removed), { isLost: isLost || isLate() })
+      } finally {
+        for (const claim of removed) this.#held.delete(claim)
+      }
+    })
+    return onRevoked === undefined || told
   }
 
   #activate(claims: readonly Claim[]): void {

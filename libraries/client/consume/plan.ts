@@ -1,7 +1,15 @@
 /** Validates the arguments of `consume` and `consumeBatches`, and applies the defaults. */
 import { UserError } from '../../../base/errors.ts'
 import { checkOptionNames, type OptionNames } from '../../../base/option-names.ts'
-import { between, callback, offsetSpecOf, oneOf, text, wholeMs } from '../options/values.ts'
+import {
+  between,
+  callback,
+  isOffset,
+  offsetSpecOf,
+  oneOf,
+  text,
+  wholeMs,
+} from '../options/values.ts'
 import { checkTopicName, expectTopic, type Topic } from '../topics/topic.ts'
 import type { ConsumeBatchesOptions, ConsumeOptions, HandlerContext, Isolation } from '../types.ts'
 
@@ -43,7 +51,7 @@ export function planOf({ isBatched, topics: given, options, handler }: ConsumeAr
   if (typeof handler !== 'function')
     throw new UserError(`${what} needs a handler as its third argument`)
   const { from = 'earliest', deadLetter, sessionTimeout, instanceId } = options
-  if (typeof from === 'number')
+  if (isOffset(from))
     throw new UserError("from must be 'earliest', 'latest' or a Date; use seek() for an offset")
   if (deadLetter !== undefined) checkTopicName(text('deadLetter', deadLetter))
   if (topics.some(({ name }) => name === deadLetter))

@@ -242,8 +242,21 @@ export class Subscription {
     this.#onClaimsChanged()
   }
 
+  /**
+   * A program cannot know that a partition is being revoked before it is told, so it may seek until
+   * then. That has no effect if the partition has been handed over.
+   */
+  async seek(place: Assigned, to: OffsetSpec): Promise<void> {
+    const claim = this.claimOf(place)
+    if (claim?.state !== 'open' && !claim?.isActive && !this.listener.holds(place)) {
+      const text = `cannot seek in ${place.topic}-${place.partition}`
+      throw new UserError(`${text}, which this consumer does not have`, 1, { code: 'conflict' })
+    }
+    if (claim !== undefined) await this.#move(claim, to)
+  }
+
   /** No record of the claim starts between the call and the move. */
-  async seek(claim: Claim, place: OffsetSpec): Promise<void> {
+  async #move(claim: Claim, place: OffsetSpec): Promise<void> {
     const { position } = claim
     claim.moveTo(undefined)
     const { serial } = claim
@@ -256,6 +269,8 @@ export class Subscription {
       }
       if (claim.serial === serial) claim.moveTo(offset)
     } catch (error) {
+      // Closing the subscription fails the lookup.
+      if (claim.state === 'dropped') return
       if (claim.serial === serial) claim.moveTo(position)
       if (claim.fetchOffset === undefined) this.#open([claim])
       throw error

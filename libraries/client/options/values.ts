@@ -52,10 +52,16 @@ export type OffsetSpec =
   | { readonly offset: number }
   | { readonly timeMs: number }
 
+/** Database drivers return 64-bit integers as strings or bigints. */
+export function isOffset(position: unknown): boolean {
+  if (typeof position === 'string') return /^-?\d+$/.test(position)
+  return typeof position === 'number' || typeof position === 'bigint'
+}
+
 export function offsetSpecOf(name: string, position: unknown): OffsetSpec {
   if (position === 'earliest' || position === 'latest') return position
-  if (typeof position === 'number')
-    return { offset: between(name, position, 0, Number.MAX_SAFE_INTEGER) }
+  if (isOffset(position))
+    return { offset: between(name, Number(position), 0, Number.MAX_SAFE_INTEGER) }
   const timeMs = (position as { getTime?: () => number } | null)?.getTime?.() ?? Number.NaN
   // Negative timestamps have special meanings in ListOffsets.
   if (!Number.isNaN(timeMs)) return { timeMs: Math.max(timeMs, 0) }
