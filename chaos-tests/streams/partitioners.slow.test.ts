@@ -55,7 +55,7 @@ describe('a table with another partitioner', () => {
           await site.all.ask(first.metrics()),
           /misplaced_records_total\{.*"rows"\} [1-9]/,
         )
-        assert.ok(first.health().reason!.includes("t.table('rows', rows, { partitioner: 'any' })"))
+        assert.ok(first.health().reason!.includes("t.table('rows-all', rows, { global: true })"))
         assert.ok(site.events.some(({ event }) => event === 'streams.key_misplaced'))
         for (const name of [...site.running.keys()]) await site.stop(name)
         const run = await site.start('later', shop('rows'))

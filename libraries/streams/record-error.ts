@@ -28,7 +28,14 @@ export class TooLarge extends Error {
 }
 
 /** A key contradicts the partitioner that the program has declared. */
-export class MisplacedKey extends Error {}
+export class MisplacedKey extends Error {
+  readonly remedy: string
+
+  constructor(message: string, remedy: string) {
+    super(message)
+    this.remedy = remedy
+  }
+}
 
 /** Creates the error for a key or value that is missing or was written with another codec. */
 export function unreadable(what: string, codec?: string, error?: unknown): Unreadable {
@@ -108,7 +115,7 @@ export function withAdvice(error: RecordError, input: string): Error {
   if (cause instanceof TooLarge) advice = 'Write smaller values, raise max.message.bytes'
   if (cause instanceof Unreadable) advice = 'Read the topic with the codec that it was written with'
   if (cause instanceof BadTime) advice = 'Check the clocks of its producer and of this machine'
-  if (cause instanceof MisplacedKey) advice = 'Correct the option partitioner, add keyBy'
+  if (cause instanceof MisplacedKey) advice = `${cause.remedy}. Otherwise, fix the producer`
   const status = 'It had no effect and will be retried after a restart.'
   const code = cause instanceof Unreadable ? 'undecodable' : 'handler_failed'
   const at = failed.position ?? { topic: input, partition: -1, offset: -1 }

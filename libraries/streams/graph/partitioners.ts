@@ -17,14 +17,26 @@ export function placedTopicsOf({ sources, stores }: Part): string[] {
   return [...inputs, ...stores.map(({ store }) => store!.changelog)]
 }
 
+const isStateful = ({ store, reads = [] }: Node) => store !== undefined || reads.length > 0
+
 /** Returns the sources whose records reach state without being repartitioned. */
 export function statefulSourcesOf({ nodes, sources }: Part): Node[] {
-  const stateful = nodes.filter(({ store, reads = [] }) => store !== undefined || reads.length > 0)
+  const stateful = nodes.filter(isStateful)
   const upstream = reachable(stateful, ({ inputs }) => inputs.map(({ node }) => node))
   return sources.filter((node) => upstream.has(node))
 }
 
-/** Returns the partitioner that these sources declare. Throws UserError if they name two. */
+/** Returns the sources whose keys must meet records that the application has repartitioned. */
+export function meetingRepartitioned({ nodes, sources }: Part): Set<Node> {
+  const feeding = ({ inputs, reads = [] }: Node) => [...inputs.map(({ node }) => node), ...reads]
+  const meetings = nodes
+    .filter(isStateful)
+    .map((node) => [...reachable([node], feeding)].filter((one) => sources.includes(one)))
+  const repartitioned = sources.filter(({ source }) => source!.isOwn && !source!.isAddressed)
+  return reachable(repartitioned, (node) => meetings.filter((met) => met.includes(node)).flat())
+}
+
+/** Returns the partitioner that the stateful sources declare. Throws UserError if two differ. */
 export function declaredIn(part: Part): Source['partitioner'] {
   const sources = statefulSourcesOf(part).map(({ source }) => source!)
   const declaring = sources.filter(({ partitioner }) => partitioner !== undefined)

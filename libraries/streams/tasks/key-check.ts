@@ -10,6 +10,7 @@ import { type Codec, encodeText } from '../../client/topics/codec.ts'
 import type { Node, Part, Source, TaskContext } from '../graph/graph.ts'
 import {
   declaredIn,
+  meetingRepartitioned,
   type PartitionerName,
   partitionBy,
   statefulSourcesOf,
@@ -33,16 +34,29 @@ const PASSED_TURNOVER = 16
 const SECOND_ORDER = 'lists its JSON properties in another order than other keys'
 
 /** Returns the checks of those input topics of a sub-topology whose keys reach state. */
-export function keyChecksOf(part: Part, deps: Omit<KeyCheckDeps, 'orders'>) {
+export function keyChecksOf(part: Part, deps: Omit<KeyCheckDeps, 'orders' | 'use'>) {
+  const meeting = meetingRepartitioned(part)
+  const inputs = new Set(part.nodes.flatMap((one) => one.inputs.map(({ node }) => node)))
   const orders = new Map<number, number>()
   const sources = groupBy(statefulSourcesOf(part), ({ source }) => source!.topic.name)
   return Array.from(sources.values(), (nodes) => {
     const own = nodes.map(({ source }) => source!.partitioner).find(Boolean)
-    return new KeyCheck(nodes, own ?? declaredIn(part), { ...deps, orders })
+    const use = {
+      meetsRepartitioned: nodes.some((node) => meeting.has(node)),
+      isOnlyLookedUp: !nodes.some((node) => inputs.has(node)),
+    }
+    return new KeyCheck(nodes, own ?? declaredIn(part), { ...deps, orders, use })
   })
 }
 
+/** How the program uses a topic, which decides what can repair its keys. */
+interface TopicUse {
+  readonly meetsRepartitioned: boolean
+  readonly isOnlyLookedUp: boolean
+}
+
 interface KeyCheckDeps {
+  readonly use: TopicUse
   readonly facts: TopicFacts
   readonly warnOnce: TaskContext['warn']
   readonly warn: TaskContext['warn']
@@ -61,6 +75,8 @@ export class KeyCheck {
   readonly #nodes: readonly Node[]
   readonly #declared: Source['partitioner']
   readonly #deps: KeyCheckDeps
+  /** Whether to log the next misplaced key even if 'any' is declared. */
+  #mustWarnOfAny: boolean
   /** The shape of the last key that had the first order of its properties. */
   #shape = ''
   /** The partitions of structured keys that have passed, because encoding them again is slow. */
@@ -71,6 +87,7 @@ export class KeyCheck {
     this.#nodes = nodes
     this.#declared = declared
     this.#deps = deps
+    this.#mustWarnOfAny = deps.use.meetsRepartitioned
   }
 
   /** Takes over the findings of another process or an earlier run that had the same rules. */
@@ -108,7 +125,9 @@ export class KeyCheck {
           this.#report(text, { partition, offset })
         }
       }
-      if (fault && this.#declared !== undefined) throw new MisplacedKey(`its key ${fault}`)
+      if (fault && this.#declared !== undefined) {
+        throw new MisplacedKey(`its key ${fault}`, this.#remedyFor(fault))
+      }
     }
   }
 
@@ -145,16 +164,20 @@ export class KeyCheck {
       // The operator reports a key that its codec rejects.
       return undefined
     }
-    if (this.#declared === 'any') return undefined
+    const isAny = this.#declared === 'any'
+    if (isAny && !this.#mustWarnOfAny) return undefined
     if (bytes !== undefined) {
       const { facts } = this.#deps
       const partitioner = facts.partitionerOf(this.topic)
       const count = facts.partitionCount(this.topic)
       // Mutation test: streams-ignore-misplaced
       if (count > 1 && partitionBy(partitioner, bytes, count) !== input.partition) {
-        return this.#onWrongPartition(partitioner)
+        const fault = this.#onWrongPartition(partitioner)
+        if (!isAny) return fault
+        this.#warnOfAny(input, fault)
       }
     }
+    if (isAny) return undefined
     const shape = codec.name.startsWith('json') ? shapeOf(key, false) : ''
     if (shape === '' || shape === this.#shape) return undefined
     const order = [crc32(Buffer.from(shapeOf(key, true))), crc32(Buffer.from(shape))] as const
@@ -194,30 +217,51 @@ export class KeyCheck {
     return isFirst
   }
 
+  /** The program stays healthy, because it is right if the key is in its own partition as well. */
+  #warnOfAny({ topic, partition, record: { offset } }: Input, fault: string): void {
+    this.#mustWarnOfAny = false
+    this.#deps.warn(
+      `the key at ${topic}-${partition} offset ${offset} ${fault}, so repartitioned records do ` +
+        `not meet it, although 'any' is declared. ${this.#remedyFor(fault)}`,
+      { event: 'streams.key_misplaced', topic, count: 1, partition, offset },
+    )
+  }
+
+  #remedyFor(fault: string): string {
+    return remedyFor(this.#nodes[0]!, this.#deps.use, fault.endsWith(SECOND_ORDER))
+  }
+
   #report(text: string, place: { partition?: number; offset?: number }): void {
     const { topic, misplacedCount: count } = this
-    this.problem = `${text}, so equal keys may not meet. ${remedyFor(this.#nodes[0]!, text)}`
+    this.problem = `${text}, so equal keys may not meet. ${this.#remedyFor(text)}`
     this.#deps.warn(this.problem, { event: 'streams.key_misplaced', topic, count, ...place })
   }
 }
 
-function remedyFor({ source, store }: Node, fault: string): string {
+/** The first remedy is right for every cause. The others are offered only where they can be. */
+function remedyFor({ source, store }: Node, use: TopicUse, isSecondOrder: boolean): string {
   const { topic, isOwn, handler } = source!
   if (isOwn) return 'List the properties in one order in keyBy or groupBy, under a new name'
   const variable = topic.name.replace(/\W/g, '_')
-  const key = fault.endsWith(SECOND_ORDER) ? '(_, { a, b }) => ({ a, b })' : '(_, key) => key'
-  let call = `t.stream(${variable}, { partitioner: 'any' })`
-  let repair = `t.stream(${variable}).keyBy('${topic.name}-by-key', ${key}, ${variable}.key)`
-  if (handler !== undefined) call = `t.each('${handler}', ${variable}, { partitioner: 'any' }, ...)`
+  const key = isSecondOrder ? '(_, { a, b }) => ({ a, b })' : '(_, key) => key'
+  const keyBy = `keyBy('${topic.name}-by-key', ${key}, ${variable}.key)`
+  let any = `t.stream(${variable}, { partitioner: 'any' })`
+  let repair = `Use t.stream(${variable}).${keyBy}, and rename the operators after it`
+  if (handler !== undefined) any = `t.each('${handler}', ${variable}, { partitioner: 'any' }, ...)`
   else if (store !== undefined) {
-    call = `t.table('${store.name}', ${variable}, { partitioner: 'any' })`
-    repair = `t.table('${store.name}-all', ${variable}, { global: true }), or a repartitioned copy`
+    any = `t.table('${store.name}', ${variable}, { partitioner: 'any' })`
+    repair = use.isOnlyLookedUp
+      ? `Use t.table('${store.name}-all', ${variable}, { global: true }), or a repartitioned copy`
+      : 'Read a repartitioned copy, and rename the table and the operators after it. To fill a ' +
+        'compacted topic with the copy, run a second application that declares both topics with ' +
+        `value: bytes, and calls ${any}.updates({ every: 'record' }).${keyBy}.to(copy)`
   }
-  return (
-    `If records that belong together share a partition, declare that: ${call}. Otherwise, ` +
-    `declare the producers' partitioner ('java', 'librdkafka' or 'kafkajs-legacy'), ` +
-    `or use ${repair}`
-  )
+  if (isSecondOrder) return repair
+  const remedy =
+    `${repair}. If the producers write the same bytes as the key codec, it is enough to declare ` +
+    "their partitioner ('java', 'librdkafka' or 'kafkajs-legacy')"
+  if (use.meetsRepartitioned) return remedy
+  return `${remedy}. If they put all records that must meet in one partition, declare that: ${any}`
 }
 
 /** Lists the property names at all levels of a key, in their own order or sorted. */
