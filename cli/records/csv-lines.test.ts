@@ -79,6 +79,71 @@ describe('cli/records/csv-lines', () => {
       assert.match((await read(file)).problem, /^line 2: .*title/)
   })
 
+  it('loads the row labels of pandas and R, unless a schema has no field for them', async () => {
+    const schema = { type: 'record', name: 'R', fields: [{ name: 'sku', type: 'string' }] }
+    const parsed = parseSchema({ format: 'AVRO', text: JSON.stringify(schema), imports: [] })
+    for (const delimiter of ',;\t|') {
+      for (const [text, labels] of [
+        [',sku\n0,tea\n', { column1: '0' }],
+        ['"","sku"\n"Mazda RX4","tea"\n', { column1: 'Mazda RX4' }],
+        [',,sku\na,b,tea\n', { column1: 'a', column2: 'b' }],
+        [',sku\n,tea\n', {}],
+      ] as const) {
+        const file = text.replaceAll(',', delimiter)
+        const rows = [JSON.stringify({ ...labels, sku: 'tea' })]
+        assert.deepEqual(await read(file), { rows, problem: '' })
+        const typed = await read(file, { type: parsed.valueType(undefined) })
+        assert.deepEqual(typed, { rows: ['{"sku":"tea"}'], problem: '' })
+      }
+    }
+    assert.match((await read(',column1\n0,tea')).problem, /no name/)
+  })
+
+  it('yields no record if there are comments above the header', () => {
+    const form = fc.record({
+      marker: fc.constantFrom('# ', '## ', '// ', '-- ', '% '),
+      comments: fc.array(fc.constantFrom('export', 'by ann, 2026', 'a; b', 'the "new" one', ''), {
+        minLength: 1,
+      }),
+      table: fc.constantFrom('sku\ntea', 'sku,n\ntea,1', 'sku;n\ntea;1', '"a","b","c"\n1,2,3'),
+      delimiter: fc.constantFrom(undefined, ','),
+      size: fc.integer({ min: 1, max: 200 }),
+    })
+    return fc.assert(
+      fc.asyncProperty(form, async ({ marker, comments, table, delimiter, size }) => {
+        const file = [...comments.map((text) => marker + text), table].join('\n')
+        const { rows, problem } = await read(file, { delimiter }, size)
+        assert.deepEqual(rows, [])
+        assert.match(problem, /^line 1: .*comment/)
+      }),
+    )
+  })
+
+  it('yields no record of a title that has several lines', async () => {
+    for (const title of ['Sales\nMay\n', 'Sales,\nMay,\n', '; Sales\n; May\n']) {
+      for (const table of ['a,b\n1,2\n', '"a";"b"\n1;2\n']) {
+        const { rows, problem } = await read(title + table)
+        assert.deepEqual(rows, [])
+        assert.match(problem, /^line 1: .*title.* line 3 /)
+      }
+    }
+  })
+
+  it('loads a header and rows that only begin like comments', async () => {
+    for (const file of [
+      '#,name\n#1,tea',
+      '#sku,name\na,tea',
+      '# sku,name\na,tea',
+      '# x, y\n1, 2',
+      '#order,total\n#1001,5',
+      '"# of cups"\nmany',
+      'color\n#fff',
+    ]) {
+      const { rows, problem } = await read(file)
+      assert.deepEqual([rows.length, problem], [1, ''], file)
+    }
+  })
+
   it('reads optional enums and numbers, and the timestamps of spreadsheets', async () => {
     const size = ['null', { type: 'enum', name: 'Size', symbols: ['S'] }]
     const at = { type: 'long', logicalType: 'timestamp-millis' }

@@ -19,6 +19,11 @@ const DELIMITERS = [',', ';', '\t', '|']
 const HINT = /^"?sep=(.)"?$/
 const FIRST_LINE = /^((?:[^"\r\n]|"[^"]*")*)[\r\n]/
 const LINE_END = /\r\n?|\n/g
+/** CSV has no syntax for comments, and a header such as `# x,y` can begin like one. */
+const COMMENT = /^\s*(?:#(?![,;\t|])|\/[/*]|--|%)/
+const SENTENCE = /^\s*\S+ [^,;\t|]*(?:$|[,;|] )/
+const NUMBER = /^\s*[-+.]?\d/
+const ABOVE_HEADER = 'remove any title or comments above the header'
 const BLANK = Buffer.alloc(0)
 const PROBLEMS: Readonly<Record<string, string>> = {
   CSV_QUOTE_NOT_CLOSED: 'a quote is not closed',
@@ -34,57 +39,131 @@ export async function* csvLinesOf(
   input: AsyncIterable<Buffer> | Iterable<Buffer>,
   options: CsvOptions,
 ): AsyncGenerator<Buffer[]> {
-  let names: readonly string[] | undefined
-  for await (const rows of rowsOf(decoded(input, options), options.delimiter)) {
-    const lines: Buffer[] = []
-    try {
-      for (const cells of rows) {
-        const text = cells.join(',')
-        if (options.charset === undefined && text.includes('\uFFFD')) {
-          throw new UserError('the text is not UTF-8; pass its --charset, such as windows-1252')
-        }
-        const isEmpty = cells.every((cell) => cell.trim() === '') || (!names && HINT.test(text))
-        const line = isEmpty || names === undefined ? BLANK : jsonOf(names, cells, options)
-        if (!isEmpty) names ??= namesOf(cells)
-        lines.push(line)
-        for (const _ of text.match(LINE_END) ?? []) lines.push(BLANK)
-      }
-    } catch (error) {
-      yield lines
-      throw error
+  const chunks = decoded(input, options)
+  let converter: RowConverter | undefined
+  try {
+    const { head, header } = await readHeader(chunks)
+    converter = new RowConverter(header, options)
+    for await (const { rows, problem } of rowsOf(head, chunks, header, options.delimiter)) {
+      for (const cells of rows) converter.add(cells)
+      if (problem !== undefined) throw new UserError(problem)
+      if (!converter.mayBeInComments) yield converter.take()
     }
-    yield lines
+    yield converter.take()
+  } catch (error) {
+    if (converter === undefined || !(error instanceof UserError)) throw error
+    const reported = converter.fail(error)
+    yield converter.take()
+    throw reported
+  } finally {
+    await chunks.return(undefined)
   }
 }
 
-/** Yields the rows that each chunk completes, including those before a syntax error. */
-async function* rowsOf(chunks: AsyncGenerator<Buffer>, given: string | undefined) {
-  try {
-    const { head, header } = await readHeader(chunks)
-    const delimiter = given?.replace('\\t', '\t') ?? delimiterIn(header)
-    const rows: string[][] = []
-    const parser = parse({
-      delimiter,
-      record_delimiter: ['\r\n', '\n', '\r'],
-      // The header shows whether spaces after a delimiter are layout.
-      trim: delimiter !== '\t' && withoutQuoted(header).includes(`${delimiter} `),
-      relax_column_count: true,
-      max_record_size: ROW_BYTES_MAX,
-      on_record: (cells) => void rows.push(cells),
-    })
-    // The callbacks below receive the errors too.
-    parser.on('error', () => {})
-    for (let chunk: Buffer | undefined = head; ; chunk = (await chunks.next()).value) {
-      const error = await new Promise<unknown>((done) => {
-        if (chunk === undefined) parser.end(done as () => void)
-        else parser.write(chunk, done)
-      })
-      yield rows.splice(0)
-      if (error) throw new UserError(PROBLEMS[(error as CsvError).code] ?? STRAY_QUOTE)
-      if (chunk === undefined) return
+/**
+ * Collects the lines of JSON. A title or a comment is read as a header at first, and the real
+ * header then fails as a row, so the rows below a doubtful header are withdrawn on an error.
+ */
+class RowConverter {
+  /** True while all rows have begun like comments. Their lines should not be taken yet. */
+  mayBeInComments: boolean
+  readonly #firstLine: string
+  readonly #options: CsvOptions
+  #names: readonly string[] | undefined
+  #labelCount: number | undefined
+  #lines: Buffer[] = []
+  /** The index of the header's line, until it is taken, if it may be a title or a comment. */
+  #doubtfulAt: number | undefined
+  #commentBytes = 0
+  #takenCount = 0
+
+  constructor(firstLine: string, options: CsvOptions) {
+    this.#firstLine = firstLine
+    this.#options = options
+    this.mayBeInComments = COMMENT.test(firstLine)
+  }
+
+  add(cells: readonly string[]): void {
+    const text = cells.join(',')
+    if (this.#options.charset === undefined && text.includes('\uFFFD')) {
+      throw new UserError('the text is not UTF-8; pass its --charset, such as windows-1252')
     }
-  } finally {
-    await chunks.return(undefined)
+    const isEmpty = cells.every((cell) => cell.trim() === '') || (!this.#names && HINT.test(text))
+    let line: Buffer = BLANK
+    if (!isEmpty && this.#names !== undefined) {
+      // Row labels begin in the first row. A later value in such a column is out of place.
+      this.#labelCount ??= labelCountOf(this.#names, cells)
+      line = jsonOf(this.#names, this.#labelCount, cells, this.#options)
+      if (this.mayBeInComments) this.#checkComment(cells, line.length)
+    } else if (!isEmpty) {
+      this.#names = namesOf(cells)
+      const isSingle = this.#names.filter(Boolean).length === 1
+      if (this.mayBeInComments || isSingle) this.#doubtfulAt = this.#lines.length
+    }
+    this.#lines.push(line)
+    for (const _ of text.match(LINE_END) ?? []) this.#lines.push(BLANK)
+  }
+
+  take(): Buffer[] {
+    this.#doubtfulAt = undefined
+    this.#takenCount += this.#lines.length
+    return this.#lines.splice(0)
+  }
+
+  /** Returns the error to report for the line after those that are left. */
+  fail(error: UserError): UserError {
+    const below = this.#lines.slice(this.#doubtfulAt ?? Infinity)
+    if (!this.mayBeInComments && below.every((line) => line === BLANK)) return error
+    this.#lines.length -= below.length
+    const line = this.#takenCount + this.#lines.length + below.length + 1
+    const text = `this line may be a title or a comment, because at line ${line} ${error.message}`
+    return new UserError(text.includes(ABOVE_HEADER) ? text : `${text}; ${ABOVE_HEADER}`)
+  }
+
+  /** Checks a row that fits the header, although that begins like a comment. */
+  #checkComment(cells: readonly string[], sizeBytes: number): void {
+    const isComment = COMMENT.test(cells[0]!)
+    if (isComment) this.#commentBytes += sizeBytes
+    if (isComment && this.#commentBytes < ROW_BYTES_MAX) return
+    const followsComment = this.#commentBytes > 0 || SENTENCE.test(this.#firstLine)
+    if (!isComment && followsComment && !cells.some((cell) => NUMBER.test(cell))) {
+      const advice = `${ABOVE_HEADER}, or put the name of the first column in quotes`
+      throw new UserError(`the row looks like a header; ${advice}`)
+    }
+    this.mayBeInComments = false
+    this.#doubtfulAt = undefined
+    this.#options.notify('warning: the first line begins like a comment, but is read as the header')
+  }
+}
+
+/** Yields the rows that each chunk completes, and any syntax error that follows them. */
+async function* rowsOf(
+  head: Buffer,
+  chunks: AsyncIterator<Buffer>,
+  header: string,
+  given: string | undefined,
+) {
+  const delimiter = given?.replace('\\t', '\t') ?? delimiterIn(header)
+  const rows: string[][] = []
+  const parser = parse({
+    delimiter,
+    record_delimiter: ['\r\n', '\n', '\r'],
+    // The header shows whether spaces after a delimiter are layout.
+    trim: delimiter !== '\t' && withoutQuoted(header).includes(`${delimiter} `),
+    relax_column_count: true,
+    max_record_size: ROW_BYTES_MAX,
+    on_record: (cells) => void rows.push(cells),
+  })
+  // The callbacks below receive the errors too.
+  parser.on('error', () => {})
+  for (let chunk: Buffer | undefined = head; ; chunk = (await chunks.next()).value) {
+    const error = await new Promise<unknown>((done) => {
+      if (chunk === undefined) parser.end(done as () => void)
+      else parser.write(chunk, done)
+    })
+    const problem = error ? (PROBLEMS[(error as CsvError).code] ?? STRAY_QUOTE) : undefined
+    yield { rows: rows.splice(0), problem }
+    if (chunk === undefined) return
   }
 }
 
@@ -93,7 +172,8 @@ async function readHeader(chunks: AsyncIterator<Buffer>) {
   for (let head = BLANK; head.length <= HEADER_BYTES_MAX; ) {
     const { value, done } = await chunks.next()
     if (!done) head = Buffer.concat([head, value])
-    const text = head.toString().trimStart()
+    // A tab before the first name is a delimiter.
+    const text = head.toString().replace(/^\s*[\r\n]/, '')
     if (text.includes('\0')) throw new UserError('the input is not text; save the sheet as CSV')
     const header = FIRST_LINE.exec(text)?.[1]
     if (header !== undefined || done) return { head, header: header ?? text }
@@ -104,9 +184,9 @@ async function readHeader(chunks: AsyncIterator<Buffer>) {
 const withoutQuoted = (line: string): string => line.replace(/"[^"]*"/g, '""')
 
 function delimiterIn(header: string): string {
-  const hinted = HINT.exec(header)?.[1]
-  const found = DELIMITERS.filter((one) => withoutQuoted(header).includes(one))
-  if (found.length < 2) return hinted ?? found[0] ?? ','
+  const hinted = HINT.exec(header.trimStart())?.[1]
+  const found = DELIMITERS.filter((one) => withoutQuoted(header.trimStart()).includes(one))
+  if (found.length < 2) return hinted ?? found[0] ?? (header.startsWith('\t') ? '\t' : ',')
   const list = found.map((one) => JSON.stringify(one)).join(' and ')
   throw new UserError(`the header contains ${list}; choose one with --delimiter`)
 }
@@ -122,22 +202,35 @@ function namesOf(cells: readonly string[]): string[] {
   return names
 }
 
-function jsonOf(names: readonly string[], cells: readonly string[], options: CsvOptions): Buffer {
+/** Counts the unnamed columns in which pandas and R put the labels of the rows, before the data. */
+function labelCountOf(names: readonly string[], firstRow: readonly string[]): number {
+  const count = names.findIndex(Boolean)
+  const isFree = (at: number) => !names.includes(`column${at + 1}`)
+  return firstRow.slice(0, count).every((cell, at) => cell.trim() !== '' && isFree(at)) ? count : 0
+}
+
+function jsonOf(
+  names: readonly string[],
+  labelCount: number,
+  cells: readonly string[],
+  options: CsvOptions,
+): Buffer {
   if (cells.length < names.length) {
     throw new UserError(`the row has only ${cells.length} of the header's ${names.length} columns`)
   }
   if (names.length === 1 && options.delimiter === undefined && /[;\t|]/.test(cells[0]!)) {
-    throw new UserError('the header has one column; remove any title above it, or pass --delimiter')
+    throw new UserError(`the header has one column; ${ABOVE_HEADER}, or pass --delimiter`)
   }
   if (names.length > 1 && names.every((name, at) => cells[at]!.trim() === name)) {
     throw new UserError('the row repeats the header; remove it, or send each file separately')
   }
   const fields = options.type?.kind === 'record' ? options.type.fields : undefined
   const properties = cells.flatMap((cell, at) => {
-    const name = names[at]
+    const name = at < labelCount ? `column${at + 1}` : names[at]
     if (!name && cell.trim() === '') return []
+    if (at < labelCount && fields?.has(name!) === false) return []
     if (!name) {
-      const advice = 'remove any title above the header, and quote cells that contain the delimiter'
+      const advice = `${ABOVE_HEADER}, and quote cells that contain the delimiter`
       throw new UserError(`column ${at + 1} has a value, but no name in the header; ${advice}`)
     }
     const text = cell.replace(LINE_END, '\n')
