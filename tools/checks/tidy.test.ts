@@ -225,6 +225,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   typescript: ['tools/mutation/instrument.ts'],
   publint: ['tools/deploy/package.ts'],
   esbuild: [
+    'tools/docs/postgres.suite.ts',
     'tools/mutation/bundle.ts',
     'tools/release/esbuild-options.ts',
     'tools/release/libraries.ts',

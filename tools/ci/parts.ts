@@ -176,6 +176,12 @@ export const PARTS: readonly Part[] = [
   },
   { name: 'queue', description: 'Job queues', suites: /^chaos-tests\/queue\// },
   {
+    name: 'engines',
+    description: 'The guide to PostgreSQL, and other engines and frameworks, with a killed node',
+    suites: /^tools\/(compat\/engines|docs\/postgres)/,
+    needsTools: true,
+  },
+  {
     name: 'examples',
     description: "The printed examples on each supported Node.js version, and the manual's site",
     suites: /^tools\/docs\//,

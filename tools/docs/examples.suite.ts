@@ -100,8 +100,8 @@ describe('tools/docs/examples', function () {
         project = { cwd: await newProject(`node-${major}`, env), env, version }
       })
       for (const example of printedExamples().filter(({ page }) => page !== TUTORIAL)) {
-        // postgres.suite.ts runs this one, with a database.
-        if (example.packages.includes('pg')) continue
+        // postgres.suite.ts runs these, with a database.
+        if (example.page === 'docs/build/postgres.md') continue
         // chaos-tests/streams/page.slow.test.ts runs this one, with its files and two processes.
         if (example.file === 'analytics.mts') continue
         it(`${example.page}: ${example.file}`, () => check(example, project))

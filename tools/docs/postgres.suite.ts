@@ -1,75 +1,251 @@
-/** Runs the manual's recipe for PostgreSQL against a real server. */
+/**
+ * Runs the guide to PostgreSQL as printed, with a real server, Debezium and three nodes. Only the
+ * addresses are replaced. Each test kills its program, a node and the database under load.
+ */
 import assert from 'node:assert/strict'
-import { spawn, spawnSync } from 'node:child_process'
-import { once } from 'node:events'
-import { chownSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { transformSync } from 'esbuild'
+import { SimRandom } from '../../base/sim/random.ts'
 import { freePorts } from '../../base/testing/free-ports.ts'
-import { skip } from '../../base/testing/skip.ts'
+import { PROGRAM } from '../../base/testing/program.ts'
+import { SEED } from '../../base/testing/test-run.ts'
 import { until } from '../../base/testing/until.ts'
-import { connect, json, string, topic } from '../../libraries/client/client.ts'
-import { startCluster } from '../../testing/cluster.ts'
-import { temporaryDirectory } from '../rig/processes.ts'
+import { type Client, connect } from '../../libraries/client/client.ts'
+import { ConnectWorker } from '../rig/connect-worker.ts'
+import { Postgres } from '../rig/postgres.ts'
+import { progress, recordsOf, repeat, textTopic, untilEqual } from '../rig/results.ts'
+import { ServerGroup } from '../rig/server-group.ts'
+import { orSkip, prepareJars, run } from '../rig/toolchains.ts'
 import { ROOT } from '../test/files.ts'
 import { printedExamples } from './examples.ts'
-import { PRINTED_BROKER } from './program.ts'
+import { PRINTED_BROKER, Program } from './program.ts'
 
-/** PostgreSQL refuses to run as root. */
-const NOBODY = 65_534
+const PAGE = readFileSync(join(ROOT, 'docs/build/postgres.md'), 'utf8')
+const blockOf = (language: string) => PAGE.split(`\`\`\`${language}\n`)[1]!.split('```')[0]!
+/** A JavaScript number cannot tell the IDs after this one apart. */
+const FIRST_ID = 2n ** 62n
+const SHORT_SESSIONS = {
+  'group.consumer.heartbeat.interval.ms': '1000',
+  'group.consumer.min.heartbeat.interval.ms': '1000',
+  'group.consumer.session.timeout.ms': '6000',
+  'group.consumer.min.session.timeout.ms': '6000',
+}
+/** Keeps the committed events, numbered in the order of their commits. */
+const AUDIT = `
+  create table audit (serial bigserial, id bigint, key text, event jsonb);
+  create function audit() returns trigger language plpgsql as
+    'begin insert into audit (id, key, event) select new.*; return null; end';
+  create constraint trigger audit after insert on outbox initially deferred
+    for each row execute function audit()`
 
-describe('tools/docs/postgres', () => {
-  it('keeps a table equal to the newest results, through a restart', async function () {
-    const bin = spawnSync('pg_config', ['--bindir'], { encoding: 'utf8' }).stdout?.trim()
-    if (!bin) skip(this, 'because PostgreSQL is not installed')
-    const data = temporaryDirectory('postgres')
-    const user = process.getuid?.() === 0 ? { uid: NOBODY, gid: NOBODY } : undefined
-    if (user) chownSync(data, NOBODY, NOBODY)
-    const created = spawnSync(join(bin, 'initdb'), ['-NU', 'postgres', data], {
-      ...user,
-      cwd: data,
-    })
-    assert.equal(created.status, 0, String(created.stderr))
-    const [port] = await freePorts(1)
-    const env = { ...process.env, PGHOST: '127.0.0.1', PGPORT: `${port}`, PGUSER: 'postgres' }
-    const flags = ['-D', data, '-k', data, '-h', env.PGHOST]
-    const startServer = () => spawn(join(bin, 'postgres'), flags, { ...user, env, stdio: 'ignore' })
-    const children = [startServer()]
-    const ask = (sql: string) =>
-      spawnSync(join(bin, 'psql'), ['-Atc', sql], { env }).stdout.toString()
+describe('tools/docs/postgres', function () {
+  this.timeout(900_000)
+  const random = new SimRandom(SEED)
+  const someId = (count: number) => FIRST_ID + BigInt(random.below(count))
+  const someAmount = () => `${someId(1000)}.${random.below(10)}0`
+  let db: Postgres
+  let cluster: ServerGroup
+  let client: Client
+  let cwd: string
+  const programs: Program[] = []
+
+  before(async function () {
+    db = await orSkip(this, Postgres.create())
     // The folder is inside the package, so that `odradek/client` resolves by self-reference.
     mkdirSync(join(ROOT, 'dist/examples'), { recursive: true })
-    const cwd = mkdtempSync(join(ROOT, 'dist/examples/postgres-'))
-    await using cluster = await startCluster({ nodes: 1 })
-    await using client = await connect({ brokers: cluster.brokers, handleSignals: false })
-    try {
-      const totals = topic('totals', { key: string, value: json<number>() })
-      const updates = [
-        ['ann', 1],
-        ["o'neil", 1],
-        ['bob', 1],
-        ['bob', null],
-        ['ann', 2],
-      ] as const
-      await client.send(
-        totals,
-        updates.map(([key, value]) => ({ key, value })),
-      )
-      await until('PostgreSQL has started', () => ask('select 1') === '1\n')
-      const { file, code } = printedExamples().find((one) => one.file === 'postgres.mjs')!
-      writeFileSync(join(cwd, file), code.replace(PRINTED_BROKER, cluster.bootstrap))
-      children.unshift(spawn(process.execPath, [file], { cwd, env, stdio: 'ignore' }))
-      await until(
-        'the table is complete',
-        () => ask('table totals order by 1') === "ann|2\no'neil|1\n",
-      )
-      children[1]!.kill('SIGINT')
-      await once(children[1]!, 'exit')
-      await client.send(totals, { key: 'ann', value: 3 })
-      children[1] = startServer()
-      await until('the update has arrived', () => ask('select max(total) from totals') === '3\n')
-    } finally {
-      for (const child of children) if (child.kill('SIGINT')) await once(child, 'exit')
-      for (const path of [data, cwd]) rmSync(path, { recursive: true, force: true })
+    cwd = mkdtempSync(join(ROOT, 'dist/examples/postgres-'))
+    cluster = await ServerGroup.start({ peer: 'odradek', count: 3, properties: SHORT_SESSIONS })
+    client = await connect({ brokers: cluster.bootstrap, handleSignals: false })
+    await db.query(blockOf('sql'))
+    const npx = `npx() { shift; "${process.execPath}" "${PROGRAM}" "$@" -b ${cluster.bootstrap}; }`
+    const { code, stderr } = await run('sh', ['-ec', `${npx}\n${blockOf('sh')}`])
+    assert.equal(code, 0, stderr)
+  })
+  afterEach(async function () {
+    for (const program of programs.splice(0)) {
+      await program[Symbol.asyncDispose]()
+      if (this.currentTest!.isFailed()) process.stderr.write(program.stderr.slice(-2000))
     }
+  })
+  after(async () => {
+    await client?.close()
+    await Promise.all([db?.[Symbol.asyncDispose](), cluster?.remove()])
+    if (cwd !== undefined) rmSync(cwd, { recursive: true, force: true })
+  })
+
+  function start(file: string, env = {}, edit = (code: string) => code): Program {
+    const { code } = printedExamples().find((one) => one.file === file)!
+    // Node.js 20 cannot run TypeScript.
+    const script = file.endsWith('.mts') ? transformSync(code, { loader: 'ts' }).code : code
+    const name = `${programs.length}-${file}.mjs`
+    writeFileSync(join(cwd, name), edit(script).replace(PRINTED_BROKER, cluster.bootstrap))
+    const project = { cwd, env: { ...db.env, ...env }, version: process.versions.node }
+    programs.push(new Program(project, [process.execPath, name]))
+    return programs.at(-1)!
+  }
+
+  async function killServers(nodeAt: number, measure: () => Promise<unknown>): Promise<void> {
+    await progress(measure)
+    await db.kill()
+    await db.start()
+    await progress(measure)
+    await cluster.nodes[nodeAt]!.kill()
+    await progress(measure)
+    await cluster.nodes[nodeAt]!.start()
+  }
+
+  const countOf = (topic: string) => async () => (await recordsOf(client, topic)).length
+
+  it('publishes every event of the outbox, in order for each key', async () => {
+    await db.query(AUDIT)
+    const ports = await freePorts(2)
+    const serve = (port: number) => start('outbox.mjs', { PORT: `${port}` })
+    const services = ports.map(serve)
+    const place = async (port: number) => {
+      const url = `http://127.0.0.1:${port}/?id=${someId(5)}&customer=7&amount=${someAmount()}`
+      await (await fetch(url, { method: 'PUT' })).text()
+    }
+    const published = countOf('order-events')
+    {
+      await using _ = repeat(() => Promise.allSettled([...ports, ...ports].map(place)))
+      const commitLate = await db.begin(`insert into orders values (1, 7, 5);
+        insert into outbox (key, event) values (1, '{"amount": "5"}')`)
+      await progress(published)
+      await commitLate()
+      await killServers(0, published)
+      // The relays are killed with rows that they have read and that no node has acknowledged.
+      for (const node of cluster.nodes) node.signal('SIGSTOP')
+      await progress(() => db.query('select count(*) from audit'))
+      for (const service of services) assert.ok(service.isRunning)
+      for (const service of services) await service[Symbol.asyncDispose]()
+      await Promise.all(cluster.nodes.map((node) => node.kill()))
+      await cluster.start()
+      ports.forEach(serve)
+      await progress(published)
+    }
+    await untilEqual(() => db.query('select count(*) from outbox'), ['0'])
+    const seen = new Map<string | null, { eventId: string; amount: string }[]>()
+    for (const { key, value } of await recordsOf(client, 'order-events')) {
+      const [event, earlier] = [JSON.parse(value!), seen.get(key) ?? []]
+      const isNew = BigInt(event.eventId) > BigInt(earlier.at(-1)?.eventId ?? 0)
+      if (isNew) seen.set(key, [...earlier, event])
+    }
+    const amounts = [...seen].map(([key, all]) => [key, all.map(({ amount }) => amount)] as const)
+    assert.deepEqual(
+      amounts.map(([key, all]) => `${key}|${all}`).sort(),
+      await db.query(`select key, string_agg(event->>'amount', ',' order by serial)
+        from audit group by key order by key`),
+    )
+    assert.deepEqual(
+      amounts.map(([key, all]) => `${key}|${all.at(-1)}`).sort(),
+      await db.query('select id, amount from orders order by id'),
+    )
+  })
+
+  it("keeps the join of Debezium's tables equal to that of the database", async function () {
+    const libs = await orSkip(this, prepareJars('engines/debezium/pom.xml'))
+    await db.query(`alter table customers alter name set default 'nobody', add visits int;
+      insert into customers select 8, string_agg(md5(n::text), '') from generate_series(1, 300) n;
+      insert into customers values (9, null);
+      insert into orders values (2, 8, 1), (3, 9, 1), (4, null, 1)`)
+    const { bootstrap } = cluster
+    await using worker = await ConnectWorker.start({ libs, bootstrap, directory: cwd })
+    const address = { 'database.hostname': db.env.PGHOST, 'database.port': db.env.PGPORT }
+    await worker.add('shop', { ...JSON.parse(blockOf('json')), ...address })
+    const program = start('details.mts')
+    const change = () => `
+      insert into customers values (${someId(20)}, 'Žofie ${random.below(1000)}')
+        on conflict (id) do update set name = excluded.name;
+      insert into orders values (${someId(200)}, ${someId(20)}, ${someAmount()})
+        on conflict (id) do update set customer = excluded.customer, amount = excluded.amount;
+      delete from customers where id = ${someId(80)};
+      delete from orders where id = ${someId(800)};`
+    try {
+      {
+        // Writes fail while the database is down.
+        await using _ = repeat(() => db.query(change() + change()).catch(() => {}))
+        await killServers(1, countOf('order-details'))
+        assert.ok(program.isRunning)
+        program.signal('SIGKILL')
+        start('details.mts')
+        await db.query('update customers set visits = 1 where id in (8, 9)')
+        await progress(countOf('order-details'))
+      }
+      const joined = async () => {
+        const records = await recordsOf(client, 'order-details')
+        const rows = new Map(records.map(({ key, value }) => [key, value && JSON.parse(value)]))
+        return [...rows].flatMap(([id, row]) =>
+          row ? `${id}|${row.name ?? ''}|${row.amount}` : [],
+        )
+      }
+      const join = 'select o.id, name, amount from orders o join customers c on c.id = customer'
+      await untilEqual(joined, await db.query(join))
+    } catch (error) {
+      process.stderr.write(`${await worker.status()}\n${worker.output.slice(-3000)}`)
+      throw error
+    }
+  })
+
+  it('adds each payment once, also beside a replaced consumer and after a restore', async () => {
+    const sums = new Map<string, number>()
+    const pay = () => {
+      const keys = Array.from({ length: 20 }, () => `account ${random.below(30)}`)
+      const records = keys.map((key) => ({ key, value: `${1 + random.below(1000)}` }))
+      for (const { key, value } of records) sums.set(key, (sums.get(key) ?? 0) + Number(value))
+      return client.send(textTopic('payments'), records)
+    }
+    const balances = () => db.query('table balances order by 1')
+    const untilExact = () =>
+      untilEqual(
+        balances,
+        [...sums].map((row) => row.join('|')),
+      )
+    const waiting = () => db.query('select count(distinct pid) from pg_locks where not granted')
+    const first = start('balances.mjs')
+    await pay()
+    await untilExact()
+    await db.query('create table old_offsets as table offsets; create table old as table balances')
+    {
+      await using _ = repeat(pay)
+      await killServers(2, balances)
+    }
+    await untilExact()
+
+    // The consumer freezes inside a transaction, and wakes up after another has done its work.
+    let unlock = await db.begin('lock balances')
+    await pay()
+    await untilEqual(waiting, ['1'])
+    first.signal('SIGSTOP')
+    await unlock()
+    start('balances.mjs')
+    await untilExact()
+    first.signal('SIGCONT')
+
+    // In the worst case, a replaced consumer never notices, like one in a group of its own.
+    start('balances.mjs', {}, (code) => code.replace("group: 'balances'", "group: 'replaced'"))
+    {
+      await using _ = repeat(pay)
+      const hasCommitted = () =>
+        client.admin.listGroupOffsets('replaced').then(
+          (all) => all.length > 0,
+          () => false,
+        )
+      await until('the replaced consumer runs', hasCommitted, { intervalMs: 500 })
+      await progress(balances)
+      unlock = await db.begin('lock balances')
+      await until('a transaction is open', async () => (await waiting())[0] !== '0')
+      for (const program of programs) assert.ok(program.isRunning)
+      for (const program of programs) program.signal('SIGKILL')
+      await unlock()
+    }
+    const last = start('balances.mjs')
+    await untilExact()
+
+    await last.interrupt()
+    await db.query(`truncate offsets, balances;
+      insert into offsets table old_offsets; insert into balances table old`)
+    start('balances.mjs')
+    await untilExact()
   })
 })

@@ -43,6 +43,14 @@ export class Program {
     return until(what, isFound, { timeoutMs: 90_000 })
   }
 
+  get isRunning(): boolean {
+    return this.#child.exitCode === null && this.#child.signalCode === null
+  }
+
+  signal(name: NodeJS.Signals): void {
+    if (this.isRunning) process.kill(-this.#child.pid!, name)
+  }
+
   /** Presses Ctrl-C. */
   interrupt(): Promise<void> {
     return this.#end('SIGINT')
@@ -53,8 +61,7 @@ export class Program {
   }
 
   async #end(signal: NodeJS.Signals): Promise<void> {
-    const { exitCode, signalCode, pid } = this.#child
-    if (exitCode === null && signalCode === null) process.kill(-pid!, signal)
+    this.signal(signal)
     await this.#closed
   }
 }

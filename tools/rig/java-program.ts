@@ -3,7 +3,7 @@
  * Also has helpers for writing their configuration and reading their output topics.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
-import { createWriteStream } from 'node:fs'
+import { createWriteStream, existsSync, readFileSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { realClock } from '../../base/real/clock.ts'
@@ -19,7 +19,7 @@ process.on('exit', () => {
   for (const child of running) child.kill('SIGKILL')
 })
 
-const QUICK_START = ['-Xmx512M', '-XX:TieredStopAtLevel=1']
+export const QUICK_START = ['-Xmx512M', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC']
 
 interface JavaOptions {
   /** The working directory, which also gets the log. */
@@ -62,9 +62,19 @@ export class JavaProgram {
     return this.#child !== undefined
   }
 
+  get #logFile(): string {
+    return join(this.#directory, `${this.#name}.log`)
+  }
+
+  /** The output of all runs so far, without the frames of stack traces. */
+  get output(): string {
+    const text = existsSync(this.#logFile) ? readFileSync(this.#logFile, 'utf8') : ''
+    return text.replace(/^\s+at .*\n/gm, '')
+  }
+
   start(): void {
     const child = spawn('java', this.#command, { cwd: this.#directory })
-    const log = createWriteStream(join(this.#directory, `${this.#name}.log`), { flags: 'a' })
+    const log = createWriteStream(this.#logFile, { flags: 'a' })
     child.stdout.pipe(log, { end: false })
     child.stderr.pipe(log, { end: false })
     running.add(child)
@@ -84,6 +94,10 @@ export class JavaProgram {
   async end(signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
     this.#child?.kill(signal)
     await this.#ended
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.end('SIGKILL')
   }
 }
 

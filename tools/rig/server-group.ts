@@ -103,6 +103,10 @@ export class ServerGroup {
   async remove(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.remove())).finally(() => this.mesh?.close())
   }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.remove()
+  }
 }
 
 /** Waits until all partitions of the topics (null for all topics) have a leader and a full ISR. */

@@ -12,6 +12,7 @@ import { basename, delimiter, dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { lockFile } from '../../base/real/lock.ts'
+import { skip } from '../../base/testing/skip.ts'
 import { TOOL_CACHE } from './tool-cache.ts'
 
 /** Drivers in other languages are read from the repository, because they are not in `dist`. */
@@ -23,6 +24,14 @@ const COMPILE_LIMIT_MS = 20 * 60_000
 
 /** A toolchain is missing. The message is printed as the reason for skipping. */
 export class Unavailable extends Error {}
+
+/** Skips the test if a tool that it needs is unavailable. */
+export function orSkip<T>(test: Mocha.Context, prepared: Promise<T>): Promise<T> {
+  return prepared.catch((error: unknown) => {
+    if (error instanceof Unavailable) skip(test, error.message)
+    throw error
+  })
+}
 
 export interface Output {
   code: number | null
@@ -153,7 +162,8 @@ export function prepareKafkaLibs(): Promise<string> {
   return prepareJars('java/pom.xml')
 }
 
-async function prepareJars(pom: string): Promise<string> {
+/** Returns the directory of the jars that a POM in tools/compat/ lists. */
+export async function prepareJars(pom: string): Promise<string> {
   requireCommands('java', 'mvn')
   const directory = await cached('java', [pom], async (target) => {
     // Maven writes next to the POM, so give it a copy.
