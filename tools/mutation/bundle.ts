@@ -32,6 +32,8 @@ export async function bundleTests(
     platform: 'node',
     target: 'es2023',
     packages: 'external',
+    // proto/load.ts would otherwise use esbuild's stand-in for `require`, which only throws.
+    define: { require: 'undefined' },
     logLevel: 'error',
     plugins: [{ name: 'mutants', setup: ({ onLoad }) => onLoad({ filter: /\.ts$/ }, load) }],
   })
