@@ -20,7 +20,8 @@ async function asksBeforeItStops(flags: Record<string, string>): Promise<boolean
   controller!.quorum.onApplied((image) => {
     if (image.brokers.get(2)?.isInControlledShutdown === true) hasAsked = true
   })
-  await world.complete(broker!.stop(), 60_000)
+  await world.complete(Promise.all([broker!.stop(), broker!.stop()]), 60_000)
+  void broker!.stop()
   assert.equal(broker!.state, 'stopped')
   await world.runFor(1000)
   for (const id of IDS) world.host(`node-${id}`).kill()

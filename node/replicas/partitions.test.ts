@@ -3,6 +3,7 @@ import { delay } from '../../base/clock.ts'
 import { StorageError } from '../../base/errors.ts'
 import { SILENT } from '../../base/logger.ts'
 import { SimWorld } from '../../base/sim/world.ts'
+import { seeds } from '../../base/testing/test-run.ts'
 import { Turn } from '../../base/turn.ts'
 import { encodeBatch } from '../../base/wire/batch/records.ts'
 import { FakeController } from '../../kafka/api/testing/fake-controller.ts'
@@ -144,11 +145,15 @@ class Fixture {
     await this.#complete(this.partitions.start())
   }
 
-  /** Applies the records to the image and waits for the resulting log changes. */
-  async apply(...records: MetadataRecord[]): Promise<void> {
+  change(...records: MetadataRecord[]): void {
     const { image, delta } = replay(this.image, records, this.image.offset + records.length, 1)
     this.image = image
     this.#partitions?.apply(image, delta)
+  }
+
+  /** Applies the records to the image and waits for the resulting log changes. */
+  async apply(...records: MetadataRecord[]): Promise<void> {
+    this.change(...records)
     if (this.#partitions !== undefined) await this.#complete(this.partitions.settled())
   }
 
@@ -669,6 +674,74 @@ describe('node/replicas/partitions', () => {
     await fixture.world.runFor(1000)
     disk.fault = () => undefined
     await fixture.stop()
+  })
+
+  it('reports a shortage once in each leader epoch, and creates the log after it', async () => {
+    const fixture = new Fixture(13)
+    await fixture.start()
+    await fixture.register(5)
+    const { disk } = fixture.world.host('n1')
+    disk.fault = (_, path) => (path.startsWith('data/t-0') ? 'ENOSPC' : undefined)
+    await fixture.apply(topicRecord('t', T), partitionRecord(T, 0, three))
+    await fixture.world.runFor(2500)
+    await fixture.apply(partitionChangeRecord(T, 0, { leader: 2 }))
+    await fixture.world.runFor(2500)
+    const reports = fixture.reports.map(({ leaderEpoch, isFull }) => `${leaderEpoch} ${isFull}`)
+    assert.deepEqual(reports, ['0 true', '1 true'])
+    disk.fault = () => undefined
+    await fixture.world.runFor(1500)
+    assert.equal(fixture.partitions.find('t', 0)?.state, 'following')
+    await fixture.stop()
+  })
+
+  it('does not replace a missing log with an empty one', async () => {
+    const fixture = new Fixture(14)
+    fixture.directories.suspectIds.add(idOf(100))
+    await fixture.apply(topicRecord('t', T), partitionRecord(T, 0, { directories: [idOf(100)] }))
+    await fixture.start()
+    await fixture.register(5)
+    assert.deepEqual([fixture.logs, fixture.roles], [[], []])
+    await fixture.stop()
+  })
+
+  it('tells its listeners nothing when only the ISR changes', async () => {
+    const fixture = new Fixture(15)
+    await fixture.start()
+    await fixture.register(5)
+    await fixture.apply(topicRecord('t', T), partitionRecord(T, 0, three))
+    await fixture.apply(partitionChangeRecord(T, 0, { isr: [1, 2] }))
+    await fixture.apply(partitionChangeRecord(T, 0, { leader: 2 }))
+    assert.deepEqual(fixture.roles, ['leads t-0 in 0', 'resigns t-0'])
+    await fixture.stop()
+  })
+
+  it('hosts what the last image assigns, however changes and shortages overlap', async () => {
+    for (const seed of seeds(40)) {
+      const fixture = new Fixture(seed)
+      const random = fixture.world.random.split('changes')
+      const { disk } = fixture.world.host('n1')
+      await fixture.start()
+      await fixture.register(5)
+      const here = { ...three, leader: 2 }
+      const away = { replicas: [2, 3], isr: [2, 3], directories: directories.slice(1) }
+      for (let step = 1; step <= 12; step++) {
+        const topicId = fixture.image.topics.get('t')?.id
+        if (topicId === undefined) {
+          fixture.change(topicRecord('t', idOf(step)), partitionRecord(idOf(step), 0, here))
+        } else if (random.below(4) === 0) fixture.change({ type: 'RemoveTopicRecord', topicId })
+        else fixture.change(partitionChangeRecord(topicId, 0, random.pick([here, away])))
+        const code = random.pick([undefined, undefined, 'ENOSPC'] as const)
+        disk.fault = (operation) => (operation === 'makeDirectory' ? code : undefined)
+        await fixture.world.runFor(random.pick([0, 0.2, 2, 1200]))
+      }
+      disk.fault = () => undefined
+      await fixture.world.runFor(3000)
+      const topic = fixture.image.topics.get('t')
+      const expected = topic?.partitions[0]?.replicas.includes(NODE) ? [topic.id] : []
+      const hosted = [...fixture.partitions.all()].map(({ topicId }) => topicId)
+      assert.deepEqual([hosted, fixture.logs.length], [expected, expected.length], `seed ${seed}`)
+      await fixture.stop()
+    }
   })
 
   it('reports a failed replica to the controller', async () => {
