@@ -43,9 +43,9 @@ export class QueueSamples {
   *sample(atMs: number): Generator<Guarded<Finding>> {
     this.countDeadLetters(atMs)
     for (const led of this.#node.coordinators.shares.fetches.partitions.all()) {
-      const { losses, deadLetterFailure } = led
+      const losses = led.state?.losses
       const place = { group: led.key.groupId, topic: led.replica.topic }
-      if (deadLetterFailure !== undefined) yield deadLettersBlocked(place.group, place.topic)
+      if (led.deadLetterFailure !== undefined) yield deadLettersBlocked(place.group, place.topic)
       if (losses === undefined) continue
       const { discarded = 0, deleted = 0 } = this.#losses.get(losses) ?? {}
       this.#losses.set(losses, { ...losses })

@@ -8,7 +8,7 @@
  */
 import { Backoff } from '../../../../base/backoff.ts'
 import type { Clock } from '../../../../base/clock.ts'
-import type { Logger } from '../../../../base/logger.ts'
+import type { LogFields, Logger } from '../../../../base/logger.ts'
 import { RepeatedLine } from '../../../../base/repeated-line.ts'
 import type { Flushable, Turn } from '../../../../base/turn.ts'
 import {
@@ -62,7 +62,30 @@ export interface RecordWaiter {
 }
 
 type Member = Pick<FetchBudget, 'memberId' | 'keepsLocks'>
+/** The part of a loaded state whose use needs neither a write nor a timer. */
+type OpenState = Pick<SharePartition, 'losses' | 'extendAll' | 'onForgotten' | 'holdsSuspect'>
 type Reply = (failure: Failure | undefined) => void
+
+/** A load leads from `unloaded` to `delivering`, or back through `backing-off`. */
+type Phase =
+  | { readonly name: 'unloaded' | 'closed' }
+  | { readonly name: 'loading'; readonly waiting: Parameters<LedPartition['acknowledge']>[] }
+  | { readonly name: 'backing-off'; readonly retry: ScheduledTask }
+  | Loaded
+
+interface Loaded {
+  /** `in-doubt` lasts until a write confirms that the state has been neither reset nor deleted. */
+  name: 'delivering' | 'in-doubt'
+  readonly state: SharePartition
+  readonly stateEpoch: number
+  readonly tasks: Record<'lockWrite' | 'deadline' | 'idle' | 'deadLetterPause', ScheduledTask>
+  /** The time for which the task `deadline` is set. */
+  armedForMs: number
+  /** The acknowledgements of the write in flight, and those of the next one if it is required. */
+  write: Reply[] | undefined
+  nextWrite: Reply[] | undefined
+  isDeadLettering: boolean
+}
 
 const RETRY_FIRST_MS = 20
 const RETRY_MAX_MS = 1000
@@ -72,7 +95,7 @@ const IDLE_MS = 5000
 /** New locks are stored after this time, unless another write has carried them. */
 const STORE_LOCKS_MS = 25
 
-export const LOCKS_LOST: Failure = {
+const LOCKS_LOST: Failure = {
   errorCode: INVALID_RECORD_STATE,
   message: 'The member holds no records of this partition. Its leader may have changed.',
 }
@@ -100,30 +123,13 @@ export class LedPartition implements Flushable, DataWaiter {
   readonly #reader: LogReader
   readonly #deadLetters: DeadLetterWriter
   readonly #settings: () => DeliverySettings
-  readonly #deadline = new ScheduledTask(() => this.#expire())
-  readonly #idle = new ScheduledTask(() => this.#reader.forget())
-  readonly #loadPause = new ScheduledTask(() => this.#wake())
-  readonly #deadLetterPause = new ScheduledTask(() => this.#requireWrite())
-  readonly #lockWrite = new ScheduledTask(() => this.#state?.hasNewLocks && this.#requireWrite())
   readonly #permits: Permits
   readonly #waitingLine = new RepeatedLine()
   readonly #loadBackoff = new Backoff(RETRY_FIRST_MS, RETRY_MAX_MS)
   readonly #deadLetterBackoff = new Backoff(RETRY_FIRST_MS, DEAD_LETTER_RETRY_MAX_MS)
-  #state: SharePartition | undefined
-  #stateEpoch = -1
-  #armedForMs = Number.POSITIVE_INFINITY
   readonly #sessions = new Set<RecordWaiter>()
-  /** The acknowledgements that wait for the next write. */
-  #replies: Reply[] = []
-  readonly #awaitingLoad: { member: Member; all: readonly Acknowledgement[]; reply: Reply }[] = []
-  #needsWrite = false
-  /** True until a write confirms that the state has been neither reset nor deleted. */
-  #isInDoubt = false
+  #phase: Phase = { name: 'unloaded' }
   #mayHaveRecords = false
-  #isLoading = false
-  #isWriting = false
-  #isDeadLettering = false
-  #isClosed = false
 
   constructor(deps: LedPartitionDeps, key: ShareKey, replica: ShareReplica) {
     const { groupId } = key
@@ -132,29 +138,29 @@ export class LedPartition implements Flushable, DataWaiter {
     this.replica = replica
     this.#leaderEpoch = replica.leaderEpoch
     this.#settings = () => deps.settingsOf(groupId, replica.topic)
-    this.#reader = new LogReader(replica, () => this.#wake())
+    const wake = () => this.#wake()
+    this.#reader = new LogReader(replica, wake)
     const { clock, deadLetterTopics: topics } = deps
     this.#deadLetters = new DeadLetterWriter({ clock, groupId, replica, topics })
-    this.#permits = new Permits({
-      ...deps,
-      key,
-      settings: this.#settings,
-      wake: () => this.#wake(),
-    })
+    this.#permits = new Permits({ ...deps, key, settings: this.#settings, wake })
     replica.reads.addDataWaiter(this)
   }
 
   get isClosed(): boolean {
-    return this.#isClosed
+    return this.#phase.name === 'closed'
+  }
+
+  get #loaded(): Loaded | undefined {
+    return 'state' in this.#phase ? this.#phase : undefined
+  }
+
+  get state(): OpenState | undefined {
+    return this.#loaded?.state
   }
 
   /** Undefined until the state is loaded. */
   get inFlight(): SharePartition['inFlight'] | undefined {
-    return this.#state?.inFlight
-  }
-
-  get losses(): SharePartition['losses'] | undefined {
-    return this.#state?.losses
+    return this.#loaded?.state.inFlight
   }
 
   /** True if the group has finished every record of the log, so that only a write can add work. */
@@ -178,9 +184,9 @@ export class LedPartition implements Flushable, DataWaiter {
    */
   retain(session: RecordWaiter): void {
     this.#sessions.add(session)
-    if (this.#state === undefined) return
-    this.#isInDoubt = true
-    this.#requireWrite()
+    if (this.#loaded === undefined) return
+    this.#loaded.name = 'in-doubt'
+    this.#requireWrite(this.#loaded)
   }
 
   /** Called when a session that used the partition has ended. */
@@ -191,28 +197,16 @@ export class LedPartition implements Flushable, DataWaiter {
 
   /** Releases the records that a member holds. */
   unlock(memberId: string, isOrderly: boolean): void {
-    if (this.#state === undefined) return
-    this.#state.releaseAll(memberId, isOrderly)
-    this.#arm(this.#state)
+    if (this.#loaded === undefined) return
+    this.#loaded.state.releaseAll(memberId, isOrderly)
+    this.#arm(this.#loaded)
     this.#wake()
-  }
-
-  extendLocks(memberId: string, extraMs: number): void {
-    this.#state?.extendAll(memberId, extraMs)
-  }
-
-  onForgotten(memberId: string): void {
-    this.#state?.onForgotten(memberId)
-  }
-
-  holdsSuspect(memberId: string): boolean {
-    return this.#state?.holdsSuspect(memberId) === true
   }
 
   /** Estimates the bytes that could be acquired. Records that await a redelivery are enough. */
   availableBytes(): number {
     this.load()
-    const flight = this.#state?.inFlight
+    const flight = this.inFlight
     if (flight === undefined) return 0
     if (flight.count(AVAILABLE) > 0) return Number.POSITIVE_INFINITY
     return this.#reader.bytesFrom(flight.endOffset)
@@ -221,46 +215,54 @@ export class LedPartition implements Flushable, DataWaiter {
   /** Returns undefined if no records can be delivered at present. */
   acquire(budget: FetchBudget): Delivery | undefined {
     this.#reader.begin(this.#settings().isolation)
-    const state = this.#state
-    if (state === undefined) this.load()
+    this.load()
+    const phase = this.#phase
     // Without the lease, another leader may exist, and records may have been accepted there.
-    if (state === undefined || this.#isInDoubt || !this.replica.lease.isHeld) return undefined
+    if (phase.name !== 'delivering' || !this.replica.lease.isHeld) return undefined
     if (this.#settings().isPaused) return undefined
+    const { state, tasks } = phase
     const { probe, timers } = this.#deps
     const { deleted } = probe
     const delivery = state.acquire(this.#reader, budget, this.#permits.available)
     this.#permits.use(delivery.count, delivery.isLimited ? state.inFlight.count(AVAILABLE) : 0)
-    if (state.hasNewLocks && !this.#lockWrite.isSet) timers.set(this.#lockWrite, STORE_LOCKS_MS)
-    if (probe.deleted > deleted) this.#logDeleted(probe.deleted - deleted)
-    if (state.isWaitingFull) this.#logWaitingFull()
-    this.#arm(state)
-    if (state.hasChanges) this.#deps.turn.stores(this)
-    if (delivery.acquired.length > 0 || !this.#idle.isSet) {
-      timers.set(this.#idle, IDLE_MS)
+    if (state.hasNewLocks && !tasks.lockWrite.isSet) timers.set(tasks.lockWrite, STORE_LOCKS_MS)
+    if (probe.deleted > deleted) {
+      this.#warn('Records were deleted before their share group finished them', {
+        event: 'share.records_deleted',
+        records: probe.deleted - deleted,
+      })
     }
+    if (state.isWaitingFull) {
+      const message = 'Too many records wait for a retry or their key; later ones wait too'
+      const warn = () => this.#warn(message, { event: 'share.waiting_limit_reached' })
+      this.#waitingLine.write(this.#deps.clock, warn)
+    }
+    this.#arm(phase)
+    if (state.hasChanges) this.#deps.turn.stores(this)
+    if (delivery.acquired.length > 0 || !tasks.idle.isSet) timers.set(tasks.idle, IDLE_MS)
     return delivery.acquired.length > 0 ? delivery : undefined
   }
 
   /** Calls `reply`, possibly synchronously, once the acknowledgements are replicated or fail. */
   acknowledge(member: Member, all: readonly Acknowledgement[], reply: Reply): void {
     if (member.keepsLocks) this.load()
+    const phase = this.#phase
     // An unused state is unloaded again, so a retry might never find it loaded.
-    if (member.keepsLocks && this.#isLoading) this.#awaitingLoad.push({ member, all, reply })
-    else this.#decide(member, all, reply)
+    if (member.keepsLocks && phase.name === 'loading') phase.waiting.push([member, all, reply])
+    else if ('state' in phase) this.#decide(phase, member, all, reply)
+    else reply(member.keepsLocks ? LOADING : LOCKS_LOST)
   }
 
-  #decide(member: Member, all: readonly Acknowledgement[], reply: Reply): void {
-    const state = this.#state
-    const unloaded = member.keepsLocks ? LOADING : LOCKS_LOST
-    const failure = state === undefined ? unloaded : state.acknowledge(member.memberId, all)
-    if (state !== undefined) this.#arm(state)
+  #decide(loaded: Loaded, member: Member, all: readonly Acknowledgement[], reply: Reply): void {
+    const failure = loaded.state.acknowledge(member.memberId, all)
+    this.#arm(loaded)
     if (failure !== undefined || all.every(({ type }) => type === 'renew')) {
       reply(failure)
       return
     }
+    const replies = this.#requireWrite(loaded)
     // Mutation test: share-accept-before-write
-    this.#replies.push(reply)
-    this.#requireWrite()
+    replies.push(reply)
     this.#wake()
   }
 
@@ -271,38 +273,37 @@ export class LedPartition implements Flushable, DataWaiter {
 
   /** Serves the delayed requests and starts a write, once per event loop iteration. */
   flush(): void {
-    if (this.#isClosed) return
+    if (this.isClosed) return
     if (this.#mayHaveRecords) {
       this.#mayHaveRecords = false
       this.#notifySessions()
     }
-    const state = this.#state
-    if (this.#isWriting || this.#isClosed) return
-    if (state !== undefined && (state.hasChanges || this.#needsWrite)) void this.#write(state)
-    else if (this.#sessions.size === 0 && !this.#isLoading) {
+    const loaded = this.#loaded
+    if (loaded?.write !== undefined || this.isClosed) return
+    if (loaded?.state.hasChanges || loaded?.nextWrite !== undefined) void this.#write(loaded)
+    else if (this.#sessions.size === 0 && this.#phase.name !== 'loading') {
       const isLeading = this.replica.reads.checkReader(-1) === NONE
-      const isBusy = [ACQUIRED, ARCHIVING].some((one) => (state?.inFlight.count(one) ?? 0) > 0)
+      const isBusy = [ACQUIRED, ARCHIVING].some((one) => (this.inFlight?.count(one) ?? 0) > 0)
       if (!isLeading || !isBusy) this.close()
     }
   }
 
   /** Discards the state. The locks that are stored pass to the next leader. */
   close(): void {
-    if (this.#isClosed) return
-    this.#isClosed = true
+    if (this.isClosed) return
+    const { states, timers } = this.#deps
+    const [phase, loaded] = [this.#phase, this.#loaded]
+    this.#phase = { name: 'closed' }
     // This write is fenced if the next leader has already loaded the state.
-    if (this.#state?.hasNewLocks) void this.#deps.states.perform(this.#changesOf(this.#state))
-    this.#state = undefined
+    if (loaded?.state.hasNewLocks) void states.perform(this.#changesOf(loaded))
     this.#permits.close()
-    this.#deps.timers.cancel(this.#lockWrite)
     this.#reader.forget()
     this.replica.reads.removeDataWaiter(this)
-    for (const task of [this.#deadline, this.#idle, this.#loadPause, this.#deadLetterPause]) {
-      this.#deps.timers.cancel(task)
-    }
+    for (const task of Object.values(loaded?.tasks ?? {})) timers.cancel(task)
+    if (phase.name === 'backing-off') timers.cancel(phase.retry)
     this.#deps.onClosed(this)
-    for (const reply of this.#replies.splice(0)) reply(REPLACED)
-    for (const { reply } of this.#awaitingLoad.splice(0)) reply(REPLACED)
+    for (const reply of loaded?.nextWrite?.splice(0) ?? []) reply(REPLACED)
+    if (phase.name === 'loading') for (const [, , reply] of phase.waiting) reply(REPLACED)
     this.#notifySessions()
   }
 
@@ -316,97 +317,120 @@ export class LedPartition implements Flushable, DataWaiter {
     this.#deps.turn.stores(this)
   }
 
-  #requireWrite(): void {
-    this.#needsWrite = true
+  #requireWrite(loaded: Loaded): Reply[] {
+    loaded.nextWrite ??= []
     this.#deps.turn.stores(this)
+    return loaded.nextWrite
   }
 
-  #arm({ deadlineMs }: SharePartition): void {
-    if (deadlineMs >= this.#armedForMs) return
-    this.#armedForMs = deadlineMs
+  #arm(loaded: Loaded): void {
+    const { deadlineMs } = loaded.state
+    if (deadlineMs >= loaded.armedForMs) return
+    loaded.armedForMs = deadlineMs
     const { timers, clock } = this.#deps
-    timers.set(this.#deadline, Math.max(0, deadlineMs - clock.monotonicMs()))
-  }
-
-  #expire(): void {
-    const state = this.#state!
-    this.#armedForMs = Number.POSITIVE_INFINITY
-    state.expire()
-    this.#arm(state)
-    this.#wake()
+    timers.set(loaded.tasks.deadline, Math.max(0, deadlineMs - clock.monotonicMs()))
   }
 
   /** Starts one attempt to load a missing state. After a failure, a request starts the next one. */
   load(): void {
-    if (this.#state !== undefined || this.#isLoading || this.#isClosed || this.#loadPause.isSet)
-      return
-    this.#isLoading = true
-    const { clock, states, timers } = this.#deps
+    if (this.#phase.name !== 'unloaded') return
+    this.#phase = { name: 'loading', waiting: [] }
+    const { waiting } = this.#phase
     const { key, replica } = this
-    const settings = this.#settings
-    void loadState({ clock, states, key, replica, settings }).then((loaded) => {
-      this.#isLoading = false
-      if (this.#isClosed) return
-      if (loaded.errorCode === NONE) this.#onLoaded(loaded)
-      else timers.set(this.#loadPause, this.#loadBackoff.next())
-      for (const one of this.#awaitingLoad.splice(0)) this.#decide(one.member, one.all, one.reply)
+    void loadState({ ...this.#deps, key, replica, settings: this.#settings }).then((result) => {
+      if (this.isClosed) return
+      if (result.errorCode === NONE) this.#onLoaded(result)
+      else this.#backOff()
+      for (const request of waiting) this.acknowledge(...request)
     })
   }
 
-  #onLoaded(loaded: StateResult): void {
+  #backOff(): void {
+    const retry = new ScheduledTask(() => {
+      this.#phase = { name: 'unloaded' }
+      this.#wake()
+    })
+    this.#phase = { name: 'backing-off', retry }
+    this.#deps.timers.set(retry, this.#loadBackoff.next())
+  }
+
+  #onLoaded(result: StateResult): void {
     const { clock, probe } = this.#deps
-    const settings = this.#settings
-    this.#stateEpoch = loaded.stateEpoch
-    const onDropped = (range: OffsetRange) => this.#logDropped(range)
-    this.#state = new SharePartition({ clock, probe, settings, onDropped }, loaded)
-    this.#arm(this.#state)
-    this.#sendDeadLetters(this.#state)
+    const onDropped = (range: OffsetRange) => {
+      this.#warn('Archiving records whose last delivery was interrupted', {
+        event: 'share.records_dropped',
+        ...range,
+      })
+    }
+    const loaded: Loaded = {
+      name: 'delivering',
+      state: new SharePartition({ clock, probe, settings: this.#settings, onDropped }, result),
+      stateEpoch: result.stateEpoch,
+      tasks: {
+        lockWrite: new ScheduledTask(() => loaded.state.hasNewLocks && this.#requireWrite(loaded)),
+        deadline: new ScheduledTask(() => {
+          loaded.armedForMs = Number.POSITIVE_INFINITY
+          loaded.state.expire()
+          this.#arm(loaded)
+          this.#wake()
+        }),
+        idle: new ScheduledTask(() => this.#reader.forget()),
+        deadLetterPause: new ScheduledTask(() => this.#requireWrite(loaded)),
+      },
+      armedForMs: Number.POSITIVE_INFINITY,
+      write: undefined,
+      nextWrite: undefined,
+      isDeadLettering: false,
+    }
+    this.#phase = loaded
+    this.#arm(loaded)
+    this.#sendDeadLetters(loaded)
     this.#wake()
   }
 
-  #changesOf(state: SharePartition): StateOperation {
-    const epochs = { stateEpoch: this.#stateEpoch, leaderEpoch: this.#leaderEpoch }
+  #changesOf({ state, stateEpoch }: Loaded): StateOperation {
+    const epochs = { stateEpoch, leaderEpoch: this.#leaderEpoch }
     return operation(WRITE, this.key, { ...epochs, ...state.takeChanges() })
   }
 
-  async #write(state: SharePartition): Promise<void> {
-    const { states, probe, logger } = this.#deps
-    const replies = this.#replies.splice(0)
-    const write = this.#changesOf(state)
-    this.#isWriting = true
-    this.#needsWrite = false
-    let endsDoubt = this.#isInDoubt
+  async #write(loaded: Loaded): Promise<void> {
+    const { states, probe } = this.#deps
+    const replies = loaded.nextWrite ?? []
+    const write = this.#changesOf(loaded)
+    loaded.write = replies
+    loaded.nextWrite = undefined
+    let endsDoubt = loaded.name === 'in-doubt'
     let { errorCode } = await states.perform(write)
-    for (let tries = 1; errorCode === COORDINATOR_NOT_AVAILABLE && !this.#isClosed; tries++) {
+    for (let tries = 1; errorCode === COORDINATOR_NOT_AVAILABLE && !this.isClosed; tries++) {
       probe.stateWritesFailed++
       if (tries === 1) {
-        logger.warn('Failed to store the state of a share-partition; still retrying', {
+        this.#warn('Failed to store the state of a share-partition; still retrying', {
           event: 'share.state_write_stalled',
-          ...this.#logFields(),
         })
       }
       // Stop delivering, because none of the progress would survive a failover.
-      this.#isInDoubt = true
+      loaded.name = 'in-doubt'
       endsDoubt = true
-      for (const reply of [...replies.splice(0), ...this.#replies.splice(0)]) reply(NOT_STORED)
+      for (const reply of takeReplies(loaded)) reply(NOT_STORED)
       errorCode = (await states.perform(write)).errorCode
     }
-    this.#isWriting = false
+    loaded.write = undefined
     for (const reply of replies) reply(errorCode === NONE ? undefined : REPLACED)
     if (errorCode !== NONE) this.close()
-    if (this.#isClosed) return
-    if (state.onStored()) this.#mayHaveRecords = true
+    if (this.isClosed) return
+    if (loaded.state.onStored()) this.#mayHaveRecords = true
     if (endsDoubt) {
-      this.#isInDoubt = false
+      loaded.name = 'delivering'
       this.#mayHaveRecords = true
     }
-    this.#sendDeadLetters(state)
+    this.#sendDeadLetters(loaded)
     this.#deps.turn.stores(this)
   }
 
   /** Must be called while no write is in flight. */
-  #sendDeadLetters(state: SharePartition): void {
-    if (this.#isDeadLettering || this.#deadLetterPause.isSet) return
+  #sendDeadLetters(loaded: Loaded): void {
+    const { state, tasks } = loaded
+    if (loaded.isDeadLettering || tasks.deadLetterPause.isSet) return
     const ranges = state.deadLetters()
     if (ranges.length === 0) return
     const settings = this.#settings()
@@ -417,59 +441,32 @@ export class LedPartition implements Flushable, DataWaiter {
       this.#wake()
       return
     }
-    this.#isDeadLettering = true
+    loaded.isDeadLettering = true
     void this.#deadLetters.write(ranges, settings).then(({ written, failure }) => {
-      this.#isDeadLettering = false
-      if (this.#isClosed) return
+      loaded.isDeadLettering = false
+      if (this.isClosed) return
       for (const offset of written) state.archive(offset, offset)
       if (failure === undefined) this.#deadLetterBackoff.reset()
-      else this.#pauseDeadLetters(failure, settings)
+      else this.#deps.timers.set(tasks.deadLetterPause, this.#deadLetterBackoff.next())
+      if (failure !== undefined && failure.message !== this.deadLetterFailure?.message) {
+        this.#warn('Failed to write to a dead-letter topic; still retrying', {
+          event: 'share.dead_letter_failed',
+          deadLetterTopic: settings.deadLetterTopic,
+          error: errorName(failure.errorCode),
+          reason: failure.message,
+        })
+      }
       this.deadLetterFailure = failure
       this.#wake()
     })
   }
 
-  #pauseDeadLetters({ errorCode, message }: Failure, settings: DeliverySettings): void {
-    this.#deps.timers.set(this.#deadLetterPause, this.#deadLetterBackoff.next())
-    if (message === this.deadLetterFailure?.message) return
-    this.#deps.logger.warn('Failed to write to a dead-letter topic; still retrying', {
-      event: 'share.dead_letter_failed',
-      ...this.#logFields(),
-      deadLetterTopic: settings.deadLetterTopic,
-      error: errorName(errorCode),
-      reason: message,
-    })
+  #warn(message: string, { event, ...more }: LogFields): void {
+    const { groupId: group, partition } = this.key
+    this.#deps.logger.warn(message, { event, group, topic: this.replica.topic, partition, ...more })
   }
+}
 
-  #logDeleted(records: number): void {
-    this.#deps.logger.warn('Records were deleted before their share group finished them', {
-      event: 'share.records_deleted',
-      ...this.#logFields(),
-      records,
-    })
-  }
-
-  #logWaitingFull(): void {
-    this.#waitingLine.write(this.#deps.clock, () => {
-      this.#deps.logger.warn(
-        'Too many records wait for a retry or their key; later ones wait too',
-        {
-          event: 'share.waiting_limit_reached',
-          ...this.#logFields(),
-        },
-      )
-    })
-  }
-
-  #logDropped(range: OffsetRange): void {
-    this.#deps.logger.warn('Archiving records whose last delivery was interrupted', {
-      event: 'share.records_dropped',
-      ...this.#logFields(),
-      ...range,
-    })
-  }
-
-  #logFields() {
-    return { group: this.key.groupId, topic: this.replica.topic, partition: this.key.partition }
-  }
+function takeReplies({ write = [], nextWrite = [] }: Loaded): Reply[] {
+  return [...write.splice(0), ...nextWrite.splice(0)]
 }

@@ -146,11 +146,11 @@ export class ShareSession implements RecordWaiter {
   }
 
   extendLocks(extraMs: number): void {
-    for (const { led } of this.partitions.values()) led?.extendLocks(this.memberId, extraMs)
+    for (const { led } of this.partitions.values()) led?.state?.extendAll(this.memberId, extraMs)
   }
 
   holdsSuspect(): boolean {
-    return [...this.partitions.values()].some(({ led }) => led?.holdsSuspect(this.memberId))
+    return [...this.partitions.values()].some(({ led }) => led?.state?.holdsSuspect(this.memberId))
   }
 
   close(isOrderly: boolean): void {

@@ -119,7 +119,8 @@ export class ShareFetches implements ShareFetchesPort {
   /** A blocked member cannot reconnect, so its locks may be in partitions outside any session. */
   #extendAllLocks({ groupId, memberId }: Member, { mayRead }: ShareReader): void {
     for (const led of this.partitions.all()) {
-      if (led.key.groupId === groupId && mayRead(led.key.topicId)) led.extendLocks(memberId!, 0)
+      if (led.key.groupId === groupId && mayRead(led.key.topicId))
+        led.state?.extendAll(memberId!, 0)
     }
   }
 
@@ -241,7 +242,7 @@ export class ShareFetches implements ShareFetchesPort {
     const hasGrown = session.partitions.size > Math.max(before, UNKNOWN_PARTITIONS_MAX)
     for (const { topicId, partitions } of request.forgottenTopicsData) {
       for (const partition of partitions) {
-        session.forget({ topicId, partition })?.onForgotten(session.memberId)
+        session.forget({ topicId, partition })?.state?.onForgotten(session.memberId)
       }
     }
     if (!hasGrown) return true
