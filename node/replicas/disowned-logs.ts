@@ -140,14 +140,6 @@ export class DisownedLogs {
     this.#askSoon()
   }
 
-  /** Reinstates the kept log, if any, of a partition that is assigned to this node again. */
-  reinstate(topicId: string, partition: number): void {
-    const kept = this.keptLog(topicId, partition)
-    if (kept === undefined) return
-    this.#deps.slots.apply(topicId, partition, { type: 'vacate' })
-    this.#deps.store.reinstate(kept.topic, partition)
-  }
-
   /** Handles another node's log end query. */
   endOf(topicId: string, partition: number): LogEnd {
     const slot = this.#deps.slots.get(topicId, partition)

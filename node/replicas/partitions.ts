@@ -17,6 +17,7 @@ import type { MetadataDelta } from '../../kafka/metadata/image/apply.ts'
 import { demotedNodes } from '../../kafka/metadata/image/demoted-nodes.ts'
 import {
   endpointOf,
+  isActive,
   type MetadataImage,
   type PartitionImage,
   RESOURCE,
@@ -32,7 +33,6 @@ import type { PartitionDeps } from '../../replication/partition.ts'
 import { Partition } from '../../replication/partition.ts'
 import type { ReplicationProbe } from '../../replication/probe.ts'
 import { copyRange, noCopy } from '../../replication/repair/range-copy.ts'
-import type { Replica } from '../../replication/role.ts'
 import type { ReplicaTransport } from '../../replication/stream/transport.ts'
 import { Starts } from '../../storage/log/concurrency.ts'
 import type { Doubt } from '../../storage/log/integrity/doubts.ts'
@@ -50,13 +50,16 @@ import { PeriodicChecks } from './periodic-checks.ts'
 import { RebalanceThrottle } from './rebalance-throttle.ts'
 import type { ReplicaContext } from './replica-context.ts'
 import { type DirectoryFacts, ReplicaEvidence } from './replica-evidence.ts'
-import { type Failure, ReplicaFailures } from './replica-failures.ts'
+import { ReplicaFailures } from './replica-failures.ts'
 import { ControllerIsr } from './replica-isr.ts'
-import { canOpen, ReplicaSlots, type SlotEvent } from './replica-slots.ts'
+import {
+  canOpen,
+  type DelayedCreation,
+  type Obstacle,
+  ReplicaSlots,
+  type SlotEvent,
+} from './replica-slots.ts'
 import { UnreadableLogs } from './unreadable-logs.ts'
-
-/** The interface to node/peers: replication streams between authenticated nodes. */
-export type ReplicaPeers = ReplicaTransport
 
 /** How often delayed produce requests (Kafka's purgatory) are checked for timeouts. */
 const SWEEP_MS = 25
@@ -80,7 +83,7 @@ export interface PartitionsDeps extends Omit<ReplicaContext, 'image' | 'brokerEp
   readonly probe: ReplicationProbe
   settingsOf(topic: string): TopicSettings
   /** Opens streams to the leaders of the partitions that this node follows. */
-  readonly peers: ReplicaPeers
+  readonly peers: ReplicaTransport
   readonly directories: DirectoryFacts
   readonly tier?: TierAccess | undefined
   /** The current value of `replica.lag.time.max.ms`. */
@@ -135,10 +138,8 @@ export class Partitions implements DataPort {
   /** The last image without the registration of this process. */
   #before: MetadataImage | undefined
   #createRetry: Timer | undefined
-  #hasStarted = false
-  /** Whether the replicas found at startup have been reported to the controller. */
-  #isReported = false
-  #isClosed = false
+  /** The replicas found at startup are first `hosted`, and then `reported` to the controller. */
+  #phase: 'starting' | 'hosted' | 'reported' | 'closed' = 'starting'
 
   constructor(deps: PartitionsDeps, image: MetadataImage) {
     this.#deps = deps
@@ -158,7 +159,7 @@ export class Partitions implements DataPort {
     })
     const context: ReplicaContext = { ...deps, image: () => this.#image, brokerEpoch }
     const find = (topicId: string, index: number) => this.findById(topicId, index)
-    const isClosed = () => this.#isClosed
+    const isClosed = () => this.#phase === 'closed'
     this.#disowned = new DisownedLogs({ ...context, slots: this.#slots, isClosed })
     this.#evidence = new ReplicaEvidence({ ...context, directories: deps.directories, find })
     this.moves = new DirectoryMoves({
@@ -196,21 +197,25 @@ export class Partitions implements DataPort {
 
   #createPartitionDeps(context: ReplicaContext): PartitionDeps {
     const deps = this.#deps
+    const isServing = (nodeId: number) => this.#image.brokers.get(nodeId)?.isFenced === false
     return {
       ...deps,
       isr: new ControllerIsr(context),
       hasCrashed: deps.store.lastEnd === 'crashed',
-      isServing: (nodeId) => this.#image.brokers.get(nodeId)?.isFenced === false,
+      isServing,
       rackOf: (nodeId) => this.#rackOf(nodeId),
-      isEligible: (nodeId) => isEligible(this.#image, nodeId),
+      isEligible: (nodeId) => isActive(this.#image, nodeId),
       // A dedicated controller lets a demoted broker into the ISR, so that the broker can lead.
       isDemoted: (nodeId) => deps.isDedicated !== true && demotedNodes(this.#image).has(nodeId),
-      onFailure: (partition) => this.#onFailure(partition),
-      onImpairment: (partition, reason) => this.#reportFailure(partition, reason),
+      onFailure: (partition) => {
+        this.#fetchers.update(partition)
+        void this.#failures.report(partition, 'storage')
+      },
+      onImpairment: (partition, reason) => this.#failures.report(partition, reason),
       onLeaderLacks: (partition) => this.#objections.object(partition),
       onYield: (partition, nodeId, endOffset) => this.#handover.offer(partition, nodeId, endOffset),
       currentLeaderEpoch: (topicId, index) => this.#currentLeaderEpoch(topicId, index),
-      brokerIds: () => servingIds(this.#image),
+      brokerIds: () => [...this.#image.brokers.keys()].filter(isServing),
       onWaiting: (partition) => this.#waiting.add(partition),
       onWatch: (partition) => this.#watched.add(partition),
       onRole: (partition, ledEpoch) => this.#onRole(partition, ledEpoch),
@@ -238,16 +243,16 @@ export class Partitions implements DataPort {
     const hosted = this.#byId.get(topicId)
     const image = hosted && this.#imageOf(hosted, index)
     if (hosted === undefined || image === undefined || this.#queues.has(name)) return undefined
-    if (!this.#isReported || !canRestart(partition, image)) return undefined
-    this.#retire(hosted, partition, 'restart')
+    if (this.#phase !== 'reported' || !canRestart(partition, image)) return undefined
+    this.#dispatch(hosted, index, { type: 'restart' })
     const replacing = replace()
     this.#queue(hosted, index, async () => {
       await replacing.catch(() => {}) // The caller gets the error.
-      await this.#open(hosted, index)
+      const obstacle = await this.#open(hosted, index)
       if (this.#slots.get(topicId, index).state !== 'restarting') return
-      this.#change(hosted, index, { type: 'vacate' })
+      this.#dispatch(hosted, index, { type: 'settle', obstacle })
       const log = this.#deps.store.get(topic, index)
-      if (log !== undefined && !this.#imageOf(hosted, index)) await this.#disown(hosted, log)
+      if (!this.#imageOf(hosted, index)) await this.#disown(hosted, log)
     })
     return this.#queues.get(name)!.then(() => replacing)
   }
@@ -276,13 +281,13 @@ export class Partitions implements DataPort {
       if (slices.isOver()) await slices.rest()
     }
     await this.settled()
-    this.#hasStarted = true
+    if (this.#phase === 'starting') this.#phase = 'hosted'
     if (this.#brokerEpoch >= 0) this.#track(this.#removeStrays())
   }
 
   /** Applies the next image. Called in the order of the metadata log. */
   apply(image: MetadataImage, delta: MetadataDelta): void {
-    if (this.#isClosed) return
+    if (this.#phase === 'closed') return
     this.#image = image
     for (const [id, passed] of delta.passedPartitions) {
       for (const { index, leader, leaderEpoch } of passed) {
@@ -296,8 +301,7 @@ export class Partitions implements DataPort {
     }
     for (const topic of delta.createdTopics) this.#host(topic)
     for (const [id, indexes] of delta.changedPartitions) {
-      const name = image.topicNames.get(id)
-      const topic = name === undefined ? undefined : image.topics.get(name)
+      const topic = topicById(image, id)
       if (topic === undefined) continue
       const hosted = this.#byId.get(id)
       assert(hosted !== undefined, 'a changed topic must be hosted')
@@ -321,8 +325,8 @@ export class Partitions implements DataPort {
     this.#fetchers.onRegistered()
     if (before >= 0) return
     this.#failures.flush()
-    if (this.#hasStarted) this.#track(this.#removeStrays())
-    if (this.#isReported) void this.#reportAgain()
+    if (this.#phase !== 'starting') this.#track(this.#removeStrays())
+    if (this.#phase === 'reported') void this.#reportAgain()
     this.#track(this.#updateAll())
   }
 
@@ -337,7 +341,7 @@ export class Partitions implements DataPort {
         const partition = topicById(this.#image, id)?.partitions[index]
         if (partition !== undefined && !hosted.isRemoved) this.#update(hosted, partition)
         if (slices.isOver()) await slices.rest()
-        if (this.#isClosed) return
+        if (this.#phase === 'closed') return
       }
     }
   }
@@ -345,7 +349,7 @@ export class Partitions implements DataPort {
   /** Removes stray logs, then creates the logs that were waiting for their directory names. */
   async #removeStrays(): Promise<void> {
     await this.#disowned.removeStrays()
-    if (!this.#isClosed) await this.#updateAll()
+    if (this.#phase !== 'closed') await this.#updateAll()
   }
 
   /** Resolves when every log in the image has been opened or has failed to open. */
@@ -420,8 +424,8 @@ export class Partitions implements DataPort {
   async reportReplicas(): Promise<boolean> {
     const isAccepted = await this.#evidence.report()
     await this.settled()
-    if (this.#isClosed) return false
-    this.#isReported = true
+    if (this.#phase === 'closed') return false
+    this.#phase = 'reported'
     const awaited = new Set<string>()
     for (const topic of this.#image.topics.values()) {
       for (const image of topic.partitions) {
@@ -462,7 +466,7 @@ export class Partitions implements DataPort {
     if (partition !== undefined) {
       const { nodeId } = this.#deps
       // The image shows the effect of this process's evidence once it shows the broker as unfenced.
-      const isKnown = this.isRegistered && isEligible(this.#image, nodeId) && image !== undefined
+      const isKnown = this.isRegistered && isActive(this.#image, nodeId) && image !== undefined
       return {
         ...endOfReplica(partition, epoch),
         isEligible: isKnown && isCounted(image, nodeId),
@@ -486,7 +490,7 @@ export class Partitions implements DataPort {
 
   /** Completes waiting requests. The store closes the logs. */
   async close(): Promise<void> {
-    this.#isClosed = true
+    this.#phase = 'closed'
     this.#createRetry?.cancel()
     this.#unreadable.close()
     this.#waiting.close()
@@ -518,21 +522,23 @@ export class Partitions implements DataPort {
   }
 
   #update(hosted: HostedTopic, image: PartitionImage): void {
-    const partition = hosted.partitions[image.index]
-    if (!image.replicas.includes(this.#deps.nodeId)) {
-      if (partition !== undefined) this.#drop(hosted, partition, image)
-      return
-    }
-    if (partition !== undefined) this.#lead(partition, image)
-    else this.#queue(hosted, image.index, () => this.#open(hosted, image.index))
+    const type = image.replicas.includes(this.#deps.nodeId) ? 'assign' : 'unassign'
+    this.#dispatch(hosted, image.index, { type, image })
   }
 
-  /** Changes a slot, and the list in which requests look up the replica. */
-  #change(hosted: HostedTopic, index: number, event: SlotEvent): void {
-    const slot = this.#slots.apply(hosted.id, index, event)
-    // Requests that still refer to a removed topic get their errors from its closed replicas.
-    if (hosted.isRemoved) return
-    hosted.partitions[index] = slot.state === 'hosted' ? slot.partition : undefined
+  #dispatch(hosted: HostedTopic, index: number, event: SlotEvent): void {
+    for (const effect of this.#slots.apply(hosted.id, index, event)) {
+      if (effect.type === 'queue-open') this.#queueOpen(hosted, index)
+      else if (effect.type === 'reinstate-log') this.#deps.store.reinstate(hosted.name, index)
+      else if (effect.type === 'update') this.#lead(effect.partition, effect.image)
+      else if (effect.type === 'leave') this.#leave(hosted, effect.partition, effect.image)
+      else if (effect.type === 'close') this.#retire(hosted, effect.partition)
+      else if (effect.type === 'log-shortage') this.#logShortage(hosted, index, effect.error)
+      else if (effect.type === 'report-shortage') {
+        // Another replica, if there is one, can lead in the meantime.
+        void this.#failures.report({ ...effect, topicId: hosted.id, index }, 'full')
+      }
+    }
   }
 
   #track(work: Promise<void>): void {
@@ -554,26 +560,32 @@ export class Partitions implements DataPort {
 
   /** Returns undefined if the latest image assigns no replica of the partition to this node. */
   #imageOf(hosted: HostedTopic, index: number): PartitionImage | undefined {
-    if (hosted.isRemoved || this.#isClosed) return undefined
+    if (hosted.isRemoved || this.#phase === 'closed') return undefined
     const image = this.#image.topics.get(hosted.name)?.partitions[index]
     return image?.replicas.includes(this.#deps.nodeId) === true ? image : undefined
   }
 
-  async #open(hosted: HostedTopic, index: number): Promise<void> {
+  #queueOpen(hosted: HostedTopic, index: number, retried?: DelayedCreation): void {
+    this.#queue(hosted, index, async () => {
+      const obstacle = await this.#open(hosted, index)
+      this.#dispatch(hosted, index, { type: 'settle', obstacle, retried })
+    })
+  }
+
+  /** Hosts the replica if it is still assigned, or returns what prevents that. */
+  async #open(hosted: HostedTopic, index: number): Promise<Obstacle | undefined> {
     await this.#starts.wait()
-    const { store } = this.#deps
-    if (this.#imageOf(hosted, index) === undefined) return
-    // The log on disk belongs to another topic with the same name. Wait for a later image to show
-    // which of the two topics was deleted.
-    if (this.#disowned.isOfAnother(hosted, index)) return
-    this.#disowned.reinstate(hosted.id, index)
+    if (this.#imageOf(hosted, index) === undefined) return undefined
+    // A later image will show which of the two topics was deleted.
+    if (this.#disowned.isOfAnother(hosted, index)) return 'name-taken'
+    this.#dispatch(hosted, index, { type: 'open' })
     const slot = this.#slots.get(hosted.id, index)
-    if (!canOpen(slot)) return
-    if (this.#evidence.isAwaited(hosted, this.#imageOf(hosted, index)!)) return
+    if (!canOpen(slot)) return undefined
+    if (this.#evidence.isAwaited(hosted, this.#imageOf(hosted, index)!)) return 'missing'
     const log = await this.#logOf(hosted, index)
-    if (log === undefined) return
     const image = this.#imageOf(hosted, index)
     if (image === undefined) return this.#disown(hosted, log)
+    if (log === undefined) return 'failed'
     const before = slot.state === 'restarting' ? slot.previous : undefined
     if (before !== undefined) {
       log.updateConfig(hosted.settings.log)
@@ -587,21 +599,24 @@ export class Partitions implements DataPort {
       topicId: hosted.id,
       index,
       log,
-      highWatermark: store.checkpoints.watermarkOf(log),
+      highWatermark: this.#deps.store.checkpoints.watermarkOf(log),
       minInsyncReplicas: hosted.settings.minInsyncReplicas,
       deps: this.#partitionDeps,
     })
-    this.#change(hosted, index, { type: 'host', partition })
+    this.#dispatch(hosted, index, { type: 'host', partition })
+    hosted.partitions[index] = partition
     partition.remedies.allowSkipping(hosted.settings.skippedRanges?.get(index) ?? [])
-    if (this.#isReported) this.#evidence.place(partition, image, before !== undefined)
+    if (this.#phase === 'reported') this.#evidence.place(partition, image, before !== undefined)
     else this.#evidence.checkDirectory(log)
     this.#lead(partition, image)
+    return undefined
   }
 
   /** Gives up a log that was unassigned while it was being opened. */
-  async #disown(hosted: HostedTopic, log: PartitionLog): Promise<void> {
+  async #disown(hosted: HostedTopic, log: PartitionLog | undefined): Promise<undefined> {
     // If the topic was deleted, the log's removal is already queued.
-    if (!this.#isClosed && !hosted.isRemoved) await this.#disowned.leave(hosted.id, log)
+    if (log === undefined || this.#phase === 'closed' || hosted.isRemoved) return
+    await this.#disowned.leave(hosted.id, log)
   }
 
   /** Asks the leader only if the result can affect the choice of a log directory. */
@@ -614,101 +629,77 @@ export class Partitions implements DataPort {
   }
 
   async #logOf(hosted: HostedTopic, index: number): Promise<PartitionLog | undefined> {
-    const { store, logger } = this.#deps
-    const topic = hosted.name
+    const { store } = this.#deps
+    const { name: topic, id: topicId, settings } = hosted
     const found = store.get(topic, index)
     if (found !== undefined) return found
     try {
-      const { id: topicId, settings } = hosted
+      const log = { topic, partition: index, topicId, config: settings.log }
       const parent = this.moves.takePreference(topic, index)
-      const place = { parent, expectedBytes: await this.#bytesToCopy(hosted, index) }
-      return await store.create({
-        topic,
-        partition: index,
-        topicId,
-        config: settings.log,
-        ...place,
-      })
+      const expectedBytes = await this.#bytesToCopy(hosted, index)
+      return await store.create({ ...log, parent, expectedBytes })
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
-      if (isShortage(error)) {
-        this.#createLater(hosted, index, error)
-        return undefined
-      }
-      if (this.#unreadable.onFailed(topic, hosted.id, index)) return undefined
-      const [doubt] = store.doubtsOf(topic, index)
-      logger.error('Failed to open a log; its replica is offline', {
-        event: 'replica.open_failed',
-        topic,
-        partition: index,
-        error: messageOf(doubt !== undefined && 'error' in doubt ? doubt.error : error),
-      })
-      const image = this.#imageOf(hosted, index)
-      // No other replica could lead, so this node keeps the partition until its log opens.
-      if (store.isAwaited(topic, index) && image?.isr.length === 1) return undefined
-      const leaderEpoch = image?.leaderEpoch ?? -1
-      const reason = store.isAwaited(topic, index) ? 'full' : 'storage'
-      void this.#failures.report({ topicId: hosted.id, partitionIndex: index, leaderEpoch, reason })
+      if (isShortage(error)) this.#createLater(hosted, index, error)
+      else if (!this.#unreadable.onFailed(topic, topicId, index)) this.#giveUp(hosted, index, error)
       return undefined
     }
   }
 
-  /**
-   * Schedules another attempt to create the log, and reports the failure to the controller so that
-   * another replica, if there is one, can lead in the meantime.
-   */
+  #giveUp(hosted: HostedTopic, index: number, error: StorageError): void {
+    const { store, logger } = this.#deps
+    const { name: topic, id: topicId } = hosted
+    const [doubt] = store.doubtsOf(topic, index)
+    logger.error('Failed to open a log; its replica is offline', {
+      event: 'replica.open_failed',
+      topic,
+      partition: index,
+      error: messageOf(doubt !== undefined && 'error' in doubt ? doubt.error : error),
+    })
+    const { isr, leaderEpoch = -1 } = this.#imageOf(hosted, index) ?? {}
+    const reason = store.isAwaited(topic, index) ? 'full' : 'storage'
+    // No other replica could lead, so this node keeps the partition until its log opens.
+    if (reason === 'full' && isr?.length === 1) return
+    void this.#failures.report({ topicId, index, leaderEpoch }, reason)
+  }
+
   #createLater(hosted: HostedTopic, index: number, error: StorageError): void {
     const epoch = this.#imageOf(hosted, index)?.leaderEpoch
     if (epoch === undefined) return
-    const slot = this.#slots.get(hosted.id, index)
-    const before = slot.state === 'delayed' ? slot.creation : undefined
-    this.#change(hosted, index, { type: 'delay', creation: { hosted, index, epoch } })
-    if (before === undefined) {
-      this.#deps.logger.warn(`Log creation is waiting for ${shortageOf(error)}`, {
-        event: 'replica.creation_delayed',
-        topic: hosted.name,
-        partition: index,
-        error: error.message,
-      })
-    }
-    if (before?.epoch !== epoch) {
-      const where = { topicId: hosted.id, partitionIndex: index, leaderEpoch: epoch }
-      void this.#failures.report({ ...where, reason: 'full' })
-    }
-    this.#createRetry ??= this.#deps.clock.after(CREATE_RETRY_MS, () => this.#createAgain())
+    this.#dispatch(hosted, index, { type: 'delay', creation: { hosted, index, epoch }, error })
+    this.#createRetry ??= this.#deps.clock.after(CREATE_RETRY_MS, () => {
+      this.#createRetry = undefined
+      for (const one of this.#slots.delayed.values()) this.#queueOpen(one.hosted, one.index, one)
+    })
   }
 
-  #createAgain(): void {
-    this.#createRetry = undefined
-    for (const [key, waiting] of this.#slots.delayed) {
-      const { hosted, index } = waiting
-      this.#queue(hosted, index, async () => {
-        await this.#open(hosted, index)
-        // If this attempt failed too, it has replaced the entry, and the new entry must stay.
-        if (this.#slots.delayed.get(key) === waiting)
-          this.#change(hosted, index, { type: 'vacate' })
-      })
-    }
+  #logShortage({ name: topic }: HostedTopic, partition: number, error: StorageError): void {
+    this.#deps.logger.warn(`Log creation is waiting for ${shortageOf(error)}`, {
+      event: 'replica.creation_delayed',
+      topic,
+      partition,
+      error: error.message,
+    })
   }
 
   /** Called when a log that could not be opened at startup has been opened. */
   #onLogOpened({ topic, partition: index }: PartitionLog): void {
     const hosted = this.#byName.get(topic)
-    if (hosted === undefined || this.#isClosed) return
-    this.#queue(hosted, index, () => this.#open(hosted, index))
+    if (hosted !== undefined && this.#phase !== 'closed') this.#queueOpen(hosted, index)
   }
 
   /** Stops hosting a replica that was reassigned to another node. */
-  #drop(hosted: HostedTopic, partition: Partition, next: PartitionImage): void {
+  #leave(hosted: HostedTopic, partition: Partition, next: PartitionImage): void {
     const { index, log } = partition
     const departure = departureOf(partition, next, this.#deps.nodeId)
-    this.#retire(hosted, partition, 'unassign')
+    this.#retire(hosted, partition)
     this.#queue(hosted, index, () => this.#disowned.leave(hosted.id, log, departure))
   }
 
-  #retire(hosted: HostedTopic, partition: Partition, type: 'restart' | 'unassign'): void {
+  #retire(hosted: HostedTopic, partition: Partition): void {
     const { topic, index } = partition
-    this.#change(hosted, index, { type })
+    // Requests that still refer to a removed topic get their errors from its closed replicas.
+    if (!hosted.isRemoved) hosted.partitions[index] = undefined
     if (partition.isLeader) {
       for (const listener of this.#listeners) listener.onResigned(topic, index)
     }
@@ -764,15 +755,6 @@ export class Partitions implements DataPort {
     for (const listener of this.#listeners) listener.onLeading(partition)
   }
 
-  #onFailure(partition: Partition): void {
-    this.#fetchers.update(partition)
-    void this.#reportFailure(partition, 'storage')
-  }
-
-  #reportFailure({ topicId, index, leaderEpoch }: Replica, reason: Failure['reason']) {
-    return this.#failures.report({ topicId, partitionIndex: index, leaderEpoch, reason })
-  }
-
   #remove(topic: TopicImage, why: 'deleted' | 'missing'): void {
     const hosted = this.#byId.get(topic.id)
     if (hosted === undefined) return
@@ -780,11 +762,12 @@ export class Partitions implements DataPort {
     this.#byId.delete(topic.id)
     if (this.#byName.get(topic.name) === hosted) this.#byName.delete(topic.name)
     for (const { index, replicas } of topic.partitions) {
-      const partition = hosted.partitions[index]
-      if (partition !== undefined) this.#retire(hosted, partition, 'unassign')
-      // A log that could not be opened still has a directory to remove.
-      else if (!replicas.includes(this.#deps.nodeId) && !this.#hasLog(hosted, index)) continue
-      else if (this.#disowned.isOfAnother(hosted, index)) continue
+      this.#dispatch(hosted, index, { type: 'remove-topic' })
+      if (hosted.partitions[index] === undefined) {
+        // A log that could not be opened still has a directory to remove.
+        if (!replicas.includes(this.#deps.nodeId) && !this.#hasLog(hosted, index)) continue
+        if (this.#disowned.isOfAnother(hosted, index)) continue
+      }
       this.#queue(hosted, index, async () => {
         await this.#starts.wait()
         await this.#disowned.onTopicGone(hosted, index, why)
@@ -835,14 +818,4 @@ function canRestart(partition: Partition, image: PartitionImage): boolean {
   // An older image may show the same members, and then be followed by one that lacks some of them.
   if (partition.leader?.isr.partitionEpoch !== image.partitionEpoch) return false
   return image.replicas.every((id) => partition.isInSync(id) === image.isr.includes(id))
-}
-
-/** Whether the controller would accept this broker into an ISR. */
-function isEligible(image: MetadataImage, nodeId: number): boolean {
-  const broker = image.brokers.get(nodeId)
-  return broker !== undefined && !broker.isFenced && !broker.isInControlledShutdown
-}
-
-function servingIds({ brokers }: MetadataImage): number[] {
-  return [...brokers.values()].filter(({ isFenced }) => !isFenced).map(({ id }) => id)
 }

@@ -31,8 +31,10 @@ const FINAL_CODES: ReadonlySet<number> = new Set([
   UNKNOWN_TOPIC_OR_PARTITION,
 ])
 
+type Place = { readonly topicId: string; readonly index: number; readonly leaderEpoch: number }
+
 /** The report for one replica. */
-export interface Failure extends Pick<FailedReplica, 'topicId' | 'partitionIndex' | 'leaderEpoch'> {
+interface Failure extends Pick<FailedReplica, 'topicId' | 'partitionIndex' | 'leaderEpoch'> {
   readonly reason: 'storage' | 'full' | 'damaged' | 'dropping'
 }
 
@@ -46,7 +48,7 @@ export class ReplicaFailures {
     this.#queue = new ControllerQueue({
       clock: deps.clock,
       send: (failures) => Promise.all(failures.map((failure) => this.#send(failure))),
-      keyOf,
+      keyOf: ({ topicId, partitionIndex }) => `${topicId}/${partitionIndex}`,
       dropped: false,
       isReady: () => deps.brokerEpoch() >= 0,
       afterRound({ isComplete }) {
@@ -61,9 +63,9 @@ export class ReplicaFailures {
    * Reports a failed replica. Resolves to true if the controller accepted the report, or to false
    * if the leader epoch has ended or the partition no longer exists.
    */
-  report(failure: Failure): Promise<boolean> {
-    assert(failure.leaderEpoch >= -1, 'the leader epoch must be -1 (unknown) or higher')
-    return this.#queue.add(failure)
+  report({ topicId, index, leaderEpoch }: Place, reason: Failure['reason']): Promise<boolean> {
+    assert(leaderEpoch >= -1, 'the leader epoch must be -1 (unknown) or higher')
+    return this.#queue.add({ topicId, partitionIndex: index, leaderEpoch, reason })
   }
 
   /** Sends pending reports immediately, for example after this node has registered. */
@@ -72,18 +74,21 @@ export class ReplicaFailures {
   }
 
   /** Returns undefined if the report must be sent again. */
-  async #send(failure: Failure): Promise<boolean | undefined> {
+  async #send({ reason, ...where }: Failure): Promise<boolean | undefined> {
     const { nodeId: brokerId, controller, logger } = this.#deps
     const brokerEpoch = this.#deps.brokerEpoch()
+    const isDropping = reason === 'dropping'
+    const isCorrupt = isDropping || reason === 'damaged'
+    const isFull = reason === 'full'
     try {
-      const report = failureReport(failure, brokerId, brokerEpoch)
+      const report = { ...where, brokerId, brokerEpoch, isCorrupt, isDropping, isFull }
       const { errorCode } = await controller.ask(reportFailedReplica, report)
       return FINAL_CODES.has(errorCode) ? errorCode === NONE : undefined
     } catch (error) {
       logger.debug('Failed to report a failed replica to the controller; retrying', {
         event: 'replica.failure_report_failed',
-        topicId: failure.topicId,
-        partition: failure.partitionIndex,
+        topicId: where.topicId,
+        partition: where.partitionIndex,
         error: messageOf(error),
       })
       return undefined
@@ -93,19 +98,4 @@ export class ReplicaFailures {
   close(): void {
     this.#queue.close()
   }
-}
-
-function keyOf({ topicId, partitionIndex }: Failure): string {
-  return `${topicId}/${partitionIndex}`
-}
-
-/** Builds the request. `brokerEpoch` is the epoch of the broker's registration. */
-function failureReport(
-  { reason, ...where }: Failure,
-  brokerId: number,
-  brokerEpoch: number,
-): FailedReplica {
-  const isDropping = reason === 'dropping'
-  const isCorrupt = isDropping || reason === 'damaged'
-  return { ...where, brokerId, brokerEpoch, isCorrupt, isDropping, isFull: reason === 'full' }
 }

@@ -118,24 +118,19 @@ describe('node/replica-failures', () => {
     })
     return { world, failures, reports, state }
   }
-  const failure = {
-    topicId: idOf(1),
-    partitionIndex: 2,
-    leaderEpoch: 3,
-    reason: 'storage' as const,
-  }
+  const replica = { topicId: idOf(1), index: 2, leaderEpoch: 3 }
 
   it('waits for the registration, and retries until the report is accepted', async () => {
     const { world, failures, reports, state } = start()
     state.answers = [new Error('nobody'), 41]
-    const heard = failures.report(failure)
+    const heard = failures.report(replica, 'storage')
     await world.runFor(500)
     assert.equal(reports.length, 0)
     state.brokerEpoch = 5
     failures.flush()
     assert.equal(await world.complete(heard), true)
     assert.equal(reports.length, 3)
-    const { reason: _, ...where } = failure
+    const where = { topicId: idOf(1), partitionIndex: 2, leaderEpoch: 3 }
     const kind = { isCorrupt: false, isDropping: false, isFull: false }
     assert.deepEqual(reports[0], { ...where, ...kind, brokerId: 1, brokerEpoch: 5 })
     await world.runFor(20_000)
@@ -147,14 +142,14 @@ describe('node/replica-failures', () => {
     const { world, failures, reports, state } = start()
     state.brokerEpoch = 5
     state.answers = [74]
-    assert.equal(await world.complete(failures.report(failure)), false)
+    assert.equal(await world.complete(failures.report(replica, 'storage')), false)
     state.answers = [7, 7, 7]
-    const first = failures.report(failure)
-    const second = failures.report({ ...failure, leaderEpoch: 4 })
+    const first = failures.report(replica, 'storage')
+    const second = failures.report({ ...replica, leaderEpoch: 4 }, 'storage')
     assert.equal(await world.complete(first), false)
     assert.equal(await world.complete(second), true)
     assert.equal(reports.at(-1)!.leaderEpoch, 4)
-    const third = failures.report(failure)
+    const third = failures.report(replica, 'storage')
     state.answers = [7]
     failures.close()
     assert.equal(await world.complete(third), false)
@@ -163,8 +158,8 @@ describe('node/replica-failures', () => {
   it('limits the number of reports in flight when a disk fails', async () => {
     const { world, failures, reports, state } = start()
     state.brokerEpoch = 5
-    const heard = Array.from({ length: 1000 }, (_, partitionIndex) => {
-      return failures.report({ ...failure, partitionIndex })
+    const heard = Array.from({ length: 1000 }, (_, index) => {
+      return failures.report({ ...replica, index }, 'storage')
     })
     assert.deepEqual(new Set(await world.complete(Promise.all(heard))), new Set([true]))
     assert.deepEqual([reports.length, state.most], [1000, 64])

@@ -1,8 +1,11 @@
 /**
- * The life cycle of this node's replicas. Each partition has one slot, whose state changes only
- * through `transition`. docs/internals/architecture.md has the diagram.
+ * The life cycle of this node's replicas. Each partition has one slot. `transition` decides its
+ * next state and the effects, which `Partitions` carries out. See docs/internals/architecture.md.
  */
+
 import { assert } from '../../base/assert.ts'
+import type { StorageError } from '../../base/errors.ts'
+import type { PartitionImage } from '../../kafka/metadata/image/image.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { HostedTopic } from './hosted-topic.ts'
 import type { KeptLog } from './kept-log.ts'
@@ -14,9 +17,13 @@ export interface DelayedCreation {
   readonly epoch: number
 }
 
+/** `name-taken`: the log on disk belongs to another topic with the same name. */
+export type Obstacle = 'name-taken' | 'missing' | 'failed'
+
 export type Slot =
-  /** No replica runs. If one is assigned, its log is being opened, is missing or has failed. */
-  | { readonly state: 'vacant' }
+  | { readonly state: 'unassigned' | 'opening' }
+  /** The next change to the partition starts another attempt to open its log. */
+  | { readonly state: 'offline'; readonly obstacle: Obstacle }
   /** The creation of the log is retried until there are disk space and file descriptors. */
   | { readonly state: 'delayed'; readonly creation: DelayedCreation }
   | { readonly state: 'hosted'; readonly partition: Partition }
@@ -30,40 +37,78 @@ export type Slot =
   | { readonly state: 'stranded' }
 
 export type SlotEvent =
-  | { readonly type: 'delay'; readonly creation: DelayedCreation }
-  | { readonly type: 'host'; readonly partition: Partition }
-  | { readonly type: 'keep'; readonly kept: KeptLog }
-  | { readonly type: 'restart' | 'unassign' | 'strand' | 'vacate' }
+  | { type: 'assign' | 'unassign'; image: PartitionImage }
+  /** Ends the attempt that `open` began. `retried` is the delayed creation that caused it. */
+  | { type: 'settle'; obstacle: Obstacle | undefined; retried?: DelayedCreation | undefined }
+  | { type: 'delay'; creation: DelayedCreation; error: StorageError }
+  | { type: 'host'; partition: Partition }
+  | { type: 'keep'; kept: KeptLog }
+  | { type: 'open' | 'restart' | 'remove-topic' | 'strand' | 'vacate' }
 
-const VACANT: Slot = { state: 'vacant' }
+export type Effect =
+  | { type: 'queue-open' | 'reinstate-log' }
+  | { type: 'update' | 'leave'; partition: Partition; image: PartitionImage }
+  | { type: 'close'; partition: Partition }
+  | { type: 'log-shortage'; error: StorageError }
+  | { type: 'report-shortage'; leaderEpoch: number }
+
+const UNASSIGNED: Slot = { state: 'unassigned' }
+const OPENING: Slot = { state: 'opening' }
+const isVacant = ({ state }: Slot) => ['unassigned', 'opening', 'offline'].includes(state)
 
 /** Whether neither a replica nor a reassignment is responsible for the partition's log. */
-export function isUnclaimed({ state }: Slot): boolean {
-  return state === 'vacant' || state === 'delayed' || state === 'stranded'
+export function isUnclaimed(slot: Slot): boolean {
+  return isVacant(slot) || slot.state === 'delayed' || slot.state === 'stranded'
 }
 
 export function canOpen(slot: Slot): boolean {
   return isUnclaimed(slot) || slot.state === 'restarting'
 }
 
-/** Returns the next state, or undefined if the event must not happen in this state. */
-export function transition(slot: Slot, event: SlotEvent): Slot | undefined {
-  const isHosted = slot.state === 'hosted'
+/** Returns the next state and the effects, or undefined if the event must not happen now. */
+export function transition(slot: Slot, event: SlotEvent): [Slot, ...Effect[]] | undefined {
+  const partition = slot.state === 'hosted' ? slot.partition : undefined
+  const delayed = slot.state === 'delayed' ? slot.creation : undefined
   switch (event.type) {
-    case 'delay':
-      return canOpen(slot) ? { state: 'delayed', creation: event.creation } : undefined
+    case 'assign':
+      if (partition) return [slot, { type: 'update', partition, image: event.image }]
+      return [isVacant(slot) ? OPENING : slot, { type: 'queue-open' }]
+    case 'open':
+      if (slot.state === 'kept') return [OPENING, { type: 'reinstate-log' }]
+      return [isVacant(slot) ? OPENING : slot]
     case 'host':
-      return canOpen(slot) ? { state: 'hosted', partition: event.partition } : undefined
+      return canOpen(slot) ? [{ state: 'hosted', partition: event.partition }] : undefined
+    case 'delay': {
+      const { creation, error } = event
+      const effects: Effect[] = delayed ? [] : [{ type: 'log-shortage', error }]
+      const leaderEpoch = creation.epoch
+      if (delayed?.epoch !== leaderEpoch) effects.push({ type: 'report-shortage', leaderEpoch })
+      return canOpen(slot) ? [{ state: 'delayed', creation }, ...effects] : undefined
+    }
+    case 'settle': {
+      // A retry that has met another shortage has replaced the creation, which must then stay.
+      const isLastRetry = delayed !== undefined && delayed === event.retried
+      if (slot.state !== 'opening' && slot.state !== 'restarting' && !isLastRetry) return [slot]
+      return [event.obstacle ? { state: 'offline', obstacle: event.obstacle } : UNASSIGNED]
+    }
     case 'restart':
-      return isHosted ? { state: 'restarting', previous: slot.partition } : undefined
+      if (!partition) return undefined
+      return [
+        { state: 'restarting', previous: partition },
+        { type: 'close', partition },
+      ]
     case 'unassign':
-      return isHosted ? { state: 'leaving' } : undefined
+      if (!partition) return [isVacant(slot) ? UNASSIGNED : slot]
+      return [{ state: 'leaving' }, { type: 'leave', partition, image: event.image }]
+    case 'remove-topic':
+      if (!partition) return [isVacant(slot) ? UNASSIGNED : slot]
+      return [{ state: 'leaving' }, { type: 'close', partition }]
     case 'keep':
-      return isHosted ? undefined : { state: 'kept', kept: event.kept }
+      return partition ? undefined : [{ state: 'kept', kept: event.kept }]
     case 'strand':
-      return isUnclaimed(slot) ? { state: 'stranded' } : undefined
+      return isUnclaimed(slot) ? [{ state: 'stranded' }] : undefined
     case 'vacate':
-      return isHosted ? undefined : VACANT
+      return partition ? undefined : [UNASSIGNED]
   }
 }
 
@@ -76,20 +121,21 @@ export class ReplicaSlots {
   readonly kept: ReadonlyMap<string, KeptLog> = this.#kept
 
   get(topicId: string, index: number): Slot {
-    return this.#slots.get(`${topicId}/${index}`) ?? VACANT
+    return this.#slots.get(`${topicId}/${index}`) ?? UNASSIGNED
   }
 
-  apply(topicId: string, index: number, event: SlotEvent): Slot {
+  apply(topicId: string, index: number, event: SlotEvent): Effect[] {
     const key = `${topicId}/${index}`
-    const slot = this.#slots.get(key) ?? VACANT
-    const next = transition(slot, event)
+    const slot = this.#slots.get(key) ?? UNASSIGNED
+    const [next, ...effects] = transition(slot, event) ?? []
+    if (next === slot) return effects
     assert(next !== undefined, `a ${slot.state} replica cannot ${event.type}`)
-    if (next === VACANT) this.#slots.delete(key)
+    if (next === UNASSIGNED) this.#slots.delete(key)
     else this.#slots.set(key, next)
     if (next.state === 'delayed') this.#delayed.set(key, next.creation)
     else this.#delayed.delete(key)
     if (next.state === 'kept') this.#kept.set(key, next.kept)
     else this.#kept.delete(key)
-    return next
+    return effects
   }
 }

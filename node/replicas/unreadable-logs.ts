@@ -157,9 +157,7 @@ export class UnreadableLogs {
 
   async #report(log: Waiting, reason: 'storage' | 'dropping'): Promise<void> {
     const leaderEpoch = this.#imageOf(log)?.leaderEpoch
-    if (leaderEpoch === undefined) return
-    const { topicId, index: partitionIndex } = log
-    await this.#deps.failures.report({ topicId, partitionIndex, leaderEpoch, reason })
+    if (leaderEpoch !== undefined) await this.#deps.failures.report({ ...log, leaderEpoch }, reason)
   }
 
   /**
