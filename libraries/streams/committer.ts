@@ -2,6 +2,7 @@
  * Commits output records and consumer offsets: in one transaction for exactly-once, or records
  * first and offsets last for at-least-once.
  */
+
 import { UserError } from '../../base/errors.ts'
 import { groupBy } from '../../base/group-by.ts'
 import {
@@ -16,17 +17,16 @@ import {
   UNKNOWN_MEMBER_ID,
   UNKNOWN_PRODUCER_ID,
 } from '../../base/wire/errors.ts'
-import type { Cluster } from '../client/cluster.ts'
 import { KafkaError } from '../client/errors.ts'
 import type { GroupMember } from '../client/group-member.ts'
-import type { Log } from '../client/observe/log.ts'
 import { Producer } from '../client/producer.ts'
 import { isTransient } from '../client/retry.ts'
 import { TransactionalProducer } from '../client/transactional-producer.ts'
 import { unwritable } from './error-messages.ts'
-import { changelogOf, type Definition } from './graph/definition.ts'
+import { changelogOf } from './graph/definition.ts'
 import { metadataOf } from './offset-metadata.ts'
 import type { Output, Position } from './partition.ts'
+import type { RunContext } from './run-context.ts'
 
 /**
  * The result of a commit. Two outcomes occur during a rebalance: 'refused' means that the records
@@ -119,7 +119,7 @@ export class AtLeastOnce implements Committer {
   readonly #changelogs: readonly string[]
   readonly #timerChangelogs: ReadonlySet<string>
 
-  constructor(cluster: Cluster, member: GroupMember, { name, parts }: Definition) {
+  constructor({ cluster, app: { name, parts } }: RunContext, member: GroupMember) {
     const stores = parts.flatMap((part) => part.stores.map(({ store }) => store!))
     this.#changelogs = stores.map((one) => changelogOf(name, one.name)).reverse()
     const timers = parts.flatMap((part) =>
@@ -163,26 +163,17 @@ export class AtLeastOnce implements Committer {
 }
 
 export class ExactlyOnce implements Committer {
-  readonly #cluster: Cluster
+  readonly #run: RunContext
   readonly #member: GroupMember
-  readonly #group: string
   readonly #transactionalId: string
-  readonly #log: Log
   #timeoutMs = TRANSACTION_TIMEOUT_MS
   #producer: TransactionalProducer
 
   /** `transactionalId` must be unique to this instance. */
-  constructor(
-    cluster: Cluster,
-    member: GroupMember,
-    ids: { readonly group: string; readonly transactionalId: string },
-    log: Log,
-  ) {
-    this.#log = log
-    this.#cluster = cluster
+  constructor(run: RunContext, member: GroupMember, transactionalId: string) {
+    this.#run = run
     this.#member = member
-    this.#group = ids.group
-    this.#transactionalId = ids.transactionalId
+    this.#transactionalId = transactionalId
     this.#producer = this.#makeProducer()
   }
 
@@ -206,7 +197,7 @@ export class ExactlyOnce implements Committer {
     if (outputs.length === 0) {
       return (await this.claim(positions)) ? 'committed' : 'refused'
     }
-    const startedMs = this.#cluster.clock.monotonicMs()
+    const startedMs = this.#run.cluster.clock.monotonicMs()
     let mayHaveCommitted = false
     try {
       this.#producer.begin()
@@ -217,7 +208,7 @@ export class ExactlyOnce implements Committer {
       return 'committed'
     } catch (error) {
       // A transaction that timed out while a handler blocked is retried without rerunning it.
-      const tookMs = this.#cluster.clock.monotonicMs() - startedMs
+      const tookMs = this.#run.cluster.clock.monotonicMs() - startedMs
       const isAborted = (await this.#abort()) || !mayHaveCommitted
       const isPassing = error instanceof KafkaError && REBALANCE_OR_FENCING_ERRORS.has(error.code)
       if (!isPassing && !isTransient(error)) throw error
@@ -229,7 +220,7 @@ export class ExactlyOnce implements Committer {
   /** The same commit would time out again, so allow it more time, up to a limit. */
   async #extendTimeout(tookMs: number, cause: unknown): Promise<void> {
     const text =
-      `a commit of ${this.#group} took ${Math.round(tookMs / 1000)} s, which exceeds its ` +
+      `a commit of ${this.#run.app.name} took ${Math.round(tookMs / 1000)} s, which exceeds its ` +
       `transaction timeout of ${this.#timeoutMs / 1000} s`
     if (this.#timeoutMs >= TRANSACTION_TIMEOUT_MS_MAX) {
       throw new UserError(`${text}; check the brokers and the network, and restart`, 1, {
@@ -239,7 +230,7 @@ export class ExactlyOnce implements Committer {
     }
     const timeoutMs = Math.min(2 * Math.max(this.#timeoutMs, tookMs), TRANSACTION_TIMEOUT_MS_MAX)
     this.#timeoutMs = Math.ceil(timeoutMs / 1000) * 1000
-    this.#log(`${text}; retrying with a timeout of ${this.#timeoutMs / 1000} s`, {
+    this.#run.options.log(`${text}; retrying with a timeout of ${this.#timeoutMs / 1000} s`, {
       event: 'streams.commit_timed_out',
       durationMs: Math.round(tookMs),
       timeoutMs: this.#timeoutMs,
@@ -252,7 +243,7 @@ export class ExactlyOnce implements Committer {
     const offsets = withMetadata(positions, this.#transactionalId)
     for (;;) {
       const { memberId, generation } = this.#member.identity
-      const member = { group: this.#group, memberId, generation }
+      const member = { group: this.#run.app.name, memberId, generation }
       if (lossCount !== this.#member.lossCount) {
         throw new KafkaError(
           ILLEGAL_GENERATION,
@@ -270,10 +261,11 @@ export class ExactlyOnce implements Committer {
 
   /** Waits briefly for a new generation, which the member learns of just after a rebalance. */
   async #awaitNextGeneration(generation: number): Promise<boolean> {
-    const untilMs = this.#cluster.clock.monotonicMs() + GENERATION_WAIT_MS
+    const untilMs = this.#run.cluster.clock.monotonicMs() + GENERATION_WAIT_MS
     while (this.#member.identity.generation === generation) {
-      if (this.#cluster.isClosed || this.#cluster.clock.monotonicMs() > untilMs) return false
-      await this.#cluster.pause(GENERATION_POLL_MS)
+      if (this.#run.cluster.isClosed || this.#run.cluster.clock.monotonicMs() > untilMs)
+        return false
+      await this.#run.cluster.pause(GENERATION_POLL_MS)
     }
     return true
   }
@@ -292,7 +284,7 @@ export class ExactlyOnce implements Committer {
   }
 
   #makeProducer(): TransactionalProducer {
-    return new TransactionalProducer(this.#cluster, {
+    return new TransactionalProducer(this.#run.cluster, {
       transactionalId: this.#transactionalId,
       transactionTimeoutMs: this.#timeoutMs,
       deliveryTimeoutMs: DELIVERY_TIMEOUT_MS,

@@ -53,28 +53,6 @@ export function logRecreated(log: Log, { name }: Definition, topic: string): voi
   )
 }
 
-export function outageMessage(cluster: Cluster, error: unknown): string {
-  const reason = messageOf(error)
-  const at = cluster.options.bootstrap.join(',')
-  return `the brokers at ${at} are not responding (${reason}); retrying`
-}
-
-/** Describes a commit that is still in progress, and names an output topic that is missing. */
-export function slowCommitMessage(
-  cluster: Cluster,
-  { name }: Definition,
-  topics: Iterable<string>,
-  forMs: number,
-): string {
-  const text = `a commit of ${name} has been waiting for ${forMs / 1000} s`
-  const missing = [...topics].find((topic) => cluster.known(topic) === undefined)
-  if (missing === undefined) return `${text}; check the health of the brokers`
-  return (
-    `${text}; if the topic ${missing} does not exist, run ` +
-    `${commandOf('npx odradek topic create', [missing])}`
-  )
-}
-
 /** Adds an explanation for the user to an error, or returns it unchanged if there is none. */
 export async function withExplanation(
   error: unknown,

@@ -1,24 +1,16 @@
 /** Fetches the open partitions of an instance, as far as their buffers have room. */
-import type { Cluster } from '../client/cluster.ts'
+
 import type { FetchedBatches } from '../client/fetched-batches.ts'
 import {
   type PartitionEnd,
   Fetcher as PartitionFetcher,
   type Truncation,
 } from '../client/fetcher.ts'
-import type { Log } from '../client/observe/log.ts'
 import { keyOf, type TopicPartition } from './partition.ts'
+import { QUIET_MS, type RunContext } from './run-context.ts'
 import type { Input } from './tasks/input.ts'
-import type { Tasks } from './tasks/task-manager.ts'
 
-export interface FetcherOptions {
-  readonly retryTimeoutMs: number
-  readonly log: Log
-  readonly onRecords: (topic: string, count: number) => void
-  /** Called with the fetched batches. They are queued once the returned promise has resolved. */
-  readonly prepare: (fetched: readonly FetchedBatches[]) => Promise<void>
-}
-
+const FULL_PAUSE_MS = 10
 /** Kept short, because a partition that has room again must wait for its broker's next fetch. */
 const POLL_MS = 50
 const PARTITION_BYTES = 512 * 1024
@@ -32,22 +24,25 @@ const PARTITION_QUEUED_BYTES_MAX = 4 * 1024 * 1024
 export class Fetcher {
   /** The partitions that are being revoked and are no longer fetched, as `topic/partition`. */
   readonly leaving = new Set<string>()
-  readonly #tasks: Tasks
-  readonly #options: FetcherOptions
+  /** Ends the wait of `fetch` for an open partition. */
+  wake = (): void => {}
+  readonly #run: RunContext
+  /** Called before the fetched batches are queued. */
+  readonly #onFetched: () => void
   readonly #consumer: PartitionFetcher
   /** The partitions that the consumer is fetching. */
   readonly #reading = new Map<string, Input>()
   /** The end offsets that the current poll has reported. Slower brokers report theirs later. */
   readonly #ends = new Map<string, PartitionEnd>()
 
-  constructor(cluster: Cluster, tasks: Tasks, options: FetcherOptions) {
-    this.#tasks = tasks
-    this.#options = options
-    this.#consumer = new PartitionFetcher(cluster, {
+  constructor(run: RunContext, onFetched: () => void) {
+    this.#run = run
+    this.#onFetched = onFetched
+    this.#consumer = new PartitionFetcher(run.cluster, {
       startAt: 'earliest',
       isolation: 'committed',
       maxWaitMs: POLL_MS,
-      retryTimeoutMs: options.retryTimeoutMs,
+      retryTimeoutMs: QUIET_MS,
       partitionBytes: PARTITION_BYTES,
       lane: 'records',
       onEndOffset: (topic, partition, end) => this.#ends.set(keyOf({ topic, partition }), end),
@@ -66,31 +61,38 @@ export class Fetcher {
     return offset < 0 ? end : offset
   }
 
-  /** Polls once and queues the records. Returns false if no partition has room. */
+  /** Polls once and queues the records. If no partition has room, waits and returns false. */
   async fetch(): Promise<boolean> {
-    if (!(await this.#assign())) return false
+    const { tasks, cluster, topics, stats } = this.#run
+    if (tasks.partitions.length === 0) {
+      return new Promise((resolve) => {
+        this.wake = () => resolve(false)
+      })
+    }
+    if (!(await this.#assign())) return cluster.pause(FULL_PAUSE_MS).then(() => false)
     this.#ends.clear()
     const fetched = await this.#consumer.pollBatches()
-    await this.#options.prepare(fetched)
-    await this.#tasks.prepare(fetched)
+    this.#onFetched()
+    await this.#run.withRetries(() => topics.facts.prepare(fetched))
+    await tasks.prepare(fetched)
     for (const batches of fetched) {
       const input = this.#inputOf(batches)
       if (input === undefined) continue
       this.#rewindBefore(input, batches)
-      this.#options.onRecords(batches.topic, this.#tasks.add(batches))
+      stats.recordsIn.add(batches.topic, tasks.add(batches))
     }
     for (const position of this.#consumer.positions()) {
       const [input, ends] = [this.#inputOf(position), this.#ends.get(keyOf(position))]
       if (ends === undefined) continue
       input?.onFetched(position.offset, ends.endOffset, ends.sentMs, ends.highWatermark)
     }
-    this.#tasks.wake()
+    tasks.wake()
     return true
   }
 
   /** Assigns the consumer the partitions that have room. Returns false if there are none. */
   async #assign(): Promise<boolean> {
-    const { partitions } = this.#tasks
+    const { partitions } = this.#run.tasks
     const maxBytes = Math.min(QUEUED_BYTES_MAX / partitions.length, PARTITION_QUEUED_BYTES_MAX)
     const open = partitions.filter((one) => {
       return (one.queuedBytes < maxBytes || one.isUndecided) && !this.leaving.has(keyOf(one))
@@ -114,7 +116,7 @@ export class Fetcher {
 
   /** Returns undefined for a partition that was dropped or reopened since the fetch was sent. */
   #inputOf(place: TopicPartition): Input | undefined {
-    const input = this.#tasks.partition(place)
+    const input = this.#run.tasks.partition(place)
     const isSame = input === this.#reading.get(keyOf(place))
     return isSame && !this.leaving.has(keyOf(place)) ? input : undefined
   }
@@ -122,14 +124,14 @@ export class Fetcher {
   #onReset(reset: Truncation): void {
     const input = this.#inputOf(reset)
     if (input === undefined || reset.toOffset <= input.readTo) return
-    this.#tasks.drops.add(reset.topic, 'retention', reset.toOffset - input.readTo)
+    this.#run.tasks.drops.add(reset.topic, 'retention', reset.toOffset - input.readTo)
     input.readTo = reset.toOffset
   }
 
   /** Rewinds a partition if its log diverged from what was fetched or the topic was recreated. */
   #rewindBefore(input: Input, { topic, partition, fromOffset: offset }: FetchedBatches): void {
     if (offset >= input.readTo) return
-    this.#options.log(
+    this.#run.options.log(
       `${topic}-${partition} was truncated or recreated; ` +
         `processing its new records from offset ${offset}`,
       { event: 'streams.partition_rewound', topic, partition, offset },

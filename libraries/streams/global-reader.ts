@@ -1,31 +1,24 @@
 /** Reads all partitions of the topics of global tables, outside the consumer group. */
-import type { Cluster } from '../client/cluster.ts'
+
 import { Fetcher } from '../client/fetcher.ts'
-import type { GlobalTables } from './tasks/global-tables.ts'
+import { QUIET_MS, type RunContext } from './run-context.ts'
 import { TopicIds } from './topic-watch.ts'
 
 const POLL_MS = 200
 
-/** Called with the number of offsets that were deleted from a partition before they were read. */
-type OnMissed = (topic: string, count: number) => void
-
 export class GlobalReader {
-  readonly #cluster: Cluster
-  readonly #tables: GlobalTables
+  readonly #run: RunContext
   readonly #consumer: Fetcher
-  readonly #onMissed: OnMissed
   readonly #ids: TopicIds
 
-  constructor(cluster: Cluster, tables: GlobalTables, retryTimeoutMs: number, onMissed: OnMissed) {
-    this.#onMissed = onMissed
-    this.#cluster = cluster
-    this.#tables = tables
-    this.#ids = new TopicIds(cluster, tables.topics)
-    this.#consumer = new Fetcher(cluster, {
+  constructor(run: RunContext) {
+    this.#run = run
+    this.#ids = new TopicIds(run.cluster, run.tasks.globals.topics)
+    this.#consumer = new Fetcher(run.cluster, {
       startAt: 'earliest',
       isolation: 'committed',
       maxWaitMs: POLL_MS,
-      retryTimeoutMs,
+      retryTimeoutMs: QUIET_MS,
       lane: 'global',
     })
   }
@@ -51,8 +44,8 @@ export class GlobalReader {
 
   async #read(): Promise<boolean> {
     const records = await this.#consumer.poll()
-    for (const topic of this.#ids.takeRecreated()) await this.#tables.clear(topic)
-    await this.#tables.apply(records)
+    for (const topic of this.#ids.takeRecreated()) await this.#run.tasks.globals.clear(topic)
+    await this.#run.tasks.globals.apply(records)
     return records.length > 0
   }
 
@@ -60,8 +53,8 @@ export class GlobalReader {
   async #assign(): Promise<void> {
     const known = this.#consumer.positions()
     const added: { topic: string; partition: number }[] = []
-    for (const topic of this.#tables.topics) {
-      const { length } = (await this.#cluster.topic(topic)).partitions
+    for (const topic of this.#run.tasks.globals.topics) {
+      const { length } = (await this.#run.cluster.topic(topic)).partitions
       const from = known.filter((one) => one.topic === topic).length
       for (let partition = from; partition < length; partition++) added.push({ topic, partition })
     }
@@ -69,7 +62,8 @@ export class GlobalReader {
     await this.#consumer.assign([...known, ...added])
     for (const { topic, partition, offset } of this.#consumer.positions()) {
       const isAdded = added.some((one) => one.topic === topic && one.partition === partition)
-      if (isAdded && offset > 0) this.#onMissed(topic, offset)
+      const isMissed = isAdded && offset > 0 && !this.#run.topics.facts.isCompacted(topic)
+      if (isMissed) this.#run.tasks.drops.add(topic, 'retention', offset)
     }
   }
 }

@@ -3,28 +3,20 @@
  * continues to fetch, process and commit.
  */
 
-import type { Cluster } from '../client/cluster.ts'
 import { ClassicMembership, type ClassicOptions } from '../client/group/classic-membership.ts'
 import type { Holder } from '../client/group/membership.ts'
 import type { GroupMember } from '../client/group-member.ts'
-import type { Log } from '../client/observe/log.ts'
+import type { KeepAlive } from '../client/keep-alive/keep-alive.ts'
+import { blockMessage } from '../client/keep-alive/monitor.ts'
 import { RANGE } from '../client/range-assignor.ts'
 import { Fence } from './fence.ts'
 import { type Definition, inputsOf } from './graph/definition.ts'
 import { topicsOf } from './graph/graph.ts'
-import type { Identity } from './identity.ts'
+import { Identity } from './identity.ts'
 import type { TopicPartition } from './partition.ts'
+import { OUTAGE_MS_MAX, type RunContext } from './run-context.ts'
 import { groupReportsIn, isPassing, processIdOf, TaskAssignor } from './task-assignor.ts'
 import type { GroupReports } from './tasks/task-time.ts'
-
-export interface MembershipOptions {
-  readonly identity: Identity
-  readonly sessionTimeoutMs: number
-  readonly retryTimeoutMs: number
-  readonly log: Log
-  readonly keeper: ClassicOptions['keeper']
-  readonly onJoined: () => void
-}
 
 /** Heartbeats are frequent because their responses tell an instance that a rebalance has begun. */
 const HEARTBEATS_A_SESSION = 20
@@ -35,33 +27,33 @@ export class Membership {
   /** Exposed for committing offsets. */
   readonly member: GroupMember
   readonly fence: Fence
-  readonly #cluster: Cluster
-  readonly #app: Definition
-  readonly #options: MembershipOptions
+  readonly identity: Identity
+  readonly keeper: KeepAlive | undefined
+  readonly #run: RunContext
   readonly #group: ClassicMembership
   /** Whether a member is revoking partitions that another will receive in the next generation. */
   #isPassing = false
-  #isClosed = false
   #onAssignment: (() => void) | undefined
   #logged = ''
 
-  constructor(cluster: Cluster, app: Definition, options: MembershipOptions, holder: Holder) {
-    this.#cluster = cluster
-    this.#app = app
-    this.#options = options
+  constructor(run: RunContext, holder: Holder) {
+    const { cluster, app, options } = run
+    this.#run = run
+    this.identity = new Identity({ ...options.disk, app: app.name })
+    this.keeper = keeperOf(run)
     const groupOptions: ClassicOptions = {
       group: app.name,
       topics: inputsOf(app),
       sessionTimeoutMs: options.sessionTimeoutMs,
       heartbeatMs: Math.min(options.sessionTimeoutMs / HEARTBEATS_A_SESSION, HEARTBEAT_MS_MAX),
-      retryTimeoutMs: options.retryTimeoutMs,
+      retryTimeoutMs: OUTAGE_MS_MAX,
       assignor: new TaskAssignor({
-        processId: options.identity.id,
-        had: options.identity.had,
+        processId: this.identity.id,
+        had: this.identity.had,
         together: togetherIn(app),
       }),
       otherAssignors: [RANGE],
-      keeper: options.keeper,
+      keeper: this.keeper,
       onUnstable: (committers) => this.fence.onHeldUp(committers),
       onJoined: (assigned) => this.#onJoined(assigned),
       onSettled: () => this.#onAssignment?.(),
@@ -88,10 +80,10 @@ export class Membership {
 
   /** Joins the group and resolves with the first assignment. Throws KafkaError and ClientError. */
   async start(): Promise<void> {
-    const line = this.#cluster.clock.after(LONG_JOIN_MS, () => {
-      const seconds = this.#options.sessionTimeoutMs / 1000
-      this.#options.log(
-        `${this.#app.name} is waiting for its assignment: other instances must finish their ` +
+    const line = this.#run.cluster.clock.after(LONG_JOIN_MS, () => {
+      const seconds = this.#run.options.sessionTimeoutMs / 1000
+      this.#run.options.log(
+        `${this.#run.app.name} is waiting for its assignment: other instances must finish their ` +
           `work first, and a crashed instance times out after ${seconds} s`,
         { event: 'streams.waiting_for_assignment' },
       )
@@ -99,7 +91,7 @@ export class Membership {
     try {
       await this.#removePreviousMember()
       await this.#group.start()
-      while (this.#isPassing && !this.#isClosed) {
+      while (this.#isPassing && !this.#run.isClosed) {
         await new Promise<void>((resolve) => {
           this.#onAssignment = resolve
         })
@@ -114,15 +106,14 @@ export class Membership {
    * for its session timeout. During a rebalance the members cannot be listed, and the group waits.
    */
   async #removePreviousMember(): Promise<void> {
-    const { id } = this.#options.identity
+    const { id } = this.identity
     const members = await this.member.members()
     const former = members.filter(({ metadata }) => processIdOf(metadata) === id)
     for (const { memberId } of former) await this.member.dismiss(memberId)
   }
 
-  /** Stops taking part in rebalances. The coordinator is not told until `leave` is called. */
+  /** Stops rebalancing once the run is closed. The coordinator is not told until `leave`. */
   stop(): void {
-    this.#isClosed = true
     this.#group.stop()
     this.#onAssignment?.()
   }
@@ -133,21 +124,41 @@ export class Membership {
   }
 
   #onJoined(assigned: readonly TopicPartition[]): void {
-    this.#options.onJoined()
+    this.#run.stats.rebalances++
     this.#isPassing = isPassing(this.member.userData)
     if (this.#isPassing) return
     this.#logAssignment()
-    void this.#options.identity.keep(assigned)
+    void this.identity.keep(assigned)
   }
 
   #logAssignment(): void {
     const names = this.assignment.map(({ topic, partition }) => `${topic}-${partition}`)
-    const line = `${this.#app.name} reads ${names.join(', ') || 'no partitions (standing by)'}`
+    const line = `${this.#run.app.name} reads ${names.join(', ') || 'no partitions (standing by)'}`
     if (line !== this.#logged) {
-      this.#options.log(line, { event: 'streams.assigned', partitions: names })
+      this.#run.options.log(line, { event: 'streams.assigned', partitions: names })
     }
     this.#logged = line
   }
+}
+
+function keeperOf({ app: { name }, options, tasks, stats }: RunContext): KeepAlive | undefined {
+  const { keepAlive, sessionTimeoutMs, log } = options
+  return keepAlive?.({
+    name,
+    sessionTimeoutMs,
+    activity: tasks.activity,
+    onBlock: (block) => {
+      stats.lastBlock = block
+      const fields = { event: 'streams.event_loop_blocked', durationMs: block.forMs }
+      log(blockMessage(name, block), fields)
+    },
+    onFailure: (error) =>
+      log(
+        `${name} could not start its heartbeat thread (${String(error)}); it will lose its ` +
+          'partitions if a handler blocks for longer than sessionTimeout',
+        { event: 'streams.heartbeat_thread_failed', error: String(error) },
+      ),
+  })
 }
 
 function togetherIn({ parts }: Definition): string[][] {

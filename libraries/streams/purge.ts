@@ -5,15 +5,13 @@
 
 import { POLICY_VIOLATION, TOPIC_AUTHORIZATION_FAILED } from '../../base/wire/errors.ts'
 import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
-import type { Cluster } from '../client/cluster.ts'
 import { check, hasCode } from '../client/errors.ts'
 import type { Log } from '../client/observe/log.ts'
-import type { Definition } from './graph/definition.ts'
 import type { TopicPartition } from './partition.ts'
+import type { RunContext } from './run-context.ts'
 import { stateFetcher } from './state/changelog.ts'
 import { timeAt } from './state/layout.ts'
 import type { Store } from './stores/store.ts'
-import type { Tasks } from './tasks/task-manager.ts'
 import { Warnings } from './tasks/warnings.ts'
 
 const PURGE_EVERY_MS = 30_000
@@ -26,27 +24,25 @@ const MARGIN_MS = 86_400_000
 const STEP_MS = 3_600_000
 
 export class Purge {
-  readonly #cluster: Cluster
+  readonly #run: RunContext
   readonly #topics: ReadonlySet<string>
   /** The offsets committed since the last purge, keyed by `topic/partition`. */
   readonly #done = new Map<string, TopicPartition & { readonly offset: number }>()
   #lastMs: number
   readonly #windowed: readonly Store[]
-  readonly #tasks: Tasks
   readonly #logOnce: Log
   /** The event time up to which each changelog was last purged, keyed by `topic/partition`. */
   readonly #purgedToMs = new Map<string, number>()
   #isPurgingChangelog = false
 
-  constructor(cluster: Cluster, app: Definition, tasks: Tasks, log: Log) {
-    const sources = app.parts.flatMap((part) => part.sources.map(({ source }) => source!))
-    const stores = app.parts.flatMap((part) => part.stores.map(({ store }) => store!))
-    this.#cluster = cluster
+  constructor(run: RunContext) {
+    const sources = run.app.parts.flatMap((part) => part.sources.map(({ source }) => source!))
+    const stores = run.app.parts.flatMap((part) => part.stores.map(({ store }) => store!))
+    this.#run = run
     this.#windowed = stores.filter(({ retentionMs }) => retentionMs !== undefined)
-    this.#tasks = tasks
-    this.#logOnce = new Warnings(cluster.clock, log).warnOnce
+    this.#logOnce = new Warnings(run.cluster.clock, run.options.log).warnOnce
     this.#topics = new Set(sources.flatMap(({ isOwn, topic }) => (isOwn ? [topic.name] : [])))
-    this.#lastMs = cluster.clock.monotonicMs()
+    this.#lastMs = run.cluster.clock.monotonicMs()
   }
 
   onCommitted(positions: readonly (TopicPartition & { readonly offset: number })[]): void {
@@ -55,7 +51,7 @@ export class Purge {
       if (!this.#topics.has(position.topic)) continue
       this.#done.set(`${position.topic}/${position.partition}`, position)
     }
-    const nowMs = this.#cluster.clock.monotonicMs()
+    const nowMs = this.#run.cluster.clock.monotonicMs()
     if (this.#done.size === 0 || nowMs - this.#lastMs < PURGE_EVERY_MS) return
     this.#lastMs = nowMs
     const done = [...this.#done.values()]
@@ -66,7 +62,7 @@ export class Purge {
   /** Purges the changelogs that are due, one partition at a time. */
   #purgeNextChangelog(): void {
     for (const store of this.#windowed) {
-      for (const { partition, rows } of this.#tasks.committed(store)) {
+      for (const { partition, rows } of this.#run.tasks.committed(store)) {
         if (rows.droppedTo === undefined) continue
         const toMs = timeAt(rows.droppedTo, 0) - MARGIN_MS
         const key = `${store.changelog}/${partition}`
@@ -84,7 +80,7 @@ export class Purge {
 
   /** Returns an offset before which every committed record is older than `timeMs`, or -1. */
   async #firstOffsetFrom({ topic, partition }: TopicPartition, timeMs: number): Promise<number> {
-    const consumer = stateFetcher(this.#cluster)
+    const consumer = stateFetcher(this.#run.cluster)
     let offset = await consumer.offset(topic, partition, timeMs)
     if (offset < 0) return offset
     // The lookup also stops at transaction markers, which have the broker's time, so read on.
@@ -103,17 +99,18 @@ export class Purge {
     { topic, partition }: TopicPartition,
     findOffset: () => Promise<number>,
   ): Promise<void> {
-    const { timeoutMs } = this.#cluster.options
+    const { cluster } = this.#run
+    const { timeoutMs } = cluster.options
     try {
       const offset = await findOffset()
       if (offset <= 0) return
-      const { leaderId } = await this.#cluster.leader(topic, partition)
+      const { leaderId } = await cluster.leader(topic, partition)
       const topics = [{ name: topic, partitions: [{ partitionIndex: partition, offset }] }]
-      const response = await this.#cluster.request(leaderId, deleteRecords, { topics, timeoutMs })
+      const response = await cluster.request(leaderId, deleteRecords, { topics, timeoutMs })
       check(response.topics[0]!.partitions[0]!.errorCode, topic)
     } catch (error) {
       if (hasCode(error, [TOPIC_AUTHORIZATION_FAILED, POLICY_VIOLATION])) this.#onRejected(topic)
-      else this.#cluster.suspect(topic)
+      else cluster.suspect(topic)
     }
   }
 

@@ -15,7 +15,7 @@ const NAME = /\b((?:odradek|process|nodejs)_[a-z0-9_]+)\b(?!:)|(?<![:\w])(up)(?=
 
 const known = new Set<string>()
 const shown = { partitions: [], calls: { slow: [] }, keyChecks: new Map(), drops: { counts: [] } }
-const ofStreams = familiesOf('app', new AppMetrics(), () => shown)
+const ofStreams = familiesOf('app', new AppMetrics(), shown)
 for (const { name, type } of [...FAMILIES, ...ofStreams, ...verifyFamilies(() => undefined)]) {
   if (type !== 'histogram') known.add(name)
   else for (const suffix of ['_bucket', '_sum', '_count']) known.add(`${name}${suffix}`)

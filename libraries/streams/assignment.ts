@@ -1,0 +1,265 @@
+/**
+ * The partitions of an instance. Each is `take`n from the group, opened once its state is restored,
+ * and finally `release`d (drained, committed and dropped) or lost. The others continue meanwhile.
+ *
+ * Invariant: a partition is opened at the group's committed offset, with the state at that offset.
+ */
+import type { Holder } from '../client/group/membership.ts'
+import type { CommittedPosition } from '../client/group-member.ts'
+import { within } from '../client/within.ts'
+import { AGAIN_MS, type CommitListener, CommitLoop } from './commit-loop.ts'
+import { logRecreated } from './error-messages.ts'
+import { Fetcher } from './fetcher.ts'
+import { DRAIN_MS_MAX } from './flow/calls/lanes.ts'
+import { expireCopy } from './flow/windows/windowed-state.ts'
+import { Membership } from './membership.ts'
+import { progressIn } from './offset-metadata.ts'
+import { keyOf, type TopicPartition } from './partition.ts'
+import { committersOf } from './predecessors.ts'
+import type { RunContext } from './run-context.ts'
+import { type Changelog, isEmpty, TopicChangelog } from './state/changelog.ts'
+import type { StoreSource } from './state/committed-store.ts'
+import { StateDirectories } from './state/state-directories.ts'
+import { StoreCopies } from './state/store-copies.ts'
+import { StoreOpener } from './state/store-opener.ts'
+import { querySourceOf } from './stores/foreign-records.ts'
+import { loadStores, type StoreAccess } from './task-stores.ts'
+import type { Remote } from './tasks/queries.ts'
+import { TopicIds } from './topic-watch.ts'
+
+/** How long a drain waits for one call. */
+const DRAIN_MS = 3000
+
+export class Assignment implements Holder, CommitListener {
+  readonly membership: Membership
+  readonly fetcher: Fetcher
+  readonly commits: CommitLoop
+  readonly opener: StoreOpener
+  /** Whether the instance is resetting to its committed offsets and discarding work in progress. */
+  isResetting = false
+  readonly #run: RunContext
+  readonly #copies: StoreCopies
+  readonly #tableIds: TopicIds
+  /** The unclaimed partitions whose committed offsets may belong to an earlier topic. */
+  readonly #recreated = new Set<string>()
+  /** A token for each partition being opened. Removing or replacing it cancels the opening. */
+  readonly #tickets = new Map<string, object>()
+  /** The latest opening of each partition. Openings run in sequence, or they would conflict. */
+  readonly #openings = new Map<string, Promise<void>>()
+
+  constructor(run: RunContext) {
+    const { cluster, app, options } = run
+    const { clock } = cluster
+    const { kv, ...disk } = options.disk
+    this.#run = run
+    const sources = app.parts.flatMap((part) => part.sources)
+    const tables = sources.flatMap(({ store }) => store?.changelog ?? [])
+    this.#tableIds = new TopicIds(cluster, tables)
+    this.fetcher = new Fetcher(run, () => this.#reloadRecreatedTables())
+    this.membership = new Membership(run, this)
+    this.opener = new StoreOpener({
+      clock,
+      kv,
+      places: new StateDirectories({ ...disk, clock, app: app.name }),
+      changelog: (source, partition) => this.#changelog(source, partition),
+      log: options.log,
+      onLost: () => {
+        this.#copies.clear()
+        this.reset()
+      },
+    })
+    this.#copies = new StoreCopies({
+      clock,
+      changelog: (source, partition) => this.#changelog(source, partition),
+      open: (source, partition, end) => this.opener.open(source, partition, end),
+    })
+    this.commits = new CommitLoop(run, this.membership, this)
+  }
+
+  /** Opens each partition once its state is restored, while the others continue to be processed. */
+  take(places: readonly TopicPartition[]): void {
+    const ticket = {}
+    for (const place of places) this.#tickets.set(keyOf(place), ticket)
+    const found = this.#run.withRetries(async () => {
+      const positions = await this.membership.member.committed(places)
+      for (const { metadata } of positions) this.#run.tasks.learn(progressIn(metadata))
+      return positions
+    })
+    for (const place of places) {
+      const before = this.#openings.get(keyOf(place))
+      const opening = Promise.all([found, before]).then(([positions]) => {
+        const position = positions.find((one) => keyOf(one) === keyOf(place))
+        return position === undefined ? undefined : this.#open(position, ticket)
+      })
+      this.#openings.set(keyOf(place), opening)
+      opening.catch((error) => {
+        if (this.#run.phase.name === 'running') this.fail(error)
+      })
+    }
+  }
+
+  whenOpen(): Promise<unknown> {
+    return Promise.all(this.#openings.values())
+  }
+
+  async #open(found: CommittedPosition, ticket: object): Promise<void> {
+    const isWanted = () => this.#tickets.get(keyOf(found)) === ticket && !this.#run.isClosed
+    if (!isWanted()) return
+    const { position, stores } = await this.#run.withRetries(() => this.#load(found))
+    if (!isWanted()) {
+      for (const { committed } of stores.values()) void committed.close()
+      return
+    }
+    this.#tickets.delete(keyOf(found))
+    this.#run.tasks.open(position, stores)
+    this.fetcher.wake()
+    this.commits.add(position, found.offset)
+  }
+
+  /** Determines a partition's starting offset and restores its state stores. */
+  async #load(found: CommittedPosition) {
+    const { topics, topology, options, tasks, app } = this.#run
+    const { topic, partition } = found
+    const { offset, metadata } = this.#recreated.has(keyOf(found))
+      ? { offset: 0, metadata: '' }
+      : found
+    // Another instance discovered this new partition first.
+    if (!topics.knows({ topic, partition })) await topics.check()
+    const isAdded = topics.isAdded({ topic, partition })
+    const startAt = isAdded ? 'earliest' : topology.startOf({ topic, partition })
+    const from = offset ?? (await this.fetcher.startOf({ topic, partition }, startAt))
+    const position = { topic, partition, offset: from, ...progressIn(metadata) }
+    const { facts } = topics
+    const access: StoreAccess = {
+      open: (source, at, end) => this.opener.open(source, at, end),
+      backupOf: (store) => facts.backupOf(store),
+      rowBytesMax: facts.rowBytesMax,
+      topology: topology.topology,
+      log: options.log,
+      waiter: tasks.waiter,
+      topologyKeys: () => topology.read(),
+      onBuilt: (name) => topology.checkFollowed(name, position),
+      isCompacted: (name) => facts.isCompacted(name),
+      isEmpty: async (source, at) => isEmpty(await this.#changelog(source, at)),
+    }
+    return { position, stores: await loadStores(access, app, position) }
+  }
+
+  onClaimed(place: TopicPartition): void {
+    this.#recreated.delete(keyOf(place))
+  }
+
+  onCommitted(): Promise<void> {
+    return this.opener.whenWritable()
+  }
+
+  async release(places: readonly TopicPartition[]): Promise<void> {
+    for (const place of places) {
+      this.#tickets.delete(keyOf(place))
+      this.#recreated.delete(keyOf(place))
+      this.fetcher.leaving.add(keyOf(place))
+    }
+    const open = places.filter((place) => this.#run.tasks.partition(place) !== undefined)
+    if (open.length > 0) {
+      await this.drain(open)
+      await this.commits.commitAll(() => this.commits.drop(open))
+    }
+    for (const place of places) this.fetcher.leaving.delete(keyOf(place))
+  }
+
+  /** Waits for a drain, and for the fetch loop, as long as the partitions keep starting calls. */
+  async drain(places: readonly TopicPartition[], fetching?: Promise<void>): Promise<void> {
+    const { cluster, tasks, app, options } = this.#run
+    const { clock } = cluster
+    const endMs = clock.monotonicMs() + DRAIN_MS_MAX
+    let isDone = false
+    const done = Promise.all([fetching, this.#finish(places)]).then(() => {
+      isDone = true
+    })
+    for (let leftMs = DRAIN_MS; leftMs > 0 && !isDone; ) {
+      await within(clock, leftMs, done)
+      leftMs = Math.min(endMs, tasks.lastStartMs(places) + DRAIN_MS) - clock.monotonicMs()
+    }
+    if (isDone || tasks.lastStartMs(places) === -Infinity) return
+    const text = `aborting the calls of ${app.name} that are still running`
+    options.log(`${text}; they and those of later records will be repeated`, {
+      event: 'streams.handlers_aborted',
+    })
+  }
+
+  /** Stops processing partitions, and finishes their calls, including those that commits cause. */
+  async #finish(places: readonly TopicPartition[]): Promise<void> {
+    const { cluster, tasks } = this.#run
+    const untilMs = cluster.clock.monotonicMs() + DRAIN_MS
+    await tasks.finish(places)
+    if (!tasks.hasLateCalls) return
+    do {
+      await this.commits.commitAll()
+      await cluster.pause(AGAIN_MS)
+    } while (tasks.isDraining(places) && cluster.clock.monotonicMs() < untilMs)
+  }
+
+  /** The tasks keep their state and their results, because the instance may still own them. */
+  onLease(isHeld: boolean): void {
+    if (isHeld || this.#run.tasks.partitions.length === 0) return
+    this.#run.tasks.calls.interrupt()
+    const text = `the session of ${this.#run.app.name} has expired; its handlers wait for the group`
+    this.#run.options.log(text, { event: 'streams.suspended' })
+  }
+
+  lose(): void {
+    this.#tickets.clear()
+    this.commits.dropAll()
+  }
+
+  fail(error: unknown): void {
+    void this.#run.fail(error)
+  }
+
+  /**
+   * Resets to the group's committed offsets. This is needed when the outcome of the last commit is
+   * unknown, or when the disk has lost the state on which the results were based.
+   */
+  reset(): void {
+    this.lose()
+    if (this.isResetting) return
+    this.isResetting = true
+    // The commit in progress may still succeed, so read the group's offsets only after it ends.
+    void this.commits.ended.then(() => {
+      this.isResetting = false
+      if (!this.#run.isClosed) this.take(this.membership.assignment)
+    })
+  }
+
+  #reloadRecreatedTables(): void {
+    for (const topic of this.#tableIds.takeRecreated()) {
+      logRecreated(this.#run.options.log, this.#run.app, topic)
+      for (const one of this.#run.tasks.partitions)
+        if (one.topic === topic) this.#recreated.add(keyOf(one))
+      this.#copies.clear()
+      this.reset()
+    }
+  }
+
+  #changelog(source: StoreSource, partition: number): Promise<Changelog> {
+    const { app, cluster } = this.#run
+    const place = { store: source.name, partition }
+    const isOwned = app.parts.some(({ stores }) =>
+      stores.some(({ store }) => store!.name === source.name),
+    )
+    return TopicChangelog.open(cluster, source, partition, async () => {
+      // A query must not end the transaction of the store's owner, so its copy waits for that.
+      if (isOwned) await this.membership.fence.onHeldUp(await committersOf(cluster, app, place))
+    })
+  }
+
+  readonly remote: Remote = async (store, partition) => {
+    const changelog = store.isCopy ? this.#run.topics.facts.backupOf(store) : undefined
+    if (changelog !== undefined)
+      return this.#copies.rowsOf({ name: store.name, changelog }, partition)
+    const source = querySourceOf(store, this.#run.tasks.waiter)
+    const rows = await this.#copies.rowsOf(source, partition)
+    expireCopy(store, rows)
+    return rows
+  }
+}
