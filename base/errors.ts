@@ -17,35 +17,56 @@ export type StorageCode =
   | 'ENAMETOOLONG'
   | 'UNKNOWN'
 
+/** The calls to a disk. Code may depend on these, whereas their wording is only for messages. */
+export type StorageOperation =
+  | ('open' | 'close' | 'read' | 'write' | 'truncate' | 'sync' | 'lock' | 'unlock')
+  | ('stat' | 'resolve' | 'list' | 'rename' | 'remove' | `${'make' | 'remove' | 'sync'}Directory`)
+
+const WORDING: Partial<Record<StorageOperation, string>> = {
+  makeDirectory: 'create directory',
+  removeDirectory: 'remove directory',
+  syncDirectory: 'sync directory',
+}
+
 export class StorageError extends Error {
   override readonly name = 'StorageError'
   readonly code: StorageCode
   readonly path: string
-  readonly action: string
+  /** Undefined if the failure is not that of a single call. */
+  readonly operation: StorageOperation | undefined
+  /** See `rethrowAsScratch`. */
+  isScratch = false
   /** `options.reason` is a human-readable description that replaces the code in the message. */
   constructor(
     code: StorageCode,
     path: string,
-    action: string,
+    action: StorageOperation | { readonly text: string },
     options?: { readonly cause?: unknown; readonly reason?: string },
   ) {
-    super(`${action} ${path}: ${options?.reason ?? code}`, options)
+    const text = typeof action === 'string' ? (WORDING[action] ?? action) : action.text
+    super(`${text} ${path}: ${options?.reason ?? code}`, options)
     this.code = code
     this.path = path
-    this.action = action
+    this.operation = typeof action === 'string' ? action : undefined
   }
+}
+
+/** Declares that a failed fsync has lost nothing, because a retry writes the whole file again. */
+export function rethrowAsScratch(error: unknown): never {
+  if (error instanceof StorageError) error.isScratch = true
+  throw error
 }
 
 /**
  * Returns true if the operation lacked disk space or a file descriptor and may be repeated later.
  * An fsync that reports ENOSPC does not qualify, because the kernel may have dropped the dirty
- * pages. The exception is the temporary file of `replaceFile`, which a retry writes from scratch.
+ * pages, unless it is that of a scratch file.
  */
 export function isShortage(error: unknown): error is StorageError & { code: 'ENOSPC' | 'EMFILE' } {
   if (!(error instanceof StorageError)) return false
   if (error.code === 'EMFILE') return true
-  const isFailedSync = error.action.startsWith('sync') && !error.path.endsWith('.tmp')
-  return error.code === 'ENOSPC' && !isFailedSync
+  const isSync = error.operation === 'sync' || error.operation === 'syncDirectory'
+  return error.code === 'ENOSPC' && (!isSync || error.isScratch)
 }
 
 /**
@@ -53,7 +74,7 @@ export function isShortage(error: unknown): error is StorageError & { code: 'ENO
  * error of the file system. Those have several codes, such as EIO, EBADMSG and EUCLEAN.
  */
 export function isUnreadable(error: unknown): error is StorageError {
-  return isDamage(error) && error.action === 'read'
+  return isDamage(error) && error.operation === 'read'
 }
 
 /** Like `isUnreadable`, but for any operation. A corrupt inode makes `open` and `list` fail. */
@@ -100,6 +121,17 @@ export class UserError extends Error {
     this.exitCode = exitCode
   }
 }
+
+export class LockedDirectoryError extends UserError {
+  readonly path: string
+  constructor(path: string) {
+    super(`${path} is in use by another node: stop that node, or change log.dirs`)
+    this.path = path
+  }
+}
+
+/** This client's own check has rejected the certificate of a server. */
+export class ServerIdentityError extends Error {}
 
 /**
  * Like `instanceof Error`, but also true for an error from another V8 context. Jest runs code in a

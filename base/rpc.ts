@@ -4,6 +4,9 @@
  * Methods are named 'service/method'. It is implemented by gRPC (`proto/rpc.ts`) and by `base/sim`.
  */
 
+/** These names are an interface: they appear in metric labels. */
+export type LinkCause = 'timeout' | 'refused' | 'no-route' | 'reset' | 'dns' | 'tls' | 'rejected'
+
 export class RpcError extends Error {
   override readonly name = 'RpcError'
   /** 'denied': the peer rejects this node or request. 'unsupported': it lacks the method. */
@@ -15,10 +18,24 @@ export class RpcError extends Error {
     | 'denied'
     | 'unsupported'
     | 'cancelled'
-  constructor(code: RpcError['code'], message: string, options?: { cause?: unknown }) {
+  /** Why a link has failed, if this error ends its pulse stream. */
+  readonly linkCause: LinkCause
+  constructor(
+    code: RpcError['code'],
+    message: string,
+    options?: { cause?: unknown; linkCause?: LinkCause | undefined },
+  ) {
     super(message, options)
     this.code = code
+    const usual = code === 'denied' ? 'rejected' : 'timeout'
+    this.linkCause = code === 'refused' ? code : (options?.linkCause ?? usual)
   }
+}
+
+/** Decodes another node's rejection. Nodes up to 0.5.0 send no cause, only the message. */
+export function denialOf(message: string, cause: unknown): RpcError {
+  const isTls = cause ? cause === 'tls' : / (TLS|certificate)\b/.test(message)
+  return new RpcError('denied', message, { linkCause: isTls ? 'tls' : 'rejected' })
 }
 
 /** The identity of a node, as stated in its certificate. */

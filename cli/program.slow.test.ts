@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url'
 import type { Command } from 'commander'
 import { UserError } from '../base/errors.ts'
 import { closedAddress } from '../base/testing/closed-address.ts'
-import { ClientError } from '../libraries/client/errors.ts'
+import { ClientError, NoBrokerError } from '../libraries/client/errors.ts'
 import { PROGRAM } from '../node/version.ts'
 import { addressesOf, DEFAULT_BOOTSTRAP, EXIT, withCluster } from './client/session.ts'
 import { planNodes } from './dev/dev-node.ts'
@@ -67,7 +67,7 @@ describe('cli/program', () => {
 
   it('suggests `odradek dev` only if the default address is unreachable', async () => {
     const options = { output: 'text', timeout: '1000' }
-    const nobody = () => Promise.reject(new ClientError('unreachable', 'no broker is reachable'))
+    const nobody = () => Promise.reject(new NoBrokerError('unreachable', 'no broker is reachable'))
     const asked = (bootstrap: string) => withCluster({ ...options, bootstrap }, nobody)
     await assert.rejects(asked(DEFAULT_BOOTSTRAP), /start a cluster with `odradek dev`/)
     await assert.rejects(asked('127.0.0.1:9093'), { message: 'no broker is reachable' })

@@ -139,7 +139,9 @@ export interface NodeHealth {
     readonly evidence: string
     readonly action: string
   }[]
-  readonly warnings?: readonly Omit<NodeHealth['findings'][number], 'durationMs' | 'offsets'>[]
+  readonly warnings?: readonly (Omit<NodeHealth['findings'][number], 'durationMs' | 'offsets'> & {
+    readonly risk?: string
+  })[]
 }
 
 /** The cluster according to this node's current metadata. */

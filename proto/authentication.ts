@@ -4,7 +4,7 @@
  * clusters. The certificate must therefore also name a node of this cluster.
  */
 import * as grpc from '@grpc/grpc-js'
-import type { RpcIdentity } from '../base/rpc.ts'
+import type { LinkCause, RpcIdentity } from '../base/rpc.ts'
 import { identityIn, rejectionReason } from './certificates.ts'
 import type { Endpoints } from './listener.ts'
 
@@ -15,6 +15,12 @@ export interface AuthenticationDeps {
   readonly allowsPlaintext: boolean
   onAccepted(endpoints: Endpoints): void
   onRejected(rejection: { address: string; subject: string; method: string; reason: string }): void
+}
+
+export const CAUSE_TRAILER = 'odradek-link-cause'
+
+export function trailersOf(cause: LinkCause): grpc.Metadata {
+  return grpc.Metadata.fromHttp2Headers({ [CAUSE_TRAILER]: cause })
 }
 
 export function authenticator(deps: AuthenticationDeps): grpc.ServerInterceptor {
@@ -33,7 +39,11 @@ export function authenticator(deps: AuthenticationDeps): grpc.ServerInterceptor 
     }
     const subject = String(certificate?.subject?.CN ?? '')
     deps.onRejected({ address: endpoints.remoteAddress ?? '', subject, method: path, reason })
-    const status = { code: grpc.status.PERMISSION_DENIED, details: reason }
+    const status = {
+      code: grpc.status.PERMISSION_DENIED,
+      details: reason,
+      metadata: trailersOf('tls'),
+    }
     return new grpc.ServerInterceptingCall(call, {
       start: (next) => next({ onReceiveMetadata: () => call.sendStatus(status) }),
     })

@@ -339,6 +339,8 @@ function connectionTests(identities: () => Identities): void {
             const codes = (await Promise.all(outcomes)).map((error) => error?.code)
             peer.close()
             assert.deepEqual(new Set(codes), new Set(['denied']))
+            const pulse = await outcomes[METHODS.findIndex(({ name }) => name === CLUSTER_PULSE)]
+            assert.equal(pulse?.linkCause, 'tls')
           }
         } finally {
           await server.close()
@@ -353,7 +355,7 @@ function connectionTests(identities: () => Identities): void {
       const { authority, one } = identities()
       const { answer, service } = await call(one, authority.certificates('another', 2))
       assert.ok(answer instanceof RpcError)
-      assert.equal(answer.code, 'denied')
+      assert.deepEqual([answer.code, answer.linkCause], ['denied', 'tls'])
       assert.match(answer.message, /cluster another.* node 1 .*cluster abc_DEF-123/)
       assert.deepEqual(service.identities, [])
     })

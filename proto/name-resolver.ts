@@ -7,6 +7,9 @@ import { type ChannelOptions, experimental, Metadata, status } from '@grpc/grpc-
 import { type Address, hostPort } from '../base/address.ts'
 import { realNames } from '../base/real/names.ts'
 
+/** Marks a failed lookup, which gRPC passes on to its calls only as text. */
+export const UNRESOLVED = 'cannot resolve'
+
 const SCHEME = 'node'
 const ADDRESS_OPTION = 'odradek.address'
 
@@ -55,7 +58,7 @@ class NameResolver implements experimental.Resolver {
         answer(experimental.statusOrFromValue(endpoints))
       },
       ({ code }: NodeJS.ErrnoException) => {
-        const details = `cannot resolve ${host} (${code})`
+        const details = `${UNRESOLVED} ${host} (${code})`
         const metadata = new Metadata()
         answer(experimental.statusOrFromError({ code: status.UNAVAILABLE, details, metadata }))
       },

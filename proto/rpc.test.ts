@@ -128,11 +128,11 @@ describe('proto/rpc', () => {
 
   it('reports the host name that cannot be resolved', async () => {
     const peer = newRpc().peer({ host: 'x'.repeat(300), port: 1 }) // exceeds the DNS name limit
-    await assert.rejects(
-      peer.call('test/echo', Buffer.from('x'), 5000),
-      ({ code, message }: RpcError) =>
-        code === 'unavailable' && /cannot resolve x+ \(/.test(message),
-    )
+    await assert.rejects(peer.call('test/echo', Buffer.from('x'), 5000), {
+      code: 'unavailable',
+      linkCause: 'dns',
+      message: /cannot resolve x+ \(/,
+    })
     peer.close()
   })
 

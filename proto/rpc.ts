@@ -13,6 +13,8 @@ import { assert } from '../base/assert.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import { type Logger, SILENT } from '../base/logger.ts'
 import {
+  denialOf,
+  type LinkCause,
   type Rpc,
   RpcError,
   type RpcIdentity,
@@ -28,7 +30,12 @@ import {
   RPC_WINDOW_BYTES,
 } from '../base/size-limits.ts'
 import { KEEP_ALIVE_MS } from '../base/timings.ts'
-import { type AuthenticationDeps, authenticator } from './authentication.ts'
+import {
+  type AuthenticationDeps,
+  authenticator,
+  CAUSE_TRAILER,
+  trailersOf,
+} from './authentication.ts'
 import { BulkClient, BulkServer, PREFACE_START } from './bulk-sockets.ts'
 import { identityIn, type NodeCertificates, rejectionReason } from './certificates.ts'
 import { asBuffer, GrpcStream } from './grpc-stream.ts'
@@ -41,7 +48,7 @@ import {
 } from './listener.ts'
 import { grpcPath, METHODS, type RpcMethod } from './methods.ts'
 import { orPlain, TLS_HANDSHAKE } from './mixed-links.ts'
-import { channelTo } from './name-resolver.ts'
+import { channelTo, UNRESOLVED } from './name-resolver.ts'
 import { PingTimeout } from './ping-timeout.ts'
 import { ChannelSockets } from './sockets.ts'
 
@@ -435,7 +442,7 @@ class GrpcPeer implements RpcPeer {
   #errorOf(status: Status): RpcError | undefined {
     const refusal = this.#refusal()
     if (refusal !== undefined && status.code === grpc.status.UNAVAILABLE) {
-      return new RpcError('denied', `${this.#remote}: ${refusal}`)
+      return new RpcError('denied', `${this.#remote}: ${refusal}`, { linkCause: 'tls' })
     }
     return errorOf(status, this.#remote)
   }
@@ -535,35 +542,47 @@ function statusOf(error: RpcError): grpc.ServerErrorResponse {
     message: error.message,
     code: STATUS_OF_CODE[error.code],
     details: error.message,
+    ...(error.code === 'denied' && { metadata: trailersOf(error.linkCause) }),
   }
 }
 
 interface Status {
   readonly code: grpc.status
   readonly details: string
+  readonly metadata: grpc.Metadata
 }
 
 /** Converts a gRPC status to an error, or returns undefined if the status is OK. */
 function errorOf(status: Status, remote: string): RpcError | undefined {
   if (status.code === grpc.status.OK) return undefined
   const details = status.details.replace(NOISE, '').trim()
-  // The peer's own reason for a denial may mention certificates, but is not a TLS failure.
-  const message = status.code === grpc.status.PERMISSION_DENIED ? details : messageOf(details)
-  return new RpcError(codeOf(status), `${remote}: ${message}`)
+  if (status.code === grpc.status.PERMISSION_DENIED) {
+    return denialOf(`${remote}: ${details}`, status.metadata.get(CAUSE_TRAILER)[0])
+  }
+  const [message, linkCause] = decode(details)
+  return new RpcError(codeOf(status), `${remote}: ${message}`, { linkCause })
 }
 
 /** Parts of grpc-js error messages that are boilerplate or that vary between attempts. */
 const NOISE =
   /No connection established\. Last error: (Error: )?|\.? ?Resolution note: | \(\d{4}-\S+Z\)/g
 
-function messageOf(details: string): string {
+/** gRPC passes on the error of a connection only as text. */
+function decode(details: string): [message: string, cause?: LinkCause] {
   if (details.includes('wrong version number')) {
-    return 'the peer does not use TLS, but this node does: correct listener.security.protocol.map'
+    const advice = 'correct listener.security.protocol.map'
+    return [`the peer does not use TLS, but this node does: ${advice}`, 'tls']
   }
-  if (ENDED.test(details)) return 'the connection was closed'
-  if (!TLS_FAILURE.test(details)) return details
-  const reason = details.split(':').findLast((part) => /[a-z]/.test(part) && !part.includes('/'))
-  return `the TLS handshake failed (${reason?.trim()}): check the ssl settings of both nodes`
+  if (ENDED.test(details)) return ['the connection was closed', 'reset']
+  if (TLS_FAILURE.test(details)) {
+    const reason = details.split(':').findLast((part) => /[a-z]/.test(part) && !part.includes('/'))
+    const advice = 'check the ssl settings of both nodes'
+    return [`the TLS handshake failed (${reason?.trim()}): ${advice}`, 'tls']
+  }
+  if (details.includes(UNRESOLVED)) return [details, 'dns']
+  if (/(^| )TLS\b/.test(details)) return [details, 'tls']
+  if (/EHOSTUNREACH|ENETUNREACH/.test(details)) return [details, 'no-route']
+  return /(^| )closed\b/.test(details) ? [details, 'reset'] : [details]
 }
 
 /** Matches a closed connection, whichever layer reported it. */
@@ -577,8 +596,6 @@ function codeOf(status: Status): RpcError['code'] {
       return 'timeout'
     case grpc.status.RESOURCE_EXHAUSTED:
       return 'too-large'
-    case grpc.status.PERMISSION_DENIED:
-      return 'denied'
     case grpc.status.UNIMPLEMENTED:
       return 'unsupported'
     case grpc.status.CANCELLED:

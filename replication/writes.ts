@@ -172,7 +172,7 @@ export class ReplicaWrites {
       this.#parts.traffic.countRejection(outcome.error, source, start, end)
       if (this.#replica.log.isFailed) {
         this.#replica.onStorageFailed(
-          new StorageError('EIO', this.#replica.log.directory, 'append to'),
+          new StorageError('EIO', this.#replica.log.directory, { text: 'append to' }),
         )
       } else if (outcome.error === KAFKA_STORAGE_ERROR) {
         this.#onFull()

@@ -27,8 +27,11 @@ const READ = constants.O_RDONLY | (constants.O_NONBLOCK ?? 0)
 
 interface Operation {
   readonly store: DirectoryStore
-  readonly action: string
+  readonly kind: keyof typeof PREPOSITIONS
+  readonly key: string
 }
+
+const PREPOSITIONS = { read: 'from', write: 'to', list: 'in', delete: 'from' }
 
 /** The operations of this process that were given up while they still occupied a thread. */
 const hung = new Set<Operation>()
@@ -56,7 +59,7 @@ export class DirectoryStore implements ObjectStore {
 
   put(key: string, bytes: Buffer): Promise<void> {
     const path = join(this.#root, key)
-    return this.#run(`write ${key} to`, async (isAwaited) => {
+    return this.#run('write', key, async (isAwaited) => {
       await this.#makeDirectory(dirname(path))
       // A temporary file that a crash leaves behind is listed, so that a sweep deletes it.
       const temporary = `${path}.${randomUUID()}.tmp`
@@ -81,7 +84,7 @@ export class DirectoryStore implements ObjectStore {
   }
 
   get(key: string, range?: ByteRange): Promise<Buffer> {
-    return this.#run(`read ${key} from`, async () => {
+    return this.#run('read', key, async () => {
       const file = await open(join(this.#root, key), READ).catch(async (error: unknown) => {
         if (codeOf(error) !== 'ENOENT') throw error
         await this.#checkRoot()
@@ -123,13 +126,13 @@ export class DirectoryStore implements ObjectStore {
           ({ size }) => size,
           () => 0,
         )
-      sizes.set(key, await this.#run(`read ${key} from`, sizeOf).catch(() => 0))
+      sizes.set(key, await this.#run('read', key, sizeOf).catch(() => 0))
     }
     return { ...page, sizes }
   }
 
   #list(prefix: string, token: string): Promise<ObjectPage> {
-    return this.#run(`list ${prefix} in`, async () => {
+    return this.#run('list', prefix, async () => {
       await this.#checkRoot()
       const keys: string[] = []
       for await (const { directory, names } of this.#walk(prefix, token)) {
@@ -161,7 +164,7 @@ export class DirectoryStore implements ObjectStore {
   }
 
   delete(key: string): Promise<void> {
-    return this.#run(`delete ${key} from`, () => rm(join(this.#root, key), { force: true }))
+    return this.#run('delete', key, () => rm(join(this.#root, key), { force: true }))
   }
 
   close(): void {
@@ -208,19 +211,23 @@ export class DirectoryStore implements ObjectStore {
    * An operation that times out keeps its thread until the file system responds. `isAwaited`
    * returns false once its caller has received an error.
    */
-  #run<T>(action: string, operation: (isAwaited: () => boolean) => Promise<T>): Promise<T> {
+  #run<T>(
+    kind: Operation['kind'],
+    key: string,
+    operation: (isAwaited: () => boolean) => Promise<T>,
+  ): Promise<T> {
     return new Promise((done, reject) => {
       const end = () => {
         clearTimeout(timer)
         this.#waiting.delete(start)
         this.#unfinished.delete(fail)
       }
-      const entry: Operation = { store: this, action }
+      const entry: Operation = { store: this, kind, key }
       let isRunning = false
       const fail = (reason: string, isPermanent = false) => {
         if (isRunning) hung.add(entry)
         end()
-        const message = `Cannot ${action} ${this.name}: ${reason}`
+        const message = `Cannot ${kind} ${key} ${PREPOSITIONS[kind]} ${this.name}: ${reason}`
         reject(new ObjectStoreError(isPermanent ? 'rejected' : 'unavailable', message))
       }
       const onError = (error: unknown) => {
@@ -244,9 +251,9 @@ export class DirectoryStore implements ObjectStore {
       const timer = setTimeout(fail, TIMEOUT_MS, `no response within ${TIMEOUT_MS / 1000} s`)
       this.#unfinished.add(fail)
       // Retries of one hung file would occupy all threads, and so stop the whole store.
-      const isRepeated = (one: Operation) => one.store === this && one.action === action
-      if (action.startsWith('read') && [...hung].some(isRepeated))
-        fail('an earlier read still hangs')
+      const isRepeated = (one: Operation) =>
+        one.store === this && one.kind === kind && one.key === key
+      if (kind === 'read' && [...hung].some(isRepeated)) fail('an earlier read still hangs')
       else if (this.#running < THREADS_MAX) start()
       else this.#waiting.add(start)
     })

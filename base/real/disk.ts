@@ -9,7 +9,13 @@ import { constants } from 'node:os'
 import { dirname } from 'node:path'
 import { assert } from '../assert.ts'
 import type { Disk, DiskEntry, DiskFile, DiskLock, DiskSpace, RemovalOptions } from '../disk.ts'
-import { isError, type StorageCode, StorageError } from '../errors.ts'
+import {
+  isError,
+  rethrowAsScratch,
+  type StorageCode,
+  StorageError,
+  type StorageOperation,
+} from '../errors.ts'
 import { BoundedQueue } from '../queue.ts'
 import { alignedBuffer, DIRECT_BLOCK_BYTES } from './direct-io.ts'
 import { spaceOf } from './disk-space.ts'
@@ -49,7 +55,7 @@ class Pool {
   #inFlight = 0
 
   /** Runs the call that `start` begins, and converts a failure to a `StorageError` for `path`. */
-  run<T>(path: string, action: string, start: (done: Done<T>) => void): Promise<T> {
+  run<T>(path: string, action: StorageOperation, start: (done: Done<T>) => void): Promise<T> {
     return new Promise((resolve, reject) => {
       const begin = () => {
         this.#inFlight++
@@ -62,7 +68,7 @@ class Pool {
       }
       if (this.#inFlight < IN_FLIGHT_MAX) begin()
       else if (!this.#waiting.push(begin)) {
-        reject(new StorageError('UNKNOWN', path, `${action} (I/O queue is full)`))
+        reject(new StorageError('UNKNOWN', path, { text: `${action} (I/O queue is full)` }))
       }
     })
   }
@@ -235,7 +241,7 @@ export class RealDisk implements Disk {
   }
 
   makeDirectory(path: string): void {
-    attempt(path, 'create directory', () => makePath(path))
+    attempt(path, 'makeDirectory', () => makePath(path))
   }
 
   rename(from: string, to: string): void {
@@ -264,12 +270,12 @@ export class RealDisk implements Disk {
   async removeDirectory(path: string): Promise<void> {
     // On Windows, let Node retry files that another program has open.
     const options = { recursive: true, force: true, maxRetries: isWindows ? PAUSES_MS.length : 0 }
-    return this.#pool.run(path, 'remove directory', (done) => fs.rm(path, options, done))
+    return this.#pool.run(path, 'removeDirectory', (done) => fs.rm(path, options, done))
   }
 
   async syncDirectory(path: string): Promise<void> {
     if (isWindows) return // Windows cannot fsync a directory
-    return this.#pool.run(path, 'sync directory', (done: Done<void>) => {
+    return this.#pool.run(path, 'syncDirectory', (done: Done<void>) => {
       // Only fsync waits for the device. Opening and closing cost less than a trip to the pool.
       let fd: number
       try {
@@ -349,7 +355,7 @@ export class RealDisk implements Disk {
     const file = new RealFile(this.#pool, temporary, fd, 0)
     try {
       file.write(content, 0, content.length, 0)
-      await file.sync()
+      await file.sync().catch(rethrowAsScratch)
     } finally {
       file.close()
     }
@@ -398,7 +404,7 @@ function makePath(path: string): void {
     const code = isErrno(error) ? error.code : undefined
     if (code === 'EEXIST') {
       if (fs.statSync(path).isDirectory()) return
-      throw new StorageError('ENOTDIR', path, 'create directory', { cause: error })
+      throw new StorageError('ENOTDIR', path, 'makeDirectory', { cause: error })
     }
     const parent = dirname(path)
     if (code !== 'ENOENT' || parent === path || fs.existsSync(parent)) throw error
@@ -407,7 +413,7 @@ function makePath(path: string): void {
   }
 }
 
-function attempt<T>(path: string, action: string, run: () => T): T {
+function attempt<T>(path: string, action: StorageOperation, run: () => T): T {
   try {
     return run()
   } catch (error) {
@@ -415,7 +421,7 @@ function attempt<T>(path: string, action: string, run: () => T): T {
   }
 }
 
-export function asStorageError(error: unknown, path: string, action: string): unknown {
+export function asStorageError(error: unknown, path: string, action: StorageOperation): unknown {
   if (!isErrno(error)) return error
   const code = error.code ?? ''
   // Node 20 has no name for EDQUOT, only its number.

@@ -8,7 +8,13 @@ import { dirname } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Level } from 'level'
 import { crc32c } from '../crc32c.ts'
-import { CorruptionError, isError, type StorageCode, StorageError } from '../errors.ts'
+import {
+  CorruptionError,
+  isError,
+  type StorageCode,
+  StorageError,
+  type StorageOperation,
+} from '../errors.ts'
 import type { Kv, KvRange, KvStores, KvWrite } from '../kv.ts'
 import { corruptionIn } from './level-files.ts'
 import { ownRequire, requireFrom } from './modules.ts'
@@ -116,7 +122,7 @@ class RealKv implements Kv {
     return stored.subarray(CRC_BYTES)
   }
 
-  async #attempt<T>(action: string, run: () => Promise<T>): Promise<T> {
+  async #attempt<T>(action: StorageOperation, run: () => Promise<T>): Promise<T> {
     try {
       return await run()
     } catch (error) {
@@ -214,7 +220,7 @@ function asBuffer(bytes: Uint8Array): Buffer {
 }
 
 /** Converts an error from level, based on its code or that of its cause. */
-function translated(error: unknown, directory: string, action: string): unknown {
+function translated(error: unknown, directory: string, action: StorageOperation): unknown {
   if (!isError(error)) return error
   const { cause } = error
   const found = `${codeOf(error)} ${codeOf(cause)}`

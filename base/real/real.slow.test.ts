@@ -31,7 +31,7 @@ describe('base/real', () => {
 
   describe('disk', () => {
     it('treats EDQUOT and ENFILE as shortages, unless an fsync reports them', () => {
-      const convert = (fields: object, action: string) => {
+      const convert = (fields: object, action: 'open' | 'write' | 'sync') => {
         return asStorageError(Object.assign(new Error(), { syscall: action }, fields), 'f', action)
       }
       const unnamedQuota = { code: 'UNKNOWN', errno: -constants.errno.EDQUOT }

@@ -1,9 +1,10 @@
 /** TLS for client connections. A renewed certificate applies to new connections. */
+
 import { constants } from 'node:crypto'
 import net from 'node:net'
 import tls from 'node:tls'
 import { hostPort } from '../address.ts'
-import { messageOf } from '../errors.ts'
+import { messageOf, ServerIdentityError } from '../errors.ts'
 import type { CertificateDemand, ListenOptions } from '../network.ts'
 import { asTrustAnchors } from '../pem.ts'
 import type { OnBytes } from './receive.ts'
@@ -258,14 +259,18 @@ function identityCheck(options: TlsTrust['options'], accepted: Set<string>) {
   return (host: string, certificate: tls.PeerCertificate): Error | undefined => {
     const name = `${host} ${certificate.fingerprint256}`
     if (options?.checkServerIdentity === undefined)
-      return accepted.has(name) ? undefined : new Error(`the certificate of ${host} is unknown`)
+      return accepted.has(name)
+        ? undefined
+        : new ServerIdentityError(`the certificate of ${host} is unknown`)
     try {
       const error = options.checkServerIdentity(host, certificate)
       if (error) throw error
       accepted.add(name)
       return undefined
     } catch (cause) {
-      return new Error(`checkServerIdentity rejected the certificate: ${messageOf(cause)}`)
+      return new ServerIdentityError(
+        `checkServerIdentity rejected the certificate: ${messageOf(cause)}`,
+      )
     }
   }
 }

@@ -3,7 +3,7 @@
  * failure may undo it until a directory that it affects has been fsynced.
  */
 import { assert } from '../assert.ts'
-import { StorageError } from '../errors.ts'
+import { StorageError, type StorageOperation } from '../errors.ts'
 import { SimInode } from './disk-file.ts'
 import type { SimRandom } from './random.ts'
 
@@ -70,14 +70,14 @@ export class SimTree {
     return name
   }
 
-  directory(path: string, action: string): SimDirectory {
+  directory(path: string, action: StorageOperation): SimDirectory {
     const node = this.find(path)
     if (node === undefined) throw new StorageError('ENOENT', path, action)
     if (!(node instanceof SimDirectory)) throw new StorageError('ENOTDIR', path, action)
     return node
   }
 
-  file(path: string, action: string): SimInode {
+  file(path: string, action: StorageOperation): SimInode {
     const node = this.find(path)
     if (node === undefined) throw new StorageError('ENOENT', path, action)
     if (node instanceof SimDirectory) throw new StorageError('EISDIR', path, action)
@@ -85,7 +85,7 @@ export class SimTree {
   }
 
   createFile(path: string, nowMs: number): SimInode {
-    const place = this.#place(path, 'create')
+    const place = this.#place(path, 'open')
     const inode = new SimInode(nowMs)
     this.#change([{ node: inode, ...place }])
     return inode
@@ -94,15 +94,14 @@ export class SimTree {
   makeDirectory(path: string): void {
     let directory = this.#root
     for (const part of partsOf(path)) {
-      checkLength(part, path, 'create directory')
+      checkLength(part, path, 'makeDirectory')
       const name = this.#known(directory.entries, part)
       let next = directory.entries.get(name)
       if (next === undefined) {
         next = new SimDirectory()
         this.#change([{ directory, name, node: next }])
       }
-      if (!(next instanceof SimDirectory))
-        throw new StorageError('ENOTDIR', path, 'create directory')
+      if (!(next instanceof SimDirectory)) throw new StorageError('ENOTDIR', path, 'makeDirectory')
       directory = next
     }
   }
@@ -147,7 +146,7 @@ export class SimTree {
   replace(path: string, copy: SimNode | undefined): void {
     this.makeDirectory(partsOf(path).slice(0, -1).join('/'))
     const node = copy === undefined ? undefined : this.#clone(copy)
-    this.#change([{ node, ...this.#place(path, 'replace') }])
+    this.#change([{ node, ...this.#place(path, 'rename') }])
     this.completeSync(new Set(this.#operations))
   }
 
@@ -211,7 +210,7 @@ export class SimTree {
     }
   }
 
-  #place(path: string, action: string): DirectoryEntry {
+  #place(path: string, action: StorageOperation): DirectoryEntry {
     const parts = partsOf(path)
     const name = parts.pop()
     if (name === undefined) throw new StorageError('EEXIST', path, action)
@@ -244,7 +243,7 @@ export class SimTree {
   }
 }
 
-function checkLength(name: string, path: string, action: string): void {
+function checkLength(name: string, path: string, action: StorageOperation): void {
   if (Buffer.byteLength(name) > NAME_BYTES_MAX) throw new StorageError('ENAMETOOLONG', path, action)
 }
 

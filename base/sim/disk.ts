@@ -9,7 +9,12 @@
  */
 import { assert } from '../assert.ts'
 import type { Disk, DiskEntry, DiskFile, DiskLock, DiskSpace } from '../disk.ts'
-import { type StorageCode, StorageError } from '../errors.ts'
+import {
+  rethrowAsScratch,
+  type StorageCode,
+  StorageError,
+  type StorageOperation,
+} from '../errors.ts'
 import { SIM_EPOCH_MS } from './clock.ts'
 import type { SimInode } from './disk-file.ts'
 import { SimDirectory, type SimNode, SimTree } from './disk-tree.ts'
@@ -174,7 +179,7 @@ export class SimDisk implements Disk {
     const directory = this.#tree.find(path)
     if (directory instanceof SimDirectory) covered = this.#tree.beginSync(directory)
     return this.later('syncDirectory', path, () => {
-      if (covered === undefined) throw new StorageError('ENOENT', path, 'sync directory')
+      if (covered === undefined) throw new StorageError('ENOENT', path, 'syncDirectory')
       this.#tree.completeSync(covered)
     })
   }
@@ -228,7 +233,7 @@ export class SimDisk implements Disk {
     const file = this.open(temporary, 'new')
     try {
       file.write(content, 0, content.length, 0)
-      await file.sync()
+      await file.sync().catch(rethrowAsScratch)
     } finally {
       file.close()
     }
@@ -271,13 +276,13 @@ export class SimDisk implements Disk {
   /** Durably truncates a file. */
   shorten(path: string, size: number): void {
     this.wasDamaged = true
-    this.#tree.file(path, 'shorten').shorten(size)
+    this.#tree.file(path, 'truncate').shorten(size)
   }
 
   /** Flips one bit, both on the device and in the cache. */
   flip(path: string, position: number, bit = this.#random.below(8)): void {
     this.wasDamaged = true
-    const inode = this.#tree.file(path, 'flip')
+    const inode = this.#tree.file(path, 'write')
     const byte = new Uint8Array(1)
     assert(inode.read(byte, 0, 1, position) === 1, 'the position is within the file')
     byte[0]! ^= 1 << bit
@@ -290,7 +295,7 @@ export class SimDisk implements Disk {
    */
   breakSectors(path: string, position: number, length: number, isCached = false): void {
     this.wasDamaged = true
-    const inode = this.#tree.file(path, 'break')
+    const inode = this.#tree.file(path, 'write')
     inode.badRanges.push({ from: position, to: Math.min(position + length, inode.size), isCached })
   }
 
@@ -300,13 +305,13 @@ export class SimDisk implements Disk {
 
   /** Ends the read errors that `breakSectors` has caused in a file. */
   restoreSectors(path: string): void {
-    this.#tree.file(path, 'restore').badRanges = []
+    this.#tree.file(path, 'write').badRanges = []
   }
 
   /** Overwrites bytes, both on the device and in the cache. */
   corrupt(path: string, position: number, bytes: Uint8Array): void {
     this.wasDamaged = true
-    this.#tree.file(path, 'corrupt').corrupt(position, bytes)
+    this.#tree.file(path, 'write').corrupt(position, bytes)
   }
 
   /**
@@ -385,7 +390,8 @@ export class SimDisk implements Disk {
       if (this.#scheduler === undefined) return queueMicrotask(finish)
       const delayUs = this.latencyUs(operation, this.#random)
       this.#scheduler.after(delayUs, LABELS[operation], () => {
-        if (this.#hung !== undefined && operation.startsWith('sync')) this.#hung.push(finish)
+        const isSync = operation === 'sync' || operation === 'syncDirectory'
+        if (this.#hung !== undefined && isSync) this.#hung.push(finish)
         else finish()
       })
     })
@@ -502,15 +508,15 @@ class SimFile implements DiskFile {
     this.#disk.closed(this)
   }
 
-  #checkWritable(action: string): void {
+  #checkWritable(action: StorageOperation): void {
     this.#checkOpen(action)
     if (!this.#isWritable) throw new StorageError('UNKNOWN', this.path, action)
   }
 
-  #checkOpen(action: string): void {
+  #checkOpen(action: StorageOperation): void {
     assert(!this.#isClosed, 'the file is open')
     if (this.#generation === this.#disk.generation) return
-    throw new StorageError('EIO', this.path, `${action} by a process that has ended`)
+    throw new StorageError('EIO', this.path, { text: `${action} by a process that has ended` })
   }
 }
 

@@ -108,7 +108,7 @@ export class SimKvStores implements KvStores {
       this.check('open', directory)
       const store = this.#stores.get(directory) ?? new SimStore()
       if (isChecked && store.isHurt) throw new CorruptionError(directory, 'keys were lost')
-      if (store.isOpen) throw new StorageError('EIO', directory, 'open a second time')
+      if (store.isOpen) throw new StorageError('EIO', directory, { text: 'open a second time' })
       store.isOpen = true
       this.#stores.set(directory, store)
       return new SimKv(this, store, directory)
@@ -129,7 +129,8 @@ export class SimKvStores implements KvStores {
   /** Throws the injected fault for an operation, if there is one. */
   check(operation: KvOperation, directory: string): void {
     const code = this.fault(operation)
-    if (code !== undefined) throw new StorageError(code, directory, `${operation} the store in`)
+    if (code !== undefined)
+      throw new StorageError(code, directory, { text: `${operation} the store in` })
   }
 
   killProcess(): void {
@@ -293,7 +294,7 @@ class SimKv implements Kv {
 
   #expect(operation: KvOperation, label: string): void {
     if (!this.#store.isOpen) {
-      throw new StorageError('EIO', this.#directory, `${label} after close of`)
+      throw new StorageError('EIO', this.#directory, { text: `${label} after close of` })
     }
     this.#stores.check(operation, this.#directory)
   }

@@ -209,7 +209,8 @@ class SimRpcPeer implements RpcPeer {
 
   #connect(machine: Machine): Serving | RpcError {
     const verdict = this.#verdict()
-    if (verdict === 'unavailable') return new RpcError(verdict, `${this.#remote}: EHOSTUNREACH`)
+    if (verdict === 'unavailable')
+      return new RpcError(verdict, `${this.#remote}: EHOSTUNREACH`, { linkCause: 'no-route' })
     const serving = this.#fabric.serving.get(`${machine.name}:${this.#address.port}`)
     if (serving === undefined || verdict !== 'kept') return new RpcError('refused', this.#remote)
     this.#hasConnected = true

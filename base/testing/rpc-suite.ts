@@ -49,7 +49,7 @@ class Service implements RpcService {
 
   onStream(method: string, stream: RpcStream): RpcStreamHandler {
     this.methods.push(method)
-    if (method === 'test/denied') throw new RpcError('denied', 'not you')
+    if (method === 'test/denied') throw new RpcError('denied', 'not you, despite a certificate')
     const end = new End()
     end.stream = stream
     this.ends.push(end)
@@ -219,6 +219,7 @@ function endTests(parts: SuiteFixture, setup: GetSetup): void {
     setup().peer.stream('test/denied', client)
     await parts().until(() => client.closes === 1)
     assert.equal(client.error?.code, 'denied')
+    assert.equal(client.error.linkCause, 'rejected')
     const nobody = parts().rpc.peer({ host: parts().host, port: 1 })
     const lost = new End()
     nobody.stream('test/stream', lost)

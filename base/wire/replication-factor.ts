@@ -16,5 +16,5 @@ export function isUnderReplicated(
   return partition.isr.length < replicationFactorOf(partition)
 }
 
-/** Ends the evidence of a `too-few-replicas` warning if one of its topics has a single replica. */
+/** Up to 0.5.0, nodes and commands know the risk `records` only as this end of the evidence. */
 export const SINGLE_REPLICA_RISK = 'Topics with one replica lose their records if one disk fails.'

@@ -120,7 +120,8 @@ function sleepSync(durationMs: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, durationMs)
 }
 
-function fail(effect: Effect, path: string, action: string): void {
+function fail(effect: Effect, path: string, call: Call): void {
+  const action = call === 'name' ? { text: call } : call
   if (effect === 'kill') endNow()
   if (effect === 'EIO' || effect === 'ENOSPC') throw new StorageError(effect, path, action)
 }

@@ -1,6 +1,7 @@
 /** Asks each node for its health findings, over the Kafka listener that the client already uses. */
 
 import { CLUSTER_AUTHORIZATION_FAILED } from '../../base/wire/errors.ts'
+import { SINGLE_REPLICA_RISK } from '../../base/wire/replication-factor.ts'
 import { describeHealth } from '../../libraries/client/admin/nodes.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { check } from '../../libraries/client/errors.ts'
@@ -42,6 +43,8 @@ export interface NodeHealth {
   readonly findingCount: number
   readonly findings: readonly NodeFinding[]
   readonly warnings?: readonly ClusterWarning[]
+  /** Whether a warning concerns topics that have a single replica. */
+  readonly risksRecords?: boolean
   /** Set if the node is unreachable because this client rejects its certificate. */
   readonly rejection?: string | undefined
 }
@@ -81,7 +84,10 @@ export async function healthOfNode(cluster: Cluster, broker: Broker): Promise<No
     status: 'checked',
     findingCount: health.findingCount,
     findings,
-    warnings,
+    warnings: warnings.map(({ risk: _, ...warning }) => warning),
+    risksRecords: warnings.some(({ risk, evidence }) =>
+      risk === '' ? evidence.endsWith(SINGLE_REPLICA_RISK) : risk === 'records',
+    ),
   }
 }
 

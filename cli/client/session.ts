@@ -11,7 +11,7 @@ import {
 } from '../../base/wire/errors.ts'
 import { certificateProblem } from '../../libraries/client/certificate-problem.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
-import { ClientError, KafkaError } from '../../libraries/client/errors.ts'
+import { ClientError, KafkaError, NoBrokerError } from '../../libraries/client/errors.ts'
 import { type Duration, durationMs } from '../../libraries/client/options/duration.ts'
 import { type Format, formatOf, printStatus } from '../output.ts'
 import { accessOf } from './client-properties.ts'
@@ -151,7 +151,7 @@ function withHint(error: unknown, bootstrap: string): unknown {
     const hint = 'the broker disconnected; if it requires TLS or SASL, pass --command-config FILE'
     return new UserError(`${error.message}: ${hint}`, EXIT.unreachable, { cause: error })
   }
-  const isBootstrapDown = error.message.startsWith('no broker is reachable')
+  const isBootstrapDown = error instanceof NoBrokerError
   if (isBootstrapDown && bootstrap !== DEFAULT_BOOTSTRAP) return error
   const hint = isBootstrapDown
     ? 'start a cluster with `odradek dev`, or specify yours with --bootstrap HOST:PORT'

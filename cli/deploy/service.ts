@@ -19,6 +19,7 @@ import { printStatus } from '../output.ts'
 import { launchOf, launchOfUnit, unitOf } from '../server/launch.ts'
 import { hiddenDirectoryText, isHiddenBy, type Sandbox } from '../server/sandbox.ts'
 import { readSettingsFile, settingsOfLaunch } from '../server/settings-file.ts'
+import { STARTING } from '../server/systemd.ts'
 import {
   addUser,
   FIRST_NAME,
@@ -319,7 +320,7 @@ function startFailure(unit: string): UserError {
 
 const isInUse = (unit: string): boolean =>
   property(unit, 'UnitFileState') !== 'disabled' || property(unit, 'MainPID') !== '0'
-const isStarted = (unit: string): boolean => !property(unit, 'StatusText').startsWith('Starting')
+const isStarted = (unit: string): boolean => !property(unit, 'StatusText').startsWith(STARTING)
 const property = (unit: string, name: string): string =>
   systemctl('show', '--value', '-p', name, unit)
 

@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readlinkSync } from 'node:fs'
 import { TakenPortError } from '../../base/address.ts'
-import { UserError } from '../../base/errors.ts'
+import { LockedDirectoryError, UserError } from '../../base/errors.ts'
 import { systemText } from '../commands/support/doctor-checks.ts'
 
 const LISTENING = '0A'
@@ -11,7 +11,7 @@ const LSOF_MS_MAX = 5000
 /** Adds the owner of the port or directory to an "in use" error, if the owner is a node. */
 export function withOwner(error: unknown): unknown {
   if (!(error instanceof UserError)) return error
-  const directory = /^(.+) is in use by another node/.exec(error.message)?.[1]
+  const directory = error instanceof LockedDirectoryError ? error.path : undefined
   const owner =
     error instanceof TakenPortError
       ? nodeAt(error.port)

@@ -16,6 +16,9 @@ const READY_WITHIN_MS = 5000
  */
 const SEND = 'systemd-notify "$@" & exec sleep 1'
 
+/** The code at the beginning of the status, which the installers of all releases read. */
+export const STARTING = 'Starting'
+
 export class SystemdNotice {
   readonly #send: (...fields: string[]) => void
   readonly #timer: Timer
@@ -23,7 +26,7 @@ export class SystemdNotice {
   constructor(clock: Clock, send: (...fields: string[]) => void = sendToSystemd) {
     this.#send = send
     this.#timer = clock.after(READY_WITHIN_MS, () => {
-      send('READY=1', 'STATUS=Starting: loading logs or waiting for other nodes')
+      send('READY=1', `STATUS=${STARTING}: loading logs or waiting for other nodes`)
     })
   }
 

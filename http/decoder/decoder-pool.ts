@@ -10,7 +10,7 @@ import type { Analysis, AnalysisResult } from '../../kafka/registry/analysis-typ
 import type { Transport } from '../../libraries/schemas/rest-types.ts'
 import type { Template } from '../api/subjects.ts'
 import { tooMany } from '../server/fair-shares.ts'
-import { DecoderProcess, type DecoderProcessDeps, decodingFailed } from './decoder-process.ts'
+import { DecoderProcess, type DecoderProcessDeps, DecodingError } from './decoder-process.ts'
 import type { Encoding, Job, JobResult, SchemaJob, Templating } from './jobs.ts'
 
 const PROCESSES_MAX = 4
@@ -82,7 +82,7 @@ export class DecoderPool {
     registry?: Transport,
   ): Promise<ResultOf<W>> {
     signal.throwIfAborted()
-    if (this.#isClosed) throw decodingFailed('the node is stopping')
+    if (this.#isClosed) throw new DecodingError('the node is stopping')
     // A user's pages do not wait for the same user's searches either.
     const lane = `${kindOf(work)} ${account}`
     const queue = this.#lanes.get(lane) ?? []
@@ -112,7 +112,7 @@ export class DecoderPool {
     this.#isClosed = true
     const waiting = [...this.#lanes.values()].flat()
     this.#lanes.clear()
-    for (const task of waiting) task.reject(decodingFailed('the node is stopping'))
+    for (const task of waiting) task.reject(new DecodingError('the node is stopping'))
     for (const { process } of this.#workers) process.stop('the node is stopping')
   }
 

@@ -75,7 +75,7 @@ export class DecoderProcess {
     this.#timer?.cancel()
     if (this.#child?.pid !== undefined) this.#child.kill('SIGKILL')
     this.#child = undefined
-    this.#running?.reject(decodingFailed(reason))
+    this.#running?.reject(new DecodingError(reason))
     this.#running = undefined
   }
 
@@ -147,5 +147,10 @@ export class DecoderProcess {
   }
 }
 
-export const decodingFailed = (reason: string): HttpError =>
-  new HttpError(422, 'DECODER_FAILED', `Decoding the records failed because ${reason}`)
+export class DecodingError extends HttpError {
+  readonly reason: string
+  constructor(reason: string) {
+    super(422, 'DECODER_FAILED', `Decoding the records failed because ${reason}`)
+    this.reason = reason
+  }
+}

@@ -1,4 +1,5 @@
 /** Gives a user of the HTTP API access to the schema registry, whether built in or external. */
+
 import type { ClientPermissions } from '../../kafka/client-permissions.ts'
 import type { Analyzer } from '../../kafka/registry/analysis-types.ts'
 import { httpTransport } from '../../libraries/schemas/http-transport.ts'
@@ -6,8 +7,8 @@ import { RegistryError, TIMED_OUT, type Transport } from '../../libraries/schema
 import type { NodeView } from '../../node/node-view.ts'
 import { VERSION } from '../../node/version.ts'
 import type { DecoderPool } from '../decoder/decoder-pool.ts'
+import { DecodingError } from '../decoder/decoder-process.ts'
 import { registryUrlOf } from '../decoder/schema-sources.ts'
-import { HttpError } from '../server/errors.ts'
 import type { Gatekeeper } from '../server/gatekeeper.ts'
 import type { ApiContext } from '../server/handlers.ts'
 import type { RegistryApi } from './site.ts'
@@ -53,11 +54,8 @@ export function registryApiOf(
 function analyzerOf(decoder: DecoderPool, user: Pick<ApiContext, 'account' | 'signal'>): Analyzer {
   return (analysis) =>
     decoder.run({ analysis }, user.account, user.signal).catch((error: unknown) => {
-      if (!(error instanceof HttpError) || error.code !== 'DECODER_FAILED') throw error
-      throw new RegistryError(
-        TIMED_OUT,
-        error.message.replace(/^.*? failed/, 'Checking the schema failed'),
-      )
+      if (!(error instanceof DecodingError)) throw error
+      throw new RegistryError(TIMED_OUT, `Checking the schema failed because ${error.reason}`)
     })
 }
 

@@ -1,6 +1,11 @@
 /** The errors of the client. `retry.ts` decides which of them are temporary. */
 import { errorName } from '../../base/wire/errors.ts'
 
+const contexts = new WeakMap<KafkaError, string>()
+
+/** Returns the message without the name of the code. */
+export const contextOf = (error: KafkaError): string => contexts.get(error) ?? error.message
+
 /** An error code from a response, with a message such as 'UNKNOWN_TOPIC_OR_PARTITION: topic x'. */
 export class KafkaError extends Error {
   override readonly name = 'KafkaError'
@@ -11,6 +16,7 @@ export class KafkaError extends Error {
     super(`${errorName(code)}: ${context}`)
     this.code = code
     this.isFinal = isFinal
+    contexts.set(this, context)
   }
 
   /** Kafka's name for the code, such as 'TOPIC_ALREADY_EXISTS'. */
@@ -55,6 +61,9 @@ export class ClientError extends Error {
     this.code = code
   }
 }
+
+/** None of the known addresses has accepted a connection. */
+export class NoBrokerError extends ClientError {}
 
 export function deliveryTimedOut(): ClientError {
   return new ClientError('timeout', 'the brokers did not respond within the delivery timeout')

@@ -15,7 +15,7 @@ import {
   type OnResponse,
   type SaslCredentials,
 } from './connection.ts'
-import { ClientError } from './errors.ts'
+import { ClientError, NoBrokerError } from './errors.ts'
 
 export interface NodesOptions {
   /** 'host:port', tried in order. */
@@ -132,7 +132,7 @@ export class Nodes {
       }
     }
     const where = this.#options.bootstrap.join(', ')
-    throw new ClientError('unreachable', `no broker is reachable at ${where}`, { cause: last })
+    throw new NoBrokerError('unreachable', `no broker is reachable at ${where}`, { cause: last })
   }
 
   /**

@@ -38,7 +38,7 @@ import {
   roundSize,
 } from '../client/admin/job-operations.ts'
 import type { Cluster } from '../client/cluster.ts'
-import { ClientError, deliveryTimedOut, hasCode } from '../client/errors.ts'
+import { ClientError, contextOf, deliveryTimedOut, hasCode } from '../client/errors.ts'
 import type { Log } from '../client/observe/log.ts'
 import type { ProducerRecord } from '../client/producer.ts'
 import { isTransient, persist } from '../client/retry.ts'
@@ -244,7 +244,7 @@ export class Adder {
         this.#declareAgainAtMs = this.#cluster.clock.monotonicMs() + DECLARE_AGAIN_MS
         if (this.#hasWarned) return
         this.#hasWarned = true
-        const text = `retention may delete jobs of ${this.#topic} (${textOf(error)})`
+        const text = `retention may delete jobs of ${this.#topic} (${contextOf(error)})`
         this.#log(text, { event: 'queue.no_retention_hold', queue: this.#topic })
       }
     }
@@ -300,11 +300,6 @@ export class Adder {
     }
     if (!hasCode(cause, [...OF_USER.keys()])) return explained(cause, this.#cluster, this.#topic)
     const code = OF_USER.get(cause.code)!
-    return new UserError(`queue ${this.#topic}: ${textOf(cause)}`, 1, { code, cause })
+    return new UserError(`queue ${this.#topic}: ${contextOf(cause)}`, 1, { code, cause })
   }
-}
-
-/** The broker's message, without the name of its error code. */
-function textOf({ message }: Error): string {
-  return message.replace(/^[A-Z_]+: /, '')
 }

@@ -246,9 +246,7 @@ export class CommitLoop {
     const made = new Set(batch?.positions.map(keyOf))
     const positions = this.#run.tasks.partitions
       .map(({ committed }) => this.#run.topology.noted(committed))
-      .filter((place) => {
-        return made.has(keyOf(place)) || place.offset !== this.#groupOffsets.get(keyOf(place))
-      })
+      .filter((one) => made.has(keyOf(one)) || one.offset !== this.#groupOffsets.get(keyOf(one)))
     if (positions.length === 0) return undefined
     const ends = new Map<string, number>()
     const committed = () => batch?.committed((place) => ends.get(keyOf(place)))

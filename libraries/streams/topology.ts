@@ -240,7 +240,7 @@ function checkFollowers(
   )
 }
 
-/** Describes everything that the entries of a store depend on, apart from the user's functions. */
+/** Describes what the entries of a store depend on. The text is stored, and must not change. */
 function describeForm({ store, inputs }: Node): string {
   const tables = inputs.flatMap(({ node, port }) => (port === ROW_CHANGES ? [node.name] : []))
   const from = tables.length === 0 ? '' : ` from ${tables.join(' and ')}`

@@ -51,6 +51,12 @@ export interface Catalog {
   readonly writers?: Writers
 }
 
+/** The first two words of this warning are a part of the catalog's format. */
+export const lossWarning = (partition: string, loss: string): string =>
+  `Partition ${partition} cannot be restored: ${loss}`
+export const topicOfWarning = (warning: string): string =>
+  /^Partition (\S+)-\d+ /.exec(warning)?.[1] ?? ''
+
 /** The optional fields are missing in the backups of release 0.2.0. */
 export interface Summary extends Omit<Backup, 'clusterId' | 'directory' | 'isOwn' | 'isComplete'> {
   /** The cluster's directory, which release 0.2.0 takes for its ID. */

@@ -38,7 +38,7 @@ import {
   failureOf,
   partitionKey,
 } from './calls.ts'
-import { catalogDirectory, readCatalog, type SavedPartition } from './catalog.ts'
+import { catalogDirectory, lossWarning, readCatalog, type SavedPartition } from './catalog.ts'
 
 /** The longest that a backup delays a commit. */
 export const HOLD_MS_MAX = 2000
@@ -302,8 +302,7 @@ export class Cut {
         suspectOffsets: damages.map(({ offset }) => offset),
         onStored: (range) => ranges.set(key, range),
         onProgress,
-        onLoss: (loss) =>
-          this.#report.warnings.push(`Partition ${name} cannot be restored: ${loss}`),
+        onLoss: (loss) => this.#report.warnings.push(lossWarning(name, loss)),
       })
       this.#report.partitions.push([key, { copy, own: ranges.get(key)! }])
     } catch (error) {

@@ -23,6 +23,7 @@ import {
   type SavedTopic,
   type Summary,
   sizeOf,
+  topicOfWarning,
 } from './catalog.ts'
 import { chooseBackup, type Selection } from './choice.ts'
 
@@ -77,9 +78,7 @@ export async function prepareRestore(
     }))
   checkAbsent(image, backup, topics, isWhole)
   const view = { image, settings: member.settings(), nextOffset: image.offset + 1 }
-  const warnings = catalog.warnings.filter(
-    (text) => isWhole || wanted.has(/^Partition (\S+)-\d+ /.exec(text)?.[1] ?? ''),
-  )
+  const warnings = catalog.warnings.filter((text) => isWhole || wanted.has(topicOfWarning(text)))
   const isForeign =
     !tier.isOwn(backup) && sourceOf(image.topics.get(SCHEMA_REGISTRY_TOPIC)) !== backup.id
   if (isForeign && hasSchemas(catalog.topics) && !hasSchemas(topics)) {

@@ -48,9 +48,8 @@ const TITLES = {
   'disk-full': (_, node) => `The disk of node ${node} is full`,
   'file-descriptors-exhausted': (_, node) => `Node ${node} has run out of file descriptors`,
   'metadata-log-stalled': (resource) => `The metadata log of ${resource} is stalled`,
-  'link-down': (resource) =>
-    resource.replace(/node-(\d+)-to-(\d+)/, 'The link from node $1 to node $2 has failed'),
-  'slow-node': (resource) => `${resource.replace('node-', 'Node ')} has been demoted`,
+  'link-down': (_, __, { from, to }) => `The link from node ${from} to node ${to} has failed`,
+  'slow-node': (_, __, { node }) => `Node ${node} has been demoted`,
   'corrupt-records': (resource, node) => `${resource} has corrupt records on node ${node}`,
   'replica-offline': (resource, node) => `The replica of ${resource} on node ${node} is offline`,
   'coordinator-unavailable': (resource) => `The coordinator of ${resource} is unavailable`,
@@ -62,7 +61,9 @@ const TITLES = {
   'backup-damaged': (resource) => `The newest backup of ${resource} cannot be read`,
   'restore-stalled': (resource) => `The restore of ${resource} is stalled`,
   'mirror-stalled': (resource) => `The mirror cannot copy ${resource}`,
-} satisfies Record<string, (resource: string, node: number) => string>
+} satisfies Record<string, (resource: string, node: number, ids: NodeIds) => string>
+
+type NodeIds = Affected & { readonly node?: number; readonly from?: number; readonly to?: number }
 
 export type FindingKind = keyof typeof TITLES
 export const FINDING_KINDS = Object.keys(TITLES) as readonly FindingKind[]
@@ -82,6 +83,7 @@ export const WARNING_KINDS = Object.keys(WARNING_TITLES) as readonly Warning['ki
 export interface Warning extends Omit<Explanation, 'offsets'> {
   readonly kind: keyof typeof WARNING_TITLES
   readonly resource: string
+  readonly risk?: 'records' | 'availability'
 }
 
 export interface Explanation {
@@ -178,7 +180,7 @@ function findingOf(symptom: Symptom, node: number, durationMs: number): HealthFi
     ...explanation,
     offsets,
     durationMs,
-    title: TITLES[kind](nameOf(resource), node),
+    title: TITLES[kind](nameOf(resource), node, resource),
     resource: nameOf(resource),
     subject: isPartition
       ? { node, topic: resource.topic, partition: resource.index }
@@ -188,7 +190,7 @@ function findingOf(symptom: Symptom, node: number, durationMs: number): HealthFi
   }
 }
 
-export function findingOfWarning(warning: Warning): Guarded<Finding> {
+export function findingOfWarning({ risk: _, ...warning }: Warning): Guarded<Finding> {
   const { kind } = warning
   return {
     ...warning,

@@ -1,9 +1,6 @@
 /** Reports the links that fail between running nodes. */
-import {
-  involves,
-  type LinkCause,
-  type LinkFailure,
-} from '../../kafka/metadata/fitness/connectivity.ts'
+import type { LinkCause } from '../../base/rpc.ts'
+import { involves, type LinkFailure } from '../../kafka/metadata/fitness/connectivity.ts'
 import { demotedNodes } from '../../kafka/metadata/image/demoted-nodes.ts'
 import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
 import type { Mesh } from '../peers/mesh.ts'

@@ -171,7 +171,8 @@ function replicationWarnings(
     const needed = topics.reduce((most, topic) => Math.max(most, topic.needed), 0)
     const isConfigured = topics.every((one) => (internalReplicas(one.name) ?? 0) >= one.needed)
     const option = isConfigured ? [] : ['--replication-factor', needed]
-    const risk = topics.some(({ isSingle }) => isSingle) ? ` ${SINGLE_REPLICA_RISK}` : ''
+    const risk = topics.some(({ isSingle }) => isSingle) ? 'records' : 'availability'
+    const ending = risk === 'records' ? ` ${SINGLE_REPLICA_RISK}` : ''
     const consequence = isInternal
       ? 'groups or transactions stop'
       : 'some of their partitions accept no writes'
@@ -181,7 +182,8 @@ function replicationWarnings(
         resource: isInternal ? 'internal-topics' : 'topics',
         evidence:
           `These topics have too few replicas, so ${consequence} if one node fails: ` +
-          `${listOf(topics.map(({ name }) => name).sort())}.${risk}`,
+          `${listOf(topics.map(({ name }) => name).sort())}.${ending}`,
+        risk,
         evidenceNeeds: isInternal ? [] : topics.map(({ name }) => describeTopic(name)),
         action: `Run \`${commandOf('odradek cluster rebalance', [], option)}\`.`,
       },

@@ -265,7 +265,7 @@ export class SourceReader implements Subscriber {
     const isFound = plan.error === 0 && ours.length > 0
     if (!isFound || !(await log.reader.copyAsync(plan, offset + 1, ours, 0, ours.length))) {
       const reason = `offset ${offset} cannot be read`
-      throw new StorageError('UNKNOWN', log.directory, 'compare', { reason })
+      throw new StorageError('UNKNOWN', log.directory, { text: 'compare' }, { reason })
     }
     adapt(theirs, 0, term.leaderEpoch)
     const isSame = (read: (batch: Buffer, at: number) => unknown) =>

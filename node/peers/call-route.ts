@@ -2,7 +2,7 @@
 import { RpcError, type RpcIdentity } from '../../base/rpc.ts'
 import { ProtocolError } from '../../proto/codecs.ts'
 import type { Hello } from '../../proto/generated/messages.ts'
-import { helloOf, rejectionReason, type SelfIdentity } from './hello.ts'
+import { helloOf, rejectionOf, type SelfIdentity } from './hello.ts'
 
 interface WithHello {
   readonly hello: Hello | null
@@ -33,8 +33,8 @@ export function callRoute<Request extends WithHello, Response extends Partial<Wi
     if (hello === null) {
       throw new RpcError('denied', 'the request has no handshake that identifies the sending node')
     }
-    const rejection = rejectionReason(self, hello, { identity })
-    if (rejection !== undefined) throw new RpcError('denied', rejection)
+    const rejection = rejectionOf(self, hello, { identity })
+    if (rejection !== undefined) throw rejection
     const response = await handle(request, hello)
     return codecs[1].encode({ ...response, hello: helloOf(self, hello.nodeId) })
   }

@@ -24,7 +24,7 @@ import { Unavailable } from '../../kafka/unavailable.ts'
 import { forwardRequest, forwardResponse, ProtocolError } from '../../proto/codecs.ts'
 import type { ForwardRequest, ForwardResponse } from '../../proto/generated/messages.ts'
 import { CLUSTER_FORWARD } from '../../proto/methods.ts'
-import { helloOf, rejectionReason, type SelfIdentity } from './hello.ts'
+import { helloOf, rejectionOf, type SelfIdentity } from './hello.ts'
 import type { Peers } from './peers.ts'
 import { amended } from './repeats.ts'
 
@@ -170,7 +170,7 @@ export class ControllerClient implements ControllerPort {
     const rejection =
       other === null
         ? "the controller's response has no handshake"
-        : rejectionReason(self, other, { nodeId: leaderId })
+        : rejectionOf(self, other, { nodeId: leaderId })?.message
     if (rejection !== undefined) throw new ForwardFailure(rejection)
     switch (outcome) {
       case 'ANSWERED':
@@ -247,5 +247,10 @@ function failure(leaderId: number, response: ForwardResponse): Error {
   if (storageCode === '') return new ForwardFailure(sentence)
   const code = STORAGE_CODES.has(storageCode) ? (storageCode as StorageCode) : 'UNKNOWN'
   const cause = new ForwardFailure(sentence)
-  return new StorageError(code, `the metadata log of node ${leaderId}`, 'write to', { cause })
+  return new StorageError(
+    code,
+    `the metadata log of node ${leaderId}`,
+    { text: 'write to' },
+    { cause },
+  )
 }

@@ -3,14 +3,21 @@
  * Neither side delivers a message before it has checked the other's hello.
  */
 import type { Clock, Timer } from '../../base/clock.ts'
-import { RpcError, type RpcPeer, type RpcStream, type RpcStreamHandler } from '../../base/rpc.ts'
+import {
+  denialOf,
+  RpcError,
+  type RpcPeer,
+  type RpcStream,
+  type RpcStreamHandler,
+} from '../../base/rpc.ts'
 import { firstFrame } from '../../proto/codecs.ts'
 import type { Hello } from '../../proto/generated/messages.ts'
 import {
   ANY_NODE,
+  denied,
   helloOf,
   type RemoteNode,
-  rejectionReason,
+  rejectionOf,
   remoteOf,
   type SelfIdentity,
 } from './hello.ts'
@@ -46,7 +53,7 @@ class ClientHandshake implements RpcStreamHandler {
   stream: RpcStream | undefined
   readonly #options: HandshakeOptions
   #isDone = false
-  #rejection: string | undefined
+  #rejection: RpcError | undefined
 
   constructor(options: HandshakeOptions) {
     this.#options = options
@@ -64,7 +71,7 @@ class ClientHandshake implements RpcStreamHandler {
   onClose(error: RpcError | undefined): void {
     const rejection = this.#rejection
     const { handler } = this.#options
-    if (rejection !== undefined) handler.onClose(new RpcError('denied', rejection))
+    if (rejection !== undefined) handler.onClose(rejection)
     else if (error === undefined && !this.#isDone) handler.onClose(closedBeforeHello(this.stream))
     else handler.onClose(error)
   }
@@ -72,10 +79,11 @@ class ClientHandshake implements RpcStreamHandler {
   #checkHello(message: Buffer): void {
     const { self, toNodeId } = this.#options
     const hello = helloIn(message)
-    if (hello === undefined) this.#reject('the remote end is not an Odradek node')
-    else if (hello.refusal !== '') this.#reject(hello.refusal)
+    if (hello === undefined)
+      this.#reject(new RpcError('denied', 'the remote end is not an Odradek node'))
+    else if (hello.refusal !== '') this.#reject(denialOf(hello.refusal, hello.refusalCause))
     else {
-      const rejection = rejectionReason(self, hello, {
+      const rejection = rejectionOf(self, hello, {
         nodeId: toNodeId,
         identity: this.stream?.identity,
       })
@@ -87,7 +95,7 @@ class ClientHandshake implements RpcStreamHandler {
     }
   }
 
-  #reject(reason: string): void {
+  #reject(reason: RpcError): void {
     this.#rejection = reason
     this.stream?.cancel()
   }
@@ -139,11 +147,11 @@ export class ServerHandshake implements RpcStreamHandler {
     const nodeId = hello?.nodeId ?? ANY_NODE
     const rejection =
       hello === undefined
-        ? 'the stream did not begin with a handshake'
-        : (rejectionReason(self, hello, { identity: stream.identity }) ??
-          this.#options.rejectionReason?.(remoteOf(hello)))
+        ? denied('the stream did not begin with a handshake')
+        : (rejectionOf(self, hello, { identity: stream.identity }) ??
+          denied(this.#options.rejectionReason?.(remoteOf(hello))))
     if (hello === undefined || rejection !== undefined) {
-      this.#reject(rejection ?? '', nodeId)
+      this.#reject(rejection!, nodeId)
       return
     }
     stream.send(firstFrame.encode({ hello: helloOf(self, nodeId) }))
@@ -156,12 +164,12 @@ export class ServerHandshake implements RpcStreamHandler {
     }
   }
 
-  #reject(reason: string, nodeId: number): void {
+  #reject(reason: RpcError, nodeId: number): void {
     const { self, stream } = this.#options
     this.#isRejected = true
     stream.send(firstFrame.encode({ hello: helloOf(self, nodeId, reason) }))
     stream.end()
-    this.#options.onRejected(reason)
+    this.#options.onRejected(reason.message)
   }
 }
 
@@ -178,5 +186,6 @@ function closedBeforeHello(stream: RpcStream | undefined): RpcError {
   return new RpcError(
     'unavailable',
     `${stream?.remote ?? ''} closed the stream before the handshake`,
+    { linkCause: 'reset' },
   )
 }

@@ -2,7 +2,7 @@
  * Node identity and the compatibility check between two nodes. Each side checks the other's hello,
  * so both know why a stream was rejected.
  */
-import type { RpcIdentity } from '../../base/rpc.ts'
+import { type LinkCause, RpcError, type RpcIdentity } from '../../base/rpc.ts'
 import { SUPPORTED_FEATURES } from '../../kafka/metadata/image/features.ts'
 import type { Hello } from '../../proto/generated/messages.ts'
 import { VERSION } from '../version.ts'
@@ -42,7 +42,7 @@ export interface RemoteNode {
 }
 
 /** `toNodeId` is the expected remote node. `refusal` is the reason, if we reject the stream. */
-export function helloOf(self: SelfIdentity, toNodeId: number, refusal = ''): Hello {
+export function helloOf(self: SelfIdentity, toNodeId: number, refusal?: RpcError): Hello {
   const [protocolMin, protocolMax] = PROTOCOL_VERSIONS
   const [metadataVersionMin, metadataVersionMax] = metadataVersions()
   return {
@@ -56,7 +56,8 @@ export function helloOf(self: SelfIdentity, toNodeId: number, refusal = ''): Hel
     metadataVersionMin,
     metadataVersionMax,
     toNodeId,
-    refusal,
+    refusal: refusal?.message ?? '',
+    ...(refusal && { refusalCause: refusal.linkCause }),
     voterIds: self.voterIds ?? [],
     isNew: isNew(self),
   }
@@ -105,12 +106,19 @@ export interface Expectation {
 }
 
 /** Returns the reason to reject the sender of this hello, or undefined to accept it. */
-export function rejectionReason(
-  self: SelfIdentity,
-  hello: Hello,
-  expected: Expectation,
-): string | undefined {
-  const { nodeId: expectedId = ANY_NODE, identity } = expected
+export function rejectionOf(self: SelfIdentity, hello: Hello, { nodeId, identity }: Expectation) {
+  return (
+    denied(incompatibility(self, hello)) ??
+    denied(identity && wrongCertificate(self, hello, identity), 'tls') ??
+    denied(misconfiguration(self, hello, nodeId))
+  )
+}
+
+export function denied(reason: string | undefined, linkCause?: LinkCause): RpcError | undefined {
+  return reason === undefined ? undefined : new RpcError('denied', reason, { linkCause })
+}
+
+function incompatibility(self: SelfIdentity, hello: Hello): string | undefined {
   const clusterId = self.clusterId()
   const who = `node ${hello.nodeId}`
   if (hello.protocolMin > PROTOCOL_VERSIONS[1] || hello.protocolMax < PROTOCOL_VERSIONS[0]) {
@@ -133,14 +141,21 @@ export function rejectionReason(
       `cluster ${clusterId}: check controller.quorum.voters and the data directories of both nodes`
     )
   }
-  const impersonation = identity && certificateMismatch(identity, hello.nodeId)
-  if (impersonation !== undefined) return impersonation
-  if (identity !== undefined && clusterId !== undefined && identity.clusterId !== clusterId) {
-    return (
-      `the certificate of ${who} is for cluster ${identity.clusterId}, but node ${self.nodeId} ` +
-      `belongs to cluster ${clusterId}: issue certificates for this cluster`
-    )
-  }
+  return undefined
+}
+
+function wrongCertificate(self: SelfIdentity, hello: Hello, identity: RpcIdentity) {
+  const clusterId = self.clusterId() ?? identity.clusterId
+  const impersonation = certificateMismatch(identity, hello.nodeId)
+  if (impersonation !== undefined || identity.clusterId === clusterId) return impersonation
+  return (
+    `the certificate of node ${hello.nodeId} is for cluster ${identity.clusterId}, but node ` +
+    `${self.nodeId} belongs to cluster ${clusterId}: issue certificates for this cluster`
+  )
+}
+
+function misconfiguration(self: SelfIdentity, hello: Hello, expectedId = ANY_NODE) {
+  const who = `node ${hello.nodeId}`
   if (hello.nodeId === self.nodeId) {
     return `two nodes have node.id=${self.nodeId}: change one of them`
   }

@@ -6,15 +6,12 @@
  * A report is sent when it changes. It is repeated only to a node with which one direction is down,
  * as proof that the sender is running.
  */
+
 import { hostPort } from '../../base/address.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
-import type { RpcStream, RpcStreamHandler } from '../../base/rpc.ts'
+import type { LinkCause, RpcStream, RpcStreamHandler } from '../../base/rpc.ts'
 import { LASTING_MS, LINK_REPORT_MS } from '../../base/timings.ts'
-import type {
-  LinkCause,
-  LinkFailure,
-  LinkGraph,
-} from '../../kafka/metadata/fitness/connectivity.ts'
+import type { LinkFailure, LinkGraph } from '../../kafka/metadata/fitness/connectivity.ts'
 import { linkReport, ProtocolError } from '../../proto/codecs.ts'
 import type { RemoteNode } from './hello.ts'
 import type { PeerLink } from './link.ts'

@@ -12,6 +12,7 @@
 import { assert } from '../../base/assert.ts'
 import { Backoff } from '../../base/backoff.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
+import type { LinkCause } from '../../base/rpc.ts'
 import {
   type Rpc,
   RpcError,
@@ -20,7 +21,6 @@ import {
   type RpcStreamHandler,
 } from '../../base/rpc.ts'
 import { FIRST_MESSAGE_MS, KEEP_ALIVE_MS, SENDING_FOR_MS } from '../../base/timings.ts'
-import type { LinkCause } from '../../kafka/metadata/fitness/connectivity.ts'
 import { CLUSTER_PULSE } from '../../proto/methods.ts'
 import { openWithHandshake } from './handshake.ts'
 import type { RemoteNode, SelfIdentity } from './hello.ts'
@@ -75,20 +75,6 @@ const OFTEN_MS = 500
 const WAIT_LIMIT_MS = 3000
 /** Death notifications repeat at this interval, for listeners that ignored the earlier ones. */
 const DEAD_AGAIN_AFTER_MS = 1000
-
-/** gRPC passes on the error of a connection only as text. */
-const CAUSES: readonly (readonly [RegExp, LinkCause])[] = [
-  [/cannot resolve /, 'dns'],
-  [/ (TLS|certificate)\b/, 'tls'],
-  [/EHOSTUNREACH|ENETUNREACH/, 'no-route'],
-  [/ closed\b/, 'reset'],
-]
-
-function causeOf(error: RpcError | undefined): LinkCause {
-  if (error?.code === 'refused') return 'refused'
-  const known = CAUSES.find(([pattern]) => pattern.test(error?.message ?? ''))
-  return known?.[1] ?? (error?.code === 'denied' ? 'rejected' : 'timeout')
-}
 
 /** Replication uses separate connections, so that heartbeats never queue behind records. */
 type Lane = 'control' | 'bulk'
@@ -366,7 +352,7 @@ export class PeerLink {
 
   #failed(error: RpcError | undefined): void {
     const { clock } = this.#deps
-    this.#cause = causeOf(error)
+    this.#cause = error?.linkCause ?? 'timeout'
     this.isDead = this.#cause === 'refused' && !this.#events.isRunning(this.nodeId)
     const isDenied = error?.code === 'denied'
     const step = Math.min(this.#attempts++, RETRY_AFTER_MS.length - 1)

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { RpcError, type RpcStream } from '../../base/rpc.ts'
+import { denialOf, RpcError, type RpcStream } from '../../base/rpc.ts'
 import { SimWorld } from '../../base/sim/world.ts'
 import { SEED } from '../../base/testing/test-run.ts'
 import { firstFrame, statusRequest, statusResponse } from '../../proto/codecs.ts'
@@ -98,6 +98,22 @@ describe('node/peers/server', () => {
       assert.match(firstFrame.decode(caller.sent[0]!).hello?.refusal ?? '', expected)
       assert.match(lines().at(-1) ?? '', expected)
       handler.onClose(undefined)
+    }
+  })
+
+  it('sends the cause of a rejection, and a message from which older nodes can tell it', () => {
+    for (const [nodeId, toNodeId, expected] of [
+      [3, 1, 'tls'],
+      [2, 9, 'rejected'],
+    ] as const) {
+      const caller = Object.assign(new Caller(), { identity: { nodeId, clusterId: 'c' } })
+      const frame = firstFrame.encode({ hello: helloOf(identityOf(2), toNodeId) })
+      server.onStream(CLUSTER_PULSE, caller).onMessage(frame)
+      const { refusal, refusalCause } = firstFrame.decode(caller.sent[0]!).hello!
+      assert.equal(denialOf(refusal, '').linkCause, expected)
+      for (const reworded of ['no', 'no certificate']) {
+        assert.equal(denialOf(reworded, refusalCause).linkCause, expected)
+      }
     }
   })
 

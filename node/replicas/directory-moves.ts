@@ -234,7 +234,7 @@ export class DirectoryMoves {
         waitedMs > SWITCH_WAIT_MS
       ) {
         const reason = 'the replica is offline, corrupt or still recovering'
-        throw new StorageError('UNKNOWN', log.directory, 'move', { reason })
+        throw new StorageError('UNKNOWN', log.directory, { text: 'move' }, { reason })
       }
       const before = future.sizeBytes
       await future.catchUp(pace)

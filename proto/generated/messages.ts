@@ -17,6 +17,7 @@ export interface Hello {
   readonly refusal: string
   readonly voterIds: readonly number[]
   readonly isNew: boolean
+  readonly refusalCause?: string
 }
 
 export interface FirstFrame {

@@ -220,7 +220,7 @@ export class TailRestore {
 
   #checkOpen(): void {
     if (!this.#log.isClosed && !this.#isCancelled()) return
-    throw new StorageError('ENOENT', this.#log.directory, 'restore')
+    throw new StorageError('ENOENT', this.#log.directory, { text: 'restore' })
   }
 }
 

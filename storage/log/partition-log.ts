@@ -235,10 +235,15 @@ export class PartitionLog implements CleanableLog {
     if (appender === undefined) {
       if (this.isEndChanging && !this.isFailed) {
         const reason = 'the log is being truncated or repaired'
-        throw new StorageError('UNKNOWN', this.directory, 'append to', { reason })
+        throw new StorageError('UNKNOWN', this.directory, { text: 'append to' }, { reason })
       }
       const code = this.isFailed ? 'UNKNOWN' : (this.#work.shortage?.code ?? 'UNKNOWN')
-      throw new StorageError(code, this.directory, 'append to', { cause: this.#work.failure })
+      throw new StorageError(
+        code,
+        this.directory,
+        { text: 'append to' },
+        { cause: this.#work.failure },
+      )
     }
     try {
       appender.appendAsFollower(source, start, end, history)

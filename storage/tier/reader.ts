@@ -110,7 +110,7 @@ export class TierReader extends Scrubber {
       if (block === undefined) {
         const { topic, index } = this.#partition
         const reason = `offset ${offset} has moved to the tier`
-        throw new StorageError('UNKNOWN', `${topic}-${index}`, 'fetch from', { reason })
+        throw new StorageError('UNKNOWN', `${topic}-${index}`, { text: 'fetch from' }, { reason })
       }
       for (const one of block.aborted) {
         const overlaps = one.lastOffset >= fromOffset && one.firstOffset < toOffset

@@ -147,7 +147,7 @@ async function readObject(
     const sizeBytes = await log.reader.copyAsync(plan, upTo, bytes, position, limitBytes)
     if (sizeBytes === 0 && position === 0) {
       const reason = 'the segment was replaced during the read'
-      throw new StorageError('UNKNOWN', log.directory, 'copy', { reason })
+      throw new StorageError('UNKNOWN', log.directory, { text: 'copy' }, { reason })
     }
     if (sizeBytes === 0) break
     const block = bytes.subarray(position, position + sizeBytes)

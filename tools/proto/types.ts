@@ -29,7 +29,7 @@ interface FieldType {
 interface MessageType {
   readonly name: string
   readonly field: readonly FieldType[]
-  readonly oneofDecl: readonly unknown[]
+  readonly oneofDecl: readonly { readonly name: string }[]
 }
 
 interface EnumType {
@@ -64,7 +64,8 @@ function interfaceOf({ name, field, oneofDecl }: MessageType): string {
     // If a message has a oneof, all its message-typed fields belong to it and are absent unless
     // set.
     const isMember = oneofDecl.length > 0 && one.type === 'TYPE_MESSAGE'
-    return `  readonly ${one.name}${isMember ? '?' : ''}: ${typeOf(one)}\n`
+    const isOptional = oneofDecl.some((oneof) => oneof.name === `_${one.name}`)
+    return `  readonly ${one.name}${isMember || isOptional ? '?' : ''}: ${typeOf(one)}\n`
   })
   if (fields.length === 0) return `export type ${name} = Readonly<Record<never, never>>\n`
   return `export interface ${name} {\n${fields.join('')}}\n`

@@ -63,7 +63,14 @@ const response = struct({
   /** Registered nodes that are missing from `brokers` because they do not have this listener. */
   unlistedNodes: array({ nodeId: int32(), isFenced: bool() }, { tag: UNLISTED_TAG }),
   warnings: array(
-    { kind: string(), resource: string(), evidence: string(), action: string() },
+    {
+      kind: string(),
+      resource: string(),
+      evidence: string(),
+      action: string(),
+      /** What too few replicas put at risk: `records` or `availability`. */
+      risk: string({ tag: 0 }),
+    },
     { tag: WARNINGS_TAG },
   ),
   /** Identifies the last forced recovery in the node's metadata. Sent with `unlistedNodes`. */

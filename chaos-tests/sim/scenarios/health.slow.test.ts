@@ -411,6 +411,30 @@ describe('chaos-tests/sim: health findings', () => {
       },
     )
 
+    scenario(
+      'tells a single replica by its code, or by the words of an older node',
+      async (all) => {
+        await all.make('single', [1])
+        await until(all, ({ warnings }) => warnings.some(({ kind }) => kind === 'too-few-replicas'))
+        const summaryWith = async (change: object) => {
+          const found = await all.withClient((client) => {
+            const request = client.request.bind(client)
+            client.request = async (id, api, body, timeoutMs) => {
+              const response = await request(id, api, body, timeoutMs)
+              const { warnings = [] } = response as { warnings?: object[] }
+              for (const warning of warnings) Object.assign(warning, change)
+              return response
+            }
+            return healthOf(client)
+          })
+          return summaryOf(found)
+        }
+        assert.match(await summaryWith({ evidence: 'Reworded.' }), /can lose records/)
+        assert.match(await summaryWith({ risk: '' }), /can lose records/)
+        assert.equal(await summaryWith({ risk: 'availability' }), 'healthy')
+      },
+    )
+
     scenario('names an older node, and does not block a rolling upgrade', async (all) => {
       const found = await all.withClient((client) => {
         const request = client.request.bind(client)

@@ -2,7 +2,6 @@
 
 import type { Command } from 'commander'
 import { messageOf, UserError } from '../../../base/errors.ts'
-import { SINGLE_REPLICA_RISK } from '../../../base/wire/replication-factor.ts'
 import { statusOf } from '../../../kafka/metadata/fitness/status.ts'
 import { partitionHealth } from '../../../libraries/client/admin/replicas.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
@@ -35,7 +34,6 @@ import { addVerifyCommand } from './verify.ts'
 const WATCH_MS = 1000
 /** A member of the quorum that the leader has not heard for this long is shown as down. */
 const SILENT_MS = 3000
-const NO_LEADER = 'the metadata quorum has no leader'
 
 export function addClusterCommands(program: Command): void {
   const group = program
@@ -131,10 +129,16 @@ export interface ClusterHealth {
   /** Ways in which a cluster that works could be safer or more even. */
   readonly warnings: readonly ClusterWarning[]
   readonly nodes: readonly Omit<NodeHealth, 'findings' | 'warnings'>[]
+  /** What only the text output needs. */
+  readonly text: {
+    readonly problems: readonly string[]
+    readonly isLeaderless?: boolean
+    readonly risksRecords?: boolean
+  }
 }
 
 function unhealthy(problems: readonly string[]): ClusterHealth {
-  return { isHealthy: false, problems, findings: [], warnings: [], nodes: [] }
+  return { isHealthy: false, problems, findings: [], warnings: [], nodes: [], text: { problems } }
 }
 
 /** Combines the metadata with what each node observes. */
@@ -154,30 +158,34 @@ export async function healthOf(cluster: Cluster): Promise<ClusterHealth> {
     return { ...own, findings, status }
   })
   const nodes = [...(await Promise.all(checked)), ...unlistedNodes.map(healthOfUnlistedNode)]
-  const isolated = idsOf(nodes, 'isolated')
-  const fenced = idsOf(nodes, 'fenced')
-  const silent = idsOf(nodes, 'unreachable')
   const findings = nodes.flatMap((one) => one.findings)
   const kinds = [...new Set(findings.map(({ kind }) => kind))]
-  const asked = brokers.flatMap(({ brokerId, isFenced }) => (isFenced ? [] : [brokerId])).join(', ')
-  const problems = [
-    ...(controllerId < 0
-      ? [`${NO_LEADER}${asked === '' ? '' : ` that these nodes can reach: ${asked}`}`]
-      : []),
-    ...(isolated !== '' ? [`nodes cut off from the quorum: ${isolated}`] : []),
-    ...(fenced !== '' ? [`fenced nodes: ${fenced}`] : []),
-    ...(silent !== '' ? [`unreachable nodes: ${silent}`] : []),
+  const asked = brokers.flatMap(({ brokerId, isFenced }) => (isFenced ? [] : [brokerId]))
+  const isLeaderless = controllerId < 0
+  const ofNodes = (prefix: string) => {
+    const [reach = ''] = listed(' that these nodes can reach', asked, prefix)
+    return [
+      ...(isLeaderless ? [`the metadata quorum has no leader${reach}`] : []),
+      ...listed('nodes cut off from the quorum', idsOf(nodes, 'isolated'), prefix),
+      ...listed('fenced nodes', idsOf(nodes, 'fenced'), prefix),
+      ...listed('unreachable nodes', idsOf(nodes, 'unreachable'), prefix),
+    ]
+  }
+  const others = [
     ...nodes.flatMap(({ rejection }) => rejection ?? []),
     // Without a controller, the metadata of the partitions is out of date.
-    ...(controllerId < 0 ? [] : await partitionProblems(cluster)),
+    ...(isLeaderless ? [] : await partitionProblems(cluster)),
     ...(kinds.length > 0 ? [`nodes report ${kinds.join(', ')}`] : []),
   ]
+  const problems = [...ofNodes(''), ...others]
+  const risksRecords = nodes.some((one) => one.risksRecords)
   return {
     isHealthy: problems.length === 0,
     problems,
     findings,
     warnings: nodes.flatMap((one) => one.warnings ?? []),
     nodes: nodes.map(({ node, status, findingCount }) => ({ node, status, findingCount })),
+    text: { problems: [...ofNodes('node '), ...others], isLeaderless, risksRecords },
   }
 }
 
@@ -191,45 +199,43 @@ async function partitionProblems(cluster: Cluster): Promise<string[]> {
   ]
 }
 
-function idsOf(nodes: ClusterHealth['nodes'], status: NodeHealth['status']): string {
-  return nodes.flatMap((one) => (one.status === status ? [one.node] : [])).join(', ')
+function idsOf(nodes: ClusterHealth['nodes'], status: NodeHealth['status']): number[] {
+  return nodes.flatMap((one) => (one.status === status ? [one.node] : []))
 }
 
 /** A reader would take `nodes: 2` for a count. Scripts get the plain IDs in JSON. */
-function withNodeNames(problem: string): string {
-  return problem.replace(/: \d+(, \d+)*$/, (ids) => ids.replace(/\d+/g, 'node $&'))
+function listed(label: string, ids: readonly number[], prefix = 'node '): string[] {
+  return ids.length === 0 ? [] : [`${label}: ${ids.map((id) => prefix + id).join(', ')}`]
 }
 
 /**
  * The first line of the output. It is `healthy` only if every node was checked, none is
  * indispensable, and no records are missing.
  */
-export function summaryOf({ isHealthy, problems, warnings, nodes }: ClusterHealth): string {
-  const old = idsOf(nodes, 'unsupported')
-  const denied = idsOf(nodes, 'denied')
-  const unlisted = idsOf(nodes, 'no-listener')
+export function summaryOf({ isHealthy, text, warnings, nodes }: ClusterHealth): string {
   const gaps = [
-    ...(unlisted !== '' ? [`nodes not checked (they do not have this listener): ${unlisted}`] : []),
-    ...(old !== '' ? [`nodes not checked (they report no findings): ${old}`] : []),
-    ...(denied !== '' ? [`nodes not checked (needs Describe on the cluster): ${denied}`] : []),
-  ].map(withNodeNames)
-  if (!isHealthy) return [...problems.map(withNodeNames), ...gaps].join('; ')
+    ...listed('nodes not checked (they do not have this listener)', idsOf(nodes, 'no-listener')),
+    ...listed('nodes not checked (they report no findings)', idsOf(nodes, 'unsupported')),
+    ...listed('nodes not checked (needs Describe on the cluster)', idsOf(nodes, 'denied')),
+  ]
+  if (!isHealthy) return [...text.problems, ...gaps].join('; ')
   if (warnings.some(({ kind }) => kind === 'records-missing')) {
     return ['working, but records may be missing', ...gaps].join('; ')
   }
   if (warnings.some(({ kind }) => kind === 'single-point-of-failure')) {
     return ['working, but cannot survive the failure of a node', ...gaps].join('; ')
   }
-  if (warnings.some(({ evidence }) => evidence.endsWith(SINGLE_REPLICA_RISK))) {
+  if (text.risksRecords) {
     return ['working, but topics with one replica can lose records', ...gaps].join('; ')
   }
   return gaps.length === 0 ? 'healthy' : ['no problems found', ...gaps].join('; ')
 }
 
 function printHealth(health: ClusterHealth, format: Format): void {
-  if (format === 'json') print(JSON.stringify(health, null, 2))
-  else if (format === 'ndjson') print(JSON.stringify(health))
-  else if (format === 'yaml') print(yamlOf(health, '').join('\n'))
+  const { text, ...data } = health
+  if (format === 'json') print(JSON.stringify(data, null, 2))
+  else if (format === 'ndjson') print(JSON.stringify(data))
+  else if (format === 'yaml') print(yamlOf(data, '').join('\n'))
   else {
     print(summaryOf(health))
     for (const { node, kind, resource, durationMs, evidence, action } of health.findings) {
@@ -239,8 +245,8 @@ function printHealth(health: ClusterHealth, format: Format): void {
     const total = health.nodes.reduce((sum, { findingCount }) => sum + findingCount, 0)
     const omitted = total - health.findings.length
     if (omitted > 0) print(`\n${omitted} more findings of these kinds are not listed.`)
-    const silent = idsOf(health.nodes, 'unreachable')
-    if (silent !== '' && health.problems[0]?.startsWith(NO_LEADER) === true) {
+    const silent = idsOf(health.nodes, 'unreachable').join(', ')
+    if (silent !== '' && text.isLeaderless) {
       print(
         `\nThe nodes that did not respond (IDs: ${silent}) may still have a working quorum. ` +
           'Before you change anything, check whether they are running, and run this ' +

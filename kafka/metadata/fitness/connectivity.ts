@@ -4,8 +4,7 @@
  * so two nodes are connected only if each can connect to the other.
  */
 
-/** These names are an interface: they appear in metric labels. */
-export type LinkCause = 'timeout' | 'refused' | 'no-route' | 'reset' | 'dns' | 'tls' | 'rejected'
+import type { LinkCause } from '../../../base/rpc.ts'
 
 /** The connections that one node opens to another. */
 export interface Direction {

@@ -339,7 +339,7 @@ export class RaftLog implements RaftStorage {
     // An I/O error may be transient, so do not report it as corruption, which could make this node
     // give up its voter identity.
     if (plan.error === KAFKA_STORAGE_ERROR) {
-      throw new StorageError('EIO', log.directory, `read offset ${from} of`)
+      throw new StorageError('EIO', log.directory, { text: `read offset ${from} of` })
     }
     if (plan.error !== 0) {
       const why = `offset ${from} of the metadata log cannot be read (${errorName(plan.error)})`

@@ -1,5 +1,5 @@
 /** User-facing messages for failures that suggest wrong connection options. */
-import { isError, UserError } from '../../../base/errors.ts'
+import { isError, ServerIdentityError, UserError } from '../../../base/errors.ts'
 import { TokenSourceError } from '../../../base/security/token-source.ts'
 import type { Cluster } from '../cluster.ts'
 import { ClientError } from '../errors.ts'
@@ -57,7 +57,8 @@ function unreached(at: string, error: ClientError): UserError {
       { code: 'tls', cause: reason },
     )
   }
-  if (/certificate|TLS|SSL/i.test(reason.message)) {
+  const isFromTls = !(reason instanceof ClientError) && /certificate|TLS|SSL/i.test(reason.message)
+  if (isFromTls || reason instanceof ServerIdentityError) {
     return new UserError(
       `the TLS handshake with ${at} failed (${reason.message}); check that the brokers serve ` +
         "TLS for this host name, and pass their CA, as in { tls: { ca: readFileSync('ca.pem') } }",

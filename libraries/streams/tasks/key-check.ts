@@ -97,7 +97,7 @@ export class KeyCheck {
     let fault = misplacedBy === partitioner ? this.#onWrongPartition(partitioner) : undefined
     for (const order of orders) if (!this.#addOrder(order)) fault ??= SECOND_ORDER
     if (fault === undefined || this.problem !== undefined) return
-    this.#report(`an earlier key of ${this.topic} ${fault}`, {})
+    this.#report(`an earlier key of ${this.topic}`, fault, {})
   }
 
   /** Returns the check of an input's current record, which throws MisplacedKey or UserError. */
@@ -121,8 +121,8 @@ export class KeyCheck {
         checkedOffset = offset
         const isLogged = fault && Number.isInteger(Math.log10(++this.misplacedCount))
         if (isLogged && this.#declared === undefined) {
-          const text = `the key at ${topic}-${partition} offset ${offset} ${fault}`
-          this.#report(text, { partition, offset })
+          const key = `the key at ${topic}-${partition} offset ${offset}`
+          this.#report(key, fault!, { partition, offset })
         }
       }
       if (fault && this.#declared !== undefined) {
@@ -228,12 +228,12 @@ export class KeyCheck {
   }
 
   #remedyFor(fault: string): string {
-    return remedyFor(this.#nodes[0]!, this.#deps.use, fault.endsWith(SECOND_ORDER))
+    return remedyFor(this.#nodes[0]!, this.#deps.use, fault === SECOND_ORDER)
   }
 
-  #report(text: string, place: { partition?: number; offset?: number }): void {
+  #report(key: string, fault: string, place: { partition?: number; offset?: number }): void {
     const { topic, misplacedCount: count } = this
-    this.problem = `${text}, so equal keys may not meet. ${this.#remedyFor(text)}`
+    this.problem = `${key} ${fault}, so equal keys may not meet. ${this.#remedyFor(fault)}`
     this.#deps.warn(this.problem, { event: 'streams.key_misplaced', topic, count, ...place })
   }
 }

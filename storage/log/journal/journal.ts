@@ -230,7 +230,7 @@ export class Journal implements JournalPort {
     const isListed = MANIFEST_FILES.some((name) => disk.exists(`${this.#directory}/${name}`))
     if (isListed && this.#generations.every(({ isAtPath }) => isAtPath)) return
     this.#hasManifest = isListed
-    throw new StorageError('ENOENT', this.#directory, 'find the journal files of')
+    throw new StorageError('ENOENT', this.#directory, { text: 'find the journal files of' })
   }
 
   async release(name: string): Promise<void> {

@@ -135,7 +135,12 @@ export async function searchMaxTimestamp(
 function wasReplaced(state: LogState, segment: Segment): boolean {
   if (segment.state !== 'gone') return false
   if (state.segmentAt(segment.baseOffset) !== segment) return true
-  throw new StorageError('ENOENT', state.directory, 'search', { reason: 'the log was closed' })
+  throw new StorageError(
+    'ENOENT',
+    state.directory,
+    { text: 'search' },
+    { reason: 'the log was closed' },
+  )
 }
 
 /** Returns undefined if the record with the batch's largest timestamp is below `least`. */

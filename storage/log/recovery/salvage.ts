@@ -9,7 +9,7 @@
  * Invariants: the file is durable before the log is truncated, and it is durably removed before the
  * log accepts any other records. The log and its salvage therefore never diverge.
  */
-import { isShortage } from '../../../base/errors.ts'
+import { isShortage, rethrowAsScratch } from '../../../base/errors.ts'
 import { batchSizeAt, leaderEpochAt } from '../../../base/wire/batch/batch-layout.ts'
 import type { UnreadablePart } from '../files/unreadable.ts'
 import type { SalvagedPiece } from '../segment/corrupt-ranges.ts'
@@ -97,7 +97,7 @@ async function copyIntact(
     }
     await scanSalvage(state, copy)
     if (sizeBytes === 0) return 0
-    await target.sync()
+    await target.sync().catch(rethrowAsScratch)
     return sizeBytes
   } finally {
     target.release()

@@ -89,7 +89,12 @@ export class FutureLog {
     for (const file of files) {
       if (await this.#copy(file, async () => true)) continue
       const reason = 'the file changed after the log was closed'
-      throw new StorageError('UNKNOWN', `${this.#log.directory}/${file.name}`, 'copy', { reason })
+      throw new StorageError(
+        'UNKNOWN',
+        `${this.#log.directory}/${file.name}`,
+        { text: 'copy' },
+        { reason },
+      )
     }
     await this.#disk.syncDirectory(this.directory)
   }
@@ -175,14 +180,14 @@ export class FutureLog {
     const count = await this.#disk.readFromDevice(target.path, written, at)
     if (count === chunk.length && written.equals(chunk)) return
     const reason = 'the copy differs from the original'
-    throw new StorageError('UNKNOWN', target.path, 'verify', { reason })
+    throw new StorageError('UNKNOWN', target.path, { text: 'verify' }, { reason })
   }
 
   async #checkSpace(bytes: number): Promise<void> {
     const { freeBytes } = await this.#disk.space(this.directory)
     if (freeBytes >= bytes + FREE_BYTES_MIN) return
     const reason = `${bytes + FREE_BYTES_MIN} bytes are needed, but only ${freeBytes} are free`
-    throw new StorageError('ENOSPC', this.directory, 'copy a log to', { reason })
+    throw new StorageError('ENOSPC', this.directory, { text: 'copy a log to' }, { reason })
   }
 }
 

@@ -4,11 +4,12 @@
  *
  * Invariant: no other process uses the directory while it is open.
  */
+
 import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { makeDurably, parentOf } from '../../../base/directories.ts'
 import type { Disk, DiskLock } from '../../../base/disk.ts'
-import { isShortage, UserError } from '../../../base/errors.ts'
+import { isShortage, LockedDirectoryError } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/logger.ts'
 import type { Random } from '../../../base/random.ts'
 import { SharedWork } from '../concurrency.ts'
@@ -121,9 +122,7 @@ export class LogDirectory {
     const { disk } = deps
     await makeDurably(disk, path)
     const lock = disk.lock(`${path}/${LOCK}`)
-    if (lock === undefined) {
-      throw new UserError(`${path} is in use by another node: stop that node, or change log.dirs`)
-    }
+    if (lock === undefined) throw new LockedDirectoryError(path)
     try {
       const mark = `${path}/${CLEAN_SHUTDOWN}`
       const isClean = disk.exists(mark)

@@ -178,5 +178,5 @@ function checkEqual(original: PartitionLog, copy: PartitionLog): void {
     copy.logStartOffset === original.logStartOffset && copy.logEndOffset === original.acceptedOffset
   if (isEqual && copy.integrity.doubts.length === 0) return
   const reason = 'the copy is corrupt or does not have the same offsets as the original'
-  throw new StorageError('UNKNOWN', copy.directory, 'verify', { reason })
+  throw new StorageError('UNKNOWN', copy.directory, { text: 'verify' }, { reason })
 }

@@ -26,5 +26,10 @@ export function occupied(disk: Disk, directory: string): StorageError {
   const twin = names.find((one) => one !== name && one.toLowerCase() === name.toLowerCase())
   const isTwin = twin !== undefined && !names.includes(name)
   const reason = `the file system is case-insensitive and already has a log named ${twin}`
-  return new StorageError('EEXIST', directory, 'create a log in', isTwin ? { reason } : {})
+  return new StorageError(
+    'EEXIST',
+    directory,
+    { text: 'create a log in' },
+    isTwin ? { reason } : {},
+  )
 }

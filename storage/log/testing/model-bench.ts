@@ -22,7 +22,7 @@ const FIRST_MS = 1_700_000_000_000
 /** Thrown when the process crashes or the power fails at a disk operation. */
 export class Ended extends StorageError {
   constructor() {
-    super('EIO', DIRECTORY, 'the end at')
+    super('EIO', DIRECTORY, { text: 'the end at' })
   }
 }
 

@@ -130,7 +130,9 @@ export class Appender {
     const { verdict } = state.shared
     if (context.leaderEpoch < state.epochs.latest) {
       // The CRC does not cover a batch's epoch, so the log's latest epoch may be a corrupt value.
-      throw new StorageError('UNKNOWN', state.directory, 'append with a stale leader epoch to')
+      throw new StorageError('UNKNOWN', state.directory, {
+        text: 'append with a stale leader epoch to',
+      })
     }
     const isClient = context.origin === 'client'
     this.#rules.isClient = isClient
@@ -527,7 +529,7 @@ export class Appender {
     this.write()
     // Do not roll before a failed write has been cleaned up: its bytes would remain in the closed
     // segment, and the producer snapshot would include its batches.
-    if (this.needsRepair) throw new StorageError('ENOSPC', state.directory, 'roll')
+    if (this.needsRepair) throw new StorageError('ENOSPC', state.directory, { text: 'roll' })
     const old = state.active
     assert(!old.isEmpty, 'an empty segment does not roll')
     assert(state.offsets.accepted === state.offsets.end, 'a snapshot covers only written records')

@@ -88,7 +88,7 @@ export class LogWork {
   get shortage(): StorageError | undefined {
     const { deps, directory } = this.#state
     if (deps.gate?.isFull === true && this.#shortage?.code !== 'ENOSPC') {
-      this.#shortage = new StorageError('ENOSPC', directory, 'append to')
+      this.#shortage = new StorageError('ENOSPC', directory, { text: 'append to' })
     }
     return this.#shortage
   }

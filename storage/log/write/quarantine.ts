@@ -55,7 +55,7 @@ export async function copyToQuarantine(
   const { freeBytes } = await disk.space(parent)
   if (freeBytes < sizeBytes + FREE_BYTES_MIN) {
     const reason = `${sizeBytes} bytes have to be copied, but only ${freeBytes} are free`
-    throw new StorageError('ENOSPC', parent, 'quarantine records in', { reason })
+    throw new StorageError('ENOSPC', parent, { text: 'quarantine records in' }, { reason })
   }
   const [unfinished, directory] = unusedNames(state, offset)
   let isDone = false
@@ -140,7 +140,7 @@ async function copyPart(
       }
       if (length === 0) {
         integrity.suspect(segment)
-        throw new StorageError('EIO', segment.file.path, 'read the end of')
+        throw new StorageError('EIO', segment.file.path, { text: 'read the end of' })
       }
       target.write(piece, 0, length, from - position)
       from += length

@@ -259,7 +259,7 @@ export async function discard(state: LogState, cleaned: CleanedSegment): Promise
 }
 
 function checkExists(state: LogState, path: string): void {
-  if (!state.deps.disk.exists(path)) throw new StorageError('ENOENT', path, 'install')
+  if (!state.deps.disk.exists(path)) throw new StorageError('ENOENT', path, { text: 'install' })
 }
 
 const CLEANED_SUFFIX = '.cleaned'

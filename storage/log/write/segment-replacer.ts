@@ -27,7 +27,7 @@ export function segmentReplacer(
       return { get }
     },
     startCleaned(baseOffset) {
-      if (work.isClosed) throw new StorageError('ENOENT', state.directory, 'compact')
+      if (work.isClosed) throw new StorageError('ENOENT', state.directory, { text: 'compact' })
       return new Replacement(state, baseOffset)
     },
     reportCorrupt(segment) {

@@ -57,7 +57,8 @@ class Entry implements PendingEntry {
     const count = this.#recent.hasBytesFrom(from)
       ? this.#recent.copyBytes(target, at, length, from)
       : segment.file.use().read(target, at, length, from)
-    if (count < length) throw new StorageError('EIO', segment.file.path, 'read the end of')
+    if (count < length)
+      throw new StorageError('EIO', segment.file.path, { text: 'read the end of' })
   }
 }
 

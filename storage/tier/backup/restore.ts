@@ -221,12 +221,12 @@ function append(term: RestoredTerm, batches: Buffer, expectedOffset: number): nu
   checkCurrent(term)
   // A full disk removes the batches that it could not write.
   if (log.logEndOffset !== expectedOffset) {
-    throw new StorageError('ENOSPC', log.directory, 'restore records to')
+    throw new StorageError('ENOSPC', log.directory, { text: 'restore records to' })
   }
   const error = term.append(batches)
   if (error === NONE) return log.logEndOffset
   const reason = errorName(error)
-  throw new StorageError('UNKNOWN', log.directory, 'restore records to', { reason })
+  throw new StorageError('UNKNOWN', log.directory, { text: 'restore records to' }, { reason })
 }
 
 async function commit(term: RestoredTerm, offset: number): Promise<void> {

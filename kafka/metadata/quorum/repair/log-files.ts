@@ -70,7 +70,7 @@ export async function stageLog(
       const stored = Buffer.alloc(bytes.length)
       const count = await disk.readFromDevice(path, stored, 0)
       if (count < bytes.length || !stored.equals(bytes))
-        throw new StorageError('EIO', path, 'verify')
+        throw new StorageError('EIO', path, { text: 'verify' })
     }
   } catch (error) {
     await disk.removeDirectory(staged)
