@@ -6,7 +6,16 @@
 
 import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
 import { basename, delimiter, dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -207,6 +216,19 @@ export async function prepareJava(): Promise<string> {
   return `${directory}:${join(libs, '*')}`
 }
 
+/** Returns a directory with the jars of an engine and of its class `Job`. */
+export async function prepareEngine(name: 'flink' | 'spark'): Promise<string> {
+  requireCommands('javac', 'jar')
+  const [pom, source] = [`engines/${name}/pom.xml`, `engines/${name}/Job.java`]
+  const libs = await prepareJars(pom)
+  return cached(name, [pom, source], async (cwd) => {
+    for (const jar of readdirSync(libs)) symlinkSync(join(libs, jar), join(cwd, jar))
+    const flags = ['-nowarn', '-proc:none', '-cp', '*', '-d', 'classes']
+    await mustRun('javac', [...flags, join(COMPAT_SOURCES, source)], { cwd })
+    await mustRun('jar', ['cf', 'job.jar', '-C', 'classes', '.'], { cwd })
+  })
+}
+
 const OLDER_SOURCES = [
   'Assignment.java',
   'ClientChecks.java',
@@ -269,23 +291,37 @@ export async function prepareNode22(): Promise<{ node: string; directory: string
   throw new Unavailable(`because there is no Node 22 for ${process.platform}-${process.arch}`)
 }
 
+/** Returns the directory of @confluentinc/kafka-javascript. */
+export function prepareConfluentJs(benchmarkNode?: string): Promise<string> {
+  return prepareRdkafkaAddon('confluent-js', '@confluentinc/kafka-javascript', benchmarkNode)
+}
+
+/** Returns the directory of node-rdkafka. */
+export function prepareNodeRdkafka(): Promise<string> {
+  return prepareRdkafkaAddon('engines/node-rdkafka', 'node-rdkafka')
+}
+
 /**
- * Returns the directory of @confluentinc/kafka-javascript. Its install script downloads a binary
- * that no lock file pins, so the bundled sources are compiled instead. To save time, they
- * are optimized only if `benchmarkNode` names the Node binary with which they will be measured.
+ * Installs a package that wraps librdkafka. Its install script downloads files that no lock file
+ * pins, so the bundled sources are compiled instead. To save time, they are optimized only if
+ * `benchmarkNode` names the Node binary with which they will be measured.
  */
-export async function prepareConfluentJs(benchmarkNode?: string): Promise<string> {
+async function prepareRdkafkaAddon(
+  folder: string,
+  packageName: string,
+  benchmarkNode?: string,
+): Promise<string> {
   requireCommands('make', 'cc', 'c++', 'python3')
   const nodePrefix = dirname(dirname(benchmarkNode ?? process.execPath))
   if (!existsSync(join(nodePrefix, 'include/node/node.h'))) {
     throw new Unavailable(`because the headers of Node are not in ${nodePrefix}/include`)
   }
-  const installed = 'node_modules/@confluentinc/kafka-javascript'
-  const files = ['confluent-js/package.json', 'confluent-js/package-lock.json']
+  const installed = `node_modules/${packageName}`
+  const files = [`${folder}/package.json`, `${folder}/package-lock.json`]
   const isOptimized = benchmarkNode !== undefined
   // An addon works only with the major version of Node that it was built for.
   const build = isOptimized ? `-optimized-${(await mustRun(benchmarkNode, ['-v'])).trim()}` : ''
-  const directory = await cached(`confluent-js${build}`, files, async (target) => {
+  const directory = await cached(`${basename(folder)}${build}`, files, async (target) => {
     await installPackages(files, target)
     const jobs = `--jobs=${availableParallelism()}`
     const sources = { cwd: join(target, installed, 'deps/librdkafka'), limitMs: COMPILE_LIMIT_MS }
@@ -308,6 +344,14 @@ export async function prepareConfluentJs(benchmarkNode?: string): Promise<string
     await mustRun('npm', ['exec', '--call', gyp], { cwd: target, env })
   })
   return join(directory, installed)
+}
+
+/** Returns the path of the NestJS program, beside its packages. */
+export async function prepareNest(): Promise<string> {
+  const files = ['package.json', 'package-lock.json', 'copy.mjs'].map(
+    (name) => `engines/nest/${name}`,
+  )
+  return join(await cached('nest', files, (target) => installPackages(files, target)), 'copy.mjs')
 }
 
 /** Returns the directory that has BullMQ, and checks that Redis is installed. */
