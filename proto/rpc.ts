@@ -110,6 +110,7 @@ export class GrpcRpc implements Rpc {
   readonly #isMixed: boolean
   readonly #logger: Logger
   readonly #limits: ConnectionLimits
+  readonly #stallsMs: number[] = []
   /** When each warning may be logged again, and how many were suppressed until then. */
   readonly #warned = new Map<string, { readonly dueMs: number; leftOut: number }>()
 
@@ -241,8 +242,9 @@ export class GrpcRpc implements Rpc {
     })
     const deps = { clock: this.#clock, methods: this.#methods, remote: hostPort(options), bulk }
     const channel = channelTo(options)
+    const pingTimeout = new PingTimeout(this.#clock, this.#stallsMs)
     return new GrpcPeer(
-      { ...deps, target: channel.target, credentials, refusal },
+      { ...deps, target: channel.target, credentials, refusal, pingTimeout },
       {
         ...this.#options,
         ...channel.options,
@@ -351,6 +353,7 @@ interface PeerDeps {
   readonly target: string
   readonly credentials: grpc.ChannelCredentials
   readonly bulk: BulkClient
+  readonly pingTimeout: PingTimeout
   /** Returns the reason why the peer's certificate was rejected, if it was. */
   refusal(): string | undefined
 }
@@ -375,7 +378,7 @@ class GrpcPeer implements RpcPeer {
     this.#refusal = deps.refusal
     this.#bulk = deps.bulk
     this.#bulkMethods = bulkMethodsOf(deps.methods)
-    this.#pingTimeout = new PingTimeout(deps.clock)
+    this.#pingTimeout = deps.pingTimeout
     this.#client = new grpc.Client(deps.target, this.#sockets.watch(deps.credentials), {
       ...options,
       'grpc.keepalive_timeout_ms': this.#pingTimeout as unknown as number,
@@ -436,6 +439,7 @@ class GrpcPeer implements RpcPeer {
     for (const call of this.#calls) call.cancel()
     this.#bulk.close()
     this.#client.close()
+    this.#pingTimeout.close()
     this.#sockets.close()
   }
 
