@@ -32,6 +32,8 @@ export interface BatchSummary {
   readonly minDelta: number
   readonly maxDelta: number
   readonly hasKeyless: boolean
+  /** The size of the decompressed records. */
+  readonly recordBytes: number
   /** The records in `codec`, unless the batch already has that one. */
   readonly recompressed: Uint8Array | undefined
 }
@@ -88,7 +90,8 @@ function summaryOf(batch: Buffer, codec: Codec): BatchSummary | undefined {
   if (!cursor.isAtEnd()) return undefined
   // The copy detaches the result from buffers that the codecs reuse.
   const recompressed = codec === sent ? undefined : new Uint8Array(compress(codec, records))
+  const recordBytes = records.length
   // zlib's handle would keep its output until a full garbage collection.
   if (sent === 'gzip' && records.length > Buffer.poolSize) freeBuffer(Buffer.from(records.buffer))
-  return { codec, minDelta, maxDelta, hasKeyless, recompressed }
+  return { codec, minDelta, maxDelta, hasKeyless, recordBytes, recompressed }
 }

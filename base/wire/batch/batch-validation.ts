@@ -60,8 +60,8 @@ import {
   DecompressionError,
   decompressNew,
   isReadableByAll,
+  isReusedOutput,
 } from './compression.ts'
-import { isReusedOutput } from './libzstd.ts'
 import { RecordCursor } from './record-cursor.ts'
 import { renumberRecords } from './records.ts'
 

@@ -8,7 +8,8 @@ import * as zlib from 'node:zlib'
 import { assert } from '../../assert.ts'
 import { ownRequire } from '../../real/modules.ts'
 import { DecompressionError } from './decompression-error.ts'
-import { decodeLz4, encodeLz4, isPlainLz4, type Lz4Blocks } from './lz4-frame.ts'
+import { isKeptZstdOutput } from './libzstd.ts'
+import { decodeLz4, encodeLz4, isKeptLz4Output, isPlainLz4 } from './lz4-frame.ts'
 import * as portable from './portable-blocks.ts'
 import { decodeZstdFrames, storeZstd, withoutChecksum, zstdFrames } from './zstd.ts'
 
@@ -26,7 +27,6 @@ interface Snappy {
 
 interface Lz4 {
   compressSync(input: Uint8Array): Buffer
-  uncompressSync(input: Uint8Array, dictionary?: Uint8Array): Buffer
 }
 
 /** The zstd functions of Node 22.15 and later, which the Node 20 type definitions lack. */
@@ -62,7 +62,6 @@ function snappy(): Snappy {
 function lz4(): Lz4 {
   lz4Module ??= load<Lz4>('lz4-napi') ?? {
     compressSync: (input) => portable.compressLz4(asBuffer(input)),
-    uncompressSync: (input, history) => portable.uncompressLz4(asBuffer(input), history),
   }
   return lz4Module
 }
@@ -82,7 +81,8 @@ export function compress(codec: Codec, bytes: Uint8Array, level?: number): Buffe
     case 'snappy':
       return encodeXerial(bytes)
     case 'lz4':
-      return encodeLz4(bytes, lz4Blocks)
+      // The codec puts the uncompressed size in four bytes before each block.
+      return encodeLz4(asBuffer(bytes), (block) => lz4().compressSync(block).subarray(4))
     case 'zstd':
       return encodeZstd(bytes, level)
   }
@@ -90,7 +90,7 @@ export function compress(codec: Codec, bytes: Uint8Array, level?: number): Buffe
 
 /**
  * Decompresses stored `bytes`, and throws only DecompressionError. The result may share memory with
- * `bytes` if the codec is 'none' or the blocks are stored uncompressed.
+ * `bytes` if the codec is 'none'.
  */
 export function decompress(codec: Codec, bytes: Uint8Array, limitBytes: number): Buffer {
   assert(limitBytes >= 0 && limitBytes < 2 ** 32, 'the limit fits in a buffer')
@@ -103,7 +103,7 @@ export function decompress(codec: Codec, bytes: Uint8Array, limitBytes: number):
     case 'snappy':
       return decodeSnappy(asBuffer(bytes), limitBytes)
     case 'lz4':
-      return decodeLz4(asBuffer(bytes), limitBytes, lz4Blocks)
+      return Buffer.from(decodeLz4(asBuffer(bytes), limitBytes))
     case 'zstd':
       return decodeStoredZstd(bytes, limitBytes)
   }
@@ -114,8 +114,14 @@ export function decompress(codec: Codec, bytes: Uint8Array, limitBytes: number):
  * verdict. The result is valid only until the next decompression.
  */
 export function decompressNew(codec: Codec, bytes: Uint8Array, limitBytes: number): Buffer {
+  if (codec === 'lz4') return decodeLz4(asBuffer(bytes), limitBytes)
   if (codec !== 'zstd') return decompress(codec, bytes, limitBytes)
   return decodeZstdFrames(zstdFrames(bytes, limitBytes), limitBytes)
+}
+
+/** Whether a result of `decompressNew` leaves nothing to garbage-collect. */
+export function isReusedOutput(output: Buffer): boolean {
+  return isKeptLz4Output(output) || isKeptZstdOutput(output)
 }
 
 /**
@@ -265,33 +271,6 @@ function uncompressSnappy(block: Buffer): Buffer {
   } catch (cause) {
     throw new DecompressionError('corrupt', 'snappy: corrupt data', { cause })
   }
-}
-
-// lz4: the native functions prefix each block with its uncompressed size in four bytes.
-
-/**
- * A scratch buffer for the usual blocks of up to 64 KB, which avoids an allocation per batch. The
- * native code copies its output, so nothing keeps a reference to this buffer.
- */
-let lz4Scratch: Buffer | undefined
-const LZ4_SCRATCH_BYTES = 4 + 64 * 1024
-
-function sizedScratch(sizeBytes: number): Buffer {
-  if (sizeBytes > LZ4_SCRATCH_BYTES) return Buffer.allocUnsafe(sizeBytes)
-  lz4Scratch ??= Buffer.allocUnsafeSlow(LZ4_SCRATCH_BYTES)
-  return lz4Scratch.subarray(0, sizeBytes)
-}
-
-const lz4Blocks: Lz4Blocks = {
-  encode: (bytes) => lz4().compressSync(asBuffer(bytes)).subarray(4),
-  decode(block, capacityBytes, history) {
-    const sized = sizedScratch(4 + block.length)
-    sized.writeUInt32LE(capacityBytes)
-    sized.set(block, 4)
-    return history === undefined
-      ? lz4().uncompressSync(sized)
-      : lz4().uncompressSync(sized, history)
-  },
 }
 
 // zstd

@@ -56,10 +56,7 @@ export function runLibzstd(parts: readonly Uint8Array[], limitBytes: number): Bu
   }
 }
 
-/** Whether a result is stored in the decoder's memory, and so leaves nothing to garbage-collect. */
-export function isReusedOutput(output: Buffer): boolean {
-  return output.buffer === idle?.memory
-}
+export const isKeptZstdOutput = (output: Buffer): boolean => output.buffer === idle?.memory
 
 class Decoder {
   readonly #zstd: Exports

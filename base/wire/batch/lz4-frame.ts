@@ -1,30 +1,20 @@
 /**
- * The LZ4 frame format. The blocks in a frame are compressed and decompressed by a native codec.
+ * The LZ4 frame format.
  *
- * Invariant: the output buffer of a block is within the frame's block size and the caller's limit.
+ * Invariant: the output of a block is within the frame's block size and the caller's limit.
  * Block and content checksums are skipped, because the record batch has its own CRC. The header
  * checksum is verified, because other readers require it.
  */
 import { DecompressionError } from './decompression-error.ts'
-
-/** The native codec for a single block. */
-export interface Lz4Blocks {
-  encode(bytes: Uint8Array): Uint8Array
-  /**
-   * Returns at most `capacityBytes`, or throws. `history` is the earlier output for linked blocks.
-   */
-  decode(block: Uint8Array, capacityBytes: number, history: Uint8Array | undefined): Uint8Array
-}
+import { CORRUPT, decodeLz4Block, NO_SPACE, SLACK_BYTES } from './lz4-block.ts'
 
 const MAGIC = 0x184d2204
 const BLOCK_BYTES = 64 * 1024
 const WINDOW_BYTES = 64 * 1024
 const STORED_BIT = 0x80000000
-/** A length nibble of this value is continued in the following bytes. */
-const LONG_LENGTH = 15
-const MATCH_BYTES_MIN = 4
-/** A block that is this much smaller than the frame allows is measured before it is decoded. */
-const LIKELY_RATIO_MAX = 8
+const EXPANSION_MAX = 255
+/** A buffer up to this size is kept for the next call. */
+const KEPT_BYTES = 12 * 1024 * 1024
 /** Version 1, independent blocks of up to 64 KB, no checksums. Every Kafka client reads this. */
 const HEADER = Buffer.from([0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82])
 const END_MARK = Buffer.alloc(4)
@@ -38,14 +28,15 @@ interface Frame {
   readonly blocksAt: number
 }
 
-const corrupt = (what: string, options?: { cause?: unknown }) =>
-  new DecompressionError('corrupt', `lz4: ${what}`, options)
+const corrupt = (what: string) => new DecompressionError('corrupt', `lz4: ${what}`)
 
-export function encodeLz4(bytes: Uint8Array, blocks: Lz4Blocks): Buffer {
+let kept: Buffer = Buffer.alloc(0)
+
+export function encodeLz4(bytes: Buffer, encodeBlock: (block: Buffer) => Buffer): Buffer {
   const parts: Uint8Array[] = [HEADER]
   for (let at = 0; at < bytes.length; at += BLOCK_BYTES) {
     const block = bytes.subarray(at, at + BLOCK_BYTES)
-    const encoded = blocks.encode(block)
+    const encoded = encodeBlock(block)
     const isStored = encoded.length >= block.length
     const size = Buffer.allocUnsafe(4)
     size.writeUInt32LE(isStored ? block.length + STORED_BIT : encoded.length)
@@ -55,10 +46,12 @@ export function encodeLz4(bytes: Uint8Array, blocks: Lz4Blocks): Buffer {
   return Buffer.concat(parts)
 }
 
-/** Decompresses all frames in `bytes`. Throws DecompressionError. */
-export function decodeLz4(bytes: Buffer, limitBytes: number, blocks: Lz4Blocks): Buffer {
-  return new Decoder(bytes, limitBytes, blocks).run()
+/** Decodes all frames. The result is valid only until the next call. Throws DecompressionError. */
+export function decodeLz4(bytes: Buffer, limitBytes: number): Buffer {
+  return new Decoder(bytes, limitBytes).run()
 }
+
+export const isKeptLz4Output = (output: Buffer): boolean => output.buffer === kept.buffer
 
 /**
  * Whether `bytes` is a single frame of independent blocks, the only form that Java clients read.
@@ -80,35 +73,26 @@ export function isPlainLz4(bytes: Buffer): boolean {
 class Decoder {
   readonly #bytes: Buffer
   readonly #limit: number
-  readonly #blocks: Lz4Blocks
-  readonly #parts: Uint8Array[] = []
+  #output = kept
   #total = 0
   #at = 0
-  /** The most recent output of the frame, which linked blocks may refer to. */
-  #history: Uint8Array | undefined
 
-  constructor(bytes: Buffer, limitBytes: number, blocks: Lz4Blocks) {
+  constructor(bytes: Buffer, limitBytes: number) {
     this.#bytes = bytes
     this.#limit = limitBytes
-    this.#blocks = blocks
   }
 
   run(): Buffer {
     while (this.#at < this.#bytes.length) this.#frame()
-    const only = this.#parts[0]
-    if (this.#parts.length === 1 && only !== undefined) {
-      return Buffer.from(only.buffer, only.byteOffset, only.length)
-    }
-    return Buffer.concat(this.#parts, this.#total)
+    return this.#output.subarray(0, this.#total)
   }
 
   #frame(): void {
     const frame = readFrame(this.#bytes, this.#at)
     const start = this.#total
     if (start + (frame.declaredBytes ?? 0) > this.#limit) throw this.#tooLarge()
-    this.#history = undefined
     this.#at = frame.blocksAt
-    while (this.#block(frame));
+    while (this.#block(frame, start));
     if (frame.hasContentChecksum) this.#at += 4
     if (this.#at > this.#bytes.length) throw corrupt('truncated frame')
     if (frame.declaredBytes !== undefined && frame.declaredBytes !== this.#total - start) {
@@ -117,7 +101,7 @@ class Decoder {
   }
 
   /** Reads the next block. Returns false at the frame's end mark. */
-  #block(frame: Frame): boolean {
+  #block(frame: Frame, frameStart: number): boolean {
     if (this.#at + 4 > this.#bytes.length) throw corrupt('truncated frame')
     const word = this.#bytes.readUInt32LE(this.#at)
     this.#at += 4
@@ -126,32 +110,36 @@ class Decoder {
     const end = this.#at + size
     if (size > frame.blockBytesMax || end > this.#bytes.length) throw corrupt('truncated block')
     const block = this.#bytes.subarray(this.#at, end)
-    const part = word >= STORED_BIT ? block : this.#decode(block, frame)
-    this.#total += part.length
-    if (this.#total > this.#limit) throw this.#tooLarge()
-    this.#parts.push(part)
-    if (!frame.isIndependent) this.#remember(part)
+    if (word >= STORED_BIT) this.#store(block)
+    else this.#decode(block, frame, frame.isIndependent ? 0 : this.#total - frameStart)
     this.#at = end + (frame.hasBlockChecksum ? 4 : 0)
     return true
   }
 
-  #decode(block: Uint8Array, frame: Frame): Uint8Array {
-    const { blockBytesMax } = frame
-    const isLikelyFull =
-      block.length * LIKELY_RATIO_MAX >= blockBytesMax && this.#total + blockBytesMax <= this.#limit
-    const sizeBytes = isLikelyFull ? blockBytesMax : decodedSize(block)
-    if (sizeBytes > frame.blockBytesMax) throw corrupt('invalid block')
-    if (this.#total + sizeBytes > this.#limit) throw this.#tooLarge()
-    try {
-      return this.#blocks.decode(block, sizeBytes, this.#history)
-    } catch (cause) {
-      throw corrupt('invalid block', { cause })
-    }
+  #store(block: Buffer): void {
+    if (this.#total + block.length > this.#limit) throw this.#tooLarge()
+    this.#reserve(block.length)
+    this.#total += block.copy(this.#output, this.#total)
   }
 
-  #remember(part: Uint8Array): void {
-    const before = this.#history ?? new Uint8Array(0)
-    this.#history = Buffer.concat([before, part]).subarray(-WINDOW_BYTES)
+  #decode(block: Buffer, { blockBytesMax }: Frame, historyBytes: number): void {
+    const leftBytes = this.#limit - this.#total
+    const bytesMax = Math.min(blockBytesMax, leftBytes, block.length * EXPANSION_MAX)
+    this.#reserve(bytesMax + block.length + 2 * SLACK_BYTES)
+    const start = Math.min(historyBytes, WINDOW_BYTES)
+    const space = this.#output.subarray(this.#total - start)
+    const end = decodeLz4Block(block, space, start, start + bytesMax)
+    if (end === NO_SPACE && leftBytes < blockBytesMax) throw this.#tooLarge()
+    if (end === NO_SPACE || end === CORRUPT) throw corrupt('invalid block')
+    this.#total += end - start
+  }
+
+  #reserve(sizeBytes: number): void {
+    if (this.#total + sizeBytes <= this.#output.length) return
+    const grown = Buffer.allocUnsafeSlow(Math.min(2 * this.#total, this.#limit) + 2 * sizeBytes)
+    this.#output.copy(grown, 0, 0, this.#total)
+    this.#output = grown
+    if (grown.length <= KEPT_BYTES) kept = grown
   }
 
   #tooLarge(): DecompressionError {
@@ -160,33 +148,6 @@ class Decoder {
       `lz4: decompressed size exceeds ${this.#limit} bytes`,
     )
   }
-}
-
-/**
- * Adds up the lengths in a block. The codec fills its output buffer with zeros first, which costs
- * more than this if the buffer has the frame's block size of up to 4 MB.
- */
-function decodedSize(block: Uint8Array): number {
-  let sizeBytes = 0
-  let at = 0
-  while (at < block.length) {
-    const token = block[at++]!
-    let literals = token >> 4
-    for (let goesOn = literals === LONG_LENGTH; goesOn && at < block.length; at++) {
-      literals += block[at]!
-      goesOn = block[at] === 255
-    }
-    sizeBytes += literals
-    at += literals
-    if (at >= block.length) break // The last sequence has no match.
-    at += 2 // the distance of the match
-    sizeBytes += MATCH_BYTES_MIN + (token & LONG_LENGTH)
-    for (let goesOn = (token & LONG_LENGTH) === LONG_LENGTH; goesOn && at < block.length; at++) {
-      sizeBytes += block[at]!
-      goesOn = block[at] === 255
-    }
-  }
-  return sizeBytes
 }
 
 function readFrame(bytes: Buffer, at: number): Frame {

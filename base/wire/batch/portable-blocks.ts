@@ -1,7 +1,7 @@
 /**
  * The block formats of Snappy and LZ4 in JavaScript, for where the native codecs cannot be loaded,
  * as in an application's bundle. Both formats alternate literals with copies of earlier output.
- * The decoders throw RangeError for corrupt input.
+ * Snappy's decoder throws RangeError for corrupt input. LZ4's is in lz4-block.ts.
  */
 
 const MATCH_BYTES_MIN = 4
@@ -130,27 +130,4 @@ export function compressLz4(input: Buffer): Buffer {
     extend(extra)
   })
   return output.bytes.subarray(0, output.length)
-}
-
-/** The first four bytes have the largest size of the result. */
-export function uncompressLz4(input: Buffer, history: Uint8Array = new Uint8Array(0)): Buffer {
-  const output = new Output(history.length + input.readUInt32LE(0))
-  output.literals(history, 0, history.length)
-  let at = 4
-  const extended = (nibble: number) => {
-    let count = nibble
-    for (let more = nibble === LZ4_LONG ? 0xff : 0; more === 0xff; count += more)
-      more = input.readUInt8(at++)
-    return count
-  }
-  for (;;) {
-    const token = input.readUInt8(at++)
-    const count = extended(token >> 4)
-    output.literals(input, at, at + count)
-    at += count
-    if (at === input.length) return output.bytes.subarray(history.length, output.length)
-    const distance = input.readUInt16LE(at)
-    at += 2
-    output.copy(distance, extended(token & LZ4_LONG) + MATCH_BYTES_MIN)
-  }
 }
