@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { SimLogger } from '../sim/logger.ts'
 import { until } from '../testing/until.ts'
-import { cpuQuota, ThreadPool } from './thread-pool.ts'
+import { addressableThreads, cpuQuota, ThreadPool } from './thread-pool.ts'
 
 const SOURCE = `import { parentPort } from 'node:worker_threads'
   parentPort.on('message', ({ bytes, input }) => {
@@ -55,5 +55,15 @@ describe('base/real/thread-pool', () => {
     assert.equal(quotaOf({ '/proc/self/cgroup': '0::/\n', 'cpu.max': '200000 100000\n' }), 2)
     assert.equal(quotaOf({ ...period, 'cpu/cpu.cfs_quota_us': '300000\n' }), 3)
     assert.equal(quotaOf({ ...period, ...nested, 'cpu/cpu.cfs_quota_us': '-1\n' }), Infinity)
+  })
+
+  it('starts only the threads for which `ulimit -v` leaves space', () => {
+    const under = (limit: unknown) =>
+      addressableThreads(() => `Max address space   ${limit}   unlimited`)
+    assert.deepEqual(
+      [1, 2, 4, 16, 24].map((gib) => under(gib * 2 ** 30)),
+      [0, 0, 1, 0, 1],
+    )
+    assert.equal(under('unlimited'), Infinity)
   })
 })

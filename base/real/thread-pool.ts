@@ -27,6 +27,9 @@ const IDLE_MS = 30_000
 const AHEAD_BYTES = 512 * 1024
 /** Under a memory limit, there is one thread for this much of it. */
 const MEMORY_PER_THREAD_BYTES = 256 * 1024 * 1024
+const THREAD_ADDRESS_BYTES = 2 * 1024 ** 3
+/** What the zstd decoder of each thread reserves, if it can. */
+const WEBASSEMBLY_ADDRESS_BYTES = 10 * 1024 ** 3
 
 export class ThreadPool implements Workers {
   readonly worthBytes = 24 * 1024
@@ -94,16 +97,20 @@ export class ThreadPool implements Workers {
 
   /** Prefers the older threads, so that the others can end. */
   #choose(): Thread | undefined {
-    this.#affordable ??= affordableThreads()
-    const countMax = Math.min(this.#threadsMax(), this.#affordable)
-    const usable = [...this.#threads].slice(0, countMax)
+    const usable = [...this.#threads].slice(0, this.#countMax())
     const loads = usable.map(({ jobs }) => jobs.reduce((sum, job) => sum + job.source.length, 0))
     const least = Math.min(...loads)
-    if (least > 0 && usable.length < countMax) this.#start()
+    if (least > 0) this.#start()
     return least < AHEAD_BYTES ? usable[loads.indexOf(least)] : undefined
   }
 
+  #countMax(): number {
+    this.#affordable ??= Math.min(affordableThreads(), addressableThreads(textOf))
+    return Math.min(this.#threadsMax(), this.#affordable)
+  }
+
   #start(): void {
+    if (this.#threads.size >= this.#countMax()) return
     if (performance.now() - this.#failedMs < this.#idleMs) return
     try {
       const worker = new Worker(this.#script, { execArgv: [] })
@@ -148,6 +155,15 @@ export class ThreadPool implements Workers {
 function affordableThreads(): number {
   const byMemory = Math.floor((process.constrainedMemory() || Infinity) / MEMORY_PER_THREAD_BYTES)
   return Math.max(1, Math.min(availableParallelism(), Math.ceil(cpuQuota(textOf)), byMemory))
+}
+
+/** V8 aborts the process if a thread finds no address space, which `ulimit -v` limits. */
+export function addressableThreads(read: (path: string) => string): number {
+  const limit = /^Max address space +(\d+)/m.exec(read('/proc/self/limits'))?.[1]
+  const limitBytes = Number(limit ?? Infinity)
+  const decoderBytes = limitBytes > WEBASSEMBLY_ADDRESS_BYTES ? WEBASSEMBLY_ADDRESS_BYTES : 0
+  // The event loop needs as much as a thread.
+  return Math.max(0, Math.floor(limitBytes / (THREAD_ADDRESS_BYTES + decoderBytes)) - 1)
 }
 
 /** Returns the cores that the cgroups allow, which `availableParallelism` ignores on Node 20. */
