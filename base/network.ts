@@ -5,6 +5,8 @@
  */
 
 export interface ConnectionHandler {
+  /** A hint for the size of an accepted connection's next read, which is taken after each read. */
+  readonly readBytesMax?: number
   /** `slab[start, end)` has arrived. Copy what must outlive the call. Must not throw. */
   onBytes(slab: Buffer, start: number, end: number): void
   /** Called when the write queue has drained below its limit, which ends backpressure. */

@@ -12,6 +12,7 @@ export interface Work<I, O> {
 export interface Workers {
   /** Work on fewer bytes is cheaper on the calling thread. */
   readonly worthBytes: number
+  readonly threadCount?: number
   /**
    * Calls `done` once, in a later turn, until which `bytes` must not change. Jobs end in any order.
    * The result is undefined if no thread has done the job, so that the caller must.

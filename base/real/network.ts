@@ -172,7 +172,8 @@ export class RealNetwork implements Network {
     const address = peerAddress(seen)
     let handler: ConnectionHandler | undefined
     const onBytes: OnBytes = (slab, start, end) => handler?.onBytes(slab, start, end)
-    const socket = receiveFrom(accepted, receives, onBytes)
+    const bytesMax = () => (handler === undefined ? 0 : (handler.readBytesMax ?? Infinity))
+    const socket = receiveFrom(accepted, receives, onBytes, bytesMax)
     const connection = new RealConnection(socket, { address, port, localPort: localPort ?? 0 })
     connection.wasPending = wasPending
     handler = accept(connection)

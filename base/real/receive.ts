@@ -8,6 +8,8 @@ import net from 'node:net'
 /** Large enough for one read to return several large batches, most of which need no copy. */
 const SHARED_SLAB_BYTES = 256 * 1024
 const OWN_SLAB_BYTES = 64 * 1024
+/** A limit on the size of a read is rounded up to a multiple of this. */
+const READ_STEP_BYTES = 16 * 1024
 
 export type ReceiveMode = 'slab' | 'events'
 export type OnBytes = (slab: Buffer, start: number, end: number) => void
@@ -43,7 +45,12 @@ interface WithHandle {
  * Returns the socket to use instead of `accepted`, which must come from a server with
  * `pauseOnConnect`. Data is passed to `onBytes`, starting in the next turn at the earliest.
  */
-export function receiveFrom(accepted: net.Socket, mode: ReceiveMode, onBytes: OnBytes): net.Socket {
+export function receiveFrom(
+  accepted: net.Socket,
+  mode: ReceiveMode,
+  onBytes: OnBytes,
+  bytesMax: () => number,
+): net.Socket {
   const handle = mode === 'slab' ? (accepted as WithHandle)._handle : undefined
   if (handle === undefined || handle === null) {
     accepted.on('data', (chunk: Buffer) => onBytes(chunk, 0, chunk.length))
@@ -51,9 +58,22 @@ export function receiveFrom(accepted: net.Socket, mode: ReceiveMode, onBytes: On
     return accepted
   }
   // `onread` is only a constructor option, so wrap the accepted handle in a new socket.
-  const options = { handle, onread: onReadInto(onBytes), allowHalfOpen: false }
+  const { buffer, callback } = onReadInto(onBytes)
+  const onread = { buffer: limited(buffer, bytesMax), callback }
+  const options = { handle, onread, allowHalfOpen: false }
   const socket = new net.Socket(options as net.SocketConstructorOpts)
   ;(accepted as WithHandle)._handle = null
   accepted.destroy() // without a handle, this only updates the server's connection count
   return socket
+}
+
+/** Node calls the result before the first read and after each one. */
+function limited(slab: Buffer, bytesMax: () => number): () => Buffer {
+  let part = slab
+  return () => {
+    const steps = Math.ceil(bytesMax() / READ_STEP_BYTES) || 1
+    const sizeBytes = Math.min(slab.length, steps * READ_STEP_BYTES)
+    if (sizeBytes !== part.length) part = slab.subarray(0, sizeBytes)
+    return part
+  }
 }

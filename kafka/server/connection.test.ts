@@ -97,6 +97,8 @@ describe('kafka/server/connection', () => {
 
     it('reads bulk connections in turn, and a small one always', () => {
       const senders = Array.from({ length: 36 }, () => ({ one: fixture.client(), count: 0 }))
+      // A connection's first request has a lane of its own.
+      for (const { one } of senders) one.send(produce, 9, bulk(0))
       const turns: (() => void)[] = []
       fixture.clock.soon = (run) => void turns.push(run)
       for (let turn = 0; turn < 24; turn++) {
@@ -140,6 +142,8 @@ describe('kafka/server/connection', () => {
         const { batches } = partition()
         assert.ok(batches.length <= 5 * perTurn, `${batches.length} batches in the first turn`)
         for (let i = 0; i < 5; i++) client.send(produce, 9, bulk(0, inflatingTo(10)), false)
+        // Requests of the same cost take turns, and cheaper ones pass.
+        if (requestCount === 100) for (const run of turns.splice(0)) run()
         assert.equal(client.connection.isPaused, false)
         senders[0]!.finish()
         while (turns.length > 0) {
@@ -154,11 +158,11 @@ describe('kafka/server/connection', () => {
     it('does not count the wait for a turn as a stall of the client', async () => {
       await prepare({ stallMs: 10_000 })
       const request = frame(produce, 9, 0, bulk(0, inflatingTo(2_500_000)))
-      client.connection.send(Buffer.concat([request, request, request.subarray(0, 100)]))
-      assert.equal(partition().batches.length, 1)
+      client.connection.send(Buffer.concat([request, request, request, request.subarray(0, 100)]))
+      assert.equal(partition().batches.length, 2)
       fixture.clock.spend(20_000)
       fixture.clock.advance(9000)
-      assert.equal(partition().batches.length, 2)
+      assert.equal(partition().batches.length, 3)
       assert.equal(client.connection.isDestroyed, false)
     })
 

@@ -8,8 +8,8 @@
  *
  * Invariants:
  * - Malformed input affects only this connection.
- * - Backpressure: the socket is not read while the pending responses exceed their limits, or while
- *   the client is throttled by a quota.
+ * - Backpressure: the socket is not read while the pending responses exceed their limits, while the
+ *   client is throttled by a quota, or while its request awaits admission.
  * - Nothing is sent after `close`.
  */
 
@@ -25,21 +25,20 @@ import { WireError } from '../../base/wire/reader.ts'
 import { VERIFY_PREFIX } from '../../base/wire/topic-names.ts'
 import type { Api, RequestConnection } from '../api/define.ts'
 import { ANONYMOUS, type ClientPermissions } from '../client-permissions.ts'
+import { type Applicant, type Claim, LARGE_BYTES } from './admission.ts'
 import { API_VERSIONS, FETCH, type Peer, PRODUCE } from './api-dispatch.ts'
 import { AuthenticationUnavailable, logUnavailable, type SaslSession } from './auth/sasl-session.ts'
 import type { ServerDeps } from './deps.ts'
 import type { FetchOwner } from './fetch/fetch.ts'
 import { FrameCutter, type FrameOwner } from './frames.ts'
-import type { MemoryWaiter } from './memory.ts'
 import type { CloseReason } from './probe.ts'
 import type { ProduceOwner } from './produce/produce.ts'
 import type { ClientAccount } from './quotas.ts'
-import { BULK_BYTES } from './read-turns.ts'
 import { MISSING_TOPIC, type Rejection } from './rejections.ts'
 import { isMissingTopic, isRejection } from './response-errors.ts'
 import { ResponseQueue } from './response-queue.ts'
 import { Ticket } from './ticket.ts'
-import { type WaitingRequest, WaitingRequests } from './waiting-requests.ts'
+import { WaitingRequests } from './waiting-requests.ts'
 
 /**
  * The stall timeout while other connections are waiting for memory. It is short, so that stalled
@@ -55,8 +54,10 @@ const CONGESTED_BYTES = 128 * 1024
  */
 const BUSY_BYTES = 8 * 1024 * 1024
 const SHARE_BYTES = 128 * 1024
-/** A smaller read, such as a heartbeat, is handled even during a burst. */
-const DEFERRED_BYTES = 1024
+/** The requests of one connection that may wait for workers, like a producer's in-flight limit. */
+const WAITING_MAX = 5
+/** Keeps a connection's first request out of the lanes of those that are known to be cheap. */
+const UNKNOWN_EXPANSION = 8
 /** A command may look at a node without a controller, but a client that asks this much is stuck. */
 const OUTDATED_COUNT = 3
 const OUTDATED_FOR_MS = 1000
@@ -102,7 +103,7 @@ class ConnectionHandle implements RequestConnection {
 }
 
 export class KafkaConnection
-  implements ConnectionHandler, Flushable, MemoryWaiter, FrameOwner, ProduceOwner, FetchOwner, Peer
+  implements ConnectionHandler, Flushable, Applicant, FrameOwner, ProduceOwner, FetchOwner, Peer
 {
   queued = false
   readonly connectionId: number
@@ -114,6 +115,7 @@ export class KafkaConnection
   readonly requestConnection: ConnectionHandle
   /** When bytes were last received or sent. */
   activeMs: number
+  readBytesMax = LARGE_BYTES
   readonly #connection: Connection
   readonly #deps: ServerDeps
   readonly #frames: FrameCutter
@@ -129,10 +131,10 @@ export class KafkaConnection
   #drainReason: CloseReason = 'stopping'
   /** True while a request other than Produce or Fetch is in progress. */
   #isBusy = false
-  /** True while requests must wait for the connection's next turn. */
-  #isYielding = false
-  /** The work for the current read that has yet to be counted towards a turn. */
-  #workBytes = 0
+  /** Set while a large request is being received. */
+  #claim: Claim | undefined
+  /** The work for the last Produce request beyond its size, which predicts that for the next. */
+  #workBytes: number | undefined
   #unsentBytes = 0
   /** The client's quota account. Set only while quotas are enabled. */
   #account: ClientAccount | undefined
@@ -193,17 +195,16 @@ export class KafkaConnection
     const deps = this.#deps
     this.activeMs = deps.clock.monotonicMs()
     deps.probe.bytesIn += end - start
-    if (end - start >= DEFERRED_BYTES && deps.readTurns.defers(this)) this.#isYielding = true
-    this.#workBytes = 0
-    this.#frames.feed(slab, start, end)
-    const mustYield = deps.readTurns.onRead(this, end - start)
-    if (mustYield || this.#frames.gatheredBytes > 0 || this.#isPaused) this.#updateReading()
+    const frames = this.#frames
+    frames.feed(slab, start, end)
+    if (frames.gatheredBytes > 0 || this.#isPaused) this.#updateReading()
+    // A slow sender is read on without credit, so its reads are no larger than they need to be.
+    this.readBytesMax = deps.readAheadBytes() + Math.min(frames.missingBytes, 4 * (end - start))
   }
 
-  onTurn(): void {
+  onAdmitted(): void {
     // The wait was not a stall of the client.
     this.activeMs = this.#deps.clock.monotonicMs()
-    this.#isYielding = false
     this.#proceed()
   }
 
@@ -216,8 +217,8 @@ export class KafkaConnection
   onClose(error: Error | undefined): void {
     this.#isGone = true
     // A client need not wait for its responses, so requests that only await their turn still count.
-    for (const { frame, receivedMs, summaries } of this.#waiting?.requests ?? []) {
-      if (this.#canHandle()) this.#dispatch(frame, 0, frame.length, receivedMs, summaries)
+    for (const { lent, sizeBytes, receivedMs, summaries } of this.#waiting?.requests ?? []) {
+      if (this.#canHandle()) this.#dispatch(lent, 0, sizeBytes, receivedMs, summaries)
     }
     this.#frames.proceed()
     this.requestConnection.target = undefined
@@ -226,7 +227,7 @@ export class KafkaConnection
     this.#closeReason ??= error === undefined ? 'client' : 'broken'
     this.#frames.close()
     this.#waiting?.clear()
-    this.#deps.memory.forget(this)
+    this.#releaseClaim()
     this.#responses.abandon()
     if (this.#softwareRow !== undefined) this.#deps.probe.onSoftwareGone(this.#softwareRow)
     this.#deps.probe.onClosed(this.listener, this.#closeReason)
@@ -238,8 +239,12 @@ export class KafkaConnection
   isAccepting(): boolean {
     const isOverShare =
       this.#responses.requestBytes >= SHARE_BYTES && this.#deps.probe.inFlightBytes >= BUSY_BYTES
-    const awaitsTurn = isOverShare || this.#isYielding || this.#waiting?.isFull === true
-    return (this.#isGone || !awaitsTurn) && this.#canHandle()
+    const isFull = this.#waitingCount >= (this.#deps.memory.isExhausted ? 1 : WAITING_MAX)
+    return (this.#isGone || !(isOverShare || isFull)) && this.#canHandle()
+  }
+
+  get #waitingCount(): number {
+    return this.#waiting?.requests.length ?? 0
   }
 
   #canHandle(): boolean {
@@ -264,17 +269,33 @@ export class KafkaConnection
     })
   }
 
-  onFrame(buffer: Buffer, start: number, end: number): void {
+  onFrame(buffer: Buffer, start: number, end: number): boolean {
+    if (this.#isGone) return this.#dispatch(buffer, start, end, this.activeMs, undefined)
+    if (!this.#mayRead(end - start)) return false
+    if (this.#claim !== undefined) this.#deps.admission.onReceived(this.#claim)
     const tasks = this.#tasksOf(buffer, start, end)
-    if (this.#isGone || (tasks === undefined && this.#waiting?.isEmpty !== false)) {
-      this.#dispatch(buffer, start, end, this.activeMs, undefined)
-      return
-    }
-    this.#waiting ??= new WaitingRequests(this.#deps.pool, this.#deps.workers!, () => {
-      this.activeMs = this.#deps.clock.monotonicMs()
-      this.#proceed()
-    })
-    this.#waiting.add(buffer.subarray(start, end), this.activeMs, tasks)
+    if (tasks !== undefined || this.#waitingCount > 0) {
+      this.#waiting ??= new WaitingRequests(this.#deps, this)
+      this.#waiting.add(buffer.subarray(start, end), this.activeMs, tasks, this.#claim)
+      this.#claim = undefined
+    } else if (!this.#dispatch(buffer, start, end, this.activeMs, undefined)) return false
+    this.#releaseClaim()
+    return true
+  }
+
+  #mayRead(sizeBytes: number): boolean {
+    if (sizeBytes < LARGE_BYTES) return true
+    this.#claim ??= this.#deps.admission.claim(this, sizeBytes, this.#costOf(sizeBytes))
+    return this.#deps.admission.mayRead(this.#claim)
+  }
+
+  #costOf(sizeBytes: number): number {
+    return sizeBytes + (this.#workBytes ?? sizeBytes * UNKNOWN_EXPANSION)
+  }
+
+  #releaseClaim(): void {
+    this.#deps.admission.release(this.#claim)
+    this.#claim = undefined
   }
 
   /** Returns the batches of a Produce request, if they are worth a worker thread. */
@@ -304,14 +325,15 @@ export class KafkaConnection
     reader.end = end
   }
 
+  /** Returns false if the request must wait for a later turn. */
   #dispatch(
     buffer: Buffer,
     start: number,
     end: number,
     receivedMs: number,
     summaries: BatchSummaries | undefined,
-  ): void {
-    const { header, hot, quotas } = this.#deps
+  ): boolean {
+    const { header, hot, quotas, admission } = this.#deps
     hot.receivedMs = receivedMs
     hot.summaries = summaries
     hot.account = undefined
@@ -319,9 +341,11 @@ export class KafkaConnection
     header.apiVersion = -1
     try {
       header.parse(buffer, start, end)
+      const canWait = header.apiKey === PRODUCE && !this.#isGone
+      if (canWait && !admission.mayWork(this, this.#costOf(end - start))) return false
       if (this.reauthentication?.allows(header.apiKey, receivedMs) === false) {
         this.#reject('denied', 'the SASL session expired without re-authentication', {})
-        return
+        return true
       }
       const isServed = quotas.isOn
         ? this.#handleCounted(header, buffer, start, end)
@@ -341,6 +365,7 @@ export class KafkaConnection
         reason: error.message,
       })
     }
+    return true
   }
 
   /** Like `#handle`, but charges the request to the client's quotas. */
@@ -385,7 +410,7 @@ export class KafkaConnection
   }
 
   #handleHot(header: FrameHeader, buffer: Buffer, start: number, end: number): void {
-    const { reader, hot, readTurns } = this.#deps
+    const { reader, hot, admission } = this.#deps
     this.#readBody(buffer, end)
     hot.apiVersion = header.apiVersion
     hot.correlationId = header.correlationId
@@ -396,11 +421,10 @@ export class KafkaConnection
     }
     const throttleMs = hot.account === undefined ? 0 : hot.account.produce(hot.requestBytes)
     hot.throttleMs = throttleMs
-    this.#workBytes += this.#deps.produce.accept(this, hot, reader)
-    if (this.#workBytes >= BULK_BYTES) {
-      this.#isYielding = readTurns.onWork(this, this.#workBytes)
-      this.#workBytes = 0
-    }
+    const workBytes = this.#deps.produce.accept(this, hot, reader)
+    admission.onWork(this.#costOf(end - start), end - start + workBytes)
+    this.#workBytes = workBytes
+    if (hot.summaries) for (const one of hot.summaries.values()) this.#workBytes += one.recordBytes
     if (throttleMs > 0) this.throttle(throttleMs)
   }
 
@@ -418,6 +442,7 @@ export class KafkaConnection
       this.activeMs = this.#deps.clock.monotonicMs()
       this.#proceed()
     })
+    this.#releaseClaim()
     this.#pause()
   }
 
@@ -603,27 +628,22 @@ export class KafkaConnection
 
   #proceed(): void {
     if (this.isClosed) return
-    if (this.#waiting?.isEmpty === false) {
-      const handle = ({ frame, receivedMs, summaries }: WaitingRequest) =>
-        this.#dispatch(frame, 0, frame.length, receivedMs, summaries)
-      while (!this.#isYielding && this.#canHandle() && this.#waiting.handleNext(handle));
-    }
-    if (this.#frames.gatheredBytes > 0 && this.isAccepting()) this.#frames.proceed()
+    this.#waiting?.handleReady(
+      ({ lent, sizeBytes, receivedMs, summaries }) =>
+        this.#canHandle() && this.#dispatch(lent, 0, sizeBytes, receivedMs, summaries),
+    )
+    this.#frames.proceed()
     this.#updateReading()
   }
 
   #updateReading(): void {
     if (this.isClosed) return
-    const { memory, readTurns } = this.#deps
-    const gatheredBytes = this.#frames.gatheredBytes
-    if (gatheredBytes === 0) memory.settle(this)
-    if (this.#throttle !== undefined) this.#pause()
-    else if (readTurns.isWaiting(this) && !this.#isDraining) this.#pause()
-    else if (gatheredBytes > 0 && !this.isAccepting()) this.#pause()
-    else if (gatheredBytes > 0 && !memory.mayReceive(this)) {
-      memory.wait(this)
-      this.#pause()
-    } else if (this.#isPaused) {
+    const { gatheredBytes, missingBytes, sizeBytes } = this.#frames
+    const isBlocked = gatheredBytes > 0 ? !this.isAccepting() : this.#throttle !== undefined
+    // A connection that waits for its own reasons must not keep others waiting.
+    if (isBlocked) this.#releaseClaim()
+    if (isBlocked || missingBytes === 0 || !this.#mayRead(sizeBytes)) this.#pause()
+    else if (this.#isPaused) {
       this.#isPaused = false
       this.#connection.resume()
     }
@@ -635,10 +655,6 @@ export class KafkaConnection
     this.#connection.pause()
   }
 
-  onMemory(): void {
-    this.#proceed()
-  }
-
   // Closing
 
   /** Called periodically to close the connection if it is stalled or idle. */
@@ -646,10 +662,10 @@ export class KafkaConnection
     if (this.isClosed) return
     if (this.#responses.holdsChunks || this.#unsentBytes > 0) this.#settle()
     const restMs = nowMs - this.activeMs
-    const { options } = this.#deps
-    const isAnswered = this.#responses.unanswered === 0 && this.#waiting?.isEmpty !== false
+    const { options, memory, admission } = this.#deps
+    const isAnswered = this.#responses.unanswered + this.#waitingCount === 0
     const isInsideRequest = this.#frames.gatheredBytes > 0 && isAnswered
-    const isWaitedFor = this.#deps.memory.waiterCount > 0
+    const isWaitedFor = memory.waiterCount > 0 || (memory.isExhausted && admission.waitingCount > 0)
     // A paused connection cannot make progress, so it is not stalled. The exception is a throttled
     // one, which must not hold on to memory that others are waiting for.
     const isExcused = this.#isPaused && !(isWaitedFor && this.#throttle !== undefined)
@@ -664,7 +680,7 @@ export class KafkaConnection
           gatheredBytes: this.#frames.gatheredBytes,
         },
       )
-    } else if (restMs > options.idleMs && isAnswered) this.close('idle')
+    } else if (restMs > options.idleMs && isAnswered && !isExcused) this.close('idle')
   }
 
   /** Graceful close: stops accepting requests, sends pending responses, then ends the stream. */

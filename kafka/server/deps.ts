@@ -8,6 +8,7 @@ import type { FrameHeader } from '../../base/wire/frame.ts'
 import type { Reader } from '../../base/wire/reader.ts'
 import type { Workers } from '../../base/workers.ts'
 import type { ClientPermissions } from '../client-permissions.ts'
+import type { AdmissionQueue } from './admission.ts'
 import type { SlowRequests } from './api-dispatch.ts'
 import type { FetchHandler } from './fetch/fetch.ts'
 import type { ConnectionBufferPool, MemoryAccountant } from './memory.ts'
@@ -16,7 +17,6 @@ import type { ServerOptions } from './options.ts'
 import type { ServerProbe } from './probe.ts'
 import type { HotRequest, ProduceHandler } from './produce/produce.ts'
 import type { ClientQuotas } from './quotas.ts'
-import type { ReadTurns } from './read-turns.ts'
 
 export interface ServerDeps {
   readonly clock: Clock
@@ -26,7 +26,9 @@ export interface ServerDeps {
   readonly memory: MemoryAccountant
   readonly pool: ConnectionBufferPool
   readonly workers: Workers | undefined
-  readonly readTurns: ReadTurns
+  readonly admission: AdmissionQueue
+  /** How far a connection may be read beyond the request that has been admitted. */
+  readAheadBytes(): number
   readonly probe: ServerProbe
   readonly misdirected: Misdirected
   readonly produce: ProduceHandler

@@ -12,8 +12,11 @@ import type { ConnectionBufferPool } from './memory.ts'
 export interface FrameOwner {
   /** Returns false to hold back further frames until `proceed` is called. */
   isAccepting(): boolean
-  /** buffer[start, end) is the frame without its size prefix. Valid only during the call. */
-  onFrame(buffer: Buffer, start: number, end: number): void
+  /**
+   * buffer[start, end) is the frame without its size prefix, and is valid only during the call.
+   * Returns false to be offered the frame again by `proceed`.
+   */
+  onFrame(buffer: Buffer, start: number, end: number): boolean
   /** Reports an invalid frame size, which closes the cutter. `maxBytes` is the size limit. */
   onBadSize(sizeBytes: number, maxBytes: number, buffer: Buffer, at: number): void
 }
@@ -52,16 +55,26 @@ export class FrameCutter {
     return this.#tail - this.#head
   }
 
+  /** The declared size of the first buffered frame, or 0 if it is not known yet. */
+  get sizeBytes(): number {
+    return this.gatheredBytes < SIZE_BYTES ? 0 : readInt32(this.#gathered!, this.#head)
+  }
+
+  /** What the first frame still lacks, as far as that is known. */
+  get missingBytes(): number {
+    return Math.max(0, SIZE_BYTES + this.sizeBytes - this.gatheredBytes)
+  }
+
   feed(slab: Buffer, start: number, end: number): void {
-    if (this.#isClosed) return
     let at = start
-    if (this.#gathered !== undefined) {
+    while (this.#gathered !== undefined && at < end) {
+      const to = Math.min(end, at + (this.missingBytes || Infinity))
+      this.#keep(slab, at, to)
+      at = to
       this.proceed()
-      if (this.#gathered !== undefined) at = this.#complete(slab, at, end)
     }
-    if (this.#gathered !== undefined || this.#isClosed) return
     at = this.#cut(slab, at, end)
-    if (at < end && !this.#isClosed) this.#keep(slab, at, end, this.#frameEnd(slab, at, end))
+    if (at < end && !this.#isClosed) this.#keep(slab, at, end)
   }
 
   /** Delivers buffered frames for as long as the owner accepts them. */
@@ -80,6 +93,7 @@ export class FrameCutter {
 
   #drop(): void {
     if (this.#gathered === undefined) return
+    this.#pool.memory.requestBytes -= this.#gathered.length
     this.#pool.giveBack(this.#gathered)
     this.#gathered = undefined
     this.#head = 0
@@ -93,18 +107,18 @@ export class FrameCutter {
       const sizeBytes = readInt32(buffer, at)
       if (!this.#isGood(sizeBytes, buffer, at, end)) return end
       const frameEnd = at + SIZE_BYTES + sizeBytes
-      if (frameEnd > end) break
-      this.#hand(buffer, at + SIZE_BYTES, frameEnd)
+      if (frameEnd > end || !this.#hand(buffer, at + SIZE_BYTES, frameEnd)) break
       at = frameEnd
     }
     return at
   }
 
-  #hand(buffer: Buffer, start: number, end: number): void {
+  #hand(buffer: Buffer, start: number, end: number): boolean {
     assert(!this.#isHanding, 'only one frame is dispatched at a time')
     this.#isHanding = true
-    this.#owner.onFrame(buffer, start, end)
+    const isTaken = this.#owner.onFrame(buffer, start, end)
     this.#isHanding = false
+    return isTaken
   }
 
   /** Validates the frame size. buffer[at, end) holds at least the size prefix. */
@@ -120,63 +134,21 @@ export class FrameCutter {
     return false
   }
 
-  /** Completes the buffered frame from `slab` and delivers it. Returns the position reached. */
-  #complete(slab: Buffer, start: number, end: number): number {
-    let at = start
-    for (;;) {
-      const have = this.#tail - this.#head
-      let wanted = SIZE_BYTES
-      if (have >= SIZE_BYTES) {
-        if (!this.#owner.isAccepting()) break
-        const sizeBytes = readInt32(this.#gathered!, this.#head)
-        if (!this.#isGood(sizeBytes, this.#gathered!, this.#head, this.#tail)) {
-          this.#drop()
-          return end
-        }
-        wanted += sizeBytes
-        if (have === wanted) {
-          this.#hand(this.#gathered!, this.#head + SIZE_BYTES, this.#tail)
-          this.#drop()
-          return at
-        }
-        assert(have < wanted, 'complete frames are dispatched before more is read')
-      }
-      if (at === end) return end
-      const taken = Math.min(wanted - have, end - at)
-      this.#keep(slab, at, at + taken, wanted)
-      at += taken
-    }
-    this.#keep(slab, at, end, end - at)
-    return end
+  #keep(source: Buffer, start: number, end: number): void {
+    if (this.#tail + end - start > (this.#gathered?.length ?? 0)) this.#grow(end - start)
+    this.#tail += source.copy(this.#gathered!, this.#tail, start, end)
   }
 
-  /** Returns the length of the frame at `at` including its prefix, as far as it is known. */
-  #frameEnd(buffer: Buffer, at: number, end: number): number {
-    return end - at >= SIZE_BYTES ? SIZE_BYTES + readInt32(buffer, at) : end - at
-  }
-
-  #keep(source: Buffer, start: number, end: number, frameBytes: number): void {
-    const count = end - start
-    if (count === 0) return
-    const have = this.#tail - this.#head
-    if (this.#gathered === undefined || this.#tail + count > this.#gathered.length) {
-      this.#grow(have + count, frameBytes)
-    }
-    source.copy(this.#gathered!, this.#tail, start, end)
-    this.#tail += count
-  }
-
-  #grow(neededBytes: number, frameBytes: number): void {
-    const ahead = this.#pool.memory.isTight ? neededBytes : neededBytes * GROWTH
-    const capacityBytes = Math.max(neededBytes, Math.min(ahead, frameBytes))
-    const before = this.#gathered
-    const grown = this.#pool.lend(capacityBytes)
-    if (before !== undefined) {
-      before.copy(grown, 0, this.#head, this.#tail)
-      this.#pool.giveBack(before)
-    }
-    this.#tail -= this.#head
-    this.#head = 0
+  /** The first buffer has no spare room, because its frame may have to wait for credit. */
+  #grow(addedBytes: number): void {
+    const { memory } = this.#pool
+    const neededBytes = this.gatheredBytes + addedBytes
+    const ahead = memory.isTight ? 0 : Math.min(neededBytes * GROWTH, SIZE_BYTES + this.sizeBytes)
+    const grown = this.#pool.lend(Math.max(neededBytes, ahead))
+    const keptBytes = this.#gathered?.copy(grown, 0, this.#head, this.#tail) ?? 0
+    this.#drop()
+    memory.requestBytes += grown.length
     this.#gathered = grown
+    this.#tail = keptBytes
   }
 }

@@ -32,6 +32,7 @@ import { loginApis } from '../api/login-apis.ts'
 import { Audit } from '../audit.ts'
 import type { Broker } from '../broker.ts'
 import { ALLOW_ALL, CheckedAcls, type ClientPermissions } from '../client-permissions.ts'
+import { AdmissionQueue, THREAD_BYTES } from './admission.ts'
 import { type RequestObserver, SlowRequests } from './api-dispatch.ts'
 import { SaslConnection } from './auth/sasl-handshake.ts'
 import { SaslListener } from './auth/sasl-session.ts'
@@ -50,10 +51,11 @@ import { DEFAULT_SERVER_OPTIONS, type ServerOptions } from './options.ts'
 import { ServerProbe } from './probe.ts'
 import { ProduceHandler } from './produce/produce.ts'
 import { ClientQuotas } from './quotas.ts'
-import { ReadTurns } from './read-turns.ts'
 import { ResponseWriter } from './response-writer.ts'
 
 const SESSION_PARTITIONS_MAX = 500_000
+/** The share of the memory budget for what all connections read before it is admitted. */
+const READ_AHEAD_SHARE = 1 / 16
 const SWEEP_MS_MIN = 50
 const SWEEP_MS_MAX = 2000
 /** Allowance for the per-partition fields of a Fetch response, on top of its records. */
@@ -110,6 +112,7 @@ const OPEN: ListenerSecurity = { isEncrypted: false, mechanisms: [] }
 export class KafkaServer {
   readonly probe = new ServerProbe()
   readonly memory: MemoryAccountant
+  readonly admission: AdmissionQueue
   readonly pool: ConnectionBufferPool
   readonly sessions: FetchSessionCache
   readonly quotas: ClientQuotas
@@ -150,7 +153,15 @@ export class KafkaServer {
     this.options = { ...DEFAULT_SERVER_OPTIONS, ...options }
     this.#world = deps
     this.#broker = broker
-    this.memory = new MemoryAccountant(turn, this.options.memoryBytes)
+    const { memoryBytes } = this.options
+    this.memory = new MemoryAccountant(turn, memoryBytes)
+    this.admission = new AdmissionQueue({
+      clock,
+      memory: this.memory,
+      budgetBytes: () =>
+        Math.min(THREAD_BYTES * (1 + (deps.workers?.threadCount || 1)), memoryBytes / 4),
+      onGranted: (waitedMs) => this.probe.admissionSeconds.observe(waitedMs / 1000),
+    })
     this.pool = new ConnectionBufferPool(this.memory, { poisons: this.options.poisonsBuffers })
     this.sessions = new FetchSessionCache({
       sessionsMax: this.options.fetchSessionsMax,
@@ -177,7 +188,8 @@ export class KafkaServer {
       pool: this.pool,
       probe: this.probe,
       workers: deps.workers,
-      readTurns: new ReadTurns(clock),
+      admission: this.admission,
+      readAheadBytes: () => (memoryBytes * READ_AHEAD_SHARE) / this.#connections.size,
       misdirected: new Misdirected(clock, logger),
       produce: new ProduceHandler({
         data,

@@ -81,26 +81,16 @@ describe('kafka/server/memory', () => {
     assert.equal(pool.freeBytes, 0)
   })
 
-  it('lets one user at a time exceed the budget, and wakes the others later', () => {
+  it('wakes a waiter at the end of the turn in which memory is released', () => {
     const { memory, pool, endTurn } = harness(8192)
     let told = 0
-    const first = { onMemory() {} }
-    const second = { onMemory: () => told++ }
-    const one = pool.lend(4096)
-    const two = pool.lend(8192)
-    assert.equal(memory.mayReceive(first), true)
-    assert.equal(memory.mayReceive(second), false)
-    memory.wait(second)
+    const buffer = pool.lend(8192)
+    memory.wait({ onMemory: () => told++ })
     endTurn()
-    assert.equal(told, 0)
-    pool.giveBack(two)
-    memory.settle(first)
+    pool.giveBack(buffer)
     assert.equal(told, 0)
     endTurn()
-    assert.equal(told, 1)
-    assert.equal(memory.waiterCount, 0)
-    assert.equal(memory.mayReceive(second), true)
-    pool.giveBack(one)
+    assert.deepEqual([told, memory.waiterCount], [1, 0])
   })
 
   it('keeps a part of the budget for requests', () => {

@@ -3,8 +3,7 @@
  * backpressure when it runs out. All connections share one budget and one buffer pool.
  *
  * Invariants: `usedBytes` includes every buffer that is lent and not yet returned, and a returned
- * buffer is no longer in use. At most one waiter at a time may exceed the budget, so that one
- * always makes progress.
+ * buffer is no longer in use.
  */
 import { assert } from '../../base/assert.ts'
 import { freeBuffer } from '../../base/free-buffer.ts'
@@ -34,9 +33,10 @@ export class MemoryAccountant implements Flushable {
   queued = false
   readonly budgetBytes: number
   usedBytes = 0
+  /** The part of `usedBytes` that holds requests. */
+  requestBytes = 0
   readonly #turn: Turn
   readonly #waiters = new Set<MemoryWaiter>()
-  #overdrawn: MemoryWaiter | undefined
 
   constructor(turn: Turn, budgetBytes: number) {
     assert(budgetBytes > 0)
@@ -53,9 +53,14 @@ export class MemoryAccountant implements Flushable {
     return this.usedBytes * 2 > this.budgetBytes
   }
 
-  /** Returns true if a response of this size fits. Any size fits when nothing is in use. */
+  get isExhausted(): boolean {
+    return this.usedBytes > this.budgetBytes
+  }
+
+  /** Any size fits when nothing is in use. Requests cannot take the last quarter from responses. */
   canHoldResponse(sizeBytes: number): boolean {
-    return this.usedBytes === 0 || this.usedBytes + sizeBytes <= this.budgetBytes * RESPONSE_SHARE
+    const usedBytes = this.usedBytes - Math.max(0, this.requestBytes - this.budgetBytes / 2)
+    return usedBytes === 0 || usedBytes + sizeBytes <= this.budgetBytes * RESPONSE_SHARE
   }
 
   /**
@@ -73,30 +78,12 @@ export class MemoryAccountant implements Flushable {
     return this.usedBytes + roundUp(sizeBytes) <= this.budgetBytes * SHARED_FROM_SHARE
   }
 
-  /**
-   * Returns true if `who` may keep receiving. While the budget is exceeded, only one waiter may
-   * receive, until it calls `settle`.
-   */
-  mayReceive(who: MemoryWaiter): boolean {
-    if (this.usedBytes <= this.budgetBytes) return true
-    if (this.#overdrawn === undefined) this.#overdrawn = who
-    return this.#overdrawn === who
-  }
-
-  /** Called when `who` no longer holds memory beyond the budget. */
-  settle(who: MemoryWaiter): void {
-    if (this.#overdrawn !== who) return
-    this.#overdrawn = undefined
-    this.#wake()
-  }
-
   wait(waiter: MemoryWaiter): void {
     this.#waiters.add(waiter)
   }
 
   forget(waiter: MemoryWaiter): void {
     this.#waiters.delete(waiter)
-    this.settle(waiter)
   }
 
   take(sizeBytes: number): void {
@@ -106,10 +93,6 @@ export class MemoryAccountant implements Flushable {
   release(sizeBytes: number): void {
     this.usedBytes -= sizeBytes
     assert(this.usedBytes >= 0, 'no more memory is released than was reserved')
-    this.#wake()
-  }
-
-  #wake(): void {
     if (this.#waiters.size > 0 && !this.queued) this.#turn.connections(this)
   }
 

@@ -67,6 +67,7 @@ export class ServerProbe {
   /** Number of delayed fetches (the fetch purgatory size). */
   waitingFetches = 0
   readonly apis: (ApiCounters | undefined)[] = []
+  readonly admissionSeconds = new Histogram(SECONDS_BUCKETS)
   readonly rejections = new Rejections()
 
   #untimed = 0

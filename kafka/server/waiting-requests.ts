@@ -7,87 +7,75 @@ import {
   type BatchTask,
   SUMMARIZE,
 } from '../../base/wire/batch/batch-summary.ts'
-import type { Workers } from '../../base/workers.ts'
-import type { ConnectionBufferPool } from './memory.ts'
+import type { Applicant, Claim } from './admission.ts'
+import type { ServerDeps } from './deps.ts'
 
 export interface WaitingRequest {
-  readonly frame: Buffer
+  readonly lent: Buffer
+  readonly sizeBytes: number
   readonly receivedMs: number
   /** Undefined while a worker has the request. */
   summaries: BatchSummaries | undefined
+  /** The size of the recompressed records in `summaries`. */
+  heldBytes: number
 }
 
-type Entry = WaitingRequest & { readonly lent: Buffer }
-
-/** Backpressure: a connection is not read while this much of it waits. */
-const WAITING_MAX = 5
-const WAITING_BYTES_MAX = 512 * 1024
 const NONE: BatchSummaries = new Map()
 
 export class WaitingRequests {
-  readonly #pool: ConnectionBufferPool
-  readonly #workers: Workers
-  readonly #onReady: () => void
-  readonly #entries: Entry[] = []
+  readonly requests: WaitingRequest[] = []
+  readonly #deps: ServerDeps
+  readonly #owner: Applicant
 
-  constructor(pool: ConnectionBufferPool, workers: Workers, onReady: () => void) {
-    this.#pool = pool
-    this.#workers = workers
-    this.#onReady = onReady
+  constructor(deps: ServerDeps, owner: Applicant) {
+    this.#deps = deps
+    this.#owner = owner
   }
 
-  get isEmpty(): boolean {
-    return this.#entries.length === 0
-  }
-
-  get isFull(): boolean {
-    if (this.isEmpty) return false
-    const sizeBytes = this.#entries.reduce((sum, { frame }) => sum + frame.length, 0)
-    const isLong = this.#entries.length >= WAITING_MAX || sizeBytes >= WAITING_BYTES_MAX
-    return isLong || this.#pool.memory.isTight
-  }
-
-  /** Copies the frame, to whose start the positions of `tasks` refer. */
-  add(source: Buffer, receivedMs: number, tasks: readonly BatchTask[] | undefined): void {
-    const lent = this.#pool.lend(source.length)
-    const frame = lent.subarray(0, source.copy(lent))
-    const entry: Entry = { lent, frame, receivedMs, summaries: tasks ? undefined : NONE }
-    this.#entries.push(entry)
-    if (tasks === undefined) return
-    this.#workers.run(SUMMARIZE, frame, tasks, (summaries = NONE) => {
-      entry.summaries = summaries
-      this.#pool.memory.take(resultBytesOf(summaries))
-      if (this.#entries.includes(entry)) this.#onReady()
-      else this.#release(entry)
+  /** Copies the frame, to whose start `tasks` refer. Releases `claim` once they are done. */
+  add(
+    frame: Buffer,
+    receivedMs: number,
+    tasks: readonly BatchTask[] | undefined,
+    claim: Claim | undefined,
+  ): void {
+    const { pool, memory, workers, admission } = this.#deps
+    const lent = pool.lend(frame.length)
+    const sizeBytes = frame.copy(lent)
+    const summaries = tasks ? undefined : NONE
+    const request: WaitingRequest = { lent, sizeBytes, receivedMs, summaries, heldBytes: 0 }
+    memory.requestBytes += lent.length
+    this.requests.push(request)
+    if (tasks === undefined) {
+      admission.release(claim)
+      return
+    }
+    workers!.run(SUMMARIZE, lent.subarray(0, sizeBytes), tasks, (results = NONE) => {
+      admission.release(claim)
+      request.summaries = results
+      for (const { recompressed } of results.values())
+        request.heldBytes += recompressed?.length ?? 0
+      memory.take(request.heldBytes)
+      if (this.requests.includes(request)) this.#owner.onAdmitted()
+      else this.#release(request)
     })
   }
 
-  /** Passes the first request to `handle` if it is ready, and returns whether it was. */
-  handleNext(handle: (request: WaitingRequest) => void): boolean {
-    if (this.#entries[0]?.summaries === undefined) return false
-    const entry = this.#entries.shift()!
-    handle(entry)
-    this.#release(entry)
-    return true
-  }
-
-  get requests(): readonly WaitingRequest[] {
-    return [...this.#entries]
+  /** Passes the requests that are ready to `handle`, until it returns false. */
+  handleReady(handle: (request: WaitingRequest) => boolean): void {
+    const { requests } = this
+    while (requests[0]?.summaries && handle(requests[0])) this.#release(requests.shift()!)
   }
 
   /** Drops the requests. One that a worker has keeps its memory until the job ends. */
   clear(): void {
-    for (const entry of this.#entries.splice(0)) if (entry.summaries) this.#release(entry)
+    for (const request of this.requests.splice(0)) if (request.summaries) this.#release(request)
   }
 
-  #release({ lent, summaries }: Entry): void {
-    this.#pool.memory.release(resultBytesOf(summaries!))
-    this.#pool.giveBack(lent)
+  #release({ lent, heldBytes }: WaitingRequest): void {
+    const { memory, pool } = this.#deps
+    memory.requestBytes -= lent.length
+    memory.release(heldBytes)
+    pool.giveBack(lent)
   }
-}
-
-function resultBytesOf(summaries: BatchSummaries): number {
-  let sum = 0
-  for (const { recompressed } of summaries.values()) sum += recompressed?.length ?? 0
-  return sum
 }

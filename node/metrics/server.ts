@@ -80,6 +80,12 @@ const REQUESTS: readonly Family[] = [
     ({ node }) => node.server.probe.inFlight,
   ),
   {
+    name: 'odradek_admission_wait_seconds',
+    type: 'histogram',
+    help: 'Time for which requests of 16 KiB or more waited in their sockets for a busy node.',
+    collect: ({ node }, emit) => emit({}, node.server.probe.admissionSeconds),
+  },
+  {
     name: 'odradek_purgatory_size',
     type: 'gauge',
     help:

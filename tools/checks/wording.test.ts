@@ -12,6 +12,7 @@ const DECODERS: Readonly<Record<string, readonly [lines: number, origin: string]
   'base/real/aws-roles.ts': [2, 'the AWS SDK'],
   'base/real/descriptors.ts': [1, 'Linux'],
   'base/real/kv.ts': [2, 'LevelDB'],
+  'base/real/thread-pool.ts': [1, 'Linux'],
   'base/real/tls.ts': [2, 'OpenSSL'],
   'base/rpc.ts': [1, 'an older node'],
   'cli/client/denials.ts': [1, "Kafka's name of an error code, which is explained where printed"],

@@ -31,6 +31,14 @@ function uncompressLz4(input: Buffer): Buffer {
 }
 
 describe('base/wire/batch/portable-blocks', () => {
+  it('keeps the bits of LZ4 data that a float would read as NaN or negative zero', () => {
+    const words = '010000000000f07f fffff7fffffff7ff 0000000000000080 0100000000000000'.split(' ')
+    for (const word of words) {
+      const input = Buffer.from(word.repeat(8), 'hex')
+      assert.deepEqual(uncompressLz4(portable.compressLz4(input)), input)
+    }
+  })
+
   it('reads exactly the LZ4 blocks that lz4-napi reads, which has validated stored ones', () => {
     const { compressSync, uncompressSync } = native('lz4-napi')
     const outcomeOf = (uncompress: Convert, block: Buffer) => {

@@ -92,6 +92,10 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
 
   // Socket events
 
+  get readBytesMax(): number {
+    return this.#client?.readBytesMax ?? HELD_BYTES_MAX
+  }
+
   onBytes(slab: Buffer, start: number, end: number): void {
     if (this.#client !== undefined) {
       this.#client.onBytes(slab, start, end)

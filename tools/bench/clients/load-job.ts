@@ -21,6 +21,8 @@ export interface LoadJob {
   /** Each value starts with this schema ID, in Confluent's wire format. */
   schemaId?: number
   codec: Codec
+  /** LZ4 with franz-go's blocks of 4 MB, instead of the 64 KB of Java and librdkafka. */
+  isOneBlock?: boolean
   acks: number
   /** The per-partition fetch size for `consume`. */
   partitionBytes: number

@@ -1,6 +1,7 @@
 /** The record batch that a produce benchmark sends. */
 import { execFileSync } from 'node:child_process'
 import { CODECS, type Codec, canCompress, compress } from '../../../base/wire/batch/compression.ts'
+import { compressLz4 } from '../../../base/wire/batch/portable-blocks.ts'
 import { idFrame } from '../../../libraries/schemas/framing.ts'
 import { recordBatch, sampleValues } from '../../rig/frames.ts'
 import type { LoadJob } from './load-job.ts'
@@ -11,7 +12,8 @@ export function sampleBatch(job: LoadJob): Buffer {
     job.isJson === true ? jsonValues(recordCount) : sampleValues(recordCount, valueBytes)
   for (const value of job.schemaId === undefined ? [] : values) idFrame(job.schemaId!).copy(value)
   if (codec === 'none') return recordBatch({ values })
-  const apply = (records: Buffer) => compressed(codec, records)
+  const apply = (records: Buffer) =>
+    job.isOneBlock ? oneLz4Block(records) : compressed(codec, records)
   return recordBatch({ values, compress: { codec: CODECS.indexOf(codec), apply } })
 }
 
@@ -21,6 +23,13 @@ function compressed(codec: Codec, records: Buffer): Buffer {
   return execFileSync('zstd', ['-3', '--no-check', `--stream-size=${records.length}`], {
     input: records,
   })
+}
+
+function oneLz4Block(records: Buffer): Buffer {
+  // The codec puts the uncompressed size where the frame needs that of the block.
+  const block = compressLz4(records)
+  block.writeUInt32LE(block.length - 4)
+  return Buffer.concat([Buffer.from('04224d18607073', 'hex'), block, Buffer.alloc(4)])
 }
 
 const PAGES = ['/', '/cart', '/checkout', '/search', '/products/shoes', '/products/books']

@@ -1,8 +1,9 @@
 /** Bulk producers of large JSON batches, beside a small service on another topic. */
+import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { until } from '../../../base/testing/until.ts'
 import type { Codec } from '../../../base/wire/batch/compression.ts'
-import { connect, json, topic } from '../../../libraries/client/client.ts'
+import { connect, json, string, topic } from '../../../libraries/client/client.ts'
 import { ServerGroup } from '../../rig/server-group.ts'
 import { LOAD } from '../clients/load-job.ts'
 import { quantile } from '../clients/paced-sender.ts'
@@ -22,6 +23,9 @@ export interface BulkShape {
   readonly codec: Codec
   readonly acks: number
   readonly servicePeriodMs: number
+  readonly serviceKeyBytes?: number
+  readonly inFlight?: number
+  readonly isOneBlock?: boolean
 }
 
 /** Batches of 256 KB, and of 4 MB. */
@@ -41,6 +45,14 @@ export const BACKFILL = {
   acks: -1,
   servicePeriodMs: 20,
 }
+/** Requests of 890 KB, while the service's fetches have 10 KB. */
+export const FLOOD = {
+  ...ONE_NODE,
+  recordCount: 28_000,
+  codec: 'gzip',
+  servicePeriodMs: 50,
+  serviceKeyBytes: 10_000,
+} as const
 const SHORT_LIVED = { 'segment.bytes': '33554432', 'retention.bytes': '67108864' }
 const PROPERTIES = {
   'log.retention.check.interval.ms': '2000',
@@ -48,23 +60,45 @@ const PROPERTIES = {
 }
 /** The bulk producers stop at different times, so the service's last records do not count. */
 const ENDING_MS = 500
-const SERVICE = topic('service', { value: json<number>() })
+const SERVICE = topic('service', { key: string, value: json<number>() })
 
 export const BULK_BENCHMARKS: readonly Benchmark[] = [
-  bulk(
-    'bulk',
-    (['gzip', 'zstd', 'lz4', 'snappy'] as const).map((codec) => ({ ...ONE_NODE, codec })),
-  ),
+  bulk('bulk', [
+    ...(['gzip', 'zstd', 'lz4', 'snappy'] as const).map((codec) => ({ ...ONE_NODE, codec })),
+    { ...ONE_NODE, codec: 'lz4', isOneBlock: true },
+  ]),
   bulk('backfill', [
     { ...BACKFILL, codec: 'gzip' },
     { ...BACKFILL, codec: 'none', recordCount: 3500 },
   ]),
+  flood(200),
+  flood(2000),
 ]
+
+/** Each run has a new node, because the sockets of the last one would still be full. */
+function flood(connections: number): Benchmark {
+  const shape = { ...FLOOD, connections, inFlight: Math.ceil(1000 / connections) }
+  return alternating({
+    name: `flood-${connections}`,
+    prepare: async ({ target: { options }, seconds }) => ({
+      async measure() {
+        const group = await ServerGroup.start({ ...options, count: 1 })
+        try {
+          await createBulkTopics(group, shape, options.peer === 'odradek')
+          return await measureBulk(group, shape, seconds)
+        } finally {
+          await group.remove()
+        }
+      },
+      async close() {},
+    }),
+  })
+}
 
 /** The shapes differ only in their batches. */
 function bulk(name: string, shapes: readonly BulkShape[]): Benchmark {
   const shape = shapes[0]!
-  const cases = shapes.map((one) => [one.codec, one] as const)
+  const cases = shapes.map((one) => [one.isOneBlock ? 'lz4 in one block' : one.codec, one] as const)
   return alternating({
     name,
     prepare: async ({ target: { options }, seconds }) => {
@@ -134,6 +168,7 @@ export async function measureBulk(
     'event loop s/GB': cpu * loopShare,
     'service p50 ms': quantile(latencies, 0.5),
     'service p99 ms': quantile(latencies, 0.99),
+    'service max ms': Math.max(...latencies),
     'peak MB': Math.max(...runs.map(({ peakBytes }) => peakBytes)) / 1e6,
     ...(await stalls()),
   }
@@ -145,7 +180,9 @@ function mainThreadSeconds(pids: readonly number[]): number {
 }
 
 /** The result stops the service, and returns the delivery latencies of its last seconds. */
-async function startService(group: ServerGroup, { nodes, servicePeriodMs }: BulkShape) {
+async function startService(group: ServerGroup, shape: BulkShape) {
+  const { nodes, servicePeriodMs, serviceKeyBytes } = shape
+  const key = serviceKeyBytes ? randomBytes(serviceKeyBytes / 2).toString('hex') : null
   const client = await connect({ brokers: group.bootstrap, handleSignals: false, log: () => {} })
   const latencies = new Map<number, number>()
   const options = { group: `service-${Date.now()}`, from: 'latest' } as const
@@ -156,7 +193,7 @@ async function startService(group: ServerGroup, { nodes, servicePeriodMs }: Bulk
   let dueMs = performance.now()
   const timer = setInterval(() => {
     for (; dueMs <= performance.now(); dueMs += servicePeriodMs) {
-      sent.push(client.send(SERVICE, { value: dueMs, partition: sent.length % nodes }))
+      sent.push(client.send(SERVICE, { key, value: dueMs, partition: sent.length % nodes }))
     }
   }, 1)
   return async (seconds: number): Promise<number[]> => {
