@@ -116,7 +116,8 @@ export class Names implements Directory {
     }
     const slowTimer = this.#clock.after(WAIT_LIMIT_MS, () => void askServer())
     const overdueTimer = this.#clock.after(OVERDUE_MS, () => {
-      overdue.reject(Object.assign(new Error(`lookup EAI_AGAIN ${host}`), { code: 'EAI_AGAIN' }))
+      const fields = { code: 'EAI_AGAIN', syscall: 'getaddrinfo' }
+      overdue.reject(Object.assign(new Error(`lookup EAI_AGAIN ${host}`), fields))
     })
     const end = () => {
       slowTimer.cancel()

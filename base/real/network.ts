@@ -132,7 +132,8 @@ export class RealNetwork implements Network {
           ? net.connect({ ...target, onread: onReadInto(onBytes), allowHalfOpen: false })
           : client.connect(target, onBytes)
       const timer = setTimeout(() => {
-        socket.destroy(new Error(`connection to ${where} timed out after ${timeoutMs} ms`))
+        const error = new Error(`connection to ${where} timed out after ${timeoutMs} ms`)
+        socket.destroy(Object.assign(error, { syscall: 'connect' }))
       }, timeoutMs)
       const failed = (error: Error) => {
         clearTimeout(timer)

@@ -57,7 +57,11 @@ function unreached(at: string, error: ClientError): UserError {
       { code: 'tls', cause: reason },
     )
   }
-  const isFromTls = !(reason instanceof ClientError) && /certificate|TLS|SSL/i.test(reason.message)
+  // The messages of these errors contain a host name, which may be `kafka-tls`.
+  const { syscall } = reason as { syscall?: unknown }
+  const hasHost =
+    reason instanceof ClientError || syscall === 'connect' || syscall === 'getaddrinfo'
+  const isFromTls = !hasHost && /certificate|TLS|SSL/i.test(reason.message)
   if (isFromTls || reason instanceof ServerIdentityError) {
     return new UserError(
       `the TLS handshake with ${at} failed (${reason.message}); check that the brokers serve ` +
