@@ -75,8 +75,7 @@ export function loadSettings(sources: SettingsSources): Settings {
   const joined = joinedProperties(text).filter(({ name }) => !isSecretSetting(name))
   // A stray backslash can join any line, such as a password, to a value that a message quotes.
   const withoutJoined = (message: string): string => {
-    const lower = message.toLowerCase()
-    const found = joined.find(({ name }) => lower.includes(name.toLowerCase()))
+    const found = joined.find(({ name }) => message.toLowerCase().includes(name.toLowerCase()))
     if (found === undefined) return message
     const subject = brokerSetting(found.name) === undefined ? 'the setting' : found.name
     return (

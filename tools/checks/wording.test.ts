@@ -22,7 +22,7 @@ const DECODERS: Readonly<Record<string, readonly [lines: number, origin: string]
   'cli/deploy/service.ts': [1, 'the code in the status of a systemd unit'],
   'cli/sql/query.ts': [5, 'DuckDB'],
   'cli/sql/sql.ts': [1, 'DuckDB'],
-  'kafka/config/load.ts': [1, 'the name of an invalid setting, which is reported only once'],
+  'kafka/config/load.ts': [2, 'names of settings in our own errors; see joined-lines.test.ts'],
   'kafka/coordinator/share/queue/ticks.ts': [1, 'the cron parser'],
   'libraries/client/options/connection-errors.ts': [1, 'Node.js and OpenSSL'],
   'libraries/schemas/json-text.ts': [1, 'V8'],
@@ -34,14 +34,58 @@ const DECODERS: Readonly<Record<string, readonly [lines: number, origin: string]
 }
 
 /** Words that are stored, or that a released node or command reads. They are a format. */
-const FIXED: readonly (readonly [path: string, words: string])[] = [
+const FIXED: readonly (readonly [path: string, ...phrases: string[]])[] = [
   [
     'base/wire/replication-factor.ts',
     "'Topics with one replica lose their records if one disk fails.'",
   ],
   ['cli/server/systemd.ts', "'Starting'"],
-  ['libraries/streams/topology.ts', '`a copy of $'],
-  ['libraries/streams/topology.ts', '` with keys of schema $'],
+  [
+    'libraries/streams/topology.ts',
+    '` from $',
+    "' and '",
+    '`the changes of a table$',
+    '` with keys of schema $',
+    '`a copy of $',
+    '` every $',
+    '` with a gap of $',
+    "' with JSON keys'",
+  ],
+  [
+    'libraries/streams/stores/store-form.ts',
+    '`windows of $',
+    '`sliding windows of $',
+    "'a join buffer'",
+    "'foreign-key subscriptions'",
+    "'pending records'",
+    "'sessions'",
+    "'a table'",
+  ],
+  ['libraries/streams/stores/foreign-records.ts', "'whole rows'"],
+  ['libraries/streams/stored-topology.ts', "'a start at the end'"],
+  ['libraries/streams/time/calendar.ts', '}s in $'],
+  [
+    'libraries/streams/flow/derived-tables.ts',
+    '`of $',
+    '`of table $',
+    "'the keys of expiry'",
+    '`whose rows expire after $',
+  ],
+  ['libraries/streams/flow/each-wiring.ts', "'the state of a handler'"],
+  [
+    'libraries/streams/flow/joins/join-wiring.ts',
+    "'counts' : 'aggregates'} of grouped rows`",
+    "'leftJoinBy' : 'joinBy'}`",
+  ],
+  [
+    'libraries/streams/flow/stream.ts',
+    "'of distinct counts'",
+    '`of distinct counts with a grace of $',
+    '`the keys of distinct$',
+    "' with the results of by'",
+    "'of counts'",
+    '`of the top $',
+  ],
   ['node/backup/catalog.ts', '`Partition $'],
   ['node/peers/hello.ts', '`the certificate of node'],
   ['node/peers/hello.ts', 'presented the certificate'],
@@ -99,8 +143,9 @@ describe('tools/checks/wording', () => {
   })
 
   it('keeps the words that other releases read', () => {
-    for (const [path, words] of FIXED) {
-      assert.ok(readFileSync(join(ROOT, path), 'utf8').includes(words), `${path}: ${words}`)
+    for (const [path, ...phrases] of FIXED) {
+      const source = readFileSync(join(ROOT, path), 'utf8')
+      for (const words of phrases) assert.ok(source.includes(words), `${path}: ${words}`)
     }
   })
 
