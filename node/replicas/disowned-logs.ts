@@ -11,6 +11,7 @@
 import { Backoff } from '../../base/backoff.ts'
 import type { Timer } from '../../base/clock.ts'
 import { StorageError } from '../../base/errors.ts'
+import { groupBy } from '../../base/group-by.ts'
 import { Slices } from '../../base/slices.ts'
 import type { MetadataDelta } from '../../kafka/metadata/image/apply.ts'
 import { type PartitionImage, topicById } from '../../kafka/metadata/image/image.ts'
@@ -179,16 +180,12 @@ export class DisownedLogs {
   }
 
   async #ask(): Promise<void> {
-    const byLeader = new Map<number, KeptLog[]>()
-    for (const kept of this.#deps.slots.kept.values()) {
+    const stable = [...this.#deps.slots.kept.values()].filter((kept) => {
       const image = this.#imageOf(kept)
-      if (image === undefined || !isStable(image)) continue
-      const others = byLeader.get(image.leader)
-      if (others === undefined) byLeader.set(image.leader, [kept])
-      else others.push(kept)
-    }
-    const asked = [...byLeader].map(([leaderId, logs]) => this.#askOne(leaderId, logs))
-    await Promise.all(asked)
+      return image !== undefined && isStable(image)
+    })
+    const byLeader = groupBy(stable, (kept) => this.#imageOf(kept)!.leader)
+    await Promise.all([...byLeader].map(([leaderId, logs]) => this.#askOne(leaderId, logs)))
     for (const kept of this.#deps.slots.kept.values()) this.#warnIfOverdue(kept)
   }
 

@@ -537,7 +537,7 @@ export class Partitions implements DataPort {
       else if (effect.type === 'report-shortage') {
         // Another replica, if there is one, can lead in the meantime.
         void this.#failures.report({ ...effect, topicId: hosted.id, index }, 'full')
-      }
+      } else effect.type satisfies never
     }
   }
 
@@ -762,8 +762,9 @@ export class Partitions implements DataPort {
     this.#byId.delete(topic.id)
     if (this.#byName.get(topic.name) === hosted) this.#byName.delete(topic.name)
     for (const { index, replicas } of topic.partitions) {
+      const wasHosted = hosted.partitions[index] !== undefined
       this.#dispatch(hosted, index, { type: 'remove-topic' })
-      if (hosted.partitions[index] === undefined) {
+      if (!wasHosted) {
         // A log that could not be opened still has a directory to remove.
         if (!replicas.includes(this.#deps.nodeId) && !this.#hasLog(hosted, index)) continue
         if (this.#disowned.isOfAnother(hosted, index)) continue

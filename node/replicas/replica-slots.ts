@@ -33,7 +33,7 @@ export type Slot =
   | { readonly state: 'leaving' }
   /** The partition was reassigned, and its log stays until the new replicas have its records. */
   | { readonly state: 'kept'; readonly kept: KeptLog }
-  /** The partition was reassigned, and its log did not open. The next start tries again. */
+  /** A reassigned log did not open at startup. Assigning it back does not end this by itself. */
   | { readonly state: 'stranded' }
 
 export type SlotEvent =
@@ -42,8 +42,10 @@ export type SlotEvent =
   | { type: 'settle'; obstacle: Obstacle | undefined; retried?: DelayedCreation | undefined }
   | { type: 'delay'; creation: DelayedCreation; error: StorageError }
   | { type: 'host'; partition: Partition }
+  | { type: 'open' | 'restart' | 'remove-topic' }
+  /** `DisownedLogs` sends these after its own decisions, so they must have no effects. */
   | { type: 'keep'; kept: KeptLog }
-  | { type: 'open' | 'restart' | 'remove-topic' | 'strand' | 'vacate' }
+  | { type: 'strand' | 'vacate' }
 
 export type Effect =
   | { type: 'queue-open' | 'reinstate-log' }
