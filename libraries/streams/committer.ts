@@ -25,15 +25,8 @@ import { TransactionalProducer } from '../client/transactional-producer.ts'
 import { unwritable } from './error-messages.ts'
 import { changelogOf } from './graph/definition.ts'
 import { metadataOf } from './offset-metadata.ts'
-import type { Output, Position } from './partition.ts'
+import type { Outcome, Output, Position } from './partition.ts'
 import type { RunContext } from './run-context.ts'
-
-/**
- * The result of a commit. Two outcomes occur during a rebalance: 'refused' means that the records
- * were written but the offsets were not, and 'postponed' means that neither was and both can be
- * retried. 'undone' means that the result is unknown and must be read from the group's offsets.
- */
-export type Outcome = 'committed' | 'refused' | 'postponed' | 'undone'
 
 export interface Committer {
   open(): Promise<void>

@@ -1,16 +1,18 @@
 /** The Prometheus metrics of an application. Recording a value costs only a field increment. */
+
 import { Histogram, type MetricFamily, SECONDS_BUCKETS } from '../../base/metrics.ts'
 import type { Block } from '../client/keep-alive/monitor.ts'
 import type { Calls } from './flow/calls/calls.ts'
+import type { Outcome } from './partition.ts'
 import type { Drops } from './tasks/drops.ts'
 import type { Input } from './tasks/input.ts'
 import type { KeyCheck } from './tasks/key-check.ts'
 
 /** A counter with one label. */
-class Tally {
-  readonly counts = new Map<string, number>()
+class Tally<K extends string = string> {
+  readonly counts = new Map<K, number>()
 
-  add(label: string, count = 1): void {
+  add(label: K, count = 1): void {
     this.counts.set(label, (this.counts.get(label) ?? 0) + count)
   }
 }
@@ -18,7 +20,7 @@ class Tally {
 export class AppMetrics {
   readonly recordsIn = new Tally()
   readonly recordsOut = new Tally()
-  readonly commits = new Tally()
+  readonly commits = new Tally<Outcome>()
   readonly commitSeconds = new Histogram(SECONDS_BUCKETS)
   rebalances = 0
   lastBlock: Block | undefined

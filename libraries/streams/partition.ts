@@ -90,3 +90,10 @@ export interface Output {
 }
 
 export const keyOf = ({ topic, partition }: TopicPartition): string => `${topic}/${partition}`
+
+/**
+ * The result of a commit. Two outcomes occur during a rebalance: 'refused' means that the records
+ * were written but the offsets were not, and 'postponed' means that neither was and both can be
+ * retried. 'undone' means that the result is unknown and must be read from the group's offsets.
+ */
+export type Outcome = 'committed' | 'refused' | 'postponed' | 'undone'

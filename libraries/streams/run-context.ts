@@ -43,7 +43,7 @@ export const OUTAGE_MS_MAX = 300_000
 
 /** The phases follow in this order, but an application can close or fail in any of them. */
 export type Phase =
-  /** `starting` begins once the topics are prepared. Until it ends, `start` throws any failure. */
+  /** `starting` begins once the topics are prepared. If `start` throws, its caller calls `end`. */
   | { readonly name: 'created' | 'starting' | 'running' }
   /** The last two are final. They start no new work, but may still commit what has finished. */
   | { readonly name: 'closed' }

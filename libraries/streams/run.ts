@@ -1,7 +1,7 @@
 /**
  * The life cycle of an application instance; see `Phase`. While it runs, the fetch loop feeds the
- * tasks of its `Assignment`, and the commit loop writes their results. The other loops keep no
- * state: they poll the cluster for what the tasks need to know.
+ * tasks of its `Assignment`, and the commit loop writes their results. `GlobalReader` follows the
+ * global tables. The other loops keep no state: they poll for what the tasks need to know.
  */
 
 import { messageOf } from '../../base/errors.ts'
