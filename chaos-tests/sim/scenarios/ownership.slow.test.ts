@@ -176,6 +176,8 @@ async function controlLate(
   const name = group.replaceAll(' ', '-')
   const cluster = all.connect(name)
   const errors: unknown[] = []
+  // Code that comes from KafkaJS does not await a seek. Each caller is tried both ways.
+  const isAwaited = (options.protocol === 'consumer') === (caller === 'handler')
   let [started, ended] = [0, 0]
   const control = async (places: readonly { partition: number }[]) => {
     started++
@@ -184,7 +186,8 @@ async function controlLate(
       consumer.resume(numbers, partition)
       consumer.pause(numbers, partition)
       const offset = random.pick([3, 3n, '3'])
-      await consumer.seek(numbers, partition, offset).catch((error) => errors.push(error))
+      const sought = consumer.seek(numbers, partition, offset).catch((error) => errors.push(error))
+      if (isAwaited) await sought
     }
     ended++
   }

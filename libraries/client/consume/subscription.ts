@@ -113,6 +113,8 @@ export class Subscription {
   readonly #ends = new Map<string, Promise<number>>()
   /** The lookups of positions, each with the time at which it began. */
   readonly #openings = new Map<Promise<void>, number>()
+  /** The latest seek of each claim, which has no position to commit until that has ended. */
+  readonly #moves = new WeakMap<Claim, Promise<void>>()
   readonly #pauses: {
     isPaused: boolean
     topic: string | undefined
@@ -252,7 +254,10 @@ export class Subscription {
       const text = `cannot seek in ${place.topic}-${place.partition}`
       throw new UserError(`${text}, which this consumer does not have`, 1, { code: 'conflict' })
     }
-    if (claim !== undefined) await this.#move(claim, to)
+    if (claim === undefined) return
+    const moved = this.#move(claim, to)
+    this.#moves.set(claim, moved)
+    await moved
   }
 
   /** No record of the claim starts between the call and the move. */
@@ -497,6 +502,9 @@ export class Subscription {
       log(text, { event: 'client.commit_failed', group: this.#options.group?.name })
       return this.#drop(claims, reason)
     }
+    const moves = claims.flatMap((claim) => this.#moves.get(claim) ?? [])
+    if (moves.length > 0)
+      await within(this.#cluster.clock, LAST_COMMIT_MS, Promise.allSettled(moves))
     const committed = this.#commit(claims).catch((error) => {
       if (!isTransient(error)) this.fail(error)
     })
