@@ -99,7 +99,7 @@ describe('cli/records/csv-lines', () => {
     assert.match((await read(',column1\n0,tea')).problem, /no name/)
   })
 
-  it('yields no record if there are comments above the header', () => {
+  it('yields no record below comments, or warns if they have the shape of a header', () => {
     const form = fc.record({
       marker: fc.constantFrom('# ', '## ', '// ', '-- ', '% '),
       comments: fc.array(fc.constantFrom('export', 'by ann, 2026', 'a; b', 'the "new" one', ''), {
@@ -112,7 +112,12 @@ describe('cli/records/csv-lines', () => {
     return fc.assert(
       fc.asyncProperty(form, async ({ marker, comments, table, delimiter, size }) => {
         const file = [...comments.map((text) => marker + text), table].join('\n')
-        const { rows, problem } = await read(file, { delimiter }, size)
+        const warnings: string[] = []
+        const notify = (line: string) => void warnings.push(line)
+        const { rows, problem } = await read(file, { delimiter, notify }, size)
+        const used = delimiter ?? /[,;]/.exec(comments[0]!)?.[0] ?? /[,;]/
+        const widths = new Set(file.split('\n').map((line) => line.split(used).length))
+        if (widths.size === 1 && problem === '') return assert.equal(warnings.length, 1)
         assert.deepEqual(rows, [])
         assert.match(problem, /^line 1: .*comment/)
       }),
@@ -132,6 +137,8 @@ describe('cli/records/csv-lines', () => {
   it('loads a header and rows that only begin like comments', async () => {
     for (const file of [
       '#,name\n#1,tea',
+      '# name, city\nAnn, Brno',
+      '% change\nn/a',
       '#sku,name\na,tea',
       '# sku,name\na,tea',
       '# x, y\n1, 2',

@@ -21,9 +21,8 @@ const FIRST_LINE = /^((?:[^"\r\n]|"[^"]*")*)[\r\n]/
 const LINE_END = /\r\n?|\n/g
 /** CSV has no syntax for comments, and a header such as `# x,y` can begin like one. */
 const COMMENT = /^\s*(?:#(?![,;\t|])|\/[/*]|--|%)/
-const SENTENCE = /^\s*\S+ [^,;\t|]*(?:$|[,;|] )/
-const NUMBER = /^\s*[-+.]?\d/
 const ABOVE_HEADER = 'remove any title or comments above the header'
+const LABELS = 'warning: the first column has no name in the header, so it is read as row labels'
 const BLANK = Buffer.alloc(0)
 const PROBLEMS: Readonly<Record<string, string>> = {
   CSV_QUOTE_NOT_CLOSED: 'a quote is not closed',
@@ -67,7 +66,6 @@ export async function* csvLinesOf(
 class RowConverter {
   /** True while all rows have begun like comments. Their lines should not be taken yet. */
   mayBeInComments: boolean
-  readonly #firstLine: string
   readonly #options: CsvOptions
   #names: readonly string[] | undefined
   #labelCount: number | undefined
@@ -78,7 +76,6 @@ class RowConverter {
   #takenCount = 0
 
   constructor(firstLine: string, options: CsvOptions) {
-    this.#firstLine = firstLine
     this.#options = options
     this.mayBeInComments = COMMENT.test(firstLine)
   }
@@ -92,7 +89,10 @@ class RowConverter {
     let line: Buffer = BLANK
     if (!isEmpty && this.#names !== undefined) {
       // Row labels begin in the first row. A later value in such a column is out of place.
-      this.#labelCount ??= labelCountOf(this.#names, cells)
+      if (this.#labelCount === undefined) {
+        this.#labelCount = labelCountOf(this.#names, cells)
+        if (this.#labelCount > 0) this.#options.notify(LABELS)
+      }
       line = jsonOf(this.#names, this.#labelCount, cells, this.#options)
       if (this.mayBeInComments) this.#checkComment(cells, line.length)
     } else if (!isEmpty) {
@@ -120,16 +120,11 @@ class RowConverter {
     return new UserError(text.includes(ABOVE_HEADER) ? text : `${text}; ${ABOVE_HEADER}`)
   }
 
-  /** Checks a row that fits the header, although that begins like a comment. */
+  /** A header that begins like a comment is accepted once an ordinary row fits it. */
   #checkComment(cells: readonly string[], sizeBytes: number): void {
     const isComment = COMMENT.test(cells[0]!)
     if (isComment) this.#commentBytes += sizeBytes
     if (isComment && this.#commentBytes < ROW_BYTES_MAX) return
-    const followsComment = this.#commentBytes > 0 || SENTENCE.test(this.#firstLine)
-    if (!isComment && followsComment && !cells.some((cell) => NUMBER.test(cell))) {
-      const advice = `${ABOVE_HEADER}, or put the name of the first column in quotes`
-      throw new UserError(`the row looks like a header; ${advice}`)
-    }
     this.mayBeInComments = false
     this.#doubtfulAt = undefined
     this.#options.notify('warning: the first line begins like a comment, but is read as the header')
