@@ -124,6 +124,12 @@ describe('tools/docs/postgres', function () {
       ports.forEach(serve)
       await progress(published)
     }
+    // An event that the topic rejects holds back the later ones of its key.
+    await db.query(`insert into orders values (0, 7, 3);
+      insert into outbox (key, event) select 0, jsonb_build_object('amount', n::text,
+        'note', repeat('x', (n = 2)::int * 2000000)) from generate_series(1, 3) n`)
+    await untilEqual(() => db.query('select count(*) from outbox'), ['2'])
+    await db.query(`update outbox set event = event - 'note'`)
     await untilEqual(() => db.query('select count(*) from outbox'), ['0'])
     const seen = new Map<string | null, { eventId: string; amount: string }[]>()
     for (const { key, value } of await recordsOf(client, 'order-events')) {
@@ -242,9 +248,15 @@ describe('tools/docs/postgres', function () {
     const last = start('balances.mjs')
     await untilExact()
 
-    await last.interrupt()
-    await db.query(`truncate offsets, balances;
+    const restore = () =>
+      db.query(`truncate offsets, balances;
       insert into offsets table old_offsets; insert into balances table old`)
+    await restore()
+    for (let round = 0; round < 20; round++) await pay()
+    await untilExact()
+
+    await last.interrupt()
+    await restore()
     start('balances.mjs')
     await untilExact()
   })

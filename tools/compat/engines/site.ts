@@ -123,6 +123,7 @@ export class Site {
       [],
     )
     assert.ok(this.#kinds.size > 0, 'the watch has seen the killed nodes')
+    for (const { ports } of this.cluster.nodes) await page(ports.http, '/metrics')
     await until('the findings have cleared', async () => (await this.#findings()).length === 0)
   }
 
