@@ -89,7 +89,11 @@ describe('kafka/server/admission', () => {
   it('grants what a model grants, and finally everything', () => {
     for (const seed of seeds(30)) {
       const random = new SimRandom(seed)
-      const [model, memory, soon] = [new Model(), { isExhausted: false }, [] as (() => void)[]]
+      const [model, memory, soon] = [
+        new Model(),
+        { isExhausted: false, wait() {} },
+        [] as (() => void)[],
+      ]
       const clock = { soon: (run: () => void) => void soon.push(run), monotonicMs: () => 0 }
       const queue = new AdmissionQueue({
         clock,
@@ -164,6 +168,56 @@ describe('kafka/server/admission', () => {
       assert.equal(batches.length, before + 1)
     })
   }
+
+  it('starves neither those that need credit nor those that need a turn', () => {
+    for (const size of SIZES) {
+      const soon: (() => void)[] = []
+      const clock = { soon: (run: () => void) => void soon.push(run), monotonicMs: () => 0 }
+      const memory = { isExhausted: false, wait() {} }
+      const queue = new AdmissionQueue({
+        clock,
+        memory,
+        budgetBytes: () => BUDGET_BYTES,
+        onGranted() {},
+      })
+      const clients = Array.from({ length: 10 }, (_, at) => ({
+        count: 0,
+        claim: undefined as Claim | undefined,
+        onAdmitted() {
+          for (; ; this.count++) {
+            if (at % 2 === 1) {
+              this.claim ??= queue.claim(this, size, size)
+              if (!queue.mayRead(this.claim)) return
+              queue.onReceived(this.claim)
+            }
+            if (!queue.mayWork(this, size)) return
+            queue.onWork(size, size)
+            queue.release(this.claim)
+            this.claim = undefined
+          }
+        },
+      }))
+      for (const client of clients) client.onAdmitted()
+      for (let turn = 0; turn < 100; turn++) soon.pop()!()
+      assert.ok(
+        clients.every(({ count }) => count >= 2),
+        `${size} bytes`,
+      )
+    }
+  })
+
+  it('lets credit lapse as soon as memory is available again', async () => {
+    const { send, turns, batches, memory } = await served()
+    const request = requestOf(900_000)
+    memory.take(memory.budgetBytes)
+    for (let i = 0; i < 3; i++) send(request.subarray(0, 100))
+    send(request)
+    turns(5)
+    assert.equal(batches.length, 0)
+    memory.release(memory.budgetBytes)
+    turns(5)
+    assert.equal(batches.length, 1)
+  })
 
   it('bounds its memory and keeps room for responses, however the clients send', async () => {
     const requests = [10, 20_000, 150_000].flatMap((size) => [

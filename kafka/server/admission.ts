@@ -1,12 +1,13 @@
 /**
  * Decides when requests may start, so that work that cannot start stays in the client's socket
  * (decision 48). One budget covers the credit of large requests, from before their body is read
- * until a worker has finished with them, and the event loop's work in the present turn.
+ * until they are appended, and the event loop's work in the present turn.
  *
  * Requests wait in order, in one lane for each power of two of their cost. Cheaper lanes go first,
  * and every lane may use a small share even when the others have used up the budget.
  */
 import type { Clock } from '../../base/clock.ts'
+import type { MemoryAccountant } from './memory.ts'
 
 /** A request of this size needs credit. It is the size of a full TLS record. */
 export const LARGE_BYTES = 16 * 1024
@@ -40,7 +41,7 @@ class Lane {
 export interface AdmissionDeps {
   readonly clock: Pick<Clock, 'soon' | 'monotonicMs'>
   /** While it is exhausted, no credit lapses, and no large request is read without credit. */
-  readonly memory: { readonly isExhausted: boolean }
+  readonly memory: Pick<MemoryAccountant, 'isExhausted' | 'wait'>
   budgetBytes(): number
   onGranted(waitedMs: number): void
 }
@@ -102,6 +103,10 @@ export class AdmissionQueue {
     if (this.#workBytes >= SHARE_BYTES) this.#schedule()
   }
 
+  onMemory(): void {
+    this.#schedule()
+  }
+
   #laneOf(costBytes: number): Lane {
     return this.#lanes[32 - Math.clz32(costBytes / 1024)] ?? this.#lanes.at(-1)!
   }
@@ -149,20 +154,21 @@ export class AdmissionQueue {
     this.#isScheduled = false
     if (!this.#deps.memory.isExhausted) {
       for (const claim of this.#reading) this.#enter(claim, 'lapsed', 0)
-    }
+    } else if (this.waitingCount > 0) this.#deps.memory.wait(this)
     this.#workBytes = 0
     for (const lane of this.#lanes) lane.workBytes = 0
     for (const lane of this.#lanes) {
+      for (const claim of lane.waiting) {
+        if (!this.#hasCredit(lane)) break
+        this.#grant(claim)
+        claim.applicant.onAdmitted()
+      }
+      // Work would leave no room for credit, but credit takes no room from work.
       for (const applicant of lane.deferred) {
         if (!this.#hasRoom(lane.workBytes, this.#workBytes)) break
         lane.deferred.delete(applicant)
         this.#called = applicant
         applicant.onAdmitted()
-      }
-      for (const claim of lane.waiting) {
-        if (!this.#hasCredit(lane)) break
-        this.#grant(claim)
-        claim.applicant.onAdmitted()
       }
     }
   }

@@ -145,13 +145,16 @@ describe('kafka/server/connection', () => {
         // Requests of the same cost take turns, and cheaper ones pass.
         if (requestCount === 100) for (const run of turns.splice(0)) run()
         assert.equal(client.connection.isPaused, false)
-        senders[0]!.finish()
+        const { length } = batches
+        for (const sender of senders.slice(0, 20)) sender.finish()
+        assert.equal(batches.length, length, 'the requests of a closed connection keep their turn')
         while (turns.length > 0) {
           const before = batches.length
           for (const run of turns.splice(0)) run()
           assert.ok(batches.length - before <= 2 * perTurn)
         }
         assert.equal(batches.length, 30 * requestCount * batchCount + 5)
+        assert.equal(fixture.server.connectionCount, 11)
       })
     }
 

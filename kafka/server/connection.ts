@@ -126,6 +126,7 @@ export class KafkaConnection
   #waiting: WaitingRequests | undefined
   #closeReason: CloseReason | undefined
   #isGone = false
+  #isBroken = false
   #isPaused = false
   #isDraining = false
   #drainReason: CloseReason = 'stopping'
@@ -205,7 +206,8 @@ export class KafkaConnection
   onAdmitted(): void {
     // The wait was not a stall of the client.
     this.activeMs = this.#deps.clock.monotonicMs()
-    this.#proceed()
+    if (this.#isGone) this.#finish()
+    else this.#proceed()
   }
 
   onDrain(): void {
@@ -216,17 +218,25 @@ export class KafkaConnection
 
   onClose(error: Error | undefined): void {
     this.#isGone = true
+    this.#isBroken = error !== undefined
     // A client need not wait for its responses, so requests that only await their turn still count.
     for (const { lent, sizeBytes, receivedMs, summaries } of this.#waiting?.requests ?? []) {
       if (this.#canHandle()) this.#dispatch(lent, 0, sizeBytes, receivedMs, summaries)
     }
+    this.#waiting?.clear()
+    this.#finish()
+  }
+
+  /** Ends a connection whose socket has closed, once its last requests have had their turns. */
+  #finish(): void {
+    if (this.requestConnection.target === undefined) return
     this.#frames.proceed()
+    if (this.#frames.missingBytes === 0 && this.isAccepting()) return
     this.requestConnection.target = undefined
     this.requestConnection.notify(true)
     this.#throttle?.cancel()
-    this.#closeReason ??= error === undefined ? 'client' : 'broken'
+    this.#closeReason ??= this.#isBroken ? 'broken' : 'client'
     this.#frames.close()
-    this.#waiting?.clear()
     this.#releaseClaim()
     this.#responses.abandon()
     if (this.#softwareRow !== undefined) this.#deps.probe.onSoftwareGone(this.#softwareRow)
@@ -341,7 +351,7 @@ export class KafkaConnection
     header.apiVersion = -1
     try {
       header.parse(buffer, start, end)
-      const canWait = header.apiKey === PRODUCE && !this.#isGone
+      const canWait = header.apiKey === PRODUCE && !(this.#isGone && this.#waitingCount > 0)
       if (canWait && !admission.mayWork(this, this.#costOf(end - start))) return false
       if (this.reauthentication?.allows(header.apiKey, receivedMs) === false) {
         this.#reject('denied', 'the SASL session expired without re-authentication', {})
@@ -632,6 +642,7 @@ export class KafkaConnection
       ({ lent, sizeBytes, receivedMs, summaries }) =>
         this.#canHandle() && this.#dispatch(lent, 0, sizeBytes, receivedMs, summaries),
     )
+    if (this.#waitingCount > 0 && !this.#canHandle()) this.#waiting!.returnCredit()
     this.#frames.proceed()
     this.#updateReading()
   }
@@ -662,10 +673,10 @@ export class KafkaConnection
     if (this.isClosed) return
     if (this.#responses.holdsChunks || this.#unsentBytes > 0) this.#settle()
     const restMs = nowMs - this.activeMs
-    const { options, memory, admission } = this.#deps
+    const { options, memory } = this.#deps
     const isAnswered = this.#responses.unanswered + this.#waitingCount === 0
     const isInsideRequest = this.#frames.gatheredBytes > 0 && isAnswered
-    const isWaitedFor = memory.waiterCount > 0 || (memory.isExhausted && admission.waitingCount > 0)
+    const isWaitedFor = memory.waiterCount > 0
     // A paused connection cannot make progress, so it is not stalled. The exception is a throttled
     // one, which must not hold on to memory that others are waiting for.
     const isExcused = this.#isPaused && !(isWaitedFor && this.#throttle !== undefined)

@@ -14,6 +14,7 @@ export interface WaitingRequest {
   readonly lent: Buffer
   readonly sizeBytes: number
   readonly receivedMs: number
+  readonly claim: Claim | undefined
   /** Undefined while a worker has the request. */
   summaries: BatchSummaries | undefined
   /** The size of the recompressed records in `summaries`. */
@@ -32,26 +33,22 @@ export class WaitingRequests {
     this.#owner = owner
   }
 
-  /** Copies the frame, to whose start `tasks` refer. Releases `claim` once they are done. */
+  /** Copies the frame, to whose start `tasks` refer. */
   add(
     frame: Buffer,
     receivedMs: number,
     tasks: readonly BatchTask[] | undefined,
     claim: Claim | undefined,
   ): void {
-    const { pool, memory, workers, admission } = this.#deps
+    const { pool, memory, workers } = this.#deps
     const lent = pool.lend(frame.length)
     const sizeBytes = frame.copy(lent)
     const summaries = tasks ? undefined : NONE
-    const request: WaitingRequest = { lent, sizeBytes, receivedMs, summaries, heldBytes: 0 }
+    const request: WaitingRequest = { lent, sizeBytes, receivedMs, claim, summaries, heldBytes: 0 }
     memory.requestBytes += lent.length
     this.requests.push(request)
-    if (tasks === undefined) {
-      admission.release(claim)
-      return
-    }
+    if (tasks === undefined) return
     workers!.run(SUMMARIZE, lent.subarray(0, sizeBytes), tasks, (results = NONE) => {
-      admission.release(claim)
       request.summaries = results
       for (const { recompressed } of results.values())
         request.heldBytes += recompressed?.length ?? 0
@@ -67,13 +64,19 @@ export class WaitingRequests {
     while (requests[0]?.summaries && handle(requests[0])) this.#release(requests.shift()!)
   }
 
+  /** Returns the credit of the requests that no worker has. */
+  returnCredit(): void {
+    for (const one of this.requests) if (one.summaries) this.#deps.admission.release(one.claim)
+  }
+
   /** Drops the requests. One that a worker has keeps its memory until the job ends. */
   clear(): void {
     for (const request of this.requests.splice(0)) if (request.summaries) this.#release(request)
   }
 
-  #release({ lent, heldBytes }: WaitingRequest): void {
-    const { memory, pool } = this.#deps
+  #release({ lent, claim, heldBytes }: WaitingRequest): void {
+    const { memory, pool, admission } = this.#deps
+    admission.release(claim)
     memory.requestBytes -= lent.length
     memory.release(heldBytes)
     pool.giveBack(lent)

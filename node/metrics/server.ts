@@ -79,6 +79,12 @@ const REQUESTS: readonly Family[] = [
     'Number of requests that have been received and are awaiting a response.',
     ({ node }) => node.server.probe.inFlight,
   ),
+  single(
+    'odradek_admission_queue_size',
+    'gauge',
+    'Number of requests that cannot start yet, because the node is busy with others.',
+    ({ node }) => node.server.admission.waitingCount,
+  ),
   {
     name: 'odradek_admission_wait_seconds',
     type: 'histogram',
