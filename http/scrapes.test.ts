@@ -84,7 +84,7 @@ function nodeWith(partitionCount: number, level = 'auto'): ScrapedNode {
       reassignedLogCount: 0,
       moves: { remainingBytes: 2, results: { failed: 1 } },
     },
-    server: { probe: new ServerProbe() },
+    server: { probe: new ServerProbe(), admission: { waitingCount: 0 } },
     groups: {
       probe: new CoordinatorProbe(),
       lateRequests: { rejected: 0 },

@@ -123,7 +123,10 @@ export interface ScrapedNode {
     }
   }
   readonly schemas?: Pick<SchemaRegistry, 'isFollowing' | 'probe' | 'state'>
-  readonly server: { readonly probe: ServerProbe }
+  readonly server: {
+    readonly probe: ServerProbe
+    readonly admission: { readonly waitingCount: number }
+  }
   readonly groups: {
     readonly probe: CoordinatorProbe
     readonly lateRequests: { readonly rejected: number }
