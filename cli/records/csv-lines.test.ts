@@ -79,14 +79,14 @@ describe('cli/records/csv-lines', () => {
       assert.match((await read(file)).problem, /^line 2: .*title/)
   })
 
-  it('loads the row labels of pandas and R, unless a schema has no field for them', async () => {
+  it('loads the row numbers of pandas and R, unless a schema has no field for them', async () => {
     const schema = { type: 'record', name: 'R', fields: [{ name: 'sku', type: 'string' }] }
     const parsed = parseSchema({ format: 'AVRO', text: JSON.stringify(schema), imports: [] })
     for (const delimiter of ',;\t|') {
       for (const [text, labels] of [
         [',sku\n0,tea\n', { column1: '0' }],
-        ['"","sku"\n"Mazda RX4","tea"\n', { column1: 'Mazda RX4' }],
-        [',,sku\na,b,tea\n', { column1: 'a', column2: 'b' }],
+        ['"","sku"\n"1","tea"\n', { column1: '1' }],
+        [',sku\n37,tea\n', { column1: '37' }],
         [',sku\n,tea\n', {}],
       ] as const) {
         const file = text.replaceAll(',', delimiter)
@@ -97,6 +97,33 @@ describe('cli/records/csv-lines', () => {
       }
     }
     assert.match((await read(',column1\n0,tea')).problem, /no name/)
+  })
+
+  it('does not load a title in any cell of the first row as the header', () => {
+    const form = fc.record({
+      names: fc.subarray(['sku', '#', '2nd', 'Q1 2026'], { minLength: 2 }),
+      at: fc.nat(),
+      delimiter: fc.constantFrom(...',;\t|'),
+      quote: fc.constantFrom('', '"'),
+      size: fc.integer({ min: 1, max: 50 }),
+    })
+    return fc.assert(
+      fc.asyncProperty(form, async ({ names, at, delimiter, quote, size }) => {
+        const title = names.map((_, column) => (column === at % names.length ? 'My title' : ''))
+        const file = [title, names, names.map(() => '1')]
+          .map((row) => row.map((cell) => quote + cell + quote).join(delimiter))
+          .join('\n')
+        const { rows, problem } = await read(file, {}, size)
+        assert.deepEqual(rows, [])
+        assert.match(problem, /^line 2: .*title/)
+      }),
+    )
+  })
+
+  it('asks for the name of a column of row labels that are text', async () => {
+    const { rows, problem } = await read('"","mpg","cyl"\n"Mazda RX4",21,6\n')
+    assert.deepEqual(rows, [])
+    assert.match(problem, /^line 2: column 1 .*name the column/)
   })
 
   it('yields no record below comments, or warns if they have the shape of a header', () => {
@@ -124,6 +151,23 @@ describe('cli/records/csv-lines', () => {
     )
   })
 
+  it('yields no record of comments that are quoted, or follow a hint or an empty row', () => {
+    const form = fc.record({
+      above: fc.constantFrom('', 'sep=,\n', ',,\n'),
+      comment: fc.constantFrom('# export\n', '# by ann,2026\n', '"# by ann","2026"\n'),
+      count: fc.integer({ min: 1, max: 10 }),
+      size: fc.integer({ min: 1, max: 50 }),
+    })
+    return fc.assert(
+      fc.asyncProperty(form, async ({ above, comment, count, size }) => {
+        const comments = Array.from({ length: count }, (_, at) => comment.replace('#', `# ${at}`))
+        const { rows, problem } = await read(`${above}${comments.join('')}a,b,c\n`, {}, size)
+        assert.deepEqual(rows, [])
+        assert.match(problem, /comment/)
+      }),
+    )
+  })
+
   it('yields no record of a title that has several lines', async () => {
     for (const title of ['Sales\nMay\n', 'Sales,\nMay,\n', '; Sales\n; May\n']) {
       for (const table of ['a,b\n1,2\n', '"a";"b"\n1;2\n']) {
@@ -134,21 +178,30 @@ describe('cli/records/csv-lines', () => {
     }
   })
 
-  it('loads a header and rows that only begin like comments', async () => {
-    for (const file of [
-      '#,name\n#1,tea',
-      '# name, city\nAnn, Brno',
-      '% change\nn/a',
-      '#sku,name\na,tea',
-      '# sku,name\na,tea',
-      '# x, y\n1, 2',
-      '#order,total\n#1001,5',
-      '"# of cups"\nmany',
-      'color\n#fff',
-    ]) {
-      const { rows, problem } = await read(file)
-      assert.deepEqual([rows.length, problem], [1, ''], file)
-    }
+  it('loads a header and rows that only begin like comments, and names it in a warning', () => {
+    const form = fc.record({
+      first: fc.constantFrom('#', '#id', '# of cups', '% change', '--flag', '// path'),
+      others: fc.subarray(['name', 'city']),
+      cells: fc.array(fc.constantFrom('1', 'tea', '#1001', '# 2', '--'), { minLength: 1 }),
+      delimiter: fc.constantFrom(...',;\t|'),
+      size: fc.integer({ min: 1, max: 50 }),
+    })
+    return fc.assert(
+      fc.asyncProperty(form, async ({ first, others, cells, delimiter, size }) => {
+        const names = [first, ...others]
+        const table = cells.map((cell) => [cell, ...others.map(() => 'x')])
+        const file = [names, ...table].map((row) => row.join(delimiter)).join('\n')
+        const rows = table.map((row) =>
+          JSON.stringify(Object.fromEntries(names.map((name, at) => [name, row[at]]))),
+        )
+        const warnings: string[] = []
+        const notify = (line: string) => void warnings.push(line)
+        assert.deepEqual(await read(file, { notify }, size), { rows, problem: '' })
+        const isRowNumber = first === '#' && others.length > 0
+        assert.equal(warnings.length, isRowNumber ? 0 : 1)
+        assert.ok(warnings.every((line) => line.includes(`"${first}"`)))
+      }),
+    )
   })
 
   it('reads optional enums and numbers, and the timestamps of spreadsheets', async () => {

@@ -1,6 +1,7 @@
 /** Converts the rows of a CSV file to JSON objects, whose properties are named by its header. */
 import { type CsvError, parse } from 'csv-parse'
 import { UserError } from '../../base/errors.ts'
+import { shown } from '../../libraries/schemas/schema.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
 import { decoded, type LineOptions } from './input-lines.ts'
 import { jsonOfText } from './record-fields.ts'
@@ -22,7 +23,8 @@ const LINE_END = /\r\n?|\n/g
 /** CSV has no syntax for comments, and a header such as `# x,y` can begin like one. */
 const COMMENT = /^\s*(?:#(?![,;\t|])|\/[/*]|--|%)/
 const ABOVE_HEADER = 'remove any title or comments above the header'
-const LABELS = 'warning: the first column has no name in the header, so it is read as row labels'
+/** The name of the column in which pandas and R number the rows. They leave it unnamed. */
+const ROW_NUMBERS = 'column1'
 const BLANK = Buffer.alloc(0)
 const PROBLEMS: Readonly<Record<string, string>> = {
   CSV_QUOTE_NOT_CLOSED: 'a quote is not closed',
@@ -68,7 +70,7 @@ class RowConverter {
   mayBeInComments: boolean
   readonly #options: CsvOptions
   #names: readonly string[] | undefined
-  #labelCount: number | undefined
+  #isNumbered: boolean | undefined
   #lines: Buffer[] = []
   /** The index of the header's line, until it is taken, if it may be a title or a comment. */
   #doubtfulAt: number | undefined
@@ -88,15 +90,16 @@ class RowConverter {
     const isEmpty = cells.every((cell) => cell.trim() === '') || (!this.#names && HINT.test(text))
     let line: Buffer = BLANK
     if (!isEmpty && this.#names !== undefined) {
-      // Row labels begin in the first row. A later value in such a column is out of place.
-      if (this.#labelCount === undefined) {
-        this.#labelCount = labelCountOf(this.#names, cells)
-        if (this.#labelCount > 0) this.#options.notify(LABELS)
-      }
-      line = jsonOf(this.#names, this.#labelCount, cells, this.#options)
+      this.#isNumbered ??= this.#checkRowNumbers(this.#names, cells)
+      line = jsonOf(this.#names, this.#isNumbered, cells, this.#options)
       if (this.mayBeInComments) this.#checkComment(cells, line.length)
     } else if (!isEmpty) {
+      this.mayBeInComments = COMMENT.test(text)
       this.#names = namesOf(cells)
+      if (this.mayBeInComments) {
+        const problem = `the header begins with ${shown(cells[0])}, which may be a comment`
+        this.#options.notify(`warning: ${problem}; if it is one, remove its line`)
+      }
       const isSingle = this.#names.filter(Boolean).length === 1
       if (this.mayBeInComments || isSingle) this.#doubtfulAt = this.#lines.length
     }
@@ -120,6 +123,13 @@ class RowConverter {
     return new UserError(text.includes(ABOVE_HEADER) ? text : `${text}; ${ABOVE_HEADER}`)
   }
 
+  /** Only a number is accepted, because text below an empty name may be a header below a title. */
+  #checkRowNumbers(names: readonly string[], firstRow: readonly string[]): boolean {
+    if (names[0] !== '' || names.includes(ROW_NUMBERS) || !/^\d+$/.test(firstRow[0]!)) return false
+    this.#options.notify('warning: the first column has no name, so it is read as row numbers')
+    return true
+  }
+
   /** A header that begins like a comment is accepted once an ordinary row fits it. */
   #checkComment(cells: readonly string[], sizeBytes: number): void {
     const isComment = COMMENT.test(cells[0]!)
@@ -127,7 +137,6 @@ class RowConverter {
     if (isComment && this.#commentBytes < ROW_BYTES_MAX) return
     this.mayBeInComments = false
     this.#doubtfulAt = undefined
-    this.#options.notify('warning: the first line begins like a comment, but is read as the header')
   }
 }
 
@@ -197,16 +206,9 @@ function namesOf(cells: readonly string[]): string[] {
   return names
 }
 
-/** Counts the unnamed columns in which pandas and R put the labels of the rows, before the data. */
-function labelCountOf(names: readonly string[], firstRow: readonly string[]): number {
-  const count = names.findIndex(Boolean)
-  const isFree = (at: number) => !names.includes(`column${at + 1}`)
-  return firstRow.slice(0, count).every((cell, at) => cell.trim() !== '' && isFree(at)) ? count : 0
-}
-
 function jsonOf(
   names: readonly string[],
-  labelCount: number,
+  isNumbered: boolean,
   cells: readonly string[],
   options: CsvOptions,
 ): Buffer {
@@ -221,11 +223,12 @@ function jsonOf(
   }
   const fields = options.type?.kind === 'record' ? options.type.fields : undefined
   const properties = cells.flatMap((cell, at) => {
-    const name = at < labelCount ? `column${at + 1}` : names[at]
+    const isRowNumber = isNumbered && at === 0
+    if (isRowNumber && fields?.has(ROW_NUMBERS) === false) return []
+    const name = isRowNumber ? ROW_NUMBERS : names[at]
     if (!name && cell.trim() === '') return []
-    if (at < labelCount && fields?.has(name!) === false) return []
     if (!name) {
-      const advice = `${ABOVE_HEADER}, and quote cells that contain the delimiter`
+      const advice = `name the column, ${ABOVE_HEADER}, or quote cells that contain the delimiter`
       throw new UserError(`column ${at + 1} has a value, but no name in the header; ${advice}`)
     }
     const text = cell.replace(LINE_END, '\n')

@@ -69,6 +69,13 @@ describe('cli/commands/topics/produce and consume', () => {
     )
   })
 
+  it('sends no record if a comment hides the header that has --key-field', async () => {
+    const file = '# by ann,2026\nsku,count\ntea,1\n'
+    const { code, err } = await run('produce commented -i csv --key-field sku', file)
+    assert.equal(code, 1)
+    assert.match(err, /^warning: .*comment.*\n.*line 2: .*sent 0 records/)
+  })
+
   for (const schemaType of variants(['AVRO', 'JSON', 'PROTOBUF'] as const)) {
     it(`gives the cells of CSV the types of a schema in ${schemaType}`, async () => {
       const url = nodes.schemaRegistryUrl
