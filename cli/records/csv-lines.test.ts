@@ -91,12 +91,20 @@ describe('cli/records/csv-lines', () => {
       ] as const) {
         const file = text.replaceAll(',', delimiter)
         const rows = [JSON.stringify({ ...labels, sku: 'tea' })]
-        assert.deepEqual(await read(file), { rows, problem: '' })
-        const typed = await read(file, { type: parsed.valueType(undefined) })
+        // A tab before the only name may be an indent.
+        const options = delimiter === '\t' ? { delimiter } : {}
+        assert.deepEqual(await read(file, options), { rows, problem: '' })
+        const typed = await read(file, { ...options, type: parsed.valueType(undefined) })
         assert.deepEqual(typed, { rows: ['{"sku":"tea"}'], problem: '' })
       }
     }
     assert.match((await read(',column1\n0,tea')).problem, /no name/)
+  })
+
+  it('loads a single column whose header is indented with a tab', async () => {
+    assert.deepEqual(await read('\tsku\ntea\n'), { rows: ['{"sku":"tea"}'], problem: '' })
+    assert.match((await read('\tsku\n0\ttea\n')).problem, /^line 2: .*--delimiter/)
+    assert.deepEqual((await read('\ta\tb\n0\t1\t2\n')).rows, ['{"column1":"0","a":"1","b":"2"}'])
   })
 
   it('does not load a title in any cell of the first row as the header', () => {

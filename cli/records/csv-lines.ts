@@ -176,8 +176,7 @@ async function readHeader(chunks: AsyncIterator<Buffer>) {
   for (let head = BLANK; head.length <= HEADER_BYTES_MAX; ) {
     const { value, done } = await chunks.next()
     if (!done) head = Buffer.concat([head, value])
-    // A tab before the first name is a delimiter.
-    const text = head.toString().replace(/^\s*[\r\n]/, '')
+    const text = head.toString().trimStart()
     if (text.includes('\0')) throw new UserError('the input is not text; save the sheet as CSV')
     const header = FIRST_LINE.exec(text)?.[1]
     if (header !== undefined || done) return { head, header: header ?? text }
@@ -188,9 +187,9 @@ async function readHeader(chunks: AsyncIterator<Buffer>) {
 const withoutQuoted = (line: string): string => line.replace(/"[^"]*"/g, '""')
 
 function delimiterIn(header: string): string {
-  const hinted = HINT.exec(header.trimStart())?.[1]
-  const found = DELIMITERS.filter((one) => withoutQuoted(header.trimStart()).includes(one))
-  if (found.length < 2) return hinted ?? found[0] ?? (header.startsWith('\t') ? '\t' : ',')
+  const hinted = HINT.exec(header)?.[1]
+  const found = DELIMITERS.filter((one) => withoutQuoted(header).includes(one))
+  if (found.length < 2) return hinted ?? found[0] ?? ','
   const list = found.map((one) => JSON.stringify(one)).join(' and ')
   throw new UserError(`the header contains ${list}; choose one with --delimiter`)
 }
