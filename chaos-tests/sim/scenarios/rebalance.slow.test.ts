@@ -1,11 +1,11 @@
 /** Tests the commands that rebalance and resize a cluster, on simulated nodes. */
 
 import assert from 'node:assert/strict'
-import { variants } from '../../../base/testing/test-run.ts'
+import { seeds, variants } from '../../../base/testing/test-run.ts'
 import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import { healthOf, summaryOf } from '../../../cli/commands/cluster/cluster.ts'
 import { followRebalance } from '../../../cli/commands/placement/progress.ts'
-import { rebalance, rebalanceGoal } from '../../../cli/commands/placement/rebalance.ts'
+import { Moves, rebalance, rebalanceGoal } from '../../../cli/commands/placement/rebalance.ts'
 import { addNodes, emptyNodes, removeNodes } from '../../../cli/commands/placement/resize.ts'
 import { silenceOutput } from '../../../cli/testing/silence.ts'
 import { COPIES_PER_NODE_MAX } from '../../../kafka/metadata/rebalance/decisions.ts'
@@ -84,6 +84,40 @@ describe('rebalancing and resizing', () => {
     }
     await Operated.play('lifted', play, FOURTH_LATER)
   })
+
+  for (const seed of seeds(2)) {
+    it(`carries out a plan although the last one advances until it starts, seed ${seed}`, async () => {
+      const isAdding = seed % 2 === 0
+      const play = async (all: Operated) => {
+        await create(all, 'orders', 18, 2)
+        await fill(all, 'orders', 1)
+        await all.start(4)
+        await all.withClient((one) => rebalance(one, 'text', { yes: true, throttle: '100KB' }))
+        await all.start(5)
+        const client = all.connect()
+        const goal = isAdding
+          ? rebalanceGoal([5], {})
+          : { ...rebalanceGoal([], {}), goal: 'empty' as const, leavingNodes: [4] }
+        const moves = await all.ask(Moves.plan(client, 'text', goal, NOW))
+        const status = () => all.ask(rebalanceStatus(remoteRequests(client)))
+        assert.ok((await status()).moves.some(({ hasStarted }) => !hasStarted))
+        while ((await status()).moves.some(({ hasStarted }) => !hasStarted)) {
+          await all.cluster.sim.runFor(50)
+        }
+        await all.ask(moves.start())
+        const finished = moves.finish().catch((error: unknown) => error)
+        all.wipe(5)
+        await all.start(5)
+        await all.withClient((one) => rebalance(one, 'text', { throttle: 'none' }))
+        assert.equal(await all.ask(finished), undefined)
+        assert.deepEqual(
+          moves.plan.nodes.map(({ nodeId }) => replicaCounts(all, [nodeId])[0]),
+          moves.plan.nodes.map(({ after }) => after.replicas),
+        )
+      }
+      await Operated.play(`overtaken ${seed}`, play, { nodes: 5, startIds: [1, 2, 3] })
+    })
+  }
 
   it('has added a node whose moves were replaced, whatever the partition sizes', async () => {
     const play = async (all: Operated) => {

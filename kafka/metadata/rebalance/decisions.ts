@@ -16,6 +16,7 @@ import { dedicatedNodes } from '../placement/cluster-layout.ts'
 import { MOVES_MAX } from './planning.ts'
 import {
   isReassigning,
+  isSameList,
   leavingNodes,
   leavingRecords,
   type Move,
@@ -49,7 +50,7 @@ export function decideStart(
     const topic = image.topics.get(name)
     const partition = topic?.partitions[index]
     if (topic === undefined || partition === undefined) continue
-    const move = { topicId: topic.id, index, from, to }
+    const move = rebased(image, { topicId: topic.id, index, from, to }, partition)
     if (stateOf(move, partition) === 'obsolete') continue
     if (to.length < from.length) return rejected('A rebalance cannot remove replicas.')
     const invalid = validateAssignment(to, partition, image, true)
@@ -65,6 +66,14 @@ export function decideStart(
     ...leavingRecords(image, leaving),
   ]
   return { records, result: moves.size }
+}
+
+/** The plan in progress keeps starting its moves while its successor awaits confirmation. */
+function rebased(image: MetadataImage, move: Move, partition: PartitionImage): Move {
+  const earlier = storedPlan(image)?.moves.get(moveKey(move.topicId, move.index))
+  if (earlier === undefined || stateOf(move, partition) !== 'obsolete') return move
+  const isSuccessor = isSameList(earlier.from, move.from) && earlier.to.length <= move.to.length
+  return isSuccessor ? { ...move, from: earlier.to } : move
 }
 
 /**

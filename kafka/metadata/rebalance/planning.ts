@@ -67,13 +67,7 @@ export function* planCluster(
     for (const partition of image.topics.get(name)!.partitions) {
       const { index } = partition
       if (index % 20 === 0) yield
-      summary.add(
-        name,
-        partition,
-        partitions[index]!.sizeBytes,
-        plan.replicas[at]![index]!,
-        isEmptying,
-      )
+      summary.add(name, partition, partitions[index]!, plan.replicas[at]![index]!, isEmptying)
     }
   }
   const { moves, stuck, loads } = summary
@@ -198,14 +192,15 @@ class Summary {
   add(
     topic: string,
     partition: PartitionImage,
-    sizeBytes: number,
+    { replicas: plannedBefore, sizeBytes }: ExistingTopic['partitions'][number],
     to: readonly number[],
     isEmptying: boolean,
   ): void {
     const from = wantedReplicas(partition)
     const leader = leaderOf(this.#image, partition)
     const needsElection = !isEmptying && leader !== to[0] && partition.isr.includes(to[0]!)
-    const isMoved = !isSameList(from, to) || needsElection
+    // A queued move that this plan drops may start before it is replaced, and must then be undone.
+    const isMoved = !isSameList(from, to) || !isSameList(plannedBefore, to) || needsElection
     if (isMoved) this.moves.push({ topic, partition: partition.index, from, to, sizeBytes })
     if (to.some((id) => this.loads.get(id)!.state === 'leaving')) {
       if (!this.stuck.has(topic)) this.stuck.set(topic, [])
