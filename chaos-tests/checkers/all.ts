@@ -11,6 +11,7 @@ import {
 } from './groups.ts'
 import type { History, Violation } from './history.ts'
 import { membersBehind, membersWithoutDisk, prematureReplicaRemovals } from './in-sync.ts'
+import { lostJobs } from './jobs.ts'
 import { twoLeaders } from './leaders.ts'
 import { memoryBeyondLimit } from './memory.ts'
 import { metadataOrder } from './metadata.ts'
@@ -50,6 +51,7 @@ export const CHECKERS: readonly Checker[] = [
   abortedReads,
   tornTransactions,
   stuckStableOffsets,
+  lostJobs,
   vanishedReads,
   unwrittenReads,
   corruptReads,

@@ -242,6 +242,9 @@ const BROKEN: Readonly<Record<string, () => Entry[]>> = {
   'torn-transaction': () => [transacted({ outcome: 'unknown' }), committedRead([['a'], []])],
   'aborted-read': () => [transacted({ outcome: 'aborted' }), committedRead([['a'], ['a']])],
   zombie: () => [transacted({ isFenced: true }), committedRead([['a'], ['a']])],
+  'lost-job': () => [
+    { op: 'job', client: 'q', value: 'a', startMs: tick(), endMs: tick(), outcome: 'ok', runs: 0 },
+  ],
   'stuck-stable-offset': () => [committedRead([[], []], true)],
   'new-topic-lost': () => [remade(['a', 'b'], ['a'])],
   'deleted-read': () => [send(['a'], 0), trim(1), poll(0, [[0, 'a']])],

@@ -13,8 +13,8 @@ interface Guarantee {
   readonly codes: string
   /** The kind of operation that is counted. */
   readonly unit: string
-  /** True for a check of real processes, which is listed only if the runner reports a count. */
-  readonly isOptional?: boolean
+  /** True for a check that the simulation does not make. */
+  readonly isRealOnly?: boolean
   /** Without this function, the count is the runner's for the first code. */
   readonly count?: (history: History, writes: WriteCounts) => number
 }
@@ -100,6 +100,13 @@ const GUARANTEES: readonly Guarantee[] = [
     codes: 'zombie',
     unit: 'transactions',
     count: (history) => readTransactions(history, true),
+  },
+  {
+    text: 'Every job that was added to a queue runs',
+    codes: 'lost-job',
+    isRealOnly: true,
+    unit: 'jobs',
+    count: sum('job', isOk),
   },
   {
     text: 'A partition has one owner in a group generation',
@@ -236,19 +243,19 @@ const GUARANTEES: readonly Guarantee[] = [
   {
     text: 'Writes continue during a tolerable fault',
     codes: 'no-progress',
-    isOptional: true,
+    isRealOnly: true,
     unit: 'faults',
   },
   {
     text: 'Throughput holds up during a lasting fault',
     codes: 'progress',
-    isOptional: true,
+    isRealOnly: true,
     unit: 'faults',
   },
   {
     text: 'All replicas rejoin the ISR and the run completes',
     codes: 'run',
-    isOptional: true,
+    isRealOnly: true,
     unit: 'faults',
   },
 ]
@@ -264,16 +271,19 @@ export interface Evidence {
   readonly history: History
   readonly violations: readonly Violation[]
   readonly observed: Observed
+  /** The first codes of the guarantees that the runner can check. Default: the simulation's. */
+  readonly checkable?: readonly string[]
 }
 
 export function checkedGuarantees(
-  { history, violations, observed }: Evidence,
+  { history, violations, observed, checkable }: Evidence,
   writes: WriteCounts,
 ): CheckedGuarantee[] {
-  const listed = GUARANTEES.filter(({ codes, isOptional }) => !isOptional || codes in observed)
-  const rows = listed.map(({ text, codes, unit, count }) => {
-    const checked = count?.(history, writes) ?? observed[codes.split(' ')[0]!] ?? 0
-    return { text, unit, checked, violations: 0 }
+  const violated = new Set(violations.map(({ checker }) => guaranteeOf(checker)))
+  const rows = GUARANTEES.flatMap(({ text, codes, unit, count, isRealOnly }) => {
+    const code = codes.split(' ')[0]!
+    if (!(checkable?.includes(code) ?? !isRealOnly) && !violated.has(text)) return []
+    return { text, unit, checked: count?.(history, writes) ?? observed[code] ?? 0, violations: 0 }
   })
   for (const { checker } of violations) {
     const text = guaranteeOf(checker)

@@ -221,6 +221,15 @@ export interface CommittedRead extends Timed {
   readonly isStuck: boolean
 }
 
+/** A job that was added to a queue. */
+export interface Job extends Timed {
+  readonly op: 'job'
+  readonly value: string
+  outcome: Outcome
+  /** How often a worker has run the job. */
+  runs: number
+}
+
 /** A node claims leadership of a Raft term (scope 'raft') or of a partition ('topic-0'). */
 export interface Leader {
   readonly op: 'leader'
@@ -360,6 +369,7 @@ export type Entry =
   | Remade
   | Transacted
   | CommittedRead
+  | Job
   | Leader
   | DurableVote
   | Elected

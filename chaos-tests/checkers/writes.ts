@@ -16,6 +16,12 @@ export const NO_WRITES = {
   verified: 0,
   /** Records acknowledged with acks=all whose partition could not be read at the end. */
   unread: 0,
+  /** Records acknowledged with acks=all that retention or a client had deleted by the end. */
+  deleted: 0,
+  /** Records acknowledged with acks=0 or 1, which may be lost. */
+  unreplicated: 0,
+  /** Records acknowledged with acks=all to a client that did not learn their offsets. */
+  unplaced: 0,
   lost: 0,
   /** Records of idempotent producers that were seen at more than one offset. */
   duplicated: 0,
@@ -53,14 +59,16 @@ export function writesOf(history: History): Writes {
       counts[COUNT_OF[outcome]] += values.length
       if (outcome === 'unknown') counts.recovered += values.filter((one) => stored.has(one)).length
       if (send.isIdempotent) flag(send, 'duplicated', values.filter(isRepeated))
-      if (!isAcknowledgedByAll(send) || offset === undefined) continue
-      if (start === undefined) {
-        counts.unread += values.length
-        continue
+      if (outcome !== 'ok') continue
+      if (!isAcknowledgedByAll(send)) counts.unreplicated += values.length
+      else if (offset === undefined) counts.unplaced += values.length
+      else if (start === undefined) counts.unread += values.length
+      else {
+        const kept = values.slice(Math.max(0, start - offset))
+        counts.verified += kept.length
+        counts.deleted += values.length - kept.length
+        flag(send, 'lost', kept.filter(isMissing))
       }
-      const kept = values.slice(Math.max(0, start - offset))
-      counts.verified += kept.length
-      flag(send, 'lost', kept.filter(isMissing))
     }
   }
   return { counts, anomalies }

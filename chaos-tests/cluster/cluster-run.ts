@@ -19,9 +19,11 @@ import { ClientContext } from '../sim/workloads/client-context.ts'
 import { type MemberSpec, runMember } from '../sim/workloads/groups.ts'
 import { type ProducerSpec, runProducer } from '../sim/workloads/producers.ts'
 import { type ReaderSpec, runReader } from '../sim/workloads/readers.ts'
+import { runTransactor, type TransactorSpec } from '../sim/workloads/transactional-producers.ts'
 import { runKafkajsWorkload } from './kafkajs-workload.ts'
 import type { LoopDisk } from './machine.ts'
 import { Deck } from './presets.ts'
+import { runQueue } from './queue-workload.ts'
 import type { ClusterFault, Stage } from './stage.ts'
 
 export const TARGETS = ['leader', 'follower', 'controller', 'coordinator', 'any'] as const
@@ -54,6 +56,7 @@ export interface InjectedFault {
 
 const TOPIC = 'chaos'
 const STRANGER_TOPIC = 'chaos-stranger'
+const QUEUE = { name: 'chaos-jobs', partitions: 3 }
 const PARTITIONS = 6
 const STRANGER_PARTITIONS = 2
 const GROUP = 'chaos-group'
@@ -216,7 +219,7 @@ export class ClusterRun {
     if (last !== undefined) last.wholeAfterMs ??= Math.round(performance.now() - beganMs)
   }
 
-  /** Waits until every producer has written, the reader has read, and every group has formed. */
+  /** Waits until every client has succeeded once, and every group has formed. */
   async #waitForWorkload(): Promise<void> {
     const { entries } = this.recorder
     await this.#waitForWrites()
@@ -226,6 +229,8 @@ export class ClusterRun {
           .filter(({ outcome }) => outcome === 'ok')
           .map(({ client }) => client),
         ...entriesOf(entries, 'poll').map(({ client }) => client),
+        ...entriesOf(entries, 'committed-read').map(({ client }) => client),
+        ...entriesOf(entries, 'job').flatMap(({ client, runs }) => (runs > 0 ? client : [])),
         ...entriesOf(entries, 'assign').map(({ group }) => group),
       ])
       // A member may have no partitions, so its group stands for it.
@@ -247,6 +252,7 @@ export class ClusterRun {
     const counts = new Map([
       [TOPIC, PARTITIONS],
       [STRANGER_TOPIC, STRANGER_PARTITIONS],
+      [QUEUE.name, QUEUE.partitions],
     ])
     const response = await this.#observer.request(
       undefined,
@@ -290,6 +296,19 @@ export class ClusterRun {
       }
     }
     this.#start('reader', 'readers', (one) => runReader(one, reader))
+    const transactor: TransactorSpec = {
+      kind: 'transactor',
+      topic: 'chaos-transactions',
+      replicas: Math.min(REPLICAS, this.#group.nodes.length),
+      abortChance: 0.2,
+      successionChance: 0.1,
+      isPunctual: true,
+      pauseMs: 200,
+      timeoutMs: TIMEOUT_MS,
+      deliveryTimeoutMs: SYNC_TIMEOUT_MS,
+    }
+    this.#start('transactor', 'writers', (one) => runTransactor(one, transactor))
+    this.#start('queue', 'readers', (one) => runQueue(one, QUEUE))
     if (!this.#options.hasStranger) return
     const { mesh } = this.#group
     this.#start('stranger', 'readers', (one) => {
@@ -326,7 +345,7 @@ export class ClusterRun {
   }
 
   async #stopWorkload(): Promise<void> {
-    for (const { context } of this.#actors) context.isOver = true
+    for (const { context } of this.#actors) Object.assign(context, { isOver: true, isCalm: true })
     const all = Promise.all(this.#actors.map(({ ended }) => ended))
     await within(all, STOPPED_WITHIN_MS, 'the workload did not stop')
   }

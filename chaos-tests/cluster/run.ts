@@ -1,6 +1,7 @@
 /**
- * Runs real nodes under real faults. Producers, consumers and groups run while one fault at a time
- * is injected. At the end all data is read back, and the simulation's checkers verify the history.
+ * Runs real nodes under real faults. Producers, consumers, groups, transactions and a queue run
+ * while one fault at a time is injected. At the end all data is read back, and the simulation's
+ * checkers verify the history.
  * Each run writes a folder with the fault schedule, the history, the node logs and an HTML report.
  *
  *   npm run chaos:cluster -- --minutes 5 --faults kill,pause,restart [--seed S] [--nodes N]
@@ -42,6 +43,12 @@ const RETENTION = {
   'log.retention.check.interval.ms': '500',
   'offsets.retention.check.interval.ms': '500',
 }
+/** The guarantees that the workload exercises, and that can be checked from outside the nodes. */
+const CHECKABLE = [
+  ...['lost-write', 'duplicate', 'producer-order', 'inconsistent-offsets', 'int-nonmonotonic-poll'],
+  ...['torn-transaction', 'zombie', 'lost-job', 'double-owner', 'offset-commit-regress'],
+  ...['wrong-search', 'two-leaders', 'no-progress', 'run'],
+]
 /** The environment variable that tells a process that it runs in its own network namespace. */
 const INSIDE = 'CHAOS_NAMESPACE'
 
@@ -201,10 +208,11 @@ function check(flags: Flags, run: ClusterRun, failures: readonly Violation[]): E
   if (isLasting) violations.push(...late)
   const observed = {
     run: schedule.length,
-    progress: isLasting ? schedule.length : 0,
+    progress: schedule.length,
     'no-progress': checkedFaultCount(history, isTolerable),
   }
-  return { history, violations, observed }
+  const checkable = isLasting ? [...CHECKABLE, 'progress'] : CHECKABLE
+  return { history, violations, observed, checkable }
 }
 
 function writeReport(flags: Flags, { run, group, evidence }: Outcome): void {
@@ -226,8 +234,8 @@ function writeReport(flags: Flags, { run, group, evidence }: Outcome): void {
   const lines = violations.map(({ checker, message }) => `${checker}: ${message}\n`)
   writeFileSync(join(folder, 'violations.txt'), lines.join(''))
   const title = `${counted(flags.nodes, 'real node')}, seed ${seed}, commit ${report.commit}`
-  const command = commandOf(flags)
-  writeFileSync(join(folder, 'report.html'), reportPage({ ...evidence, title, command }))
+  const details = { title, command: commandOf(flags), durationMs: run.recorder.nowMs }
+  writeFileSync(join(folder, 'report.html'), reportPage({ ...evidence, ...details }))
   for (const [at, node] of group.nodes.entries()) {
     if (existsSync(node.logFile)) copyFileSync(node.logFile, join(folder, `node-${at + 1}.log`))
   }

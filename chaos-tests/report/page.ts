@@ -22,7 +22,7 @@ import { effectOf, type FaultSpan, faultsOf, interruptionMsOf, latenciesOf } fro
 import { counted, duration, escaped, instant, number } from './format.ts'
 import { relatedOperations } from './related-operations.ts'
 import { STYLE } from './style.ts'
-import { byStatus } from './summary.ts'
+import { byStatus, uncheckedOf } from './summary.ts'
 import { timelineSvg } from './timeline.ts'
 
 /** The number of violations that are shown for each guarantee. */
@@ -33,12 +33,14 @@ export interface ReportOptions extends Evidence {
   readonly title: string
   /** The command that repeats the run. */
   readonly command: string
+  /** The length of the whole run. The timeline ends earlier, with the load. */
+  readonly durationMs: number
   /** The history as it was recorded, if the checkers were given an amended one. */
   readonly recorded?: History
 }
 
 export function reportPage(options: ReportOptions): string {
-  const { title, command, history, recorded = history } = options
+  const { title, command, durationMs, history, recorded = history } = options
   const { counts, anomalies } = writesOf(history)
   const guarantees = byStatus(checkedGuarantees(options, counts))
   const { faults, actions } = faultsOf(recorded)
@@ -67,7 +69,7 @@ export function reportPage(options: ReportOptions): string {
 <html lang="en"><head><meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <title>Odradek chaos test: ${escaped(title)}</title><style>${STYLE}</style></head><body>
-<h1>${verdict(guarantees)} under ${counted(faults.length, 'fault')} in ${duration(endMs)}</h1>
+<h1>${verdict(guarantees)} under ${counted(faults.length, 'fault')} in ${duration(durationMs)}</h1>
 <p>${escaped(title)} · <code>${escaped(command)}</code></p>
 ${countTiles(counts, longestOf(allGaps.flat()))}
 ${violationList(options)}
@@ -99,7 +101,7 @@ function countTiles(counts: WriteCounts, gap: Gap | undefined): string {
       : tile(name, '0', note, 'held')
   }
   const percent = Math.floor((1000 * acknowledged) / Math.max(1, attempted)) / 10
-  const basis = unread > 0 ? `${number(unread)} not read back` : `of ${number(verified)} checked`
+  const basis = [`of ${number(verified)} checked`, ...uncheckedOf(counts)].join('<br>')
   const tiles = [
     tile('Attempted', number(attempted), `records, ${number(rejected)} rejected`),
     tile('Acknowledged', number(acknowledged), `${percent}% of those attempted`),

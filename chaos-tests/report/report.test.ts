@@ -27,7 +27,7 @@ const SENDS = [
 const evidenceOf = (history: History) => ({ history, violations: checkAll(history), observed: {} })
 const summaryOf = (...more: Entry[]) => summarize(evidenceOf([...SENDS, ...more]))
 const pageOf = (history: History) =>
-  reportPage({ ...evidenceOf(history), title: '<b>', command: '<b>' })
+  reportPage({ ...evidenceOf(history), title: '<b>', command: '<b>', durationMs: 9500 })
 const textOf = (page: string) => page.replaceAll(/(<[^>]*>|\s)+/g, ' ')
 
 describe('chaos-tests/report', () => {
@@ -40,6 +40,9 @@ describe('chaos-tests/report', () => {
       recovered: 1,
       verified: 3,
       unread: 0,
+      deleted: 0,
+      unreplicated: 1,
+      unplaced: 0,
       lost: 0,
       duplicated: 0,
     })
@@ -56,6 +59,28 @@ describe('chaos-tests/report', () => {
     assert.deepEqual([writes.lost, writes.verified], [0, 1])
   })
 
+  it('accounts for every acknowledged record beside those that were checked for loss', () => {
+    const trim: Entry = { op: 'trim', ...PLACE, offset: 2, outcome: 'ok' }
+    const history = [...SENDS, sendAt(40, 45, { values: ['h'] }), trim, finalRead('c', 2)]
+    const parts = ['2 deleted on purpose', '1 sent with acks=0 or 1', '1 without a known offset']
+    const expected = `in 9.5 s .*Acknowledged 5 .*Lost 0 of 1 checked ${parts.join(' ')}`
+    assert.match(textOf(pageOf(history)), new RegExp(expected))
+    assert.match(summaryText(summarize(evidenceOf(history))), new RegExp(parts.join('.*'), 's'))
+  })
+
+  it('lists only what the runner can check, and whatever was violated', () => {
+    const { guarantees } = summarize({
+      history: [],
+      violations: [{ checker: 'zombie', message: '' }],
+      observed: {},
+      checkable: ['lost-job'],
+    })
+    assert.deepEqual(
+      guarantees.map(({ text }) => text),
+      ['zombie', 'lost-job'].map(guaranteeOf),
+    )
+  })
+
   it('counts only the duplicates of idempotent producers', () => {
     assert.equal(summaryOf(finalRead('abccgg')).writes.duplicated, 1)
   })
@@ -67,7 +92,7 @@ describe('chaos-tests/report', () => {
       summaryText(summaryOf()),
       new RegExp(`not exercised +${guaranteeOf('lost-write')}`),
     )
-    assert.match(textOf(pageOf(SENDS)), /Lost unknown 3 not read back/)
+    assert.match(textOf(pageOf(SENDS)), /Lost unknown of 0 checked 3 not read back/)
   })
 
   it('adds up runs, also with faults and violations of kinds that it does not know', () => {

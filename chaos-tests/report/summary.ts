@@ -60,6 +60,16 @@ export const totalOf = (counts: Readonly<Record<string, number>>): number =>
 export const byStatus = (guarantees: readonly CheckedGuarantee[]): CheckedGuarantee[] =>
   guarantees.toSorted((a, b) => STATUSES.indexOf(statusOf(a)) - STATUSES.indexOf(statusOf(b)))
 
+/** Accounts for the acknowledged records that were not checked for loss. */
+export function uncheckedOf({ unread, deleted, unreplicated, unplaced }: WriteCounts): string[] {
+  return Object.entries({
+    'not read back': unread,
+    'deleted on purpose': deleted,
+    'sent with acks=0 or 1': unreplicated,
+    'without a known offset': unplaced,
+  }).flatMap(([reason, count]) => (count > 0 ? `${number(count)} ${reason}` : []))
+}
+
 export function summaryText({ writes, faults, actions, guarantees }: Summary): string {
   const width = Math.max(...guarantees.map(({ text }) => text.length))
   const rows = byStatus(guarantees).map((one) => {
@@ -71,12 +81,12 @@ export function summaryText({ writes, faults, actions, guarantees }: Summary): s
   const counts = (
     ['attempted', 'acknowledged', 'rejected', 'indeterminate', 'lost', 'duplicated'] as const
   ).map((name) => `${number(writes[name])} ${name}${name === 'lost' ? basis : ''}`)
-  if (writes.unread > 0) counts.push(`${number(writes.unread)} not read back`)
+  const unchecked = uncheckedOf(writes).map((part) => `  Not checked for loss: ${part}`)
   const sections = [
     kindLines('Faults injected', faults),
     ...(totalOf(actions) > 0 ? [kindLines('Operator actions', actions)] : []),
     ['Guarantees, and the operations that each was checked on:', ...rows],
-    ['Records written:', `  ${counts.join(', ')}`],
+    ['Records written:', `  ${counts.join(', ')}`, ...unchecked],
   ]
   return sections.map((lines) => `\n${lines.join('\n')}\n`).join('')
 }

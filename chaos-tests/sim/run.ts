@@ -232,6 +232,7 @@ function saveRun(result: RunResult): string {
   const page = reportPage({
     ...evidenceOf(result),
     recorded: result.history,
+    durationMs: result.virtualMs,
     title: `${counted(plan.nodes, 'simulated node')}, seed ${plan.seed}, commit ${run.commit}`,
     command: `npm run chaos -- --plan ${join(folder, 'plan.json')}${beside}`,
   })
