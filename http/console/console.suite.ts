@@ -69,6 +69,32 @@ describe('console', () => {
     await tab.page.keyboard.press('Enter')
   }
 
+  describe('with the three nodes of the quick start', () => {
+    let shop: Shop
+
+    before(async () => {
+      cluster = new DevCluster()
+      await cluster.start()
+      shop = new Shop(cluster.brokers)
+      await shop.open()
+    })
+    after(async () => {
+      await shop?.close()
+      await cluster.stop()
+    })
+
+    test('can be screenshotted for the README', async () => {
+      await tab.visit('')
+      await tab.sees('The cluster is healthy')
+      await tab.sees('3 of 3')
+      const isUpdated = process.env['UPDATE_SCREENSHOT'] === '1'
+      if (isUpdated) await tab.page.waitForTimeout(45_000) // fills the chart
+      const image = await tab.page.screenshot()
+      assert.ok(image.length < SCREENSHOT_BYTES_MAX, `${image.length} bytes`)
+      if (isUpdated) writeFileSync(SCREENSHOT, image)
+    })
+  })
+
   describe('with four nodes and three replicas', () => {
     let shop: Shop
 
@@ -86,21 +112,11 @@ describe('console', () => {
     test('Is anything wrong?', async () => {
       assert.ok(cluster.output.includes(`web console: ${cluster.nodes[0]!.url.slice(0, -1)}`))
       await tab.visit('')
-      await tab.sees('No problems found')
+      await tab.sees('The cluster is healthy')
       await tab.sees('4 of 4')
       await tab.page.getByRole('img', { name: /^orders-11: Healthy/ }).waitFor()
       await tab.seesRow('orders', /[1-9][\d.]*\/s/)
       await tab.assertAccessible()
-    })
-
-    test('can be screenshotted for the README', async () => {
-      await tab.visit('')
-      await tab.sees('No problems found')
-      const isUpdated = process.env['UPDATE_SCREENSHOT'] === '1'
-      if (isUpdated) await tab.page.waitForTimeout(45_000) // fills the chart
-      const image = await tab.page.screenshot()
-      assert.ok(image.length < SCREENSHOT_BYTES_MAX, `${image.length} bytes`)
-      if (isUpdated) writeFileSync(SCREENSHOT, image)
     })
 
     test('says so when its node stops responding, and keeps the last data', async () => {
@@ -108,14 +124,14 @@ describe('console', () => {
       try {
         await reopen(proxy.url)
         await tab.visit('')
-        await tab.sees('No problems found')
+        await tab.sees('The cluster is healthy')
         tab.expect(/net::ERR_/)
       } finally {
         await proxy.stop()
       }
       await tab.sees('This page is out of date')
       await tab.seesRow('orders')
-      assert.ok(!(await tab.textOf('main')).includes('No problems found'))
+      assert.ok(!(await tab.textOf('main')).includes('The cluster is healthy'))
     })
 
     test('What is in this topic?', async () => {
@@ -439,7 +455,7 @@ describe('console', () => {
       await tab.seesRow('Node 3', 'Down', 'Leads 0')
       await tab.sees('3 of 4')
       await tab.sees(/\d+ under-replicated/)
-      assert.equal(await tab.page.getByText('No problems found').count(), 0)
+      assert.equal(await tab.page.getByText('The cluster is healthy').count(), 0)
       await tab.sees(/^As a result: .*offline.*under-replicated/)
       assert.match(await tab.textOf('.findings > .finding:first-child'), /^Node 3 is down/)
       await tab.seesRow(/Lost records\s*0/, /[1-9]\d* read back/)
@@ -476,7 +492,7 @@ describe('console', () => {
     ]) {
       test(`shows a node that is ${state!.toLowerCase()}, and loses no record`, async () => {
         await tab.visit('')
-        await tab.sees('No problems found')
+        await tab.sees('The cluster is healthy')
         await tab.press(`${action} node 2`)
         await tab.seesRow('Node 2', state!, 'Down', 'Leads 0')
         await tab.sees('Node 2 is down')
@@ -486,7 +502,7 @@ describe('console', () => {
         await tab.assertAccessible()
         await tab.press(`${undo} node 2`)
         await tab.visit('')
-        await tab.sees('No problems found')
+        await tab.sees('The cluster is healthy')
         await tab.seesRow(/Lost records\s*0/)
       })
     }
@@ -702,7 +718,7 @@ describe('console', () => {
       }`)
       await tab.visit('')
       await logIn('alice', password)
-      await tab.sees('No problems found')
+      await tab.sees('The cluster is healthy')
       await tab.assertAccessible()
       const drawn = await tab.page.evaluate<string[]>('window.drawn')
       const labels = drawn.filter((text) => String(text).includes(':'))

@@ -2,6 +2,7 @@
 import { useState } from 'preact/hooks'
 import type { Overview } from '../../api/cluster.ts'
 import { type Resource, useStream } from '../api/hooks.ts'
+import { session } from '../api/session.ts'
 import { byteRate, compact, count, plural, rate } from '../format.ts'
 import { href } from '../route.ts'
 import { Chart } from '../ui/chart.tsx'
@@ -132,13 +133,13 @@ function Verdict({ overview }: { overview: Overview }) {
         </Notice>
       )}
       {!hasProblem && !isDegraded && (
-        <Notice tone="good" title={data && !error ? 'No problems found' : 'All nodes are up'}>
+        <Notice tone="good" title={data && !error ? 'The cluster is healthy' : 'All nodes are up'}>
           <span class="muted">
-            Every partition that you may describe has a leader, and its replicas are in sync.{' '}
-            {error && `Findings are unavailable: ${error.message}`}
+            Every partition{session.value?.isRestricted && ' of your topics'} has a leader, and its
+            replicas are in sync. {error && `Findings are unavailable: ${error.message}`}
             {undecided.length > 0 && (
               <span title={undecided.map(({ kind, reason }) => `${kind}: ${reason}`).join('\n')}>
-                {plural(undecided.length, 'check needs', 'checks need')} more history.
+                Warnings about trends, such as a filling disk, need more time to collect data.
               </span>
             )}
           </span>
