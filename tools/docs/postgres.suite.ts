@@ -35,7 +35,7 @@ const SHORT_SESSIONS = {
 const AUDIT = `
   create table audit (serial bigserial, id bigint, key text, event jsonb);
   create function audit() returns trigger language plpgsql as
-    'begin insert into audit (id, key, event) select new.*; return null; end';
+    'begin insert into audit (id, key, event) values (new.id, new.key, new.event); return null; end';
   create constraint trigger audit after insert on outbox initially deferred
     for each row execute function audit()`
 
@@ -124,18 +124,23 @@ describe('tools/docs/postgres', function () {
       ports.forEach(serve)
       await progress(published)
     }
-    // An event that the topic rejects holds back the later ones of its key.
-    await db.query(`insert into orders values (0, 7, 3);
+    // An event that the topic rejects holds back the later ones of its key, and no others.
+    await db.query(`insert into orders values (0, 7, 502), (-1, 7, 6);
       insert into outbox (key, event) select 0, jsonb_build_object('amount', n::text,
-        'note', repeat('x', (n = 2)::int * 2000000)) from generate_series(1, 3) n`)
-    await untilEqual(() => db.query('select count(*) from outbox'), ['2'])
+        'note', repeat('x', (n = 2)::int * 2000000)) from generate_series(1, 502) n;
+      insert into outbox (key, event) values (-1, '{"amount": "6"}')`)
+    await untilEqual(() => db.query('select count(*) from outbox'), ['501'])
     await db.query(`update outbox set event = event - 'note'`)
     await untilEqual(() => db.query('select count(*) from outbox'), ['0'])
-    const seen = new Map<string | null, { eventId: string; amount: string }[]>()
+    // A failover can make the database reuse the IDs of published rows.
+    await db.query(`select setval('outbox_id_seq', 1, false);
+      update orders set amount = 8 where id = 1;
+      insert into outbox (key, event) values (1, '{"amount": "8"}')`)
+    await untilEqual(() => db.query('select count(*) from outbox'), ['0'])
+    const seen = new Map<string | null, { uuid: string; amount: string }[]>()
     for (const { key, value } of await recordsOf(client, 'order-events')) {
       const [event, earlier] = [JSON.parse(value!), seen.get(key) ?? []]
-      const isNew = BigInt(event.eventId) > BigInt(earlier.at(-1)?.eventId ?? 0)
-      if (isNew) seen.set(key, [...earlier, event])
+      if (!earlier.some(({ uuid }) => uuid === event.uuid)) seen.set(key, [...earlier, event])
     }
     const amounts = [...seen].map(([key, all]) => [key, all.map(({ amount }) => amount)] as const)
     assert.deepEqual(
@@ -195,23 +200,36 @@ describe('tools/docs/postgres', function () {
 
   it('adds each payment once, also beside a replaced consumer and after a restore', async () => {
     const sums = new Map<string, number>()
+    const invalid = [
+      ...['9,90', 'NaN', '1e999999', '', null].map((value) => ({ key: 'account 0', value })),
+      ...[null, 'a\0b'].map((key) => ({ key, value: '1' })),
+    ]
+    let invalidCount = 0
     const pay = () => {
       const keys = Array.from({ length: 20 }, () => `account ${random.below(30)}`)
       const records = keys.map((key) => ({ key, value: `${1 + random.below(1000)}` }))
       for (const { key, value } of records) sums.set(key, (sums.get(key) ?? 0) + Number(value))
-      return client.send(textTopic('payments'), records)
+      const stray = invalid[invalidCount++ % invalid.length]!
+      return client.send(textTopic('payments'), [
+        ...records.slice(0, 10),
+        stray,
+        ...records.slice(10),
+      ])
     }
     const balances = () => db.query('table balances order by 1')
-    const untilExact = () =>
-      untilEqual(
-        balances,
-        [...sums].map((row) => row.join('|')),
-      )
+    const untilExact = async (reader = 'balances') => {
+      const rows = [...sums].map((row) => row.join('|'))
+      await untilEqual(() => db.query(`table ${reader}`), rows)
+      const rejected = `select count(*) from rejected where reader = '${reader}'`
+      await untilEqual(() => db.query(rejected), [`${invalidCount}`])
+    }
     const waiting = () => db.query('select count(distinct pid) from pg_locks where not granted')
     const first = start('balances.mjs')
     await pay()
     await untilExact()
-    await db.query('create table old_offsets as table offsets; create table old as table balances')
+    const tables = ['offsets', 'balances', 'rejected']
+    const forEachTable = (sql: (name: string) => string) => db.query(tables.map(sql).join(';'))
+    await forEachTable((name) => `create table old_${name} as table ${name}`)
     {
       await using _ = repeat(pay)
       await killServers(2, balances)
@@ -229,7 +247,7 @@ describe('tools/docs/postgres', function () {
     first.signal('SIGCONT')
 
     // In the worst case, a replaced consumer never notices, like one in a group of its own.
-    start('balances.mjs', {}, (code) => code.replace("group: 'balances'", "group: 'replaced'"))
+    start('balances.mjs', {}, (code) => code.replace('group: reader', "group: 'replaced'"))
     {
       await using _ = repeat(pay)
       const hasCommitted = () =>
@@ -249,8 +267,7 @@ describe('tools/docs/postgres', function () {
     await untilExact()
 
     const restore = () =>
-      db.query(`truncate offsets, balances;
-      insert into offsets table old_offsets; insert into balances table old`)
+      forEachTable((name) => `truncate ${name}; insert into ${name} table old_${name}`)
     await restore()
     for (let round = 0; round < 20; round++) await pay()
     await untilExact()
@@ -259,5 +276,9 @@ describe('tools/docs/postgres', function () {
     await restore()
     start('balances.mjs')
     await untilExact()
+
+    await db.query('create table totals (like balances including all)')
+    start('balances.mjs', {}, (code) => code.replaceAll('balances', 'totals'))
+    await untilExact('totals')
   })
 })
