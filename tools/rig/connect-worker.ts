@@ -43,6 +43,8 @@ export class ConnectWorker extends JavaProgram {
       'offset.storage.partitions': '5',
       'session.timeout.ms': '6000',
       'heartbeat.interval.ms': '1000',
+      // A task fails permanently if the config topic cannot be read in time, by default in 3 s.
+      'worker.sync.timeout.ms': '60000',
       'scheduled.rebalance.max.delay.ms': '0',
       'consumer.isolation.level': 'read_committed',
       'consumer.session.timeout.ms': '6000',
