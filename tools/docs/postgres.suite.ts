@@ -91,8 +91,8 @@ describe('tools/docs/postgres', function () {
     await db.start()
     await progress(measure)
     await cluster.nodes[nodeAt]!.kill()
-    await progress(measure)
-    await cluster.nodes[nodeAt]!.start()
+    // The next test kills another node, and would fail too if this one stayed down.
+    await progress(measure).finally(() => cluster.nodes[nodeAt]!.start())
   }
 
   const countOf = (topic: string) => async () => (await recordsOf(client, topic)).length
