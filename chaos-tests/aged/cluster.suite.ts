@@ -1,12 +1,12 @@
 /** Asserts the counted work of each operation. The benchmark `aged` measures their times. */
 import assert from 'node:assert/strict'
 import { skip } from '../../base/testing/skip.ts'
+import { type AgedCluster, generateCluster, LIMIT_MS } from '../../tools/bench/aged/generator.ts'
+import { countLines, measure } from '../../tools/bench/aged/measure.ts'
+import { OPERATIONS, restart, settle } from '../../tools/bench/aged/operations.ts'
+import { PROBED_NODES, usageOf } from '../../tools/bench/aged/usage.ts'
 import { PREVIOUS_RELEASE } from '../../tools/rig/releases.ts'
 import { prepareRelease, Unavailable } from '../../tools/rig/toolchains.ts'
-import { type AgedCluster, generateCluster, LIMIT_MS } from './generator.ts'
-import { countLines, measure } from './measure.ts'
-import { OPERATIONS, restart, settle } from './operations.ts'
-import { PROBED_NODES, usageOf } from './usage.ts'
 
 const DAMAGE = /"event":"log\.(corrupt_|indexes_rebuilt|epochs_rebuilt|offline|uncleanable)/
 

@@ -27,10 +27,11 @@ import {
   summaryKey,
 } from '../../node/backup/catalog.ts'
 import { emptyRange, type StoredRange, tierDirectory } from '../../storage/tier/format.ts'
+import { PROBED_NODES, usageOf } from '../../tools/bench/aged/usage.ts'
+import { runCommand } from '../../tools/rig/command.ts'
 import { metric } from '../../tools/rig/nodes.ts'
 import { type ServerProcess, temporaryDirectory } from '../../tools/rig/processes.ts'
 import { ServerGroup } from '../../tools/rig/server-group.ts'
-import { runCommand } from '../operations/command.ts'
 import {
   bucketOf,
   DAY_MS,
@@ -39,7 +40,6 @@ import {
   timestampOf,
   writeTier,
 } from './store-generator.ts'
-import { PROBED_NODES, usageOf } from './usage.ts'
 
 const LIMIT_MS = 600_000
 const LATEST = -1

@@ -33,8 +33,8 @@ import type { Cluster } from '../../libraries/client/cluster.ts'
 import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { Producer, type ProducerRecord } from '../../libraries/client/producer.ts'
 import { TransactionalProducer } from '../../libraries/client/transactional-producer.ts'
+import { runCommand } from '../../tools/rig/command.ts'
 import { clientOf } from '../../tools/rig/java-program.ts'
-import { runCommand } from '../operations/command.ts'
 
 export const WAIT = { timeoutMs: 120_000, intervalMs: 200 }
 /** The options that keep a command from waiting for as long as it does by default. */

@@ -19,6 +19,7 @@ import {
 } from '../../libraries/client/client.ts'
 import { queue } from '../../libraries/queue/queue.ts'
 import { app } from '../../libraries/streams/app.ts'
+import { runCommand } from '../../tools/rig/command.ts'
 import { sleep, temporaryDirectory } from '../../tools/rig/processes.ts'
 import {
   CREDENTIAL_VARIABLES,
@@ -27,7 +28,6 @@ import {
   storeSettings,
 } from '../../tools/rig/s3-server.ts'
 import { ServerGroup } from '../../tools/rig/server-group.ts'
-import { runCommand } from './command.ts'
 
 const textTopic = (name: string) => topic(name, { key: string, value: string })
 const [ledger, history, prices] = [textTopic('ledger'), textTopic('history'), textTopic('prices')]

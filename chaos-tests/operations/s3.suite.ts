@@ -6,6 +6,7 @@ import { gunzipSync } from 'node:zlib'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { type Client, connect, string, topic } from '../../libraries/client/client.ts'
+import { runCommand } from '../../tools/rig/command.ts'
 import { metric, page } from '../../tools/rig/nodes.ts'
 import { type ServerProcess, sleep, temporaryDirectory } from '../../tools/rig/processes.ts'
 import {
@@ -18,7 +19,6 @@ import {
   storeSettings,
 } from '../../tools/rig/s3-server.ts'
 import { ServerGroup } from '../../tools/rig/server-group.ts'
-import { runCommand } from './command.ts'
 
 const history = topic('history', { value: string })
 const WRONG_SECRET = 'odradek-wrong-secret'

@@ -8,8 +8,8 @@ import { join } from 'node:path'
 import { freePorts } from '../../base/testing/free-ports.ts'
 import { PROGRAM } from '../../base/testing/program.ts'
 import { connect } from '../../libraries/client/client.ts'
+import { runCommand } from '../../tools/rig/command.ts'
 import { temporaryDirectory } from '../../tools/rig/processes.ts'
-import { runCommand } from '../operations/command.ts'
 
 const SECURITY = 'docs/operate/security.md'
 const IDS = [1, 2, 3]

@@ -6,11 +6,11 @@ import { freePorts } from '../../base/testing/free-ports.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { connect, json, string, topic } from '../../libraries/client/client.ts'
+import { runCommand } from '../../tools/rig/command.ts'
 import { sleep, temporaryDirectory } from '../../tools/rig/processes.ts'
 import { PEER_RELEASES, RELEASES, type Release } from '../../tools/rig/releases.ts'
 import { ServerGroup, waitUntilInSync } from '../../tools/rig/server-group.ts'
 import { prepareRelease, Unavailable } from '../../tools/rig/toolchains.ts'
-import { runCommand } from '../operations/command.ts'
 import {
   contentsOf,
   expectFirstUser,

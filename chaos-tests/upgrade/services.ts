@@ -8,7 +8,7 @@ import { type Client, connect, string, topic } from '../../libraries/client/clie
 import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { queue } from '../../libraries/queue/queue.ts'
 import { avro, schemaRegistry } from '../../libraries/schemas/schemas.ts'
-import { runCommand } from '../operations/command.ts'
+import { runCommand } from '../../tools/rig/command.ts'
 import { clientOf, type FixtureNode } from './node.ts'
 
 type ServiceNode = Pick<FixtureNode, 'server' | 'registryUrl'>

@@ -7,10 +7,10 @@ import { until } from '../../base/testing/until.ts'
 import { type Client, connect } from '../../libraries/client/client.ts'
 import * as current from '../../libraries/streams/app.ts'
 import { startCluster, type TestCluster } from '../../testing/cluster.ts'
+import { runCommand } from '../../tools/rig/command.ts'
 import { temporaryDirectory } from '../../tools/rig/processes.ts'
 import { RELEASES } from '../../tools/rig/releases.ts'
 import { prepareRelease, Unavailable } from '../../tools/rig/toolchains.ts'
-import { runCommand } from '../operations/command.ts'
 
 type Library = typeof current
 

@@ -211,6 +211,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'playwright-core': ['http/console/testing/', 'http/console/console.suite.ts'],
   'axe-core': ['http/console/testing/'],
   kafkajs: [
+    'tools/bench/aged/measure.ts',
     'tools/bench/clients/node-contenders.ts',
     'http/console/testing/',
     'chaos-tests/',
@@ -293,7 +294,7 @@ const LOG_LAYERS: readonly string[] = [
   'store',
 ]
 
-/** Folders that may import everything. */
+/** Folders that may import every part of the product. */
 const OUTERMOST: readonly string[] = ['chaos-tests', 'tools/compat', 'tools/bench', 'tools']
 
 /** Runtime dependencies that have an install script, which `ignore-scripts` disables. */
@@ -577,6 +578,15 @@ function importTests(findings: Findings, files: () => readonly SourceFile[]): vo
         const target = posix.join(posix.dirname(file.path), name)
         return /^(base|libraries)\//.test(target) ? [] : [`${file.path}:${line}: ${target}`]
       })
+    })
+  })
+
+  it('keeps the tools away from the chaos tests, which use them', () => {
+    findings((file) => {
+      if (!file.path.startsWith('tools/')) return []
+      return imports(file)
+        .filter(({ name }) => name.includes('/chaos-tests/'))
+        .map(({ name, line }) => `${file.path}:${line}: ${name}`)
     })
   })
 

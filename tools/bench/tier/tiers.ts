@@ -24,7 +24,6 @@ import { ServerGroup, waitUntilInSync } from '../../rig/server-group.ts'
 import { PacedSender, quantile } from '../clients/paced-sender.ts'
 import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 import { residentBytes } from '../harness/measure.ts'
-import { costOfObjects } from './many-objects.ts'
 import { TierReads, TOPIC } from './tier-reads.ts'
 
 const READER = fileURLToPath(new URL('tier-reader.js', import.meta.url))
@@ -69,7 +68,7 @@ export async function tiersBenchmark({ target }: BenchmarkContext): Promise<Resu
   try {
     const restore = await restoreSpeed(setup)
     const transfers = await uploadAndRead(setup)
-    return { ...transfers, ...(await oldOffsets(setup, proxy)), ...(await scale()), ...restore }
+    return { ...transfers, ...(await oldOffsets(setup, proxy)), ...restore }
   } finally {
     await client.close()
     await setup.reads.cluster.close()
@@ -226,14 +225,5 @@ async function oldOffsets(setup: Setup, proxy: S3Proxy): Promise<Results> {
     'first record ms, median': quantile(seekMs, 0.5),
     'first record ms, slowest': Math.max(...seekMs),
     'extra MB with 50 readers': (peakBytes - idleBytes) / MEGABYTE,
-  }
-}
-
-async function scale(): Promise<Results> {
-  await costOfObjects(1) // This warms up the JIT compiler.
-  const [many, one] = [await costOfObjects(1_000_000), await costOfObjects(1)]
-  return {
-    'metadata bytes, 1M objects / 1': many.metadataBytes / one.metadataBytes,
-    'start time, 1M objects / 1': many.startMs / one.startMs,
   }
 }

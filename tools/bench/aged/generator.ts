@@ -15,32 +15,32 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import { crc32c } from '../../base/crc32c.ts'
-import type { DiskFile } from '../../base/disk.ts'
-import { realClock } from '../../base/real/clock.ts'
-import { RealDisk } from '../../base/real/disk.ts'
-import { realNetwork } from '../../base/real/network.ts'
-import { until } from '../../base/testing/until.ts'
+import { crc32c } from '../../../base/crc32c.ts'
+import type { DiskFile } from '../../../base/disk.ts'
+import { realClock } from '../../../base/real/clock.ts'
+import { RealDisk } from '../../../base/real/disk.ts'
+import { realNetwork } from '../../../base/real/network.ts'
+import { until } from '../../../base/testing/until.ts'
 import {
   ATTRIBUTES_AT,
   batchSizeAt,
   CRC_AT,
   isControlAt,
   writeInt32,
-} from '../../base/wire/batch/batch-layout.ts'
-import { decodeBatch } from '../../base/wire/batch/records.ts'
-import { createTopics } from '../../base/wire/messages/19-create-topics.ts'
-import { localStoreSettings } from '../../kafka/config/object-store.ts'
-import { decodeRecord, encodeRecord } from '../../kafka/metadata/image/records.ts'
-import { Cluster } from '../../libraries/client/cluster.ts'
+} from '../../../base/wire/batch/batch-layout.ts'
+import { decodeBatch } from '../../../base/wire/batch/records.ts'
+import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
+import { localStoreSettings } from '../../../kafka/config/object-store.ts'
+import { decodeRecord, encodeRecord } from '../../../kafka/metadata/image/records.ts'
+import { Cluster } from '../../../libraries/client/cluster.ts'
 import {
   CheckpointTable,
   RECOVERY_POINTS,
   WATERMARKS,
-} from '../../storage/log/files/checkpoints.ts'
-import { segmentName } from '../../storage/log/segment/segment.ts'
-import { temporaryDirectory } from '../../tools/rig/processes.ts'
-import { ServerGroup } from '../../tools/rig/server-group.ts'
+} from '../../../storage/log/files/checkpoints.ts'
+import { segmentName } from '../../../storage/log/segment/segment.ts'
+import { temporaryDirectory } from '../../rig/processes.ts'
+import { ServerGroup } from '../../rig/server-group.ts'
 import { type History, writeHistory } from './history.ts'
 import { PROBED_NODES } from './usage.ts'
 

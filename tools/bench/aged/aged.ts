@@ -1,8 +1,9 @@
 /** Times every ordinary operation on a generated cluster with a year of data. */
-import { generateCluster } from '../../../chaos-tests/aged/generator.ts'
-import { measure } from '../../../chaos-tests/aged/measure.ts'
-import { OPERATIONS, settle } from '../../../chaos-tests/aged/operations.ts'
+
 import type { Benchmark, BenchmarkContext, Results } from '../harness/benchmark.ts'
+import { generateCluster } from './generator.ts'
+import { measure } from './measure.ts'
+import { OPERATIONS, settle } from './operations.ts'
 
 async function run({ target }: BenchmarkContext, scale: number): Promise<Results> {
   if (target.options.peer !== 'odradek') throw new Error('only Odradek can be aged')

@@ -1,18 +1,18 @@
 /** Writes a partition log that looks as if it had been in use for a year. */
-import type { Clock } from '../../base/clock.ts'
-import type { Disk } from '../../base/disk.ts'
-import { SimLogger } from '../../base/sim/logger.ts'
+import type { Clock } from '../../../base/clock.ts'
+import type { Disk } from '../../../base/disk.ts'
+import { SimLogger } from '../../../base/sim/logger.ts'
 import {
   BASE_OFFSET_AT,
   LEADER_EPOCH_AT,
   writeInt32,
   writeInt64,
-} from '../../base/wire/batch/batch-layout.ts'
-import { encodeBatch } from '../../base/wire/batch/records.ts'
-import { LogShared } from '../../storage/log/files/shared-resources.ts'
-import { DEFAULT_LOG_CONFIG, PartitionLog } from '../../storage/log/partition-log.ts'
-import { LogProbe } from '../../storage/log/probe.ts'
-import { encodeMarker } from '../../storage/log/producers/transaction-index.ts'
+} from '../../../base/wire/batch/batch-layout.ts'
+import { encodeBatch } from '../../../base/wire/batch/records.ts'
+import { LogShared } from '../../../storage/log/files/shared-resources.ts'
+import { DEFAULT_LOG_CONFIG, PartitionLog } from '../../../storage/log/partition-log.ts'
+import { LogProbe } from '../../../storage/log/probe.ts'
+import { encodeMarker } from '../../../storage/log/producers/transaction-index.ts'
 
 export const DAY_MS = 86_400_000
 export const KEYS = 1000
