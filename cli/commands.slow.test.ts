@@ -1,18 +1,15 @@
 /** Runs CLI commands as child processes, against nodes that run in this process. */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
-import { fileURLToPath } from 'node:url'
+import { PROGRAM } from '../base/testing/program.ts'
 import { consumerGroupHeartbeat } from '../base/wire/messages/68-consumer-group-heartbeat.ts'
 import { CoordinatorLink } from '../libraries/client/coordinator.ts'
 import { GroupMember } from '../libraries/client/group-member.ts'
 import { TransactionalProducer } from '../libraries/client/transactional-producer.ts'
-import { PROGRAM } from '../node/version.ts'
 import { startCluster, type TestCluster } from '../testing/cluster.ts'
 import { withCluster } from './client/session.ts'
 import { parseResetTarget } from './commands/groups/group-reset.ts'
 import { bytesPerSecond } from './commands/placement/rebalance.ts'
-
-const MAIN = fileURLToPath(PROGRAM)
 
 interface Ended {
   readonly code: number | null
@@ -22,7 +19,7 @@ interface Ended {
 
 function typed(bootstrap: string, args: readonly string[], input = ''): Promise<Ended> {
   const env = { ...process.env, ODRADEK_BOOTSTRAP: bootstrap }
-  const child = spawn(process.execPath, [MAIN, ...args], { env })
+  const child = spawn(process.execPath, [PROGRAM, ...args], { env })
   let out = ''
   let err = ''
   child.stdout.on('data', (data) => {

@@ -1,19 +1,16 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { fileURLToPath } from 'node:url'
 import type { Command } from 'commander'
 import { UserError } from '../base/errors.ts'
 import { closedAddress } from '../base/testing/closed-address.ts'
+import { PROGRAM } from '../base/testing/program.ts'
 import { ClientError, NoBrokerError } from '../libraries/client/errors.ts'
-import { PROGRAM } from '../node/version.ts'
 import { addressesOf, DEFAULT_BOOTSTRAP, EXIT, withCluster } from './client/session.ts'
 import { planNodes } from './dev/dev-node.ts'
 import { makeProgram } from './program.ts'
 
-const MAIN = fileURLToPath(PROGRAM)
-
 function odradek(...words: string[]) {
-  const { status, stdout, stderr } = spawnSync(process.execPath, [MAIN, ...words], {
+  const { status, stdout, stderr } = spawnSync(process.execPath, [PROGRAM, ...words], {
     encoding: 'utf8',
   })
   return { status, stdout, stderr }

@@ -1,15 +1,13 @@
 /** Tests the CLI in pipes: `odradek produce` sends each line without waiting for more input. */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
-import { fileURLToPath } from 'node:url'
 import { closedAddress } from '../../base/testing/closed-address.ts'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { until } from '../../base/testing/until.ts'
-import { PROGRAM } from '../../node/version.ts'
 import { metric } from '../../tools/rig/nodes.ts'
 import { type ServerProcess, startServer } from '../../tools/rig/processes.ts'
 import { makeTopic } from '../../tools/rig/wire.ts'
 
-const MAIN = fileURLToPath(PROGRAM)
 const TOPIC = 'pipes'
 
 describe('operations/pipes', () => {
@@ -26,9 +24,7 @@ describe('operations/pipes', () => {
   })
 
   function produceFromPipe(port: number): { child: ChildProcess; ended: Promise<string> } {
-    const started = spawn(process.execPath, [MAIN, 'produce', TOPIC, '-b', `127.0.0.1:${port}`], {
-      stdio: ['pipe', 'pipe', 'pipe'],
-    })
+    const started = spawn(process.execPath, [PROGRAM, 'produce', TOPIC, '-b', `127.0.0.1:${port}`])
     child = started
     let output = ''
     for (const stream of [started.stdout, started.stderr]) {
@@ -69,7 +65,7 @@ describe('operations/pipes', () => {
     producer.stdin!.end('one of many\n'.repeat(1000))
     assert.match(await ended, /^0: /)
     const top = (...args: string[]) =>
-      spawnSync(process.execPath, [MAIN, 'top', ...args], { encoding: 'utf8' })
+      spawnSync(process.execPath, [PROGRAM, 'top', ...args], { encoding: 'utf8' })
     const http = `127.0.0.1:${server.ports.http}`
     await until('the records show in the rates', () => {
       const { status, stdout, stderr } = top('--http', http, '-o', 'json')

@@ -3,12 +3,11 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { text } from 'node:stream/consumers'
-import { fileURLToPath } from 'node:url'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { app, json, string, topic, tumbling } from '../../libraries/streams/app.ts'
 import { startCluster } from '../../testing/cluster.ts'
 import { Client } from './client.ts'
 
-const PROGRAM = fileURLToPath(new URL('../../cli/main.js', import.meta.url))
 const orders = topic('orders', { key: string, value: json<{ user: string; amount: number }>() })
 
 const spend = app('spend', (t) => ({

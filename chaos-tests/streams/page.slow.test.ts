@@ -4,12 +4,11 @@ import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_proces
 import { once } from 'node:events'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { freePorts } from '../../base/testing/free-ports.ts'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
-import { PROGRAM } from '../../node/version.ts'
 import { startCluster } from '../../testing/cluster.ts'
 import { compileExamples, loadingCommands } from './examples.ts'
 
@@ -24,7 +23,7 @@ describe('docs/build/streams.md', () => {
   it('the service answers from two processes, and through a deploy', async function () {
     if (process.platform === 'win32') skip(this, 'because its commands need a POSIX shell')
     await using nodes = await startCluster({ nodes: 1 })
-    const npx = `npx() { shift; '${process.execPath}' '${fileURLToPath(PROGRAM)}' "$@" -b $0; }`
+    const npx = `npx() { shift; '${process.execPath}' '${PROGRAM}' "$@" -b $0; }`
     const shell = (script: string) =>
       promisify(execFile)('sh', ['-ec', `${npx}\n${script}`, nodes.bootstrap], { cwd: folder })
     const centsAt = async (port: number) => {

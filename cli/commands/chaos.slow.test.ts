@@ -6,18 +6,16 @@ import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
-import { PROGRAM } from '../../node/version.ts'
 import { freeDevPort } from '../dev/testing/free-port.ts'
 
-const MAIN = fileURLToPath(PROGRAM)
 const AS_WINDOWS = new URL('../testing/as-windows.js', import.meta.url).href
 const LOCK = new URL('../../base/real/lock.js', import.meta.url).href
 
 const chaos = (...words: readonly string[]) =>
-  spawnSync(process.execPath, [MAIN, 'chaos', ...words], { encoding: 'utf8' })
+  spawnSync(process.execPath, [PROGRAM, 'chaos', ...words], { encoding: 'utf8' })
 
 describe('cli/commands/chaos', () => {
   let data: string
@@ -74,7 +72,7 @@ describe('cli/commands/chaos', () => {
 
   it('suggests a network partition on Windows, which cannot pause a process', () => {
     const onWindows = (...words: readonly string[]) => {
-      const args = ['--import', AS_WINDOWS, MAIN, 'chaos', ...words, '--data', data]
+      const args = ['--import', AS_WINDOWS, PROGRAM, 'chaos', ...words, '--data', data]
       return spawnSync(process.execPath, args, { encoding: 'utf8' })
     }
     assert.match(onWindows('pause', '1').stderr, /^odradek: .*Windows.* `odradek chaos cut 1`\n$/)
@@ -109,7 +107,7 @@ describe('cli/commands/chaos of a running odradek dev', () => {
   it('replaces an isolated controller, which rejoins after healing', async () => {
     const data = mkdtempSync(join(tmpdir(), 'odradek-'))
     const firstPort = await freeDevPort(3)
-    const dev = spawn(process.execPath, [MAIN, 'dev', '--data', data, '--port', String(firstPort)])
+    const dev = spawn(process.execPath, [PROGRAM, 'dev', '--data', data, '--port', `${firstPort}`])
     const ended = once(dev, 'exit')
     try {
       let output = ''

@@ -1,12 +1,11 @@
 /** Runs `queue dead` and `queue replay` on dead letters that the test writes itself. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
 import { deadLettersOf } from '../../libraries/client/dead-letters.ts'
 import { Producer } from '../../libraries/client/producer.ts'
-import { PROGRAM } from '../../node/version.ts'
 import { startCluster, type TestCluster } from '../../testing/cluster.ts'
 import { withCluster } from '../client/session.ts'
 
@@ -18,7 +17,7 @@ describe('cli/commands/queue', () => {
   after(() => nodes.stop())
 
   function run(words: string, { bootstrap } = nodes) {
-    const args = [fileURLToPath(PROGRAM), ...words.split(' '), '-b', bootstrap]
+    const args = [PROGRAM, ...words.split(' '), '-b', bootstrap]
     return promisify(execFile)(process.execPath, args)
   }
 

@@ -6,14 +6,13 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
-import { PROGRAM } from '../../node/version.ts'
 import { systemText } from '../commands/support/doctor-checks.ts'
 import { freeDevPort } from './testing/free-port.ts'
 
-const ODRADEK = [process.execPath, fileURLToPath(PROGRAM)]
+const ODRADEK = [process.execPath, PROGRAM]
 const ROUND_TRIP = '$RUN produce t hello && $RUN consume t --from-beginning --exit'
 /** Runs a command in a new network namespace, which a link connects to the namespace `guest`. */
 const WITH_GUEST = [

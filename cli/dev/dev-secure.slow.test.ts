@@ -11,13 +11,11 @@ import fs, {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { gunzipSync } from 'node:zlib'
 import { type Admin, Kafka, logLevel } from 'kafkajs'
-import { PROGRAM } from '../../node/version.ts'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { freeDevPort } from './testing/free-port.ts'
 
-const MAIN = fileURLToPath(PROGRAM)
 const READY_MS = 50_000
 /** The config resource type of a broker. */
 const BROKER = 4
@@ -40,7 +38,7 @@ describe('cli/dev --secure', () => {
 
   /** Starts `odradek dev` and returns its output once it is ready. */
   async function start(...options: readonly string[]): Promise<string> {
-    const args = [MAIN, 'dev', '--nodes', '2', '--data', data, '--port', `${port}`, ...options]
+    const args = [PROGRAM, 'dev', '--nodes', '2', '--data', data, '--port', `${port}`, ...options]
     const child = spawn(process.execPath, args, {
       stdio: ['ignore', 'pipe', 'pipe'],
       env: { ...process.env, ODRADEK_LOG_LEVEL: 'info' },
@@ -95,7 +93,7 @@ describe('cli/dev --secure', () => {
   function ownCommands(output: string): void {
     const [produce = '', consume = ''] = output.match(/(?<=npx odradek ).*/g) ?? []
     const run = (line: string) => {
-      return spawnSync(process.execPath, [MAIN, ...line.split(' ')], { encoding: 'utf8' })
+      return spawnSync(process.execPath, [PROGRAM, ...line.split(' ')], { encoding: 'utf8' })
     }
     assert.equal(run(produce).status, 0)
     assert.match(run(`${consume} --count 1`).stdout, /hello/)
@@ -158,7 +156,8 @@ describe('cli/dev --secure', () => {
     const file = join(data, 'bundle.tar.gz')
     const settings = join(data, 'node-1.properties')
     const http = `127.0.0.1:${port + 552}`
-    const args = [MAIN, 'debug', 'bundle', '--http', http, '--settings', settings, '--file', file]
+    const flags = ['--http', http, '--settings', settings, '--file', file]
+    const args = [PROGRAM, 'debug', 'bundle', ...flags]
     const login = ['--command-config', join(data, 'security/client.properties')]
     assert.equal(spawnSync(process.execPath, [...args, ...login]).status, 0)
     const kept = readdirSync(data, { recursive: true, encoding: 'utf8' })

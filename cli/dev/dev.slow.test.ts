@@ -5,12 +5,10 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { until } from '../../base/testing/until.ts'
-import { PROGRAM } from '../../node/version.ts'
 import { freeDevPort } from './testing/free-port.ts'
 
-const MAIN = fileURLToPath(PROGRAM)
 const AS_WINDOWS = new URL('../testing/as-windows.js', import.meta.url).href
 const READY_MS = 50_000
 
@@ -50,7 +48,7 @@ describe('cli/dev/dev', () => {
   let temporary: string
   beforeEach(async () => {
     port = await freeDevPort(2)
-    command = `"${process.execPath}" "${MAIN}" dev --ephemeral --nodes 2 --port ${port}`
+    command = `"${process.execPath}" "${PROGRAM}" dev --ephemeral --nodes 2 --port ${port}`
     temporary = mkdtempSync(join(tmpdir(), 'odradek-dev-'))
   })
   afterEach(async () => {
@@ -72,7 +70,7 @@ describe('cli/dev/dev', () => {
   it('does not overwrite the settings of running nodes', async () => {
     const data = join(temporary, 'data')
     const args = (first: number) => [
-      MAIN,
+      PROGRAM,
       'dev',
       '--nodes',
       '1',
@@ -94,7 +92,7 @@ describe('cli/dev/dev', () => {
   })
 
   it('stops its nodes gracefully on Windows, where a signal would kill them', async () => {
-    const args = ['--import', AS_WINDOWS, MAIN, 'dev', '--data', temporary, '--nodes', '2']
+    const args = ['--import', AS_WINDOWS, PROGRAM, 'dev', '--data', temporary, '--nodes', '2']
     const env = { ...process.env, NODE_OPTIONS: `--import ${AS_WINDOWS}` }
     const stdio = ['ignore', 'pipe', 'ignore'] as const
     shell = spawn(process.execPath, [...args, '--port', String(port)], { env, stdio: [...stdio] })
@@ -108,7 +106,7 @@ describe('cli/dev/dev', () => {
     const other = createServer().listen(port + 2, '127.0.0.1')
     try {
       await once(other, 'listening')
-      const args = [MAIN, 'dev', '--data', temporary, '--nodes', '1', '--port', String(port)]
+      const args = [PROGRAM, 'dev', '--data', temporary, '--nodes', '1', '--port', String(port)]
       shell = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'ignore'] })
       let output = ''
       shell.stdout!.on('data', (chunk: Buffer) => {
@@ -126,7 +124,7 @@ describe('cli/dev/dev', () => {
   })
 
   it('leaves no node behind when it is killed', async () => {
-    const args = [MAIN, 'dev', '--ephemeral', '--nodes', '2', '--port', String(port)]
+    const args = [PROGRAM, 'dev', '--ephemeral', '--nodes', '2', '--port', String(port)]
     const env = { ...process.env, TMPDIR: temporary }
     shell = spawn(process.execPath, args, { env, stdio: ['ignore', 'pipe', 'ignore'] })
     nodes = await nodesOf(shell)

@@ -5,9 +5,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { skip } from '../../base/testing/skip.ts'
-import { PROGRAM } from '../../node/version.ts'
 import { EXIT } from '../client/session.ts'
 import { launchOfUnit, parseUnits, parseVariables } from './launch.ts'
 import { settingsOfLaunch } from './settings-file.ts'
@@ -19,7 +18,7 @@ describe('cli/server/launch', () => {
     return join(directory, name)
   }
   const odradek = (...words: string[]) =>
-    spawnSync(process.execPath, [fileURLToPath(PROGRAM), ...words], { encoding: 'utf8' })
+    spawnSync(process.execPath, [PROGRAM, ...words], { encoding: 'utf8' })
 
   const silent = createServer((socket) => socket.destroy())
 
@@ -75,7 +74,7 @@ describe('cli/server/launch', () => {
     // Like PID 1, a process with this handler is not ended by the signal's default action.
     const init = write('init.cjs', "process.on('SIGTERM', () => {})")
     const file = write('waiting.properties', settings.join('\n'))
-    const words = ['-r', init, fileURLToPath(PROGRAM), 'start', file]
+    const words = ['-r', init, PROGRAM, 'start', file]
     const child = spawn(process.execPath, words, { timeout: 25_000, killSignal: 'SIGKILL' })
     silent.once('connection', () => child.kill('SIGTERM'))
     assert.deepEqual(await once(child, 'exit'), [0, null])

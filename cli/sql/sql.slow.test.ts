@@ -5,13 +5,12 @@ import { once } from 'node:events'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { SimRandom } from '../../base/sim/random.ts'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { until } from '../../base/testing/until.ts'
 import { bytes, type Client, connect, topic } from '../../libraries/client/client.ts'
 import { parseJson, scaledBy } from '../../libraries/schemas/json-text.ts'
 import { avro, protobuf, schemaRegistry } from '../../libraries/schemas/schemas.ts'
-import { PROGRAM } from '../../node/version.ts'
 import { startCluster, type TestCluster } from '../../testing/start-cluster.ts'
 import { PACKAGE_ROOT } from '../deploy/package-copy.ts'
 import { DUCKDB_PACKAGE, DUCKDB_VERSION, withBoundedRowGroups } from './duckdb.ts'
@@ -58,7 +57,7 @@ describe('cli/sql', () => {
   function start(...words: string[]) {
     const shared = ['-b', cluster.bootstrap, '--registry', cluster.schemaRegistryUrl]
     const env = { ...process.env, TMPDIR: folder, TZ: 'Asia/Kolkata' }
-    const child = spawn(process.execPath, [fileURLToPath(PROGRAM), ...words, ...shared], { env })
+    const child = spawn(process.execPath, [PROGRAM, ...words, ...shared], { env })
     const output = { out: '', err: '' }
     child.stdout.setEncoding('utf8').on('data', (text) => (output.out += text))
     child.stderr.setEncoding('utf8').on('data', (text) => (output.err += text))

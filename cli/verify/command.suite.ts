@@ -4,15 +4,14 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { text } from 'node:stream/consumers'
-import { fileURLToPath } from 'node:url'
 import { realRandom } from '../../base/real/random.ts'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
 import { VERIFY_PREFIX } from '../../base/wire/topic-names.ts'
 import { adminOf } from '../../libraries/client/admin/admin.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { type ConsumedRecord, Fetcher } from '../../libraries/client/fetcher.ts'
 import { Producer } from '../../libraries/client/producer.ts'
-import { PROGRAM } from '../../node/version.ts'
 import { startCluster, type TestCluster } from '../../testing/cluster.ts'
 import { EXIT, withCluster } from '../client/session.ts'
 import type { Report } from './report.ts'
@@ -26,7 +25,7 @@ function withClient<T>({ bootstrap }: TestCluster, work: (client: Cluster) => Pr
 
 function start({ bootstrap }: TestCluster, options: string) {
   const words = `cluster verify -b ${bootstrap} ${options}`.split(' ')
-  return spawn(process.execPath, [fileURLToPath(PROGRAM), ...words])
+  return spawn(process.execPath, [PROGRAM, ...words])
 }
 
 function assertCleanedUp(nodes: TestCluster): Promise<void> {

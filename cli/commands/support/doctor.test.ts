@@ -4,9 +4,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer, type Server } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { freePort } from '../../../base/testing/free-ports.ts'
-import { PROGRAM } from '../../../node/version.ts'
+import { PROGRAM } from '../../../base/testing/program.ts'
 import { settingsOf } from './doctor.ts'
 import {
   advertisedFindings,
@@ -19,7 +18,6 @@ import {
   versionFinding,
 } from './doctor-checks.ts'
 
-const MAIN = fileURLToPath(PROGRAM)
 const NOW_MS = Date.parse('2026-11-25T12:00:00Z')
 
 async function listening(): Promise<Server> {
@@ -121,7 +119,9 @@ describe('cli/commands/support/doctor', () => {
 
   it('prints all findings before the first node has started', () => {
     // Usually nothing listens at the default address, but a developer's cluster may.
-    const { stdout, stderr } = spawnSync(process.execPath, [MAIN, 'doctor'], { encoding: 'utf8' })
+    const { stdout, stderr } = spawnSync(process.execPath, [PROGRAM, 'doctor'], {
+      encoding: 'utf8',
+    })
     assert.match(
       stdout,
       /^open files .*\n(.*\n)*cluster +(warn +cannot reach a broker|ok|fail)/m,

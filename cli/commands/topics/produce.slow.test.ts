@@ -4,12 +4,11 @@ import { spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { PROGRAM } from '../../../base/testing/program.ts'
 import { skip } from '../../../base/testing/skip.ts'
 import { variants } from '../../../base/testing/test-run.ts'
 import { until } from '../../../base/testing/until.ts'
 import { TransactionalProducer } from '../../../libraries/client/transactional-producer.ts'
-import { PROGRAM } from '../../../node/version.ts'
 import { startCluster, type TestCluster } from '../../../testing/start-cluster.ts'
 import { EXIT, withCluster } from '../../client/session.ts'
 
@@ -37,7 +36,7 @@ describe('cli/commands/topics/produce and consume', () => {
   after(() => nodes.stop())
 
   async function run(words: string, input: Buffer | string = '', wrapper: string[] = []) {
-    const [file, ...args] = [...wrapper, process.execPath, fileURLToPath(PROGRAM)]
+    const [file, ...args] = [...wrapper, process.execPath, PROGRAM]
     const child = spawn(file!, [...args, ...words.split(' '), '-b', nodes.bootstrap])
     child.stdin.on('error', () => {}).end(input)
     const [out, err, code] = await Promise.all([

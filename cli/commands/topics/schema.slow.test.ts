@@ -3,8 +3,7 @@ import { execFile } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
-import { PROGRAM } from '../../../node/version.ts'
+import { PROGRAM } from '../../../base/testing/program.ts'
 import { startCluster } from '../../../testing/start-cluster.ts'
 import { EXIT } from '../../client/session.ts'
 
@@ -15,7 +14,7 @@ describe('cli/commands/topics/schema', () => {
     const [old, cluster] = [await startCluster(options), await startCluster(options)]
     const run = (url: string, ...words: string[]) =>
       new Promise<[unknown, string]>((resolve) => {
-        const all = [fileURLToPath(PROGRAM), ...words, '--registry', url]
+        const all = [PROGRAM, ...words, '--registry', url]
         execFile(process.execPath, all, (error, out, err) => resolve([error?.code ?? 0, out + err]))
       })
     const fileOf = (type: unknown) => {

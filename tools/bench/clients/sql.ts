@@ -3,9 +3,8 @@
  * DuckDB's command line. It needs `kcat`, `duckdb` and GNU `time`.
  */
 import assert from 'node:assert/strict'
-import { fileURLToPath } from 'node:url'
+import { PROGRAM } from '../../../base/testing/program.ts'
 import { connect, string, topic } from '../../../libraries/client/client.ts'
-import { PROGRAM } from '../../../node/version.ts'
 import { prepareServer } from '../../rig/processes.ts'
 import { requireCommands, run } from '../../rig/toolchains.ts'
 import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
@@ -45,7 +44,7 @@ export async function sqlBenchmark({ target }: BenchmarkContext): Promise<Result
       }))
       await client.send(orders, records)
     }
-    const program = `"${process.execPath}" "${fileURLToPath(PROGRAM)}"`
+    const program = `"${process.execPath}" "${PROGRAM}"`
     const piped = queryOf("read_json('/dev/stdin')")
     const rounds = []
     for (let round = 0; round < ROUNDS; round++) {
