@@ -10,6 +10,7 @@ import { skip } from '../../base/testing/skip.ts'
 import { createTopics } from '../../base/wire/messages/19-create-topics.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
 import { Producer } from '../../libraries/client/producer.ts'
+import { NumberedWriter } from '../../tools/rig/numbered-writer.ts'
 import { type ServerProcess, sleep } from '../../tools/rig/processes.ts'
 import { ServerGroup, waitUntilInSync } from '../../tools/rig/server-group.ts'
 
@@ -112,15 +113,10 @@ describe('chaos-tests/cluster: partial network partitions', function () {
     }
     const beganMs = performance.now()
     const producer = new Producer(cluster, { deliveryTimeoutMs: SYNC_TIMEOUT_MS })
-    let acknowledged = 0
-    let isOver = false
-    const writing = (async () => {
-      while (!isOver) {
-        await producer.send(TOPIC, [{ value: Buffer.from('half'), partition: acknowledged % 3 }])
-        acknowledged++
-        await sleep(POLL_MS)
-      }
-    })()
+    const writer = new NumberedWriter(
+      (number) => producer.send(TOPIC, [{ value: Buffer.from('half'), partition: number % 3 }]),
+      () => sleep(POLL_MS),
+    )
     const terms = new Set<number>()
     let stableAfterMs = 0
     let starvedMs = 0
@@ -137,10 +133,9 @@ describe('chaos-tests/cluster: partial network partitions', function () {
       }
     }
     group.mesh!.heal()
-    isOver = true
-    await writing
+    await writer.stop()
     await waitUntilInSync(cluster, null, SYNC_TIMEOUT_MS)
-    return { terms, stableAfterMs, starvedMs, acknowledged }
+    return { terms, stableAfterMs, starvedMs, acknowledged: writer.count }
   }
 
   for (const [name, directions] of CUTS) {

@@ -3,42 +3,42 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
-import { freePorts } from '../../base/testing/free-ports.ts'
 import { PROGRAM } from '../../base/testing/program.ts'
 import { until } from '../../base/testing/until.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
 import { Producer } from '../../libraries/client/producer.ts'
-import { ServerProcess } from '../../tools/rig/processes.ts'
+import { NumberedWriter } from '../../tools/rig/numbered-writer.ts'
+import { prepareServer, type ServerProcess } from '../../tools/rig/processes.ts'
 import { ServerGroup } from '../../tools/rig/server-group.ts'
 
 const TOPIC = 'growth'
 
 describe('operations/growth', () => {
   let group: ServerGroup
+  let cluster: Cluster
   const more: ServerProcess[] = []
 
   before(async () => {
     group = await ServerGroup.start({ peer: 'odradek', count: 3 })
+    const options = { bootstrap: group.bootstrap.split(','), clientId: 'growth', timeoutMs: 20_000 }
+    cluster = new Cluster({ network: realNetwork, clock: realClock }, options)
   })
   after(async () => {
+    await cluster.close()
     await Promise.all(more.map((node) => node.remove()))
     await group.remove()
   })
 
   /** Starts an additional node. A voter must list its own address; a broker need not. */
   async function startNode(id: number, roles: string): Promise<ServerProcess> {
-    const [kafka, controller, http] = await freePorts(3)
-    const known = group.nodes.map((node, at) => `${at + 1}@127.0.0.1:${node.ports.controller}`)
-    if (roles.includes('controller')) known.push(`${id}@127.0.0.1:${controller}`)
-    const properties = {
+    const node = await prepareServer({ peer: 'odradek' })
+    const known = group.nodes.map(({ ports }, at) => `${at + 1}@127.0.0.1:${ports.controller}`)
+    if (roles.includes('controller')) known.push(`${id}@127.0.0.1:${node.ports.controller}`)
+    node.options.properties = {
       'node.id': String(id),
       'process.roles': roles,
       'controller.quorum.voters': known.join(','),
     }
-    const node = new ServerProcess(
-      { peer: 'odradek', properties },
-      { kafka: kafka!, controller: controller!, http: http! },
-    )
     more.push(node)
     await node.start()
     return node
@@ -49,39 +49,13 @@ describe('operations/growth', () => {
     return spawnSync(process.execPath, [PROGRAM, ...args, '-b', bootstrap], { encoding: 'utf8' })
   }
 
-  /** Starts an idempotent producer. `stop` returns the acknowledged offsets. */
-  function startWriter(): { stop: () => Promise<number[]> } {
-    const bootstrap = group.nodes.map((node) => node.bootstrap)
-    const deps = { network: realNetwork, clock: realClock }
-    const cluster = new Cluster(deps, { bootstrap, clientId: 'growth', timeoutMs: 20_000 })
-    const producer = new Producer(cluster, { deliveryTimeoutMs: 60_000 })
-    let isStopping = false
-    const writing = (async () => {
-      const offsets: number[] = []
-      while (!isStopping) {
-        const value = Buffer.from(`record ${offsets.length}`)
-        offsets.push((await producer.send(TOPIC, [{ value, partition: 0 }]))[0]!.offset)
-      }
-      return offsets
-    })()
-    // `stop` reports any failure.
-    writing.catch(() => undefined)
-    return {
-      stop: async () => {
-        isStopping = true
-        try {
-          return await writing
-        } finally {
-          await cluster.close()
-        }
-      },
-    }
-  }
-
   it('a broker and a voter join, a voter is removed, and no send fails', async () => {
     const created = run('topic', 'create', TOPIC, '--partitions', '1', '--replicas', '3')
     assert.equal(created.status, 0, created.stderr)
-    const writer = startWriter()
+    const producer = new Producer(cluster, { deliveryTimeoutMs: 60_000 })
+    const writer = new NumberedWriter((number) =>
+      producer.send(TOPIC, [{ value: Buffer.from(`record ${number}`), partition: 0 }]),
+    )
     await startNode(4, 'broker')
     await startNode(5, 'broker,controller')
     const isObserver = (id: number) => new RegExp(`^${id} +observer`, 'm')
@@ -109,7 +83,8 @@ describe('operations/growth', () => {
       /^[25] +leader/m.test(run('cluster', 'quorum').stdout),
     )
 
-    const offsets = await writer.stop()
+    await writer.stop()
+    const offsets = writer.acknowledged.map(([record]) => record!.offset)
     assert.ok(offsets.length > 20, `${offsets.length} records`)
     assert.ok(offsets.every((offset, at) => at === 0 || offset > offsets[at - 1]!))
     const read = run('consume', TOPIC, '--from-beginning', '--exit')

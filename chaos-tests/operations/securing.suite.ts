@@ -19,6 +19,7 @@ import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { splitAddress } from '../../libraries/client/nodes.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { TestAuthority } from '../../proto/testing/certificates.ts'
+import { NumberedWriter } from '../../tools/rig/numbered-writer.ts'
 import { sleep } from '../../tools/rig/processes.ts'
 import { ServerGroup } from '../../tools/rig/server-group.ts'
 
@@ -34,39 +35,15 @@ const LOGIN: PasswordLogin = {
   random: realRandom,
 }
 
-/** Produces numbered records one at a time until it is stopped. */
-class Writer {
-  readonly failures: string[] = []
-  readonly written: string[] = []
-  readonly #cluster: Cluster
-  readonly #name: string
-  #isOver = false
-  readonly #ended: Promise<void>
-
-  constructor(name: string, cluster: Cluster) {
-    this.#name = name
-    this.#cluster = cluster
-    this.#ended = this.#write()
+/** Each send results in the value that it wrote. */
+function startWriter(name: string, cluster: Cluster): NumberedWriter<string> {
+  const producer = new Producer(cluster, { deliveryTimeoutMs: LIMIT_MS })
+  const send = async (number: number) => {
+    const value = `${name} ${number}`
+    await producer.send(TOPIC, [{ value: Buffer.from(value) }])
+    return value
   }
-
-  async #write(): Promise<void> {
-    const producer = new Producer(this.#cluster, { deliveryTimeoutMs: LIMIT_MS })
-    for (let count = 0; !this.#isOver; count++) {
-      const value = `${this.#name} ${count}`
-      const sent = producer.send(TOPIC, [{ value: Buffer.from(value) }])
-      await sent.then(
-        () => this.written.push(value),
-        (error: unknown) => this.failures.push(String(error)),
-      )
-      await sleep(PAUSE_MS)
-    }
-  }
-
-  async stop(): Promise<void> {
-    this.#isOver = true
-    await this.#ended
-    await this.#cluster.close()
-  }
+  return new NumberedWriter(send, () => sleep(PAUSE_MS))
 }
 
 /** Applies the steps of docs/operate/security.md to the nodes. */
@@ -151,21 +128,20 @@ describe('operations/securing', function () {
     try {
       const plainly = clusterAt(group.bootstrap.split(','), realNetwork)
       await makeTopic(plainly)
-      const plain = new Writer('plain', plainly)
+      const plain = startWriter('plain', plainly)
       for (let k = 0; k < NODES; k++) await operator.secure(k)
       const tls = operator.network()
-      const login = new Writer('login', clusterAt(secured, tls, LOGIN))
-      await until('the SASL client has produced', () => login.written.length > 10)
-      await plain.stop()
+      const securely = clusterAt(secured, tls, LOGIN)
+      const login = startWriter('login', securely)
+      await login.untilMore(11)
+      await plain.stop().finally(() => plainly.close())
       for (let k = 0; k < NODES; k++) await operator.finish(k)
       await Promise.all(secured.map((_, k) => operator.renew(k)))
-      const count = login.written.length
-      await until('the SASL client has produced', () => login.written.length > count + 10)
-      await login.stop()
+      await login.untilMore(11)
+      await login.stop().finally(() => securely.close())
 
-      assert.deepEqual([...plain.failures, ...login.failures], [])
       const reader = clusterAt(secured, tls, LOGIN)
-      const written = [...plain.written, ...login.written]
+      const written = [...plain.acknowledged, ...login.acknowledged]
       assert.deepEqual((await read(reader, written.length)).sort(), written.sort())
       await reader.close()
       for (const { ports } of group.nodes) {

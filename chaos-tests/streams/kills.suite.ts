@@ -7,6 +7,7 @@ import assert from 'node:assert/strict'
 import { delay } from '../../base/clock.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { startCluster } from '../../testing/cluster.ts'
+import { NumberedWriter } from '../../tools/rig/numbered-writer.ts'
 import { Client } from './client.ts'
 import { Programs } from './programs.ts'
 
@@ -39,18 +40,12 @@ async function underKills(
   const client = new Client(nodes.brokers)
   const programs = new Programs(program, nodes.bootstrap)
   try {
-    let sent = 0
-    let isOver = false
     const ones = Array.from({ length: KEYS }, (_, key) => [`key-${key}`, 1] as const)
-    const send = async () => {
-      while (!isOver) {
-        await client.send('numbers', ones)
-        sent += ones.length
-        await delay(realClock, SEND_EVERY_MS)
-      }
-    }
-    const sending = send()
-    while (sent === 0) await delay(realClock, 10)
+    const writer = new NumberedWriter(
+      () => client.send('numbers', ones),
+      () => delay(realClock, SEND_EVERY_MS),
+    )
+    await writer.untilMore(1)
     const running = [programs.start(), programs.start()]
     let kills = 0
     for (let round = 0; kills < KILLS; round++) {
@@ -62,8 +57,8 @@ async function underKills(
       if (round % 2 === 1) await victim.start()
       kills += 1 + (round % 2)
     }
-    isOver = true
-    await sending
+    await writer.stop()
+    const sent = writer.count * ones.length
     await check(client, sent)
     process.stdout.write(`${program}: ${kills} kills, ${sent} records, each counted once\n`)
   } catch (error) {

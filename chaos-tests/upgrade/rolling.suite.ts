@@ -7,6 +7,7 @@ import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { connect, json, string, topic } from '../../libraries/client/client.ts'
 import { runCommand } from '../../tools/rig/command.ts'
+import { NumberedWriter } from '../../tools/rig/numbered-writer.ts'
 import { sleep, temporaryDirectory } from '../../tools/rig/processes.ts'
 import { PEER_RELEASES, RELEASES, type Release } from '../../tools/rig/releases.ts'
 import { ServerGroup, waitUntilInSync } from '../../tools/rig/server-group.ts'
@@ -25,6 +26,7 @@ import { expectRestore, expectServices, expectUploads, fillServices } from './se
 const numbers = topic('numbers', { key: string, value: json<number>() })
 const copies = topic('copies', { key: string, value: json<number>() })
 const LIMIT_MS = 90_000
+const PAUSE_MS = 10
 
 /** Sends numbers, and copies them in transactions, until `check` is called. */
 async function startTraffic(brokers: string) {
@@ -42,24 +44,21 @@ async function startTraffic(brokers: string) {
   })
   const seen: number[] = []
   const reader = await client.consume(copies, { group: 'reader' }, ({ value }) => seen.push(value!))
-  let [count, isOver] = [0, false]
-  const sending = (async () => {
-    for (; !isOver; count++) {
-      await client.send(numbers, { key: `k${count % 9}`, value: count })
-      await sleep(10)
-    }
-  })()
-  const failed = Promise.race([sending, copier.done, reader.done])
+  const writer = new NumberedWriter(
+    (value) => client.send(numbers, { key: `k${value % 9}`, value }),
+    () => sleep(PAUSE_MS),
+  )
+  const failed = Promise.race([writer.done, copier.done, reader.done])
   failed.catch(() => {})
   return {
     async expectProgress() {
-      const goal = count + 20
+      const goal = writer.count + 20
       const isMet = () => seen.includes(goal)
       await Promise.race([failed, until('records flow', isMet, { timeoutMs: LIMIT_MS })])
     },
     async check() {
-      isOver = true
-      await sending
+      await writer.stop()
+      const { count } = writer
       await until('all are copied', () => new Set(seen).size === count, { timeoutMs: LIMIT_MS })
       const values = []
       for await (const { value } of client.read(copies, { until: 'latest' })) values.push(value!)
@@ -69,7 +68,7 @@ async function startTraffic(brokers: string) {
       )
     },
     [Symbol.asyncDispose]() {
-      isOver = true
+      void writer.stop()
       return client.close()
     },
   }

@@ -6,6 +6,7 @@ import { startRebalance } from '../../../libraries/client/admin/rebalance.ts'
 import { runElections } from '../../../libraries/client/admin/replicas.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
+import { NumberedWriter } from '../../../tools/rig/numbered-writer.ts'
 import { slowDown } from '../faults/slowness.ts'
 import { Operated } from './operated-cluster.ts'
 
@@ -16,41 +17,32 @@ const FAR_US = 30_000
 const NODE_LINKS_US = [200, 200, 5000, FAR_US]
 
 /** A producer that sends each record as soon as the previous one is acknowledged. */
-export class Writer {
-  readonly acknowledged: string[] = []
+export class Writer extends NumberedWriter {
   readonly #all: Operated
-  readonly #done: Promise<void>
-  #isOver = false
+  readonly #closed: Promise<void>
 
   constructor(all: Operated) {
-    this.#all = all
-    this.#done = this.#run()
-  }
-
-  async #run(): Promise<void> {
-    const client = this.#all.connect()
+    const client = all.connect()
     const producer = new Producer(client, { acks: 1, deliveryTimeoutMs: 30_000 })
-    while (!this.#isOver) {
-      const value = String(this.acknowledged.length)
-      await producer.send(TOPIC, [{ key: null, value: Buffer.from(value), partition: 0 }])
-      this.acknowledged.push(value)
-    }
-    await client.close()
+    super((number) =>
+      producer.send(TOPIC, [{ key: null, value: Buffer.from(String(number)), partition: 0 }]),
+    )
+    this.#all = all
+    this.#closed = this.done.then(() => client.close())
   }
 
   async countIn(durationMs: number): Promise<number> {
-    const before = this.acknowledged.length
+    const before = this.count
     await this.#all.runFor(durationMs)
-    return this.acknowledged.length - before
+    return this.count - before
   }
 
   /** Stops writing, and returns the acknowledged values that a consumer does not receive. */
   async lost(): Promise<string[]> {
-    this.#isOver = true
-    await this.#all.ask(this.#done)
+    await this.#all.ask(this.stop().then(() => this.#closed))
     await this.#all.write(TOPIC, 1)
     const stored = new Set(await this.#all.read(TOPIC))
-    return this.acknowledged.filter((value) => !stored.has(value))
+    return [...this.acknowledged.keys()].map(String).filter((value) => !stored.has(value))
   }
 }
 
@@ -135,15 +127,15 @@ export function playHandover(name: string, seed: number): Promise<void> {
     await all.make(TOPIC, cast.slice(0, 3), 1 + random.below(2))
     setLatencies(all, (a, b) => linksUs[linkOf(a, b)]!)
     const writer = new Writer(all)
-    await all.until('records are acknowledged', () => writer.acknowledged.length > 10)
+    await all.until('records are acknowledged', () => writer.count > 10)
     await all.runFor(random.below(50))
     await CHANGES[name]!(all, cast)
     await all.until(
       'another node leads',
       () => (all.partition(TOPIC)?.leader ?? cast[0]) !== cast[0],
     )
-    const count = writer.acknowledged.length
-    await all.until('writes continue', () => writer.acknowledged.length > count + 30, 5000)
+    const count = writer.count
+    await all.until('writes continue', () => writer.count > count + 30, 5000)
     assert.deepEqual(await writer.lost(), [], `acknowledged records were lost with seed ${seed}`)
     assert.equal(timeoutCount(all), 0, `a handover timed out with seed ${seed}`)
   }
