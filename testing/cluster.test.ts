@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { type Admin, Kafka, logLevel, Partitioners } from 'kafkajs'
-import { delay } from '../base/clock.ts'
 import { realClock as clock } from '../base/real/clock.ts'
 import { realNetwork as network } from '../base/real/network.ts'
 import { until } from '../base/testing/until.ts'
@@ -94,14 +93,10 @@ describe('testing', () => {
     const options = { host, port: Number(port), clientId: 'test', timeoutMs: 30_000 }
     const connection = await BrokerConnection.connect({ clock, network }, options)
     first.pause()
-    const limitMs = performance.now() + 30_000
-    let leaderId = first.id
-    while (leaderId === first.id || leaderId === -1) {
-      assert.ok(performance.now() < limitMs, 'another one leads in time')
-      await delay(clock, 20)
+    await until('another node leads', async () => {
       const response = await connection.request(metadata, { topics: [{ name: 't' }] }, 30_000)
-      leaderId = response.topics[0]!.partitions[0]!.leaderId
-    }
+      return ![first.id, -1].includes(response.topics[0]!.partitions[0]!.leaderId)
+    })
     connection.close()
     first.resume()
     await admin.disconnect()

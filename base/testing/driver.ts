@@ -1,11 +1,10 @@
 /** Lets a contract test wait, by running events in simulation or by polling in real time. */
 import type { Scheduler } from '../sim/scheduler.ts'
 import { freePort } from './free-ports.ts'
+import { until } from './until.ts'
 
 /** The timeout in virtual time. */
 const LIMIT_MS = 5000
-/** The timeout in real time, which is generous to allow for busy machines. */
-const REAL_LIMIT_MS = 120_000
 const POLL_AGAIN_MS = 1
 
 export interface Driver {
@@ -29,14 +28,7 @@ export function simDriver(scheduler: Scheduler): Driver {
 
 export const realDriver: Driver = {
   complete: (promise) => promise,
-  async until(condition) {
-    const limitMs = performance.now() + REAL_LIMIT_MS
-    while (!condition()) {
-      if (performance.now() > limitMs)
-        throw new Error(`not within ${REAL_LIMIT_MS} ms: ${condition}`)
-      await realDriver.pause()
-    }
-  },
+  until: (condition) => until(`${condition}`, condition, { intervalMs: POLL_AGAIN_MS }),
   pause: () => new Promise((resolve) => setTimeout(resolve, POLL_AGAIN_MS)),
   freePort,
 }

@@ -6,6 +6,7 @@
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { SimRandom } from '../../base/sim/random.ts'
+import { until } from '../../base/testing/until.ts'
 import { createTopics } from '../../base/wire/messages/19-create-topics.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
 import { lookUpCoordinator } from '../../libraries/client/coordinator.ts'
@@ -223,7 +224,7 @@ export class ClusterRun {
   async #waitForWorkload(): Promise<void> {
     const { entries } = this.recorder
     await this.#waitForWrites()
-    await waitFor('the workload did not start', () => {
+    await untilNone('the workload has started', () => {
       const active = new Set([
         ...entriesOf(entries, 'send')
           .filter(({ outcome }) => outcome === 'ok')
@@ -244,7 +245,7 @@ export class ClusterRun {
   async #waitForWrites(): Promise<void> {
     const silent = new Set(Array.from({ length: PARTITIONS }, (_, at) => `${TOPIC}-${at}`))
     this.recorder.onAcknowledged = ({ topic, partition }) => silent.delete(`${topic}-${partition}`)
-    await waitFor('no write was acknowledged', () => [...silent])
+    await untilNone('every partition acknowledges a write', () => [...silent])
   }
 
   async #createTopics(): Promise<void> {
@@ -403,14 +404,10 @@ const memberOf = (group: string): MemberSpec => ({
 })
 
 /** Polls until `missing` returns no name. */
-async function waitFor(message: string, missing: () => readonly string[]): Promise<void> {
-  const untilMs = performance.now() + SYNC_TIMEOUT_MS
-  for (let names = missing(); names.length > 0; names = missing()) {
-    if (performance.now() > untilMs) {
-      throw new Error(`${message} within ${SYNC_TIMEOUT_MS} ms: ${names.join(', ')}`)
-    }
-    await sleep(POLL_MS)
-  }
+function untilNone(description: string, missing: () => readonly string[]): Promise<void> {
+  const describe = () => `${description}; missing: ${missing().join(', ')}`
+  const options = { timeoutMs: SYNC_TIMEOUT_MS, intervalMs: POLL_MS }
+  return until(describe, () => missing().length === 0, options)
 }
 
 async function within(work: Promise<unknown>, limitMs: number, message: string): Promise<void> {

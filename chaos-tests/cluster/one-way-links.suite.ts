@@ -7,6 +7,7 @@ import assert from 'node:assert/strict'
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { skip } from '../../base/testing/skip.ts'
+import { until } from '../../base/testing/until.ts'
 import { createTopics } from '../../base/wire/messages/19-create-topics.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
 import { Producer } from '../../libraries/client/producer.ts'
@@ -90,13 +91,14 @@ describe('chaos-tests/cluster: partial network partitions', function () {
   }
 
   async function currentLeader(): Promise<Quorum> {
-    for (const untilMs = performance.now() + SYNC_TIMEOUT_MS; ; await sleep(POLL_MS)) {
+    let known: Quorum[] = []
+    const isElected = async () => {
       const responses = await Promise.all(group.nodes.map(quorumOf))
-      const known = responses.filter((one) => one !== undefined && one.leader > 0) as Quorum[]
-      if (known.length > 0)
-        return known.reduce((best, one) => (one.epoch > best.epoch ? one : best))
-      assert.ok(performance.now() < untilMs, 'no leader was elected')
+      known = responses.filter((one) => one !== undefined && one.leader > 0) as Quorum[]
+      return known.length > 0
     }
+    await until('a leader is elected', isElected, { timeoutMs: SYNC_TIMEOUT_MS })
+    return known.reduce((best, one) => (one.epoch > best.epoch ? one : best))
   }
 
   async function observePartition(directions: readonly Direction[]): Promise<Seen> {

@@ -1,5 +1,6 @@
 /** A simulated cluster and its source, a single node in the same simulated network. */
 import assert from 'node:assert/strict'
+import { until } from '../../base/testing/until.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
 import { watchRejections } from '../sim/observers/unhandled-rejections.ts'
 import { KAFKA_PORT, SimCluster, type SimNode } from '../sim/runner/cluster.ts'
@@ -59,9 +60,8 @@ export class SimPair {
     return this.here.cluster.pause(delayMs)
   }
 
-  async until(what: string, isDone: () => boolean | Promise<boolean>): Promise<void> {
-    for (const deadlineMs = this.cluster.nowMs + 50_000; !(await isDone()); await this.pause(200)) {
-      assert.ok(this.cluster.nowMs < deadlineMs, `Timed out waiting until: ${what}`)
-    }
+  until(what: string, isDone: () => boolean | Promise<boolean>): Promise<void> {
+    const { clock } = this.here.cluster
+    return until(what, isDone, { clock, timeoutMs: 50_000, intervalMs: 200 })
   }
 }

@@ -1,6 +1,5 @@
-/** Nodes with TLS links reconnect although a handshake takes them several seconds. */
-import assert from 'node:assert/strict'
 import { skip } from '../../base/testing/skip.ts'
+import { until } from '../../base/testing/until.ts'
 import { connect, string, topic } from '../../libraries/client/client.ts'
 import { TestAuthority, whyNoCertificates } from '../../proto/testing/certificates.ts'
 import { sleep } from '../../tools/rig/processes.ts'
@@ -52,9 +51,9 @@ describe('operations/starved', () => {
         for (; written < 10; written++) await write()
       }
       writeAll().catch(() => {}) // The count below shows a failure.
-      const deadlineMs = Date.now() + LIMIT_MS
-      while (written < 10 && Date.now() < deadlineMs) await sleep(100)
-      assert.equal(written, 10, group.nodes.map((node) => node.logTail(25)).join('\n'))
+      const logs = () => group.nodes.map((node) => node.logTail(25)).join('\n')
+      const describe = () => `10 records are written, not ${written}\n${logs()}`
+      await until(describe, () => written === 10, { timeoutMs: LIMIT_MS, intervalMs: 100 })
     } finally {
       isOver = true
       await starving

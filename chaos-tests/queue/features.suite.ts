@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { join } from 'node:path'
+import { until } from '../../base/testing/until.ts'
 import { POLICY_VIOLATION } from '../../base/wire/errors.ts'
 import { createPartitions } from '../../base/wire/messages/37-create-partitions.ts'
 import { lookUpRanges } from '../../libraries/client/admin/offset-lookup.ts'
@@ -72,7 +73,7 @@ describe('odradek/queue features', function () {
     let isOver = false
     await q.jobs.work({ concurrency: 20 }, async (job, { id }) => {
       runs.push(job === 'tick' ? id! : job)
-      while (job.startsWith('long') && !isOver) await sleep(20)
+      if (job.startsWith('long')) await until('the long jobs may end', () => isOver)
     })
     await q.add('long-1', 'long-2', 'long-3')
     await q.jobs.schedule('tick', { cron: '* * * * * *' }, 'tick')

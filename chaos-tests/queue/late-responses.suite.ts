@@ -1,6 +1,7 @@
 /** Delays a leader's response to a worker's fetch until the partition has another leader. */
 import assert from 'node:assert/strict'
 import { freePorts } from '../../base/testing/free-ports.ts'
+import { until } from '../../base/testing/until.ts'
 import { electLeaders } from '../../base/wire/messages/43-elect-leaders.ts'
 import { alterPartitionReassignments } from '../../base/wire/messages/45-alter-partition-reassignments.ts'
 import { Link } from '../../tools/rig/link.ts'
@@ -39,7 +40,7 @@ describe('odradek/queue with a late response from the previous leader', function
       await q.jobs.work({ concurrency: 500 }, async (job, { attempt }) => {
         runs.push(job)
         isRedelivered ||= attempt > 1
-        while (!isOver) await sleep(50)
+        await until('the jobs may end', () => isOver, { intervalMs: 50 })
       })
       try {
         const leaders = await cluster.leaders(q.name)

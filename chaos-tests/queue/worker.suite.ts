@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { SimRandom } from '../../base/sim/random.ts'
 import { skip } from '../../base/testing/skip.ts'
+import { until } from '../../base/testing/until.ts'
 import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
 import { updateFeatures } from '../../base/wire/messages/57-update-features.ts'
 import { adminOf } from '../../libraries/client/admin/admin.ts'
@@ -97,8 +98,8 @@ function jobTests(): void {
     await q.jobs.work({ concurrency: 7, onCompleted: q.onCompleted }, async (_, { attempt }) => {
       assert.equal(attempt, 1)
       peak = Math.max(peak, ++running)
-      do await sleep(5)
-      while (peak < 7)
+      await sleep(5) // The job takes some time.
+      await until('seven jobs have run concurrently', () => peak >= 7)
       running--
     })
     await q.untilCompleted(300)

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { delay } from '../../base/clock.ts'
 import { realClock } from '../../base/real/clock.ts'
+import { until } from '../../base/testing/until.ts'
 import { GroupMember } from '../../libraries/client/group-member.ts'
 import { TransactionalProducer } from '../../libraries/client/transactional-producer.ts'
 import { app, json, string, topic } from '../../libraries/streams/app.ts'
@@ -147,9 +148,9 @@ describe('chaos-tests/streams: each', () => {
     })
     await client.read('answered', 1)
     for (const node of nodes.nodes) await node.kill()
-    while (!lines.some((line) => line.startsWith('streams.brokers_unavailable'))) {
-      await delay(realClock, 100)
-    }
+    await until('the outage is logged', () =>
+      lines.some((line) => line.startsWith('streams.brokers_unavailable')),
+    )
     await Promise.all(nodes.nodes.map((node) => node.start()))
     await client.send('asked', [['k', 2]])
     assert.deepEqual(await client.read('answered', 2), [

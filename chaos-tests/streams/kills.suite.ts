@@ -6,6 +6,7 @@
 import assert from 'node:assert/strict'
 import { delay } from '../../base/clock.ts'
 import { realClock } from '../../base/real/clock.ts'
+import { until } from '../../base/testing/until.ts'
 import { startCluster } from '../../testing/cluster.ts'
 import { NumberedWriter } from '../../tools/rig/numbered-writer.ts'
 import { Client } from './client.ts'
@@ -88,9 +89,9 @@ describe('chaos-tests/streams: kills', function () {
 
   it('counts each record once in windows after repartitioning', async () => {
     await underKills('seconds.js', async (client, sent) => {
-      const untilMs = realClock.monotonicMs() + COUNTED_WITHIN_MS
       const counted = async () => sumOf(new Map(await client.readAll('totals')) as Counts)
-      while ((await counted()) < sent) assert.ok(realClock.monotonicMs() < untilMs)
+      const isCounted = async () => (await counted()) >= sent
+      await until('all records are counted', isCounted, { timeoutMs: COUNTED_WITHIN_MS })
       // Check again later: a duplicate could have made up for a record that was still pending.
       await delay(realClock, SETTLED_MS)
       assert.equal(await counted(), sent)

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
 import { delay } from '../../base/clock.ts'
 import { realClock } from '../../base/real/clock.ts'
+import { until } from '../../base/testing/until.ts'
 import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { partitionForKey } from '../../libraries/client/partitioner.ts'
 import { startCluster } from '../../testing/cluster.ts'
@@ -79,10 +80,8 @@ class Watch {
     const before = new Map(this.#owners)
     const startMs = realClock.monotonicMs()
     await change()
-    while (!this.#isShared(count)) {
-      assert.ok(realClock.monotonicMs() < startMs + MOVES_WITHIN_MS, `${what}: no rebalance`)
-      await delay(realClock, 20)
-    }
+    const isShared = () => this.#isShared(count)
+    await until(`${what} causes a rebalance`, isShared, { timeoutMs: MOVES_WITHIN_MS })
     await delay(realClock, QUIET_MS)
     const after = this.#owners
     const longest = (isMoved: boolean) => {

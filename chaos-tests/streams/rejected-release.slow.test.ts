@@ -1,8 +1,6 @@
 /** Tests on real nodes that a release with a changed key function changes nothing. */
 
 import assert from 'node:assert/strict'
-import { delay } from '../../base/clock.ts'
-import { realClock } from '../../base/real/clock.ts'
 import { until } from '../../base/testing/until.ts'
 import { partitionForKey } from '../../libraries/client/partitioner.ts'
 import { app, json, string, topic } from '../../libraries/streams/app.ts'
@@ -42,9 +40,8 @@ describe('chaos-tests/streams: a release with a changed key function', () => {
         'rows',
         KEYS.map((key) => [key, value]),
       )
-      while ((await running.allStores.sums.get('all')) !== value * KEYS.length) {
-        await delay(realClock, 20)
-      }
+      const sum = () => running.allStores.sums.get('all')
+      await until('all rows are summed', async () => (await sum()) === value * KEYS.length)
     }
     await setAll(first, 1)
     const before = await topics()

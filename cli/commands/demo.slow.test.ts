@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { until } from '../../base/testing/until.ts'
 import { startCluster } from '../../testing/cluster.ts'
 import { withCluster } from '../client/session.ts'
 import { Demo } from './demo.ts'
@@ -38,10 +39,10 @@ describe('cli/commands/demo', () => {
       const end = new AbortController()
       const demo = new Demo(client, { rate: 50, seconds: 60, signal: end.signal })
       const running = demo.run()
-      while (demo.tally.acked === 0) await client.pause(20)
+      await until('an order is acknowledged', () => demo.tally.acked > 0)
       await cluster.nodes[0]!.kill()
       await cluster.nodes[1]!.kill()
-      while (demo.unacknowledged < 20) await client.pause(20)
+      await until('orders wait', () => demo.unacknowledged >= 20)
       const interruptedMs = client.clock.monotonicMs()
       end.abort()
       await running
@@ -58,11 +59,7 @@ describe('cli/commands/demo', () => {
       const { signal } = new AbortController()
       const demo = new Demo(client, { rate: 200, seconds: 2, signal })
       const running = demo.run()
-      const untilMs = client.clock.monotonicMs() + 20_000
-      while (demo.tally.consumed === 0 && client.clock.monotonicMs() < untilMs) {
-        await client.pause(20)
-      }
-      assert.notEqual(demo.tally.consumed, 0, 'a consumer has started')
+      await until('a consumer has started', () => demo.tally.consumed > 0)
       await cluster.nodes[1]!.kill()
       assert.deepEqual(await running, { lost: 0, duplicated: 0, lag: 0 })
       assert.ok(demo.tally.acked > 0 && demo.tally.consumed >= demo.tally.acked)

@@ -14,9 +14,9 @@ import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import { type Admin, Kafka, logLevel } from 'kafkajs'
 import { PROGRAM } from '../../base/testing/program.ts'
+import { until } from '../../base/testing/until.ts'
 import { freeDevPort } from './testing/free-port.ts'
 
-const READY_MS = 50_000
 /** The config resource type of a broker. */
 const BROKER = 4
 
@@ -48,15 +48,10 @@ describe('cli/dev --secure', () => {
       log += chunk
     })
     let output = ''
-    return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => reject(new Error(`not ready: ${output}`)), READY_MS)
-      child.stdout.on('data', (chunk: Buffer) => {
-        output += chunk
-        if (!output.includes('new Kafka(')) return
-        clearTimeout(timer)
-        resolve(output)
-      })
-    })
+    child.stdout.on('data', (chunk: Buffer) => (output += chunk))
+    const describe = () => `the cluster is ready: ${output}`
+    await until(describe, () => output.includes('new Kafka('))
+    return output
   }
 
   async function stop(): Promise<void> {

@@ -10,7 +10,6 @@ import { until } from '../../base/testing/until.ts'
 import { freeDevPort } from './testing/free-port.ts'
 
 const AS_WINDOWS = new URL('../testing/as-windows.js', import.meta.url).href
-const READY_MS = 50_000
 
 const exists = (pid: number): boolean => {
   try {
@@ -26,16 +25,9 @@ const allGone = (pids: readonly number[]) => until('the nodes exit', () => !pids
 /** The process ids that the table of `odradek dev` shows. */
 async function nodesOf(dev: ChildProcess): Promise<number[]> {
   let output = ''
-  const ready = new Promise<void>((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error(`not ready: ${output}`)), READY_MS)
-    dev.stdout!.on('data', (chunk: Buffer) => {
-      output += chunk
-      if (!output.includes('ready in')) return
-      clearTimeout(timer)
-      resolve()
-    })
-  })
-  await ready
+  dev.stdout!.on('data', (chunk: Buffer) => (output += chunk))
+  const describe = () => `the cluster is ready: ${output}`
+  await until(describe, () => output.includes('ready in'))
   return [...output.matchAll(/^ {2}\d +(\d+) /gm)].map((row) => Number(row[1]))
 }
 

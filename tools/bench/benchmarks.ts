@@ -3,7 +3,8 @@
  * servers. Each returns named numbers, and run.ts repeats it and prints the results.
  */
 
-import { prepareServer, sleep } from '../rig/processes.ts'
+import { until } from '../../base/testing/until.ts'
+import { prepareServer } from '../rig/processes.ts'
 import { ServerGroup } from '../rig/server-group.ts'
 import { createTopics, makeTopic, type NewTopic, waitUntilWritable } from '../rig/wire.ts'
 import { AGED_BENCHMARKS } from './aged/aged.ts'
@@ -203,7 +204,8 @@ async function startBenchmark({ target }: BenchmarkContext): Promise<Results> {
     await server.format()
     const begin = performance.now()
     await server.launch()
-    while ((await createTopics(server.ports.kafka, [topic]))?.[0] !== 0) await sleep(2)
+    const isCreated = async () => (await createTopics(server.ports.kafka, [topic]))?.[0] === 0
+    await until('the topic is created', isCreated, { intervalMs: 2 })
     await waitUntilWritable(server.ports.kafka, [topic])
     const fresh = performance.now() - begin
     await server.stop()

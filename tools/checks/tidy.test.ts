@@ -22,7 +22,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['base/sim/world.test.ts', 'process.cpuUsage', 'compares virtual time with real time'],
   ['base/testing/flags.ts', 'node:util process.stderr process.exit', 'parses a command line'],
   ['base/shell-command.test.ts', 'node:child_process', 'checks the quoting with a real shell'],
-  ['base/testing/driver.ts', 'setTimeout performance', 'waits in real time'],
+  ['base/testing/driver.ts', 'setTimeout', 'waits in real time'],
   ['base/testing/compiler-flags.ts', 'node:v8', 'tunes the processes that run tests'],
   ['base/testing/retained-bytes.ts', 'node:v8 node:vm', 'measures the real heap'],
   ['base/testing/test-run.ts', 'process.env', 'reads the options of the test runner'],
@@ -137,7 +137,6 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['docs/examples/', 'process.argv', 'programs that take the brokers as an argument'],
   ['tools/', '*', 'programs that build, test and check the repository'],
   ['testing/options.slow.test.ts', 'node:child_process node:test', 'a process with fake timers'],
-  ['testing/cluster.test.ts', 'performance', 'waits for a real client'],
   ['chaos-tests/', '*', 'drives real processes'],
 ]
 

@@ -6,13 +6,14 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePorts } from '../../base/testing/free-ports.ts'
 import { PROGRAM } from '../../base/testing/program.ts'
+import { until } from '../../base/testing/until.ts'
 import { docker, tryDocker } from './engine.ts'
 import { inTemporary } from './files.ts'
 import type { ScrapeLogin } from './prometheus.ts'
 import { type Report, Skip } from './report.ts'
 import { rollingRestart } from './rolling.ts'
 import { checkSecured, makeSecrets } from './secured.ts'
-import { eventually, find, isOk, must, ROOT } from './tools.ts'
+import { find, isOk, must, ROOT } from './tools.ts'
 import { checkWatched } from './watch.ts'
 
 const FILE = 'deploy/compose/compose.yaml'
@@ -64,15 +65,16 @@ class Compose {
   /** Waits until `docker inspect` with this format prints `wanted` for the service's container. */
   async reaches(service: string, { format, wanted }: { format: string; wanted: string }) {
     const id = (await this.do('ps', '-a', '-q', service)).trim()
-    await eventually(`${service} is ${wanted}`, READY_MS, async () => {
+    const isWanted = async () => {
       const state = await docker(['inspect', '--format', format, id])
-      return state.trim() === wanted ? true : undefined
-    })
+      return state.trim() === wanted
+    }
+    await until(`${service} is ${wanted}`, isWanted, { timeoutMs: READY_MS })
   }
 
   async ready(k: number): Promise<void> {
     const url = `http://127.0.0.1:${this.httpPorts[k]}/readyz`
-    await eventually(`node ${k + 1} ready`, READY_MS, () => isOk(url))
+    await until(`node ${k + 1} ready`, () => isOk(url), { timeoutMs: READY_MS })
   }
 
   /** Waits with the CLI, as an operator would, until the cluster is healthy. */
@@ -226,10 +228,11 @@ async function demo(compose: Compose): Promise<undefined> {
   const names = ['demo-producer', 'demo-consumer']
   await compose.do('--profile', 'demo', 'up', '-d', '--no-build', ...names)
   try {
-    await eventually('the consumer has read an order', READY_MS, async () => {
+    const hasRead = async () => {
       const text = await compose.do('--profile', 'demo', 'logs', 'demo-consumer')
-      return /order \d+/.test(text) ? true : undefined
-    })
+      return /order \d+/.test(text)
+    }
+    await until('the consumer has read an order', hasRead, { timeoutMs: READY_MS })
   } finally {
     await compose.do('--profile', 'demo', 'rm', '-s', '-f', ...names)
   }
@@ -252,10 +255,11 @@ async function verify(compose: Compose): Promise<undefined> {
     "fetch('http://verify:9645/metrics').then((r) => r.text(), String).then(console.log)"
   await compose.do('--profile', 'verify', 'up', '-d', '--no-build', 'verify')
   try {
-    await eventually('all five steps succeed on every node', READY_MS, async () => {
+    const areVerified = async () => {
       const text = await compose.do('exec', '-T', 'node1', 'node', '-e', scrape)
-      return text.match(/^odradek_verify_success.* 1$/gm)?.length === 5 * NODES.length || undefined
-    })
+      return text.match(/^odradek_verify_success.* 1$/gm)?.length === 5 * NODES.length
+    }
+    await until('all five steps succeed on every node', areVerified, { timeoutMs: READY_MS })
   } finally {
     await compose.do('--profile', 'verify', 'rm', '-s', '-f', 'verify')
   }

@@ -1,8 +1,9 @@
 /** A release of the chart, named `odradek`, in a namespace of the lab's Kubernetes. */
 import assert from 'node:assert/strict'
 import { messageOf } from '../../base/errors.ts'
+import { until } from '../../base/testing/until.ts'
 import { CHART } from './chart.ts'
-import { eventually, must, pause, run } from './tools.ts'
+import { must, run } from './tools.ts'
 
 const WAIT_MS = 300_000
 /** The lab's only machine may have few cores. */
@@ -109,6 +110,6 @@ export class HelmRelease {
   }
 
   async until(what: string, holds: () => Promise<boolean>): Promise<void> {
-    await eventually(what, WAIT_MS, async () => (await holds()) || void (await pause(1000)))
+    await until(what, holds, { timeoutMs: WAIT_MS, intervalMs: 1000 })
   }
 }

@@ -3,9 +3,10 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { freePorts } from '../../base/testing/free-ports.ts'
+import { until } from '../../base/testing/until.ts'
 import { docker, tryDocker } from './engine.ts'
 import type { Report } from './report.ts'
-import { eventually, isOk, must, ROOT, run } from './tools.ts'
+import { isOk, must, ROOT, run } from './tools.ts'
 
 const READY_MS = 60_000
 const USER_ID = '10001'
@@ -60,7 +61,7 @@ export async function checkContainer(report: Report, image: string, name: string
       const startedMs = performance.now()
       await docker(['run', '-d', '--name', name, '--network', name, ...hardened, ...more, image])
       const url = `http://127.0.0.1:${port}/readyz`
-      await eventually('ready', READY_MS, () => isOk(url))
+      await until('ready', () => isOk(url), { timeoutMs: READY_MS })
       return `${((performance.now() - startedMs) / 1000).toFixed(1)} s from docker run to ready`
     })
     if (!isUp) return
@@ -72,9 +73,8 @@ export async function checkContainer(report: Report, image: string, name: string
       return undefined
     })
     await report.check('container: the health check turns healthy', async () => {
-      await eventually('healthy', READY_MS, async () =>
-        (await state('Health.Status')) === 'healthy' ? true : undefined,
-      )
+      const isHealthy = async () => (await state('Health.Status')) === 'healthy'
+      await until('healthy', isHealthy, { timeoutMs: READY_MS })
       return undefined
     })
     await report.check('container: a record survives SIGTERM and a restart', async () => {
@@ -84,10 +84,12 @@ export async function checkContainer(report: Report, image: string, name: string
       if (code !== '0') throw new Error(`exit code ${code} after SIGTERM`)
       await docker(['start', name])
       const read = ['odradek', 'consume', 'checked', '--from-beginning', '--exit']
-      const text = await eventually('the record', READY_MS, async () => {
-        const { stdout } = await tryDocker(['exec', name, ...read])
-        return stdout === '' ? undefined : stdout
-      })
+      let text = ''
+      const isRead = async () => {
+        text = (await tryDocker(['exec', name, ...read])).stdout
+        return text !== ''
+      }
+      await until('the record', isRead, { timeoutMs: READY_MS })
       if (text !== 'hello\n') throw new Error(`read ${JSON.stringify(text)}`)
       return 'exit code 0'
     })

@@ -1,10 +1,11 @@
 /** Changes an installed chart: upgrades, failures during them, resizes and a recovery. */
 import assert from 'node:assert/strict'
 import { chmodSync } from 'node:fs'
+import { sleep } from '../rig/processes.ts'
 import { HelmRelease } from './helm-release.ts'
 import { Load } from './load.ts'
 import type { Report } from './report.ts'
-import { must, pause } from './tools.ts'
+import { must } from './tools.ts'
 
 /** Long enough for the operator to take several steps, if it were to take any. */
 const OBSERVE_MS = 15_000
@@ -118,7 +119,7 @@ function upgradesWithPodDown(release: HelmRelease): Promise<string> {
     const repair = await breakNode(release, 0)
     await release.upgrade('podAnnotations.change=down', '')
     await release.operatorLogs(/not ready: odradek-0/)
-    await pause(OBSERVE_MS)
+    await sleep(OBSERVE_MS)
     assert.deepEqual((await release.podIds()).slice(-2), before.slice(-2))
     await repair()
     await release.allReplaced(before)
@@ -136,7 +137,7 @@ function pausesRollout(release: HelmRelease): Promise<string> {
       return replaced >= 0
     })
     const repair = await breakNode(release, replaced)
-    await pause(OBSERVE_MS)
+    await sleep(OBSERVE_MS)
     assert.equal((await release.podIds()).filter((id) => before.includes(id)).length, 2)
     await repair()
     await release.allReplaced(before)

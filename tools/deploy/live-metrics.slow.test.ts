@@ -11,6 +11,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { PROGRAM } from '../../base/testing/program.ts'
+import { until } from '../../base/testing/until.ts'
 import { planNodes } from '../../cli/dev/dev-node.ts'
 import { freeDevPort } from '../../cli/dev/testing/free-port.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
@@ -20,12 +21,10 @@ import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { GroupMember } from '../../libraries/client/group-member.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { HELD_RECORDS, REBALANCING_GROUP, SHARE_GROUP, withStuckGroups } from './stuck-groups.ts'
-import { eventually, ROOT } from './tools.ts'
+import { ROOT } from './tools.ts'
 
 const NODES = 3
 const TOPIC = 'shown'
-const LIMIT_MS = 60_000
-const STATE_MS = 20_000
 /** Phase timings are sampled for only one produce request in 17. */
 const SENDS = 80
 /** These nodes do not use TLS, so they export no certificate metrics. */
@@ -76,8 +75,8 @@ async function expectState(
   httpPorts: readonly number[],
   expected: Awaited<ReturnType<typeof stuckState>>,
 ): Promise<void> {
-  await eventually('the gauges match', STATE_MS, async () => {
-    return isDeepStrictEqual(await stuckState(httpPorts), expected) || undefined
+  await until('the gauges match', async () => {
+    return isDeepStrictEqual(await stuckState(httpPorts), expected)
   }).catch(async () => assert.deepEqual(await stuckState(httpPorts), expected))
 }
 
@@ -121,11 +120,7 @@ describe('tools/deploy/live-metrics', () => {
     dev.stdout!.on('data', (chunk: Buffer) => {
       output += chunk.toString()
     })
-    await eventually(
-      'three nodes are ready',
-      LIMIT_MS,
-      async () => /schema registry: .*\n/.test(output) || undefined,
-    )
+    await until('three nodes are ready', () => /schema registry: .*\n/.test(output))
     lastPid = Number(new RegExp(`^ +${NODES} +(\\d+) `, 'm').exec(output)![1])
     registryUrl = /schema registry: ([^,\s]+)/.exec(output)![1]!
     cluster = connect()
@@ -177,9 +172,9 @@ describe('tools/deploy/live-metrics', () => {
         !family.startsWith(OF_MIRRORS),
     )
     const missing = () => lasting.filter((family) => !families.has(family))
-    await eventually('all families', LIMIT_MS, async () => {
+    await until('all families', async () => {
       for (const family of await shown(ports.slice(0, -1))) families.add(family)
-      return missing().length === 0 ? true : undefined
+      return missing().length === 0
     }).catch((error: unknown) => assert.deepEqual(missing(), [], String(error)))
     const more = [...families].filter((family) => !wanted.includes(family))
     assert.deepEqual(more, [], 'exported, but not in docs/reference/metrics.md')

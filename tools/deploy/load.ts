@@ -1,9 +1,9 @@
 /** Generates load while nodes restart, with one producer and a one-member consumer group. */
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
+import { until } from '../../base/testing/until.ts'
 import { Traffic } from '../../cli/traffic/traffic.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
-import { eventually } from './tools.ts'
 
 const PARTITIONS = [0, 1, 2, 3, 4, 5]
 /** Records per second in each partition. */
@@ -70,13 +70,11 @@ export class Load {
     const tookSeconds = (performance.now() - this.#startedMs) / 1000
     this.#isStopping = true
     try {
-      await eventually('the last sends', 2 * DRAIN_MS, async () => !traffic.isSending || undefined)
+      await until('the last sends', () => !traffic.isSending, { timeoutMs: 2 * DRAIN_MS })
       const readMs = DRAIN_MS + Math.round(tally.acked * READ_MS_PER_RECORD)
       const problems = await Promise.all(PARTITIONS.map((one) => traffic.audit(one, readMs)))
       // A timeout is reported through `unseen`.
-      await eventually('the group', DRAIN_MS, async () => tally.lag === 0 || undefined).catch(
-        () => {},
-      )
+      await until('the group', () => tally.lag === 0, { timeoutMs: DRAIN_MS }).catch(() => {})
       return {
         sent: tally.acked,
         failures: [traffic.firstFailure, ...problems].filter((one) => one !== undefined),

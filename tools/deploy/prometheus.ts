@@ -7,8 +7,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { freePorts } from '../../base/testing/free-ports.ts'
+import { until } from '../../base/testing/until.ts'
 import { DASHBOARDS } from '../dashboards/dashboards.ts'
-import { eventually, isOk, need, ROOT } from './tools.ts'
+import { isOk, need, ROOT } from './tools.ts'
 
 const START_MS = 30_000
 const ASK_MS = 10_000
@@ -72,7 +73,7 @@ export class Prometheus {
     const url = `http://127.0.0.1:${port}`
     const started = new Prometheus(child, directory, url)
     try {
-      await eventually('Prometheus is ready', START_MS, () => isOk(`${url}/-/ready`))
+      await until('Prometheus is ready', () => isOk(`${url}/-/ready`), { timeoutMs: START_MS })
     } catch (error) {
       await started.close()
       throw error

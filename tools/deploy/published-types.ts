@@ -1,8 +1,9 @@
 /** Installs third-party type definitions and compiles generated code against them. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { sleep } from '../rig/processes.ts'
 import { Skip } from './report.ts'
-import { must, pause, ROOT, run } from './tools.ts'
+import { must, ROOT, run } from './tools.ts'
 
 const INSTALL_MS = 120_000
 const ATTEMPTS_MAX = 3
@@ -24,7 +25,7 @@ export async function installPackages(
     if (attempt === ATTEMPTS_MAX) {
       throw new Skip(`npm can't install ${packages.join(', ')}: ${stderr.slice(0, 200)}`)
     }
-    await pause(BETWEEN_MS)
+    await sleep(BETWEEN_MS)
   }
 }
 

@@ -4,8 +4,8 @@
  * duplicated, and no partition may stall for long.
  */
 import { availableParallelism, loadavg } from 'node:os'
+import { sleep } from '../rig/processes.ts'
 import { Load } from './load.ts'
-import { pause } from './tools.ts'
 
 const SETTLE_MS = 3000
 /** The duration of the baseline run without restarts, which measures the machine's own pauses. */
@@ -32,12 +32,12 @@ export async function rollingRestart(
   const loadBefore = waitingPerCore()
   let pauseMs = 0
   try {
-    await pause(SETTLE_MS)
+    await sleep(SETTLE_MS)
     load.takePauseMs()
-    await pause(BASELINE_MS)
+    await sleep(BASELINE_MS)
     baselineMs = load.takePauseMs()
     for (let k = 0; k < NODES; k++) await restart(k)
-    await pause(SETTLE_MS)
+    await sleep(SETTLE_MS)
     pauseMs = load.takePauseMs()
   } finally {
     result = await load.stop()

@@ -6,10 +6,11 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { PROGRAM } from '../../base/testing/program.ts'
+import { until } from '../../base/testing/until.ts'
 import { EXIT } from '../../cli/client/session.ts'
 import { Prometheus, type ScrapeLogin } from './prometheus.ts'
 import type { Report } from './report.ts'
-import { eventually, must, need, ROOT, run } from './tools.ts'
+import { must, need, ROOT, run } from './tools.ts'
 
 const WAIT_MS = 60_000
 /** Prints how a local port responds to a TLS connection without a client certificate. */
@@ -141,9 +142,8 @@ async function isScraped(cluster: SecuredCluster): Promise<undefined> {
   try {
     // Scrapes time out after one second, so on a busy machine they may not all succeed at once.
     const scraped = 'sum(max_over_time(up[5m]))'
-    await eventually('each node was scraped', WAIT_MS, async () =>
-      (await prometheus.number(scraped)) === cluster.httpPorts.length ? true : undefined,
-    )
+    const areScraped = async () => (await prometheus.number(scraped)) === cluster.httpPorts.length
+    await until('each node was scraped', areScraped, { timeoutMs: WAIT_MS })
   } finally {
     await prometheus.close()
   }

@@ -5,13 +5,13 @@
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { realRandom } from '../../base/real/random.ts'
+import { until } from '../../base/testing/until.ts'
 import { createTopic, writeConfigs } from '../../libraries/client/admin/setup.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
 import { GroupMember } from '../../libraries/client/group-member.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { ShareConsumer } from '../../libraries/client/share/consumer.ts'
 import type { Delivery } from '../../libraries/client/share/locks.ts'
-import { eventually } from './tools.ts'
 
 export const REBALANCING_GROUP = 'stuck-readers'
 export const SHARE_GROUP = 'stuck-workers'
@@ -47,10 +47,11 @@ export async function withStuckGroups<T>(
   try {
     await prepare(cluster)
     await consumer.start()
-    await eventually('the share group has its records', LIMIT_MS, async () => {
+    const hasRecords = () => {
       if (errors.length > 0) throw errors[0]
-      return deliveries.length > HELD_RECORDS || undefined
-    })
+      return deliveries.length > HELD_RECORDS
+    }
+    await until('the share group has its records', hasRecords, { timeoutMs: LIMIT_MS })
     void deliveries[0]!.lock.acknowledge('reject')
     await idle.join()
     // This join waits for the idle member, which never rejoins.

@@ -88,33 +88,15 @@ export async function must(
   throw new Error(`${command} ${args.join(' ').slice(0, 200)} exited with ${code}:\n${output}`)
 }
 
-/** Polls until the callback returns a value. Throws after `limitMs`. */
-export async function eventually<T>(
-  what: string,
-  limitMs: number,
-  poll: () => Promise<T | undefined>,
-): Promise<T> {
-  const deadlineMs = performance.now() + limitMs
-  for (;;) {
-    const found = await poll()
-    if (found !== undefined) return found
-    if (performance.now() > deadlineMs)
-      throw new Error(`timed out after ${limitMs} ms waiting until ${what}`)
-    await pause(50)
-  }
-}
-
-export const pause = (delayMs: number) => new Promise((resolve) => setTimeout(resolve, delayMs))
-
 /** Checks that a URL returns 200. This avoids `fetch`, which does not keep the process alive. */
-export function isOk(url: string): Promise<true | undefined> {
+export function isOk(url: string): Promise<boolean> {
   return new Promise((resolve) => {
     const request = get(url, { agent: false, timeout: ASK_MS }, (response) => {
       response.resume()
-      resolve(response.statusCode === 200 ? true : undefined)
+      resolve(response.statusCode === 200)
     })
     request.on('timeout', () => request.destroy())
-    request.on('error', () => resolve(undefined)) // not listening yet
+    request.on('error', () => resolve(false)) // not listening yet
   })
 }
 

@@ -5,13 +5,15 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { until } from '../../base/testing/until.ts'
 import { EXIT } from '../../cli/client/session.ts'
+import { sleep } from '../rig/processes.ts'
 import { inTemporary } from './files.ts'
 import { Host } from './lab.ts'
 import type { Report } from './report.ts'
 import { rollingRestart } from './rolling.ts'
 import { checkSecured, makeSecrets } from './secured.ts'
-import { eventually, must, pause, withForwardedPorts } from './tools.ts'
+import { must, withForwardedPorts } from './tools.ts'
 
 export const UNIT_HOSTS = [5, 6, 7]
 const HOSTS = UNIT_HOSTS.map((number) => new Host(number))
@@ -77,10 +79,11 @@ export async function checkUnit(report: Report): Promise<void> {
 async function restartsKilledNode(): Promise<undefined> {
   const killed = await property(FIRST, 'MainPID')
   await FIRST.run('systemctl kill -s SIGKILL odradek')
-  await eventually('another process is active', WAIT_MS, async () => {
+  const isReplaced = async () => {
     const isBack = (await property(FIRST, 'MainPID')) !== killed
-    return isBack && (await property(FIRST, 'ActiveState')) === 'active' ? true : undefined
-  })
+    return isBack && (await property(FIRST, 'ActiveState')) === 'active'
+  }
+  await until('another process is active', isReplaced, { timeoutMs: WAIT_MS })
   await healthy()
 }
 
@@ -127,7 +130,7 @@ async function failsOnce(): Promise<undefined> {
     await THIRD.run(`echo ${line} >>${FILE}`)
     try {
       await THIRD.try('systemctl restart odradek')
-      await pause(RESTARTS_MS)
+      await sleep(RESTARTS_MS)
       assert.equal(await property(THIRD, 'ActiveState'), 'failed', line)
       assert.equal(await property(THIRD, 'NRestarts'), '0', line)
     } finally {

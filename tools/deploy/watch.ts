@@ -2,11 +2,14 @@
  * Monitors three nodes under a known load with a real Prometheus. The measured throughput must
  * match the load, and the expected alerts must fire when a node is killed and clear afterwards.
  */
+
+import { until } from '../../base/testing/until.ts'
+import { sleep } from '../rig/processes.ts'
 import { Load } from './load.ts'
 import { Prometheus } from './prometheus.ts'
 import type { Report } from './report.ts'
 import { DEAD_LETTERS, REBALANCING_GROUP, withStuckGroups } from './stuck-groups.ts'
-import { eventually, find, must, pause } from './tools.ts'
+import { find, must } from './tools.ts'
 
 /** A cluster that the caller has started. */
 export interface WatchedCluster {
@@ -47,9 +50,8 @@ export async function checkWatched(
     const isUp = await report.check(`${where}: Prometheus scrapes three nodes`, async () => {
       const started = await Prometheus.start(cluster.httpPorts)
       prometheus = started
-      await eventually('three nodes are up', UP_MS, async () =>
-        (await started.number('sum(up{job="odradek"})')) === 3 ? true : undefined,
-      )
+      const areUp = async () => (await started.number('sum(up{job="odradek"})')) === 3
+      await until('three nodes are up', areUp, { timeoutMs: UP_MS })
       return undefined
     })
     if (!isUp || prometheus === undefined) return
@@ -83,21 +85,21 @@ async function metricsText(httpPorts: readonly number[]): Promise<string> {
 /** JobsFailing may fire, because `withStuckGroups` has left a dead letter. */
 async function noAlerts(prometheus: Prometheus): Promise<void> {
   let names: string[] = []
-  await eventually('no alert fires', ALERT_MS, async () => {
+  const isQuiet = async () => {
     names = [...(await prometheus.firing(`alertname="JobsFailing",topic="${DEAD_LETTERS}"`))]
-    return names.length === 0 || undefined
-  }).catch((error: Error) => {
-    throw new Error(`${error.message}: ${names.join(', ')}`)
-  })
+    return names.length === 0
+  }
+  await until(() => `no alert fires: ${names.join(' ')}`, isQuiet, { timeoutMs: ALERT_MS })
 }
 
 async function alerts(cluster: WatchedCluster, prometheus: Prometheus): Promise<string> {
   await noAlerts(prometheus)
   await cluster.kill()
-  await eventually(EXPECTED_ALERTS.join(', '), ALERT_MS, async () => {
+  const areFiring = async () => {
     const firing = await prometheus.firing()
-    return EXPECTED_ALERTS.every((name) => firing.has(name)) ? true : undefined
-  })
+    return EXPECTED_ALERTS.every((name) => firing.has(name))
+  }
+  await until(EXPECTED_ALERTS.join(', '), areFiring, { timeoutMs: ALERT_MS })
   const others = [...(await prometheus.firing())].filter((name) => !EXPECTED_ALERTS.includes(name))
   await cluster.restart()
   await noAlerts(prometheus)
@@ -114,7 +116,7 @@ async function knownLoad(
   await load.start()
   let summary: string
   try {
-    await pause(SETTLE_MS)
+    await sleep(SETTLE_MS)
     summary = await steady((attempt) => rates(load, prometheus, attempt * RATE_SECONDS))
     await report.check(`${where}: /api/v1/throughput of each node`, () =>
       steady(() => throughputPages(cluster, load)),
@@ -122,9 +124,8 @@ async function knownLoad(
     await report.check(`${where}: each panel has data`, async () => {
       const { full, empty } = await withStuckGroups(cluster.bootstrap.split(','), async () => {
         const stuck = stuckSince(Date.now())
-        await eventually('the stuck groups are scraped', STUCK_MS, async () =>
-          (await prometheus.query(stuck)).length > 0 ? true : undefined,
-        )
+        const areScraped = async () => (await prometheus.query(stuck)).length > 0
+        await until('the stuck groups are scraped', areScraped, { timeoutMs: STUCK_MS })
         return prometheus.panels()
       })
       return `${full} queries with data, ${empty.length} empty as expected`
@@ -136,9 +137,8 @@ async function knownLoad(
   const { sent, doubled, lost, failures } = await load.stop()
   const ends = `sum(max by (partition) (odradek_partition_log_end_offset{topic="${TOPIC}"}))`
   // The offsets must add up, because nothing is duplicated and nothing else writes to the topic.
-  await eventually('log end offsets sum to the records sent', UP_MS, async () =>
-    (await prometheus.number(ends)) === sent ? true : undefined,
-  )
+  const isSummed = async () => (await prometheus.number(ends)) === sent
+  await until('log end offsets sum to the records sent', isSummed, { timeoutMs: UP_MS })
   if (doubled + lost + failures.length > 0) throw new Error(`${lost} lost, ${doubled} doubled`)
   return `${summary}; log end offsets sum to the ${sent} records sent`
 }
@@ -160,7 +160,7 @@ async function steady(measure: (attempt: number) => Promise<string>): Promise<st
 /** Waits, and returns the records acknowledged per second in that time, by partition. */
 async function sentDuring(load: Load, seconds: number): Promise<number[]> {
   const first = { counts: [...load.acknowledged], atMs: performance.now() }
-  await pause(seconds * 1000)
+  await sleep(seconds * 1000)
   const tookSeconds = (performance.now() - first.atMs) / 1000
   return load.acknowledged.map((count, at) => (count - first.counts[at]!) / tookSeconds)
 }

@@ -14,6 +14,7 @@ import { fileURLToPath } from 'node:url'
 import { reportsCorruption } from '../../base/testing/corruption-events.ts'
 import { freePorts } from '../../base/testing/free-ports.ts'
 import { PROGRAM } from '../../base/testing/program.ts'
+import { until } from '../../base/testing/until.ts'
 
 export type Peer = 'odradek' | 'kafka'
 
@@ -167,13 +168,15 @@ export class ServerProcess {
   }
 
   async waitUntilReady(): Promise<void> {
-    const deadlineMs = Date.now() + (this.options.readyTimeoutMs ?? 60_000)
-    while (!(await this.#isReady())) {
+    const isReady = async () => {
+      if (await this.#isReady()) return true
       if (this.#child === undefined) throw new Error(`the server exited\n${this.logTail()}`)
-      if (Date.now() > deadlineMs)
-        throw new Error(`the server startup timed out\n${this.logTail()}`)
-      await sleep(this.peer === 'kafka' ? 100 : 20)
+      return false
     }
+    await until(() => `the server is ready\n${this.logTail()}`, isReady, {
+      timeoutMs: this.options.readyTimeoutMs ?? 120_000,
+      intervalMs: this.peer === 'kafka' ? 100 : 20,
+    })
   }
 
   /** Sends SIGTERM and waits for the process to exit. Sends SIGKILL after 30 s. */

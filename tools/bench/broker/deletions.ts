@@ -8,6 +8,7 @@ import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import { realClock } from '../../../base/real/clock.ts'
 import { realNetwork } from '../../../base/real/network.ts'
+import { until } from '../../../base/testing/until.ts'
 import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import { deleteTopics } from '../../../base/wire/messages/20-delete-topics.ts'
 import { incrementalAlterConfigs } from '../../../base/wire/messages/44-incremental-alter-configs.ts'
@@ -152,9 +153,6 @@ async function compact(client: Cluster, dataDirectory: string): Promise<void> {
   const sizeOf = () => statSync(path, { throwIfNoEntry: false })?.size
   const before = statSync(path).size
   await configure(client, KEYED.name, 'cleanup.policy', 'compact')
-  const untilMs = performance.now() + WAIT_LIMIT_MS
-  while ((sizeOf() ?? before) >= before) {
-    if (performance.now() > untilMs) throw new Error('the segment was not compacted')
-    await sleep(100)
-  }
+  const options = { timeoutMs: WAIT_LIMIT_MS, intervalMs: 100 }
+  await until('the segment is compacted', () => (sizeOf() ?? before) < before, options)
 }

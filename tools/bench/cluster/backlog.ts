@@ -6,6 +6,7 @@
 import { join } from 'node:path'
 import { realClock } from '../../../base/real/clock.ts'
 import { realNetwork } from '../../../base/real/network.ts'
+import { until } from '../../../base/testing/until.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
 import { recordBatch, sampleValues } from '../../rig/frames.ts'
 import { sleep } from '../../rig/processes.ts'
@@ -61,7 +62,7 @@ async function catchUp(setup: Setup, gigabytes: number): Promise<Results> {
   await makeReplicatedTopic(group, TOPIC, { partitions: load.partitions, configs: {} })
   const follower = group.nodes[FOLLOWER_ID - 1]!
   await follower.stop()
-  while (!(await isOutOfSync(observer))) await sleep(20)
+  await until('the node is out of sync', () => isOutOfSync(observer), { intervalMs: 20 })
   for (let written = 0; written < gigabytes; written++) await writeGigabyte(setup)
   // Flush the backlog, so that its writeback does not overlap with the measurement.
   await run('sync', [])

@@ -5,6 +5,7 @@
  */
 import { realClock } from '../../../base/real/clock.ts'
 import { realNetwork } from '../../../base/real/network.ts'
+import { until } from '../../../base/testing/until.ts'
 import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import { Cluster, type ClusterOptions } from '../../../libraries/client/cluster.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
@@ -164,8 +165,8 @@ async function measureOne(
   writer.longestGapMs = 0
   const countBefore = writer.count
   await inject(fault, node)
-  const until = performance.now() + WAIT_LIMIT_MS
-  while (writer.count < countBefore + ACKS_AFTER && performance.now() < until) await sleep(5)
+  const untilMs = performance.now() + WAIT_LIMIT_MS
+  while (writer.count < countBefore + ACKS_AFTER && performance.now() < untilMs) await sleep(5)
   await sleep(SETTLE_MS)
   const gapMs = writer.longestGapMs
   // If the leader did not change, the run did not measure a failover.
@@ -255,10 +256,8 @@ export async function groupStartBenchmark({ target }: BenchmarkContext): Promise
   const first = async (): Promise<number> => {
     const beganMs = performance.now()
     await Promise.all(group.nodes.map((node) => node.launch()))
-    while (!(await sendsOne(options))) {
-      if (performance.now() - beganMs > WAIT_LIMIT_MS) throw new Error('no record was acknowledged')
-      await sleep(5)
-    }
+    const limits = { timeoutMs: WAIT_LIMIT_MS, intervalMs: 5 }
+    await until('a record is acknowledged', () => sendsOne(options), limits)
     return (performance.now() - beganMs) / 1000
   }
   try {

@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { realClock } from '../../../base/real/clock.ts'
 import { realNetwork } from '../../../base/real/network.ts'
+import { until } from '../../../base/testing/until.ts'
 import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
 import { produceFrame, recordBatch } from '../../rig/frames.ts'
@@ -133,8 +134,12 @@ async function createAll(
     if (bad !== undefined)
       throw new Error(`failed to create topic ${bad.name}: ${bad.errorMessage}`)
   }
-  while ((await leadersOf(observer, { names, partitions })).some((leader) => leader < 0))
-    await sleep(POLL_MS)
+  const areLed = async () =>
+    (await leadersOf(observer, { names, partitions })).every((id) => id >= 0)
+  await until('all partitions have leaders', areLed, {
+    timeoutMs: WAIT_LIMIT_MS,
+    intervalMs: POLL_MS,
+  })
 }
 
 async function leadersOf(

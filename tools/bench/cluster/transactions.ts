@@ -4,6 +4,7 @@
  */
 import { realClock } from '../../../base/real/clock.ts'
 import { realNetwork } from '../../../base/real/network.ts'
+import { until } from '../../../base/testing/until.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import {
   CONCURRENT_TRANSACTIONS,
@@ -186,7 +187,9 @@ async function createAll(
   const response = await cluster.request(undefined, createTopics, body)
   for (const { errorCode, name } of response.topics) check(errorCode, name ?? '')
   for (const name of names) {
-    while (!(await cluster.leaders(name)).every((leader) => leader >= 0)) await sleep(20)
+    await until(`${name} has leaders`, async () =>
+      (await cluster.leaders(name)).every((leader) => leader >= 0),
+    )
   }
 }
 
