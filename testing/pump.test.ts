@@ -15,7 +15,7 @@ describe('testing/pump', () => {
     const scheduler = new Scheduler()
     const pump = new Pump(scheduler, realClock)
     pump.start()
-    await delay(realClock, 20)
+    await delay(realClock, 20) // The pump goes idle.
     await new Promise<void>((resolve) => scheduler.after(0, 'result', resolve))
     await pump.close()
   })

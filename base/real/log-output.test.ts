@@ -23,7 +23,7 @@ describe('base/real/log-output', () => {
       Array.from({ length: 150 }, (_, at) => `"${field}":${100 + at}${'ž'.repeat(494)}\n`)
     const [plain, audit] = [linesOf('plain'), linesOf('audit')]
     for (const line of [...plain, ...audit]) output.write(line)
-    await sleep(20)
+    await sleep(20) // Nobody reads the pipe yet.
     let text = ''
     const reader = new Socket({ fd }).setEncoding('utf8').on('data', (chunk) => (text += chunk))
     const isReported = () => text.includes('dropped') && output.isEmpty

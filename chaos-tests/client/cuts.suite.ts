@@ -118,7 +118,7 @@ for (const peer of ['odradek', 'kafka'] satisfies Peer[]) {
             before ??= signals.map(({ aborted }) => aborted)
           })
           await eventually('the second has taken over', () => before !== undefined)
-          await sleep(500)
+          await sleep(500) // The first must not start another handler.
           const after = signals.length
           link.heal()
           await Promise.all([closeFirst(), closeSecond()])
@@ -134,7 +134,7 @@ for (const peer of ['odradek', 'kafka'] satisfies Peer[]) {
         if (signals.push(signal) > 1) return
         for (let round = 0; round < 3; round++)
           execFileSync(process.execPath, ['--input-type=module', '-e', VISITOR, brokers(), name])
-        await sleep(1000)
+        await sleep(1000) // A lost partition would abort the handler now.
       })
       await eventually('both are handled', () => signals.length >= 2)
       const aborted = signals.map((signal) => signal.aborted)
@@ -148,7 +148,7 @@ for (const peer of ['odradek', 'kafka'] satisfies Peer[]) {
         const close = await LIBRARIES[what]!(brokers(), await fill(2), async (signal) => {
           if (signals.push(signal) > 1) return
           Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, SESSION_MS + 2000)
-          await sleep(1000)
+          await sleep(1000) // A lost partition would abort the handler now.
         })
         await eventually('both are handled', () => signals.length >= 2)
         const aborted = signals.map((signal) => signal.aborted)

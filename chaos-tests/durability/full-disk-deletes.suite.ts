@@ -21,11 +21,10 @@ import { produceError, produceFrame, recordBatch } from '../../tools/rig/frames.
 import { type ServerProcess, sleep, startServer } from '../../tools/rig/processes.ts'
 import { ask, makeTopic } from '../../tools/rig/wire.ts'
 import { canMount, mountTmpfs, unmount } from '../operations/mounts.ts'
+import { untilReserved } from './reserves.ts'
 
 const VALUE_BYTES = 60_000
 const TOPICS = ['first', 'second', 'third']
-/** The node allocates its reserved space shortly after startup. */
-const RESERVE_MS = 3000
 
 /**
  * Mounts an ext4 file system. Unlike tmpfs, ext4 makes freed blocks available only after a journal
@@ -88,7 +87,7 @@ for (const kind of ['tmpfs', 'ext4'] as const) {
         else {
           assert.equal(error, KAFKA_STORAGE_ERROR)
           rejected++
-          await sleep(20)
+          await sleep(20) // The node may still free some space.
         }
       }
       try {
@@ -115,7 +114,7 @@ for (const kind of ['tmpfs', 'ext4'] as const) {
       const bootstrap = [server.bootstrap]
       cluster = new Cluster(deps, { bootstrap, clientId: 'deletes', timeoutMs: 20_000 })
       for (const name of TOPICS) await makeTopic(server.ports.kafka, { name, partitions: 1 })
-      await sleep(RESERVE_MS)
+      await untilReserved(join(mount, 'data'))
       for (let i = 0; i < 40; i++) assert.equal((await produce('second')).error, 0)
       for (let i = 0; i < 40; i++) assert.equal((await produce('third')).error, 0)
       await fill('first')

@@ -16,20 +16,14 @@ import type { Cluster } from '../../libraries/client/cluster.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { Shortages } from '../../node/health/shortages.ts'
 import { produceError, produceFrame, recordBatch } from '../../tools/rig/frames.ts'
-import {
-  type ServerProcess,
-  sleep,
-  startServer,
-  temporaryDirectory,
-} from '../../tools/rig/processes.ts'
+import { type ServerProcess, startServer, temporaryDirectory } from '../../tools/rig/processes.ts'
 import { ask, makeTopic } from '../../tools/rig/wire.ts'
 import { FILE_SYSTEMS, type FileSystem, LoopDisk, whyNotFileSystem } from '../cluster/machine.ts'
+import { untilReserved } from './reserves.ts'
 import { valuesOf, withClient } from './topic-contents.ts'
 
 const SMALL_RECORDS = 50
 const LARGE_RECORDS = 24
-/** The node allocates its reserved space shortly after startup. */
-const RESERVE_MS = 3000
 const WAIT = { timeoutMs: 60_000, intervalMs: 200 }
 
 const DELETIONS: Readonly<Record<string, (cluster: Cluster) => Promise<number>>> = {
@@ -70,7 +64,7 @@ for (const kind of Object.keys(FILE_SYSTEMS) as FileSystem[]) {
       for (const name of ['small', 'large']) {
         await makeTopic(server.ports.kafka, { name, partitions: 1 })
       }
-      await sleep(RESERVE_MS)
+      await untilReserved(join(disk.directory, 'data'))
       await withClient(server.bootstrap, async (cluster) => {
         const producer = new Producer(cluster)
         const large = { value: Buffer.alloc(500_000) }

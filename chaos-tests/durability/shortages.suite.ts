@@ -1,6 +1,7 @@
 /* Three real nodes run out of disk space and of file descriptors, and recover without a restart. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
@@ -17,6 +18,7 @@ import { sleep } from '../../tools/rig/processes.ts'
 import { ServerGroup, waitUntilInSync } from '../../tools/rig/server-group.ts'
 import { ask, createTopics } from '../../tools/rig/wire.ts'
 import { canMount, mountTmpfs, resizeTmpfs, unmount } from '../operations/mounts.ts'
+import { untilReserved } from './reserves.ts'
 
 const PARTITIONS = 6
 const BATCH = recordBatch({ values: [Buffer.alloc(60_000)] })
@@ -49,7 +51,7 @@ describe('durability/shortages', () => {
     await create('kept')
     await create('filler')
     await waitUntilInSync(client, null, 30_000)
-    await sleep(2000) // The nodes create their reserves.
+    await untilReserved(...mounts)
   })
 
   after(async () => {
@@ -132,7 +134,7 @@ describe('durability/shortages', () => {
   it('starts on full disks, where retention frees space', async () => {
     await create('expiring')
     await waitUntilInSync(client, null, 30_000)
-    await sleep(10_500) // The nodes refill their reserves.
+    await untilReserved(...mounts)
     await fill('expiring')
     await restartOnFullDisks()
     await cli('topic', 'alter', 'expiring', '--config', 'retention.bytes=1')
@@ -145,7 +147,8 @@ describe('durability/shortages', () => {
     }
     // Keep writing on connections that are already open, so that segments have to roll.
     const sockets = group.nodes.map(({ ports }) => connect(ports.kafka, '127.0.0.1').resume())
-    await sleep(500)
+    for (const socket of sockets) socket.write(produceFrame('kept', 0, BATCH, 1))
+    await Promise.all(sockets.map((socket) => once(socket, 'data')))
     limit(8)
     for (let i = 0; i < 40; i++, await sleep(SHORTAGE_MS / 40)) {
       for (const socket of sockets) socket.write(produceFrame('kept', i % 2, BATCH, 1))

@@ -47,12 +47,14 @@ function stagings(): void {
   let server: Socket
   let group: ServerGroup
   let delayMs: number
+  const timers: NodeJS.Timeout[] = []
 
   beforeEach(async () => {
     delayMs = 0
     const socket = createSocket('udp4', (query, { port, address }) => {
       if (delayMs === Infinity) return
-      setTimeout(() => delayMs < Infinity && server.send(responseTo(query), port, address), delayMs)
+      const respond = () => delayMs < Infinity && server.send(responseTo(query), port, address)
+      timers.push(setTimeout(respond, delayMs))
     })
     server = socket.bind(53, '127.0.0.1')
     await once(server, 'listening')
@@ -62,7 +64,7 @@ function stagings(): void {
     delayMs = Infinity
     await Promise.all(group.nodes.map((node) => node.kill()))
     await group.remove()
-    await sleep(2000)
+    for (const timer of timers.splice(0)) clearTimeout(timer)
     server.close()
   })
 
@@ -79,7 +81,7 @@ function stagings(): void {
   }
 
   async function expectWholeCluster(): Promise<void> {
-    await sleep(3000)
+    await sleep(3000) // A node that has not reconnected must have time to leave the ISR.
     const cluster = clientOf(group.nodes[0]!.ports.kafka)
     await waitUntilInSync(cluster, null, 15_000).finally(() => cluster.close())
     for (const node of group.nodes) await expectService(node)
@@ -90,7 +92,7 @@ function stagings(): void {
     delayMs = Infinity
     for (const node of nodes.slice(0, 2)) {
       node.signal('SIGSTOP')
-      await sleep(2000)
+      await sleep(2000) // The pause is long enough to break its connections.
       node.signal('SIGCONT')
     }
     await expectWholeCluster()

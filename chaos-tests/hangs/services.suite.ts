@@ -67,12 +67,12 @@ describe('chaos-tests/hangs: services', function () {
     isHung = true
     // The first refresh is awaited, because a key may have been withdrawn. It fails after 5 s.
     for (const limitMs of [9000, 4000, 4000, 4000, 4000, 4000]) {
-      await sleep(1500)
+      await sleep(1500) // The next refresh becomes due.
       await promptly('Authenticating', authenticate(login, port), limitMs)
     }
     await expectRestart(node)
     const waiting = Promise.allSettled(Array.from({ length: 100 }, () => authenticate(login, port)))
-    await sleep(1000)
+    await sleep(1000) // The logins wait for the hung provider.
     await expectService(node)
     await expectRestart(node)
     isHung = false
@@ -92,7 +92,8 @@ describe('chaos-tests/hangs: services', function () {
     const configs = { 'remote.storage.enable': 'true', 'local.retention.ms': '500' }
     await client.admin.createTopics([history, doomed], { partitions: 2, configs })
     await client.send(history, { partition: 0, value: 'old'.repeat(100_000) })
-    await sleep(2000)
+    const tieredBytes = () => metric(node.ports.http, 'odradek_tier_size_bytes')
+    await until('the record is uploaded', async () => (await tieredBytes()) > 0)
     const localBytes = () => metric(node.ports.http, 'odradek_log_size_bytes')
     await until('the record is only in the tier', async () => (await localBytes()) < 100_000)
 
@@ -107,7 +108,7 @@ describe('chaos-tests/hangs: services', function () {
       await promptly('Health', page(node.ports.http, '/api/v1/health'))
       if (round === 2) await promptly('Deleting', client.admin.deleteTopics([doomed]))
       await (round === 5 ? expectRestart(node) : expectService(node))
-      await sleep(3000)
+      await sleep(3000) // The store stays hung for longer than its timeouts.
     }
     assert.equal(counts[0], 0)
     proxy.isHung = false

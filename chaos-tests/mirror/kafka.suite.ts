@@ -146,7 +146,7 @@ describe('chaos-tests/mirror: from Apache Kafka and back', function () {
     }
     await kafka.create('prices', 1, compacted)
     await kafka.generate(random, 'prices', 60)
-    await sleep(200)
+    await sleep(200) // The segment becomes older than segment.ms.
     await kafka.send('prices', [{ key: Buffer.from('last'), value: null }])
     await until(
       'Kafka has compacted',
@@ -176,7 +176,7 @@ describe('chaos-tests/mirror: from Apache Kafka and back', function () {
 
   it('keeps to its throttle, and continues through kills on both sides', async () => {
     await here.must('mirror', 'create', kafka.bootstrap, '--throttle', '200KB')
-    await sleep(1000)
+    await sleep(1000) // No status shows that every node has the throttle.
     const startedMs = Date.now()
     for (let at = 0; at < 120; at++) {
       await kafka.send('orders', [{ value: randomBytes(100_000), partition: at % 6 }])
@@ -186,7 +186,7 @@ describe('chaos-tests/mirror: from Apache Kafka and back', function () {
     assert.ok((await lagOf()) > 0 || Date.now() - startedMs > 15_000)
     for (const server of [...nodes.nodes, ...brokers.nodes]) {
       await server.kill()
-      await sleep(1500)
+      await sleep(1500) // The server stays down.
       await server.start()
       await kafka.generate(random, 'orders', 15)
     }
@@ -251,7 +251,7 @@ describe('chaos-tests/mirror: from Apache Kafka and back', function () {
     const interrupted = here.run('mirror', 'back', ...HURRY, '--timeout', '1000')
     await until('records arrive', async () => (await endOf()) > start, { ...WAIT, intervalMs: 5 })
     await brokers.nodes[0]!.kill()
-    await sleep(3000)
+    await sleep(3000) // The broker stays down.
     await brokers.nodes[0]!.start()
     await interrupted
     await printed('back')

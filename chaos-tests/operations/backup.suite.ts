@@ -164,7 +164,7 @@ describe('chaos-tests/operations: backup and restore', function () {
         if (round % 3 === 1) throw new Error('abort')
       })
       await (round % 3 === 1 ? assert.rejects(ended, /abort/) : ended)
-      await sleep(300)
+      await sleep(300) // The segments become old enough to roll.
     }
     await client.send(prices, { key: 'k3', value: null as never })
     await admin.resetOffsets('billing', { topic: ledger, to: 100 })
@@ -288,7 +288,7 @@ describe('chaos-tests/operations: backup and restore', function () {
       assert.equal(await jobs.cancel('later'), true)
       await jobs.work({}, async (job) => void done.push(job))
       await until('the jobs have run', () => done.length >= 2)
-      await sleep(1000)
+      await sleep(1000) // No other job may run.
       assert.deepEqual(done.sort(), ['delayed', 'waiting'])
     } finally {
       await jobs.close()

@@ -90,7 +90,7 @@ describe('operations/http', () => {
       assert.ok(response !== undefined, 'the node did not respond to Produce')
       assert.equal(produceError(response, 0).error, 0)
       records++
-      await sleep(20)
+      await sleep(20) // This sets the pace of the load.
     }
   }
 

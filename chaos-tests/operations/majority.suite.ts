@@ -48,7 +48,7 @@ describe('operations/majority', () => {
       return spawnSync(process.execPath, args, { encoding: 'utf8' })
     }
     for (const node of others) node.signal('SIGSTOP')
-    await sleep(12_000)
+    await sleep(12_000) // The nodes stay silent until the survivor has given them up.
     const [created, described] = [run('topic create late'), run('group describe late')]
     for (const node of others) node.signal('SIGCONT')
     assert.equal(created.status, TIMED_OUT, created.stderr)

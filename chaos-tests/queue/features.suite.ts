@@ -129,7 +129,7 @@ function addingTests(fixture: Fixture): void {
     await createTopic(q.client.cluster, q.name, 1, settings)
     await q.add('waiting')
     await q.jobs.add('delayed', { delay: '13s' })
-    await sleep(11_000)
+    await sleep(11_000) // The jobs outlive their retention.
     await q.jobs.work({ onCompleted: q.onCompleted }, () => {})
     await q.untilCompleted(2)
     await q.until('retention deletes the jobs', async () => {
@@ -147,7 +147,7 @@ function workingTests(fixture: Fixture): void {
     await q.add(...numbered(60))
     const options = { concurrency: 20, rateLimit: { max: 20, per: '1s' } } as const
     for (let i = 0; i < 2; i++) await q.jobs.work(options, () => void starts.push(Date.now()))
-    await sleep(1000)
+    await sleep(1000) // No job may start.
     assert.deepEqual([starts.length, await q.jobs.isPaused()], [0, true])
     await q.jobs.resume()
     await q.jobs.drained()
@@ -204,7 +204,7 @@ function settingsTests(fixture: Fixture): void {
     await q.jobs.drained()
     await q.cli('pause')
     await q.add('second', 'third')
-    await sleep(1500)
+    await sleep(1500) // No job may start.
     assert.deepEqual(await q.jobs.counts(), { waiting: 2, delayed: 0, running: 0, failed: 1 })
     assert.equal(JSON.parse(await q.cli('describe', '-o', 'json')).isPaused, true)
     await q.cli('resume')

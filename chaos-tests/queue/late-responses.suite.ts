@@ -53,15 +53,15 @@ describe('odradek/queue with a late response from the previous leader', function
         const topicPartitions = [{ topic: q.name, partitions: [partitionIndex] }]
         const untilMs = Date.now() + STALL_MS
         links[0]!.set({ isStalledBack: true })
-        await sleep(100)
+        await sleep(100) // Responses pile up behind the stall.
         await cluster.request(2, electLeaders, { topicPartitions, timeoutMs: 10_000 })
-        await sleep(50)
+        await sleep(50) // The new leader takes over while they are held.
         // Any failure makes the worker look up the leaders.
         links[1]!.reset()
         while (!isRedelivered && Date.now() < untilMs) await sleep(5)
         links[0]!.heal()
         await q.until('all jobs run', () => new Set(runs).size === jobs.length)
-        await sleep(200)
+        await sleep(200) // No job may run again.
         assert.deepEqual([runs.length, q.events('queue.lock_lost')], [jobs.length, []])
       } finally {
         isOver = true

@@ -30,9 +30,9 @@ describe('odradek/queue with late and lost responses', function () {
   async function withholdDelivery(q: QueueFixture, job: string): Promise<void> {
     await q.jobs.add(job, { delay: 2000 })
     link.set({ isStalledForth: true })
-    await sleep(2500)
+    await sleep(2500) // The job becomes due.
     link.set({ isStalledForth: false, isStalledBack: true })
-    await sleep(1500)
+    await sleep(1500) // The response stays held back.
   }
 
   it('uses no attempt for the jobs that arrive after closeTimeout', async () => {
@@ -46,7 +46,7 @@ describe('odradek/queue with late and lost responses', function () {
       return once(context.signal, 'abort')
     })
     await q.until('a job runs', () => attempts.length > 0)
-    await sleep(20)
+    await sleep(20) // The second fetch is on its way.
     await first.close()
     link.heal()
     await q.jobs.work({ concurrency: 40 }, (_, { attempt }) => void attempts.push(attempt))
@@ -66,7 +66,7 @@ describe('odradek/queue with late and lost responses', function () {
         await until('the response is lost', () => isLost)
         for (let i = 0; job === 'busy' && i < 20 && runs.length === 1; i++) {
           block(900)
-          await sleep(200)
+          await sleep(200) // The event loop runs between the blocks.
         }
         waitedForBusy ||= runs.length === 1
       },

@@ -22,10 +22,10 @@ describe('odradek/queue on a tiered topic', () => {
     })
     for (let i = 0; i < 4; i++) {
       await q.add(randomBytes(50_000).toString('hex'))
-      await sleep(2500)
+      await sleep(2500) // Each job gets a segment of its own.
     }
     await q.jobs.add('delayed', { delay: '1h' })
-    await sleep(8000)
+    await sleep(8000) // The jobs outlive their retention.
     const waiting = async () => (await q.jobs.counts()).waiting
     assert.equal(await waiting(), 4)
     const limit = (bytes: number) => {

@@ -262,7 +262,7 @@ function lockTests(): void {
     const options = { concurrency: 2, lockDuration: '2s', onCompleted: q.onCompleted } as const
     await q.jobs.work(options, async (_, { attempt }) => {
       attempts.push(attempt)
-      await sleep(5000)
+      await sleep(5000) // The job outlasts its lock.
     })
     await q.untilCompleted(1)
     assert.deepEqual(attempts, [1])
@@ -336,7 +336,7 @@ function optionTests(): void {
       if (attempt > 1) return
       const settings = { 'share.record.lock.duration.ms': '60000' }
       await writeConfigs(q.client.cluster, { type: 'group', name: q.name }, settings)
-      await sleep(7000)
+      await sleep(7000) // The job outlasts the original lock.
     })
     await q.untilCompleted(1)
     assert.deepEqual(q.logged, [])
@@ -366,7 +366,7 @@ function processTests(): void {
     const child = programs.start()
     await q.until('the job runs', () => programs.printed.length > 0)
     child.kill('SIGINT')
-    await sleep(30)
+    await sleep(30) // Signals that are pending together merge into one.
     await programs.end(child, 'SIGINT')
     assert.deepEqual(programs.printed, ['slow', 'finished'])
   })

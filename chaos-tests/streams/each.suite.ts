@@ -71,7 +71,7 @@ describe('chaos-tests/streams: each', () => {
     const first = await hang.start({ ...options, sessionTimeout: '3s' })
     const rebalances = async () => /rebalances_total\S+ (\d+)/.exec(await first.metrics())![1]
     const before = await rebalances()
-    await delay(realClock, 4500)
+    await delay(realClock, 4500) // The handler hangs for longer than the session.
     const keys = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']
     await client.send(
       'pings',

@@ -199,7 +199,7 @@ describe('an interrupted application', () => {
         all.each('list', { state: json<number>() }, (value, { key, send }) => send(out, key, value))
       })
       await using _ = await listing.start({ brokers: nodes.bootstrap, log() {} })
-      await sleep(3000)
+      await sleep(3000) // The transaction stays open while the application reads.
       await other.abort()
       const values = (await client.read('out', 3)).map(([, value]) => value)
       assert.deepEqual(values, [1, 2, 3])
@@ -219,7 +219,7 @@ describe('an interrupted application', () => {
         const before = open
         open = await openTransaction('in', 1, `other-${count++}`)
         await before.abort()
-        await sleep(200)
+        await sleep(200) // This sets the length of a transaction.
         return (await client.readAll('out')).length > 0
       }
       await until('the window closes', hasResult, SHORT)
@@ -232,7 +232,7 @@ describe('an interrupted application', () => {
       await producer.send('in', [record(1), record(2, 1), record(20), record(20, 1)])
       const options = { brokers: nodes.bootstrap, log() {} }
       await using _ = await counting({ [option]: '500ms' }).start(options)
-      await sleep(4000)
+      await sleep(4000) // The transaction stays open beyond the option.
       await other.abort()
       assert.deepEqual((await client.read('out', 1))[0], ['count', 2])
     })

@@ -163,7 +163,7 @@ function connectionTests(): void {
       const load = async () => {
         while (Date.now() < untilMs) {
           await connection.request(metadata, body, 10_000)
-          await sleep(2)
+          await sleep(2) // This sets the pace of the load.
         }
       }
       await Promise.all([load(), load(), load()])

@@ -318,7 +318,7 @@ function preparedTopicTests(): void {
         const advice = String(await work().catch(String)).split('or set ')[1]!
         const settings = advice.split(', ').map((setting) => setting.split('='))
         await root.admin.alterConfigs({ group }, Object.fromEntries(settings))
-        await sleep(500)
+        await sleep(500) // No response shows that every node has the settings.
         warnings.length = 0
       }
       const worker = await work()
@@ -381,7 +381,7 @@ function preparedTopicTests(): void {
         await using _ = await owned.work({}, () => {})
         await owned.drained()
       }
-      await sleep(500)
+      await sleep(500) // No response shows that every node has the change.
       await queue(name, string, adder).add('unfinished')
       if (state === 'deleted') await nodes.admin(`group delete ${name} --yes`)
       await passRetention(name)
@@ -537,8 +537,8 @@ function administrationTests(): void {
     const old = readFileSync(`${nodes.directory}/secrets.key`, 'utf8')
     const fresh = randomBytes(32).toString('base64')
     const problemCount = async () => (await root.admin.verifyBackup()).problemCount
-    // The guide gives the nodes ten seconds to reload the file, and ten to encrypt again.
     nodes.write('secrets.key', `${fresh}\n${old}`)
+    // The guide gives the nodes ten seconds to reload the file, and ten to encrypt again.
     await sleep(25_000)
     assert.equal(await problemCount(), 0)
     nodes.write('secrets.key', fresh)

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { realClock } from '../../base/real/clock.ts'
 import { SimWorld } from '../../base/sim/world.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { SEED } from '../../base/testing/test-run.ts'
@@ -43,16 +42,22 @@ describe('cli/server/systemd', () => {
     const note = join(directory, 'note')
     try {
       const program = join(directory, 'systemd-notify')
-      writeFileSync(program, `#!/bin/sh\necho "$$ $*" >"${note}.new"; mv "${note}.new" "${note}"\n`)
-      chmodSync(program, 0o755)
+      writeFileSync(
+        program,
+        `#!/bin/sh\necho "$$ $PPID $*" >"${note}.new"; mv "${note}.new" "${note}"\n`,
+      )
+      // The parent lives a hundred times as long, so that a busy machine does not miss it.
+      const sleep = join(directory, 'sleep')
+      writeFileSync(sleep, `#!/bin/sh\nPATH='${PATH}' exec sleep "$1"00\n`)
+      for (const path of [program, sleep]) chmodSync(path, 0o755)
       process.env['PATH'] = `${directory}:${PATH}`
       process.env['NOTIFY_SOCKET'] = '/nobody'
       sendToSystemd('READY=1', 'STATUS=It serves.')
-      const pause = (ms: number) => new Promise<void>((resolve) => realClock.after(ms, resolve))
       await until('the note exists', () => existsSync(note))
-      const [, pid, output] = /^(\d+) (.*)\n$/.exec(readFileSync(note, 'utf8'))!
+      const [, pid, parent, output] = /^(\d+) (\d+) (.*)\n$/.exec(readFileSync(note, 'utf8'))!
+      using _ = { [Symbol.dispose]: () => void process.kill(Number(parent)) }
       assert.equal(output, 'READY=1 STATUS=It serves.')
-      await pause(100) // it has ended by now
+      await until('it is a zombie', () => /\) Z /.test(readFileSync(`/proc/${pid}/stat`, 'utf8')))
       assert.ok(existsSync(`/proc/${pid}/cgroup`))
     } finally {
       process.env['PATH'] = PATH

@@ -24,6 +24,8 @@ interface Sent {
   headers?: Record<string, string>
 }
 
+const CLOCK_JUMP = new URL('../testing/clock-jump.js', import.meta.url).href
+
 describe('cli/sql', () => {
   let cluster: TestCluster
   let client: Client
@@ -54,15 +56,16 @@ describe('cli/sql', () => {
       })),
     )
   }
-  function start(...words: string[]) {
+  function startWith(flags: string[], ...words: string[]) {
     const shared = ['-b', cluster.bootstrap, '--registry', cluster.schemaRegistryUrl]
     const env = { ...process.env, TMPDIR: folder, TZ: 'Asia/Kolkata' }
-    const child = spawn(process.execPath, [PROGRAM, ...words, ...shared], { env })
+    const child = spawn(process.execPath, [...flags, PROGRAM, ...words, ...shared], { env })
     const output = { out: '', err: '' }
     child.stdout.setEncoding('utf8').on('data', (text) => (output.out += text))
     child.stderr.setEncoding('utf8').on('data', (text) => (output.err += text))
     return { child, output, done: once(child, 'close').then(([code]) => ({ code, ...output })) }
   }
+  const start = (...words: string[]) => startWith([], ...words)
   const run = (...words: string[]) => start('sql', ...words).done
   async function rows(...words: string[]) {
     const { code, out, err } = await run('-o', 'json', ...words)
@@ -498,11 +501,13 @@ describe('cli/sql', () => {
   it('watches records enter and leave the range, and cleans up after Ctrl-C', async () => {
     await fill('live', [{ value: '{"n":1}', timestampMs: Date.now() + 3_600_000 - 60_000 }])
     const words = ['sql', '--since', '1s', '--watch', '100ms', '-o', 'ndjson']
-    const { child, output, done } = start(...words, 'select sum(n) n from live')
+    const query = 'select sum(n) n from live'
+    const { child, output, done } = startWith(['--import', CLOCK_JUMP], ...words, query)
     try {
       await until('the first result', () => output.out.endsWith('{"n":1}\n'))
-      await fill('live', [{ value: '{"n":0.5}', timestampMs: Date.now() + 2000 }])
+      await fill('live', [{ value: '{"n":0.5}', timestampMs: Date.now() + 600_000 }])
       await until('the second record enters', () => output.out.includes('{"n":1.5}\n'))
+      child.kill('SIGUSR2')
       await until('the second record leaves', () => output.out.endsWith('{"n":1.0}\n'))
       assert.equal(readdirSync(folder).length, 1)
     } finally {

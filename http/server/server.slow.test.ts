@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { mkdtempSync, rmSync, statSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -396,9 +397,9 @@ describe('http/server/server', () => {
   })
 
   it('responds to a request that takes several idle timeouts', async () => {
-    const impatient = new HttpServer(SILENT, [], 200)
+    const impatient = new HttpServer(SILENT, [], 800)
     await impatient.listen('127.0.0.1', 0)
-    impatient.attach(Object.assign(new TestApi(), { drainMs: 1000 }))
+    impatient.attach(Object.assign(new TestApi(), { drainMs: 4000 }))
     const headers = 'Host: localhost\r\nX-Odradek-Drain: 5000\r\nConnection: close'
     const { status } = await talk(
       impatient.port,
@@ -409,13 +410,17 @@ describe('http/server/server', () => {
   })
 
   it('disconnects a client that stops reading its response', async () => {
-    const impatient = new HttpServer(SILENT, [], 200)
+    const impatient = new HttpServer(SILENT, [], 800)
     await impatient.listen('127.0.0.1', 0)
     const metricsBytes = 48 * 1024 * 1024
     impatient.attach(Object.assign(new TestApi(), { metricsBytes }))
+    let served: Socket | undefined
+    const onRequest = (event: unknown) => (served = (event as { socket: Socket }).socket)
+    subscribe('http.server.request.start', onRequest)
     const socket = connect(impatient.port, '127.0.0.1').pause()
     socket.write('GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n')
-    await delay(realClock, 1500)
+    await until('the server disconnects', () => served?.destroyed === true)
+    unsubscribe('http.server.request.start', onRequest)
     const received = Buffer.concat(await socket.toArray())
     await impatient.close()
     assert.ok(received.length < metricsBytes)

@@ -496,6 +496,18 @@ function codeTests(findings: Findings): void {
     )
   })
 
+  it('gives the reason for each fixed sleep in a test', () => {
+    const sleep = /^ *await (sleep\(|setTimeout\(|delay\(realClock, )[\d_]+\)$/
+    findings(({ path, lines }) => {
+      if (!/\.(test|suite)\.ts$/.test(path)) return []
+      return lines.flatMap((line, index) =>
+        sleep.test(line) && !/^ *\/\//.test(lines[index - 1]!)
+          ? [`${path}:${index + 1}: wait with \`until\`, or say in a comment why time must pass`]
+          : [],
+      )
+    })
+  })
+
   it('uses only named exports', () => {
     findings(({ path, code }) => {
       const isAllowed = path === 'tools/test/reporter.ts' // mocha requires a default export
