@@ -17,7 +17,8 @@ const HOST = '127.0.0.1'
  * block. TEST_PORTS=FIRST-LAST narrows it on a shared machine. Parallel processes share the range.
  */
 const PORT_RANGE = process.env['TEST_PORTS']?.split('-').map(Number) ?? []
-const [PORT_MIN = 10_100, PORT_MAX = 32_000] = PORT_RANGE
+export const PORT_MIN: number = PORT_RANGE[0] ?? 10_100
+export const PORT_MAX: number = PORT_RANGE[1] ?? 32_000
 const ATTEMPTS_MAX = 100
 /** Beyond this count, a process releases its oldest reservation. */
 const RESERVATIONS_MAX = Math.min(500, (PORT_MAX - PORT_MIN) / 2)
