@@ -4,9 +4,12 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { get } from 'node:https'
 import { join } from 'node:path'
+import { text as textOf } from 'node:stream/consumers'
 import { freePorts } from '../../base/testing/free-ports.ts'
 import { PROGRAM } from '../../base/testing/program.ts'
+import { until } from '../../base/testing/until.ts'
 import { connect } from '../../libraries/client/client.ts'
 import { runCommand } from '../../tools/rig/command.ts'
 import { temporaryDirectory } from '../../tools/rig/processes.ts'
@@ -137,6 +140,26 @@ export class GuideCluster {
     const { code, output } = await this.run('admin', line)
     assert.equal(code, 0, `${line}: ${output}`)
     return output
+  }
+
+  /** Waits until every node has applied the changes that are committed now, such as new ACLs. */
+  async untilApplied(): Promise<void> {
+    const goal = Math.max(...(await this.#gauges('odradek_raft_commit_index')))
+    await until(`all nodes have applied offset ${goal}`, async () =>
+      (await this.#gauges('odradek_raft_applied_index')).every((offset) => offset >= goal),
+    )
+  }
+
+  #gauges(name: string): Promise<number[]> {
+    const ca = readFileSync(join(this.directory, 'certificates/ca.pem'))
+    const options = { ca, auth: `admin:${PASSWORD}`, agent: false }
+    return Promise.all(
+      IDS.map(async (id) => {
+        const request = get(`https://localhost:${this.#portOf(id, 9644)}/metrics`, options)
+        const [response] = await once(request, 'response')
+        return Number(new RegExp(`^${name}\\S* (\\d+)`, 'm').exec(await textOf(response))![1])
+      }),
+    )
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

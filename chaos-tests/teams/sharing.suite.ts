@@ -32,8 +32,7 @@ async function addUser(user: string, ...grants: string[]): Promise<Client> {
     return operations.split(',').map((operation) => ({ ...acl, operation }) as Acl)
   })
   await root.admin.createAcls(acls)
-  // No response shows that every node has the ACLs.
-  await sleep(500)
+  await nodes.untilApplied()
   return nodes.connect(user)
 }
 
@@ -318,7 +317,7 @@ function preparedTopicTests(): void {
         const advice = String(await work().catch(String)).split('or set ')[1]!
         const settings = advice.split(', ').map((setting) => setting.split('='))
         await root.admin.alterConfigs({ group }, Object.fromEntries(settings))
-        await sleep(500) // No response shows that every node has the settings.
+        await nodes.untilApplied()
         warnings.length = 0
       }
       const worker = await work()
@@ -381,7 +380,7 @@ function preparedTopicTests(): void {
         await using _ = await owned.work({}, () => {})
         await owned.drained()
       }
-      await sleep(500) // No response shows that every node has the change.
+      await nodes.untilApplied()
       await queue(name, string, adder).add('unfinished')
       if (state === 'deleted') await nodes.admin(`group delete ${name} --yes`)
       await passRetention(name)
