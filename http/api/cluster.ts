@@ -152,7 +152,7 @@ export const TopicDetail = named('TopicDetail', {
   partitions: list(PartitionDetail),
   settings: nullable(list(Setting), 'Null without DescribeConfigs on the topic.'),
   consumers: list(object({ group: text(), state: text(), lag: nullable(int64()) })),
-  omittedConsumers: optional(int('The number of further groups, none of which has members.')),
+  omittedConsumers: optional(int('The number of further groups, which are not listed.')),
   allowed: object({
     read: bool(),
     write: bool(),

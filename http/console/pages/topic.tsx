@@ -184,7 +184,7 @@ function ConsumersTab({ topic }: { topic: TopicDetail }) {
   return (
     <Card isFlush>
       {topic.omittedConsumers !== undefined && (
-        <p class="card-body">{count(topic.omittedConsumers)} idle groups are not listed.</p>
+        <p class="card-body">{count(topic.omittedConsumers)} further groups are not listed.</p>
       )}
       <PagedTable
         label="Consumers"
