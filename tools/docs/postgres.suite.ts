@@ -11,10 +11,10 @@ import { freePorts } from '../../base/testing/free-ports.ts'
 import { PROGRAM } from '../../base/testing/program.ts'
 import { SEED } from '../../base/testing/test-run.ts'
 import { until } from '../../base/testing/until.ts'
-import { type Client, connect } from '../../libraries/client/client.ts'
+import { type Client, connect, string, topic } from '../../libraries/client/client.ts'
 import { ConnectWorker } from '../rig/connect-worker.ts'
 import { Postgres } from '../rig/postgres.ts'
-import { progress, recordsOf, repeat, textTopic, untilEqual } from '../rig/results.ts'
+import { progress, recordsOf, repeat, untilEqual } from '../rig/results.ts'
 import { ServerGroup } from '../rig/server-group.ts'
 import { orSkip, prepareJars, run } from '../rig/toolchains.ts'
 import { ROOT } from '../test/files.ts'
@@ -23,6 +23,10 @@ import { PRINTED_BROKER, Program } from './program.ts'
 
 const PAGE = readFileSync(join(ROOT, 'docs/build/postgres.md'), 'utf8')
 const blockOf = (language: string) => PAGE.split(`\`\`\`${language}\n`)[1]!.split('```')[0]!
+const PAYMENTS = topic('payments', {
+  key: { ...string, encode: (text: string) => Buffer.from(text, 'latin1') },
+  value: string,
+})
 /** A JavaScript number cannot tell the IDs after this one apart. */
 const FIRST_ID = 2n ** 62n
 const SHORT_SESSIONS = {
@@ -124,19 +128,37 @@ describe('tools/docs/postgres', function () {
       ports.forEach(serve)
       await progress(published)
     }
-    // An event that the topic rejects holds back the later ones of its key, and no others.
-    await db.query(`insert into orders values (0, 7, 502), (-1, 7, 6);
-      insert into outbox (key, event) select 0, jsonb_build_object('amount', n::text,
-        'note', repeat('x', (n = 2)::int * 2000000)) from generate_series(1, 502) n;
-      insert into outbox (key, event) values (-1, '{"amount": "6"}')`)
-    await untilEqual(() => db.query('select count(*) from outbox'), ['501'])
-    await db.query(`update outbox set event = event - 'note'`)
-    await untilEqual(() => db.query('select count(*) from outbox'), ['0'])
-    // A failover can make the database reuse the IDs of published rows.
-    await db.query(`select setval('outbox_id_seq', 1, false);
-      update orders set amount = 8 where id = 1;
-      insert into outbox (key, event) values (1, '{"amount": "8"}')`)
-    await untilEqual(() => db.query('select count(*) from outbox'), ['0'])
+    const untilPublished = () => untilEqual(() => db.query('select count(*) from outbox'), ['0'])
+    await untilPublished()
+
+    // An event that the topic rejects holds back the later ones, here a backlog of one key.
+    const limit = (bytes: number) =>
+      client.admin.alterConfigs({ topic: 'order-events' }, { 'max.message.bytes': `${bytes}` })
+    await limit(20_000)
+    const addBacklog = (bytes: number) =>
+      db.query(`begin; insert into orders values (0, 7, 2000) on conflict do nothing;
+        insert into outbox (key, event) select 0, jsonb_build_object('amount', n::text,
+          'note', repeat('x', (n = 2)::int * ${bytes})) from generate_series(1, 2000) n; commit`)
+    await assert.rejects(addBacklog(2_000_000), /check constraint/)
+    await addBacklog(50_000)
+    const isRejected = () => programs.some(({ stderr }) => stderr.includes('MESSAGE_TOO_LARGE'))
+    await until('the event is rejected', isRejected)
+    await limit(1_000_000)
+    await untilPublished()
+
+    // A failover can make the database reuse the ID of a row that the relay is still sending.
+    const change = (amount: number) =>
+      db.query(`alter sequence outbox_id_seq restart; delete from outbox;
+        update orders set amount = ${amount} where id = 1;
+        insert into outbox (key, event) values (1, '{"amount": "${amount}"}')`)
+    for (const node of cluster.nodes) node.signal('SIGSTOP')
+    await change(8)
+    const idle = `select count(*) from pg_stat_activity
+      where query like 'select * from outbox%' and query_start > now() - interval '1s'`
+    await untilEqual(() => db.query(idle), ['0'])
+    await change(9)
+    for (const node of cluster.nodes) node.signal('SIGCONT')
+    await untilPublished()
     const seen = new Map<string | null, { uuid: string; amount: string }[]>()
     for (const { key, value } of await recordsOf(client, 'order-events')) {
       const [event, earlier] = [JSON.parse(value!), seen.get(key) ?? []]
@@ -202,7 +224,7 @@ describe('tools/docs/postgres', function () {
     const sums = new Map<string, number>()
     const invalid = [
       ...['9,90', 'NaN', '1e999999', '', null].map((value) => ({ key: 'account 0', value })),
-      ...[null, 'a\0b'].map((key) => ({ key, value: '1' })),
+      ...[null, 'a\0b', 'M\xfcller'].map((key) => ({ key, value: '1' })),
     ]
     let invalidCount = 0
     const pay = () => {
@@ -210,11 +232,7 @@ describe('tools/docs/postgres', function () {
       const records = keys.map((key) => ({ key, value: `${1 + random.below(1000)}` }))
       for (const { key, value } of records) sums.set(key, (sums.get(key) ?? 0) + Number(value))
       const stray = invalid[invalidCount++ % invalid.length]!
-      return client.send(textTopic('payments'), [
-        ...records.slice(0, 10),
-        stray,
-        ...records.slice(10),
-      ])
+      return client.send(PAYMENTS, [...records.slice(0, 10), stray, ...records.slice(10)])
     }
     const balances = () => db.query('table balances order by 1')
     const untilExact = async (reader = 'balances') => {
