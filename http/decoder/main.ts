@@ -16,7 +16,7 @@ const NICENESS = 5
 try {
   setPriority(Math.max(NICENESS, getPriority()))
 } catch {
-  // A sandbox may forbid it, as systemd's SystemCallFilter does. Decoding works regardless.
+  // A sandbox may forbid it. Decoding works regardless.
 }
 let onReply: (reply: RegistryReply) => void
 /** Replies have no IDs, so each request waits for the reply to the one before it. */

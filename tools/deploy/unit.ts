@@ -58,6 +58,7 @@ export async function checkUnit(report: Report): Promise<void> {
   })
   if (!isUp) return
   const checks = {
+    'worker threads lower their priority': lowersPriority,
     'a killed node is restarted': restartsKilledNode,
     'three upgrades under load lose nothing': () =>
       rollingRestart(BOOTSTRAP, async (k) => void (await HOSTS[k]!.run(INSTALL))),
@@ -74,6 +75,16 @@ export async function checkUnit(report: Report): Promise<void> {
   for (const [title, check] of Object.entries(checks))
     await report.check(`systemd: ${title}`, check)
   await inTemporary((secrets) => checkSecuredUnits(report, secrets))
+}
+
+async function lowersPriority(): Promise<undefined> {
+  // Only a large compressed batch starts a worker thread.
+  await FIRST.run(`odradek topic create large --partitions 1 -b ${BOOTSTRAP}
+    head -c 200000 /dev/urandom | base64 -w 0 | odradek produce large -z gzip -b ${BOOTSTRAP}`)
+  const nicenessOf = async (host: Host) =>
+    host.run(`ps -L -o nice= -p ${await property(host, 'MainPID')}`)
+  const isLowered = async () => /^ *5$/m.test((await Promise.all(HOSTS.map(nicenessOf))).join(''))
+  await until('a thread has a niceness of 5', isLowered, { timeoutMs: WAIT_MS, intervalMs: 500 })
 }
 
 async function restartsKilledNode(): Promise<undefined> {

@@ -86,7 +86,7 @@ describe('rebalancing and resizing', () => {
   })
 
   for (const seed of seeds(2)) {
-    it(`carries out a plan although the last one advances until it starts, seed ${seed}`, async () => {
+    it(`carries out a plan although the last one has advanced, seed ${seed}`, async () => {
       const isAdding = seed % 2 === 0
       const play = async (all: Operated) => {
         await create(all, 'orders', 18, 2)
