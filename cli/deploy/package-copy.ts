@@ -8,7 +8,7 @@ export const PACKAGE_ROOT = fileURLToPath(new URL('../..', PROGRAM))
 
 /** The parts of the package that the command needs. */
 const PARTS = ['package.json', 'README.md', 'LICENSE', 'cli/bin.cjs', 'deploy/systemd']
-const BUNDLE = /^(console|revision|(decoder|odradek|program)\.cjs|program\.(v8|licences\.txt))$/
+const BUNDLE = /^(console|revision|[\w-]+\.cjs|program\.(v8|licences\.txt))$/
 
 export function copyPackage(target: string): void {
   for (const part of PARTS) copy(join(PACKAGE_ROOT, part), join(target, part))

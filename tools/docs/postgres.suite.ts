@@ -39,7 +39,7 @@ const SHORT_SESSIONS = {
 const AUDIT = `
   create table audit (serial bigserial, id bigint, key text, event jsonb);
   create function audit() returns trigger language plpgsql as
-    'begin insert into audit (id, key, event) values (new.id, new.key, new.event); return null; end';
+    'begin insert into audit (id, key, event) select new.id, new.key, new.event; return null; end';
   create constraint trigger audit after insert on outbox initially deferred
     for each row execute function audit()`
 
