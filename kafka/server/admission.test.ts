@@ -74,7 +74,8 @@ async function served(options: Partial<ServerOptions> = {}) {
       for (const run of soon.splice(0)) run()
     }
   }
-  return { ...fixture, memory: fixture.server.memory, batches: partition.batches, send, turns }
+  const { batches } = partition
+  return { ...fixture, memory: fixture.server.memory, partition, batches, send, turns }
 }
 
 function requestOf(sizeBytes: number, compression: 'none' | 'gzip' = 'none'): Buffer {
@@ -109,7 +110,7 @@ describe('kafka/server/admission', () => {
         const { claim, size, state } = request
         if (state === 'received' || random.chance(0.05)) {
           queue.release(claim)
-          queue.onWork(size, size)
+          queue.onWork(claim.applicant, size, size)
           model.requests.splice(model.requests.indexOf(request), 1)
           model.work.push(size)
         } else if (state === 'lapsed' && memory.isExhausted) {
@@ -126,7 +127,7 @@ describe('kafka/server/admission', () => {
         if (random.chance(0.03)) memory.isExhausted = !memory.isExhausted
         if (step < 300 && random.chance(0.3)) {
           const size = random.pick(SIZES)
-          model.ask(queue.claim({ onAdmitted() {} }, size, size))
+          model.ask(queue.claim({ isNew: false, onAdmitted() {} }, size, size))
         } else if (admitted.length > 0 && random.chance(0.8)) {
           advance(random.pick(random.chance(0.8) ? admitted : model.requests))
         } else endTurn()
@@ -181,6 +182,7 @@ describe('kafka/server/admission', () => {
         onGranted() {},
       })
       const clients = Array.from({ length: 10 }, (_, at) => ({
+        isNew: false,
         count: 0,
         claim: undefined as Claim | undefined,
         onAdmitted() {
@@ -191,7 +193,7 @@ describe('kafka/server/admission', () => {
               queue.onReceived(this.claim)
             }
             if (!queue.mayWork(this, size)) return
-            queue.onWork(size, size)
+            queue.onWork(this, size, size)
             queue.release(this.claim)
             this.claim = undefined
           }
@@ -217,6 +219,52 @@ describe('kafka/server/admission', () => {
     memory.release(memory.budgetBytes)
     turns(5)
     assert.equal(batches.length, 1)
+  })
+
+  it("does not let a connection's first request wait behind a batch job of any cost", async () => {
+    for (const jobBytes of [200_000, 900_000]) {
+      const { send, turns, batches, partition, clock } = await served()
+      const job = Buffer.concat(Array(4).fill(requestOf(jobBytes)))
+      const connections = Array.from({ length: 30 }, () => send(job))
+      for (let turn = 0; batches.length < 2 * connections.length; turn++) {
+        assert.ok(turn < 1000, 'the job makes no progress')
+        turns(1)
+        partition.commit()
+        clock.endTurn()
+      }
+      for (const sizeBytes of [20_000, 100_000]) send(requestOf(sizeBytes + 1000))
+      turns(1)
+      const isNew = ({ length }: Uint8Array) => length % 20_000 >= 1000
+      assert.equal(batches.filter(isNew).length, 2, `${jobBytes} bytes`)
+    }
+  })
+
+  it('frees the requests of a drained connection, and reads its stream to the end', async () => {
+    const requests = [10, 150_000].flatMap((size) => [requestOf(size), requestOf(size, 'gzip')])
+    for (const seed of seeds(10)) {
+      const random = new SimRandom(seed)
+      const { send, turns, jobs, memory, server, clock, partition } = await served()
+      const connections = Array.from({ length: 10 }, () => {
+        const bytes = Buffer.concat(Array.from({ length: 8 }, () => random.pick(requests)))
+        return send(bytes, random.pick([20_000, Infinity]))
+      })
+      const advance = async (count: number) => {
+        for (let turn = 0; turn < count; turn++) {
+          turns(1)
+          if (random.chance(0.5)) jobs.shift()?.()
+          partition.commit()
+          clock.endTurn()
+          await Promise.resolve()
+        }
+      }
+      await advance(1 + random.below(10))
+      const closed = server.close()
+      await advance(200)
+      assert.equal(memory.requestBytes, 0, `seed ${seed}`)
+      for (const one of connections) assert.ok(one.isEnded && !one.isPaused, `seed ${seed}`)
+      for (const one of connections) one.finish()
+      await closed
+    }
   })
 
   it('bounds its memory and keeps room for responses, however the clients send', async () => {

@@ -14,8 +14,12 @@ export const LARGE_BYTES = 16 * 1024
 /** The budget has this much for each thread. Shorter turns cost more CPU per byte. */
 export const THREAD_BYTES = 1024 * 1024
 export const SHARE_BYTES = 128 * 1024
+/** The number of powers of two that costs are sorted into, from 1 KiB. */
+const POWERS = 23
 
 export interface Applicant {
+  /** True while its cost is only a guess. Such applicants have lanes of their own. */
+  readonly isNew: boolean
   /** Called between turns, when the applicant has its credit or may do its work. */
   onAdmitted(): void
 }
@@ -48,7 +52,7 @@ export interface AdmissionDeps {
 
 export class AdmissionQueue {
   readonly #deps: AdmissionDeps
-  readonly #lanes = Array.from({ length: 23 }, () => new Lane())
+  readonly #lanes = Array.from({ length: 2 * POWERS }, () => new Lane())
   readonly #reading = new Set<Claim>()
   #creditBytes = 0
   #workBytes = 0
@@ -65,7 +69,7 @@ export class AdmissionQueue {
   }
 
   claim(applicant: Applicant, sizeBytes: number, costBytes: number): Claim {
-    const lane = this.#laneOf(costBytes)
+    const lane = this.#laneOf(applicant, costBytes)
     return this.#ask({ state: 'waiting', creditBytes: 0, askedMs: 0, sizeBytes, lane, applicant })
   }
 
@@ -88,7 +92,7 @@ export class AdmissionQueue {
 
   /** Returns false if the event loop must not handle the request until `onAdmitted`. */
   mayWork(applicant: Applicant, costBytes: number): boolean {
-    const lane = this.#laneOf(costBytes)
+    const lane = this.#laneOf(applicant, costBytes)
     const isNext = lane.deferred.size === 0 || this.#called === applicant
     this.#called = undefined
     if (isNext && this.#hasRoom(lane.workBytes, this.#workBytes)) return true
@@ -97,8 +101,8 @@ export class AdmissionQueue {
   }
 
   /** Counts the actual work for a request that was expected to cost `costBytes`. */
-  onWork(costBytes: number, workBytes: number): void {
-    this.#laneOf(costBytes).workBytes += workBytes
+  onWork(applicant: Applicant, costBytes: number, workBytes: number): void {
+    this.#laneOf(applicant, costBytes).workBytes += workBytes
     this.#workBytes += workBytes
     if (this.#workBytes >= SHARE_BYTES) this.#schedule()
   }
@@ -107,8 +111,9 @@ export class AdmissionQueue {
     this.#schedule()
   }
 
-  #laneOf(costBytes: number): Lane {
-    return this.#lanes[32 - Math.clz32(costBytes / 1024)] ?? this.#lanes.at(-1)!
+  #laneOf({ isNew }: Applicant, costBytes: number): Lane {
+    const power = Math.min(32 - Math.clz32(costBytes / 1024), POWERS - 1)
+    return this.#lanes[2 * power + Number(isNew)]!
   }
 
   #hasRoom(laneBytes: number, totalBytes: number): boolean {

@@ -56,7 +56,7 @@ const BUSY_BYTES = 8 * 1024 * 1024
 const SHARE_BYTES = 128 * 1024
 /** The requests of one connection that may wait for workers, like a producer's in-flight limit. */
 const WAITING_MAX = 5
-/** Keeps a connection's first request out of the lanes of those that are known to be cheap. */
+/** The assumed expansion of a connection's first request. */
 const UNKNOWN_EXPANSION = 8
 /** A command may look at a node without a controller, but a client that asks this much is stuck. */
 const OUTDATED_COUNT = 3
@@ -185,6 +185,10 @@ export class KafkaConnection
     return this.#closeReason !== undefined
   }
 
+  get isNew(): boolean {
+    return this.#workBytes === undefined
+  }
+
   get fetchQuota(): ClientAccount | undefined {
     return this.#deps.hot.account
   }
@@ -236,12 +240,18 @@ export class KafkaConnection
     this.requestConnection.notify(true)
     this.#throttle?.cancel()
     this.#closeReason ??= this.#isBroken ? 'broken' : 'client'
-    this.#frames.close()
-    this.#releaseClaim()
+    this.#dropRequests()
     this.#responses.abandon()
     if (this.#softwareRow !== undefined) this.#deps.probe.onSoftwareGone(this.#softwareRow)
     this.#deps.probe.onClosed(this.listener, this.#closeReason)
     this.#onGone(this)
+  }
+
+  /** Returns the memory and the credit of the requests that will never be handled. */
+  #dropRequests(): void {
+    this.#waiting?.clear()
+    this.#frames.close()
+    this.#releaseClaim()
   }
 
   // Frames
@@ -432,7 +442,7 @@ export class KafkaConnection
     const throttleMs = hot.account === undefined ? 0 : hot.account.produce(hot.requestBytes)
     hot.throttleMs = throttleMs
     const workBytes = this.#deps.produce.accept(this, hot, reader)
-    admission.onWork(this.#costOf(end - start), end - start + workBytes)
+    admission.onWork(this, this.#costOf(end - start), end - start + workBytes)
     this.#workBytes = workBytes
     if (hot.summaries) for (const one of hot.summaries.values()) this.#workBytes += one.recordBytes
     if (throttleMs > 0) this.throttle(throttleMs)
@@ -453,7 +463,7 @@ export class KafkaConnection
       this.#proceed()
     })
     this.#releaseClaim()
-    this.#pause()
+    this.#setPaused(true)
   }
 
   #slowTicket(header: FrameHeader, frameBytes: number): Ticket {
@@ -653,17 +663,14 @@ export class KafkaConnection
     const isBlocked = gatheredBytes > 0 ? !this.isAccepting() : this.#throttle !== undefined
     // A connection that waits for its own reasons must not keep others waiting.
     if (isBlocked) this.#releaseClaim()
-    if (isBlocked || missingBytes === 0 || !this.#mayRead(sizeBytes)) this.#pause()
-    else if (this.#isPaused) {
-      this.#isPaused = false
-      this.#connection.resume()
-    }
+    this.#setPaused(isBlocked || missingBytes === 0 || !this.#mayRead(sizeBytes))
   }
 
-  #pause(): void {
-    if (this.#isPaused) return
-    this.#isPaused = true
-    this.#connection.pause()
+  #setPaused(isPaused: boolean): void {
+    if (isPaused === this.#isPaused) return
+    this.#isPaused = isPaused
+    if (isPaused) this.#connection.pause()
+    else this.#connection.resume()
   }
 
   // Closing
@@ -709,6 +716,9 @@ export class KafkaConnection
   #endWhenDrained(): void {
     if (this.#responses.unanswered > 0 || this.isClosed) return
     this.#closeReason = this.#drainReason
+    this.#dropRequests()
+    // A paused socket would never see the client close its side.
+    this.#setPaused(false)
     this.#connection.end()
   }
 
