@@ -684,9 +684,11 @@ export class KafkaConnection
     const isAnswered = this.#responses.unanswered + this.#waitingCount === 0
     const isInsideRequest = this.#frames.gatheredBytes > 0 && isAnswered
     const isWaitedFor = memory.waiterCount > 0
-    // A paused connection cannot make progress, so it is not stalled. The exception is a throttled
-    // one, which must not hold on to memory that others are waiting for.
-    const isExcused = this.#isPaused && !(isWaitedFor && this.#throttle !== undefined)
+    const isThrottled = this.#throttle !== undefined
+    // A connection that waits for the node is neither stalled nor idle. A throttled one waits for
+    // its own quota, so it can become idle, and must not hold memory that others are waiting for.
+    const awaitsNode = this.#isPaused && !isThrottled
+    const isExcused = awaitsNode || (isThrottled && !isWaitedFor)
     const isStuck = this.#unsentBytes > 0 || (isInsideRequest && !isExcused)
     const stallMs = isWaitedFor ? Math.min(STALL_MS_SHORT, options.stallMs) : options.stallMs
     if (isStuck && restMs > stallMs) {
@@ -698,7 +700,7 @@ export class KafkaConnection
           gatheredBytes: this.#frames.gatheredBytes,
         },
       )
-    } else if (restMs > options.idleMs && isAnswered && !isExcused) this.close('idle')
+    } else if (restMs > options.idleMs && isAnswered && !awaitsNode) this.close('idle')
   }
 
   /** Graceful close: stops accepting requests, sends pending responses, then ends the stream. */

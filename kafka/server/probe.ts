@@ -104,6 +104,12 @@ export class ServerProbe {
     else if (ticket.partedBytes > 0) api.responseBytes.observe(ticket.partedBytes)
   }
 
+  /** `onAnswered` or `onUnanswered` must follow. */
+  onReceived(ticket: Ticket): void {
+    this.inFlight++
+    this.inFlightBytes += ticket.requestBytes
+  }
+
   onUnanswered(ticket: Ticket): void {
     this.inFlight--
     this.inFlightBytes -= ticket.requestBytes

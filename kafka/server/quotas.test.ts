@@ -85,6 +85,17 @@ describe('kafka/server/quotas', () => {
     assert.deepEqual([succeeded, seconds.sum], [3, 0], 'the throttle time is not latency')
   })
 
+  it('closes a connection as idle although its throttle time has not ended', async () => {
+    fixture = new Fixture({ idleMs: 5000 })
+    fixture.data.add('orders', 1)
+    await fixture.start()
+    limit(EVERY_CLIENT, { producer_byte_rate: 1000 })
+    client = fixture.client()
+    assert.ok(send(client, 90) > 60_000)
+    fixture.clock.advance(30_000)
+    assert.equal(client.connection.isDestroyed, true)
+  })
+
   it('lets a well-behaved client produce at its quota', () => {
     limit(EVERY_CLIENT, { producer_byte_rate: 100_000 })
     const startMs = fixture.clock.monotonicMs()

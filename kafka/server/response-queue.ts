@@ -48,8 +48,7 @@ export class ResponseQueue {
     this.unanswered++
     this.heapBytes += ticket.heapBytes
     this.requestBytes += ticket.requestBytes
-    this.#probe.inFlight++
-    this.#probe.inFlightBytes += ticket.requestBytes
+    this.#probe.onReceived(ticket)
   }
 
   onPlanned(ticket: Ticket): void {

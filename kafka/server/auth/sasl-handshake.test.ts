@@ -94,6 +94,7 @@ describe('kafka/server/auth/sasl-handshake', () => {
     assert.equal(again.errorCode, ILLEGAL_SASL_STATE, 'later messages have headers')
     client.connection.finish()
     assert.equal(fixture.server.connectionCount, 0)
+    assert.deepEqual([fixture.server.probe.inFlight, fixture.server.probe.inFlightBytes], [0, 0])
   })
 
   interface Ended {

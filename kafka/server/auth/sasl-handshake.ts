@@ -343,7 +343,7 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
   #send(ticket: Ticket): void {
     const { connection, deps } = this.#options
     const { buffer } = ticket.chunk!
-    deps.probe.inFlight++
+    deps.probe.onReceived(ticket)
     deps.probe.bytesOut += ticket.end - ticket.start
     deps.probe.onAnswered(ticket, deps.clock.monotonicMs())
     connection.write([buffer.subarray(ticket.start, ticket.end)])
