@@ -27,6 +27,7 @@ interface Snappy {
 
 interface Lz4 {
   compressSync(input: Uint8Array): Buffer
+  uncompressSync?(input: Uint8Array): Buffer
 }
 
 /** The zstd functions of Node 22.15 and later, which the Node 20 type definitions lack. */
@@ -41,6 +42,7 @@ const ZSTD_LEVEL_PARAMETER = 100
 // The native codecs are loaded on first use, which saves memory and startup time.
 let snappyModule: Snappy | undefined
 let lz4Module: Lz4 | undefined
+let lz4Input = Buffer.alloc(0)
 
 /** Returns undefined in an application's bundle, or on a platform without a prebuilt module. */
 function load<T>(name: string): T | undefined {
@@ -64,6 +66,20 @@ function lz4(): Lz4 {
     compressSync: (input) => portable.compressLz4(asBuffer(input)),
   }
   return lz4Module
+}
+
+function decodeLz4Natively(block: Buffer, sizeBytesMax: number): Buffer | undefined {
+  // The codec takes the size of its output buffer from the first four bytes.
+  const sizeBytes = 4 + block.length
+  if (lz4Input.length < sizeBytes) lz4Input = Buffer.allocUnsafeSlow(2 * sizeBytes)
+  const input = lz4Input.subarray(0, sizeBytes)
+  input.writeUInt32LE(sizeBytesMax)
+  input.set(block, 4)
+  try {
+    return lz4().uncompressSync?.(input)
+  } catch {
+    return undefined
+  }
 }
 
 /** False if `compress` can only produce a valid but uncompressed stream: zstd before Node 22.15. */
@@ -103,7 +119,7 @@ export function decompress(codec: Codec, bytes: Uint8Array, limitBytes: number):
     case 'snappy':
       return decodeSnappy(asBuffer(bytes), limitBytes)
     case 'lz4':
-      return Buffer.from(decodeLz4(asBuffer(bytes), limitBytes))
+      return Buffer.from(decodeLz4(asBuffer(bytes), limitBytes, decodeLz4Natively))
     case 'zstd':
       return decodeStoredZstd(bytes, limitBytes)
   }
@@ -114,7 +130,7 @@ export function decompress(codec: Codec, bytes: Uint8Array, limitBytes: number):
  * verdict. The result is valid only until the next decompression.
  */
 export function decompressNew(codec: Codec, bytes: Uint8Array, limitBytes: number): Buffer {
-  if (codec === 'lz4') return decodeLz4(asBuffer(bytes), limitBytes)
+  if (codec === 'lz4') return decodeLz4(asBuffer(bytes), limitBytes, decodeLz4Natively)
   if (codec !== 'zstd') return decompress(codec, bytes, limitBytes)
   return decodeZstdFrames(zstdFrames(bytes, limitBytes), limitBytes)
 }

@@ -6,7 +6,10 @@ import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import * as zlib from 'node:zlib'
+import { SimRandom } from '../../sim/random.ts'
+import { seeds } from '../../testing/test-run.ts'
 import { compress, DecompressionError, decompress, decompressNew } from './compression.ts'
+import { decodeLz4 } from './lz4-frame.ts'
 import { storeZstd } from './zstd.ts'
 
 /** A frame without a checksum, whose literals are in four Huffman streams. */
@@ -43,6 +46,20 @@ function outputOf(run: () => Buffer): string | undefined {
 }
 
 describe('base/wire/batch: framing of compressed streams', () => {
+  it('lz4: reaches the same verdict on full blocks without the native codec', () => {
+    for (const seed of seeds(20)) {
+      const random = new SimRandom(seed)
+      const words = Array.from({ length: 500 }, () => random.bytes(8))
+      const plain = Buffer.concat(Array.from({ length: 20_000 }, () => random.pick(words)))
+      const frame = compress('lz4', plain)
+      assert.ok(decompressNew('lz4', frame, plain.length).equals(plain))
+      if (random.chance(0.7)) frame[random.below(frame.length)] = random.pick([0, 255])
+      const limit = plain.length + random.pick([-1, 0, 1_000_000])
+      const portable = outputOf(() => decodeLz4(frame, limit, () => undefined))
+      assert.ok(outputOf(() => decompressNew('lz4', frame, limit)) === portable, `seed ${seed}`)
+    }
+  })
+
   for (const codec of ['gzip', 'snappy', 'lz4', 'zstd'] as const) {
     const one = compress(codec, Buffer.from('one'))
     const two = compress(codec, Buffer.from('two'))

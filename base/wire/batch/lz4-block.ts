@@ -1,6 +1,6 @@
 /**
- * Decodes an LZ4 block within the caller's buffer. The native codec would allocate and zero a
- * buffer for each block, which takes longer than decoding it here (decision 48).
+ * Decodes an LZ4 block within the caller's buffer. The native codec allocates and zeroes a buffer
+ * of the frame's block size, which takes longer than decoding a small block here (decision 48).
  *
  * Each `| 0` saves V8 a check for overflow. A block of 4 MB cannot encode a length of 2^31.
  */

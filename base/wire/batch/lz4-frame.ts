@@ -13,6 +13,8 @@ const BLOCK_BYTES = 64 * 1024
 const WINDOW_BYTES = 64 * 1024
 const STORED_BIT = 0x80000000
 const EXPANSION_MAX = 255
+/** A block that is this much smaller than the frame allows is not worth a buffer of that size. */
+const NATIVE_RATIO_MAX = 8
 /** A buffer up to this size is kept for the next call. */
 const KEPT_BYTES = 12 * 1024 * 1024
 /** Version 1, independent blocks of up to 64 KB, no checksums. Every Kafka client reads this. */
@@ -27,6 +29,9 @@ interface Frame {
   readonly declaredBytes: number | undefined
   readonly blocksAt: number
 }
+
+/** Returns undefined if it cannot decode the block, in which case `decodeLz4Block` decides. */
+type NativeDecoder = (block: Buffer, sizeBytesMax: number) => Buffer | undefined
 
 const corrupt = (what: string) => new DecompressionError('corrupt', `lz4: ${what}`)
 
@@ -47,8 +52,8 @@ export function encodeLz4(bytes: Buffer, encodeBlock: (block: Buffer) => Buffer)
 }
 
 /** Decodes all frames. The result is valid only until the next call. Throws DecompressionError. */
-export function decodeLz4(bytes: Buffer, limitBytes: number): Buffer {
-  return new Decoder(bytes, limitBytes).run()
+export function decodeLz4(bytes: Buffer, limitBytes: number, native: NativeDecoder): Buffer {
+  return new Decoder(bytes, limitBytes, native).run()
 }
 
 export const isKeptLz4Output = (output: Buffer): boolean => output.buffer === kept.buffer
@@ -73,13 +78,15 @@ export function isPlainLz4(bytes: Buffer): boolean {
 class Decoder {
   readonly #bytes: Buffer
   readonly #limit: number
+  readonly #native: NativeDecoder
   #output = kept
   #total = 0
   #at = 0
 
-  constructor(bytes: Buffer, limitBytes: number) {
+  constructor(bytes: Buffer, limitBytes: number, native: NativeDecoder) {
     this.#bytes = bytes
     this.#limit = limitBytes
+    this.#native = native
   }
 
   run(): Buffer {
@@ -110,10 +117,16 @@ class Decoder {
     const end = this.#at + size
     if (size > frame.blockBytesMax || end > this.#bytes.length) throw corrupt('truncated block')
     const block = this.#bytes.subarray(this.#at, end)
-    if (word >= STORED_BIT) this.#store(block)
+    const plain = word >= STORED_BIT ? block : this.#decodeNatively(block, frame)
+    if (plain !== undefined) this.#store(plain)
     else this.#decode(block, frame, frame.isIndependent ? 0 : this.#total - frameStart)
     this.#at = end + (frame.hasBlockChecksum ? 4 : 0)
     return true
+  }
+
+  #decodeNatively(block: Buffer, { isIndependent, blockBytesMax }: Frame): Buffer | undefined {
+    const isLikelyFull = block.length * NATIVE_RATIO_MAX >= blockBytesMax
+    return isIndependent && isLikelyFull ? this.#native(block, blockBytesMax) : undefined
   }
 
   #store(block: Buffer): void {
