@@ -9,7 +9,7 @@ import { assert } from '../../assert.ts'
 import { ownRequire } from '../../real/modules.ts'
 import { DecompressionError } from './decompression-error.ts'
 import { isKeptZstdOutput } from './libzstd.ts'
-import { decodeLz4, encodeLz4, isKeptLz4Output, isPlainLz4 } from './lz4-frame.ts'
+import { decodeLz4, encodeLz4, isPlainLz4 } from './lz4-frame.ts'
 import * as portable from './portable-blocks.ts'
 import { decodeZstdFrames, storeZstd, withoutChecksum, zstdFrames } from './zstd.ts'
 
@@ -137,7 +137,7 @@ export function decompressNew(codec: Codec, bytes: Uint8Array, limitBytes: numbe
 
 /** Whether a result of `decompressNew` leaves nothing to garbage-collect. */
 export function isReusedOutput(output: Buffer): boolean {
-  return isKeptLz4Output(output) || isKeptZstdOutput(output)
+  return isKeptZstdOutput(output)
 }
 
 /**

@@ -56,8 +56,6 @@ export function decodeLz4(bytes: Buffer, limitBytes: number, native: NativeDecod
   return new Decoder(bytes, limitBytes, native).run()
 }
 
-export const isKeptLz4Output = (output: Buffer): boolean => output.buffer === kept.buffer
-
 /**
  * Whether `bytes` is a single frame of independent blocks, the only form that Java clients read.
  * The result is meaningless if `bytes` is not valid LZ4.
