@@ -13,7 +13,7 @@ import { CorruptionError } from '../../base/errors.ts'
 import { SimRandom } from '../../base/sim/random.ts'
 import { ReadPlan } from '../../storage/log/partition-log.ts'
 import type { Partition } from '../partition.ts'
-import { TestCluster, type TestNode } from './cluster.ts'
+import { TestCluster, type TestNode, TOPIC } from './cluster.ts'
 import { copyOf, type DirectoryCopy, putBack, takeOut } from './copies.ts'
 import { readAll, type Sent, send } from './records.ts'
 
@@ -31,6 +31,12 @@ interface Write {
   readonly sent: Sent
 }
 
+interface DiskCopy {
+  readonly files: DirectoryCopy
+  /** The end of each partition's log when the copy was taken. */
+  readonly ends: readonly { readonly epoch: number; readonly offset: number }[]
+}
+
 const PARTITIONS = 3
 
 export class ReplicationModel {
@@ -45,7 +51,7 @@ export class ReplicationModel {
   /** A disk has lost records, and its replicas may not have fetched them yet. */
   #isHarmed = false
   /** Earlier copies of a node's directories. */
-  readonly #copies = new Map<number, DirectoryCopy>()
+  readonly #copies = new Map<number, DiskCopy>()
 
   constructor(options: ModelOptions) {
     this.#options = options
@@ -238,9 +244,25 @@ export class ReplicationModel {
   }
 
   #copyDisk(): void {
-    for (const { nodeId, host } of this.#running()) {
-      if (this.#random.below(2) === 0) this.#copies.set(nodeId, copyOf(host.disk, 'data'))
+    for (const { nodeId, host, store } of this.#running()) {
+      if (this.#random.below(2) !== 0) continue
+      const ends = Array.from({ length: PARTITIONS }, (_, index) => {
+        const log = store.get(TOPIC, index)
+        return { epoch: log?.latestEpoch ?? -1, offset: log?.logEndOffset ?? 0 }
+      })
+      this.#copies.set(nodeId, { files: copyOf(host.disk, 'data'), ends })
     }
+  }
+
+  /**
+   * Returns true if a later leader has truncated records of the copy. Replicas cannot tell that
+   * such a copy is outdated (decision 0011). A real node can, by its run marks.
+   */
+  #hasDiverged({ ends }: DiskCopy): boolean {
+    return ends.some(({ epoch, offset }, index) => {
+      const end = this.cluster.leaderOf(index)!.log.endOffsetForEpoch(epoch)
+      return offset > 0 && (end.epoch !== epoch || end.endOffset < offset)
+    })
   }
 
   /**
@@ -251,6 +273,9 @@ export class ReplicationModel {
     const { cluster } = this
     if (cluster.options.minInsyncReplicas === 1) return
     await this.#heal()
+    for (const [nodeId, copy] of this.#copies) {
+      if (this.#hasDiverged(copy)) this.#copies.delete(nodeId)
+    }
     this.#produce()
     await cluster.run(this.#random.below(10))
     const isPower = this.#random.below(2) === 0
@@ -263,7 +288,7 @@ export class ReplicationModel {
     const copy = this.#copies.get(victim.nodeId)
     this.#isHarmed = true
     if (copy !== undefined && this.#random.below(2) === 0) {
-      await cluster.world.complete(putBack(victim.host.disk, 'data', copy))
+      await cluster.world.complete(putBack(victim.host.disk, 'data', copy.files))
       return
     }
     for (let index = 0; index < PARTITIONS; index++) {
