@@ -11,6 +11,8 @@ module.exports = {
   require: ['mocha-typescript.cjs', 'leak-check.ts', 'property-seed.ts'].map(tool),
   extension: ['test.ts'],
   timeout: 300000,
+  // The leak check reports what a test has left open, which would otherwise keep Mocha running.
+  exit: true,
   // Node cannot reload an ES module, so each run needs a new process, which parallel mode provides.
   ...(isWatching && {
     parallel: true,

@@ -48,5 +48,6 @@ jobs:
           python-version: '3.11'
       - uses: mamba-org/setup-micromamba@v2
       - run: npm ci
+      - run: sudo --preserve-env env "PATH=$PATH" bash .ci/tools
       # Firewalls, power cuts and drills need root. An incomplete part fails the job.
       - run: sudo --preserve-env env "PATH=$PATH" bash .ci/long ${{ matrix.part }}

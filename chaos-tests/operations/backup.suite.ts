@@ -7,6 +7,7 @@ import { randomBytes } from 'node:crypto'
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePorts } from '../../base/testing/free-ports.ts'
+import { printUnchecked } from '../../base/testing/unchecked.ts'
 import { until } from '../../base/testing/until.ts'
 import { localStoreSettings } from '../../kafka/config/object-store.ts'
 import {
@@ -106,6 +107,7 @@ describe('chaos-tests/operations: backup and restore', function () {
     const keyFile = join(directory, 'secrets.key')
     writeFileSync(keyFile, randomBytes(32).toString('base64'), { mode: 0o600 })
     s3 = findWeed() === undefined ? undefined : await S3Server.start()
+    if (s3 === undefined) printUnchecked('backups to S3: SeaweedFS is not installed')
     const properties = {
       ...(s3 === undefined ? localStoreSettings(directory) : storeSettings(s3.endpoint)),
       'secrets.key.file': keyFile,

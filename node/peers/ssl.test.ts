@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { UserError } from '../../base/errors.ts'
 import { realClock } from '../../base/real/clock.ts'
+import { skip } from '../../base/testing/skip.ts'
 import { Settings } from '../../kafka/config/settings.ts'
 import { TestAuthority, whyNoCertificates } from '../../proto/testing/certificates.ts'
 import { nodeCertificates } from './ssl.ts'
@@ -46,9 +47,9 @@ describe('node/peers/ssl', () => {
     }
   })
 
-  const reason = whyNoCertificates()
-  if (reason !== undefined) return
-  it('reads certificates from files and from inline PEM', () => {
+  it('reads certificates from files and from inline PEM', function () {
+    const reason = whyNoCertificates()
+    if (reason !== undefined) skip(this, reason)
     const authority = new TestAuthority()
     try {
       const { own, authority: trusted } = authority.make('cluster', 4)

@@ -10,8 +10,6 @@ export interface Part {
   readonly description: string
   /** Selects `*.suite.ts` files by their paths. A suite belongs to the first part that matches. */
   readonly suites?: RegExp
-  /** The part skips checks unless the tools of `.ci/tools` are installed. */
-  readonly needsTools?: boolean
   /** Shell commands, run in the repository's root after the suites. `$SEED` is a fresh seed. */
   readonly commands?: readonly string[]
 }
@@ -19,8 +17,6 @@ export interface Part {
 const BUG_SHARDS = 4
 const CROWDED_HOURS = 5
 const SIMULATE = 'npm run chaos -- --twice'
-/** Installs the optional tools of a check, but only on a CI machine, which is disposable. */
-const INSTALL_TOOLS = 'if [ "$CI" = true ]; then .ci/tools; fi'
 
 export const PARTS: readonly Part[] = [
   {
@@ -37,8 +33,8 @@ export const PARTS: readonly Part[] = [
     name: 'models',
     description: 'The model tests of the log, and the request fuzzer',
     commands: [
-      'node dist/storage/log/testing/model-run.js --seeds 1000',
-      'node dist/storage/log/testing/model-run.js --seeds 300 --store',
+      'node dist/storage/log/testing/model-run.js --seeds 1000 --from $SEED',
+      'node dist/storage/log/testing/model-run.js --seeds 300 --store --from $SEED',
       'node dist/kafka/api/testing/fuzz-run.js --minutes 5 --seed $SEED',
     ],
   },
@@ -51,7 +47,7 @@ export const PARTS: readonly Part[] = [
     name: 'sim-suites',
     description: "The simulation's stored plans, coverage goals and scenarios",
     suites: /^chaos-tests\/sim\//,
-    commands: ['npm test -- --seeds 100 chaos-tests/sim/scenarios/tier.slow.test.ts'],
+    commands: ['npm test -- --seed $SEED --seeds 100 chaos-tests/sim/scenarios/tier.slow.test.ts'],
   },
   {
     name: 'sim-fresh',
@@ -82,13 +78,11 @@ export const PARTS: readonly Part[] = [
     name: 'cluster',
     description: 'Real clusters under every fault that this machine supports',
     suites: /^chaos-tests\/cluster\//,
-    needsTools: true,
     commands: ['npm run chaos:cluster -- --preset short --parallel 2 --seed 81001'],
   },
   {
     name: 'firewalls',
     description: 'Every kind of client, on real nodes with one or two blocked directions',
-    needsTools: true,
     commands: ['node dist/chaos-tests/firewalls/run.js'],
   },
   ...Object.entries({
@@ -100,14 +94,12 @@ export const PARTS: readonly Part[] = [
   }).map(([name, stages]) => ({
     name: `drills-${name}`,
     description: 'Incidents on real nodes, with Prometheus, Alertmanager and the runbooks',
-    needsTools: true,
     commands: [`node dist/chaos-tests/drills/run.js ${stages}`],
   })),
   {
     name: 'durability',
     description: 'Real nodes under kills, power cuts, full disks and flipped bits',
     suites: /^chaos-tests\/durability\//,
-    needsTools: true,
     commands: [
       'node dist/chaos-tests/durability/kill.js --kills 10 --seed $SEED',
       'node dist/chaos-tests/durability/copies.js --kills 2 --records 20000 --seed $SEED',
@@ -131,7 +123,6 @@ export const PARTS: readonly Part[] = [
     name: 'hangs',
     description: 'Real nodes whose DNS server, log reader or other services stop responding',
     suites: /^chaos-tests\/hangs\//,
-    needsTools: true,
   },
   {
     name: 'soak',
@@ -179,7 +170,6 @@ export const PARTS: readonly Part[] = [
     name: 'engines',
     description: 'The guide to PostgreSQL, and other engines and frameworks, with a killed node',
     suites: /^tools\/(compat\/engines|docs\/postgres)/,
-    needsTools: true,
   },
   {
     name: 'examples',
@@ -191,7 +181,6 @@ export const PARTS: readonly Part[] = [
     name: 'suites',
     description: 'Every suite that no other part selects, such as those of the console',
     suites: /./,
-    needsTools: true,
   },
   {
     name: 'interop-1',
@@ -221,13 +210,11 @@ export const PARTS: readonly Part[] = [
   {
     name: 'deploy',
     description: "The unit, the chart's files, the image, Compose, the alerts and the dashboards",
-    needsTools: true,
     commands: ['npm run deploy:check -- --except kubernetes'],
   },
   {
     name: 'kubernetes',
     description: 'The chart and its operator on a real Kubernetes',
-    needsTools: true,
     commands: ['npm run deploy:check -- kubernetes'],
   },
 ]
@@ -238,6 +225,8 @@ export function commandsOf(part: Part): readonly string[] {
     .map((path) => relative(ROOT, path).replaceAll('\\', '/'))
     .filter((path) => PARTS.find(({ suites }) => suites?.test(path)) === part)
   const first =
-    suites.length === 0 ? [] : [`node dist/tools/test/run.js --long ${suites.join(' ')}`]
-  return [...(part.needsTools ? [INSTALL_TOOLS] : []), ...first, ...(part.commands ?? [])]
+    suites.length === 0
+      ? []
+      : [`node dist/tools/test/run.js --long --seed $SEED ${suites.join(' ')}`]
+  return [...first, ...(part.commands ?? [])]
 }

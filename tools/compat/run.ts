@@ -12,6 +12,7 @@ import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { forEachConcurrently } from '../../base/concurrency.ts'
 import { checkedArgs, exitWithUsage, oneOf, whole } from '../../base/testing/flags.ts'
+import { printUnchecked } from '../../base/testing/unchecked.ts'
 import { temporaryDirectory } from '../rig/processes.ts'
 import { ServerGroup } from '../rig/server-group.ts'
 import {
@@ -317,7 +318,14 @@ function parseFlags() {
 async function main(): Promise<void> {
   const flags = parseFlags()
   const isKafka = flags.peer === 'kafka'
-  if (flags.differential === true) process.exit(await runDifferential(flags.filter))
+  if (flags.differential === true) {
+    const code = await runDifferential(flags.filter).catch((error: unknown) => {
+      if (!(error instanceof Unavailable)) throw error
+      printUnchecked(`the differential test, ${error.message}`)
+      return 0
+    })
+    process.exit(code)
+  }
   if (flags.suite !== undefined) {
     const { suite, checkout = '.', filter } = flags
     const peer = isKafka ? 'kafka' : 'odradek'

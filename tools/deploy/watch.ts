@@ -3,6 +3,7 @@
  * match the load, and the expected alerts must fire when a node is killed and clear afterwards.
  */
 
+import { recordUnchecked } from '../../base/testing/unchecked.ts'
 import { until } from '../../base/testing/until.ts'
 import { sleep } from '../rig/processes.ts'
 import { Load } from './load.ts'
@@ -70,6 +71,7 @@ export async function checkWatched(
 /** Scrapes each node, and validates the text with promtool if it is installed. */
 async function metricsText(httpPorts: readonly number[]): Promise<string> {
   const promtool = find('promtool')
+  if (promtool === undefined) recordUnchecked('the text of the metrics: promtool is not installed')
   for (const port of httpPorts) {
     const text = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()
     if (!/^odradek_node_state\{.*state="running".*\} 1$/m.test(text)) {

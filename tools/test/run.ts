@@ -17,6 +17,7 @@ import { join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { checkedArgs, oneOf, whole } from '../../base/testing/flags.ts'
 import { UNCHECKED_FILE } from '../../base/testing/unchecked.ts'
+import { counted } from '../../base/units.ts'
 import { TOOL_CACHE } from '../rig/tool-cache.ts'
 import { cpuTimeMs } from './cpu-time.ts'
 import { filesBelow, ROOT, tierOf } from './files.ts'
@@ -151,7 +152,8 @@ function sumOf(summaries: readonly Summary[]): Summary {
 function durationOf(files: number): string {
   const seconds = Math.round(performance.now() / 1000)
   const where = `on ${availableParallelism()} cores with a load of ${loadavg()[0]!.toFixed(1)}`
-  return `${files} files in ${seconds} s ${where}; ${Math.round(cpuTimeMs() / 1000)} s of CPU time`
+  const cpu = `${Math.round(cpuTimeMs() / 1000)} s of CPU time`
+  return `${counted(files, 'file')} in ${seconds} s ${where}; ${cpu}`
 }
 
 async function main(): Promise<void> {
@@ -194,7 +196,7 @@ async function main(): Promise<void> {
     finishedCount: 0,
   }
   const showsOutput = named.every((name) => statSync(name).isFile())
-  process.stdout.write(`Running ${length} test ${length === 1 ? 'file' : 'files'}\n`)
+  process.stdout.write(`Running ${counted(length, 'test file')}\n`)
   if (values.long) process.env['LONG_TESTS'] = 'true'
   if (values.seed !== undefined) process.env['SEED'] = values.seed
   if (values.seeds !== undefined) process.env['SEEDS'] = values.seeds
@@ -217,9 +219,11 @@ async function main(): Promise<void> {
   )
   const summary = sumOf((await Promise.all(workers)).flat())
   rmSync(cache, { recursive: true, force: true })
+  const isEmpty = summary.passed + summary.failures.length + summary.skipped.length === 0
+  if (isEmpty) process.stdout.write('No test matches the given files, --tier and --grep.\n')
   const rest = `\nTo run the ${files.length - length} slow files as well, use: npm run test:all`
   printSummary(summary, durationOf(length) + (tier === 'quick' ? rest : ''))
-  process.exitCode = summary.failures.length === 0 && summary.passed > 0 ? 0 : 1
+  process.exitCode = summary.failures.length === 0 && !isEmpty ? 0 : 1
 }
 
 await main()
