@@ -58,6 +58,10 @@ const KAFKA_FLAGS = [
   '-Djava.awt.headless=true',
 ]
 const KAFKA_CLUSTER_ID = 'b2RyYWRlay1pbnRlcm9wMQ'
+/** Flags for every Odradek process, such as `--enable-source-maps` or `--inspect=0`. */
+const DEBUG_FLAGS = process.env['TEST_NODE_FLAGS']?.match(/\S+/g) ?? []
+const ERROR_LINE = /^\{"level":"(error|fatal)"/
+const ERROR_LINES_SHOWN = 5
 const running = new Set<ChildProcess>()
 
 process.on('exit', () => {
@@ -145,7 +149,7 @@ export class ServerProcess {
       ? ['java', [...this.#javaFlags(), '-cp', `${this.#libs()}/*`, 'kafka.Kafka', file]]
       : [
           this.options.node ?? process.execPath,
-          [...(this.options.runtimeArguments ?? []), this.#main(), 'start', file],
+          [...DEBUG_FLAGS, ...(this.options.runtimeArguments ?? []), this.#main(), 'start', file],
         ]
     const log = openSync(this.logFile, 'a')
     const child = spawn(command, commandArguments, {
@@ -198,13 +202,16 @@ export class ServerProcess {
     this.#child?.kill(name)
   }
 
-  /** Stops the server and removes its directory. */
+  /** Stops the server and removes its directory. The first errors in its log are printed. */
   async remove(): Promise<void> {
     await this.stop()
     const { peer, isDamaged } = this.options
     const isChecked =
       peer === 'odradek' && this.#main().startsWith(join(REPOSITORY, 'dist')) && isDamaged !== true
     const lines = isChecked ? this.logTail(Number.POSITIVE_INFINITY).split('\n') : []
+    for (const line of lines.filter((one) => ERROR_LINE.test(one)).slice(0, ERROR_LINES_SHOWN)) {
+      process.stderr.write(`The node at ${this.bootstrap} logged: ${line}\n`)
+    }
     const report = lines.find((line) => reportsCorruption(line))
     await rm(this.directory, { recursive: true, force: true })
     if (report !== undefined) throw new Error(`an intact disk was reported as corrupt: ${report}`)
@@ -226,7 +233,7 @@ export class ServerProcess {
    */
   #main(): string {
     if (this.options.program !== undefined) return this.options.program
-    const useBundle = this.options.runtimeArguments === undefined
+    const useBundle = this.options.runtimeArguments === undefined && DEBUG_FLAGS.length === 0
     return useBundle ? PROGRAM : join(REPOSITORY, 'dist/cli/main.js')
   }
 
