@@ -9,9 +9,10 @@ import assert from 'node:assert/strict'
 import { appendFile, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Kafka } from 'kafkajs'
+import { until } from '../../base/testing/until.ts'
 import { ConnectWorker } from '../rig/connect-worker.ts'
 import { clientOf, LOG_DIRECTORY, readCommitted, textOf } from '../rig/java-program.ts'
-import { check, driverSettings, REPLICAS, waitFor } from './driver.ts'
+import { check, driverSettings, REPLICAS } from './driver.ts'
 
 const LINES = 3000
 const LINES_AT_ONCE = 50
@@ -51,7 +52,9 @@ async function waitForLines(read: () => Promise<string[]>, count: number): Promi
     if (found < count) states = await worker.status()
     return found >= count
   }
-  await waitFor(areThere, LIMIT_MS, () => `expected ${count} lines, found ${found}: ${states}`)
+  await until(() => `expected ${count} lines, found ${found}: ${states}`, areThere, {
+    timeoutMs: LIMIT_MS,
+  })
 }
 
 async function makeConnectors(): Promise<void> {

@@ -3,8 +3,10 @@
  * per check, defines the records that each client writes for the others to read, and runs the
  * consumer group scenario with members in separate processes.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
+import { until } from '../../base/testing/until.ts'
 
 export const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
 export type CodecName = (typeof CODECS)[number]
@@ -75,18 +77,6 @@ export async function check(name: string, run: () => Promise<string | undefined>
 
 export function describeError(error: unknown): string {
   return error instanceof Error ? (error.stack ?? error.message) : String(error)
-}
-
-export async function waitFor(
-  condition: () => boolean | Promise<boolean>,
-  limitMs: number,
-  what: () => string,
-): Promise<void> {
-  const until = Date.now() + limitMs
-  while (!(await condition())) {
-    if (Date.now() > until) throw new Error(`timed out after ${limitMs} ms: ${what()}`)
-    await new Promise((resolve) => setTimeout(resolve, 50))
-  }
 }
 
 /** Expects an error whose text contains one of the fragments, and returns the text. */
@@ -193,7 +183,7 @@ export async function groupScenario(start: () => Member): Promise<void> {
   const shown = () => JSON.stringify(members.map((member) => member.assigned))
   const step = (name: string, alive: readonly Member[], each: number, limitMs: number) =>
     check(name, async () => {
-      await waitFor(shared(alive, each), limitMs, shown)
+      await until(shown, shared(alive, each), { timeoutMs: limitMs })
       return undefined
     })
   try {

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { fileURLToPath } from 'node:url'
 import type { Admin, CompressionTypes, KafkaMessage, Message, ProducerConfig } from 'kafkajs'
 import kafkajs from 'kafkajs'
+import { until } from '../../base/testing/until.ts'
 import { compress, decompress } from '../../base/wire/batch/compression.ts'
 import {
   assignmentOfLine,
@@ -23,7 +24,6 @@ import {
   Member,
   REPLICAS,
   say,
-  waitFor,
 } from './driver.ts'
 
 const UNCOMPRESSED_BYTES_MAX = 64 * 1024 * 1024
@@ -81,7 +81,7 @@ async function read(topic: string, count: number, limitMs = 25_000): Promise<Rea
       },
     })
     const what = () => `read ${found.length} of ${count} records of ${topic}`
-    await waitFor(() => found.length >= count, limitMs, what)
+    await until(what, () => found.length >= count, { timeoutMs: limitMs })
     return found
   } finally {
     await consumer.disconnect()
@@ -204,10 +204,10 @@ async function take(topic: string, groupId: string, count: number): Promise<stri
         await consumer.commitOffsets([{ topic, partition: 0, offset }])
       },
     })
-    await waitFor(
-      () => values.length === count,
-      20_000,
+    await until(
       () => `took ${values.length}`,
+      () => values.length === count,
+      { timeoutMs: 20_000 },
     )
     await waitForCommit(topic, groupId, Number(values.at(-1)) + 1)
     return values
@@ -224,7 +224,7 @@ async function waitForCommit(topic: string, groupId: string, offset: number): Pr
       const [response] = await admin.fetchOffsets({ groupId, topics: [topic] })
       return response?.partitions[0]?.offset === `${offset}`
     }
-    await waitFor(committed, 5_000, () => `commit of ${offset}`)
+    await until(() => `commit of ${offset}`, committed, { timeoutMs: 5_000 })
   } finally {
     await admin.disconnect()
   }
@@ -260,7 +260,7 @@ async function adminChecks(admin: Admin): Promise<void> {
     )
     await admin.deleteTopics({ topics: [topic] })
     const isGone = async () => !(await admin.listTopics()).includes(topic)
-    await waitFor(isGone, 10_000, () => 'the topic is gone')
+    await until(() => 'the topic is gone', isGone, { timeoutMs: 10_000 })
     await expectError(() => admin.deleteTopics({ topics: [topic] }), 'does not host this topic')
     return undefined
   })

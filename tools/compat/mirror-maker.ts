@@ -7,6 +7,7 @@
  */
 import kafkajs, { type Admin } from 'kafkajs'
 import { freePorts } from '../../base/testing/free-ports.ts'
+import { until } from '../../base/testing/until.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import {
   clientOf,
@@ -16,7 +17,7 @@ import {
   textOf,
 } from '../rig/java-program.ts'
 import { startServer } from '../rig/processes.ts'
-import { check, driverSettings, REPLICAS, waitFor } from './driver.ts'
+import { check, driverSettings, REPLICAS } from './driver.ts'
 
 /** One Kafka cluster is both the source and the final target, under two aliases. */
 const TOPIC = 'orders'
@@ -151,7 +152,7 @@ async function waitForEqual(what: string, poll: () => Promise<unknown>, wanted: 
     seen = JSON.stringify(await poll().catch((error: unknown) => String(error)))
     return seen === text
   }
-  await waitFor(isEqual, LIMIT_MS, () => `${what}: ${seen.slice(0, 500)}`)
+  await until(() => `${what}: ${seen.slice(0, 500)}`, isEqual, { timeoutMs: LIMIT_MS })
 }
 
 const kafka = await startServer({ peer: 'kafka', kafkaLibs })

@@ -7,6 +7,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { Kafka } from 'kafkajs'
+import { until } from '../../base/testing/until.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import {
   clientOf,
@@ -16,7 +17,7 @@ import {
   readCommitted,
   textOf,
 } from '../rig/java-program.ts'
-import { check, driverSettings, REPLICAS, waitFor } from './driver.ts'
+import { check, driverSettings, REPLICAS } from './driver.ts'
 
 /** The topic names that the demo uses. */
 const LINES = 'streams-plaintext-input'
@@ -62,7 +63,9 @@ async function countTo(count: number): Promise<void> {
     for (const [word, numbers] of await counts()) shown.set(word, numbers.at(-1))
     return [...shown.values()].every((last) => last === count)
   }
-  await waitFor(isThere, LIMIT_MS, () => `each word ${count} times: ${JSON.stringify([...shown])}`)
+  await until(() => `each word ${count} times: ${JSON.stringify([...shown])}`, isThere, {
+    timeoutMs: LIMIT_MS,
+  })
 }
 
 await check('Kafka Streams counts words exactly once while its instances are killed', async () => {

@@ -3,12 +3,14 @@
  * record at a time with acks=all and retries quickly. The result is the longest gap between two
  * acknowledgements.
  */
+
 import { realClock } from '../../../base/real/clock.ts'
 import { realNetwork } from '../../../base/real/network.ts'
 import { until } from '../../../base/testing/until.ts'
 import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import { Cluster, type ClusterOptions } from '../../../libraries/client/cluster.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
+import { NumberedWriter } from '../../rig/numbered-writer.ts'
 import { type ServerProcess, sleep } from '../../rig/processes.ts'
 import { ServerGroup, waitUntilInSync } from '../../rig/server-group.ts'
 import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
@@ -28,42 +30,14 @@ const SETTLE_MS = 1500
 const WAIT_LIMIT_MS = 60_000
 const ACKS_AFTER = 20
 
-/** Sends one record at a time and tracks the gaps between acknowledgements. */
-class Writer {
-  lastAckMs = 0
-  count = 0
-  longestGapMs = 0
-  /** The partition that the next record goes to. */
-  partition = 0
-  readonly #producer: Producer
-  #isStopped = false
-  #ended: Promise<void> = Promise.resolve()
-
-  constructor(cluster: Cluster) {
-    this.#producer = new Producer(cluster, { deliveryTimeoutMs: WAIT_LIMIT_MS })
-  }
-
-  start(): void {
-    this.#ended = this.#run()
-    this.#ended.catch(() => undefined) // stop() reports the error
-  }
-
-  stop(): Promise<void> {
-    this.#isStopped = true
-    return this.#ended
-  }
-
-  async #run(): Promise<void> {
-    const value = Buffer.alloc(100)
-    while (!this.#isStopped) {
-      await this.#producer.send(TOPIC, [{ value, partition: this.partition }])
-      const nowMs = performance.now()
-      if (this.lastAckMs > 0)
-        this.longestGapMs = Math.max(this.longestGapMs, nowMs - this.lastAckMs)
-      this.lastAckMs = nowMs
-      this.count++
-    }
-  }
+/** Sends one record at a time to `target`, and records when each is acknowledged. */
+function startWriter(cluster: Cluster, target: { partition: number }): NumberedWriter<number> {
+  const producer = new Producer(cluster, { deliveryTimeoutMs: WAIT_LIMIT_MS })
+  const value = Buffer.alloc(100)
+  return new NumberedWriter(async () => {
+    await producer.send(TOPIC, [{ value, partition: target.partition }])
+    return performance.now()
+  })
 }
 
 /** The id of the node that leads the Raft group. */
@@ -126,6 +100,13 @@ export async function makeReplicatedTopic(
   await cluster.close()
 }
 
+interface Stage {
+  readonly group: ServerGroup
+  readonly observer: Cluster
+  readonly writer: NumberedWriter<number>
+  readonly target: { partition: number }
+}
+
 /** The outcome of one fault injected into the partition leader. */
 interface Outcome {
   readonly gapMs: number
@@ -147,7 +128,7 @@ async function makeTopic(observer: Cluster): Promise<void> {
 }
 
 async function measureOne(
-  { group, observer, writer }: { group: ServerGroup; observer: Cluster; writer: Writer },
+  { group, observer, writer, target }: Stage,
   fault: Fault,
   wantsController: boolean,
 ): Promise<Outcome> {
@@ -160,15 +141,14 @@ async function measureOne(
   const leader = leaders[partition]!
   const node = group.nodes[leader - 1]!
   const wasController = leader === controller
-  writer.partition = partition
+  target.partition = partition
   await sleep(SETTLE_MS)
-  writer.longestGapMs = 0
   const countBefore = writer.count
   await inject(fault, node)
-  const untilMs = performance.now() + WAIT_LIMIT_MS
-  while (writer.count < countBefore + ACKS_AFTER && performance.now() < untilMs) await sleep(5)
+  await writer.untilMore(ACKS_AFTER)
   await sleep(SETTLE_MS)
-  const gapMs = writer.longestGapMs
+  const times = writer.acknowledged.slice(countBefore - 1)
+  const gapMs = times.slice(1).reduce((most, atMs, at) => Math.max(most, atMs - times[at]!), 0)
   // If the leader did not change, the run did not measure a failover.
   if ((await observer.leaders(TOPIC))[partition] === leader)
     throw new Error(`node ${leader} still leads`)
@@ -187,17 +167,18 @@ async function faults(group: ServerGroup, fault: Fault, count: number): Promise<
     new Cluster(deps, { bootstrap, clientId, timeoutMs })
   const observer = clientOf('observer', OBSERVER_TIMEOUT_MS)
   const own = clientOf('failover', WRITER_TIMEOUT_MS)
-  const writer = new Writer(own)
+  const target = { partition: 0 }
+  let writer: NumberedWriter<number> | undefined
   const outcomes: Outcome[] = []
   try {
     await makeTopic(observer)
-    writer.start()
+    writer = startWriter(own, target)
     for (let i = 0; i < count; i++) {
-      outcomes.push(await measureOne({ group, observer, writer }, fault, i % 2 === 1))
+      outcomes.push(await measureOne({ group, observer, writer, target }, fault, i % 2 === 1))
     }
     await waitUntilInSync(observer, [TOPIC], WAIT_LIMIT_MS)
   } finally {
-    await writer.stop()
+    await writer?.stop()
     await own.close()
     await observer.close()
   }

@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { createRequire } from 'node:module'
+import { until } from '../../../dist/base/testing/until.js'
 import {
   check,
   driverSettings,
   expectError,
   REPLICAS,
-  waitFor,
 } from '../../../dist/tools/compat/driver.js'
 
 const LIMIT_MS = 30_000
@@ -51,7 +51,7 @@ async function readUpTo(topic, last, options = {}) {
   const values = []
   await consumer.subscribe({ topics: [topic] })
   await consumer.run({ eachMessage: async ({ message }) => values.push(`${message.value}`) })
-  await waitFor(() => values.includes(last), LIMIT_MS, () => `${last} after ${values}`)
+  await until(() => `${last} after ${values}`, () => values.includes(last), { timeoutMs: LIMIT_MS })
   return { values, consumer }
 }
 
