@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
+import type { Clock } from '../base/clock.ts'
 import { realClock } from '../base/real/clock.ts'
 import type { RpcPeer, RpcServer } from '../base/rpc.ts'
 import { SimLogger } from '../base/sim/logger.ts'
@@ -12,6 +13,17 @@ import { GrpcRpc } from './rpc.ts'
 
 const host = '127.0.0.1'
 
+/** The timeouts of pending connections, which expire only when a test calls them. */
+const timeouts = new Set<() => void>()
+const clock: Clock = {
+  ...realClock,
+  after(delayMs, run) {
+    if (delayMs !== CONNECTION_LIMITS.pendingTimeoutMs) return realClock.after(delayMs, run)
+    timeouts.add(run)
+    return { cancel: () => void timeouts.delete(run) }
+  },
+}
+
 describe('proto/listener', () => {
   let rpc: GrpcRpc
   let server: RpcServer
@@ -20,10 +32,11 @@ describe('proto/listener', () => {
   let peers: RpcPeer[]
 
   async function start(limits: Partial<ConnectionLimits>): Promise<void> {
+    timeouts.clear()
     logger = new SimLogger()
     sockets = []
     peers = []
-    rpc = new GrpcRpc({ clock: realClock, logger, limits: { ...CONNECTION_LIMITS, ...limits } })
+    rpc = new GrpcRpc({ clock, logger, limits: { ...CONNECTION_LIMITS, ...limits } })
     server = await rpc.serve(
       { host, port: 0 },
       {
@@ -51,7 +64,7 @@ describe('proto/listener', () => {
   function node(): () => Promise<string> {
     const peer = rpc.peer({ host, port: server.port })
     peers.push(peer)
-    return () => peer.call(CLUSTER_STATUS, Buffer.alloc(0), 1500).then(String)
+    return () => peer.call(CLUSTER_STATUS, Buffer.alloc(0), 120_000).then(String)
   }
 
   it('closes the oldest pending connections, so that nodes still get in', async () => {
@@ -68,11 +81,14 @@ describe('proto/listener', () => {
   })
 
   it('closes a connection that makes no RPC in time', async () => {
-    await start({ pendingTimeoutMs: 600 })
+    await start({})
     const call = node()
     const connection = await call()
     const idle = await idleConnection()
-    await realDriver.until(() => idle.closed)
+    await until('the idle connection is closed', () => {
+      for (const expire of [...timeouts]) expire()
+      return idle.closed
+    })
     assert.equal(await call(), connection)
   })
 

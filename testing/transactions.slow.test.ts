@@ -1,5 +1,6 @@
 /** Our own client's transactions on real nodes. */
 import assert from 'node:assert/strict'
+import type { Clock } from '../base/clock.ts'
 import type { Network } from '../base/network.ts'
 import { realClock } from '../base/real/clock.ts'
 import { realNetwork } from '../base/real/network.ts'
@@ -146,6 +147,9 @@ describe('testing: transactions of our own client', () => {
 
   it('finds out whether a transaction was committed when the response was lost', async () => {
     let isDeaf = false
+    // A lost response breaks its connection, and moves the client's clock past every deadline.
+    let skippedMs = 0
+    const clock: Clock = { ...realClock, monotonicMs: () => realClock.monotonicMs() + skippedMs }
     const network: Network = {
       listen: (options, accept) => realNetwork.listen(options, accept),
       connect: (options, handler) =>
@@ -153,7 +157,9 @@ describe('testing: transactions of our own client', () => {
           const heard = handler(connection)
           return {
             onBytes: (slab, start, end) => {
-              if (!isDeaf) heard.onBytes(slab, start, end)
+              if (!isDeaf) return heard.onBytes(slab, start, end)
+              skippedMs += 3_600_000
+              connection.destroy()
             },
             onDrain: () => heard.onDrain(),
             onClose: (error) => heard.onClose(error),
@@ -161,10 +167,10 @@ describe('testing: transactions of our own client', () => {
         }),
     }
     const client = new Cluster(
-      { network, clock: realClock },
-      { bootstrap: nodes.brokers, clientId: 'deaf', timeoutMs: 2000 },
+      { network, clock },
+      { bootstrap: nodes.brokers, clientId: 'deaf', timeoutMs: 60_000 },
     )
-    const options = { transactionalId: 'deaf', deliveryTimeoutMs: 4000 }
+    const options = { transactionalId: 'deaf', deliveryTimeoutMs: 120_000 }
     const producer = new TransactionalProducer(client, options)
     await producer.open()
     for (const value of ['a', 'b']) {
