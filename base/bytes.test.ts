@@ -11,12 +11,13 @@ import {
   ZERO_UUID,
 } from './bytes.ts'
 import { SimRandom } from './sim/random.ts'
+import { SEED } from './testing/test-run.ts'
 
 const MAX = Number.MAX_SAFE_INTEGER
 const EDGES = [0, 1, 63, 64, 127, 128, 8191, 8192, 2 ** 31, 2 ** 32 - 1, 2 ** 32, 2 ** 52, MAX]
 
 function samples(): number[] {
-  const random = new SimRandom('bytes')
+  const random = new SimRandom(SEED)
   const drawn = Array.from({ length: 2000 }, () =>
     Math.floor(random.unit() * 2 ** random.below(54)),
   )
@@ -64,7 +65,7 @@ describe('base/bytes', () => {
   it('reads and writes uuids', () => {
     const buffer = Buffer.alloc(20)
     assert.equal(readUuid(buffer, 2), ZERO_UUID)
-    const random = new SimRandom('uuid')
+    const random = new SimRandom(SEED)
     for (let run = 0; run < 100; run++) {
       const bytes = random.bytes(16)
       const text = bytes.toString('base64url')

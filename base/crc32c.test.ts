@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { crc32c, crc32cPortable, isCrc32cNative } from './crc32c.ts'
 import { Folder } from './crc32c-fold.ts'
 import { SimRandom } from './sim/random.ts'
+import { SEED } from './testing/test-run.ts'
 
 describe('base/crc32c', () => {
   it('gives the published check values', () => {
@@ -15,7 +16,7 @@ describe('base/crc32c', () => {
 
   it('gives the same result in every implementation, for every range', () => {
     assert.ok(isCrc32cNative, 'the prebuilt module loads here')
-    const random = new SimRandom('crc32c')
+    const random = new SimRandom(SEED)
     const bytes = random.bytes(5000)
     for (let run = 0; run < 500; run++) {
       const start = random.below(bytes.length)
@@ -31,7 +32,7 @@ describe('base/crc32c', () => {
   })
 
   it('gives the same result for folded inputs, around step and piece boundaries', () => {
-    const random = new SimRandom('fold')
+    const random = new SimRandom(SEED)
     const bytes = random.bytes(300_000).subarray(3)
     const folder = new Folder()
     const around = (length: number) => Array.from({ length: 130 }, (_, i) => length - 1 + i)

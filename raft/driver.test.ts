@@ -4,6 +4,7 @@ import { SILENT } from '../base/logger.ts'
 import { SimClock } from '../base/sim/clock.ts'
 import { SimRandom } from '../base/sim/random.ts'
 import { Scheduler } from '../base/sim/scheduler.ts'
+import { SEED } from '../base/testing/test-run.ts'
 import { NotLeading, ProposalRejected, RaftDriver, WaitTimeout } from './driver.ts'
 import type { Message } from './messages.ts'
 import type { RaftTiming } from './options.ts'
@@ -74,7 +75,7 @@ class Nodes {
   /** The total time consumed through `applyMs`. */
   #spentMs = 0
   readonly #clock = new SimClock(this.scheduler)
-  readonly #random = new SimRandom(1)
+  readonly #random = new SimRandom(SEED)
 
   constructor(ids: readonly number[], timing: Partial<RaftTiming> = {}) {
     for (const id of ids) this.add(id, ids, timing)

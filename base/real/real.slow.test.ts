@@ -13,6 +13,7 @@ import { SimRandom } from '../sim/random.ts'
 import { SimWorld } from '../sim/world.ts'
 import { skipWithoutIpv6 } from '../testing/ipv6.ts'
 import { skip } from '../testing/skip.ts'
+import { SEED } from '../testing/test-run.ts'
 import { until } from '../testing/until.ts'
 import { asStorageError, RealDisk, withRetries } from './disk.ts'
 import { spaceOf } from './disk-space.ts'
@@ -204,7 +205,7 @@ describe('base/real', () => {
   describe('kv', () => {
     it('detects corruption of any byte, except in the latest writes', async () => {
       const store = join(directory, 'store')
-      const random = new SimRandom('checked')
+      const random = new SimRandom(SEED)
       const value = random.bytes(600)
       // Write enough to produce both a table and a log.
       const batches = 100
@@ -239,7 +240,7 @@ describe('base/real', () => {
 
     it('never returns a corrupt value', async () => {
       const store = join(directory, 'store')
-      const random = new SimRandom('damage')
+      const random = new SimRandom(SEED)
       const model = new Map<string, Buffer>()
       const kv = await realKvStores.open(store)
       for (let i = 0; i < 200; i++) model.set(`key${i}`, random.bytes(200))

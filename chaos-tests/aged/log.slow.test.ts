@@ -7,7 +7,7 @@ import { SIM_EPOCH_MS, SimClock } from '../../base/sim/clock.ts'
 import { SimDisk } from '../../base/sim/disk.ts'
 import { SimRandom } from '../../base/sim/random.ts'
 import { Scheduler } from '../../base/sim/scheduler.ts'
-import { seeds } from '../../base/testing/test-run.ts'
+import { SEED, seeds } from '../../base/testing/test-run.ts'
 import { baseOffsetAt } from '../../base/wire/batch/batch-layout.ts'
 import { encodeBatch } from '../../base/wire/batch/records.ts'
 import { Cleaner } from '../../storage/log/compaction/cleaner.ts'
@@ -217,7 +217,7 @@ describe('an aged log', () => {
 
   it('does not scan a long run of equal or older timestamps', async () => {
     const bench = await Bench.of({ ...SMALL, batches: 0 })
-    const random = new SimRandom(1)
+    const random = new SimRandom(SEED)
     const times = Array.from(
       { length: 6000 },
       (_, i) => 1000 * Math.ceil((i + 1) / 1000) - (i % 1000 && random.pick([0, 500])),

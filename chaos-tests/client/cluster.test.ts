@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../base/sim/random.ts'
+import { SEED } from '../../base/testing/test-run.ts'
 import { ClientError } from '../../libraries/client/errors.ts'
 import { splitAddress } from '../../libraries/client/nodes.ts'
 import { persist } from '../../libraries/client/retry.ts'
@@ -58,7 +59,7 @@ describe('libraries/client/cluster', () => {
 
   it('does not time out each new connection of clients that start under load', async () => {
     const fake = await FakeCluster.start({ orders: 3 })
-    const random = new SimRandom('load')
+    const random = new SimRandom(SEED)
     fake.world.links.latencyUs = () => random.between(600_000, 900_000)
     const start = async () => {
       const client = fake.client({ bootstrap: ['node-1:9092'], timeoutMs: 15_000 })

@@ -11,6 +11,7 @@ import {
   PERMISSIONS,
 } from '../../base/security/acls.ts'
 import { SimRandom } from '../../base/sim/random.ts'
+import { SEED } from '../../base/testing/test-run.ts'
 import { chooseAcls } from '../../cli/mirror/acl-choice.ts'
 import { AclSet, describeAcl, isAllow, patternOf, topicPattern } from '../../cli/mirror/acl-set.ts'
 import { addAcls, removeAcls } from '../../libraries/client/admin/acls.ts'
@@ -65,7 +66,7 @@ function permits(acls: readonly Acl[], request: Acl, isOpen = false): boolean {
 
 describe('chaos-tests/mirror: copied permissions', () => {
   it('equal those of the source on what moves, and exceed them nowhere', () => {
-    const random = new SimRandom(1)
+    const random = new SimRandom(SEED)
     const pick = <const T>(...items: T[]) => items[random.below(items.length)]!
     const names = ['a1', 'a2', 'b1', 'b2']
     const generate = () => {
@@ -107,7 +108,7 @@ describe('chaos-tests/mirror: copied permissions', () => {
     ['transactionalId', 'write'],
   ] as const) {
     it(`keep ${operation} on the ${resource} if both clusters allow everyone without ACLs`, () => {
-      const random = new SimRandom(1)
+      const random = new SimRandom(SEED)
       const request = aclOf('bob', operation, resource, 'b1')
       const pool = ['ann', 'bob'].flatMap((user) => [
         aclOf(user, 'write', 'topic', 'b2'),

@@ -9,6 +9,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { SimRandom } from '../../base/sim/random.ts'
 import { skip } from '../../base/testing/skip.ts'
+import { SEED } from '../../base/testing/test-run.ts'
 import { until } from '../../base/testing/until.ts'
 import { alterConfigs, readConfigs } from '../../libraries/client/admin/configs.ts'
 import { alterQuotas, listQuotas } from '../../libraries/client/admin/quotas.ts'
@@ -43,7 +44,7 @@ const KAFKA = {
 describe('chaos-tests/mirror: from Apache Kafka and back', function () {
   this.timeout(600_000)
   this.bail(true)
-  const random = new SimRandom(2)
+  const random = new SimRandom(SEED)
   const directory = temporaryDirectory('mirror')
   let kafkaLibs: string
   let brokers: ServerGroup

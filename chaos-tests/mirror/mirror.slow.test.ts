@@ -1,6 +1,7 @@
 /** Moves a generated history from one real node to another and back, with the commands. */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../base/sim/random.ts'
+import { SEED } from '../../base/testing/test-run.ts'
 import { until } from '../../base/testing/until.ts'
 import { alterConfigs } from '../../libraries/client/admin/configs.ts'
 import { Producer } from '../../libraries/client/producer.ts'
@@ -16,7 +17,7 @@ const properties = {
 
 describe('chaos-tests/mirror: between two Odradek clusters', function () {
   this.bail(true)
-  const random = new SimRandom(1)
+  const random = new SimRandom(SEED)
   let groups: ServerGroup[] = []
   let source: Party
   let here: Party

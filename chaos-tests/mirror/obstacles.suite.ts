@@ -11,6 +11,7 @@ import { makeAuthority, makeCertificate } from '../../base/security/certificate-
 import { SimRandom } from '../../base/sim/random.ts'
 import { freePorts } from '../../base/testing/free-ports.ts'
 import { skip } from '../../base/testing/skip.ts'
+import { SEED } from '../../base/testing/test-run.ts'
 import { until } from '../../base/testing/until.ts'
 import { localStoreSettings } from '../../kafka/config/object-store.ts'
 import { addAcls } from '../../libraries/client/admin/acls.ts'
@@ -81,7 +82,7 @@ function secure(directory: string, [plain, controller, port]: number[]): Record<
 describe('chaos-tests/mirror: a secured and unreliable source', function () {
   this.timeout(600_000)
   this.bail(true)
-  const random = new SimRandom(3)
+  const random = new SimRandom(SEED)
   const directory = temporaryDirectory('mirror')
   let broker: ServerProcess
   let node: ServerProcess

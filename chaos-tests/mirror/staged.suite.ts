@@ -9,6 +9,7 @@ import type { Acl } from '../../base/security/acls.ts'
 import { SimRandom } from '../../base/sim/random.ts'
 import { freePorts } from '../../base/testing/free-ports.ts'
 import { skip } from '../../base/testing/skip.ts'
+import { SEED } from '../../base/testing/test-run.ts'
 import { until } from '../../base/testing/until.ts'
 import { AclSet, describeAcl } from '../../cli/mirror/acl-set.ts'
 import { addAcls, removeAcls } from '../../libraries/client/admin/acls.ts'
@@ -41,7 +42,7 @@ async function register({ urls }: RegistryGroup, name: string): Promise<number> 
 describe('chaos-tests/mirror: a staged move from Apache Kafka', function () {
   this.timeout(600_000)
   this.bail(true)
-  const random = new SimRandom(4)
+  const random = new SimRandom(SEED)
   const directory = temporaryDirectory('mirror')
   const configFile = join(directory, 'kafka.properties')
   let broker: ServerProcess

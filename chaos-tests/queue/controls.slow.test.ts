@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { SimRandom } from '../../base/sim/random.ts'
+import { SEED } from '../../base/testing/test-run.ts'
 import { readQueueSettings } from '../../libraries/client/admin/queue-settings.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { writeConfigs } from '../../libraries/client/admin/setup.ts'
@@ -48,7 +49,7 @@ const STORED: Record<string, [WorkOptions<string>, string][]> = {
 describe('odradek/queue: controls', () => {
   it('changes a stored option only for a worker that has it', () =>
     playQueues('options', async (all) => {
-      const random = new SimRandom(1)
+      const random = new SimRandom(SEED)
       const queues = [await SimQueue.open(all, 'a'), await SimQueue.open(all, 'b')]
       const expected = queues.map(() => new Map<string, string>())
       for (let round = 0; round < 30; round++) {
@@ -119,7 +120,7 @@ describe('odradek/queue: controls', () => {
   it('keeps all jobs with the ID of a schedule in its partition', () =>
     playQueues('tick conflicts', async (all) => {
       const q = await SimQueue.open(all, 'jobs', 4)
-      const random = new SimRandom(3)
+      const random = new SimRandom(SEED)
       const settled = (call: Promise<unknown>) =>
         all.ask(
           call.then(
@@ -170,7 +171,7 @@ describe('odradek/queue: controls', () => {
         await SimQueue.open(all),
         await SimQueue.open(all),
       ]
-      const random = new SimRandom(4)
+      const random = new SimRandom(SEED)
       for (let round = 0; round < 20; round++) {
         const declare = async (q: SimQueue) => {
           await q.client.pause(random.below(4))

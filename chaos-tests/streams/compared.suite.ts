@@ -1,13 +1,13 @@
 /** Compares our operators with a live Kafka Streams. Skipped without a JVM. */
 import assert from 'node:assert/strict'
 import { skip } from '../../base/testing/skip.ts'
+import { SEED } from '../../base/testing/test-run.ts'
 import { Unavailable } from '../../tools/rig/toolchains.ts'
 import { checkRandom } from './compared/check.ts'
 import { JavaSide } from './compared/java-side.ts'
 import { readKept } from './compared/kept.ts'
 import { readable } from './compared/topology.ts'
 
-const SEED = 28
 const CASES = 200
 
 describe('operators compared with a live Kafka Streams', () => {

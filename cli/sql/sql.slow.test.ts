@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { SimRandom } from '../../base/sim/random.ts'
 import { PROGRAM } from '../../base/testing/program.ts'
+import { SEED } from '../../base/testing/test-run.ts'
 import { until } from '../../base/testing/until.ts'
 import { bytes, type Client, connect, topic } from '../../libraries/client/client.ts'
 import { parseJson, scaledBy } from '../../libraries/schemas/json-text.ts'
@@ -148,8 +149,7 @@ describe('cli/sql', () => {
   })
 
   it('keeps generated numbers exact', async () => {
-    const seed = 81
-    const random = new SimRandom(seed)
+    const random = new SimRandom(SEED)
     const digits = (most: number) =>
       Array.from({ length: 1 + random.below(most) }, () => 1 + random.below(9)).join('')
     const shapes = [
@@ -185,7 +185,7 @@ describe('cli/sql', () => {
         return String((parseJson(line) as Record<string, unknown>)[`c${at % shapes.length}`])
       })
     const exact = (text: string) => scaledBy(text, 20)
-    assert.deepEqual(found.map(exact), records.flat().map(exact), `seed ${seed}`)
+    assert.deepEqual(found.map(exact), records.flat().map(exact), `seed ${SEED}`)
   })
 
   it('treats any name and value as text', async () => {

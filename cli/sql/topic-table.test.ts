@@ -181,8 +181,7 @@ describe('cli/sql/topic-table', () => {
   })
 
   it('has the types and warnings of the records in a moving range', async () => {
-    const seed = 81
-    const random = new SimRandom(seed)
+    const random = new SimRandom(SEED)
     const kinds = ['7', '"x"', 'true', '[1]', '["x"]', '{"a":1}', '{"a":"x"}']
     for (const lead of [0, 2]) {
       const watched = await newTable()
@@ -201,7 +200,7 @@ describe('cli/sql/topic-table', () => {
         await fresh.append(records.filter((one) => isWithin(range, one)))
         const sql = 'select n, typeof(n) from t'
         const expected = await resultOf(fresh, range, sql)
-        assert.deepEqual(await resultOf(watched, range, sql), expected, `seed ${seed}`)
+        assert.deepEqual(await resultOf(watched, range, sql), expected, `seed ${SEED}`)
       }
     }
   })

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { SimClock } from '../../base/sim/clock.ts'
 import { SimRandom } from '../../base/sim/random.ts'
 import { Scheduler } from '../../base/sim/scheduler.ts'
+import { SEED } from '../../base/testing/test-run.ts'
 import { ScheduledTask, Timers } from './timers.ts'
 
 describe('timers', () => {
@@ -66,8 +67,7 @@ describe('timers', () => {
   })
 
   it('agrees with a plain list, at random', async () => {
-    const seed = 20261125
-    const random = new SimRandom(seed)
+    const random = new SimRandom(SEED)
     const { scheduler, timers } = setUp()
     const due = new Map<number, number>()
     const deadlines = Array.from(
@@ -76,8 +76,8 @@ describe('timers', () => {
         new ScheduledTask(() => {
           const atMs = due.get(i)
           due.delete(i)
-          assert.ok(atMs !== undefined && scheduler.nowMs >= atMs, `seed ${seed}`)
-          assert.ok(scheduler.nowMs - atMs <= 50, `seed ${seed}: late`)
+          assert.ok(atMs !== undefined && scheduler.nowMs >= atMs, `seed ${SEED}`)
+          assert.ok(scheduler.nowMs - atMs <= 50, `seed ${SEED}: late`)
         }),
     )
     for (let step = 0; step < 5000; step++) {
@@ -93,6 +93,6 @@ describe('timers', () => {
       if (random.below(3) === 0) await scheduler.runFor(random.below(40))
     }
     await scheduler.runFor(4000)
-    assert.equal(due.size, 0, `seed ${seed}`)
+    assert.equal(due.size, 0, `seed ${SEED}`)
   })
 })

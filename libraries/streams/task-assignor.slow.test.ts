@@ -1,7 +1,7 @@
 /** Checks the assignment in each generation while instances join and leave at random. */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../base/sim/random.ts'
-import { seeds, shortOrLong } from '../../base/testing/test-run.ts'
+import { SEED, seeds, shortOrLong } from '../../base/testing/test-run.ts'
 import type { Assigned } from '../client/assignor.ts'
 import { processIdOf, TaskAssignor } from './task-assignor.ts'
 
@@ -197,7 +197,7 @@ describe('libraries/streams/task-assignor', () => {
   })
 
   it('co-locates topics that a new release joins', () => {
-    const random = new SimRandom(1)
+    const random = new SimRandom(SEED)
     const counts = new Map([
       ['orders', 4],
       ['users', 4],
@@ -215,7 +215,7 @@ describe('libraries/streams/task-assignor', () => {
   })
 
   it('assigns a topic only to its subscribers during a rolling upgrade', () => {
-    const random = new SimRandom(2)
+    const random = new SimRandom(SEED)
     const counts = new Map([
       ['orders', 4],
       ['users', 4],

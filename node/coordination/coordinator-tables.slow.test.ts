@@ -4,7 +4,7 @@ import { SimClock } from '../../base/sim/clock.ts'
 import { SimDisk } from '../../base/sim/disk.ts'
 import { SimRandom } from '../../base/sim/random.ts'
 import { Scheduler } from '../../base/sim/scheduler.ts'
-import { seeds } from '../../base/testing/test-run.ts'
+import { SEED, seeds } from '../../base/testing/test-run.ts'
 import { encodeBatch } from '../../base/wire/batch/records.ts'
 import { loadLog } from '../../kafka/coordinator/load.ts'
 import { DEFAULT_LOG_CONFIG } from '../../storage/log/config.ts'
@@ -42,7 +42,7 @@ describe('node/coordination/coordinator-tables', () => {
   it('finishes a load when compaction removed records whose successors were lost', async () => {
     const scheduler = new Scheduler()
     const clock = new SimClock(scheduler)
-    const random = new SimRandom(1)
+    const random = new SimRandom(SEED)
     const disk = new SimDisk({ random, scheduler })
     const deps = { disk, clock, random, logger: SILENT, maybe: () => false }
     const cleaning = { intervalMs: 50 }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../base/sim/random.ts'
+import { SEED } from '../../base/testing/test-run.ts'
 import {
   type FollowerSink,
   type LeaderSink,
@@ -111,7 +112,7 @@ describe('replication/stream/messages', () => {
   })
 
   it('decodes or rejects arbitrary bytes', () => {
-    const random = new SimRandom('messages')
+    const random = new SimRandom(SEED)
     const whole = [followerMessage(), leaderMessage()]
     for (let i = 0; i < 5000; i++) {
       const bytes = Buffer.from(whole[i % 2]!)

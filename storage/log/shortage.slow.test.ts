@@ -6,6 +6,7 @@ import { SimClock } from '../../base/sim/clock.ts'
 import { type DiskOperation, SimDisk } from '../../base/sim/disk.ts'
 import { SimRandom } from '../../base/sim/random.ts'
 import { Scheduler } from '../../base/sim/scheduler.ts'
+import { SEED } from '../../base/testing/test-run.ts'
 import { decodeBatches, encodeBatch } from '../../base/wire/batch/records.ts'
 import { KAFKA_STORAGE_ERROR, NONE } from '../../base/wire/errors.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from './config.ts'
@@ -23,7 +24,7 @@ const SHORTAGES = ['ENOSPC', 'EMFILE'] as const
 class Bench {
   readonly scheduler = new Scheduler()
   readonly clock = new SimClock(this.scheduler)
-  readonly random = new SimRandom(1)
+  readonly random = new SimRandom(SEED)
   readonly disk = new SimDisk({ random: this.random.split('disk'), scheduler: this.scheduler })
   config: LogConfig = { ...DEFAULT_LOG_CONFIG, segmentBytes: 400, fileDeleteDelayMs: 0 }
   store!: LogStore

@@ -5,6 +5,7 @@ import { SimClock } from '../../base/sim/clock.ts'
 import { SimBucket } from '../../base/sim/object-store.ts'
 import { SimRandom } from '../../base/sim/random.ts'
 import { Scheduler } from '../../base/sim/scheduler.ts'
+import { SEED } from '../../base/testing/test-run.ts'
 import { Bucket } from './bucket.ts'
 import { ProducerPriority } from './producer-priority.ts'
 
@@ -40,7 +41,7 @@ async function onBusyNode(appendRate: number, uploaders: number, readers: number
   const clock = new SimClock(scheduler)
   const after = clock.after.bind(clock)
   clock.after = (delayMs, act) => after(delayMs + 3, act)
-  const random = new SimRandom(1)
+  const random = new SimRandom(SEED)
   const bucket = new Bucket({
     store: new SimBucket('b', clock, random).connect(clock),
     prefix: '',

@@ -508,6 +508,18 @@ function codeTests(findings: Findings): void {
     })
   })
 
+  it('generates the cases of a test from the seed of the run', () => {
+    const fixedSeed = /random = new SimRandom\(('.*'|\d+)\)|const (seed|SEED) = \d/
+    findings(({ path, lines }) => {
+      if (!/\.(test|suite)\.ts$/.test(path)) return []
+      return lines.flatMap((line, index) =>
+        fixedSeed.test(line) && !/^ *\/\//.test(lines[index - 1]!)
+          ? [`${path}:${index + 1}: use SEED, or say in a comment why the seed is fixed`]
+          : [],
+      )
+    })
+  })
+
   it('uses only named exports', () => {
     findings(({ path, code }) => {
       const isAllowed = path === 'tools/test/reporter.ts' // mocha requires a default export

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../sim/random.ts'
+import { SEED } from '../../testing/test-run.ts'
 import { areCrcsValid } from './batch-crcs.ts'
 import { CRC_AT } from './batch-layout.ts'
 import { encodeBatch } from './records.ts'
@@ -12,7 +13,7 @@ function batchesOf(sizes: number[]) {
 
 describe('base/wire/batch/batch-crcs', () => {
   it('accepts intact batches of any size and number, and leaves them unchanged', () => {
-    const random = new SimRandom(1)
+    const random = new SimRandom(SEED)
     for (const count of [0, 1, 2, 40, 1024, 1025, 2500]) {
       const sizes = Array.from({ length: count }, () => random.below(count < 50 ? 30_000 : 99))
       const bytes = Buffer.concat([Buffer.from('abc'), ...batchesOf(sizes)])

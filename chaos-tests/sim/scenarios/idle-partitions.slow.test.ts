@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { mock } from 'node:test'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { alterClientQuotas } from '../../../base/wire/messages/49-alter-client-quotas.ts'
 import { LedPartition } from '../../../kafka/coordinator/share/leader/led-partition.ts'
 import { BrokerConnection } from '../../../libraries/client/connection.ts'
@@ -73,10 +74,10 @@ describe('chaos-tests/sim: idle partitions', () => {
       assert.equal(Math.max(...exchanges.map(([request]) => request.listed.length)), 1)
     }))
 
-  for (const seed of ['a', 'b', 'c']) {
+  for (const seed of seeds(3)) {
     it(`deliver their next record after restarts, pauses and seeks (seed ${seed})`, () =>
       playQueues(
-        seed,
+        String(seed),
         async (all) => {
           const random = new SimRandom(seed)
           const queue = await SimQueue.open(all, 'jobs', PARTITIONS)

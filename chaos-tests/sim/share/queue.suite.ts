@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../../base/security/acls.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { seeds } from '../../../base/testing/test-run.ts'
+import { SEED, seeds } from '../../../base/testing/test-run.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import { INVALID_CONFIG } from '../../../base/wire/errors.ts'
 import { produce } from '../../../base/wire/messages/00-produce.ts'
@@ -286,7 +286,7 @@ function idTests(): void {
       await SimQueue.open(all, 'jobs', 6),
       ...times(2, () => new SimQueue(all, 'jobs')),
     ]
-    const random = new SimRandom(1)
+    const random = new SimRandom(SEED)
     for (let round = 0; round < 20; round++) {
       const adds = queues.flatMap((q) =>
         times(3, (at) => {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { SEED } from '../../../base/testing/test-run.ts'
 import { assignedTopics, subscribedTopics } from '../../../base/wire/consumer-protocol.ts'
 import { subscription } from './testing/group-world.ts'
 
@@ -17,11 +18,10 @@ describe('consumer protocol data', () => {
     assert.equal(subscribedTopics(Buffer.from('00007fffffff', 'hex')), undefined)
     assert.equal(subscribedTopics(Buffer.alloc(0)), undefined)
     assert.equal(assignedTopics(Buffer.from('{"json": true}')), undefined)
-    const seed = 848
-    const random = new SimRandom(seed)
+    const random = new SimRandom(SEED)
     for (let i = 0; i < 2000; i++) {
       const bytes = random.bytes(random.below(60))
-      assert.doesNotThrow(() => [subscribedTopics(bytes), assignedTopics(bytes)], `seed ${seed}`)
+      assert.doesNotThrow(() => [subscribedTopics(bytes), assignedTopics(bytes)], `seed ${SEED}`)
     }
   })
 })

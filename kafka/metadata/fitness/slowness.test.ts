@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { SEED } from '../../../base/testing/test-run.ts'
 import { Comparison, type NodeDelays, SAMPLE_COUNT, summarize } from './slowness.ts'
 
 const delayOf = (sample: () => number) => summarize(Array.from({ length: SAMPLE_COUNT }, sample), 0)
@@ -71,7 +72,7 @@ describe('kafka/metadata/fitness/slowness', () => {
   })
 
   it('does not tell apart nodes that stall at random with the same probability', () => {
-    const random = new SimRandom('even stalls')
+    const random = new SimRandom(SEED)
     let mistakes = 0
     for (let trial = 0; trial < 3000; trial++) {
       const [chance, stallMs] = [random.unit(), 100 + random.below(1500)]

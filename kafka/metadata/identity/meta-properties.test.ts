@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { UserError } from '../../../base/errors.ts'
 import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { seeds } from '../../../base/testing/test-run.ts'
+import { SEED, seeds } from '../../../base/testing/test-run.ts'
 import {
   adoptClusterId,
   claimDirectories,
@@ -33,7 +33,7 @@ const refusal = (message: RegExp) => (error: unknown) => {
 
 describe('kafka/metadata/identity/meta-properties', () => {
   it('generates UUIDs in the format of Kafka', () => {
-    const random = new SimRandom(3)
+    const random = new SimRandom(SEED)
     for (let i = 0; i < 1000; i++) assert.match(newUuid(random), /^[A-Za-z0-9_][A-Za-z0-9_-]{21}$/)
   })
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { SEED } from '../../../base/testing/test-run.ts'
 import { SharedMap } from './shared-map.ts'
 
 describe('kafka/metadata/image/shared-map', () => {
   it('behaves as a map, and never changes what was published', () => {
-    const seed = 7
-    const random = new SimRandom(seed)
+    const random = new SimRandom(SEED)
     const history: { map: SharedMap<number>; model: Map<string, number> }[] = []
     let map = SharedMap.empty<number>()
     let model = new Map<string, number>()
@@ -21,7 +21,7 @@ describe('kafka/metadata/image/shared-map', () => {
           draft.set(key, round)
           model.set(key, round)
         }
-        assert.equal(draft.get(key), model.get(key), `seed ${seed}`)
+        assert.equal(draft.get(key), model.get(key), `seed ${SEED}`)
         assert.equal(draft.has(key), model.has(key))
         assert.equal(draft.size, model.size)
       }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { seeds } from '../../../base/testing/test-run.ts'
+import { SEED, seeds } from '../../../base/testing/test-run.ts'
 import { Layout, type PlacementNode } from './layout.ts'
 import { type ExistingTopic, finish, type Plan, placePartitions, planMoves } from './planner.ts'
 
@@ -126,7 +126,7 @@ describe('kafka/metadata/placement/planner', () => {
   it('keeps a cluster even while many small topics are created', () => {
     const nodes = equalNodes(5)
     const layout = new Layout(nodes)
-    const random = new SimRandom(1)
+    const random = new SimRandom(SEED)
     const lists = Array.from({ length: 100 }, () => create(layout, 1, 3, random)).flat()
     assert.ok(spreadOf(countsOf(nodes, lists.flat())) <= 1)
     assert.ok(spreadOf(countsOf(nodes, leadersOf(lists))) <= 2)

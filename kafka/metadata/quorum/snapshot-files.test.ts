@@ -5,7 +5,7 @@ import { SILENT } from '../../../base/logger.ts'
 import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
-import { seeds } from '../../../base/testing/test-run.ts'
+import { SEED, seeds } from '../../../base/testing/test-run.ts'
 import { brokerRecord, idOf, partitionRecord, topicRecord } from '../testing/records.ts'
 import { Checkpoints, checkpointName, readCheckpoint } from './snapshot-files.ts'
 import { takeSnapshot } from './snapshot-writer.ts'
@@ -48,7 +48,7 @@ function damaged(bytes: Buffer, random: SimRandom): Buffer {
 
 describe('kafka/metadata/quorum/snapshot-files', () => {
   it('reads a snapshot as it was written or rejects it', async () => {
-    const random = new SimRandom(1)
+    const random = new SimRandom(SEED)
     const bytes = await checkpointBytes(random)
     const whole = readCheckpoint('whole', bytes)
     assert.equal(whole.records.length, 42)

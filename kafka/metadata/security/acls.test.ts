@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { SEED } from '../../../base/testing/test-run.ts'
 import { INVALID_REQUEST, NONE, POLICY_VIOLATION } from '../../../base/wire/errors.ts'
 import type { CreateAclsRequest } from '../../../base/wire/messages/30-create-acls.ts'
 import type { DeleteAclsRequest } from '../../../base/wire/messages/31-delete-acls.ts'
@@ -17,7 +18,7 @@ const [ANY, MATCH, LITERAL, PREFIXED] = [1, 2, 3, 4]
 const [DENY, ALLOW] = [2, 3]
 const [READ, WRITE] = [3, 4]
 
-const random = new SimRandom(1)
+const random = new SimRandom(SEED)
 
 const creation = (given: object = {}): CreateAclsRequest['creations'][number] => ({
   resourceType: TOPIC,

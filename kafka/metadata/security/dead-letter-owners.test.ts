@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { SEED } from '../../../base/testing/test-run.ts'
 import { ALLOW_ALL, DENY_ALL } from '../../client-permissions.ts'
 import { EMPTY_IMAGE, overridesOf, RESOURCE } from '../image/image.ts'
 import { imageOf } from '../testing/records.ts'
@@ -59,7 +60,7 @@ describe('kafka/metadata/security/dead-letter-owners', () => {
   })
 
   it('names whoever last changed a value that applies to a topic', () => {
-    const random = new SimRandom(1)
+    const random = new SimRandom(SEED)
     const pick = <T>(items: readonly T[]) => items[random.bytes(1)[0]! % items.length]!
     const pairs = ['a', 'b'].flatMap((topic) => [TOPIC, COPY].map((name) => [topic, name] as const))
     const entries = new Map<string, string>()

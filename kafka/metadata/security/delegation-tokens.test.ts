@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { SEED } from '../../../base/testing/test-run.ts'
 import { INVALID_REQUEST, NONE, POLICY_VIOLATION } from '../../../base/wire/errors.ts'
 import type { CreateTokenRequest } from '../../../base/wire/messages/38-create-delegation-token.ts'
 import { loadSettings } from '../../config/load.ts'
@@ -18,7 +19,7 @@ import {
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
 const ALICE = 'User:alice'
-const random = new SimRandom(5)
+const random = new SimRandom(SEED)
 const settings = loadSettings({
   flags: { 'node.id': '1', 'delegation.token.secret.key': 'of the cluster' },
 })

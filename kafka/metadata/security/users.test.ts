@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { PasswordChecks, PlainExchange } from '../../../base/security/plain.ts'
 import { SCRAM, saltPassword, scramOfCode } from '../../../base/security/scram.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { SEED } from '../../../base/testing/test-run.ts'
 import type { AlterUsersRequest } from '../../../base/wire/messages/51-alter-user-scram-credentials.ts'
 import { replay } from '../image/apply.ts'
 import { EMPTY_IMAGE, type MetadataImage, userKey } from '../image/image.ts'
@@ -11,7 +12,7 @@ import { decideAlterUsers, describeUsers, firstUserRecords, type NewUser } from 
 
 const SHA_256 = 1
 const SHA_512 = 2
-const random = new SimRandom(1)
+const random = new SimRandom(SEED)
 
 const upsertion = (name: string, given: object = {}) => ({
   name,

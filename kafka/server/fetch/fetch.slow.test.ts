@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { SEED } from '../../../base/testing/test-run.ts'
 import { fetch as api } from '../../api/01-fetch.ts'
 import type { Api } from '../../api/define.ts'
 import { batchOf, type Client, decodeResponse, Fixture, topicId } from '../testing/fixture.ts'
@@ -581,7 +582,7 @@ describe('kafka/server/fetch/fetch', () => {
     })
 
     it('is complete for any batch size, cache state and client speed', async () => {
-      const random = new SimRandom('parts')
+      const random = new SimRandom(SEED)
       const usedBytes = fixture.server.memory.usedBytes
       for (const index of [0, 1, 2]) {
         const sizes = Array.from({ length: 12 }, () => random.pick([10, 3000, 90_000, 700_000]))

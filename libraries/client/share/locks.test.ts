@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { seeds } from '../../../base/testing/test-run.ts'
+import { SEED, seeds } from '../../../base/testing/test-run.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import { INVALID_RECORD_STATE, REQUEST_TIMED_OUT } from '../../../base/wire/errors.ts'
 import { visitAcquired } from './acquired.ts'
@@ -116,7 +116,7 @@ describe('libraries/client/share', () => {
   })
 
   it('doubts a lock before it expires, wherever the checks fall', () => {
-    const random = new SimRandom('doubt')
+    const random = new SimRandom(SEED)
     for (let round = 0; round < 200; round++) {
       const durationMs = random.pick([1000, 2000, random.between(1000, 60_000)])
       const lock = locks.acquire(0, grantOf(1), { sinceMs: 0, durationMs })

@@ -1,5 +1,7 @@
 /** Generates Protobuf files in which map fields and nested messages come in any order. */
+
 import fc from 'fast-check'
+import { SEED } from '../../../base/testing/test-run.ts'
 
 /** A number stands for a map field, and decides its field number. A list is a nested message. */
 type Member = number | readonly Member[]
@@ -43,5 +45,5 @@ export const nestedMessages = fc.array(members(2), { minLength: 1, maxLength: 2 
 /** Returns the same small files on every call. */
 export function smallSamples(count: number) {
   const small = nestedMessages.filter(({ messages }) => messages.length < 10)
-  return fc.sample(small, { seed: 56, numRuns: count })
+  return fc.sample(small, { seed: SEED, numRuns: count })
 }

@@ -7,6 +7,7 @@ import type { KvStores } from '../../../base/kv.ts'
 import { realKvStores } from '../../../base/real/kv.ts'
 import { SimKvStores } from '../../../base/sim/kv.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { SEED } from '../../../base/testing/test-run.ts'
 import { VirtualClock } from '../testing/virtual-clock.ts'
 import type { CommittedStore, KeyRange, StoredValue } from './committed-store.ts'
 import { DiskStore, MemoryLimit, readPosition } from './disk-store.ts'
@@ -43,7 +44,7 @@ class Model {
   offset = 0
 
   constructor(seed: string) {
-    this.#random = new SimRandom(seed)
+    this.#random = new SimRandom(`${SEED} ${seed}`)
   }
 
   key(): string {
@@ -180,7 +181,7 @@ describe('libraries/streams/state', () => {
   })
 
   it('has exactly the changes before its checkpoint on disk, whenever it is killed', async () => {
-    const random = new SimRandom('killed')
+    const random = new SimRandom(SEED)
     const sim = new SimKvStores(random)
     for (let round = 0; round < 50; round++) {
       const store = await openDisk(sim, `/${round}`)

@@ -1,6 +1,7 @@
 /** Tests the copies of other instances' stores against a changelog that loses its tombstones. */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { SEED } from '../../../base/testing/test-run.ts'
 import { VirtualClock } from '../testing/virtual-clock.ts'
 import type { Changelog } from './changelog.ts'
 import type { StoredValue } from './committed-store.ts'
@@ -11,7 +12,7 @@ const TOMBSTONE_MS = 100
 
 describe('libraries/streams/state/store-copies', () => {
   it('has the rows of the owner, however long ago it was last queried', async () => {
-    const [random, clock] = [new SimRandom('copies'), new VirtualClock(0)]
+    const [random, clock] = [new SimRandom(SEED), new VirtualClock(0)]
     const records: { key: string; kept: StoredValue | null; atMs: number }[] = []
     const changelog: Changelog = {
       name: 'changelog',

@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict'
 import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { SEED } from '../../../base/testing/test-run.ts'
 import { Spill } from './spill.ts'
 
 describe('Spill', () => {
   function setUp() {
-    const random = new SimRandom('spill')
+    const random = new SimRandom(SEED)
     const disk = new SimDisk({ random })
     const events: string[] = []
     const spill = new Spill({

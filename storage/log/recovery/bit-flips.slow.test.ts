@@ -5,7 +5,7 @@ import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimLogger } from '../../../base/sim/logger.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
-import { assertCovered, seeds, shortOrLong } from '../../../base/testing/test-run.ts'
+import { assertCovered, SEED, seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import { CONTROL_ABORT } from '../../../base/wire/batch/batch-layout.ts'
 import { type BatchOptions, decodeBatches, encodeBatch } from '../../../base/wire/batch/records.ts'
 import { Cleaner } from '../compaction/cleaner.ts'
@@ -75,7 +75,7 @@ class Bench {
 
   async open(): Promise<void> {
     const { disk, clock, logger } = this
-    const random = new SimRandom(1)
+    const random = new SimRandom(SEED)
     const deps = { disk, clock, random, logger, maybe: () => false }
     this.store = await LogStore.open({ directories: [ROOT], deps })
     await this.store.openLogs((topic) => CONFIGS[topic]!)

@@ -4,7 +4,7 @@ import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimLogger } from '../../../base/sim/logger.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
-import { seeds } from '../../../base/testing/test-run.ts'
+import { SEED, seeds } from '../../../base/testing/test-run.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import { DEFAULT_LOG_CONFIG } from '../config.ts'
 import { AppendOutcome } from '../partition-log.ts'
@@ -35,7 +35,7 @@ class Bench {
     const process = ++this.#process
     const life = { run: (act: () => void) => (process === this.#process ? act() : undefined) }
     const clock = new SimClock(scheduler, life)
-    const random = new SimRandom(2)
+    const random = new SimRandom(SEED)
     const deps = { disk, clock, random, logger: this.logger, maybe: () => false }
     this.store = await scheduler.complete(LogStore.open({ directories: ['/data'], deps }))
     await scheduler.complete(this.store.openLogs(() => this.config))

@@ -5,7 +5,7 @@ import { SIM_EPOCH_MS, SimClock } from '../../../base/sim/clock.ts'
 import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
-import { seeds } from '../../../base/testing/test-run.ts'
+import { SEED, seeds } from '../../../base/testing/test-run.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import { DEFAULT_LOG_CONFIG } from '../config.ts'
 import { AppendOutcome, type PartitionLog } from '../partition-log.ts'
@@ -53,7 +53,7 @@ class Bench {
   async open({ segmentBytes = 1000, value = 'value', batches = 40 } = {}): Promise<void> {
     const { disk, scheduler } = this
     const clock = new SimClock(scheduler)
-    const random = new SimRandom(2)
+    const random = new SimRandom(SEED)
     const deps = { disk, clock, random, logger: SILENT, maybe: () => false }
     this.store = await scheduler.complete(LogStore.open({ directories: ['/data'], deps }))
     const config = { ...DEFAULT_LOG_CONFIG, segmentBytes }

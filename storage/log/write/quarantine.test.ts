@@ -4,7 +4,7 @@ import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimLogger } from '../../../base/sim/logger.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
-import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
+import { SEED, seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import { decodeBatches, encodeBatch } from '../../../base/wire/batch/records.ts'
 import { DEFAULT_LOG_CONFIG } from '../config.ts'
 import type { PartitionLog } from '../partition-log.ts'
@@ -31,7 +31,7 @@ class Bench {
 
   async open(): Promise<void> {
     const clock = new SimClock(this.scheduler, { run: (act) => act() })
-    const random = new SimRandom('names')
+    const random = new SimRandom(SEED)
     const deps = { disk: this.disk, clock, random, logger: new SimLogger(), maybe: () => false }
     this.store = await this.complete(LogStore.open({ directories: [ROOT], deps }))
     await this.complete(this.store.openLogs(() => CONFIG))

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { SEED } from '../../../base/testing/test-run.ts'
 import { parseSchema } from '../../../libraries/schemas/formats.ts'
 import { InvalidSchemaError } from '../../../libraries/schemas/schema.ts'
 import { temporaryDirectory } from '../../rig/processes.ts'
@@ -17,10 +18,10 @@ const MUTATION_PERCENT = 6
 
 /** The variants of one seed make the same choice at each path, apart from a few mutations. */
 function generate(seed: number, variant: string): string {
-  const mutations = new SimRandom(`${seed} ${variant}`)
+  const mutations = new SimRandom(`${SEED} ${seed} ${variant}`)
   const names: string[] = []
   const typeAt = (path: string, depth: number, isInUnion = false): unknown => {
-    const shared = new SimRandom(`${seed} at ${path}`)
+    const shared = new SimRandom(`${SEED} ${seed} at ${path}`)
     const pick = <T>(choices: readonly T[]): T => {
       const usual = shared.pick(choices)
       return mutations.below(100) < MUTATION_PERCENT ? mutations.pick(choices) : usual

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../../base/sim/random.ts'
+import { SEED } from '../../../../base/testing/test-run.ts'
 import type { TopicInfo } from '../cluster-view.ts'
 import { ASSIGNORS, type Subscription } from './assignors.ts'
 import { listOf, NO_PARTITIONS, type Partitions } from './partitions.ts'
@@ -33,7 +34,7 @@ function assign(name: string, subscriptions: Subscription[]): Result {
 
 describe('the assignors of consumer groups', () => {
   it('uniform balances equal subscriptions with the fewest moves', () => {
-    const random = new SimRandom('uniform')
+    const random = new SimRandom(SEED)
     const topics = [topic('a', 17), topic('b', 5), topic('c', 9)]
     let before: Result = new Map()
     for (let round = 0; round < 100; round++) {
@@ -55,7 +56,7 @@ describe('the assignors of consumer groups', () => {
   })
 
   it('uniform leaves no move that would improve different subscriptions, and is stable', () => {
-    const random = new SimRandom('mixed')
+    const random = new SimRandom(SEED)
     for (let round = 0; round < 100; round++) {
       const topics = [...'abcde'].map((id) => topic(id, 1 + random.below(12)))
       const choices = [...'mnopq'].map((id) => ({ id, of: topics.filter(() => random.below(2)) }))

@@ -1,6 +1,7 @@
 /** Compares the ticks of generated expressions with those of a calendar that tries every time. */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../../base/sim/random.ts'
+import { SEED } from '../../../../base/testing/test-run.ts'
 import { nextCronMs } from './cron.ts'
 
 const ROUNDS = 6
@@ -117,7 +118,7 @@ describe('kafka/coordinator/share/queue/cron', () => {
 
   for (const zone of ZONES) {
     it(`fires each tick exactly once in ${zone}`, () => {
-      const random = new SimRandom(zone)
+      const random = new SimRandom(`${SEED} ${zone}`)
       for (const startMs of STARTS.map(Date.parse)) {
         const calendar = calendarOf(zone, startMs)
         for (let round = 0; round < ROUNDS; round++) {

@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../../base/sim/random.ts'
+import { SEED } from '../../../../base/testing/test-run.ts'
 import { type Permits, RateWindow } from '../rate-window.ts'
 import { type IndexedJob, JobIndex } from './job-index.ts'
 import { nextTickMs, whyInvalid } from './ticks.ts'
 
 describe('kafka/coordinator/share/queue', () => {
   it('indexes jobs as a map does', () => {
-    const random = new SimRandom(1)
+    const random = new SimRandom(SEED)
     const [index, model] = [new JobIndex(), new Map<string, IndexedJob>()]
     for (let offset = 0; offset < 5000; offset++) {
       const id = `job-${random.below(300)}`
@@ -57,7 +58,7 @@ describe('kafka/coordinator/share/queue', () => {
   })
 
   it('shares a rate limit among partitions, and never exceeds it', () => {
-    const random = new SimRandom(2)
+    const random = new SimRandom(SEED)
     const rate = new RateWindow()
     const loans = [0, 1, 2].map(() => ({ loanId: 0, usedPermits: 0, total: 0 }))
     const starts: number[] = []
