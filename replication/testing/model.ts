@@ -380,6 +380,8 @@ export class ReplicationModel {
       }
       if (!node.isRunning) await this.cluster.boot(node.nodeId)
     }
+    // A report of a full disk may still be on its way to the controller.
+    await this.cluster.run(controller.delayMs)
     // After this, a partitioned replica that was never fenced is in sync again.
     for (let index = 0; index < PARTITIONS; index++) await this.cluster.settled(index)
     this.#isHarmed = false
