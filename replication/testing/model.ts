@@ -383,7 +383,7 @@ export class ReplicationModel {
     // A report of a full disk may still be on its way to the controller.
     await this.cluster.run(controller.delayMs)
     // After this, a partitioned replica that was never fenced is in sync again.
-    for (let index = 0; index < PARTITIONS; index++) await this.cluster.settled(index)
+    for (let index = 0; index < PARTITIONS; index++) await this.#settle(index)
     this.#isHarmed = false
     this.#scrubAll()
     for (let index = 0; index < PARTITIONS; index++) await this.cluster.settled(index)
@@ -396,6 +396,19 @@ export class ReplicationModel {
     }
     for (let index = 0; index < PARTITIONS; index++) await this.cluster.settled(index)
     this.check()
+  }
+
+  /**
+   * A leader does not accept a copy of a corrupt range whose epoch nobody can prove. An operator
+   * then runs `skip-corrupt`, after which the copy must still restore every acknowledged record.
+   */
+  async #settle(index: number): Promise<void> {
+    await this.cluster.settled(index).catch((error: unknown) => {
+      const leader = this.cluster.leaderOf(index)
+      if (leader?.log.integrity.has('hidden-epochs') !== true) throw error
+      leader.remedies.allowSkipping(leader.log.integrity.holes)
+      return this.cluster.settled(index)
+    })
   }
 
   #checkEnd(): void {

@@ -4,7 +4,7 @@ import { StoreModel } from '../testing/store-model.ts'
 const SEEDS = seeds(shortOrLong(2, 10))
 const LIVES = 12
 /** Each of these seeds once found a bug in the store or in the model. */
-const ONCE_FAILED = [5154, 13, 112, 117, 204]
+const ONCE_FAILED = [5154, 13, 112, 117, 204, 720_519]
 
 describe('log/store/store-model', () => {
   it(`keeps what is durable through ${SEEDS.length} histories of a whole store`, async () => {

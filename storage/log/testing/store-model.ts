@@ -322,7 +322,10 @@ export class StoreModel {
     this.#note(`${topic} is ${log.logStartOffset}..${log.logEndOffset}`)
     assert.deepEqual(log.integrity.holes, [], topic)
     const isShort = this.#store.get(topic, 0)!.integrity.has('short')
-    expected.isStartUnsure = isShort && (expected.isEmptying || expected.isStartUnsure)
+    // A power loss can keep a later segment of a log that was never synced, and lose the first.
+    const isUnsynced = expected.durableOffset === 0 && log.integrity.has('lost-start')
+    const mayBeShort = expected.isEmptying || expected.isStartUnsure || isUnsynced
+    expected.isStartUnsure = isShort && mayBeShort
     assert.ok(!isShort || expected.isStartUnsure, `${topic} has what was committed`)
     log.integrity.settle('lost-start') // as a replica does once it leads or has refetched
     if (expected.isEmptying && log.logStartOffset === log.logEndOffset) {
