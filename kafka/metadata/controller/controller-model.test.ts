@@ -7,6 +7,7 @@ const KEPT: readonly (readonly [seed: number, steps: number])[] = [
   [1063, 126],
   [1428, 400],
   [1472, 324],
+  [728_369, 200],
 ]
 
 describe('metadata/controller/controller-model', () => {

@@ -33,6 +33,7 @@ export class ModelDisks {
   #goneIds: ReadonlySet<string> = new Set()
   /** Broker epoch of the last known run before this one. */
   #lastRun = -1
+  #hasReported = false
   /** The directories of that run, if the metadata knows them. */
   #lastIds: readonly string[] | undefined
   /** Missing logs that the metadata relies on, with the leader epoch in which each was reported. */
@@ -91,7 +92,11 @@ export class ModelDisks {
   /** `committed` returns how many records of a log are known to be committed. */
   checkpoint(committed: (key: string, log: Log) => number): void {
     for (const { logs, remembered } of this.#present) {
-      for (const [key, log] of logs) remembered.set(key, committed(key, log))
+      for (const [key, log] of logs) {
+        // A node updates its high watermarks on disk only once it has reported its replicas.
+        if (!this.#hasReported && log.length < (remembered.get(key) ?? 0)) continue
+        remembered.set(key, committed(key, log))
+      }
     }
   }
 
@@ -165,6 +170,7 @@ export class ModelDisks {
     this.#lastRun = registered?.epoch ?? Math.max(...this.#present.map(({ lastRun }) => lastRun))
     this.#lastIds = registered?.logDirs
     this.#awaited.clear()
+    this.#hasReported = false
     const isNewer = (one: Directory, other: Directory, key: string) =>
       one.lastRun === other.lastRun
         ? one.logs.get(key)!.length > other.logs.get(key)!.length
@@ -223,6 +229,7 @@ export class ModelDisks {
   /** Called once the controller has accepted the report. */
   settle(image: MetadataImage, nodeId: number): void {
     const { epoch } = image.brokers.get(nodeId)!
+    this.#hasReported = true
     for (const directory of this.#present) directory.lastRun = epoch
     this.#knownIds = new Set(this.ids)
     for (const key of this.#awaited.keys()) {
