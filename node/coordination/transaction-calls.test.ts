@@ -226,6 +226,22 @@ describe('calls about transactions', () => {
     assert.equal(await nodes[0]!.admit({ ...admission, adds: true }), 19)
   })
 
+  it('verify the partitions of one request in one call, each with its own result', async () => {
+    const { nodes, calls } = setUp()
+    const claim = { producerId: 7, producerEpoch: 1, topic: 'orders', adds: false }
+    const admit = (transactionalId: string, partition: number) =>
+      nodes[0]!.admit({ ...claim, transactionalId, partition })
+    // The coordinator does not know partition 3.
+    const results = await Promise.all([
+      admit('t', 0),
+      admit('other', 0),
+      admit('t', 3),
+      admit('t', 2),
+    ])
+    assert.deepEqual([results, calls.length], [[0, 0, 19, 0], 2])
+    assert.deepEqual([await admit('t', 1), calls.length], [0, 3])
+  })
+
   it('add no partition that the coordinator does not know yet', async () => {
     const { nodes, asked, state } = setUp()
     const producer = { transactionalId: 't', producerId: 7, producerEpoch: 0 }

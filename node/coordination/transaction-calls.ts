@@ -100,6 +100,12 @@ interface PendingMarker {
   failingSinceMs?: number
 }
 
+/** A call to a coordinator that is sent once the present request has been handled. */
+interface PendingCall {
+  readonly transactions: AddedTransaction[]
+  readonly reply: Promise<Infer<typeof addPartitionsToTxn.response> | undefined>
+}
+
 export class TransactionCalls implements MarkerWriter {
   /** Handles the call of another node. */
   readonly answer: CallRoute
@@ -108,6 +114,8 @@ export class TransactionCalls implements MarkerWriter {
   readonly #stalled = new Set<PendingMarker>()
   /** Markers waiting for the next call, by node. A node has an entry while a call is in flight. */
   readonly #waiting = new Map<number, PendingMarker[]>()
+  /** Keyed by transactional ID. */
+  readonly #asking = new Map<string, PendingCall>()
   readonly #timers: Timers
   #sequence = 0
   /** The latest marker call received from each node. */
@@ -165,9 +173,28 @@ export class TransactionCalls implements MarkerWriter {
     const { leaderId } = partitions.leader(topic, index)
     if (leaderId === self.nodeId) return this.#deps.addPartitions(transaction)
     if (leaderId < 0) return COORDINATOR_NOT_AVAILABLE
-    const reply = await this.#call(leaderId, addPartitionsToTxn, { transactions: [transaction] })
-    const results = reply?.resultsByTransaction[0]?.topicResults[0]?.resultsByPartition
+    const { transactions, reply } = this.#nextCall(leaderId, transaction.transactionalId)
+    const at = transactions.push(transaction) - 1
+    const results = (await reply)?.resultsByTransaction[at]?.topicResults[0]?.resultsByPartition
     return results?.[0]?.partitionErrorCode ?? NETWORK_EXCEPTION
+  }
+
+  /**
+   * The partitions of one Produce request share a call. Different transactions do not, because the
+   * response would wait for the slowest of them.
+   */
+  #nextCall(nodeId: number, transactionalId: string): PendingCall {
+    let call = this.#asking.get(transactionalId)
+    if (call === undefined) {
+      const transactions: AddedTransaction[] = []
+      const reply = Promise.resolve().then(() => {
+        this.#asking.delete(transactionalId)
+        return this.#call(nodeId, addPartitionsToTxn, { transactions })
+      })
+      call = { transactions, reply }
+      this.#asking.set(transactionalId, call)
+    }
+    return call
   }
 
   write(end: TransactionEnd, isWanted: () => boolean, done: () => void): void {
