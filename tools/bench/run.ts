@@ -46,7 +46,7 @@ const HELP = `Usage: npm run bench -- [NAME or prefix...] [flags]
   --faults N       Faults per failover benchmark (default: 20 or 10)
   --scale X        Multiply the number of applications in a churn benchmark (default: 1)
   --heap MB        Heap of each node in a churn benchmark (default: 512)
-  --concurrency N  Applications that a churn benchmark runs concurrently (default: up to 256)
+  --concurrency N  Applications that a churn benchmark runs concurrently (default: up to 64)
   --warm S         Seconds to warm up the Kafka node that single-node benchmarks share
                    (default: 30); Odradek's is warmed up for 10 seconds
   --fresh-memory   Do not fill the page cache first. Untouched memory can double the CPU

@@ -1,7 +1,8 @@
 /**
  * Runs one kind of careless application against three nodes with limited memory, beside a small
- * service. At the peak, it starts the service a second time, and kills and restarts a node. The
- * death of a node is a result, and ends the run.
+ * service. The applications arrive as fast as possible until the peak, and then at a steady rate.
+ * At the peak, it starts the service a second time, and kills and restarts a node. The death of a
+ * node is a result, and ends the run.
  */
 import { type ChildProcess, fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
@@ -18,17 +19,25 @@ import { Service } from './service.ts'
 const FLINK_TRANSACTIONS_PER_WEEK = (8 * 7 * 86_400) / 10
 
 const WORKLOADS: readonly Workload[] = [
-  { kind: 'producers', count: 5_000_000, partitions: 4, concurrency: 256, lanes: 8 },
+  { kind: 'producers', count: 5e6, partitions: 4, concurrency: 64, lanes: 8, perSecond: 500 },
   {
     kind: 'flink',
     count: FLINK_TRANSACTIONS_PER_WEEK,
     partitions: 24,
-    concurrency: 128,
-    lanes: 128,
+    concurrency: 32,
+    lanes: 32,
+    perSecond: 8,
   },
-  { kind: 'groups', count: 1_000_000, partitions: 12, concurrency: 256, lanes: 128 },
-  { kind: 'transactional-ids', count: 3_000_000, partitions: 1, concurrency: 256, lanes: 128 },
-  { kind: 'topics', count: 5000, partitions: 12, concurrency: 1, lanes: 1 },
+  { kind: 'groups', count: 1e6, partitions: 12, concurrency: 64, lanes: 64, perSecond: 100 },
+  {
+    kind: 'transactional-ids',
+    count: 3e6,
+    partitions: 1,
+    concurrency: 64,
+    lanes: 64,
+    perSecond: 100,
+  },
+  { kind: 'topics', count: 5000, partitions: 12, concurrency: 1, lanes: 1, perSecond: 1 },
 ]
 
 /** The heap that Node.js chooses within the chart's limit of 1 GiB. */
@@ -38,6 +47,7 @@ const POLL_MS = 100
 /** The time for which the killed node stays down. Kafka needs 9 s to notice. */
 const DOWN_MS = 15_000
 const SETTLE_MS = 3000
+const STEADY_MS = 120_000
 const RECOVERY_LIMIT_MS = 180_000
 /** The peak is also reached if no application has finished for this long. */
 const STALL_LIMIT_MS = 20 * 60_000
@@ -75,9 +85,9 @@ class ChurnRun {
   async measure(workload: Workload): Promise<Results> {
     await this.#service.createTopic()
     if (!(await this.#service.start('service'))) throw new Error('The service did not start')
-    this.#service.isMeasuring = true
     const steps = [
       () => this.#churn(workload),
+      () => this.#holdPeak(),
       () => this.#restartService('at the peak'),
       () => this.#failOver(),
       () => this.#restartService('after the failover'),
@@ -106,6 +116,7 @@ class ChurnRun {
     const program = fileURLToPath(new URL('./generator.js', import.meta.url))
     const generator = fork(program, [this.#group.bootstrap, JSON.stringify(workload)])
     this.#generator = generator
+    this.#service.measure()
     const pids = this.#group.nodes.map(({ pid }) => pid)
     const [startMs, cpuBefore] = [performance.now(), cpuSecondsOf(pids)]
     let [finished, progressMs] = [0, startMs]
@@ -132,6 +143,19 @@ class ChurnRun {
       }),
     })
     await this.#sample()
+    this.#noteLatency('at full speed')
+  }
+
+  async #holdPeak(): Promise<void> {
+    await sleep(SETTLE_MS)
+    this.#service.measure()
+    await sleep(STEADY_MS)
+    this.#noteLatency('at the peak')
+  }
+
+  #noteLatency(when: string): void {
+    this.#results[`service ${when}: p50 ms`] = this.#service.latencyMs(0.5)
+    this.#results[`service ${when}: p99 ms`] = this.#service.latencyMs(0.99)
   }
 
   /** Starts another instance of the service, with a new producer and a new group. */
@@ -150,7 +174,6 @@ class ChurnRun {
 
   async #failOver(): Promise<void> {
     const victim = this.#group.nodes[0]!
-    this.#service.isMeasuring = false
     await sleep(SETTLE_MS)
     this.#service.traffic.takePauseMs()
     this.#report('killing node 1')
@@ -172,7 +195,6 @@ class ChurnRun {
     }
     await sleep(SETTLE_MS)
     this.#results['failover: longest pause of the service ms'] = this.#service.traffic.takePauseMs()
-    this.#service.isMeasuring = true
   }
 
   #summary(): Results {
@@ -194,8 +216,6 @@ class ChurnRun {
       'service: lost': tally.lost,
       'service: unverified': Math.max(0, tally.acked - found - tally.lost),
       'service: duplicated': tally.duplicated,
-      'service: p50 ms': this.#service.latencyMs(0.5),
-      'service: p99 ms': this.#service.latencyMs(0.99),
       ...this.#results,
     }
   }

@@ -15,14 +15,14 @@ export interface Workload {
   /** The number of applications that run concurrently, and of their connections to each node. */
   readonly concurrency: number
   readonly lanes: number
+  /** The rate at which further applications arrive after those, so that the pressure lasts. */
+  readonly perSecond: number
 }
 
 const REPORT_MS = 200
 /** The time in which a new topic reaches every node. */
 const PROPAGATION_MS = 1000
 const FLINK_SUBTASKS = 8
-/** After the last application, a few more keep arriving, so that the pressure lasts. */
-const TRICKLE = { concurrency: 16, pauseMs: 500 }
 
 /** Writes the requests of one turn of the event loop in one system call. */
 class CoalescingConnection extends WrappedConnection {
@@ -46,7 +46,7 @@ function nameOf(kind: ChurnKind, index: number): string {
 }
 
 async function generate(bootstrap: string[], workload: Workload): Promise<void> {
-  const { kind, count, partitions, concurrency, lanes } = workload
+  const { kind, count, partitions, concurrency, lanes, perSecond } = workload
   const cluster = new Cluster(
     { network: new CoalescingNetwork(realNetwork), clock: realClock },
     { bootstrap, clientId: 'churn', timeoutMs: 30_000 },
@@ -60,10 +60,11 @@ async function generate(bootstrap: string[], workload: Workload): Promise<void> 
   const loops = Array.from({ length: concurrency }, async (_, at) => {
     // The load rises gradually, because the nodes' code is not compiled yet.
     while (started < 2 * at) await cluster.pause(REPORT_MS)
-    while (started < count || at < TRICKLE.concurrency) {
-      if (started >= count) await cluster.pause(TRICKLE.pauseMs)
-      await churn.run(kind, nameOf(kind, started++), at % lanes)
-    }
+    const runNext = () => churn.run(kind, nameOf(kind, started++), at % lanes)
+    while (started < count) await runNext()
+    const intervalMs = (1000 * concurrency) / perSecond
+    await cluster.pause((intervalMs * at) / concurrency)
+    for (;;) await Promise.all([runNext(), cluster.pause(intervalMs)])
   })
   await Promise.all(loops)
 }

@@ -14,8 +14,6 @@ const VALUE = Buffer.alloc(100, 'service')
 export class Service {
   readonly cluster: Cluster
   readonly traffic: Traffic
-  /** While this is true, the latency of new records is measured. */
-  isMeasuring = false
   #isProducing = true
   /** The send times of the measured records that the group has not consumed yet. */
   readonly #sentMs = new Map<number, number>()
@@ -33,7 +31,7 @@ export class Service {
       sendsMax: Number.POSITIVE_INFINITY,
       deliveryTimeoutMs: 120_000,
       recordOf: (number) => {
-        if (this.isMeasuring) this.#sentMs.set(number, performance.now())
+        this.#sentMs.set(number, performance.now())
         return { value: VALUE }
       },
       onConsumed: (number) => {
@@ -68,6 +66,12 @@ export class Service {
     this.#isProducing = false
     await this.#waitFor(async () => !traffic.isSending && traffic.tally.lag === 0)
     await Promise.all(traffic.lanes.map((_, at) => traffic.audit(at, TIMEOUT_MS)))
+  }
+
+  /** Starts a new measurement of the latency. */
+  measure(): void {
+    this.#sentMs.clear()
+    this.#latenciesMs.length = 0
   }
 
   /** The time from the send to the handler. A record that is still missing counts with its age. */
