@@ -15,7 +15,13 @@ export const BUDGET_SETTING = 'client.state.max.bytes'
 export const RESERVE_SHARE = 0.1
 
 /** `metadata` consists of ACLs, users, quotas, delegation tokens, settings and schemas. */
-export type StateKind = 'producers' | 'transactional-ids' | 'groups' | 'partitions' | 'metadata'
+export type StateKind =
+  | 'producers'
+  | 'transactional-ids'
+  | 'groups'
+  | 'partitions'
+  | 'segments'
+  | 'metadata'
 /** New members and offsets of existing groups are admitted separately from new groups. */
 export type NewState = StateKind | 'members' | 'offsets'
 

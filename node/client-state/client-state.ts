@@ -20,6 +20,7 @@ import {
   type NodeUsage,
   type StateKind,
 } from '../../kafka/state-budget.ts'
+import type { PartitionLog } from '../../storage/log/partition-log.ts'
 import type { LogStore } from '../../storage/log/store/store.ts'
 import type { ClusterMember } from '../cluster-member.ts'
 import type { Coordinators } from '../coordination/coordinators.ts'
@@ -35,11 +36,14 @@ const FORGET_SHARE = 0.6
 const COORDINATOR_FACTOR = 1.5
 /** Stored state is loaded up to this multiple of the default budget. */
 const LOAD_FACTOR = 1.1
+const SEGMENT_BYTES = 700
+/** Segments count up to this share of the budget. Near it, logs roll less often. */
+const SEGMENTS_SHARE = 0.5
 
 export interface ClientStateDeps {
-  readonly world: Pick<World, 'heapBytes' | 'sizeDivisor'>
+  readonly world: Pick<World, 'heapBytes' | 'sizeDivisor' | 'logger'>
   readonly member: Pick<ClusterMember, 'self' | 'quorum' | 'settings' | 'budget'>
-  readonly store: Pick<LogStore, 'idleProducers'>
+  readonly store: Pick<LogStore, 'idleProducers' | 'logs' | 'setSegmentsLeft'>
   readonly coordinators: Coordinators
   readonly schemas: Pick<SchemaRegistry, 'state'>
   readonly relay: Relay
@@ -81,6 +85,7 @@ export class ClientState {
   #partitionBytes = 0
   #metadataBytes = 0
   #wasReported = false
+  #werePostponed = false
   /** The main source of the main kind of state, according to each node. */
   readonly #sources = new Map<number, MainSource | null>()
 
@@ -102,12 +107,32 @@ export class ClientState {
     const retryMs = member.settings().number('producer.id.expiration.min.ms')
     const keptBytes = (FORGET_SHARE * limitBytes) / (world.sizeDivisor ?? 1)
     void store.idleProducers.forget(usedBytes - keptBytes, retryMs)
+    this.#limitSegments(usage)
     member.budget.report(member.self.nodeId, usage)
     const isReported = usedBytes >= REPORT_SHARE * limitBytes
     if (!isReported && !this.#wasReported) return
     this.#wasReported = isReported
     const body = encode({ ...usage, nodeId: member.self.nodeId })
     for (const nodeId of this.#image.brokers.keys()) void this.#report(nodeId, body)
+  }
+
+  #limitSegments({ limitBytes, bytesByKind }: StateUsage): void {
+    const { store, world } = this.#deps
+    const left = (SEGMENTS_SHARE * limitBytes - bytesByKind.segments) / SEGMENT_BYTES
+    store.setSegmentsLeft(left)
+    let largest: PartitionLog | undefined
+    for (const log of store.logs()) {
+      if (log.segmentCount() > (largest?.segmentCount() ?? left)) largest = log
+    }
+    if (largest !== undefined && !this.#werePostponed) {
+      world.logger.warn('Rolling fewer segments than configured, to save memory', {
+        event: 'client_state.rolls_postponed',
+        topic: largest.topic,
+        partition: largest.partition,
+        segments: largest.segmentCount(),
+      })
+    }
+    this.#werePostponed = largest !== undefined
   }
 
   async #report(nodeId: number, body: Buffer): Promise<void> {
@@ -126,6 +151,10 @@ export class ClientState {
     const { world, member, store, coordinators, schemas } = this.#deps
     const { groups, transactions, shares } = coordinators
     this.#followImage()
+    const configured = member.settings().number(BUDGET_SETTING)
+    const limitBytes = configured < 0 ? budgetOf(world.heapBytes) : configured
+    let segments = 0
+    for (const log of store.logs()) segments += log.segmentCount() - 1
     const bytesByKind = {
       producers: store.idleProducers.sizeBytes,
       'transactional-ids': this.#afterFailure(transactions) + transactions.lateRequests.sizeBytes,
@@ -135,14 +164,14 @@ export class ClientState {
         shares.fetches.partitions.sizeBytes +
         groups.lateRequests.sizeBytes,
       partitions: this.#partitionBytes,
+      segments: Math.min(segments * SEGMENT_BYTES, SEGMENTS_SHARE * limitBytes),
       metadata: this.#metadataBytes + schemas.state.sizeBytes + schemas.state.settingsBytes,
     }
-    const configured = member.settings().number(BUDGET_SETTING)
     const kinds = Object.keys(bytesByKind) as StateKind[]
     return {
       bytesByKind,
       mainKind: kinds.reduce((main, kind) => (bytesByKind[kind] > bytesByKind[main] ? kind : main)),
-      limitBytes: configured < 0 ? budgetOf(world.heapBytes) : configured,
+      limitBytes,
       usedBytes: Object.values(bytesByKind).reduce((sum, bytes) => sum + bytes),
       producerBytes: bytesByKind.producers,
       isOutOfHeap: this.#shards().some(({ unloadedBytes }) => unloadedBytes > 0),

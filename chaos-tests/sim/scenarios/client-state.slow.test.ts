@@ -11,12 +11,14 @@ import {
 } from '../../../base/wire/errors.ts'
 import { produce } from '../../../base/wire/messages/00-produce.ts'
 import { joinGroup } from '../../../base/wire/messages/11-join-group.ts'
+import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import { deleteTopics } from '../../../base/wire/messages/20-delete-topics.ts'
 import { incrementalAlterConfigs } from '../../../base/wire/messages/44-incremental-alter-configs.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import { RESOURCE } from '../../../kafka/metadata/image/image.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { CoordinatorLink } from '../../../libraries/client/coordinator.ts'
+import { Producer } from '../../../libraries/client/producer.ts'
 import { TransactionalProducer } from '../../../libraries/client/transactional-producer.ts'
 import { clientStateNearLimit } from '../../../node/diagnosis/rules/client-state.ts'
 import { Churn, type ChurnKind } from '../../../tools/rig/churn.ts'
@@ -122,6 +124,45 @@ describe('a tiny budget for the state of clients', () => {
       4,
       (id) => (id === 4 ? LIMIT_BYTES : -1),
     ))
+
+  for (const [name, value] of [
+    ['segment.ms', '1'],
+    ['segment.index.bytes', '4'],
+  ] as const) {
+    it(`rolls fewer segments with ${name}=${value}, but only in the largest log`, () =>
+      play(
+        async (all) => {
+          const client = all.connect()
+          const producer = new Producer(client, { deliveryTimeoutMs: 30_000 })
+          const segmentsAfter = async (topic: string, batches: number) => {
+            const shape = { numPartitions: 1, replicationFactor: 3, assignments: [] }
+            const topics = [{ name: topic, ...shape, configs: [{ name, value }] }]
+            await all.ask(
+              client.request(undefined, createTopics, {
+                topics,
+                timeoutMs: 5000,
+                validateOnly: false,
+              }),
+            )
+            for (let i = 0; i < batches; i++) {
+              await all.ask(producer.send(topic, [{ key: null, value: Buffer.from('v') }]))
+              await all.runFor(100)
+            }
+            assert.equal((await all.read(topic)).length, batches)
+            return [1, 2, 3].map((id) => all.node(id).running!.store.get(topic, 0)!.segmentCount())
+          }
+          // The budget holds 142 segments, of which one log may take half.
+          for (const count of await segmentsAfter('careless', 300)) {
+            assert.ok(count > 70 && count < 110, `${count}`)
+          }
+          assert.deepEqual(await segmentsAfter('innocent', 15), [15, 15, 15])
+          assert.ok(stateOf(all, 1).usage().bytesByKind.segments > 70 * 700)
+          await all.says(1, /Rolling fewer segments.*careless/)
+        },
+        3,
+        () => 200_000,
+      ))
+  }
 
   it('limits settings, but lets an operator delete them or raise the budget', () =>
     play(async (all) => {

@@ -20,6 +20,10 @@ const KINDS: Record<StateKind, readonly [noun: string, remedy: string]> = {
   'transactional-ids': ['transactional IDs', 'Make the application reuse its transactional IDs.'],
   groups: ['groups', 'Make the application reuse its group, and delete the unused groups.'],
   partitions: ['partitions', 'Delete unused topics, or add a node.'],
+  segments: [
+    'log segments',
+    'Raise segment.ms and segment.bytes of the topics that lead in odradek_log_segments.',
+  ],
   metadata: [
     'metadata and schemas',
     'Delete unused ACLs, users, quotas, tokens, settings and schemas.',

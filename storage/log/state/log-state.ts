@@ -86,6 +86,8 @@ export interface NewLogOptions
   makeDurable(): Promise<void>
 }
 
+const POSTPONED_ROLL_SHARE = 1 / 8
+
 const baseOffsetOf = ({ baseOffset }: Segment): number => baseOffset
 
 export class LogState {
@@ -145,6 +147,15 @@ export class LogState {
 
   get segmentCount(): number {
     return this.#segments.length
+  }
+
+  /**
+   * True if small roll limits do not apply, because the log has more segments than the node has
+   * memory left for. Its segments then grow with the log, so their number grows logarithmically.
+   */
+  get postponesRoll(): boolean {
+    if (this.segmentCount <= this.shared.segmentsLeft) return false
+    return this.active.sizeBytes < POSTPONED_ROLL_SHARE * this.sizeBytes()
   }
 
   /** The last segment whose base is at or below `offset`, or the first one if there is none. */

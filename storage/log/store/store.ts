@@ -462,6 +462,11 @@ export class LogStore {
     this.#shared.producersExpiredToMs = () => this.#expiryTimeMs() - expirationMs()
   }
 
+  /** Makes the logs that have more than `count` segments postpone their rolls. */
+  setSegmentsLeft(count: number): void {
+    this.#shared.segmentsLeft = count
+  }
+
   #expiryTimeMs(): number {
     return this.#maintenance?.expiryTimeMs() ?? this.checkpoints.expiryTimeMs ?? LONG_AGO_MS
   }
