@@ -51,8 +51,8 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'sim-fresh',
-    description: 'The simulation with fresh seeds',
-    commands: ['npm run chaos -- --from $SEED'],
+    description: 'The simulation with its default seeds, and with fresh ones',
+    commands: ['npm run chaos', 'npm run chaos -- --from $SEED'],
   },
   ...Array.from({ length: CROWDED_HOURS }, (_, index) => ({
     name: `sim-crowded-${index + 1}`,

@@ -29,7 +29,7 @@ const SECTOR_BYTES = 512
 const BLOCK_BYTES = 4096
 const FAULT_KINDS = ['flip', 'header', 'other-flip', 'other-delete', 'delete', 'shorten', 'zero']
 
-/** The faults that `damage.slow.test.ts` applies, also while the node runs. */
+/** The faults that `damage.suite.ts` applies, also while the node runs. */
 export const DAMAGE_KINDS = [
   'unreadable',
   'unreadable',
