@@ -15,6 +15,7 @@ const ROWS = [
   ['The same: cores of all brokers', 'delivery-services', '1000/s: cores'],
   ['100 partitions at 6,000 records/s: p99 in ms', 'delivery-pipeline', '6000/s: p99 ms'],
   ['The same: cores of all brokers', 'delivery-pipeline', '6000/s: cores'],
+  ['100 partitions, as fast as possible: records/s', 'keyed-max-100p', 'records/s'],
   ['One node with large zstd batches and `acks=1`: MB/s', 'bulk', 'zstd: MB/s'],
 ] as const
 
