@@ -29,7 +29,7 @@ import {
 import { type AppendRules, checkBatch } from '../../../base/wire/batch/batch-validation.ts'
 import { placeholderBatch } from '../../../base/wire/batch/empty-batch.ts'
 import { NONE, NOT_LEADER_OR_FOLLOWER } from '../../../base/wire/errors.ts'
-import { DEFAULT_LOG_CONFIG, type LogConfig } from '../config.ts'
+import type { LogConfig } from '../config.ts'
 import { WRITE_BYTES_MAX } from '../files/shared-resources.ts'
 import { FirstBatches } from '../producers/first-batches.ts'
 import { encodeSnapshot } from '../producers/producer-snapshot.ts'
@@ -494,21 +494,12 @@ export class Appender {
   }
 
   #mustRoll(size: number, reach: number, maxTimestampMs: number, nowMs: number): boolean {
-    const { active, config, offsets } = this.#state
+    const { active, config, topic, offsets } = this.#state
     if (this.#isEndUnreadable(nowMs)) return true
     if (active.isEmpty) return false
     if (this.#state.deps.maybe('log.roll')) return true
-    if (offsets.end + reach - active.baseOffset > RELATIVE_OFFSET_MAX) return true
-    if (!this.#exceeds(config, size, maxTimestampMs, nowMs)) return false
-    return (
-      !this.#state.postponesRoll || this.#exceeds(DEFAULT_LOG_CONFIG, size, maxTimestampMs, nowMs)
-    )
-  }
-
-  /** Whether the active segment would pass a limit of `config` with a batch of this size. */
-  #exceeds(config: LogConfig, size: number, maxTimestampMs: number, nowMs: number): boolean {
-    const { active, topic } = this.#state
     if (active.sizeBytes + size > config.segmentBytes) return true
+    if (offsets.end + reach - active.baseOffset > RELATIVE_OFFSET_MAX) return true
     const indexRoom = Math.floor(config.segmentIndexBytes / OFFSET_INDEX.entryBytes)
     const timeRoom = Math.floor(config.segmentIndexBytes / TIME_INDEX.entryBytes) - 1
     if (active.indexes.offsets.count >= indexRoom || active.indexes.times.count >= timeRoom)

@@ -10,7 +10,6 @@
 import { assert } from '../../../base/assert.ts'
 import { isShortage } from '../../../base/errors.ts'
 import { allOf } from '../concurrency.ts'
-import { DEFAULT_LOG_CONFIG } from '../config.ts'
 import { type DeletionReason, type RetentionHold, rollAfterMs } from '../retention.ts'
 import type { Segment } from '../segment/segment.ts'
 import { INDEX_SUFFIXES } from '../segment/segment-indexes.ts'
@@ -203,7 +202,6 @@ export class Housekeeping {
     const hasTime = active.firstTimestampMs >= 0 && !isFuture
     const firstMs = hasTime ? active.firstTimestampMs : active.createdMs
     if (nowMs - firstMs <= rollAfterMs(config, topic, active.baseOffset)) return
-    if (this.#state.postponesRoll && nowMs - firstMs <= DEFAULT_LOG_CONFIG.segmentMs) return
     this.#writer.appender.roll()
   }
 
