@@ -535,7 +535,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} is running out of memory for groups, producers or partitions.'
+          summary: '{{ $labels.instance }} is running out of memory for groups, producers, partitions or segments.'
           description: 'Near the limit, the cluster rejects new ones, starting with the client that creates the most.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#clientstatenearlimit'
       - alert: FdNearLimit

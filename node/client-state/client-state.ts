@@ -20,7 +20,6 @@ import {
   type NodeUsage,
   type StateKind,
 } from '../../kafka/state-budget.ts'
-import type { PartitionLog } from '../../storage/log/partition-log.ts'
 import type { LogStore } from '../../storage/log/store/store.ts'
 import type { ClusterMember } from '../cluster-member.ts'
 import type { Coordinators } from '../coordination/coordinators.ts'
@@ -37,13 +36,15 @@ const COORDINATOR_FACTOR = 1.5
 /** Stored state is loaded up to this multiple of the default budget. */
 const LOAD_FACTOR = 1.1
 const SEGMENT_BYTES = 700
-/** Segments count up to this share of the budget. Near it, logs roll less often. */
-const SEGMENTS_SHARE = 0.5
+/** The share of the budget for which logs compete with their segments. One log can take half. */
+export const SEGMENTS_SHARE = 0.5
+/** The part of that share which is divided equally among the logs, whatever the others take. */
+const ASSURED_SHARE = 0.25
 
 export interface ClientStateDeps {
-  readonly world: Pick<World, 'heapBytes' | 'sizeDivisor' | 'logger'>
+  readonly world: Pick<World, 'heapBytes' | 'sizeDivisor'>
   readonly member: Pick<ClusterMember, 'self' | 'quorum' | 'settings' | 'budget'>
-  readonly store: Pick<LogStore, 'idleProducers' | 'logs' | 'setSegmentsLeft'>
+  readonly store: Pick<LogStore, 'idleProducers' | 'logs' | 'limitSegments'>
   readonly coordinators: Coordinators
   readonly schemas: Pick<SchemaRegistry, 'state'>
   readonly relay: Relay
@@ -85,7 +86,6 @@ export class ClientState {
   #partitionBytes = 0
   #metadataBytes = 0
   #wasReported = false
-  #werePostponed = false
   /** The main source of the main kind of state, according to each node. */
   readonly #sources = new Map<number, MainSource | null>()
 
@@ -116,23 +116,20 @@ export class ClientState {
     for (const nodeId of this.#image.brokers.keys()) void this.#report(nodeId, body)
   }
 
+  /** A log may have as many segments as are left, so the largest logs stop first. */
   #limitSegments({ limitBytes, bytesByKind }: StateUsage): void {
-    const { store, world } = this.#deps
-    const left = (SEGMENTS_SHARE * limitBytes - bytesByKind.segments) / SEGMENT_BYTES
-    store.setSegmentsLeft(left)
-    let largest: PartitionLog | undefined
-    for (const log of store.logs()) {
-      if (log.segmentCount() > (largest?.segmentCount() ?? left)) largest = log
-    }
-    if (largest !== undefined && !this.#werePostponed) {
-      world.logger.warn('Rolling fewer segments than configured, to save memory', {
-        event: 'client_state.rolls_postponed',
-        topic: largest.topic,
-        partition: largest.partition,
-        segments: largest.segmentCount(),
-      })
-    }
-    this.#werePostponed = largest !== undefined
+    const { store } = this.#deps
+    const shareBytes = SEGMENTS_SHARE * limitBytes
+    const assuredBytes = (ASSURED_SHARE * shareBytes) / Math.max(1, [...store.logs()].length)
+    const allowedBytes = Math.max(shareBytes - bytesByKind.segments, assuredBytes)
+    store.limitSegments(1 + allowedBytes / SEGMENT_BYTES)
+  }
+
+  /** The first segment of each log is included in the size of its partition. */
+  #segmentBytes(): number {
+    let count = 0
+    for (const log of this.#deps.store.logs()) count += log.segmentCount() - 1
+    return count * SEGMENT_BYTES
   }
 
   async #report(nodeId: number, body: Buffer): Promise<void> {
@@ -151,10 +148,6 @@ export class ClientState {
     const { world, member, store, coordinators, schemas } = this.#deps
     const { groups, transactions, shares } = coordinators
     this.#followImage()
-    const configured = member.settings().number(BUDGET_SETTING)
-    const limitBytes = configured < 0 ? budgetOf(world.heapBytes) : configured
-    let segments = 0
-    for (const log of store.logs()) segments += log.segmentCount() - 1
     const bytesByKind = {
       producers: store.idleProducers.sizeBytes,
       'transactional-ids': this.#afterFailure(transactions) + transactions.lateRequests.sizeBytes,
@@ -164,14 +157,15 @@ export class ClientState {
         shares.fetches.partitions.sizeBytes +
         groups.lateRequests.sizeBytes,
       partitions: this.#partitionBytes,
-      segments: Math.min(segments * SEGMENT_BYTES, SEGMENTS_SHARE * limitBytes),
+      segments: this.#segmentBytes(),
       metadata: this.#metadataBytes + schemas.state.sizeBytes + schemas.state.settingsBytes,
     }
+    const configured = member.settings().number(BUDGET_SETTING)
     const kinds = Object.keys(bytesByKind) as StateKind[]
     return {
       bytesByKind,
       mainKind: kinds.reduce((main, kind) => (bytesByKind[kind] > bytesByKind[main] ? kind : main)),
-      limitBytes,
+      limitBytes: configured < 0 ? budgetOf(world.heapBytes) : configured,
       usedBytes: Object.values(bytesByKind).reduce((sum, bytes) => sum + bytes),
       producerBytes: bytesByKind.producers,
       isOutOfHeap: this.#shards().some(({ unloadedBytes }) => unloadedBytes > 0),

@@ -125,42 +125,52 @@ describe('a tiny budget for the state of clients', () => {
       (id) => (id === 4 ? LIMIT_BYTES : -1),
     ))
 
-  for (const [name, value] of [
-    ['segment.ms', '1'],
-    ['segment.index.bytes', '4'],
+  for (const [cause, name, value, stepMs] of [
+    ['a tiny segment.ms', 'segment.ms', '1', 100],
+    ['a tiny index', 'segment.index.bytes', '4', 0],
+    ['timestamps of other years', 'retention.ms', '-1', 8 * 86_400_000],
   ] as const) {
-    it(`rolls fewer segments with ${name}=${value}, but only in the largest log`, () =>
+    it(`stops the segments of a topic with ${cause}, but not those of another`, () =>
       play(
         async (all) => {
           const client = all.connect()
           const producer = new Producer(client, { deliveryTimeoutMs: 30_000 })
-          const segmentsAfter = async (topic: string, batches: number) => {
-            const shape = { numPartitions: 1, replicationFactor: 3, assignments: [] }
+          const create = (topic: string, numPartitions: number) => {
+            const shape = { numPartitions, replicationFactor: 3, assignments: [] }
             const topics = [{ name: topic, ...shape, configs: [{ name, value }] }]
-            await all.ask(
+            return all.ask(
               client.request(undefined, createTopics, {
                 topics,
                 timeoutMs: 5000,
                 validateOnly: false,
               }),
             )
+          }
+          let timestampMs = 0
+          const segmentsAfter = async (topic: string, partitions: number, batches: number) => {
             for (let i = 0; i < batches; i++) {
-              await all.ask(producer.send(topic, [{ key: null, value: Buffer.from('v') }]))
-              await all.runFor(100)
+              timestampMs += stepMs
+              const records = Array.from({ length: partitions }, (_, partition) => {
+                return { key: null, value: Buffer.from('v'), partition, timestampMs }
+              })
+              await all.ask(producer.send(topic, records))
+              await all.runFor(200)
             }
-            assert.equal((await all.read(topic)).length, batches)
             return [1, 2, 3].map((id) => all.node(id).running!.store.get(topic, 0)!.segmentCount())
           }
-          // The budget holds 142 segments, of which one log may take half.
-          for (const count of await segmentsAfter('careless', 300)) {
-            assert.ok(count > 70 && count < 110, `${count}`)
-          }
-          assert.deepEqual(await segmentsAfter('innocent', 15), [15, 15, 15])
-          assert.ok(stateOf(all, 1).usage().bytesByKind.segments > 70 * 700)
-          await all.says(1, /Rolling fewer segments.*careless/)
+          await create('careless', 8)
+          await create('innocent', 1)
+          // Half of the budget holds 285 segments, of which each of eight logs may take a ninth.
+          const counts = await segmentsAfter('careless', 8, 45)
+          for (const count of counts) assert.ok(count > 30 && count < 40, `${count}`)
+          assert.deepEqual(await segmentsAfter('careless', 8, 15), counts)
+          assert.equal((await all.read('careless')).length, 60)
+          assert.deepEqual(await segmentsAfter('innocent', 1, 7), [7, 7, 7])
+          const [finding] = clientStateNearLimit(1, stateOf(all, 1).usage(), undefined)
+          assert.equal(finding?.title, 'Node 1 is running out of memory for log segments')
         },
         3,
-        () => 200_000,
+        () => 400_000,
       ))
   }
 

@@ -6,7 +6,7 @@ import {
   type StateKind,
   type StateSource,
 } from '../../../kafka/state-budget.ts'
-import type { StateUsage } from '../../client-state/client-state.ts'
+import { SEGMENTS_SHARE, type StateUsage } from '../../client-state/client-state.ts'
 import { heapAdvice } from '../../client-state/heap.ts'
 import type { Finding } from '../../health/findings.ts'
 import type { Guarded } from '../../health/visibility.ts'
@@ -22,7 +22,8 @@ const KINDS: Record<StateKind, readonly [noun: string, remedy: string]> = {
   partitions: ['partitions', 'Delete unused topics, or add a node.'],
   segments: [
     'log segments',
-    'Raise segment.ms and segment.bytes of the topics that lead in odradek_log_segments.',
+    'Raise segment.ms and segment.bytes, or shorten the retention, of the topics that have the ' +
+      'most segments. The metric odradek_log_segments shows them.',
   ],
   metadata: [
     'metadata and schemas',
@@ -33,10 +34,13 @@ const KINDS: Record<StateKind, readonly [noun: string, remedy: string]> = {
 export function* clientStateNearLimit(
   node: number,
   usage: StateUsage,
-  source: StateSource | undefined,
+  mainSource: StateSource | undefined,
 ): Generator<Guarded<Finding>> {
-  const { usedBytes, limitBytes, bytesByKind, mainKind, isOutOfHeap } = usage
-  if (usedBytes < WARNING_SHARE * limitBytes && !isOutOfHeap) return
+  const { usedBytes, limitBytes, bytesByKind, isOutOfHeap } = usage
+  const isNearLimit = usedBytes >= WARNING_SHARE * limitBytes || isOutOfHeap
+  const mayPostponeRolls = bytesByKind.segments >= (SEGMENTS_SHARE / 2) * limitBytes
+  if (!isNearLimit && !mayPostponeRolls) return
+  const mainKind = isNearLimit ? usage.mainKind : 'segments'
   const [noun, remedy] = KINDS[mainKind]
   const sentences = [
     `The state of clients needs ${bytesText(usedBytes)}, ` +
@@ -44,6 +48,9 @@ export function* clientStateNearLimit(
     `The budget (${BUDGET_SETTING}) is ${bytesText(limitBytes)}, ` +
       `and new state is rejected from ${100 * (1 - RESERVE_SHARE)}% of it.`,
   ]
+  if (mayPostponeRolls)
+    sentences.push('The partitions with the most segments may roll less often than configured.')
+  const source = mainKind === usage.mainKind ? mainSource : undefined
   if (source)
     sentences.push(`${source.principal} at ${source.clientHost} has recently created the most.`)
   if (isOutOfHeap)

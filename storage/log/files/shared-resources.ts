@@ -371,8 +371,8 @@ export class LogShared {
   readonly sizeDivisor: number
   /** Returns the time up to which idle producers have expired. */
   producersExpiredToMs = (): number => Number.NEGATIVE_INFINITY
-  /** The number of further segments that fit in memory. See `LogState.postponesRoll`. */
-  segmentsLeft = Number.POSITIVE_INFINITY
+  /** A log with more segments postpones its rolls. */
+  segmentsMax = Number.POSITIVE_INFINITY
   readonly checkpoints: CheckpointKeeper | undefined
   readonly flushes: FlushSchedule | undefined
   /** Bytes written to a log between checkpoints that save its producer state and indexes. */

@@ -11,7 +11,7 @@ import type { Logger } from '../../../base/logger.ts'
 import { Slices, type Steps } from '../../../base/slices.ts'
 import { countUpTo } from '../../../base/sorted.ts'
 import { SharedWork } from '../concurrency.ts'
-import type { LogConfig } from '../config.ts'
+import { DEFAULT_LOG_CONFIG, type LogConfig } from '../config.ts'
 import { LEADER_EPOCHS, writeRebuildable } from '../files/checkpoints.ts'
 import { DirectoryEntries } from '../files/directory-entries.ts'
 import type { JournalPort } from '../files/journal-port.ts'
@@ -21,6 +21,7 @@ import type { UnreplayedTail } from '../files/unreplayed-tail.ts'
 import { Integrity } from '../integrity/integrity.ts'
 import type { LogProbe } from '../probe.ts'
 import { Producers } from '../producers/producer-state.ts'
+import { OFFSET_INDEX } from '../segment/offset-index.ts'
 import { Segment, type SegmentDeps } from '../segment/segment.ts'
 import { type FullDiskGate, ignoreStorageError, ShortageRetries } from '../shortage.ts'
 import { LeaderEpochs } from './leader-epochs.ts'
@@ -86,8 +87,6 @@ export interface NewLogOptions
   makeDurable(): Promise<void>
 }
 
-const POSTPONED_ROLL_SHARE = 1 / 8
-
 const baseOffsetOf = ({ baseOffset }: Segment): number => baseOffset
 
 export class LogState {
@@ -150,12 +149,17 @@ export class LogState {
   }
 
   /**
-   * True if small roll limits do not apply, because the log has more segments than the node has
-   * memory left for. Its segments then grow with the log, so their number grows logarithmically.
+   * True if the log has too many segments to roll before the default limits. The age is that of the
+   * segment, because clients choose the timestamps of records.
    */
-  get postponesRoll(): boolean {
-    if (this.segmentCount <= this.shared.segmentsLeft) return false
-    return this.active.sizeBytes < POSTPONED_ROLL_SHARE * this.sizeBytes()
+  postponesRoll(nowMs: number): boolean {
+    if (this.segmentCount <= this.shared.segmentsMax) return false
+    const { sizeBytes, createdMs, indexes } = this.active
+    const { segmentBytes, segmentMs, segmentIndexBytes } = DEFAULT_LOG_CONFIG
+    const indexBytes = indexes.offsets.count * OFFSET_INDEX.entryBytes
+    return (
+      sizeBytes < segmentBytes && nowMs - createdMs < segmentMs && indexBytes < segmentIndexBytes
+    )
   }
 
   /** The last segment whose base is at or below `offset`, or the first one if there is none. */

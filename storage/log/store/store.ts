@@ -463,8 +463,8 @@ export class LogStore {
   }
 
   /** Makes the logs that have more than `count` segments postpone their rolls. */
-  setSegmentsLeft(count: number): void {
-    this.#shared.segmentsLeft = count
+  limitSegments(count: number): void {
+    this.#shared.segmentsMax = count
   }
 
   #expiryTimeMs(): number {

@@ -498,8 +498,9 @@ export class Appender {
     if (this.#isEndUnreadable(nowMs)) return true
     if (active.isEmpty) return false
     if (this.#state.deps.maybe('log.roll')) return true
-    if (active.sizeBytes + size > config.segmentBytes) return true
     if (offsets.end + reach - active.baseOffset > RELATIVE_OFFSET_MAX) return true
+    if (this.#state.postponesRoll(nowMs)) return false
+    if (active.sizeBytes + size > config.segmentBytes) return true
     const indexRoom = Math.floor(config.segmentIndexBytes / OFFSET_INDEX.entryBytes)
     const timeRoom = Math.floor(config.segmentIndexBytes / TIME_INDEX.entryBytes) - 1
     if (active.indexes.offsets.count >= indexRoom || active.indexes.times.count >= timeRoom)

@@ -197,7 +197,7 @@ export class Housekeeping {
   /** Rolls the active segment if its first record is too old. Throws StorageError. */
   #rollIfOld(nowMs: number): void {
     const { active, config, topic } = this.#state
-    if (active.isEmpty) return
+    if (active.isEmpty || this.#state.postponesRoll(nowMs)) return
     const isFuture = config.tier !== undefined && active.firstTimestampMs > nowMs
     const hasTime = active.firstTimestampMs >= 0 && !isFuture
     const firstMs = hasTime ? active.firstTimestampMs : active.createdMs
