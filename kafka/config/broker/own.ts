@@ -82,7 +82,7 @@ export const OWN_SETTINGS: readonly Setting[] = [
   ),
   long('client.state.max.bytes', -1, atLeast(-1), CLUSTER).is(
     'The memory that a node may use for partitions, segments, producers, groups, transactional ' +
-      'IDs and metadata. Near this limit, new state is rejected. -1 derives it from the heap limit.',
+      'IDs and metadata. Near this limit, new state is rejected. -1 derives it from the heap.',
   ),
   int('producer.id.expiration.min.ms', 600_000, atLeast(1), CLUSTER).is(
     'How long the state of an inactive producer is kept even if the node is short of memory. ' +
