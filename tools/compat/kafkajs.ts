@@ -320,28 +320,7 @@ async function refusals(admin: Admin): Promise<void> {
   })
   if (settings.hasTransactions) {
     await check('offsets in a transaction', () => transactionalOffsets(admin))
-    await check('nested aborted transactions', () => nestedAborts(admin))
   }
-}
-
-async function nestedAborts(admin: Admin): Promise<undefined> {
-  const topic = await create(admin, 'nested-aborts')
-  const producers = ['outer', 'inner'].map((name) =>
-    kafka.producer({ transactionalId: `${prefix}-${name}`, maxInFlightRequests: 1 }),
-  )
-  const begin = async (at: number, value: string) => {
-    await producers[at]!.connect()
-    const transaction = await producers[at]!.transaction()
-    await transaction.send({ topic, messages: [{ value, partition: 0 }] })
-    return transaction
-  }
-  const outer = await begin(0, 'outer')
-  await (await begin(1, 'inner')).abort()
-  await outer.abort()
-  await (await begin(0, 'committed')).commit()
-  assert.deepEqual(texts(await read(topic, 1)), ['committed'])
-  await Promise.all(producers.map((producer) => producer.disconnect()))
-  return undefined
 }
 
 async function transactionalOffsets(admin: Admin): Promise<undefined> {

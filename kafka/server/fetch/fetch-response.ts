@@ -302,9 +302,7 @@ export class FetchEncoder {
     writer.buffer.copyWithin(at + before + bytes, at + before, end)
     writer.position = at
     writer.length(aborted.length, isFlexible)
-    // The log lists them in the order of their markers, but kafkajs expects that of their starts.
-    const inOrder = [...aborted].sort((a, b) => a.firstOffset - b.firstOffset)
-    for (const { producerId, firstOffset } of inOrder) {
+    for (const { producerId, firstOffset } of aborted) {
       writer.int64(producerId)
       writer.int64(firstOffset)
       if (isFlexible) writer.int8(0)
