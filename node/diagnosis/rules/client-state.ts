@@ -23,7 +23,7 @@ const KINDS: Record<StateKind, readonly [noun: string, remedy: string]> = {
   segments: [
     'log segments',
     'Raise segment.ms and segment.bytes, or shorten the retention, of the topics that have the ' +
-      'most segments. The metric odradek_log_segments shows them.',
+      'most segments in odradek_log_segments. Check that their timestamps are in milliseconds.',
   ],
   metadata: [
     'metadata and schemas',
@@ -49,7 +49,10 @@ export function* clientStateNearLimit(
       `and new state is rejected from ${100 * (1 - RESERVE_SHARE)}% of it.`,
   ]
   if (mayPostponeRolls)
-    sentences.push('The partitions with the most segments may roll less often than configured.')
+    sentences.push(
+      `Segments take over ${50 * SEGMENTS_SHARE}% of it, so the partitions with the most ` +
+        'segments may roll less often than configured.',
+    )
   const source = mainKind === usage.mainKind ? mainSource : undefined
   if (source)
     sentences.push(`${source.principal} at ${source.clientHost} has recently created the most.`)

@@ -125,6 +125,18 @@ describe('storage/log/write/appender', () => {
     }
   })
 
+  it('rolls ever more slowly if every batch is due for a segment of its own', async () => {
+    const fixture = await LogFixture.of('', { segmentIndexBytes: 4 })
+    for (let offset = 0; offset < 500; offset++) fixture.follow('a', offset)
+    assert.equal(fixture.log.segmentCount(), 51)
+    const { nowMs } = fixture
+    for (let ms = 0; ms < 2000; ms++) fixture.append('a', { nowMs: nowMs + (ms % 10) })
+    assert.equal(fixture.log.segmentCount(), 51)
+    await fixture.world.runFor(10)
+    fixture.append('a')
+    assert.equal(fixture.log.segmentCount(), 52)
+  })
+
   it('does not roll before the remains of a failed write are removed', async () => {
     const fixture = await LogFixture.of('a', { segmentMs: 1000 })
     fixture.append('b')

@@ -563,7 +563,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} is running out of memory for groups, producers, partitions or segments.'
-          description: 'Near the limit, the cluster rejects new ones, starting with the client that creates the most.'
+          description: 'Near the limit, the cluster rejects new state from the client that creates the most, and rolls fewer segments.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#clientstatenearlimit'
       - alert: FdNearLimit
         expr: 'max without (kind, severity, resource, broker, client) (odradek_finding_seconds{kind="connections-near-limit"} or process_open_fds{job="odradek"} / process_max_fds{job="odradek"} > 0.9)'
