@@ -79,6 +79,12 @@ export function ledAfterFailure(
   return preferred + Math.max(0, ...inherited.values())
 }
 
+/** Segments beyond their share are the history of ordinary topics, so they reject no client. */
+function chargedPart(usage: StateUsage): StateUsage {
+  const excessBytes = usage.bytesByKind.segments - SEGMENTS_SHARE * usage.limitBytes
+  return { ...usage, usedBytes: usage.usedBytes - Math.max(0, excessBytes) }
+}
+
 export class ClientState {
   readonly #deps: ClientStateDeps
   /** The image that the two sizes describe. */
@@ -102,7 +108,7 @@ export class ClientState {
   /** Called once per second. */
   sample(): void {
     const { world, member, store } = this.#deps
-    const usage = this.usage()
+    const usage = chargedPart(this.usage())
     const { usedBytes, limitBytes } = usage
     const retryMs = member.settings().number('producer.id.expiration.min.ms')
     const keptBytes = (FORGET_SHARE * limitBytes) / (world.sizeDivisor ?? 1)

@@ -174,6 +174,32 @@ describe('a tiny budget for the state of clients', () => {
       ))
   }
 
+  it('admits new state although the stored segments exceed the budget, but warns', () =>
+    play(
+      async (all) => {
+        await all.make('years', [1, 2, 3], 2)
+        const client = all.connect()
+        const producer = new Producer(client, { deliveryTimeoutMs: 30_000 })
+        for (let week = 0; week < 600; week++) {
+          const timestampMs = week * 8 * 86_400_000
+          await all.ask(producer.send('years', [{ value: Buffer.from('v'), timestampMs }]))
+        }
+        const configs = [{ name: 'client.state.max.bytes', value: '400000', configOperation: 0 }]
+        const resources = [{ resourceType: RESOURCE.broker, resourceName: '', configs }]
+        const body = { resources, validateOnly: false }
+        await all.ask(client.request(undefined, incrementalAlterConfigs, body))
+        await all.runFor(3000)
+        const usage = stateOf(all, 1).usage()
+        assert.ok(usage.bytesByKind.segments > usage.limitBytes)
+        assert.equal([...clientStateNearLimit(1, usage, undefined)].length, 1)
+        const churn = new Churn(client, { partitions: 3, replicas: 3 })
+        await all.ask(churn.run('topics', 'new'))
+        assert.deepEqual(churn.counts.errors, {})
+      },
+      3,
+      () => -1,
+    ))
+
   it('limits settings, but lets an operator delete them or raise the budget', () =>
     play(async (all) => {
       const client = all.connect()

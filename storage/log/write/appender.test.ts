@@ -137,6 +137,14 @@ describe('storage/log/write/appender', () => {
     assert.equal(fixture.log.segmentCount(), 52)
   })
 
+  it('rolls a fast backfill at segment.ms, however many segments it has', async () => {
+    const fixture = await LogFixture.of('', { segmentMs: 60_000 })
+    for (let i = 0; i < 300; i++) {
+      fixture.append(encodeBatch([{ key: null, value: Buffer.from('a'), timestampMs: i * 60_001 }]))
+    }
+    assert.equal(fixture.log.segmentCount(), 300)
+  })
+
   it('does not roll before the remains of a failed write are removed', async () => {
     const fixture = await LogFixture.of('a', { segmentMs: 1000 })
     fixture.append('b')

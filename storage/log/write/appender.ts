@@ -54,10 +54,10 @@ const IDLE_MS = 1000
 /** A snapshot of more producers would block the event loop for too long. */
 const ROLL_PRODUCERS_MAX = 5000
 /**
- * A roll creates several files, and only a full segment pays for them with its size. Other rolls
- * are therefore spaced by this pause for each segment that the log has beyond the free ones.
+ * A roll creates several files, and only a full segment pays for them with its size. Any other
+ * segment must span this much time for each segment that the log has beyond the free ones.
  */
-const ROLL_PAUSE_MS = 10
+const ROLL_SPAN_MS = 10
 const FREE_ROLLS = 50
 const LAST_BYTE = Buffer.alloc(1)
 
@@ -507,15 +507,15 @@ export class Appender {
     if (offsets.end + reach - active.baseOffset > RELATIVE_OFFSET_MAX) return true
     if (this.#state.postponesRoll(nowMs)) return false
     if (active.sizeBytes + size > config.segmentBytes) return true
-    const pauseMs = (this.#state.segmentCount - FREE_ROLLS) * ROLL_PAUSE_MS
-    if (Math.abs(nowMs - active.createdMs) < pauseMs) return false
+    const firstMs = active.firstTimestampMs
+    const isTimed = firstMs >= 0 && maxTimestampMs >= 0
+    const ageMs = isTimed ? maxTimestampMs - firstMs : nowMs - active.createdMs
+    const spanMs = Math.max(ageMs, Math.abs(nowMs - active.createdMs))
+    if (spanMs < (this.#state.segmentCount - FREE_ROLLS) * ROLL_SPAN_MS) return false
     const indexRoom = Math.floor(config.segmentIndexBytes / OFFSET_INDEX.entryBytes)
     const timeRoom = Math.floor(config.segmentIndexBytes / TIME_INDEX.entryBytes) - 1
     if (active.indexes.offsets.count >= indexRoom || active.indexes.times.count >= timeRoom)
       return true
-    const firstMs = active.firstTimestampMs
-    const isTimed = firstMs >= 0 && maxTimestampMs >= 0
-    const ageMs = isTimed ? maxTimestampMs - firstMs : nowMs - active.createdMs
     return ageMs > rollAfterMs(config, topic, active.baseOffset)
   }
 
