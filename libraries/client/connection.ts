@@ -92,7 +92,7 @@ const LATE_MS = 100
 const RESPONSE_BYTES_MAX = 256 * 1024 * 1024
 /** A larger request buffer is not kept for the next request. */
 const KEPT_BYTES_MAX = 4 * 1024 * 1024
-const SOFTWARE = { clientSoftwareName: 'odradek', clientSoftwareVersion: '0.5.0' }
+const SOFTWARE = { clientSoftwareName: 'odradek', clientSoftwareVersion: '0.6.0' }
 
 export class BrokerConnection implements ConnectionHandler {
   /** 'host:port', as it was dialled. */
