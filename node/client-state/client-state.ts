@@ -36,10 +36,14 @@ const COORDINATOR_FACTOR = 1.5
 /** Stored state is loaded up to this multiple of the default budget. */
 const LOAD_FACTOR = 1.1
 const SEGMENT_BYTES = 700
-/** The share of the budget for which logs compete with their segments. One log can take half. */
-export const SEGMENTS_SHARE = 0.5
-/** The part of that share which is divided equally among the logs, whatever the others take. */
-const ASSURED_SHARE = 0.25
+/** Early rolls fill the budget up to this share, which leaves room below the reserve. */
+const SEGMENTS_SHARE = 0.8
+/** The share that segments may take, whatever other state does. */
+const SEGMENTS_MIN_SHARE = 0.25
+/** The share that is divided equally among the logs, whatever the other logs take. */
+const ASSURED_SHARE = 0.125
+/** Segments beyond this share may be the history of ordinary topics, so they reject no client. */
+const CHARGED_SHARE = 0.5
 
 export interface ClientStateDeps {
   readonly world: Pick<World, 'heapBytes' | 'sizeDivisor'>
@@ -79,9 +83,14 @@ export function ledAfterFailure(
   return preferred + Math.max(0, ...inherited.values())
 }
 
-/** Segments beyond their share are the history of ordinary topics, so they reject no client. */
+/** Returns the memory that is left for segments. A log that has more stops rolling early. */
+export function segmentRoom({ limitBytes, usedBytes, bytesByKind }: StateUsage): number {
+  const minBytes = SEGMENTS_MIN_SHARE * limitBytes - bytesByKind.segments
+  return Math.max(SEGMENTS_SHARE * limitBytes - usedBytes, minBytes)
+}
+
 function chargedPart(usage: StateUsage): StateUsage {
-  const excessBytes = usage.bytesByKind.segments - SEGMENTS_SHARE * usage.limitBytes
+  const excessBytes = usage.bytesByKind.segments - CHARGED_SHARE * usage.limitBytes
   return { ...usage, usedBytes: usage.usedBytes - Math.max(0, excessBytes) }
 }
 
@@ -108,12 +117,13 @@ export class ClientState {
   /** Called once per second. */
   sample(): void {
     const { world, member, store } = this.#deps
-    const usage = chargedPart(this.usage())
+    const measured = this.usage()
+    const usage = chargedPart(measured)
     const { usedBytes, limitBytes } = usage
     const retryMs = member.settings().number('producer.id.expiration.min.ms')
     const keptBytes = (FORGET_SHARE * limitBytes) / (world.sizeDivisor ?? 1)
     void store.idleProducers.forget(usedBytes - keptBytes, retryMs)
-    this.#limitSegments(usage)
+    this.#limitSegments(measured)
     member.budget.report(member.self.nodeId, usage)
     const isReported = usedBytes >= REPORT_SHARE * limitBytes
     if (!isReported && !this.#wasReported) return
@@ -122,13 +132,10 @@ export class ClientState {
     for (const nodeId of this.#image.brokers.keys()) void this.#report(nodeId, body)
   }
 
-  /** A log may have as many segments as are left, so the largest logs stop first. */
-  #limitSegments({ limitBytes, bytesByKind }: StateUsage): void {
+  #limitSegments(usage: StateUsage): void {
     const { store } = this.#deps
-    const shareBytes = SEGMENTS_SHARE * limitBytes
-    const assuredBytes = (ASSURED_SHARE * shareBytes) / Math.max(1, [...store.logs()].length)
-    const allowedBytes = Math.max(shareBytes - bytesByKind.segments, assuredBytes)
-    store.limitSegments(1 + allowedBytes / SEGMENT_BYTES)
+    const assuredBytes = (ASSURED_SHARE * usage.limitBytes) / Math.max(1, [...store.logs()].length)
+    store.limitSegments(1 + Math.max(segmentRoom(usage), assuredBytes) / SEGMENT_BYTES)
   }
 
   /** The first segment of each log is included in the size of its partition. */

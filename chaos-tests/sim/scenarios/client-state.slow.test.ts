@@ -160,14 +160,16 @@ describe('a tiny budget for the state of clients', () => {
           }
           await create('careless', 8)
           await create('innocent', 1)
-          // Half of the budget holds 285 segments, of which each of eight logs may take a ninth.
+          await create('idle', 10)
           const counts = await segmentsAfter('careless', 8, 45)
-          for (const count of counts) assert.ok(count > 30 && count < 40, `${count}`)
+          const { usedBytes, limitBytes } = stateOf(all, 1).usage()
+          assert.ok(usedBytes > 0.7 * limitBytes && usedBytes < 0.85 * limitBytes, `${usedBytes}`)
           assert.deepEqual(await segmentsAfter('careless', 8, 15), counts)
           assert.equal((await all.read('careless')).length, 60)
-          assert.deepEqual(await segmentsAfter('innocent', 1, 7), [7, 7, 7])
+          assert.deepEqual(await segmentsAfter('innocent', 1, 4), [4, 4, 4])
+          assert.equal((await create('later', 1)).topics[0]!.errorCode, NONE)
           const [finding] = clientStateNearLimit(1, stateOf(all, 1).usage(), undefined)
-          assert.equal(finding?.title, 'Node 1 is running out of memory for log segments')
+          assert.match(finding!.action, /segment\.ms/)
         },
         3,
         () => 400_000,

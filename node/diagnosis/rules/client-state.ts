@@ -6,7 +6,7 @@ import {
   type StateKind,
   type StateSource,
 } from '../../../kafka/state-budget.ts'
-import { SEGMENTS_SHARE, type StateUsage } from '../../client-state/client-state.ts'
+import { type StateUsage, segmentRoom } from '../../client-state/client-state.ts'
 import { heapAdvice } from '../../client-state/heap.ts'
 import type { Finding } from '../../health/findings.ts'
 import type { Guarded } from '../../health/visibility.ts'
@@ -38,10 +38,12 @@ export function* clientStateNearLimit(
 ): Generator<Guarded<Finding>> {
   const { usedBytes, limitBytes, bytesByKind, isOutOfHeap } = usage
   const isNearLimit = usedBytes >= WARNING_SHARE * limitBytes || isOutOfHeap
-  const mayPostponeRolls = bytesByKind.segments >= (SEGMENTS_SHARE / 2) * limitBytes
+  const mayPostponeRolls = bytesByKind.segments > segmentRoom(usage)
   if (!isNearLimit && !mayPostponeRolls) return
   const mainKind = isNearLimit ? usage.mainKind : 'segments'
-  const [noun, remedy] = KINDS[mainKind]
+  const [noun] = KINDS[mainKind]
+  const causes = new Set<StateKind>([mainKind, mayPostponeRolls ? 'segments' : mainKind])
+  const remedy = [...causes].map((kind) => KINDS[kind][1]).join(' ')
   const sentences = [
     `The state of clients needs ${bytesText(usedBytes)}, ` +
       `of which ${noun} take ${bytesText(bytesByKind[mainKind])}.`,
@@ -50,7 +52,7 @@ export function* clientStateNearLimit(
   ]
   if (mayPostponeRolls)
     sentences.push(
-      `Segments take over ${50 * SEGMENTS_SHARE}% of it, so the partitions with the most ` +
+      `Segments take ${bytesText(bytesByKind.segments)}, so the partitions with the most ` +
         'segments may roll less often than configured.',
     )
   const source = mainKind === usage.mainKind ? mainSource : undefined

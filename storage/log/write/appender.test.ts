@@ -127,22 +127,22 @@ describe('storage/log/write/appender', () => {
 
   it('rolls ever more slowly if every batch is due for a segment of its own', async () => {
     const fixture = await LogFixture.of('', { segmentIndexBytes: 4 })
-    for (let offset = 0; offset < 500; offset++) fixture.follow('a', offset)
-    assert.equal(fixture.log.segmentCount(), 51)
+    for (let offset = 0; offset < 1500; offset++) fixture.follow('a', offset)
+    assert.equal(fixture.log.segmentCount(), 1001)
     const { nowMs } = fixture
     for (let ms = 0; ms < 2000; ms++) fixture.append('a', { nowMs: nowMs + (ms % 10) })
-    assert.equal(fixture.log.segmentCount(), 51)
+    assert.equal(fixture.log.segmentCount(), 1001)
     await fixture.world.runFor(10)
     fixture.append('a')
-    assert.equal(fixture.log.segmentCount(), 52)
+    assert.equal(fixture.log.segmentCount(), 1002)
   })
 
   it('rolls a fast backfill at segment.ms, however many segments it has', async () => {
     const fixture = await LogFixture.of('', { segmentMs: 60_000 })
-    for (let i = 0; i < 300; i++) {
+    for (let i = 0; i < 1100; i++) {
       fixture.append(encodeBatch([{ key: null, value: Buffer.from('a'), timestampMs: i * 60_001 }]))
     }
-    assert.equal(fixture.log.segmentCount(), 300)
+    assert.equal(fixture.log.segmentCount(), 1100)
   })
 
   it('does not roll before the remains of a failed write are removed', async () => {

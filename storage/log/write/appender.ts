@@ -58,7 +58,7 @@ const ROLL_PRODUCERS_MAX = 5000
  * segment must span this much time for each segment that the log has beyond the free ones.
  */
 const ROLL_SPAN_MS = 10
-const FREE_ROLLS = 50
+const FREE_ROLLS = 1000
 const LAST_BYTE = Buffer.alloc(1)
 
 /** The CRC does not cover a batch's offset. A gap of this size takes 65,536 segments to bridge. */
