@@ -260,7 +260,8 @@ export class LogState {
 
   /** Removes the state of expired producers. */
   async expireProducers(toMs = this.shared.producersExpiredToMs()): Promise<void> {
-    this.snapshots.onExpired(await this.inSlices(this.producers.expire(toMs)))
+    const expiredCount = await this.inSlices(this.producers.expire(toMs))
+    this.snapshots.onExpired(expiredCount, this.producers.size)
   }
 
   /** Runs work that grows with the number of producers. */

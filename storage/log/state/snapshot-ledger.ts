@@ -1,20 +1,26 @@
 /** After this many producers have expired, a snapshot keeps a restart from restoring them. */
 const EXPIRATIONS_MAX = 100
+/** They must also be this share of the rest, because a snapshot rewrites every producer. */
+const EXPIRED_SHARE = 0.25
 
 /** Tracks which producer snapshots of a log are current, and which can be deleted. */
 export class SnapshotLedger {
   /** The offset of the newest snapshot file, or -1 if none is known to be current. */
   newestOffset = -1
   #unsavedExpirations = 0
+  #keptProducers = 0
   /** The offsets of the snapshots that were not written by a roll, in ascending order. */
   #loose: number[] = []
 
   get isOutdated(): boolean {
-    return this.#unsavedExpirations >= EXPIRATIONS_MAX
+    return (
+      this.#unsavedExpirations >= Math.max(EXPIRATIONS_MAX, EXPIRED_SHARE * this.#keptProducers)
+    )
   }
 
-  onExpired(producerCount: number): void {
-    this.#unsavedExpirations += producerCount
+  onExpired(expiredCount: number, keptCount: number): void {
+    this.#unsavedExpirations += expiredCount
+    this.#keptProducers = keptCount
   }
 
   forgetIfOutdated(): void {

@@ -220,6 +220,24 @@ describe('storage/log/write: checkpoints', () => {
     assert.equal(fixture.log.producers.size, 0)
   })
 
+  it('rewrites a large snapshot only once a good part of its producers have expired', async () => {
+    const fixture = await LogFixture.of('')
+    const times = Array.from({ length: 10 }, (_, step) => fixture.nowMs + step)
+    for (let producerId = 0; producerId < 1000; producerId++) {
+      const batch = fixture.batch('a', { producerId, producerEpoch: 0, baseSequence: 0 })
+      fixture.append(batch, { nowMs: times[Math.floor(producerId / 100)]! })
+    }
+    await fixture.commit()
+    const saved: number[] = []
+    for (const toMs of times) {
+      await fixture.done(fixture.log.upkeep.expireProducers(toMs))
+      const operations = fixture.heal()
+      await fixture.checkpoint()
+      if (operations.some((one) => /snapshot/.test(one))) saved.push(fixture.log.producers.size)
+    }
+    assert.deepEqual(saved, [800, 600, 400, 300, 200, 100, 0])
+  })
+
   it('writes nothing at a shutdown that is already saved', async () => {
     for (const values of ['', 'abc']) {
       const fixture = await LogFixture.of(values, TINY, { snapshotBytes: 1 })
