@@ -6,6 +6,7 @@ export interface RequestConnection {
   readonly openedMs: number
   /** Monotonic time of the first request other than ApiVersions, or infinity before that. */
   readonly firstUsedMs: number
+  readonly isOpen?: boolean
   /** Stops reading, and closes the connection once the pending responses are sent. */
   closeAfterLateRequest(): void
   /**

@@ -15,6 +15,7 @@ function setUp(producersMax?: number) {
     connection: {
       openedMs: clock.monotonicMs(),
       firstUsedMs,
+      isOpen: true,
       closeAfterLateRequest: () => void closed.push(connectionId),
     },
   })
@@ -83,5 +84,17 @@ describe('the guard against late requests', () => {
     assert.equal(guard.rejects(0, 'q', connect(3)), false)
     assert.equal(guard.rejects(0, 'p', connect(1)), true)
     assert.equal(guard.rejects(0, 'p', connect(2)), false)
+  })
+
+  it('keeps an idle producer that is connected, while short-lived ones come and go', () => {
+    const { guard, connect } = setUp(10)
+    const idle = connect(1)
+    assert.equal(guard.rejects(0, 'idle', idle), false)
+    for (let id = 2; id < 100; id++) {
+      const origin = connect(id)
+      assert.equal(guard.rejects(0, `${id}`, origin), false)
+      origin.connection.isOpen = false
+    }
+    assert.equal(guard.rejects(0, 'idle', idle), false)
   })
 })

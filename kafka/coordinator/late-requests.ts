@@ -54,6 +54,8 @@ interface Producer {
 
 /** The least recently seen producers are evicted beyond this limit. */
 const PRODUCERS_MAX = 100_000
+/** The number of connected producers that one eviction may pass over. */
+const SPARED_MAX = 16
 /** The heap size of an entry with its name. */
 const PRODUCER_BYTES = 150
 const NEVER = Number.NEGATIVE_INFINITY
@@ -149,15 +151,25 @@ export class LateRequestGuard {
     return false
   }
 
-  /** Evicts the least recently seen producer of the partition that has the most. */
+  /**
+   * Evicts the least recently seen producer of the partition that has the most. It prefers one that
+   * has disconnected, because a connected one would have its next request rejected.
+   */
   #evict(): void {
     const { producers } = [...this.#partitions.values()].reduce((largest, one) => {
       return one.producers.size > largest.producers.size ? one : largest
     })
-    const [name, { connectionId }] = producers.entries().next().value!
-    producers.delete(name)
-    this.#size--
-    this.#evictedId = Math.max(this.#evictedId, connectionId)
+    let spared = 0
+    for (const [name, producer] of producers) {
+      producers.delete(name)
+      if (producer.connection?.isOpen === true && spared++ < SPARED_MAX) {
+        producers.set(name, producer)
+        continue
+      }
+      this.#size--
+      this.#evictedId = Math.max(this.#evictedId, producer.connectionId)
+      return
+    }
   }
 
   /**

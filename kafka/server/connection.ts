@@ -79,6 +79,10 @@ class ConnectionHandle implements RequestConnection {
     this.openedMs = openedMs
   }
 
+  get isOpen(): boolean {
+    return this.target !== undefined
+  }
+
   closeAfterLateRequest(): void {
     this.target?.closeAfterLateRequest()
   }
