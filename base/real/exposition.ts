@@ -27,6 +27,12 @@ const OPEN_FILES_FOLDER = '/proc/self/fd'
 
 /** Rendering yields to the event loop after this long. */
 const SLICE_MS = 1
+/**
+ * A family that scans thousands of partitions overruns its slice. A replicated write takes many
+ * turns of the event loop, so rendering then pauses for this long, and not just for one turn.
+ */
+const PAUSE_MS = 10
+const SLOW_FAMILY_MS = 5
 /** The first scrape waits for this many intervals, so that some event loop delays get sampled. */
 const FIRST_DELAYS = 5
 const FIRST_DELAY_MS = 10
@@ -100,12 +106,15 @@ export class PrometheusMetrics implements Metrics {
     let text = ''
     const slices = new Slices(this.#clock, SLICE_MS)
     for (const family of [...this.#families.values()]) {
+      const startMs = this.#clock.monotonicMs()
       let steps = 0
       for (const lines of renderFamily(family, exposition)) {
         text += lines
         if (steps++ % SERIES_AT_ONCE !== 0 || !slices.isOver()) continue
         if (text !== '') pieces.push(Buffer.from(text))
         text = ''
+        const isSlow = steps === 1 && this.#clock.monotonicMs() - startMs > SLOW_FAMILY_MS
+        if (isSlow) await delay(this.#clock, PAUSE_MS)
         await slices.rest()
       }
     }
@@ -179,7 +188,7 @@ function* renderFamily(family: MetricFamily, exposition: Exposition): Generator<
       head = ''
     }
     series.length = 0
-    if (!isDone) yield ''
+    yield ''
   }
 }
 

@@ -218,8 +218,10 @@ export class Source {
     const level = this.node.settings.text('metrics.partition.level')
     if (level === 'none' || level === 'topic' || level === 'partition') return level
     let count = 0
-    for (const _partition of this.node.partitions.all()) count++
-    return count > PARTITION_SERIES_MAX ? 'topic' : 'partition'
+    for (const _partition of this.node.partitions.all()) {
+      if (++count > PARTITION_SERIES_MAX) return 'topic'
+    }
+    return 'partition'
   }
 
   /** Returns the topic and partition labels, reusing the same object across scrapes. */
