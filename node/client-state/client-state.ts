@@ -20,6 +20,7 @@ import {
   type NodeUsage,
   type StateKind,
 } from '../../kafka/state-budget.ts'
+import type { PartitionLog } from '../../storage/log/partition-log.ts'
 import type { LogStore } from '../../storage/log/store/store.ts'
 import type { ClusterMember } from '../cluster-member.ts'
 import type { Coordinators } from '../coordination/coordinators.ts'
@@ -100,6 +101,9 @@ export class ClientState {
   #image = EMPTY_IMAGE
   #partitionBytes = 0
   #metadataBytes = 0
+  /** The sizes at the last sample. */
+  #producerBytes = 0
+  #segmentBytes = 0
   #wasReported = false
   /** The main source of the main kind of state, according to each node. */
   readonly #sources = new Map<number, MainSource | null>()
@@ -117,13 +121,15 @@ export class ClientState {
   /** Called once per second. */
   sample(): void {
     const { world, member, store } = this.#deps
+    const { logCount, withProducers } = this.#measureLogs()
     const measured = this.usage()
     const usage = chargedPart(measured)
     const { usedBytes, limitBytes } = usage
     const retryMs = member.settings().number('producer.id.expiration.min.ms')
     const keptBytes = (FORGET_SHARE * limitBytes) / (world.sizeDivisor ?? 1)
-    void store.idleProducers.forget(usedBytes - keptBytes, retryMs)
-    this.#limitSegments(measured)
+    void store.idleProducers.forget(withProducers, usedBytes - keptBytes, retryMs)
+    const assuredBytes = (ASSURED_SHARE * limitBytes) / Math.max(1, logCount)
+    store.limitSegments(1 + Math.max(segmentRoom(measured), assuredBytes) / SEGMENT_BYTES)
     member.budget.report(member.self.nodeId, usage)
     const isReported = usedBytes >= REPORT_SHARE * limitBytes
     if (!isReported && !this.#wasReported) return
@@ -132,17 +138,21 @@ export class ClientState {
     for (const nodeId of this.#image.brokers.keys()) void this.#report(nodeId, body)
   }
 
-  #limitSegments(usage: StateUsage): void {
-    const { store } = this.#deps
-    const assuredBytes = (ASSURED_SHARE * usage.limitBytes) / Math.max(1, [...store.logs()].length)
-    store.limitSegments(1 + Math.max(segmentRoom(usage), assuredBytes) / SEGMENT_BYTES)
-  }
-
-  /** The first segment of each log is included in the size of its partition. */
-  #segmentBytes(): number {
-    let count = 0
-    for (const log of this.#deps.store.logs()) count += log.segmentCount() - 1
-    return count * SEGMENT_BYTES
+  /** Visits each log once, because a node can have tens of thousands. */
+  #measureLogs(): { logCount: number; withProducers: PartitionLog[] } {
+    const withProducers: PartitionLog[] = []
+    let [logCount, segmentCount, producerBytes] = [0, 0, 0]
+    for (const log of this.#deps.store.logs()) {
+      const { sizeBytes } = log.producers
+      if (sizeBytes > 0) withProducers.push(log)
+      producerBytes += sizeBytes
+      segmentCount += log.segmentCount()
+      logCount++
+    }
+    this.#producerBytes = producerBytes
+    // The first segment of each log is included in the size of its partition.
+    this.#segmentBytes = (segmentCount - logCount) * SEGMENT_BYTES
+    return { logCount, withProducers }
   }
 
   async #report(nodeId: number, body: Buffer): Promise<void> {
@@ -158,11 +168,11 @@ export class ClientState {
   }
 
   usage(): StateUsage {
-    const { world, member, store, coordinators, schemas } = this.#deps
+    const { world, member, coordinators, schemas } = this.#deps
     const { groups, transactions, shares } = coordinators
     this.#followImage()
     const bytesByKind = {
-      producers: store.idleProducers.sizeBytes,
+      producers: this.#producerBytes,
       'transactional-ids': this.#afterFailure(transactions) + transactions.lateRequests.sizeBytes,
       groups:
         this.#afterFailure(groups) +
@@ -170,7 +180,7 @@ export class ClientState {
         shares.fetches.partitions.sizeBytes +
         groups.lateRequests.sizeBytes,
       partitions: this.#partitionBytes,
-      segments: this.#segmentBytes(),
+      segments: this.#segmentBytes,
       metadata: this.#metadataBytes + schemas.state.sizeBytes + schemas.state.settingsBytes,
     }
     const configured = member.settings().number(BUDGET_SETTING)

@@ -202,6 +202,30 @@ describe('a tiny budget for the state of clients', () => {
       () => -1,
     ))
 
+  it('visits an idle log once per sample, even if the budget is full', () =>
+    play(
+      async (all) => {
+        await all.make('idle', [1, 2, 3], 2)
+        await all.runFor(2000)
+        const { store, clientState } = all.node(1).running!
+        const log = store.get('idle', 0)!
+        const { producers } = log
+        let visits = 0
+        const get = () => {
+          visits++
+          return producers
+        }
+        Object.defineProperty(log, 'producers', { get })
+        clientState.sample()
+        const { usedBytes, limitBytes } = clientState.usage()
+        await all.runFor(0)
+        assert.ok(usedBytes > 0.6 * limitBytes, `${usedBytes}`)
+        assert.equal(visits, 1)
+      },
+      3,
+      () => 16_000,
+    ))
+
   it('limits settings, but lets an operator delete them or raise the budget', () =>
     play(async (all) => {
       const client = all.connect()

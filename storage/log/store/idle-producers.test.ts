@@ -21,15 +21,20 @@ function setUp(...counts: number[]) {
     const expireProducers = async (toMs = 0) => void finish(producers.expire(toMs))
     return { producers, upkeep: { expireProducers } }
   })
-  const idle = new IdleProducers({
+  const subject = new IdleProducers({
     clock: new SimClock(new Scheduler()),
-    logs: () => logs,
     async maintain(visit) {
       for (const log of logs) await visit(log)
     },
     nowMs: () => 3_000_000,
     sizeDivisor: 1,
   })
+  const idle = {
+    forget: (excessBytes: number, retryMs: number) => subject.forget(logs, excessBytes, retryMs),
+    get sizeBytes() {
+      return logs.reduce((sum, { producers }) => sum + producers.sizeBytes, 0)
+    },
+  }
   return { idle, logs, oldest: () => logs.map(({ producers }) => producers.idleSinceMs / 1000) }
 }
 

@@ -22,7 +22,6 @@ interface ProducerLog {
 
 export interface IdleProducersDeps {
   readonly clock: Clock
-  logs(): Iterable<ProducerLog>
   /** Visits the logs in slices. */
   maintain(visit: (log: ProducerLog) => Promise<void>): Promise<void>
   /** A time that has certainly been reached. */
@@ -38,22 +37,18 @@ export class IdleProducers {
     this.#deps = deps
   }
 
-  /** The memory for the producers of all logs. */
-  get sizeBytes(): number {
-    let bytes = 0
-    for (const { producers } of this.#deps.logs()) bytes += producers.sizeBytes
-    return bytes
-  }
-
-  /** Frees `excessBytes` by packing producers, and then by expiring those idle for `retryMs`. */
-  async forget(excessBytes: number, retryMs: number): Promise<void> {
+  /**
+   * Frees `excessBytes` by packing producers, and then by expiring those idle for `retryMs`. `logs`
+   * are the logs that have any.
+   */
+  async forget(logs: readonly ProducerLog[], excessBytes: number, retryMs: number): Promise<void> {
     if (this.#isRunning) return
     this.#isRunning = true
-    const { logs, maintain, nowMs, sizeDivisor } = this.#deps
+    const { maintain, nowMs, sizeDivisor } = this.#deps
     const safeToMs = nowMs() - retryMs
     let leftBytes = excessBytes
     const slices = new Slices(this.#deps.clock)
-    await slices.each(excessBytes > 0 ? logs() : [], ({ producers }) => {
+    await slices.each(excessBytes > 0 ? logs : [], ({ producers }) => {
       if (leftBytes <= 0) return
       const { sizeBytes } = producers
       producers.pack()
@@ -62,7 +57,7 @@ export class IdleProducers {
     for (let toMs = Number.NEGATIVE_INFINITY; toMs < safeToMs; ) {
       const kept = leftBytes > 0 ? FEW_PRODUCERS / sizeDivisor : MANY_PRODUCERS
       let oldestMs = Number.POSITIVE_INFINITY
-      for (const { producers } of logs()) {
+      for (const { producers } of logs) {
         if (producers.size > kept) oldestMs = Math.min(oldestMs, producers.idleSinceMs)
       }
       if (oldestMs > safeToMs) break

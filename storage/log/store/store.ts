@@ -99,7 +99,6 @@ export class LogStore {
     this.checkpoints = new Checkpointer({ ...deps, logs: this.#logs }, options.checkpointMs)
     this.idleProducers = new IdleProducers({
       clock: deps.clock,
-      logs: () => this.#logs.activeLogs(),
       maintain: (visit) => this.#logs.maintain(({ log }) => visit(log)),
       // A follower dates its producers by the local clock, which may be behind.
       nowMs: () => Math.min(this.#expiryTimeMs(), deps.clock.nowMs()),
