@@ -139,7 +139,7 @@ function Verdict({ overview }: { overview: Overview }) {
             replicas are in sync. {error && `Findings are unavailable: ${error.message}`}
             {undecided.length > 0 && (
               <span title={undecided.map(({ kind, reason }) => `${kind}: ${reason}`).join('\n')}>
-                Warnings about trends, such as a filling disk, need more time to collect data.
+                The checks for trends, such as a filling disk, start once there is enough data.
               </span>
             )}
           </span>
