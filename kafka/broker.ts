@@ -80,8 +80,8 @@ export interface PartitionWrites {
   ): void
   /** Whether the producer has an open transaction in this partition in this epoch. */
   isInTransaction(producerId: number, producerEpoch: number): boolean
-  /** Returns true if the log has state for the producer, and so checks its sequence numbers. */
-  hasProducer(producerId: number): boolean
+  /** Returns true if the log knows the producer's last sequence number, and so checks the next. */
+  knowsSequence(producerId: number): boolean
   /** The offset of the producer's last transaction marker, or -1 if there is none. */
   lastMarkerOffset(producerId: number): number
   /** After an append with acks=all, whether `lastOffset` is already below the high watermark. */

@@ -257,8 +257,8 @@ export class ReplicaWrites {
     return this.#replica.log.producers.inTransaction(producerId)?.epoch === producerEpoch
   }
 
-  hasProducer(producerId: number): boolean {
-    return this.#replica.log.producers.has(producerId)
+  knowsSequence(producerId: number): boolean {
+    return this.#replica.log.producers.knowsSequence(producerId)
   }
 
   lastMarkerOffset(producerId: number): number {

@@ -59,6 +59,7 @@ export class PartitionLog implements CleanableLog {
     | 'has'
     | 'get'
     | 'inTransaction'
+    | 'knowsSequence'
     | 'describe'
     | 'describeOpen'
     | 'copy'

@@ -208,7 +208,7 @@ export class PartitionView implements PartitionPort {
     return false
   }
 
-  hasProducer(): boolean {
+  knowsSequence(): boolean {
     return false
   }
 

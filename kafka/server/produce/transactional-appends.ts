@@ -108,7 +108,7 @@ export class TransactionalAppends {
     const refused = this.#rejected.get(keyOf(partition, claim.producerId))
     if (refused?.producerEpoch !== claim.producerEpoch) return undefined
     if (refused.leaderEpoch !== partition.leaderEpoch) return undefined
-    if (partition.writes.hasProducer(claim.producerId)) return undefined
+    if (partition.writes.knowsSequence(claim.producerId)) return undefined
     if (baseSequence <= refused.baseSequence) return undefined
     return RETRIABLE.has(refused.error) ? OUT_OF_ORDER_SEQUENCE_NUMBER : refused.error
   }
@@ -117,7 +117,7 @@ export class TransactionalAppends {
     const { producerId, producerEpoch } = claim
     const key = keyOf(partition, producerId)
     this.#rejected.delete(key)
-    if (error === NONE || partition.writes.hasProducer(producerId)) return
+    if (error === NONE || partition.writes.knowsSequence(producerId)) return
     const { leaderEpoch } = partition
     this.#rejected.set(key, { leaderEpoch, producerEpoch, baseSequence, error })
     if (this.#rejected.size <= REJECTED_MAX) return

@@ -248,7 +248,7 @@ export class FakePartition implements PartitionPort {
 
   readonly knownProducers = new Set<number>()
 
-  hasProducer(producerId: number): boolean {
+  knowsSequence(producerId: number): boolean {
     return this.knownProducers.has(producerId)
   }
 

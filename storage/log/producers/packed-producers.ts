@@ -24,6 +24,7 @@ function pack(producer: Producer): number {
   entry.write(producer.producerId)
   entry.write(Math.ceil(producer.seenMs))
   entry.write(producer.epoch)
+  entry.write(Number(producer.isSequenceUnknown))
   entry.write(producer.coordinatorEpoch)
   entry.write(producer.lastTimestampMs)
   entry.write(producer.lastMarkerOffset)
@@ -41,6 +42,7 @@ function unpack(bytes: Buffer, at: number): Producer {
   const entry = new PackedIntegers(bytes, at + 1)
   const producer = new Producer(entry.read(), entry.read())
   producer.epoch = entry.read()
+  producer.isSequenceUnknown = entry.read() === 1
   producer.coordinatorEpoch = entry.read()
   producer.lastTimestampMs = entry.read()
   producer.lastMarkerOffset = entry.read()

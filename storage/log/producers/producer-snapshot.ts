@@ -30,6 +30,8 @@ const TRAILER_HEADER_BYTES = 8
 const TRAILER_ENTRY_BYTES = 12
 const CACHED_BYTES = 24
 const PRODUCERS_PER_STEP = 1000
+/** Other readers ignore the sequence of an entry that has no last offset. */
+const UNKNOWN_SEQUENCE = -2
 
 /** Encodes the state as it is at the first step. */
 export function* encodeSnapshot(source: Producers): Steps<Buffer> {
@@ -67,7 +69,7 @@ function writeEntry(bytes: Buffer, at: number, producer: Producer): number {
   const { last } = producer
   writeInt64(bytes, at, producer.producerId)
   writeInt16(bytes, at + 8, producer.epoch)
-  writeInt32(bytes, at + 10, last?.lastSequence ?? -1)
+  writeInt32(bytes, at + 10, producer.isSequenceUnknown ? UNKNOWN_SEQUENCE : producer.lastSequence)
   writeInt64(bytes, at + 14, last?.lastOffset ?? -1)
   writeInt32(bytes, at + 22, last?.offsetDelta ?? 0)
   writeInt64(bytes, at + 26, producer.lastTimestampMs)
@@ -147,6 +149,7 @@ function readEntry(bytes: Buffer, at: number, nowMs: number): Producer | undefin
   producer.transactionStart = Math.max(-1, transactionStart)
   producer.dateByMarker()
   const lastSequence = readInt32(bytes, at + 10)
+  producer.isSequenceUnknown = lastSequence === UNKNOWN_SEQUENCE
   const offsetDelta = readInt32(bytes, at + 22)
   if (lastOffset >= 0 && lastSequence >= 0 && offsetDelta >= 0) {
     producer.batches.push({ lastSequence, lastOffset, offsetDelta, timestampMs })

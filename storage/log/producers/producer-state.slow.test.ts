@@ -3,6 +3,7 @@ import fc from 'fast-check'
 import { finish } from '../../../base/slices.ts'
 import { retainedBytes } from '../../../base/testing/retained-bytes.ts'
 import { shortOrLong } from '../../../base/testing/test-run.ts'
+import { NONE, OUT_OF_ORDER_SEQUENCE_NUMBER } from '../../../base/wire/errors.ts'
 import { decodeSnapshot, encodeSnapshot } from './producer-snapshot.ts'
 import { Producers } from './producer-state.ts'
 
@@ -85,6 +86,39 @@ describe('producer state', () => {
       assert.deepEqual(sorted(restart(producers)), sorted(...alone.map(restart)))
     })
     fc.assert(property, { numRuns: shortOrLong(15, 500) })
+  })
+
+  it("accepts a producer's next batch whenever it was forgotten, and otherwise no gap", () => {
+    const step = fc.constantFrom('write', 'end', 'end', 'bump', 'forget', 'pack', 'restart')
+    const property = fc.property(fc.array(step, { minLength: 10, maxLength: 30 }), (steps) => {
+      let producers = new Producers()
+      const next = { producerId: 1, producerEpoch: 0, baseSequence: 0, lastOffsetDelta: 0 }
+      const batch = () => ({ ...next, maxTimestampMs: 0, isTransactional: true })
+      let isKnown = false
+      steps.forEach((kind, offset) => {
+        if (kind === 'write') {
+          producers.replay(batch(), offset, offset, 0)
+          next.baseSequence++
+          isKnown = true
+        } else if (kind === 'bump') {
+          Object.assign(next, { producerEpoch: next.producerEpoch + 1, baseSequence: 0 })
+          isKnown = producers.has(1)
+        } else if (kind === 'forget') {
+          finish(producers.expire(1))
+          isKnown &&= producers.has(1)
+        } else if (kind === 'pack') {
+          write(producers, 2 + offset, offset, 0)
+          producers.pack()
+        } else if (kind === 'restart') producers = restored(finish(encodeSnapshot(producers)), 0)
+        const marker = { ...next, coordinatorEpoch: 0, isAbort: true, timestampMs: 0 }
+        if (kind === 'end' || kind === 'bump') producers.replayMarker(marker, offset, 0)
+        assert.equal(producers.check(batch(), true), NONE)
+        if (!isKnown) return
+        const gap = { ...batch(), baseSequence: next.baseSequence + 1 }
+        assert.equal(producers.check(gap, true), OUT_OF_ORDER_SEQUENCE_NUMBER)
+      })
+    })
+    fc.assert(property, { numRuns: shortOrLong(500, 10_000) })
   })
 
   for (const batches of [1, 5]) {

@@ -149,6 +149,11 @@ export class Producers {
     return this.get(producerId) !== undefined
   }
 
+  /** If false, `check` lets the producer continue with any sequence number. */
+  knowsSequence(producerId: number): boolean {
+    return this.get(producerId)?.isSequenceUnknown === false
+  }
+
   /** Returns the producer if it has an open transaction. */
   inTransaction(producerId: number): Producer | undefined {
     return this.#open.get(producerId)
@@ -235,7 +240,7 @@ export class Producers {
     if (isClient && producer.epoch !== -1) {
       if (batch.producerEpoch !== producer.epoch) {
         if (batch.baseSequence !== 0) return OUT_OF_ORDER_SEQUENCE_NUMBER
-      } else {
+      } else if (!producer.isSequenceUnknown) {
         const expected = advanceSequence(producer.lastSequence, 1)
         // Mutation test: accept-sequence-gap
         if (batch.baseSequence !== expected) return OUT_OF_ORDER_SEQUENCE_NUMBER
@@ -270,6 +275,7 @@ export class Producers {
       entry.offsetDelta = lastOffset - firstOffset
       entry.timestampMs = batch.maxTimestampMs
       batches.push(entry)
+      producer.isSequenceUnknown = false
     }
     producer.lastTimestampMs = batch.maxTimestampMs
     if (batch.isTransactional && producer.transactionStart < 0) {
@@ -282,7 +288,9 @@ export class Producers {
   /** Applies a marker. If it aborts a transaction, returns the entry for the transaction index. */
   replayMarker(marker: Marker, offset: number, nowMs: number): AbortedEntry | undefined {
     const { producerId } = marker
+    const isNew = !this.has(producerId)
     const producer = this.#enter(producerId, marker.producerEpoch, nowMs)
+    if (isNew) producer.isSequenceUnknown = true
     producer.coordinatorEpoch = marker.coordinatorEpoch
     producer.lastMarkerOffset = offset
     producer.lastTimestampMs = marker.timestampMs
@@ -404,6 +412,7 @@ export class Producers {
     if (producer.epoch !== epoch) {
       producer.epoch = epoch
       producer.batches.length = 0
+      producer.isSequenceUnknown = false
     }
     producer.seenMs = nowMs
     return producer

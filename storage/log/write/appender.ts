@@ -203,7 +203,7 @@ export class Appender {
 
   #mayHaveOvertaken(batch: ProducerBatch): boolean {
     const { producers, deps, offsets } = this.#state
-    if (producers.has(batch.producerId)) return false
+    if (producers.knowsSequence(batch.producerId)) return false
     this.#firstBatches ??= new FirstBatches()
     return this.#firstBatches.mustRetry(batch, offsets.end === 0, deps.clock.monotonicMs())
   }
