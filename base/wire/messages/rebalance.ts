@@ -16,6 +16,12 @@ const move = {
   to: array(int32()),
 }
 
+const plannedMove = {
+  ...move,
+  /** The target of the plan in progress, which keeps running while this one awaits confirmation. */
+  earlierTo: array(int32(), { tag: 0 }),
+}
+
 export const includeRebalance = bool({ tag: REBALANCE_TAG })
 
 /** The rebalance in progress. It has no moves if there is none. */
@@ -58,7 +64,7 @@ export const planResponse = struct(
     isSupported: bool(),
     /** The reason why there is no plan, or empty. */
     obstacle: string(),
-    moves: array({ ...move, sizeBytes: int64() }),
+    moves: array({ ...plannedMove, sizeBytes: int64() }),
     /** The number of moves that did not fit into one plan. */
     omittedCount: int32(),
     /** The partitions that stay on a leaving node because every other node has a replica. */
@@ -81,7 +87,7 @@ export const rebalanceChange = struct(
     /** `start` replaces the plan in progress, and `cancel` ends it. Empty for neither. */
     action: string(),
     throttleBytesPerSecond: int64(),
-    moves: array(move),
+    moves: array(plannedMove),
     /** Nodes that get no more replicas, and are unregistered once they are empty and stopped. */
     leavingNodes: array(int32()),
     joiningNodes: array(int32()),

@@ -96,7 +96,7 @@ export const CHANGES: Readonly<Record<string, Change>> = {
   'a reassignment to a new replica': (all, [, b, c, d]) => all.move(TOPIC, [d, b, c]),
   'a reassignment that only removes the leader': (all, [, b, c]) => all.move(TOPIC, [b, c]),
   'a rebalance': (all, [a, b, c, d]) => {
-    const moves = [{ topic: TOPIC, partition: 0, from: [a, b, c], to: [d, b, c], sizeBytes: 0 }]
+    const moves = [{ topic: TOPIC, partition: 0, from: [a, b, c], to: [d, b, c], earlierTo: [] }]
     const plan = { throttleBytesPerSecond: 1e9, moves, leavingNodes: [], joiningNodes: [] }
     return all.withClient((client) => startRebalance(remoteRequests(client), plan))
   },

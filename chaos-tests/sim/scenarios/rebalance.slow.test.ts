@@ -85,7 +85,7 @@ describe('rebalancing and resizing', () => {
     await Operated.play('lifted', play, FOURTH_LATER)
   })
 
-  for (const seed of seeds(2)) {
+  for (const seed of seeds(4)) {
     it(`carries out a plan although the last one has advanced, seed ${seed}`, async () => {
       const isAdding = seed % 2 === 0
       const play = async (all: Operated) => {
@@ -104,6 +104,8 @@ describe('rebalancing and resizing', () => {
         while ((await status()).moves.some(({ hasStarted }) => !hasStarted)) {
           await all.cluster.sim.runFor(50)
         }
+        const endsFirst = seed % 4 >= 2
+        while (endsFirst && (await status()).moveCount > 0) await all.cluster.sim.runFor(200)
         await all.ask(moves.start())
         const finished = moves.finish().catch((error: unknown) => error)
         all.wipe(5)

@@ -27,7 +27,8 @@ export function copyTimeMs(copies: readonly Copy[], bytesPerSecond: number): num
 }
 
 export function printPlan(plan: RebalancePlan, bytesPerSecond: number, format: Format): void {
-  const { moves, nodes, omittedCount } = plan
+  const { nodes, omittedCount } = plan
+  const moves = plan.moves.map(({ earlierTo: _, ...move }) => move)
   if (format === 'json') print(JSON.stringify({ moves, nodes }, null, 2))
   else if (format === 'ndjson') print(JSON.stringify({ moves, nodes }))
   else if (format === 'yaml') print(yamlOf({ moves, nodes }, '').join('\n'))

@@ -18,6 +18,8 @@ import { healthOfNode } from '../../client/node-health.ts'
 import { printStatus } from '../../output.ts'
 import { type Copy, copyTimeMs, totalBytes } from './plan-output.ts'
 
+type Move = Omit<RebalanceChange['moves'][number], 'earlierTo'>
+
 const POLL_MS = 250
 /** A broker may apply the last moves later than the controller, so it is asked this often. */
 const RESULT_CHECKS = 12
@@ -34,7 +36,7 @@ const MOVE_OVERHEAD_BYTES = 1_000_000
 /** Resolves when the rebalance has ended. Throws UserError if it cannot, or has been cancelled. */
 export async function followRebalance(
   cluster: Cluster,
-  planned: RebalanceChange['moves'],
+  planned: readonly Move[],
   goal: Goal,
 ): Promise<void> {
   const { clock } = cluster
@@ -119,11 +121,7 @@ async function remainingWork(cluster: Cluster, { moves }: RebalanceStatus) {
  * The end of a rebalance looks the same whether it was completed, cancelled or replaced. It has
  * succeeded if its moves were made, or if other moves have reached its goal.
  */
-async function expectMoved(
-  cluster: Cluster,
-  planned: RebalanceChange['moves'],
-  goal: Goal,
-): Promise<void> {
+async function expectMoved(cluster: Cluster, planned: readonly Move[], goal: Goal): Promise<void> {
   let missed = planned
   let isSettled = false
   for (let checks = 0; checks < RESULT_CHECKS; checks++) {
@@ -150,7 +148,7 @@ async function expectMoved(
 }
 
 /** A new plan may still exchange replicas once the goal's nodes have the right number. */
-function isReached({ joiningNodes, leavingNodes }: Goal, moves: RebalanceChange['moves']): boolean {
+function isReached({ joiningNodes, leavingNodes }: Goal, moves: readonly Move[]): boolean {
   const ids = [...joiningNodes, ...leavingNodes]
   if (ids.length === 0 || moves.some(({ from, to }) => to.length > from.length)) {
     return moves.length === 0

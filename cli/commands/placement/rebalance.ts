@@ -145,7 +145,7 @@ export class Moves {
     if (plan.obstacle === '') printPlan(plan, throttleBytesPerSecond, format)
     else if (mayContinue && earlier.length > 0) {
       printStatus(`continuing only those, because ${plan.obstacle}`)
-      plan = { ...plan, moves: earlier.map((move) => ({ ...move, sizeBytes: 0 })) }
+      plan = { ...plan, moves: earlier.map((move) => ({ ...move, earlierTo: [], sizeBytes: 0 })) }
     } else throw new UserError(plan.obstacle)
     const waits = options.wait === true
     return new Moves({ cluster, goal, plan, earlier, throttleBytesPerSecond, waits })

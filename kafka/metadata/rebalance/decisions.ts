@@ -10,7 +10,11 @@ import type { Decision, View } from '../controller/decision.ts'
 import { demotedNodes } from '../image/demoted-nodes.ts'
 import { isActive, leaderOf, type MetadataImage, type PartitionImage } from '../image/image.ts'
 import { ClusterRules } from '../partitions/cluster-rules.ts'
-import { changePartition, type PartitionTarget } from '../partitions/partition-change.ts'
+import {
+  changePartition,
+  type PartitionTarget,
+  wantedReplicas,
+} from '../partitions/partition-change.ts'
 import { cancellation, validateAssignment } from '../partitions/reassignments.ts'
 import { dedicatedNodes } from '../placement/cluster-layout.ts'
 import { MOVES_MAX } from './planning.ts'
@@ -44,15 +48,16 @@ export function decideStart(
   const started = unfinishedMoves(image).filter(({ state }) => state !== 'queued')
   const moves = new Map(started.map(({ move }) => [moveKey(move.topicId, move.index), move]))
   const dedicated = dedicatedNodes(image, settings)
-  for (const { topic: name, partition: index, from, to: given } of change.moves) {
+  for (const { topic: name, partition: index, from, earlierTo, to: given } of change.moves) {
     // A move ends when its first replica leads, which a dedicated controller would never do.
     const to = [...given].sort((a, b) => Number(dedicated.has(a)) - Number(dedicated.has(b)))
     const topic = image.topics.get(name)
     const partition = topic?.partitions[index]
     if (topic === undefined || partition === undefined) continue
-    const move = rebased(image, { topicId: topic.id, index, from, to }, partition)
+    const hasAdvanced = isSameList(wantedReplicas(partition), earlierTo)
+    const move = { topicId: topic.id, index, from: hasAdvanced ? earlierTo : from, to }
     if (stateOf(move, partition) === 'obsolete') continue
-    if (to.length < from.length) return rejected('A rebalance cannot remove replicas.')
+    if (to.length < move.from.length) return rejected('A rebalance cannot remove replicas.')
     const invalid = validateAssignment(to, partition, image, true)
     if (invalid !== undefined) return rejected(invalid.message)
     moves.set(moveKey(topic.id, index), move)
@@ -66,14 +71,6 @@ export function decideStart(
     ...leavingRecords(image, leaving),
   ]
   return { records, result: moves.size }
-}
-
-/** The plan in progress keeps starting its moves while its successor awaits confirmation. */
-function rebased(image: MetadataImage, move: Move, partition: PartitionImage): Move {
-  const earlier = storedPlan(image)?.moves.get(moveKey(move.topicId, move.index))
-  if (earlier === undefined || stateOf(move, partition) !== 'obsolete') return move
-  const isSuccessor = isSameList(earlier.from, move.from) && earlier.to.length <= move.to.length
-  return isSuccessor ? { ...move, from: earlier.to } : move
 }
 
 /**

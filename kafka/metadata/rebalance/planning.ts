@@ -192,7 +192,7 @@ class Summary {
   add(
     topic: string,
     partition: PartitionImage,
-    { replicas: plannedBefore, sizeBytes }: ExistingTopic['partitions'][number],
+    { replicas: earlierTo, sizeBytes }: ExistingTopic['partitions'][number],
     to: readonly number[],
     isEmptying: boolean,
   ): void {
@@ -200,8 +200,9 @@ class Summary {
     const leader = leaderOf(this.#image, partition)
     const needsElection = !isEmptying && leader !== to[0] && partition.isr.includes(to[0]!)
     // A queued move that this plan drops may start before it is replaced, and must then be undone.
-    const isMoved = !isSameList(from, to) || !isSameList(plannedBefore, to) || needsElection
-    if (isMoved) this.moves.push({ topic, partition: partition.index, from, to, sizeBytes })
+    const isMoved = !isSameList(from, to) || !isSameList(earlierTo, to) || needsElection
+    if (isMoved)
+      this.moves.push({ topic, partition: partition.index, from, earlierTo, to, sizeBytes })
     if (to.some((id) => this.loads.get(id)!.state === 'leaving')) {
       if (!this.stuck.has(topic)) this.stuck.set(topic, [])
       this.stuck.get(topic)!.push(partition.index)
