@@ -68,9 +68,15 @@ describe('cli/verify/verification', () => {
     assert.deepEqual(await blamed('demoted'), ['3 write'])
     disk.latencyUs = () => 100
     while (demotedNodes(nodes[0]!.quorum.image).size > 0) await world.runFor(5000)
+    const admin = adminOf(cluster, realRandom)
+    const single = { partitions: 3, replicationFactor: 1 }
+    await world.complete(admin.createTopics(['single'], single), 60_000)
     await world.complete(nodes[2]!.drain(30_000), 60_000)
     await world.runFor(5000)
 
+    assert.deepEqual(await blamed('offline'), ['3 connect'])
+    await world.complete(admin.deleteTopics(['single']), 60_000)
+    await world.runFor(1000)
     assert.deepEqual(await blamed('drained'), [])
     world.host('node-3').kill()
     assert.deepEqual(await blamed('stopped'), ['3 connect'])

@@ -19,7 +19,12 @@ import {
   describeNodes,
 } from '../../libraries/client/admin/nodes.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
-import { createTopic, deleteTopic, untilLed } from '../../libraries/client/admin/topics.ts'
+import {
+  createTopic,
+  deleteTopic,
+  readMetadata,
+  untilLed,
+} from '../../libraries/client/admin/topics.ts'
 import { certificateProblem } from '../../libraries/client/certificate-problem.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
 import { BrokerConnection } from '../../libraries/client/connection.ts'
@@ -195,6 +200,13 @@ export class Verification {
     const view = await viewAt(this.#cluster.deps, this.#cluster.options, hostPort(broker))
     if (view?.clusterId !== clusterId || view.drainedNodeId !== broker.brokerId)
       throw unavailable('the node is down, fenced or cut off from the controller')
+    const requests = remoteRequests(this.#cluster)
+    const { topics } = await requests.retried(() => readMetadata(requests, null))
+    const offline = topics.find(({ partitions }) =>
+      partitions.some((one) => one.leaderId < 0 && one.replicaNodes.includes(broker.brokerId)),
+    )
+    if (offline !== undefined)
+      throw unavailable(`the node is drained, and a partition of ${offline.name} has no leader`)
   }
 
   async #connect(broker: ClusterDescription['brokers'][number], clusterId: string): Promise<void> {
