@@ -456,6 +456,7 @@ describe('console', () => {
       await tab.sees('3 of 4')
       await tab.sees(/\d+ under-replicated/)
       assert.equal(await tab.page.getByText('The cluster is healthy').count(), 0)
+      await tab.sees('The cluster is degraded')
       await tab.sees(/^As a result: .*offline.*under-replicated/)
       assert.match(await tab.textOf('.findings > .finding:first-child'), /^Node 3 is down/)
       await tab.seesRow(/Lost records\s*0/, /[1-9]\d* read back/)

@@ -119,21 +119,30 @@ function Verdict({ overview }: { overview: Overview }) {
   const { underReplicated, underMinIsr, offline } = overview.counts
   const absent = overview.nodes.filter(({ state }) => state !== 'up')
   const isDegraded =
-    absent.length + underReplicated + underMinIsr + offline > 0 || overview.controller === null
-  const hasProblem = list.some(({ severity }) => severity !== 'info')
+    absent.length + underReplicated + underMinIsr + offline > 0 ||
+    overview.controller === null ||
+    list.some(({ severity }) => severity === 'critical')
+  const hasWarnings = list.some((one) => one.severity !== 'info' || one.kind === 'too-few-replicas')
+  const verdict = hasWarnings
+    ? 'The cluster is working, but has warnings'
+    : 'The cluster is healthy'
   const undecided = data?.unknown ?? []
   return (
     <>
-      {!hasProblem && isDegraded && (
+      {isDegraded && (
         <Notice tone="warn" title="The cluster is degraded">
           {absent.map(({ id, state }) => `Node ${id} is ${state}. `)}
           {overview.controller === null && 'There is no controller. '}
           {underReplicated + underMinIsr + offline > 0 && 'Some partitions lack replicas. '}
+          {overview.controller !== null && offline === 0 && 'Every partition still has a leader. '}
           <a href={href(['timeline'])}>See what happened</a>
         </Notice>
       )}
-      {!hasProblem && !isDegraded && (
-        <Notice tone="good" title={data && !error ? 'The cluster is healthy' : 'All nodes are up'}>
+      {!isDegraded && (
+        <Notice
+          tone={hasWarnings ? 'warn' : 'good'}
+          title={data && !error ? verdict : 'All nodes are up'}
+        >
           <span class="muted">
             Every partition{session.value?.isRestricted && ' of your topics'} has a leader, and its
             replicas are in sync. {error && `Findings are unavailable: ${error.message}`}
