@@ -68,7 +68,7 @@ describe('base/real/exposition', () => {
   })
 
   for (const hasSeries of [true, false]) {
-    it(`lets a request take many turns after a slow family, with series: ${hasSeries}`, async () => {
+    it(`lets a request take many turns after a slow family, series: ${hasSeries}`, async () => {
       const scheduler = new Scheduler()
       const clock = new SimClock(scheduler)
       let spentMs = 0
