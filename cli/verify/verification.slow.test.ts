@@ -71,6 +71,7 @@ describe('cli/verify/verification', () => {
     const admin = adminOf(cluster, realRandom)
     const single = { partitions: 3, replicationFactor: 1 }
     await world.complete(admin.createTopics(['single'], single), 60_000)
+    const strict = { replicationFactor: 3, configs: { 'min.insync.replicas': '3' } }
     await world.complete(nodes[2]!.drain(30_000), 60_000)
     await world.runFor(5000)
 
@@ -78,6 +79,10 @@ describe('cli/verify/verification', () => {
     await world.complete(admin.deleteTopics(['single']), 60_000)
     await world.runFor(1000)
     assert.deepEqual(await blamed('drained'), [])
+    await world.complete(admin.createTopics(['strict'], strict), 60_000)
+    await world.runFor(1000)
+    assert.deepEqual(await blamed('unwritable'), ['3 connect'])
+    await world.complete(admin.deleteTopics(['strict']), 60_000)
     world.host('node-3').kill()
     assert.deepEqual(await blamed('stopped'), ['3 connect'])
     for (const name of ['outside', 'node-1', 'node-2']) world.host(name).kill()

@@ -202,11 +202,18 @@ export class Verification {
       throw unavailable('the node is down, fenced or cut off from the controller')
     const requests = remoteRequests(this.#cluster)
     const { topics } = await requests.retried(() => readMetadata(requests, null))
-    const offline = topics.find(({ partitions }) =>
-      partitions.some((one) => one.leaderId < 0 && one.replicaNodes.includes(broker.brokerId)),
-    )
-    if (offline !== undefined)
-      throw unavailable(`the node is drained, and a partition of ${offline.name} has no leader`)
+    const { brokers } = await describeNodes(requests)
+    const healths = await Promise.all(brokers.map((one) => healthOfNode(this.#cluster, one)))
+    const blocked = healths
+      .flatMap(({ findings }) => findings)
+      .flatMap(({ kind, resource }) => (kind === 'partition-not-writable' ? resource : []))
+    for (const { name, partitions } of topics) {
+      for (const { partitionIndex, leaderId, replicaNodes } of partitions) {
+        const id = `${name}-${partitionIndex}`
+        if (replicaNodes.includes(broker.brokerId) && (leaderId < 0 || blocked.includes(id)))
+          throw unavailable(`the node is drained, but partition ${id} needs it; restart the node`)
+      }
+    }
   }
 
   async #connect(broker: ClusterDescription['brokers'][number], clusterId: string): Promise<void> {
