@@ -17,7 +17,8 @@ export function describePlan(plan: Plan): string {
   const kinds = [...new Set(plan.faults.map(({ name }) => name))].join(' ')
   const { nodes, actors, faults, acts } = plan
   const operator = acts === undefined ? '' : `, ${acts.length} operator actions`
-  return `${nodes} nodes, ${actors.length} clients, ${faults.length} faults (${kinds})${operator}`
+  const planned = `${faults.length} planned faults (${kinds})`
+  return `${nodes} nodes, ${actors.length} clients, ${planned}${operator}`
 }
 
 /** Describes a run's first violation, or returns undefined if there is none. */
