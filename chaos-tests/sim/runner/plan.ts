@@ -253,11 +253,19 @@ function withUnequalNodes(plan: Plan, random: SimRandom): Plan {
       ...(random.chance(0.3) && { 'replica.lag.time.max.ms': random.pick(['2000', '10000']) }),
     }
   })
+  // The successor of a removed leader waits for the longest lease (decision 4), and a reassignment
+  // can end long after the faults. A producer that does not retry must outwait that lease.
+  const leaseMs = Math.max(...nodeSettings.map((one) => Number(one['broker.session.timeout.ms'])))
+  const actors = plan.actors.map((actor) => {
+    const { spec } = actor
+    if (spec.kind !== 'plain-producer') return actor
+    return { ...actor, spec: { ...spec, timeoutMs: Math.max(spec.timeoutMs, leaseMs + 800) } }
+  })
   return {
     ...plan,
     // The latency `far` would add to the distances, and take them beyond what is supported.
     ...(random.chance(0.5) && plan.latency !== 'far' && { roundTripsMs }),
-    ...(random.chance(0.3) && { nodeSettings }),
+    ...(random.chance(0.3) && { nodeSettings, actors }),
   }
 }
 
