@@ -182,9 +182,10 @@ export class HealthMonitor {
     yield* slowNodeSymptoms(this.demotions())
     const { isOutdated } = this
     yield* replicaSymptoms({ nodeId, store, partitions, coordinators, isOutdated })
-    const open = [...partitions.all()].filter(({ tier }) => !isOutdated && !tier.rejectsClients)
+    const all = [...partitions.all()]
+    const open = all.filter((one) => one.isLeader && !isOutdated && !one.tier.rejectsClients)
     yield* this.openTransactions.symptoms(open)
-    yield* this.tier.symptoms(partitions.all())
+    yield* this.tier.symptoms(all)
     yield* mirrorSymptoms(this.#deps.mirror.copies)
   }
 }

@@ -196,6 +196,8 @@ export class Source {
   readonly clock: Clock
   readonly lags: GroupLags
   readonly diagnosis: SourceDeps['diagnosis']
+  /** The report of the current scrape. Two families share it, because it scans every partition. */
+  health: HealthReport | undefined
   readonly #disk: Disk
   readonly #labels = new WeakMap<ScrapedPartition, FixedLabels>()
   readonly #spaces = new Map<string, DiskSpace>()
