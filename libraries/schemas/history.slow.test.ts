@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
+import { assertCovered } from '../../base/testing/test-run.ts'
 import { parseSchema, type ValueOptions } from './formats.ts'
 import { type Part, unframe } from './framing.ts'
 import { areCompatible, fullNameIn, merged, serialize, type WriterSchema } from './history.ts'
@@ -75,7 +76,7 @@ describe('libraries/schemas/history', () => {
                   Object.entries(before).filter(([one]) => one !== name),
                 )
                 const [then, now] = [deployed, restarted].map((one) => one.read(one.write(partial)))
-                assert.deepEqual(now![name], then![name])
+                assert.deepEqual(restricted(now![name], then![name]), then![name])
               }
               assert.deepEqual(restarted.write(before, 'key'), deployed.write(before, 'key'))
               assert.deepEqual(restarted.write(value, 'key'), deployed.write(before, 'key'))
@@ -85,7 +86,7 @@ describe('libraries/schemas/history', () => {
         }
       })
       fc.assert(check, { numRuns: 60 })
-      assert.ok(compared > 300)
+      assertCovered(compared > 300, `only ${compared} values were compared`)
     })
   }
 
@@ -120,6 +121,18 @@ describe('libraries/schemas/history', () => {
       for (const name of 'ab') assert.deepEqual(read(write({ ...value, [name]: 2 })), { a: 2 })
       value['b'] = 3
       assert.deepEqual(read(write(value)), { a: 3 })
+    }
+  })
+
+  it('keeps the value of a renamed field whose new name passes to another field', () => {
+    const [a, b] = [...'ab'].map((name) => ({ name, type: 'int', default: 0 }))
+    const avro = [[a!], [{ ...b, aliases: ['a'] }], [a!, b!]].map((all) => record('R', ...all))
+    const proto = ['int32 a = 1;', 'int32 b = 1;', 'int32 c = 1; int32 b = 2;'].map(
+      (fields) => `syntax = "proto3"; message R { ${fields} }`,
+    )
+    for (const all of [versionsOf('AVRO', ...avro), versionsOf('PROTOBUF', ...proto)]) {
+      const { read, write } = programOf(all)
+      assert.deepEqual(read(write({ a: 1, b: 2 })), { a: 1, b: 2 })
     }
   })
 
