@@ -127,6 +127,7 @@ function Verdict({ overview }: { overview: Overview }) {
     ? 'The cluster is working, but has warnings'
     : 'The cluster is healthy'
   const undecided = data?.unknown ?? []
+  const every = `Every partition${session.value?.isRestricted ? ' of your topics' : ''}`
   return (
     <>
       {isDegraded && (
@@ -134,7 +135,7 @@ function Verdict({ overview }: { overview: Overview }) {
           {absent.map(({ id, state }) => `Node ${id} is ${state}. `)}
           {overview.controller === null && 'There is no controller. '}
           {underReplicated + underMinIsr + offline > 0 && 'Some partitions lack replicas. '}
-          {overview.controller !== null && offline === 0 && 'Every partition still has a leader. '}
+          {overview.controller !== null && offline === 0 && `${every} still has a leader. `}
           <a href={href(['timeline'])}>See what happened</a>
         </Notice>
       )}
@@ -144,8 +145,8 @@ function Verdict({ overview }: { overview: Overview }) {
           title={data && !error ? verdict : 'All nodes are up'}
         >
           <span class="muted">
-            Every partition{session.value?.isRestricted && ' of your topics'} has a leader, and its
-            replicas are in sync. {error && `Findings are unavailable: ${error.message}`}
+            {every} has a leader, and its replicas are in sync.{' '}
+            {error && `Findings are unavailable: ${error.message}`}
             {undecided.length > 0 && (
               <span title={undecided.map(({ kind, reason }) => `${kind}: ${reason}`).join('\n')}>
                 The checks for trends, such as a filling disk, start once there is enough data.
