@@ -4,7 +4,7 @@ import { SimClock } from '../../base/sim/clock.ts'
 import { SimDisk } from '../../base/sim/disk.ts'
 import { SimRandom } from '../../base/sim/random.ts'
 import { Scheduler } from '../../base/sim/scheduler.ts'
-import { SEED, seeds } from '../../base/testing/test-run.ts'
+import { assertCovered, SEED, seeds } from '../../base/testing/test-run.ts'
 import { encodeBatch } from '../../base/wire/batch/records.ts'
 import { loadLog } from '../../kafka/coordinator/load.ts'
 import { DEFAULT_LOG_CONFIG } from '../../storage/log/config.ts'
@@ -36,7 +36,7 @@ describe('node/coordination/coordinator-tables', () => {
         reached.set(name, (reached.get(name) ?? 0) + count)
       }
     }
-    for (const name of REACHED) assert.ok((reached.get(name) ?? 0) > 0, `${name} was reached`)
+    for (const name of REACHED) assertCovered((reached.get(name) ?? 0) > 0, `${name} was reached`)
   })
 
   it('finishes a load when compaction removed records whose successors were lost', async () => {

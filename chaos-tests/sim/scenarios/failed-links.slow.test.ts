@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { variants } from '../../../base/testing/test-run.ts'
+import { NEWCOMER_MS } from '../../../base/timings.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import {
   NONE,
@@ -112,6 +113,8 @@ describe('chaos-tests/sim/scenarios/failed-links', () => {
       await register(1)
       await all.moved(REGISTRY_TOPIC.name, IDS)
       await all.until('node 1 leads the registry', () => isRestored(all))
+      // The controller would rather demote a node that has only just registered.
+      await all.runFor(NEWCOMER_MS)
       block(all, blocked, 'port unreachable')
       await all.runFor(5000)
       assert.deepEqual(demoted(all), [3])
