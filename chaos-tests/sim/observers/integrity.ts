@@ -43,6 +43,9 @@ export class IntegrityWatch {
     const [own, expected] = [follower, leader].map(({ log }) =>
       log
         .epochStarts(fromOffset)
+        // No epoch ends where epoch 0 begins. A restored log can start with a gap, which only a
+        // replica that has run recovery counts as part of that epoch.
+        .map((one) => (one.epoch === 0 ? { ...one, startOffset: 0 } : one))
         .filter(({ startOffset }) => startOffset < toOffset)
         .map(({ epoch, startOffset }) => `${epoch}@${Math.max(startOffset, fromOffset)}`)
         .join(' '),
