@@ -58,6 +58,28 @@ describe('top', () => {
 })
 
 describe('countDistinct', () => {
+  it('counts records whose timestamps are less than the grace of an upstream window', async () => {
+    const other = { ...numbers, name: 'other' }
+    const d = driver(
+      app('early', (t) => {
+        const held = t
+          .stream(other)
+          .window(tumbling(10, { grace: 100 }))
+          .count('held')
+          .final()
+        const all = held.keyBy('keys', (_, { key }) => key, string).merge(t.stream(numbers))
+        all
+          .window(tumbling(10, { grace: 0 }))
+          .countDistinct('n', Number)
+          .final()
+          .to(out)
+      }),
+    )
+    for (const ms of [1, 2, 500]) await d.send(numbers, 'k', ms, { timestampMs: ms })
+    await d.send(other, 'k', 0, { timestampMs: 500 })
+    assert.deepEqual(values(d.read(out)), [2])
+  })
+
   it('ignores the order of properties', async () => {
     const by = (n: number) => [n === 1 ? { x: 1, y: [0] } : { y: [0], x: n % 2 }]
     const d = driver(app('shop', (t) => ({ n: t.stream(numbers).countDistinct('n', by) })))

@@ -88,7 +88,7 @@ export function distinct(input: Edge, store: Store, { by, untilMs, graceMs }: Di
         const scope = (graceMs === undefined ? '' : dueText(dueMs)) + identity
         const id = indexPrefix(seen.cells.textOf(key)) + scope
         const nowMs = untilMs === undefined ? -1 : task.eventMs()
-        if ((seen.get(id) ?? -1) > nowMs) {
+        if ((seen.get(id) ?? -Infinity) > nowMs) {
           // An outlier hides only the records that are near it.
           const seenMs = seen.cells.at(id, undefined, false).timestampMs
           if (seenMs <= dueMs || !task.isOutlier(seenMs)) return
