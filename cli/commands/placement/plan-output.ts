@@ -26,6 +26,10 @@ export function copyTimeMs(copies: readonly Copy[], bytesPerSecond: number): num
   return (Math.max(0, ...loads.values()) / bytesPerSecond) * 1000
 }
 
+/** A move without a copy changes the leader, removes a replica or withdraws an earlier move. */
+const isCopied = ({ from, to }: RebalancePlan['moves'][number]): boolean =>
+  to.some((id) => !from.includes(id))
+
 export function printPlan(plan: RebalancePlan, bytesPerSecond: number, format: Format): void {
   const { nodes, omittedCount } = plan
   const moves = plan.moves.map(({ earlierTo: _, ...move }) => move)
@@ -43,11 +47,11 @@ export function printPlan(plan: RebalancePlan, bytesPerSecond: number, format: F
     bytesPerSecond === Number.MAX_SAFE_INTEGER
       ? 'without a throttle'
       : `at ${bytesText(bytesPerSecond)}/s per node`
-  const leaderOnly = moves.filter(({ from, to }) => to.every((id) => from.includes(id))).length
+  const withoutCopy = plan.moves.filter((move) => !isCopied(move)).length
   printStatus(
     `${counted(moves.length, 'move')}: ${counted(copies.length, 'replica')} to copy ` +
       `(${bytesText(totalBytes(copies))} ${rate}${time}), ` +
-      `and ${leaderOnly} that only change the leader`,
+      `and ${counted(withoutCopy, 'move')} without a copy`,
   )
   if (omittedCount > 0) {
     printStatus(`${omittedCount} more moves do not fit into one plan; run the command again later`)
@@ -57,7 +61,6 @@ export function printPlan(plan: RebalancePlan, bytesPerSecond: number, format: F
 function printTables({ moves, nodes }: RebalancePlan, format: Format): void {
   const listed = format === 'wide' ? moves : moves.slice(0, LISTED_MOVES_MAX)
   if (listed.length > 0) {
-    const isCopied = ({ from, to }: (typeof moves)[number]) => to.some((id) => !from.includes(id))
     printRows(
       listed,
       [

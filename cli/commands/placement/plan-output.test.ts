@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict'
+import { printPlan } from './plan-output.ts'
+
+describe('cli/commands/placement/plan-output', () => {
+  it('does not call a withdrawn move or a removed replica a change of leader', () => {
+    const moves = [
+      { from: [1, 2], earlierTo: [1, 2], to: [3, 4] },
+      { from: [1, 2], earlierTo: [1, 3], to: [1, 2] },
+      { from: [1, 2], earlierTo: [1, 2], to: [1] },
+    ].map((move, partition) => ({ topic: 'orders', partition, sizeBytes: 1, ...move }))
+    const [out, error] = [process.stdout.write, process.stderr.write]
+    const lines: string[] = []
+    process.stdout.write = () => true
+    process.stderr.write = (text: string) => lines.push(text) > 0
+    try {
+      printPlan({ moves, nodes: [], omittedCount: 0, stuck: [] }, 1000, 'json')
+    } finally {
+      process.stdout.write = out
+      process.stderr.write = error
+    }
+    const status = lines.join('')
+    assert.deepEqual(status.match(/\d+ (moves|replicas)/g), ['3 moves', '2 replicas', '2 moves'])
+    assert.doesNotMatch(status, /leader/)
+  })
+})
