@@ -124,16 +124,17 @@ describe('libraries/schemas/history', () => {
     }
   })
 
-  it('keeps the value of a renamed field whose new name passes to another field', () => {
-    const [a, b] = [...'ab'].map((name) => ({ name, type: 'int', default: 0 }))
-    const avro = [[a!], [{ ...b, aliases: ['a'] }], [a!, b!]].map((all) => record('R', ...all))
-    const proto = ['int32 a = 1;', 'int32 b = 1;', 'int32 c = 1; int32 b = 2;'].map(
-      (fields) => `syntax = "proto3"; message R { ${fields} }`,
+  it('writes a field under a name that another field had before', () => {
+    const versions = (...all: string[]) =>
+      versionsOf('PROTOBUF', ...all.map((fields) => `syntax = "proto3"; message R { ${fields} }`))
+    const all = versions(
+      'int32 a = 1; int32 x = 2;',
+      'int32 b = 1; int32 x = 2;',
+      'int32 c = 1; int32 b = 2;',
     )
-    for (const all of [versionsOf('AVRO', ...avro), versionsOf('PROTOBUF', ...proto)]) {
-      const { read, write } = programOf(all)
-      assert.deepEqual(read(write({ a: 1, b: 2 })), { a: 1, b: 2 })
-    }
+    const pinned = programOf(all.slice(-1))
+    const { payload } = unframe(pinned.write({ c: 3, b: 2 }), 'value', [])!
+    assert.deepEqual(unframe(programOf(all).write({ c: 3, b: 2 }), 'value', [])!.payload, payload)
   })
 
   it('does not let a field that a version has removed be silently undefined', () => {

@@ -36,22 +36,6 @@ export function addNames(target: Data, name: string, laterNames: readonly string
   }
 }
 
-interface NamedField {
-  readonly name: string
-  readonly history?: { readonly laterNames: readonly string[] } | undefined
-}
-
-/** Drops the later names that belong to another field, so that a property sets only one field. */
-export function withDistinctNames<F extends NamedField>(fields: readonly F[]): F[] {
-  const taken = new Set(fields.map(({ name }) => name))
-  return fields.map((field) => {
-    if (field.history === undefined) return field
-    const laterNames = field.history.laterNames.filter((name) => !taken.has(name))
-    for (const name of laterNames) taken.add(name)
-    return { ...field, history: { ...field.history, laterNames } }
-  })
-}
-
 /** Like `own`, but ignores a hidden property. */
 export function visible(source: Readonly<Data>, name: string): unknown {
   const isHidden = Object.getOwnPropertyDescriptor(source, name)?.enumerable === false

@@ -1,7 +1,6 @@
 /** Gives a version of an Avro schema the forms that its values had in earlier versions. */
 import { isDeepStrictEqual } from 'node:util'
 import { printJson } from '../json-text.ts'
-import { withDistinctNames } from '../properties.ts'
 import type { Differences } from '../schema.ts'
 import { defaultedOf } from './decode.ts'
 import { logicalTypeOf } from './logical-types.ts'
@@ -144,8 +143,9 @@ class Merger {
       pairs.has(field) ? this.#field(field, pairs.get(field)!, type) : alone(field, field),
     )
     for (const { name } of left) this.#differences.narrowed.add(`${type.name}.${name}`)
-    for (const field of left) fields.push(alone(field, undefined))
-    for (const field of withDistinctNames(fields)) record.fields.set(field.name, field)
+    for (const field of [...fields, ...left.map((one) => alone(one, undefined))]) {
+      record.fields.set(field.name, field)
+    }
     return record
   }
 

@@ -1,5 +1,4 @@
 /** Gives a version of a Protobuf message the forms that its values had in earlier versions. */
-import { withDistinctNames } from '../properties.ts'
 import type { Differences } from '../schema.ts'
 import { fieldOf, isInteger } from './decode.ts'
 import { type Enum, type Field, hasPresence, type Message, optionOf } from './types.ts'
@@ -38,7 +37,6 @@ export class MessageMerger {
         ({ name }) => name,
       ),
     )
-    const fields: Field[] = []
     for (const declared of message.fields) {
       const old = fieldOf(earlier, declared.number)
       const source = old ?? declared
@@ -61,15 +59,14 @@ export class MessageMerger {
       }
       if (formOf(field, merged) !== formOf(declared, message)) changed.add(path)
       if (isInteger(source) && source.type !== declared.type) narrowed.add(path)
-      fields.push(field)
+      merged.fields.push(field)
     }
     for (const old of earlier.fields.filter(({ number }) => !fieldOf(message, number))) {
       const laterNames = old.history?.laterNames ?? []
       const history = { declared: undefined, laterNames, hasPresence: hasPresence(old, earlier) }
-      fields.push({ ...old, history })
+      merged.fields.push({ ...old, history })
       narrowed.add(`${message.fullName}.${old.name}`)
     }
-    for (const field of withDistinctNames(fields)) merged.fields.push(field)
     return merged
   }
 

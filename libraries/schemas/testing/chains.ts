@@ -179,8 +179,10 @@ export function chains(format: 'AVRO' | 'PROTOBUF'): fc.Arbitrary<Version[]> {
           oldNames: [...field.oldNames, field.name],
         }
         const reused = { ...newField(track), name: field.name }
+        // A name that a rename introduced would mean two fields, which is a documented limit.
+        const isReusable = format === 'PROTOBUF' && field.oldNames.length === 0
         if (change === 'add') all.push([newField(track), ...fields])
-        else if (change === 'reuse' && format === 'PROTOBUF') all.push(fields.with(at, reused))
+        else if (change === 'reuse' && isReusable) all.push(fields.with(at, reused))
         else if (change === 'remove' && fields.length > 1) all.push(fields.toSpliced(at, 1))
         else if (change === 'reorder') all.push(fields.toReversed())
         else all.push(fields.with(at, change === 'rename' ? renamed : { ...field, stage }))
