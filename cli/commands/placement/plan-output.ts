@@ -26,6 +26,11 @@ export function copyTimeMs(copies: readonly Copy[], bytesPerSecond: number): num
   return (Math.max(0, ...loads.values()) / bytesPerSecond) * 1000
 }
 
+export const throttleText = (bytesPerSecond: number): string =>
+  bytesPerSecond === Number.MAX_SAFE_INTEGER
+    ? 'without a throttle'
+    : `with a throttle of ${bytesText(bytesPerSecond)}/s per node`
+
 /** A move without a copy changes the leader, removes a replica or withdraws an earlier move. */
 const isCopied = ({ from, to }: RebalancePlan['moves'][number]): boolean =>
   to.some((id) => !from.includes(id))
@@ -43,14 +48,10 @@ export function printPlan(plan: RebalancePlan, bytesPerSecond: number, format: F
   )
   const timeMs = copyTimeMs(copies, bytesPerSecond)
   const time = timeMs < 1000 ? '' : `, about ${durationText(timeMs)}`
-  const rate =
-    bytesPerSecond === Number.MAX_SAFE_INTEGER
-      ? 'without a throttle'
-      : `at ${bytesText(bytesPerSecond)}/s per node`
   const withoutCopy = plan.moves.filter((move) => !isCopied(move)).length
   printStatus(
     `${counted(moves.length, 'move')}: ${counted(copies.length, 'replica')} to copy ` +
-      `(${bytesText(totalBytes(copies))} ${rate}${time}), ` +
+      `(${bytesText(totalBytes(copies))} ${throttleText(bytesPerSecond)}${time}), ` +
       `and ${counted(withoutCopy, 'move')} without a copy`,
   )
   if (omittedCount > 0) {

@@ -16,7 +16,7 @@ import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { expectNotIsolated } from '../../client/brokers.ts'
 import { healthOfNode } from '../../client/node-health.ts'
 import { printStatus } from '../../output.ts'
-import { type Copy, copyTimeMs, totalBytes } from './plan-output.ts'
+import { type Copy, copyTimeMs, throttleText, totalBytes } from './plan-output.ts'
 
 type Move = Omit<RebalanceChange['moves'][number], 'earlierTo'>
 
@@ -28,7 +28,6 @@ const REPORT_MS_MIN = 2000
 const REPORT_MS_MAX = 30_000
 /** After this long without progress, the reason replaces the estimate. */
 export const STALLED_MS = 4000
-const THROTTLE_HINT = '; check that --throttle exceeds the rate of the producers'
 const OBSTACLES_MAX = 3
 /** A move takes about as long as copying this many bytes, even if the partition is empty. */
 const MOVE_OVERHEAD_BYTES = 1_000_000
@@ -60,8 +59,8 @@ export async function followRebalance(
       let outlook = `about ${durationText(leftMs)} left`
       if (downIds.length > 0) outlook = `waiting for nodes that are down: ${downIds.join(', ')}`
       else if (stalledMs >= STALLED_MS) {
-        const reasons = (await obstaclesOf(cluster)) || THROTTLE_HINT
-        outlook = `no progress for ${durationText(stalledMs)}${reasons}`
+        const rate = throttleText(status.throttleBytesPerSecond)
+        outlook = `no progress for ${durationText(stalledMs)} ${rate}${await obstaclesOf(cluster)}`
       }
       const { moveCount, moves } = status
       const done = `${moveCount - moves.length} of ${counted(moveCount, 'move')} done`

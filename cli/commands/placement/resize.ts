@@ -211,8 +211,11 @@ async function expectRegistered(cluster: Cluster, ids: readonly number[]): Promi
 async function whenRunning(cluster: Cluster, ids: readonly number[]): Promise<void> {
   const absent = await absentAfterWaiting(cluster, ids)
   if (absent === undefined) return
-  const advice = "start it with the cluster's controller.quorum.voters, and check its log"
-  throw new UserError(`node ${absent} has not joined the cluster; ${advice}`, EXIT.notFound)
+  throw new UserError(
+    `node ${absent} has not joined the cluster, or is drained; start or restart it with the ` +
+      "cluster's controller.quorum.voters, and check its log",
+    EXIT.notFound,
+  )
 }
 
 /** Returns a node that is still not running after the client's timeout, if there is one. */

@@ -100,7 +100,7 @@ function obstacleOf(
   }
   if (down !== undefined) {
     return (
-      `node ${down} is down or shutting down, so the result would not be even; start it, or ` +
+      `node ${down} is down or drained, so the result would not be even; restart it, or ` +
       `run \`${commandOf('odradek node remove', [down])}\` if it is gone`
     )
   }
