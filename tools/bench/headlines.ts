@@ -8,15 +8,15 @@ export const HEADLINE_SECONDS = 8
 
 const ROWS = [
   [
-    '20 producers and 3 groups at 1,000 records/s: p99 in ms',
+    '20 producers and 3 groups at 1,000 records/s: p99 latency in ms',
     'delivery-services',
     '1000/s: p99 ms',
   ],
-  ['The same: cores of all brokers', 'delivery-services', '1000/s: cores'],
-  ['100 partitions at 6,000 records/s: p99 in ms', 'delivery-pipeline', '6000/s: p99 ms'],
-  ['The same: cores of all brokers', 'delivery-pipeline', '6000/s: cores'],
+  ['CPU cores that the brokers use for that load', 'delivery-services', '1000/s: cores'],
+  ['100 partitions at 6,000 records/s: p99 latency in ms', 'delivery-pipeline', '6000/s: p99 ms'],
+  ['CPU cores that the brokers use for that load', 'delivery-pipeline', '6000/s: cores'],
   ['100 partitions, as fast as possible: records/s', 'keyed-max-100p', 'records/s'],
-  ['One node with large zstd batches and `acks=1`: MB/s', 'bulk', 'zstd: MB/s'],
+  ['One node, large zstd batches, no fsync: uncompressed MB/s', 'bulk', 'zstd: MB/s'],
 ] as const
 
 export const HEADLINE_BENCHMARKS: ReadonlySet<string> = new Set(ROWS.map(([, name]) => name))
