@@ -42,8 +42,8 @@ function fileOf(outermost: readonly Member[]) {
 
 export const nestedMessages = fc.array(members(2), { minLength: 1, maxLength: 2 }).map(fileOf)
 
-/** Returns the same small files on every call. */
+/** Returns the same small files on every call. The first has a position that means two messages. */
 export function smallSamples(count: number) {
   const small = nestedMessages.filter(({ messages }) => messages.length < 10)
-  return fc.sample(small, { seed: SEED, numRuns: count })
+  return [fileOf([[1, [], []]]), ...fc.sample(small, { seed: SEED, numRuns: count - 1 })]
 }
