@@ -55,9 +55,10 @@ async function inject(fault: Fault, node: ServerProcess): Promise<void> {
   else await node.stop()
 }
 
+/** A resumed node would report a stall, and stalls on most nodes lengthen the sessions. */
 async function recover(fault: Fault, node: ServerProcess): Promise<void> {
-  if (fault === 'stop') node.signal('SIGCONT')
-  else await node.start()
+  if (fault === 'stop') await node.kill()
+  await node.start()
 }
 
 /**
