@@ -8,12 +8,13 @@ describe('cli/commands/placement/plan-output', () => {
       { from: [1, 2], earlierTo: [1, 3], to: [1, 2] },
       { from: [1, 2], earlierTo: [1, 2], to: [1] },
     ].map((move, partition) => ({ topic: 'orders', partition, sizeBytes: 1, ...move }))
+    const plan = { isSupported: true, obstacle: '', moves, nodes: [], omittedCount: 0, stuck: [] }
     const [out, error] = [process.stdout.write, process.stderr.write]
     const lines: string[] = []
     process.stdout.write = () => true
     process.stderr.write = (text: string) => lines.push(text) > 0
     try {
-      printPlan({ moves, nodes: [], omittedCount: 0, stuck: [] }, 1000, 'json')
+      printPlan(plan, 1000, 'json')
     } finally {
       process.stdout.write = out
       process.stderr.write = error
