@@ -64,7 +64,7 @@ async function warningsOf(all: Operated) {
 }
 
 describe('rebalancing and resizing', () => {
-  silenceOutput()
+  const printed = silenceOutput()
 
   it('adds a node although it is wiped, and a new plan lifts the throttle', async () => {
     const play = async (all: Operated) => {
@@ -144,14 +144,25 @@ describe('rebalancing and resizing', () => {
     await Operated.play('reweighed', play, FOURTH_LATER)
   })
 
-  it('fails to add a node if its moves are cancelled', async () => {
+  it('names a drain as a possible reason why a node cannot take its share', async () => {
+    const play = async (all: Operated) => {
+      await all.ask(all.node(4).running!.drain(10_000))
+      const client = all.connect()
+      await all.ask(assert.rejects(rebalance(client, 'text', NOW), /node 4 is down or drained/))
+      await all.ask(assert.rejects(addNodes(client, 'text', [4], NOW), /node 4 .* or is drained/))
+    }
+    await Operated.play('drained share', play, { nodes: 4 })
+  })
+
+  it('shows the throttle of stalled moves, and fails if they are cancelled', async () => {
     const play = async (all: Operated) => {
       await create(all, 'orders', 8, 3)
       await fill(all, 'orders', 4)
       await all.start(4)
-      const adding = addNodes(all.connect(), 'text', [4], { ...NOW, throttle: '50KB' })
+      const adding = addNodes(all.connect(), 'text', [4], { ...NOW, throttle: '10KB' })
       const rejection = assert.rejects(adding, /cancelled/)
-      await all.until('the moves have begun', () => isMoving(all))
+      await all.until('the moves have stalled', () => printed().includes('no progress'))
+      assert.match(printed(), /no progress for \d+ s with a throttle of 10 KB\/s per node/)
       await all.withClient((one) => cancelRebalance(remoteRequests(one)))
       await all.ask(rejection)
     }
