@@ -85,7 +85,10 @@ export function windowsOf<S extends Vertex>(
       const merged = near.reduce((sum, one) => fold.merge!(sum, one.sum), fold.init())
       put({ key, startMs, endMs, sum: fold.add(merged, value, key), timestampMs: endMs })
     } else {
-      const timesMs = [...(timesOf.get(idOf(key)) ?? []), atMs]
+      // A repeating timer yields thousands of times, so those without an open window are dropped.
+      const isOpen = (ms: number) =>
+        closesMs({ startMs: ms + 1, endMs: ms + 1 + windows.sizeMs }) > nowMs
+      const timesMs = [...(timesOf.get(idOf(key)) ?? []).filter(isOpen), atMs]
       flow.set(timesOf, idOf(key), timesMs)
       for (const startMs of timesMs.flatMap((ms) => [ms - windows.sizeMs, ms + 1])) {
         const bounds = { key, startMs, endMs: startMs + windows.sizeMs }
