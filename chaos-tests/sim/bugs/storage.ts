@@ -78,7 +78,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
     name: 'a failed fsync is ignored',
     file: 'storage/log/write/syncer.js',
     mutation: replaceWith('try { $& } catch {}'),
-    faults: ['sync-error', 'power-loss-all', 'kill-all'],
+    test: 'replication/corruption.test.js',
   },
   {
     id: 'skip-directory-fsync',
@@ -162,7 +162,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
     name: 'DeleteRecords is acknowledged before it is durable',
     file: 'storage/log/partition-log.js',
     mutation: value('this.#state.offsets.start'),
-    faults: ['power-loss-all', 'kill-all'],
+    test: 'replication/deleted.test.js',
   },
   {
     id: 'accept-sequence-gap',
