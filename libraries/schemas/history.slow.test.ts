@@ -209,4 +209,15 @@ describe('libraries/schemas/history', () => {
     assert.throws(() => programOf(all).write({ at: 5 }), /could be a count of/)
     assert.deepEqual(merged(all).changed, ['R.at'])
   })
+
+  it('gives a default the type of the version that declares it', () => {
+    const [millis, micros] = ['millis', 'micros'].map((unit) =>
+      record('R', { name: 'at', type: { type: 'long', logicalType: `timestamp-${unit}` } }),
+    )
+    const plain = record('R', { name: 'at', type: 'long', default: 5 })
+    const all = versionsOf('AVRO', record('R'), millis, micros, plain)
+    const { read, write } = programOf(all)
+    assert.deepEqual(read(programOf(all, 1).write({})), { at: 5 })
+    assert.deepEqual(read(write({})), { at: new Date(5) })
+  })
 })

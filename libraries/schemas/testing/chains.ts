@@ -111,15 +111,15 @@ const PROTOBUF_TRACKS: readonly Track[] = [
 const numbered = <T>(json: T, { number }: Field): T =>
   json && JSON.parse(JSON.stringify(json).replaceAll('#', String(number)))
 
+const isInteger = (type: unknown): boolean => type === 'int' || type === 'long'
+
 function avroText(fields: readonly Field[], step: number): string {
   const declared = fields.map((field) => {
     const [type, ...values] = numbered(AVRO_TRACKS[field.track]![field.stage]!, field)
     const isNullable = Array.isArray(type) && type[0] === 'null'
-    const fallback = isNullable
-      ? null
-      : type === 'int' || type === 'long'
-        ? step + Number(values[0])
-        : undefined
+    // The default of a long that was a timestamp is not a Date, which is a documented limit.
+    const isNumber = [type, AVRO_TRACKS[field.track]![0]![0]].every(isInteger)
+    const fallback = isNullable ? null : isNumber ? step + Number(values[0]) : undefined
     return { name: field.name, type, aliases: field.oldNames, default: fallback }
   })
   return JSON.stringify({ ...record('Order', ...declared), doc: `step ${step}` })
