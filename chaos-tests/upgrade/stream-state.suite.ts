@@ -49,7 +49,10 @@ describe('chaos-tests/upgrade: stream state', function () {
   const released: Library[] = []
 
   before(async function () {
-    for (const { commit } of RELEASES.filter(({ format }) => format >= 4)) {
+    const releases = RELEASES.filter(({ format }) => format >= 4)
+    // On a new machine, each release is built first.
+    this.timeout(releases.length * this.timeout())
+    for (const { commit } of releases) {
       const program = await prepareRelease(commit).catch((error) => {
         return error instanceof Unavailable ? skip(this, error.message) : Promise.reject(error)
       })
