@@ -119,6 +119,8 @@ export async function alteringConfigs(side: Side): Promise<void> {
 
 /** Describes the configs that the changes have overridden. */
 async function overridden(side: Side, label: string, topic: string): Promise<void> {
+  // Kafka responds to a change before its broker has applied it, but applies changes in order.
+  await side.makeTopics([{ name: `${topic}-applied` }])
   const resource = (resourceType: number, resourceName: string) => ({
     resourceType,
     resourceName,
