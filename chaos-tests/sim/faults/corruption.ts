@@ -4,12 +4,14 @@
  * files that shrink or vanish while the node runs.
  */
 
+import { posix } from 'node:path'
 import { isShortage } from '../../../base/errors.ts'
 import type { SimDisk } from '../../../base/sim/disk.ts'
 import type { SimKvStores } from '../../../base/sim/kv.ts'
 import type { SimRandom } from '../../../base/sim/random.ts'
 import { METADATA_LOG } from '../../../kafka/metadata/quorum/raft-log.ts'
-import { DATA_DIRECTORY } from '../runner/cluster.ts'
+import { RECOVERY_POINTS } from '../../../storage/log/files/checkpoints.ts'
+import { DATA_DIRECTORY, type SimNode } from '../runner/cluster.ts'
 
 const SECTOR_BYTES = 512
 
@@ -49,11 +51,27 @@ export function breakSector(disk: SimDisk, random: SimRandom): void {
 }
 
 /** Shortens or removes a partition's file, as a careless operator or a file system check would. */
-export function cutFile(disk: SimDisk, random: SimRandom): void {
+export function cutFile(node: SimNode, random: SimRandom): void {
+  const { disk } = node.host
   const path = partitionFile(disk, random)
   if (path === undefined) return
-  if (random.chance(0.5)) disk.shorten(path, random.below(disk.sizeOf(path)))
+  const isShorter = random.chance(0.5)
+  if (isShorter) disk.shorten(path, random.below(disk.sizeOf(path)))
   else disk.replace(path, undefined)
+  if (!path.endsWith('.log')) return
+  if (mayGoUnnoticed(disk, posix.dirname(path), isShorter)) node.recentLosses++
+}
+
+/**
+ * Returns whether a node may start without noticing that a file in a partition's folder was
+ * shortened or removed. Checkpoints lag by a few seconds, so they cannot reveal a more recent loss.
+ */
+export function mayGoUnnoticed(disk: SimDisk, folder: string, isShorter: boolean): boolean {
+  const path = `${posix.dirname(folder)}/${RECOVERY_POINTS}`
+  if (isShorter || !disk.exists(path)) return true
+  const start = posix.basename(folder).replace(/-(\d+)$/, ' $1 ')
+  const rows = disk.peek(path).toString('latin1').split('\n')
+  return !rows.some((row) => row.startsWith(start) && !row.endsWith(' 0'))
 }
 
 function partitionFile(disk: SimDisk, random: SimRandom): string | undefined {

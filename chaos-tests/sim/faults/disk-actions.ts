@@ -7,9 +7,8 @@ import { META_PROPERTIES } from '../../../kafka/metadata/identity/meta-propertie
 import { VOTER_ID } from '../../../kafka/metadata/identity/voter-identity.ts'
 import { QUORUM_STATE } from '../../../kafka/metadata/quorum/quorum-state.ts'
 import { METADATA_TOPIC } from '../../../kafka/metadata/quorum/raft-log.ts'
-import { RECOVERY_POINTS } from '../../../storage/log/files/checkpoints.ts'
 import { METADATA_DISK, type SimNode } from '../runner/cluster.ts'
-import { filesBelow } from './corruption.ts'
+import { filesBelow, mayGoUnnoticed } from './corruption.ts'
 import type { DiskAct, Lose, OfDisk, Restore, TopicPartition } from './operator-actions.ts'
 import type { DataLoss, SurvivingCopies } from './surviving-copies.ts'
 
@@ -173,8 +172,7 @@ export class DiskWork {
     if (path === undefined) return NOTHING
     const loss = { node, has: isOf(act), isMetadataLost: false, isHidden: act.what === 'segment' }
     if (act.what !== 'checkpoint' && !this.#copies.admit(loss)) return SPARED_COPY
-    // Checkpoints lag by a few seconds, so they cannot reveal the loss of more recent data.
-    if (act.isShorter || !hasRecoveryPoint(node, directory, act)) node.recentLosses++
+    if (mayGoUnnoticed(disk, folder, act.isShorter)) node.recentLosses++
     return { what: remove(node, path, act) }
   }
 
@@ -219,17 +217,6 @@ function folderOf(
 ): string | undefined {
   const folders = disks.map((disk) => `${disk}/${topic}-${partition}`)
   return folders.find((folder) => host.disk.exists(folder))
-}
-
-function hasRecoveryPoint(
-  { host }: SimNode,
-  directory: string,
-  { topic, partition }: TopicPartition,
-): boolean {
-  const path = `${directory}/${RECOVERY_POINTS}`
-  if (!host.disk.exists(path)) return false
-  const rows = host.disk.readFile(path).toString('latin1').split('\n')
-  return rows.some((row) => row.startsWith(`${topic} ${partition} `) && !row.endsWith(' 0'))
 }
 
 function remove({ host }: SimNode, path: string, { isShorter, draw }: Lose): string {

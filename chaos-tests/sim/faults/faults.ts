@@ -363,7 +363,7 @@ const ACTIONS: Readonly<Record<FaultName, Action>> = {
     return corrupt({ node, suspects, corrupted }, () => breakSector(node.host.disk, random))
   },
   'file-loss': ({ node, random, suspects, corrupted }) => {
-    return corrupt({ node, suspects, corrupted }, () => cutFile(node.host.disk, random))
+    return corrupt({ node, suspects, corrupted }, () => cutFile(node, random))
   },
   // No operator restarts these nodes or replaces their disks.
   'unreadable-ends': ({ cluster, random, step, brokenLogs }) => {

@@ -45,7 +45,7 @@ export class InSync {
   /** By topic id, then by partition. */
   readonly #watermarks = new Map<string, Shown[]>()
   readonly #noted = new Set<string>()
-  /** The `recentLosses` of each replica's node when the replica was last seen complete. */
+  /** The `lossesAtStart` of each replica's node when the replica was last seen complete. */
   readonly #recoveredLosses = new Map<string, number>()
   /** Called with each metadata image that is newer than all earlier ones. */
   onNewest: (image: MetadataImage) => void = () => {}
@@ -179,12 +179,12 @@ export class InSync {
    * Meanwhile it may wait in the ELR or lead alone, but must not share the ISR with others.
    */
   #isExcused(node: number, one: Replica, { isr }: PartitionImage, isBehind: boolean): boolean {
-    const { recentLosses } = this.#cluster.node(node)
-    if (recentLosses === 0) return false
+    const { lossesAtStart } = this.#cluster.node(node)
+    if (lossesAtStart === 0) return false
     const key = `${one.topicId}/${one.index} ${node}`
-    if (!isBehind) this.#recoveredLosses.set(key, recentLosses)
+    if (!isBehind) this.#recoveredLosses.set(key, lossesAtStart)
     const isShared = isr.length > 1 && isr.includes(node)
-    return !isShared && this.#recoveredLosses.get(key) !== recentLosses
+    return !isShared && this.#recoveredLosses.get(key) !== lossesAtStart
   }
 
   #watermarksOf({ topicId }: Replica): Shown[] {

@@ -107,6 +107,8 @@ export class SimNode {
    * is found only when they are compared with the others.
    */
   recentLosses = 0
+  /** The `recentLosses` when the process started. Until a restart, its memory hides later ones. */
+  lossesAtStart = 0
 
   constructor(
     id: number,
@@ -268,6 +270,7 @@ export class SimCluster {
     node.isWanted = true
     if (node.host.isRunning || node.isInRepair) return
     const boot = ++node.boots
+    node.lossesAtStart = node.recentLosses
     const startedMs = this.nowMs
     const isCurrent = () => node.boots === boot && node.host.isRunning
     // Kill the process between two scheduler events. Otherwise its code could keep running after
