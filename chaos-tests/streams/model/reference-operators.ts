@@ -178,7 +178,8 @@ export class Stream extends Vertex {
       const isNear =
         this.flow.inherited(seenMs) === seenMs || seenMs! <= dueMsOf(record.timestampMs)
       if (seenMs !== undefined && dueMsOf(seenMs) > nowMs && isNear) return false
-      this.flow.set(seen, id, record.timestampMs)
+      // A record that is too late to hide others does not replace an outlier.
+      if (dueMsOf(record.timestampMs) > nowMs) this.flow.set(seen, id, record.timestampMs)
       return true
     })
     const pass = (eventMs: number) => {
