@@ -406,7 +406,8 @@ describe('raft/driver', () => {
   it('a member without a log gets a snapshot', async () => {
     const nodes = new Nodes([1, 2, 3], { snapshotPartBytes: 10 })
     const leader = await nodes.start()
-    nodes.isLost = ({ from, to }) => from === 3 || to === 3
+    const id = leader === nodes.get(3) ? 2 : 3
+    nodes.isLost = ({ from, to }) => from === id || to === id
     for (let count = 0; count < 10; count++) {
       await nodes.scheduler.complete(nodes.propose(leader, `entry ${count}`))
     }
@@ -420,15 +421,15 @@ describe('raft/driver', () => {
     assert.equal(leader.driver.status.startOffset, applied)
     nodes.isLost = () => false
     await nodes.scheduler.runFor(2000)
-    assert.equal(nodes.get(3).applied[0], `snapshot ${applied}`)
+    assert.equal(nodes.get(id).applied[0], `snapshot ${applied}`)
     assert.equal(leader.driver.probe.snapshotsTaken, 1)
     assert.equal(leader.driver.probe.snapshotsSent, 1)
     assert.equal(leader.driver.probe.snapshotSizeBytes, 'all'.length * 9)
-    assert.equal(nodes.get(3).driver.probe.snapshotSizeBytes, 'all'.length * 9)
-    assert.equal(nodes.get(3).driver.probe.snapshotsInstalled, 1)
+    assert.equal(nodes.get(id).driver.probe.snapshotSizeBytes, 'all'.length * 9)
+    assert.equal(nodes.get(id).driver.probe.snapshotsInstalled, 1)
     await nodes.scheduler.complete(nodes.propose(await nodes.leader(), 'last'))
     await nodes.scheduler.runFor(100)
-    assert.equal(nodes.get(3).applied.at(-1), 'last')
+    assert.equal(nodes.get(id).applied.at(-1), 'last')
     await nodes.stop()
   })
 
