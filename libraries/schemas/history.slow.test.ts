@@ -218,6 +218,6 @@ describe('libraries/schemas/history', () => {
     const all = versionsOf('AVRO', record('R'), millis, micros, plain)
     const { read, write } = programOf(all)
     assert.deepEqual(read(programOf(all, 1).write({})), { at: 5 })
-    assert.deepEqual(read(write({})), { at: new Date(5) })
+    assert.equal(JSON.stringify(read(write({}))), '{"at":"1970-01-01T00:00:00.005Z"}')
   })
 })
