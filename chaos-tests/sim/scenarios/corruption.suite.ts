@@ -16,7 +16,7 @@ const COMPACTED = {
   'delete.retention.ms': '1000',
 }
 /** Seeds that have found a bug. */
-const KEPT_SEEDS = [107, 201]
+const KEPT_SEEDS = [107, 201, 2055600732]
 const SEEDS = new Set([...KEPT_SEEDS, ...seeds(shortOrLong(1, 9))])
 
 type Story = (topic: CorruptedTopic, all: Operated) => Promise<void>

@@ -367,6 +367,8 @@ function continueAtRecoveryPoint(state: LogState, recoveryPoint: number, end: nu
   old.nextOffset = isSeparate ? end : recoveryPoint
   if (!isSeparate) {
     old.hasGaps = false
+    // The producer state lacks the lost end, even if a snapshot after it has survived.
+    old.wasReplayedInPart = true
     deps.probe.corruptSegments++
     state.integrity.suspect(old)
   }
