@@ -353,6 +353,7 @@ export class PartitionLog implements CleanableLog {
       this.#reader.forgetHints()
     }
     this.#state.checkOrder()
+    await this.repair.rederive()
   }
 
   sizeBytes(): number {

@@ -190,7 +190,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
     name: 'producer state is not rebuilt after a repair',
     file: 'storage/log/repair/log-repair.js',
     mutation: never,
-    test: CORRUPTION,
+    test: 'storage/log/state/transaction-state.test.js',
   },
   {
     id: 'skip-journal-fsync',

@@ -11,7 +11,7 @@ export const TRUNCATION_MARKER = 'end-cut'
 
 /** The files of a log. Add every new kind of file here. */
 const LOG_FILES = [
-  /^\d{20}\.(log|index|timeindex|txnindex|snapshot|sums)$/,
+  /^\d{20}\.(log|index|timeindex|txnindex|snapshot|sums|stale)$/,
   /^(leader-epoch|log-start-offset)-checkpoint$/,
   /^(partition\.metadata|tombstones-from|sync-failed|end-cut|salvage)$/,
 ]

@@ -31,6 +31,7 @@ import {
   trimIndexes,
   writeSnapshot,
 } from '../state/segment-files.ts'
+import { markStale } from '../state/stale-markers.ts'
 import { placeholder } from './missing-segments.ts'
 import { partOf, saveSalvage } from './salvage.ts'
 import { isTornWrite, isUnflaggedGap } from './torn-write.ts'
@@ -75,6 +76,9 @@ export async function recoverTail(
   if (end < recoveryPoint) {
     await state.finishReplay()
     continueAtRecoveryPoint(state, recoveryPoint, end)
+  }
+  for (const { baseOffset, nextOffset } of state.integrity.damagedSegments) {
+    if (nextOffset > replayFrom) await markStale(state, baseOffset)
   }
   for (const offset of listing.snapshots) {
     // The next checkpoint would fsync a torn snapshot, whereas it rebuilds a missing one.
@@ -221,8 +225,9 @@ class Tail {
         await this.#truncate(segment, end.position, offset)
         return offset
       }
-      if (!this.#segment.hasGaps && offset < next.baseOffset) {
-        this.#reportCorrupt(offset, next.baseOffset)
+      if (offset < next.baseOffset && !endsInGap(this.#state, segment)) {
+        if (!separateLostEnd(this.#state, segment, offset))
+          this.#reportCorrupt(offset, next.baseOffset)
       }
       offset = Math.max(offset, next.baseOffset)
     }
@@ -336,6 +341,27 @@ class Tail {
   }
 }
 
+/** Whether compaction explains the offsets that are missing at the end of a closed segment. */
+function endsInGap(state: LogState, segment: Segment): boolean {
+  if (!segment.hasGaps) return false
+  const sums = segment.indexes.storedSums()
+  // A `.sums` file that is corrupt, or that only records the flag, does not say where the end is.
+  if (sums === undefined || sums.nextOffset <= segment.baseOffset) return state.mayHaveGaps
+  return sums.nextOffset >= segment.nextOffset && sums.logBytes <= segment.acceptedBytes
+}
+
+/**
+ * In a segment with gaps, the lost offsets from `end` on would be mistaken for another gap, so a
+ * placeholder takes them over. Returns false if they remain a hole in the segment.
+ */
+function separateLostEnd(state: LogState, segment: Segment, end: number): boolean {
+  segment.hasGaps &&= end > segment.baseOffset
+  if (!segment.hasGaps) return false
+  state.replaceSegments([segment], segment, placeholder(state, end, segment.nextOffset))
+  segment.nextOffset = end
+  return true
+}
+
 /** A scan without a recovery point covers the whole log, whose indexes may not fit in memory. */
 function releaseEntries({ indexes }: Segment): void {
   try {
@@ -361,14 +387,8 @@ function continueAtRecoveryPoint(state: LogState, recoveryPoint: number, end: nu
   const { deps } = state
   const old = state.active
   assert(old.baseOffset < recoveryPoint, 'the last segment starts below the recovery point')
-  // In a compacted segment, missing offsets at the end would be mistaken for a compaction gap, so a
-  // separate placeholder segment represents them.
-  const isSeparate = old.hasGaps && end > old.baseOffset
-  old.nextOffset = isSeparate ? end : recoveryPoint
-  if (!isSeparate) {
-    old.hasGaps = false
-    // The producer state lacks the lost end, even if a snapshot after it has survived.
-    old.wasReplayedInPart = true
+  old.nextOffset = recoveryPoint
+  if (!separateLostEnd(state, old, end)) {
     deps.probe.corruptSegments++
     state.integrity.suspect(old)
   }
@@ -377,7 +397,6 @@ function continueAtRecoveryPoint(state: LogState, recoveryPoint: number, end: nu
   makeFile(state, fresh)
   saveSealedOrLater(state, old)
   old.become('sealed')
-  if (isSeparate) state.replaceSegments([], placeholder(state, end, recoveryPoint))
   state.replaceSegments([], fresh)
 }
 
@@ -405,5 +424,6 @@ export interface Listing {
   readonly snapshots: number[]
   /** Base offsets of the segments that have a `.sums` file. */
   readonly summed: Set<number>
+  readonly staleOffsets: number[]
   readonly orphans: string[]
 }

@@ -27,7 +27,9 @@ import {
   removeSegment,
   sayFull,
 } from '../state/segment-files.ts'
+import { unmarkStale } from '../state/stale-markers.ts'
 import { TOMBSTONES_FROM } from '../state/tombstones.ts'
+import { rederive } from '../state/transaction-state.ts'
 import { examine } from '../state/verification.ts'
 import { finishSwaps } from '../write/replacement.ts'
 import { adoptEpoch, nextBatch } from './gap-epochs.ts'
@@ -36,7 +38,7 @@ import type { Listing } from './recovery-scan.ts'
 import { recoverTail } from './recovery-scan.ts'
 import { loadSalvage, saveSalvage } from './salvage.ts'
 
-const NAME = /^(\d{20})\.(log|snapshot|index|timeindex|txnindex|sums)$/
+const NAME = /^(\d{20})\.(log|snapshot|index|timeindex|txnindex|sums|stale)$/
 
 /**
  * Opens a log. Throws StorageError on an I/O error, or if opening would lose durable data. In that
@@ -65,6 +67,7 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
   if (compactedTo > 0) state.acceptGaps()
   const slices = new Slices(clock)
   const listing = await sortNames(names, slices)
+  if (listing.staleOffsets.length > 0) state.staleOffsets = listing.staleOffsets
   for (const name of listing.orphans) await removeIfThere(state, `${state.directory}/${name}`)
   if (state.names.isDirty) await state.names.sync()
   await createSegments(state, listing, options, slices)
@@ -111,8 +114,20 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
   hideEpochsOfHoles(state, savedTo)
   await loadSalvage(state)
   if (lacksAnEnd(state)) state.integrity.report({ kind: 'short' })
+  await finishRederiving(state)
   await state.expireProducers()
   state.checkOrder()
+}
+
+/** The process may have ended between a repair and the rebuild of the producer state. */
+async function finishRederiving(state: LogState): Promise<void> {
+  try {
+    await unmarkStale(state, 0, state.first.baseOffset)
+    await rederive(state)
+  } catch (error) {
+    if (!isFull(error)) throw error
+    sayFull(state, error)
+  }
 }
 
 function markedBytes({ deps, directory }: LogState): number {
@@ -153,6 +168,7 @@ async function listNames(state: LogState): Promise<string[]> {
 async function sortNames(names: readonly string[], slices: Slices): Promise<Listing> {
   const segmentBases: number[] = []
   const snapshots: number[] = []
+  const staleOffsets: number[] = []
   const summed = new Set<number>()
   const indexNames: [number, string][] = []
   for (const name of names) {
@@ -163,14 +179,16 @@ async function sortNames(names: readonly string[], slices: Slices): Promise<List
     if (!Number.isSafeInteger(offset)) continue
     if (match[2] === 'log') segmentBases.push(offset)
     else if (match[2] === 'snapshot') snapshots.push(offset)
+    else if (match[2] === 'stale') staleOffsets.push(offset)
     else indexNames.push([offset, name])
     if (match[2] === 'sums') summed.add(offset)
   }
   segmentBases.sort((a, b) => a - b)
   snapshots.sort((a, b) => a - b)
+  staleOffsets.sort((a, b) => a - b)
   const bases = new Set(segmentBases)
   const orphans = indexNames.filter(([base]) => !bases.has(base)).map(([, name]) => name)
-  return { segmentBases, snapshots, summed, orphans }
+  return { segmentBases, snapshots, summed, staleOffsets, orphans }
 }
 
 async function createSegments(

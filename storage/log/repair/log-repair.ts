@@ -13,9 +13,11 @@ import { discardSalvage, readSalvage } from '../recovery/salvage.ts'
 import type { CorruptRange, SalvagedPiece, Verification } from '../segment/corrupt-ranges.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { LogState } from '../state/log-state.ts'
+import { markStale } from '../state/stale-markers.ts'
 import {
+  canRederive,
   isLaterStateStale,
-  rederiveAfter,
+  rederive,
   replayTransactions,
   withLostMarkers,
 } from '../state/transaction-state.ts'
@@ -118,7 +120,16 @@ export class LogRepair {
       }
       if (donors.isIncompatible) result.incompatibleFrom ??= verification.holes[0]?.fromOffset
     }
+    await this.rederive() // A segment can also recover by itself.
     return result
+  }
+
+  /** Rebuilds stale producer state once its hole is gone. Rejects with StorageError. */
+  async rederive(): Promise<void> {
+    const state = this.#state
+    // Mutation test: keep-stale-producer-state
+    if (state.staleOffsets.some((offset) => canRederive(state, offset)) && this.#work.isUsable)
+      await this.#work.changeEnd(() => rederive(state).then(() => async () => {}))
   }
 
   /**
@@ -267,7 +278,6 @@ export class LogRepair {
     const interval =
       segment.hasGaps || state.mayHaveGaps ? undefined : state.config.indexIntervalBytes
     const target = new Replacement(state, segment.baseOffset, interval)
-    let isStale: boolean
     try {
       await rewrite.writeTo(target)
       // A segment that still has a hole must be below the recovery point. Otherwise recovery would
@@ -275,7 +285,8 @@ export class LogRepair {
       const isPartial = rewrite.unavailable.length > 0
       if (isPartial && state.offsets.savedRecoveryPoint < segment.nextOffset)
         throw new RewriteAbandoned()
-      isStale = await this.#indexTransactions(segment, target, rewrite)
+      if (await this.#indexTransactions(segment, target, rewrite))
+        await markStale(state, segment.baseOffset)
       // A donor's copy may hold superseded records, so the range has to be compacted again.
       await state.shared.checkpoints?.markDirty(state.directory, segment.baseOffset)
     } catch (error) {
@@ -290,11 +301,7 @@ export class LogRepair {
       state.integrity.suspect(repaired)
       await examine(state, repaired)
     }
-    // Mutation test: keep-stale-producer-state
-    if (isStale)
-      await this.#work.changeEnd(
-        async () => () => state.retries.run(() => rederiveAfter(state, repaired)),
-      )
+    await this.rederive()
     return true
   }
 

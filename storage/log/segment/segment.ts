@@ -129,8 +129,6 @@ export class Segment implements FileOwner {
   verification: Verification | undefined = undefined
   /** The end of the last block that could not be read, or 0. */
   unreadableTo = 0
-  /** Producer state was derived while some of the batches could not be replayed. */
-  wasReplayedInPart = false
   #state: SegmentState = 'active'
   #modifiedMs: number | undefined = undefined
   readonly #deps: SegmentDeps

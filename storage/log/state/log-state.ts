@@ -87,6 +87,7 @@ export interface NewLogOptions
   makeDurable(): Promise<void>
 }
 
+const NO_OFFSETS: readonly number[] = []
 const baseOffsetOf = ({ baseOffset }: Segment): number => baseOffset
 
 export class LogState {
@@ -108,6 +109,8 @@ export class LogState {
   readonly rewrites: Readonly<Rewrites> = new Rewrites()
   /** Replaced by `PartitionLog.updateConfig`. */
   config: LogConfig
+  /** The offsets of the `.stale` files, in ascending order. See stale-markers.ts. */
+  staleOffsets = NO_OFFSETS
   /** Orders the writes of the leader epoch checkpoint, while there are any. */
   #epochSaves: SharedWork | undefined = undefined
   #wasCompacted = false

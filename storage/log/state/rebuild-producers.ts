@@ -2,7 +2,8 @@
 import { assert } from '../../../base/assert.ts'
 import { allOf } from '../concurrency.ts'
 import { Producers, replayBatch } from '../producers/producer-state.ts'
-import { scanIntact } from '../segment/scan.ts'
+import { scanIntact, type VisitBatch } from '../segment/scan.ts'
+import type { Segment } from '../segment/segment.ts'
 import type { LogState } from './log-state.ts'
 import {
   loadSnapshot,
@@ -11,6 +12,24 @@ import {
   snapshotPath,
   syncFile,
 } from './segment-files.ts'
+import { markStale } from './stale-markers.ts'
+
+/** Visits the intact batches from `position` on. Returns false if some below `upTo` are lost. */
+export async function scanForReplay(
+  segment: Segment,
+  { position, upTo }: { readonly position: number; readonly upTo: number },
+  visit: VisitBatch,
+): Promise<boolean> {
+  let endOffset = segment.baseOffset
+  const badBytes = await scanIntact(segment, position, (buffer, at, end, from, base, last) => {
+    endOffset = last + 1
+    return visit(buffer, at, end, from, base, last)
+  })
+  if (badBytes > 0) return false
+  if (endOffset >= Math.min(upTo, segment.nextOffset) || segment.state === 'gone') return true
+  segment.load()
+  return segment.hasGaps
+}
 
 /** Computes the producer state at `offset` from the newest usable snapshot and later records. */
 export async function producersAt(
@@ -35,18 +54,15 @@ export async function producersAt(
   }
   for (const segment of state.segmentsFrom(from)) {
     if (segment.baseOffset >= offset || from >= offset) break
-    let position = 0
-    if (from > segment.baseOffset) {
-      const found = segment.find(from)
-      segment.wasReplayedInPart ||= found.outcome === 'damaged'
-      if (found.outcome !== 'batch') continue
-      position = found.position
-    }
+    const found = from > segment.baseOffset ? segment.find(from) : undefined
+    const position = found && found.outcome !== 'batch' ? segment.acceptedBytes : found?.position
+    const range = { position: position ?? 0, upTo: offset }
+    const isDamaged = found?.outcome === 'damaged'
     const seenMs = segment.modifiedMs()
-    const skippedBytes = await scanIntact(segment, position, (buffer, at, end, _position, base) => {
+    const isWhole = await scanForReplay(segment, range, (buffer, at, end, _from, base) => {
       if (base >= from && base < offset) replayBatch(producers, buffer, at, end, base, seenMs)
     })
-    if (skippedBytes > 0) segment.wasReplayedInPart = true
+    if (isDamaged || !isWhole) await markStale(state, segment.baseOffset)
     await state.inSlices(producers.expire(state.shared.producersExpiredToMs()))
   }
   const isBeforeLog = state.first.baseOffset > offset

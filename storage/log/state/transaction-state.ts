@@ -7,11 +7,10 @@ import { producerIdAt } from '../../../base/wire/batch/batch-layout.ts'
 import { Producers, replayBatch } from '../producers/producer-state.ts'
 import type { AbortedEntry } from '../producers/transaction-index.ts'
 import type { CorruptRange } from '../segment/corrupt-ranges.ts'
-import { scanIntact } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
 import { INDEX_SUFFIXES } from '../segment/segment-indexes.ts'
 import type { LogState } from './log-state.ts'
-import { producersAt } from './rebuild-producers.ts'
+import { producersAt, scanForReplay } from './rebuild-producers.ts'
 import {
   loadSnapshot,
   removeIfThere,
@@ -21,6 +20,7 @@ import {
   syncFile,
   trimIndexes,
 } from './segment-files.ts'
+import { markStale, unmarkStale } from './stale-markers.ts'
 
 export interface Replayed {
   /** The state at the end of the segment. */
@@ -33,7 +33,7 @@ export interface Replayed {
    * open transaction to the hole.
    */
   readonly undecided: CorruptRange[]
-  readonly hasBadBytes: boolean
+  readonly isWhole: boolean
 }
 
 /** Replays the intact batches of a segment. Rejects with StorageError. */
@@ -56,7 +56,8 @@ export async function replayTransactions(
       if (fromOffset !== undefined) undecided.push({ fromOffset, toOffset })
     }
   }
-  const badBytes = await scanIntact(segment, 0, (buffer, at, end, _position, baseOffset) => {
+  const range = { position: 0, upTo: state.offsets.accepted }
+  const isWhole = await scanForReplay(segment, range, (buffer, at, end, _from, baseOffset) => {
     passHoles(baseOffset)
     const producerId = producerIdAt(buffer, at)
     if (producerId >= 0) producerIds.add(producerId)
@@ -64,7 +65,7 @@ export async function replayTransactions(
     if (entry !== undefined) aborted.push(entry)
   })
   passHoles(Number.MAX_SAFE_INTEGER)
-  return { producers, producerIds, aborted, undecided, hasBadBytes: badBytes > 0 }
+  return { producers, producerIds, aborted, undecided, isWhole }
 }
 
 /** Adds the entries of `known` whose markers are in one of the ranges, and so were not replayed. */
@@ -85,8 +86,8 @@ export function withLostMarkers(
 }
 
 /**
- * Whether the producer state and transaction indexes after a repaired segment may be wrong, because
- * they were derived without the segment's lost records.
+ * Whether the producer state and transaction indexes after a repaired segment may be wrong even if
+ * no marker says so, as after a release that wrote none.
  */
 export async function isLaterStateStale(
   state: LogState,
@@ -96,7 +97,7 @@ export async function isLaterStateStale(
   if (replayed.producerIds.size === 0) return false
   // A compacted log is always rebuilt. The donor's copy may contain aborted records that local
   // compaction has already removed, along with their transaction index entries.
-  if (state.mayHaveGaps || segment.wasReplayedInPart) return true
+  if (state.mayHaveGaps) return true
   const stored = new Producers()
   if (!(await loadSnapshot(state, segment.nextOffset, stored))) return true
   return [...replayed.producerIds].some((id) => {
@@ -109,20 +110,42 @@ export async function isLaterStateStale(
   })
 }
 
+/** Whether a marker remains at `offset` although its segment is no longer damaged. */
+export function canRederive(state: LogState, offset: number): boolean {
+  const segment = state.segmentAt(offset)
+  const isBeforeStart = segment !== state.active && segment.nextOffset <= state.offsets.start
+  const isDeleted = offset < segment.baseOffset || isBeforeStart
+  const isDamaged = state.integrity.damagedSegments.includes(segment)
+  return state.staleOffsets.includes(offset) && !isDeleted && !isDamaged
+}
+
 /**
- * Rebuilds the producer snapshots, transaction indexes and in-memory producer state from a repaired
- * segment on. Stops at the next corrupt segment, whose repair continues from there. The log must
- * not accept appends meanwhile. Rejects with StorageError.
+ * Rebuilds the producer snapshots, transaction indexes and in-memory producer state wherever they
+ * are stale. The log must not accept appends meanwhile. Rejects with StorageError.
  */
-export async function rederiveAfter(state: LogState, repaired: Segment): Promise<void> {
-  if (repaired.state === 'gone') return
+export async function rederive(state: LogState): Promise<void> {
+  for (const offset of state.staleOffsets) {
+    if (!canRederive(state, offset)) continue
+    await state.finishReplay()
+    const first = state.segmentAt(offset)
+    const endOffset = (await rederiveFrom(state, first))?.baseOffset
+    if (endOffset !== undefined) await markStale(state, endOffset)
+    await unmarkStale(state, first.baseOffset, endOffset ?? Number.POSITIVE_INFINITY)
+  }
+}
+
+/** Stops at the next damaged segment, if there is one, and returns it. */
+async function rederiveFrom(state: LogState, first: Segment): Promise<Segment | undefined> {
   const { disk } = state.deps
-  const producers = await producersAt(state, repaired.baseOffset)
+  const producers = await producersAt(state, first.baseOffset)
   const snapshots = await snapshotOffsets(state)
-  for (const segment of state.segmentsFrom(repaired.baseOffset)) {
-    if (state.integrity.damagedSegments.includes(segment)) return
-    const { aborted, hasBadBytes } = await replayTransactions(state, segment, [], producers)
-    if (hasBadBytes) return state.integrity.suspect(segment)
+  for (const segment of state.segmentsFrom(first.baseOffset)) {
+    if (state.integrity.damagedSegments.includes(segment)) return segment
+    const { aborted, isWhole } = await replayTransactions(state, segment, [], producers)
+    if (!isWhole) {
+      state.integrity.suspect(segment)
+      return segment
+    }
     await state.inSlices(producers.expire(state.shared.producersExpiredToMs()))
     await replaceAborted(state, segment, aborted)
     for (const offset of snapshots) {
@@ -139,6 +162,7 @@ export async function rederiveAfter(state: LogState, repaired: Segment): Promise
   producers.forgetDecided(state.offsets.end)
   state.producers.clear()
   state.producers.replaceWith(producers, state.first.baseOffset, state.offsets.end)
+  return undefined
 }
 
 async function replaceAborted(

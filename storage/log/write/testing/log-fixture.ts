@@ -81,7 +81,7 @@ export class LogFixture {
   }
 
   /** Kills the process, if it runs, and opens the log in a new one. */
-  async restart(): Promise<void> {
+  async restart(isCleanShutdown = false): Promise<void> {
     const { disk, host, probe } = this
     disk.fault = () => undefined
     host.kill()
@@ -114,7 +114,7 @@ export class LogFixture {
         config: this.#config,
         recoveryPoint: this.recoveryPoint,
         logStartOffset: this.savedStart,
-        isCleanShutdown: false,
+        isCleanShutdown,
         unreplayed: journaled && (await this.done(this.journal.prepare('t-0'))),
         deps: {
           ...world,

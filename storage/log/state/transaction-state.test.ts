@@ -1,0 +1,256 @@
+/** A log that has been damaged and repaired must know its producers as well as an intact one. */
+import assert from 'node:assert/strict'
+import { SimRandom } from '../../../base/sim/random.ts'
+import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
+import { LEADER_EPOCH_AT, MAGIC_AT } from '../../../base/wire/batch/batch-layout.ts'
+import { encodeMarker } from '../producers/transaction-index.ts'
+import type { Donor } from '../repair/donors.ts'
+import { DIRECTORY, LogFixture, pathOf } from '../write/testing/log-fixture.ts'
+
+/** A segment holds about five batches. */
+const CONFIG = { segmentBytes: 400, indexIntervalBytes: 100 }
+/** Seeds that have found a bug. */
+const KEPT_SEEDS = [346, 625, 696]
+const NO_RECORDS = Buffer.alloc(0)
+const IDEMPOTENT_IDS = [1, 2]
+const TRANSACTIONAL_IDS = [3, 4, 5]
+
+/** A leader that stays intact, and a follower that is damaged. Each batch takes one offset. */
+class Replicas {
+  readonly steps: string[] = []
+  readonly #leader: LogFixture
+  readonly #follower: LogFixture
+  readonly #random: SimRandom
+  readonly #batches: Buffer[] = []
+  readonly #sequences = new Map<number, number>()
+
+  constructor(leader: LogFixture, follower: LogFixture, random: SimRandom) {
+    this.#leader = leader
+    this.#follower = follower
+    this.#random = random
+  }
+
+  async write(count: number): Promise<void> {
+    for (let i = 0; i < count; i++) {
+      const batch = this.#nextBatch()
+      batch.writeBigInt64BE(BigInt(this.#batches.length))
+      batch.writeInt32BE(0, LEADER_EPOCH_AT)
+      this.#batches.push(batch)
+      this.#leader.log.appendAsFollower(batch, 0, batch.length)
+    }
+    await this.#leader.commit()
+    await this.#catchUp()
+  }
+
+  #nextBatch(): Buffer {
+    const [leader, random] = [this.#leader, this.#random]
+    const producerId = random.pick([...IDEMPOTENT_IDS, ...TRANSACTIONAL_IDS])
+    const producer = { producerId, producerEpoch: 0 }
+    if (leader.log.producers.inTransaction(producerId) && random.chance(0.5)) {
+      const marker = { coordinatorEpoch: 0, timestampMs: leader.nowMs, isAbort: random.chance(0.5) }
+      return encodeMarker({ ...producer, ...marker })
+    }
+    const baseSequence = this.#sequences.get(producerId) ?? 0
+    this.#sequences.set(producerId, baseSequence + 1)
+    const isTransactional = TRANSACTIONAL_IDS.includes(producerId)
+    return leader.batch('v', { ...producer, baseSequence, isTransactional })
+  }
+
+  async #catchUp(): Promise<void> {
+    const { log } = this.#follower
+    const isMarked = this.#follower.files(/stale/).length > 0
+    assert.ok(!isMarked || log.integrity.needsRepair, 'a marker ends with its hole')
+    for (const one of this.#batches.slice(log.logEndOffset))
+      log.appendAsFollower(one, 0, one.length)
+    await this.#follower.commit()
+    this.steps.push(`fetch to ${log.logEndOffset}`)
+  }
+
+  async checkpoint(): Promise<void> {
+    await this.#follower.checkpoint()
+    this.steps.push(`checkpoint at ${this.#follower.recoveryPoint}`)
+  }
+
+  /** Stops or kills the follower, and starts it again after the given number of faults. */
+  async restart(faults: number): Promise<void> {
+    const follower = this.#follower
+    const isClean = this.#random.chance(0.5)
+    if (isClean) {
+      await follower.done(follower.log.close())
+      follower.recoveryPoint = follower.log.logEndOffset
+    }
+    this.steps.push(isClean ? 'stop' : 'kill')
+    for (let i = 0; i < faults; i++) this.#damage()
+    await follower.restart(isClean && follower.recoveryPoint >= 0)
+    await this.#catchUp()
+  }
+
+  #damage(): void {
+    const [follower, random] = [this.#follower, this.#random]
+    const { disk } = follower
+    if (random.chance(0.1)) {
+      follower.recoveryPoint = -1
+      this.steps.push('lose the recovery point')
+      return
+    }
+    // Recovery reads the last files, so damage matters most there. The first segment is spared,
+    // because only the log's store can tell its loss from retention.
+    const names = follower.files(random.chance(0.6) ? /\.log$/ : /\.(snapshot|sums|txnindex)$/)
+    const near = names.filter((name) => Number.parseInt(name, 10) > 0).sort()
+    if (near.length === 0) return
+    const path = `${DIRECTORY}/${random.pick(random.chance(0.6) ? near.slice(-3) : near)}`
+    const kind = disk.sizeOf(path) === 0 ? 'delete' : random.pick(['delete', 'flip', 'shorten'])
+    let position = kind === 'delete' ? 0 : random.below(disk.sizeOf(path))
+    if (kind === 'flip' && path.endsWith('.log')) position = this.#withinChecksum(disk.peek(path))
+    if (kind === 'delete') disk.replace(path, undefined)
+    else if (kind === 'flip') disk.flip(path, position)
+    else disk.shorten(path, position)
+    this.steps.push(`${kind} ${path} at byte ${position}`)
+  }
+
+  /** A batch's CRC does not cover its offset and epoch, which only another replica can check. */
+  #withinChecksum(segment: Buffer): number {
+    const intact = this.#batches.filter((batch) => segment.includes(batch))
+    if (intact.length === 0) return Math.min(MAGIC_AT, segment.length - 1)
+    const batch = this.#random.pick(intact)
+    return segment.indexOf(batch) + this.#random.between(MAGIC_AT, batch.length - 1)
+  }
+
+  async truncate(): Promise<void> {
+    const { log } = this.#follower
+    const offset = log.repair.trustedEnd(log.logEndOffset - this.#random.between(1, 8))
+    this.steps.push(`truncate to ${offset}`)
+    await this.#follower.done(log.truncateTo(offset))
+    await this.#catchUp()
+  }
+
+  /** The donor lacks the offsets that `lacks` selects. */
+  #repair(lacks: (offset: number) => boolean): Promise<unknown> {
+    const read: Donor['read'] = async (offset) => {
+      const copy = { nextOffset: offset + 1, epoch: 0, tombstonesFrom: 0 }
+      if (offset >= this.#batches.length)
+        return { ...copy, state: 'ABSENT', records: NO_RECORDS, nextOffset: -1 }
+      if (lacks(offset)) return { ...copy, state: 'CORRUPT', records: NO_RECORDS }
+      return { ...copy, state: 'INTACT', records: this.#batches[offset]! }
+    }
+    const donors = [{ nodeId: 1, isReplica: true, isLeader: true, read }]
+    return this.#follower.log.repair.run({ donors, skippable: [] })
+  }
+
+  #scrub(): void {
+    const { integrity, logEndOffset } = this.#follower.log
+    integrity.suspectRange({ fromOffset: 0, toOffset: logEndOffset })
+  }
+
+  async repairInPart(): Promise<void> {
+    const from = this.#random.below(this.#batches.length)
+    const to = from + this.#random.between(1, 15)
+    this.steps.push(`repair all but ${from}-${to - 1}`)
+    if (this.#random.chance(0.5)) this.#scrub()
+    await this.#follower.done(this.#repair((offset) => offset >= from && offset < to))
+  }
+
+  async killDuringRepair(): Promise<void> {
+    const afterMs = this.#random.below(150)
+    const losesPower = this.#random.chance(0.5)
+    this.steps.push(`${losesPower ? 'lose power' : 'kill'} after ${afterMs} ms of a repair`)
+    void this.#repair(() => false)
+    await this.#follower.world.runFor(afterMs)
+    if (losesPower) this.#follower.disk.powerLoss(this.#random)
+    await this.#follower.restart()
+    await this.#catchUp()
+  }
+
+  async repairAll(): Promise<void> {
+    const follower = this.#follower
+    for (let i = 0; i < 3; i++) {
+      this.#scrub()
+      await follower.done(this.#repair(() => false))
+      await this.checkpoint()
+    }
+    assert.deepEqual(follower.log.integrity.holes, [])
+    const paths = follower.files(/\.log$/).map((name) => `${DIRECTORY}/${name}`)
+    const stored = Buffer.concat(paths.sort().map((path) => follower.disk.peek(path)))
+    assert.ok(stored.equals(Buffer.concat(this.#batches)), 'the records are restored')
+  }
+
+  async compare(): Promise<void> {
+    const [actual, expected] = [await knowledgeOf(this.#follower), await knowledgeOf(this.#leader)]
+    assert.deepEqual(actual, expected)
+    assert.deepEqual(this.#follower.files(/stale/), [])
+  }
+}
+
+async function knowledgeOf(fixture: LogFixture) {
+  const { log } = fixture
+  const producers = [...IDEMPOTENT_IDS, ...TRANSACTIONAL_IDS].map((id) => {
+    const { lastSequence, transactionStart } = log.producers.get(id) ?? {}
+    return { id, lastSequence, transactionStart }
+  })
+  // Reading a damaged transaction index fails once, and starts its rebuild.
+  for (let offset = 0; offset < log.logEndOffset; offset++) {
+    try {
+      log.abortedRanges(offset, log.logEndOffset)
+      break
+    } catch {
+      await fixture.world.runFor(100)
+    }
+  }
+  const aborted = log.abortedRanges(0, log.logEndOffset).map((one) => {
+    return `${one.producerId}: ${one.firstOffset}-${one.lastOffset}`
+  })
+  return { producers, aborted, lastStableOffset: log.lastStableOffset(log.logEndOffset) }
+}
+
+async function play(seed: number): Promise<void> {
+  const random = new SimRandom(`transaction-state/${seed}`)
+  const [leader, follower] = [await LogFixture.of('', CONFIG), await LogFixture.of('', CONFIG)]
+  const replicas = new Replicas(leader, follower, random)
+  const steps = [
+    () => replicas.write(random.between(1, 8)),
+    () => replicas.write(random.between(1, 8)),
+    () => replicas.checkpoint(),
+    () => replicas.restart(0),
+    () => replicas.restart(random.between(1, 4)),
+    () => replicas.restart(random.between(1, 4)),
+    () => replicas.truncate(),
+    () => replicas.repairInPart(),
+    () => replicas.killDuringRepair(),
+  ]
+  try {
+    await replicas.write(random.between(10, 30))
+    await replicas.checkpoint()
+    for (let i = random.between(1, 8); i > 0; i--) await random.pick(steps)()
+    if (random.chance(0.5)) await replicas.killDuringRepair()
+    await replicas.repairAll()
+    await replicas.compare()
+    await replicas.restart(0)
+    await replicas.compare()
+  } catch (error) {
+    if (error instanceof Error) error.message += `\nseed ${seed}: ${replicas.steps.join('; ')}`
+    throw error
+  }
+}
+
+describe('storage/log/state/transaction-state', () => {
+  it('restores the producers and aborted transactions of a repaired log', async function () {
+    this.timeout(shortOrLong(20_000, 600_000))
+    for (const seed of [...KEPT_SEEDS, ...seeds(shortOrLong(100, 5000))]) await play(seed)
+  })
+
+  it('rebuilds producer state that an earlier release has derived across a hole', async () => {
+    const [leader, follower] = [await LogFixture.of('', CONFIG), await LogFixture.of('', CONFIG)]
+    const replicas = new Replicas(leader, follower, new SimRandom(1))
+    await replicas.write(20)
+    await replicas.checkpoint()
+    follower.disk.shorten(pathOf(15), 0)
+    await follower.restart()
+    await replicas.write(1)
+    await follower.done(follower.log.close())
+    assert.ok(follower.disk.exists(pathOf(15, '.stale')))
+    follower.disk.replace(pathOf(15, '.stale'), undefined)
+    await follower.restart(true)
+    await replicas.repairAll()
+    await replicas.compare()
+  })
+})
