@@ -10,7 +10,6 @@ import type { SimDisk } from '../../../base/sim/disk.ts'
 import type { SimKvStores } from '../../../base/sim/kv.ts'
 import type { SimRandom } from '../../../base/sim/random.ts'
 import { METADATA_LOG } from '../../../kafka/metadata/quorum/raft-log.ts'
-import { RECOVERY_POINTS } from '../../../storage/log/files/checkpoints.ts'
 import { DATA_DIRECTORY, type SimNode } from '../runner/cluster.ts'
 
 const SECTOR_BYTES = 512
@@ -58,20 +57,7 @@ export function cutFile(node: SimNode, random: SimRandom): void {
   const isShorter = random.chance(0.5)
   if (isShorter) disk.shorten(path, random.below(disk.sizeOf(path)))
   else disk.replace(path, undefined)
-  if (!path.endsWith('.log')) return
-  if (mayGoUnnoticed(disk, posix.dirname(path), isShorter)) node.recentLosses++
-}
-
-/**
- * Returns whether a node may start without noticing that a file in a partition's folder was
- * shortened or removed. Checkpoints lag by a few seconds, so they cannot reveal a more recent loss.
- */
-export function mayGoUnnoticed(disk: SimDisk, folder: string, isShorter: boolean): boolean {
-  const path = `${posix.dirname(folder)}/${RECOVERY_POINTS}`
-  if (isShorter || !disk.exists(path)) return true
-  const start = posix.basename(folder).replace(/-(\d+)$/, ' $1 ')
-  const rows = disk.peek(path).toString('latin1').split('\n')
-  return !rows.some((row) => row.startsWith(start) && !row.endsWith(' 0'))
+  if (path.endsWith('.log')) node.recentLosses.onFileCut(posix.dirname(path), isShorter)
 }
 
 function partitionFile(disk: SimDisk, random: SimRandom): string | undefined {

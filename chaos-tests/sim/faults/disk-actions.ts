@@ -8,7 +8,7 @@ import { VOTER_ID } from '../../../kafka/metadata/identity/voter-identity.ts'
 import { QUORUM_STATE } from '../../../kafka/metadata/quorum/quorum-state.ts'
 import { METADATA_TOPIC } from '../../../kafka/metadata/quorum/raft-log.ts'
 import { METADATA_DISK, type SimNode } from '../runner/cluster.ts'
-import { filesBelow, mayGoUnnoticed } from './corruption.ts'
+import { filesBelow } from './corruption.ts'
 import type { DiskAct, Lose, OfDisk, Restore, TopicPartition } from './operator-actions.ts'
 import type { DataLoss, SurvivingCopies } from './surviving-copies.ts'
 
@@ -151,7 +151,7 @@ export class DiskWork {
     const { disk } = node.host
     const isOf = (path: string) => disk.exists(`${path}/${QUORUM_STATE}`)
     if ([...targets.keys()].some(isOf)) this.#rolledBack.add(node)
-    if (this.#nowMs() - saved.atMs < RECENT_BACKUP_MS) node.recentLosses++
+    if (this.#nowMs() - saved.atMs < RECENT_BACKUP_MS) node.recentLosses.onRestored()
     const paths = [...targets.keys()].join(', ')
     return { what: `restored ${paths} from a backup taken at ${act.ofMs} ms` }
   }
@@ -172,7 +172,7 @@ export class DiskWork {
     if (path === undefined) return NOTHING
     const loss = { node, has: isOf(act), isMetadataLost: false, isHidden: act.what === 'segment' }
     if (act.what !== 'checkpoint' && !this.#copies.admit(loss)) return SPARED_COPY
-    if (mayGoUnnoticed(disk, folder, act.isShorter)) node.recentLosses++
+    node.recentLosses.onFileCut(folder, act.isShorter)
     return { what: remove(node, path, act) }
   }
 

@@ -45,7 +45,7 @@ export class InSync {
   /** By topic id, then by partition. */
   readonly #watermarks = new Map<string, Shown[]>()
   readonly #noted = new Set<string>()
-  /** The `lossesAtStart` of each replica's node when the replica was last seen complete. */
+  /** How many recent losses each replica had had when it was last seen complete. */
   readonly #recoveredLosses = new Map<string, number>()
   /** Called with each metadata image that is newer than all earlier ones. */
   onNewest: (image: MetadataImage) => void = () => {}
@@ -175,16 +175,17 @@ export class InSync {
   }
 
   /**
-   * A replica cannot know of a recent loss, so it may be behind until it has been complete once.
-   * Meanwhile it may wait in the ELR or lead alone, but must not share the ISR with others.
+   * A replica cannot know of a loss past its recovery point, so it may lack those records until it
+   * has been complete once. Meanwhile it may wait in the ELR or lead alone, but not share the ISR.
    */
   #isExcused(node: number, one: Replica, { isr }: PartitionImage, isBehind: boolean): boolean {
-    const { lossesAtStart } = this.#cluster.node(node)
-    if (lossesAtStart === 0) return false
+    const losses = this.#cluster.node(node).recentLosses.of(one.topic, one.index)
+    if (losses.length === 0) return false
     const key = `${one.topicId}/${one.index} ${node}`
-    if (!isBehind) this.#recoveredLosses.set(key, lossesAtStart)
+    if (!isBehind) this.#recoveredLosses.set(key, losses.length)
     const isShared = isr.length > 1 && isr.includes(node)
-    return !isShared && this.#recoveredLosses.get(key) !== lossesAtStart
+    const pending = losses.slice(this.#recoveredLosses.get(key) ?? 0)
+    return !isShared && pending.some(({ recoveryPoint }) => one.logEndOffset >= recoveryPoint)
   }
 
   #watermarksOf({ topicId }: Replica): Shown[] {

@@ -4,6 +4,7 @@
  *
  * Everything that happens follows from the seed and the calls made; no real clock is read.
  */
+
 import { AssertionFailed } from '../../../base/assert.ts'
 import type { SimDisk } from '../../../base/sim/disk.ts'
 import type { SimRandom } from '../../../base/sim/random.ts'
@@ -13,6 +14,7 @@ import type { Node } from '../../../node/node.ts'
 import { LateMarkers } from '../faults/late-markers.ts'
 import { NextReleaseRpc } from '../faults/next-release.ts'
 import { type Build, OWN_BUILD } from './builds.ts'
+import { RecentLosses } from './recent-losses.ts'
 
 export const KAFKA_PORT = 9092
 export const PEER_PORT = 9192
@@ -101,14 +103,7 @@ export class SimNode {
   isUpgraded = false
   /** Incremented whenever the disk may lose state, by being replaced or corrupted. */
   diskLife = 1
-  /**
-   * Counts the losses of records that are too recent to be detected at startup
-   * (node/replicas/disk-generations.ts). The node's replicas stay eligible after such a loss, which
-   * is found only when they are compared with the others.
-   */
-  recentLosses = 0
-  /** The `recentLosses` when the process started. Until a restart, its memory hides later ones. */
-  lossesAtStart = 0
+  readonly recentLosses: RecentLosses
 
   constructor(
     id: number,
@@ -117,6 +112,7 @@ export class SimNode {
   ) {
     this.id = id
     this.host = host
+    this.recentLosses = new RecentLosses(host.disk)
     this.disks = DISKS.slice(0, options.disks ?? 1)
     this.metadataDisk = options.hasMetadataDisk === true ? METADATA_DISK : undefined
   }
@@ -270,7 +266,7 @@ export class SimCluster {
     node.isWanted = true
     if (node.host.isRunning || node.isInRepair) return
     const boot = ++node.boots
-    node.lossesAtStart = node.recentLosses
+    node.recentLosses.onStart()
     const startedMs = this.nowMs
     const isCurrent = () => node.boots === boot && node.host.isRunning
     // Kill the process between two scheduler events. Otherwise its code could keep running after
