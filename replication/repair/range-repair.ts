@@ -52,7 +52,7 @@ export class RangeRepair {
   get #isWanted(): boolean {
     const { state, log, replicas } = this.#owner
     const isOnline = state !== 'closed' && state !== 'failed' && !log.isClosed
-    return log.integrity.needsRepair && isOnline && replicas.length > 0
+    return isOnline && replicas.length > 0 && log.repair.isNeeded
   }
 
   #schedule(delayMs: number): void {

@@ -29,6 +29,10 @@ const FAULTS: Record<string, (fixture: LogFixture) => number> = {
     disk.shorten(pathOf(9), 0)
     return 10
   },
+  'emptied along with its .sums file'({ disk }) {
+    for (const suffix of ['.log', '.sums']) disk.shorten(pathOf(9, suffix), 0)
+    return 10
+  },
   'shortened by whole batches'({ disk }) {
     disk.shorten(pathOf(9), (3 * disk.sizeOf(pathOf(9))) / 5)
     return 16

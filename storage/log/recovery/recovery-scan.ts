@@ -77,8 +77,8 @@ export async function recoverTail(
     await state.finishReplay()
     continueAtRecoveryPoint(state, recoveryPoint, end)
   }
-  for (const { baseOffset, nextOffset } of state.integrity.damagedSegments) {
-    if (nextOffset > replayFrom) await markStale(state, baseOffset)
+  for (const segment of state.segmentsFrom(replayFrom)) {
+    if (state.integrity.isSuspect(segment)) await markStale(state, segment.baseOffset)
   }
   for (const offset of listing.snapshots) {
     // The next checkpoint would fsync a torn snapshot, whereas it rebuilds a missing one.
@@ -343,10 +343,10 @@ class Tail {
 
 /** Whether compaction explains the offsets that are missing at the end of a closed segment. */
 function endsInGap(state: LogState, segment: Segment): boolean {
-  if (!segment.hasGaps) return false
   const sums = segment.indexes.storedSums()
-  // A `.sums` file that is corrupt, or that only records the flag, does not say where the end is.
-  if (sums === undefined || sums.nextOffset <= segment.baseOffset) return state.mayHaveGaps
+  if (!segment.hasGaps || sums === undefined) return false
+  // While the indexes are rewritten, the `.sums` file records only that there are gaps.
+  if (sums.nextOffset <= segment.baseOffset) return state.mayHaveGaps
   return sums.nextOffset >= segment.nextOffset && sums.logBytes <= segment.acceptedBytes
 }
 

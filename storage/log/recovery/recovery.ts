@@ -19,6 +19,7 @@ import { hasFailedSync, markFailedSync } from '../state/failed-sync.ts'
 import { startsOf } from '../state/leader-epochs.ts'
 import { type LogOptions, LogState, type NewLogOptions } from '../state/log-state.ts'
 import { rebuildEpochs, rebuildSegment } from '../state/rebuild-indexes.ts'
+import { rederive } from '../state/rederive.ts'
 import {
   isFull,
   loadSnapshot,
@@ -27,9 +28,7 @@ import {
   removeSegment,
   sayFull,
 } from '../state/segment-files.ts'
-import { unmarkStale } from '../state/stale-markers.ts'
 import { TOMBSTONES_FROM } from '../state/tombstones.ts'
-import { rederive } from '../state/transaction-state.ts'
 import { examine } from '../state/verification.ts'
 import { finishSwaps } from '../write/replacement.ts'
 import { adoptEpoch, nextBatch } from './gap-epochs.ts'
@@ -122,11 +121,11 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
 /** The process may have ended between a repair and the rebuild of the producer state. */
 async function finishRederiving(state: LogState): Promise<void> {
   try {
-    await unmarkStale(state, 0, state.first.baseOffset)
     await rederive(state)
   } catch (error) {
     if (!isFull(error)) throw error
     sayFull(state, error)
+    state.integrity.suspect(state.active) // This starts a repair, which tries again.
   }
 }
 

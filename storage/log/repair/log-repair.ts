@@ -13,11 +13,10 @@ import { discardSalvage, readSalvage } from '../recovery/salvage.ts'
 import type { CorruptRange, SalvagedPiece, Verification } from '../segment/corrupt-ranges.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { LogState } from '../state/log-state.ts'
+import { canRederive, rederive } from '../state/rederive.ts'
 import { markStale } from '../state/stale-markers.ts'
 import {
-  canRederive,
   isLaterStateStale,
-  rederive,
   replayTransactions,
   withLostMarkers,
 } from '../state/transaction-state.ts'
@@ -74,6 +73,11 @@ export class LogRepair {
     return this.#attempts.run(() => this.#run(options))
   }
 
+  /** Whether an attempt may have anything to do. */
+  get isNeeded(): boolean {
+    return this.#state.integrity.needsRepair || this.#state.staleOffsets.length > 0
+  }
+
   /** Whether a replica has records that only an open descriptor or the page cache still holds. */
   hasUnsoundFiles(): boolean {
     const { integrity, shared } = this.#state
@@ -120,7 +124,9 @@ export class LogRepair {
       }
       if (donors.isIncompatible) result.incompatibleFrom ??= verification.holes[0]?.fromOffset
     }
-    await this.rederive() // A segment can also recover by itself.
+    // A hole also ends if it is deleted, or can be read again.
+    if (canRederive(state)) await this.#upkeep.saveLogStart()
+    await this.rederive()
     return result
   }
 
@@ -128,7 +134,7 @@ export class LogRepair {
   async rederive(): Promise<void> {
     const state = this.#state
     // Mutation test: keep-stale-producer-state
-    if (state.staleOffsets.some((offset) => canRederive(state, offset)) && this.#work.isUsable)
+    if (canRederive(state) && this.#work.isUsable)
       await this.#work.changeEnd(() => rederive(state).then(() => async () => {}))
   }
 
@@ -287,6 +293,8 @@ export class LogRepair {
         throw new RewriteAbandoned()
       if (await this.#indexTransactions(segment, target, rewrite))
         await markStale(state, segment.baseOffset)
+      // The new segment may lack deleted records, so a crash must not undo their deletion.
+      await this.#upkeep.saveLogStart()
       // A donor's copy may hold superseded records, so the range has to be compacted again.
       await state.shared.checkpoints?.markDirty(state.directory, segment.baseOffset)
     } catch (error) {

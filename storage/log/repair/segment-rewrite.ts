@@ -114,7 +114,13 @@ export class SegmentRewrite {
   /** Writes the new segment to `target`. Rejects with StorageError or RewriteAbandoned. */
   async writeTo(target: Replacement): Promise<void> {
     this.#target = target
-    const { stretches } = this.#deps.verification
+    // A hole below the log start offset is not filled. The records before it go too, because their
+    // transactions could end in it.
+    const all = this.#deps.verification.stretches
+    const { start } = this.#deps.state.offsets
+    const lastDeleted = all.findLastIndex(({ isHole, fromOffset }) => isHole && fromOffset < start)
+    const stretches = all.slice(Math.max(0, lastDeleted))
+    if (lastDeleted > 0) this.#offset = stretches[0]!.fromOffset
     const isDoubtful = stretches.map((stretch) => this.#isDoubtful(stretch))
     for (let first = 0, end = 0; first < stretches.length; first = end) {
       while (end < stretches.length && isDoubtful[end] === isDoubtful[first]) end++

@@ -14,6 +14,8 @@ import {
 } from './segment-files.ts'
 import { markStale } from './stale-markers.ts'
 
+const FIRST_BATCH = { outcome: 'batch', position: 0 } as const
+
 /** Visits the intact batches from `position` on. Returns false if some below `upTo` are lost. */
 export async function scanForReplay(
   segment: Segment,
@@ -54,15 +56,17 @@ export async function producersAt(
   }
   for (const segment of state.segmentsFrom(from)) {
     if (segment.baseOffset >= offset || from >= offset) break
-    const found = from > segment.baseOffset ? segment.find(from) : undefined
-    const position = found && found.outcome !== 'batch' ? segment.acceptedBytes : found?.position
-    const range = { position: position ?? 0, upTo: offset }
-    const isDamaged = found?.outcome === 'damaged'
+    const { outcome, position } = from > segment.baseOffset ? segment.find(from) : FIRST_BATCH
+    const range = { position: outcome === 'batch' ? position : segment.acceptedBytes, upTo: offset }
     const seenMs = segment.modifiedMs()
-    const isWhole = await scanForReplay(segment, range, (buffer, at, end, _from, base) => {
+    const isWhole = await scanForReplay(segment, range, (buffer, at, end, _from, base, last) => {
       if (base >= from && base < offset) replayBatch(producers, buffer, at, end, base, seenMs)
+      return last + 1 >= offset
     })
-    if (isDamaged || !isWhole) await markStale(state, segment.baseOffset)
+    if (outcome === 'damaged' || !isWhole) {
+      if (!state.integrity.damagedSegments.includes(segment)) state.integrity.suspect(segment)
+      await markStale(state, segment.baseOffset)
+    }
     await state.inSlices(producers.expire(state.shared.producersExpiredToMs()))
   }
   const isBeforeLog = state.first.baseOffset > offset

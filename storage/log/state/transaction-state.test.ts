@@ -1,16 +1,23 @@
 /** A log that has been damaged and repaired must know its producers as well as an intact one. */
 import assert from 'node:assert/strict'
+import { CorruptionError } from '../../../base/errors.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
-import { LEADER_EPOCH_AT, MAGIC_AT } from '../../../base/wire/batch/batch-layout.ts'
+import {
+  isControlAt,
+  isTransactionalAt,
+  LEADER_EPOCH_AT,
+  MAGIC_AT,
+  producerIdAt,
+} from '../../../base/wire/batch/batch-layout.ts'
 import { encodeMarker } from '../producers/transaction-index.ts'
 import type { Donor } from '../repair/donors.ts'
 import { DIRECTORY, LogFixture, pathOf } from '../write/testing/log-fixture.ts'
 
 /** A segment holds about five batches. */
 const CONFIG = { segmentBytes: 400, indexIntervalBytes: 100 }
-/** Seeds that have found a bug. */
-const KEPT_SEEDS = [346, 625, 696]
+/** Seeds that reach a rare case. */
+const KEPT_SEEDS = [406, 443, 700, 1459, 5191]
 const NO_RECORDS = Buffer.alloc(0)
 const IDEMPOTENT_IDS = [1, 2]
 const TRANSACTIONAL_IDS = [3, 4, 5]
@@ -58,12 +65,15 @@ class Replicas {
 
   async #catchUp(): Promise<void> {
     const { log } = this.#follower
-    const isMarked = this.#follower.files(/stale/).length > 0
-    assert.ok(!isMarked || log.integrity.needsRepair, 'a marker ends with its hole')
     for (const one of this.#batches.slice(log.logEndOffset))
       log.appendAsFollower(one, 0, one.length)
     await this.#follower.commit()
     this.steps.push(`fetch to ${log.logEndOffset}`)
+  }
+
+  #checkMarkers(): void {
+    const isMarked = this.#follower.files(/stale/).length > 0
+    assert.ok(!isMarked || this.#follower.log.integrity.needsRepair, 'a marker ends with its hole')
   }
 
   async checkpoint(): Promise<void> {
@@ -82,6 +92,7 @@ class Replicas {
     this.steps.push(isClean ? 'stop' : 'kill')
     for (let i = 0; i < faults; i++) this.#damage()
     await follower.restart(isClean && follower.recoveryPoint >= 0)
+    this.#checkMarkers()
     await this.#catchUp()
   }
 
@@ -96,7 +107,8 @@ class Replicas {
     // Recovery reads the last files, so damage matters most there. The first segment is spared,
     // because only the log's store can tell its loss from retention.
     const names = follower.files(random.chance(0.6) ? /\.log$/ : /\.(snapshot|sums|txnindex)$/)
-    const near = names.filter((name) => Number.parseInt(name, 10) > 0).sort()
+    const firstBase = Number.parseInt(follower.files(/\.log$/).sort()[0]!, 10)
+    const near = names.filter((name) => Number.parseInt(name, 10) > firstBase).sort()
     if (near.length === 0) return
     const path = `${DIRECTORY}/${random.pick(random.chance(0.6) ? near.slice(-3) : near)}`
     const kind = disk.sizeOf(path) === 0 ? 'delete' : random.pick(['delete', 'flip', 'shorten'])
@@ -118,10 +130,22 @@ class Replicas {
 
   async truncate(): Promise<void> {
     const { log } = this.#follower
-    const offset = log.repair.trustedEnd(log.logEndOffset - this.#random.between(1, 8))
+    const wanted = Math.max(log.logStartOffset, log.logEndOffset - this.#random.between(1, 8))
+    const offset = Math.max(log.logStartOffset, log.repair.trustedEnd(wanted))
+    if (offset === log.logEndOffset) return
     this.steps.push(`truncate to ${offset}`)
     await this.#follower.done(log.truncateTo(offset))
+    this.#checkMarkers()
     await this.#catchUp()
+  }
+
+  /** As after DeleteRecords on the leader, which no longer has a copy of those records. */
+  async deleteRecords(): Promise<void> {
+    const { log } = this.#follower
+    const offset = this.#random.between(log.logStartOffset, log.logEndOffset)
+    this.steps.push(`delete records before ${offset}`)
+    log.advanceLogStart(offset)
+    await this.#follower.done(this.#follower.maintain())
   }
 
   /** The donor lacks the offsets that `lacks` selects. */
@@ -158,6 +182,7 @@ class Replicas {
     await this.#follower.world.runFor(afterMs)
     if (losesPower) this.#follower.disk.powerLoss(this.#random)
     await this.#follower.restart()
+    this.#checkMarkers()
     await this.#catchUp()
   }
 
@@ -171,35 +196,66 @@ class Replicas {
     assert.deepEqual(follower.log.integrity.holes, [])
     const paths = follower.files(/\.log$/).map((name) => `${DIRECTORY}/${name}`)
     const stored = Buffer.concat(paths.sort().map((path) => follower.disk.peek(path)))
-    assert.ok(stored.equals(Buffer.concat(this.#batches)), 'the records are restored')
+    const expected = Buffer.concat(this.#batches.slice(follower.log.logStartOffset))
+    assert.ok(stored.subarray(stored.length - expected.length).equals(expected), 'all is restored')
   }
 
-  async compare(): Promise<void> {
-    const [actual, expected] = [await knowledgeOf(this.#follower), await knowledgeOf(this.#leader)]
-    assert.deepEqual(actual, expected)
-    assert.deepEqual(this.#follower.files(/stale/), [])
-  }
-}
-
-async function knowledgeOf(fixture: LogFixture) {
-  const { log } = fixture
-  const producers = [...IDEMPOTENT_IDS, ...TRANSACTIONAL_IDS].map((id) => {
-    const { lastSequence, transactionStart } = log.producers.get(id) ?? {}
-    return { id, lastSequence, transactionStart }
-  })
-  // Reading a damaged transaction index fails once, and starts its rebuild.
-  for (let offset = 0; offset < log.logEndOffset; offset++) {
-    try {
-      log.abortedRanges(offset, log.logEndOffset)
-      break
-    } catch {
-      await fixture.world.runFor(100)
+  /** Checks what a consumer would get from one lost record, at every moment of its repair. */
+  async readDuringRepair(): Promise<void> {
+    const { log, world } = this.#follower
+    const { holes } = log.integrity
+    if (holes.length !== 1 || log.integrity.damagedSegments.length !== 1) return
+    const offset = this.#random.between(holes[0]!.fromOffset, holes[0]!.toOffset - 1)
+    this.steps.push(`read ${offset} during a repair`)
+    let isDone = false
+    void this.#repair(() => false).then(() => {
+      isDone = true
+    })
+    while (!isDone) {
+      await world.runFor(1)
+      const isServed = !log.integrity.needsRepair && offset < log.lastStableOffset(log.logEndOffset)
+      const verdict = isServed ? this.#verdict(this.#follower, offset) : undefined
+      if (verdict !== undefined) assert.equal(verdict, this.#verdict(this.#leader, offset))
     }
   }
-  const aborted = log.abortedRanges(0, log.logEndOffset).map((one) => {
-    return `${one.producerId}: ${one.firstOffset}-${one.lastOffset}`
-  })
-  return { producers, aborted, lastStableOffset: log.lastStableOffset(log.logEndOffset) }
+
+  /** What a read_committed consumer learns about a record. Undefined if it has to retry. */
+  #verdict({ log }: LogFixture, offset: number): string | undefined {
+    const batch = this.#batches[offset]!
+    if (!isTransactionalAt(batch, 0) || isControlAt(batch, 0)) return 'plain'
+    const producerId = producerIdAt(batch, 0)
+    const openFrom = log.producers.inTransaction(producerId)?.transactionStart ?? Infinity
+    try {
+      const aborted = log.abortedRanges(offset, offset + 1)
+      if (aborted.some((one) => one.producerId === producerId)) return 'aborted'
+      return offset >= openFrom ? 'open' : 'committed'
+    } catch (error) {
+      if (error instanceof CorruptionError) return undefined
+      throw error
+    }
+  }
+
+  /** Compares the replicas from the follower's log start offset on. */
+  async compare(): Promise<void> {
+    const [follower, leader] = [this.#follower, this.#leader]
+    const { logStartOffset: start, logEndOffset: end } = follower.log
+    for (let offset = start; offset < end; offset++) {
+      // Reading a damaged transaction index fails, and starts its rebuild.
+      for (let i = 0; i < 10 && this.#verdict(follower, offset) === undefined; i++)
+        await follower.world.runFor(100)
+      const verdicts = [follower, leader].map((one) => this.#verdict(one, offset))
+      assert.equal(verdicts[0], verdicts[1], `the record at ${offset}`)
+    }
+    for (const id of [...IDEMPOTENT_IDS, ...TRANSACTIONAL_IDS]) {
+      const [actual, expected] = [follower, leader].map(({ log }) => log.producers.get(id))
+      // A producer whose records are all deleted may be forgotten.
+      if ((expected?.last?.lastOffset ?? -1) >= start)
+        assert.equal(actual?.lastSequence, expected!.lastSequence, `the sequence of ${id}`)
+      if ((expected?.transactionStart ?? -1) < 0)
+        assert.equal(actual?.transactionStart ?? -1, -1, `producer ${id} has no open transaction`)
+    }
+    assert.deepEqual(follower.files(/stale/), [])
+  }
 }
 
 async function play(seed: number): Promise<void> {
@@ -214,6 +270,7 @@ async function play(seed: number): Promise<void> {
     () => replicas.restart(random.between(1, 4)),
     () => replicas.restart(random.between(1, 4)),
     () => replicas.truncate(),
+    () => replicas.deleteRecords(),
     () => replicas.repairInPart(),
     () => replicas.killDuringRepair(),
   ]
@@ -222,6 +279,7 @@ async function play(seed: number): Promise<void> {
     await replicas.checkpoint()
     for (let i = random.between(1, 8); i > 0; i--) await random.pick(steps)()
     if (random.chance(0.5)) await replicas.killDuringRepair()
+    else await replicas.readDuringRepair()
     await replicas.repairAll()
     await replicas.compare()
     await replicas.restart(0)

@@ -8,19 +8,9 @@ import { Producers, replayBatch } from '../producers/producer-state.ts'
 import type { AbortedEntry } from '../producers/transaction-index.ts'
 import type { CorruptRange } from '../segment/corrupt-ranges.ts'
 import type { Segment } from '../segment/segment.ts'
-import { INDEX_SUFFIXES } from '../segment/segment-indexes.ts'
 import type { LogState } from './log-state.ts'
 import { producersAt, scanForReplay } from './rebuild-producers.ts'
-import {
-  loadSnapshot,
-  removeIfThere,
-  snapshotOf,
-  snapshotOffsets,
-  snapshotPath,
-  syncFile,
-  trimIndexes,
-} from './segment-files.ts'
-import { markStale, unmarkStale } from './stale-markers.ts'
+import { loadSnapshot } from './segment-files.ts'
 
 export interface Replayed {
   /** The state at the end of the segment. */
@@ -108,79 +98,4 @@ export async function isLaterStateStale(
       actual?.lastSequence !== expected?.lastSequence
     )
   })
-}
-
-/** Whether a marker remains at `offset` although its segment is no longer damaged. */
-export function canRederive(state: LogState, offset: number): boolean {
-  const segment = state.segmentAt(offset)
-  const isBeforeStart = segment !== state.active && segment.nextOffset <= state.offsets.start
-  const isDeleted = offset < segment.baseOffset || isBeforeStart
-  const isDamaged = state.integrity.damagedSegments.includes(segment)
-  return state.staleOffsets.includes(offset) && !isDeleted && !isDamaged
-}
-
-/**
- * Rebuilds the producer snapshots, transaction indexes and in-memory producer state wherever they
- * are stale. The log must not accept appends meanwhile. Rejects with StorageError.
- */
-export async function rederive(state: LogState): Promise<void> {
-  for (const offset of state.staleOffsets) {
-    if (!canRederive(state, offset)) continue
-    await state.finishReplay()
-    const first = state.segmentAt(offset)
-    const endOffset = (await rederiveFrom(state, first))?.baseOffset
-    if (endOffset !== undefined) await markStale(state, endOffset)
-    await unmarkStale(state, first.baseOffset, endOffset ?? Number.POSITIVE_INFINITY)
-  }
-}
-
-/** Stops at the next damaged segment, if there is one, and returns it. */
-async function rederiveFrom(state: LogState, first: Segment): Promise<Segment | undefined> {
-  const { disk } = state.deps
-  const producers = await producersAt(state, first.baseOffset)
-  const snapshots = await snapshotOffsets(state)
-  for (const segment of state.segmentsFrom(first.baseOffset)) {
-    if (state.integrity.damagedSegments.includes(segment)) return segment
-    const { aborted, isWhole } = await replayTransactions(state, segment, [], producers)
-    if (!isWhole) {
-      state.integrity.suspect(segment)
-      return segment
-    }
-    await state.inSlices(producers.expire(state.shared.producersExpiredToMs()))
-    await replaceAborted(state, segment, aborted)
-    for (const offset of snapshots) {
-      const isInside = offset > segment.baseOffset && offset < segment.nextOffset
-      if (isInside) await removeIfThere(state, snapshotPath(state, offset))
-    }
-    await disk.replaceFile(
-      snapshotPath(state, segment.nextOffset),
-      await snapshotOf(state, producers),
-    )
-  }
-  state.snapshots.onSaved(state.offsets.end, state.active.isEmpty ? 'kept' : 'repair')
-  await state.names.sync()
-  producers.forgetDecided(state.offsets.end)
-  state.producers.clear()
-  state.producers.replaceWith(producers, state.first.baseOffset, state.offsets.end)
-  return undefined
-}
-
-async function replaceAborted(
-  state: LogState,
-  segment: Segment,
-  aborted: AbortedEntry[],
-): Promise<void> {
-  segment.load()
-  if (JSON.stringify(segment.indexes.aborted.all()) === JSON.stringify(aborted)) return
-  segment.indexes.aborted.replace(aborted)
-  state.onAbortsChanged()
-  // If the save fails, maintenance repeats it.
-  segment.indexes.needsRebuild = true
-  await trimIndexes(state, segment)
-  segment.indexes.save()
-  for (const suffix of INDEX_SUFFIXES) await syncFile(state, segment.stem + suffix)
-  await state.names.sync()
-  segment.indexes.isDurable = segment.state !== 'active'
-  if (segment.hasGaps) segment.indexes.gapsRecord = 'durable'
-  segment.indexes.needsRebuild = false
 }
