@@ -63,6 +63,8 @@ export class Remedies {
     if (log.latestEpoch > leaderEpoch) log.integrity.report({ kind: 'epoch-ahead' })
     log.integrity.onDoubt = (kind) => this.#start(RULES[kind][this.#role])
     this.applyAll()
+    // Stale producer state can outlast the doubt about its hole.
+    if (log.repair.isNeeded) this.#start('repair-range')
   }
 
   /** Called once the replica leads. The CRC does not cover epochs, so they may be corrupt. */

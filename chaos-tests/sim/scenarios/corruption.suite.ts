@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { seeds, shortOrLong, variants } from '../../../base/testing/test-run.ts'
 import { partitionOf } from '../../../base/wire/coordinator-partition.ts'
+import { deleteRecords } from '../../../base/wire/messages/21-delete-records.ts'
 import { skipCorrupt } from '../../../cli/commands/cluster/skip-corrupt.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { TransactionalProducer } from '../../../libraries/client/transactional-producer.ts'
@@ -747,6 +748,44 @@ describe('chaos-tests/sim: corruption', () => {
       assert.deepEqual(await topic.read(), topic.values)
     },
   )
+
+  for (const how of variants(['clean', 'kill-late'] as const)) {
+    story(
+      `a hole that is deleted before its repair stalls no consumer (${how})`,
+      async (topic, all) => {
+        await topic.transact(40, new SimRandom(1), 1000)
+        const committed = topic.values.length
+        await topic.stop([1], how)
+        const bases = topic.files(1).filter((path) => path.endsWith('.log'))
+        const { disk } = all.node(1).host
+        disk.shorten(bases[1]!, 0)
+        for (const path of topic.files(1))
+          if (path.endsWith('.snapshot')) disk.replace(path, undefined)
+        await all.until('another node leads', () => all.partition('t')!.leader > 1)
+        const offset = Number.parseInt(bases.at(-1)!.slice(-24), 10)
+        const topics = [{ name: 't', partitions: [{ partitionIndex: 0, offset }] }]
+        await all.withClient(async (client) => {
+          await client.metadata(['t'])
+          await client.request(all.partition('t')!.leader, deleteRecords, {
+            topics,
+            timeoutMs: 5000,
+          })
+        })
+        await all.start(1)
+        await topic.repaired()
+        await topic.keepOnly(1)
+        const { log, logEndOffset } = topic.replica(1)!
+        await all.until('the hole is deleted', () => log.segmentCount() < bases.length, 700_000)
+        await topic.write(1)
+        await all.runFor(1000)
+        assert.deepEqual(await topic.read(logEndOffset), topic.values.slice(committed))
+        assert.deepEqual(
+          topic.files(1).filter((path) => path.endsWith('.stale')),
+          [],
+        )
+      },
+    )
+  }
 
   for (const seed of SEEDS) {
     story(`random faults in all replicas and files, seed ${seed}`, async (topic, all) => {

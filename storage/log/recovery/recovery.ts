@@ -125,7 +125,6 @@ async function finishRederiving(state: LogState): Promise<void> {
   } catch (error) {
     if (!isFull(error)) throw error
     sayFull(state, error)
-    state.integrity.suspect(state.active) // This starts a repair, which tries again.
   }
 }
 

@@ -64,8 +64,9 @@ export async function producersAt(
       return last + 1 >= offset
     })
     if (outcome === 'damaged' || !isWhole) {
-      if (!state.integrity.damagedSegments.includes(segment)) state.integrity.suspect(segment)
       await markStale(state, segment.baseOffset)
+      // This starts a repair, which also rebuilds the state if the segment is being deleted.
+      if (!state.integrity.damagedSegments.includes(segment)) state.integrity.suspect(segment)
     }
     await state.inSlices(producers.expire(state.shared.producersExpiredToMs()))
   }

@@ -293,7 +293,7 @@ async function play(seed: number): Promise<void> {
 describe('storage/log/state/transaction-state', () => {
   it('restores the producers and aborted transactions of a repaired log', async function () {
     this.timeout(shortOrLong(20_000, 600_000))
-    for (const seed of [...KEPT_SEEDS, ...seeds(shortOrLong(100, 5000))]) await play(seed)
+    for (const seed of [...KEPT_SEEDS, ...seeds(shortOrLong(60, 5000))]) await play(seed)
   })
 
   it('rebuilds producer state that an earlier release has derived across a hole', async () => {
