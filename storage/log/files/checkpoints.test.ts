@@ -28,6 +28,14 @@ describe('storage/log/files/checkpoints', () => {
     assert.deepEqual([...new CheckpointTable(disk, PATH).names()], ['c-12'])
   })
 
+  it('does not replace a lost file with an empty one', async () => {
+    const disk = emptyDisk()
+    await new CheckpointTable(disk, PATH, true).make()
+    assert.ok(!new CheckpointTable(disk, PATH, true).wasIntact)
+    await new CheckpointTable(disk, PATH).make()
+    assert.ok(new CheckpointTable(disk, PATH, true).wasIntact)
+  })
+
   it('shares one write among concurrent saves, and skips unchanged ones', async () => {
     const disk = emptyDisk()
     const table = new CheckpointTable(disk, PATH)

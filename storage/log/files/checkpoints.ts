@@ -191,9 +191,12 @@ export class CheckpointTable {
     this.#isChanged = !this.wasIntact
   }
 
-  /** Creates the file if it does not exist, even with no rows. Rejects with StorageError. */
+  /**
+   * Creates the file for the first time, even with no rows. A lost file stays lost, because an
+   * empty one would claim that every offset is 0. Rejects with StorageError.
+   */
   async make(): Promise<void> {
-    if (this.#disk.exists(this.path)) return
+    if (!this.wasIntact || this.#disk.exists(this.path)) return
     this.#isChanged = true
     await this.save()
   }

@@ -61,7 +61,10 @@ describe('storage/log/recovery/missing-segments', () => {
           }
         })
       }
+    }
 
+    // A checkpoint that replaces a lost one has no entry for a log that was not open yet.
+    for (const [where, recoveryPoint] of Object.entries({ ...RECOVERY_POINTS, 'back at 0': 0 })) {
       it(`takes no gap for a loss in ${log}, with the recovery point ${where}`, async () => {
         const fixture = await logWithGaps(isCompacted)
         const { compaction, cuts } = fixture.log

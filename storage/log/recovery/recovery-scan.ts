@@ -221,13 +221,14 @@ class Tail {
         await saveSnapshot(this.#state, offset)
         continue
       }
-      if (offset >= this.#options.tornFrom) {
+      const mayBeTorn = offset >= this.#options.tornFrom
+      const isGap = endsInGap(this.#state, segment, mayBeTorn)
+      if (mayBeTorn && !isGap) {
         await this.#truncate(segment, end.position, offset)
         return offset
       }
-      if (offset < next.baseOffset && !endsInGap(this.#state, segment)) {
-        if (!separateLostEnd(this.#state, segment, offset))
-          this.#reportCorrupt(offset, next.baseOffset)
+      if (offset < next.baseOffset && !isGap && !separateLostEnd(this.#state, segment, offset)) {
+        this.#reportCorrupt(offset, next.baseOffset)
       }
       offset = Math.max(offset, next.baseOffset)
     }
@@ -342,9 +343,11 @@ class Tail {
 }
 
 /** Whether compaction explains the offsets that are missing at the end of a closed segment. */
-function endsInGap(state: LogState, segment: Segment): boolean {
+function endsInGap(state: LogState, segment: Segment, mayBeTorn: boolean): boolean {
   const sums = segment.indexes.storedSums()
   if (!segment.hasGaps || sums === undefined) return false
+  if (mayBeTorn)
+    return sums.nextOffset === segment.nextOffset && sums.logBytes === segment.acceptedBytes
   // While the indexes are rewritten, the `.sums` file records only that there are gaps.
   if (sums.nextOffset <= segment.baseOffset) return state.mayHaveGaps
   return sums.nextOffset >= segment.nextOffset && sums.logBytes <= segment.acceptedBytes
