@@ -125,7 +125,6 @@ export class LogRepair {
       if (donors.isIncompatible) result.incompatibleFrom ??= verification.holes[0]?.fromOffset
     }
     // A hole also ends if it is deleted, or can be read again.
-    if (canRederive(state)) await this.#upkeep.saveLogStart()
     await this.rederive()
     return result
   }
@@ -325,14 +324,16 @@ export class LogRepair {
     const lost = rewrite.unavailable
     target.segment.nextOffset = segment.nextOffset
     const replayed = await replayTransactions(this.#state, target.segment, [])
+    // The snapshot before the segment would otherwise be replayed without the dropped records.
+    const isStale = rewrite.dropsDeleted && replayed.producers.size > 0
     if (lost.length > 0) {
       const known = segment.indexes.aborted.all()
       target.segment.indexes.mayLackAborts = segment.indexes.mayLackAborts || known === undefined
       target.segment.indexes.aborted.replace(withLostMarkers(replayed.aborted, known ?? [], lost))
-      return false
+      return isStale
     }
     target.segment.indexes.aborted.replace(replayed.aborted)
-    return isLaterStateStale(this.#state, segment, replayed)
+    return isStale || isLaterStateStale(this.#state, segment, replayed)
   }
 
   #report(holes: readonly CorruptRange[], rewrite: SegmentRewrite, donors: Donors): void {

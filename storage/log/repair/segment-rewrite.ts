@@ -63,6 +63,8 @@ export class SegmentRewrite {
   readonly unavailable: CorruptRange[] = []
   /** Ranges that were dropped on the operator's request. */
   readonly skipped: CorruptRange[] = []
+  /** The replacement lacks records below the log start offset. */
+  dropsDeleted = false
   readonly #deps: RewriteDeps
   readonly #cuts: number
   #target!: Replacement
@@ -120,6 +122,7 @@ export class SegmentRewrite {
     const { start } = this.#deps.state.offsets
     const lastDeleted = all.findLastIndex(({ isHole, fromOffset }) => isHole && fromOffset < start)
     const stretches = all.slice(Math.max(0, lastDeleted))
+    this.dropsDeleted = lastDeleted >= 0
     if (lastDeleted > 0) this.#offset = stretches[0]!.fromOffset
     const isDoubtful = stretches.map((stretch) => this.#isDoubtful(stretch))
     for (let first = 0, end = 0; first < stretches.length; first = end) {

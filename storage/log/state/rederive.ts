@@ -38,11 +38,7 @@ export async function rederive(state: LogState): Promise<void> {
     const first = intactStart(state, offset)
     if (first === undefined || !state.staleOffsets.includes(offset)) continue
     await state.finishReplay()
-    // Deleted records cannot be repaired, so the state starts empty, as that of a new replica does.
-    if (offset < state.offsets.start) {
-      const nothing = await snapshotOf(state, new Producers())
-      await state.deps.disk.replaceFile(snapshotPath(state, first.baseOffset), nothing)
-    }
+    if (offset < state.offsets.start) await forgetBefore(state, first)
     const damaged = await rederiveFrom(state, first)
     if (damaged !== undefined) await markStale(state, damaged.baseOffset)
     const endOffset = damaged?.baseOffset ?? Number.POSITIVE_INFINITY
@@ -50,6 +46,15 @@ export async function rederive(state: LogState): Promise<void> {
     // Other transactions may now be known to be open at its holes.
     if (damaged !== undefined) await examine(state, damaged)
   }
+}
+
+/** Deleted records cannot be repaired, so the state starts empty, as that of a new replica does. */
+async function forgetBefore(state: LogState, first: Segment): Promise<void> {
+  const { start, savedStart } = state.offsets
+  // A crash must not bring back records whose transactions are forgotten.
+  if (start > savedStart) await state.shared.checkpoints?.saveStart(state.directory, start)
+  const nothing = await snapshotOf(state, new Producers())
+  await state.deps.disk.replaceFile(snapshotPath(state, first.baseOffset), nothing)
 }
 
 /** Stops at the next damaged segment, if there is one, and returns it. */

@@ -17,7 +17,7 @@ import { DIRECTORY, LogFixture, pathOf } from '../write/testing/log-fixture.ts'
 /** A segment holds about five batches. */
 const CONFIG = { segmentBytes: 400, indexIntervalBytes: 100 }
 /** Seeds that reach a rare case. */
-const KEPT_SEEDS = [406, 443, 700, 1459, 5191]
+const KEPT_SEEDS = [406, 443, 700, 1459, 5191, 1542412899, 1542420900]
 const NO_RECORDS = Buffer.alloc(0)
 const IDEMPOTENT_IDS = [1, 2]
 const TRANSACTIONAL_IDS = [3, 4, 5]
@@ -77,6 +77,7 @@ class Replicas {
   }
 
   async checkpoint(): Promise<void> {
+    await this.#follower.done(this.#follower.log.upkeep.saveLogStart())
     await this.#follower.checkpoint()
     this.steps.push(`checkpoint at ${this.#follower.recoveryPoint}`)
   }
@@ -86,6 +87,7 @@ class Replicas {
     const follower = this.#follower
     const isClean = this.#random.chance(0.5)
     if (isClean) {
+      await follower.done(follower.log.upkeep.saveLogStart())
       await follower.done(follower.log.close())
       follower.recoveryPoint = follower.log.logEndOffset
     }
