@@ -47,7 +47,7 @@ export const FIXED_BUGS: readonly Bug[] = [
   },
   {
     id: 'metadata-gap-is-compaction',
-    name: 'a missing segment of the metadata log is taken for a compaction gap',
+    name: 'missing entries of the metadata log are taken for a compaction gap',
     file: 'storage/log/recovery/recovery-scan.js',
     mutation: never,
     test: 'kafka/metadata/quorum/raft-log.test.js',

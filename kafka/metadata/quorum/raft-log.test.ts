@@ -7,6 +7,7 @@ import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
 import { UNDAMAGED } from '../../../base/testing/corruption-events.ts'
 import { seeds } from '../../../base/testing/test-run.ts'
+import { batchSizeAt } from '../../../base/wire/batch/batch-layout.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import { LogProbe } from '../../../storage/log/probe.ts'
 import { entryOf, RaftLog } from './raft-log.ts'
@@ -75,6 +76,24 @@ describe('kafka/metadata/quorum/raft-log', () => {
       const [first, lost] = paths.filter((path) => path.endsWith('.log')).map((p) => p.slice(0, -4))
       for (const path of paths) if (path.startsWith(lost!)) disk.replace(path, undefined)
       disk.shorten(`${first}.sums`, 0)
+      await assert.rejects(bench.open(0, SILENT), CorruptionError, `seed ${seed}`)
+    }
+  })
+
+  it('reports a lost batch although the torn .sums of its segment allows gaps', async () => {
+    for (const seed of seeds(10)) {
+      const bench = new Bench(seed)
+      const { disk } = bench
+      const log = await bench.open()
+      for (let i = 0; i < 10; i++) bench.append(log)
+      await log.sync()
+      disk.killProcess()
+      const stem = `${log.log.directory}/${'0'.repeat(20)}`
+      const bytes = disk.peek(`${stem}.log`)
+      const rest = bytes.subarray(batchSizeAt(bytes, 0))
+      disk.corrupt(`${stem}.log`, 0, rest)
+      disk.shorten(`${stem}.log`, rest.length)
+      disk.shorten(`${stem}.sums`, 0)
       await assert.rejects(bench.open(0, SILENT), CorruptionError, `seed ${seed}`)
     }
   })
