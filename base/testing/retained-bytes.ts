@@ -6,6 +6,9 @@ const NOISE_BYTES = 10_000
 
 function usedBytes(): number {
   setFlagsFromString('--expose-gc')
+  setFlagsFromString('--allow-natives-syntax')
+  // A pending job of the optimizing compiler keeps the objects alive that its function refers to.
+  runInNewContext('%FinalizeOptimization()')
   const collect = runInNewContext('gc') as () => void
   // The second collection waits until the buffers that the first one found are freed.
   collect()
