@@ -64,39 +64,31 @@ describe('kafka/metadata/quorum/raft-log', () => {
     }
   })
 
-  it('reports a lost segment although the torn .sums before it allows gaps', async () => {
-    for (const seed of seeds(10)) {
-      const bench = new Bench(seed)
-      const { disk } = bench
-      const log = await bench.open()
-      for (let i = 0; i < 10; i++) bench.append(log)
-      await log.sync()
-      disk.killProcess()
-      const paths = disk.list(log.log.directory).map(({ name }) => `${log.log.directory}/${name}`)
-      const [first, lost] = paths.filter((path) => path.endsWith('.log')).map((p) => p.slice(0, -4))
-      for (const path of paths) if (path.startsWith(lost!)) disk.replace(path, undefined)
-      disk.shorten(`${first}.sums`, 0)
-      await assert.rejects(bench.open(0, SILENT), CorruptionError, `seed ${seed}`)
-    }
-  })
-
-  it('reports a lost batch although the torn .sums of its segment allows gaps', async () => {
-    for (const seed of seeds(10)) {
-      const bench = new Bench(seed)
-      const { disk } = bench
-      const log = await bench.open()
-      for (let i = 0; i < 10; i++) bench.append(log)
-      await log.sync()
-      disk.killProcess()
-      const stem = `${log.log.directory}/${'0'.repeat(20)}`
-      const bytes = disk.peek(`${stem}.log`)
-      const rest = bytes.subarray(batchSizeAt(bytes, 0))
-      disk.corrupt(`${stem}.log`, 0, rest)
-      disk.shorten(`${stem}.log`, rest.length)
-      disk.shorten(`${stem}.sums`, 0)
-      await assert.rejects(bench.open(0, SILENT), CorruptionError, `seed ${seed}`)
-    }
-  })
+  for (const lost of ['segment', 'batch']) {
+    it(`reports a lost ${lost} although a torn .sums file allows gaps`, async () => {
+      for (const seed of seeds(10)) {
+        const bench = new Bench(seed)
+        const { disk } = bench
+        const log = await bench.open()
+        for (let i = 0; i < 10; i++) bench.append(log)
+        await log.sync()
+        disk.killProcess()
+        const { directory } = log.log
+        const paths = disk.list(directory).map(({ name }) => `${directory}/${name}`)
+        const [first, second] = paths.filter((p) => p.endsWith('.log')).map((p) => p.slice(0, -4))
+        if (lost === 'segment') {
+          for (const path of paths) if (path.startsWith(second!)) disk.replace(path, undefined)
+        } else {
+          const bytes = disk.peek(`${first}.log`)
+          const rest = bytes.subarray(batchSizeAt(bytes, 0))
+          disk.corrupt(`${first}.log`, 0, rest)
+          disk.shorten(`${first}.log`, rest.length)
+        }
+        disk.shorten(`${first}.sums`, 0)
+        await assert.rejects(bench.open(0, SILENT), CorruptionError, `seed ${seed}`)
+      }
+    })
+  }
 
   it('keeps all fsynced entries after a power loss, and none after a gap', async () => {
     for (const seed of seeds(ROUNDS)) {
