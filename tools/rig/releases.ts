@@ -21,6 +21,7 @@ export const RELEASES: readonly Release[] = [
   { name: '0.3.0', commit: '78910fac', format: 5 },
   { name: '0.4.0', commit: 'c546c799', format: 5 },
   { name: '0.5.0', commit: '060b7f3c', format: 5 },
+  { name: '0.6.0', commit: '998e6040', format: 5 },
 ]
 
 export const PREVIOUS_RELEASE: Release = RELEASES.at(-1)!

@@ -1,0 +1,7 @@
+export type {
+  Driver,
+  DriverOptions,
+  KeyValue,
+  WrittenRecord,
+  driver,
+} from 'odradek/streams/testing'

@@ -1,0 +1,7 @@
+export type {
+  TestCluster,
+  TestClusterOptions,
+  TestNode,
+  TestTopic,
+  startCluster,
+} from 'odradek/testing'
