@@ -25,7 +25,7 @@ const VOTERS = IDS.map((id) => `${id}@node-${id}:9093`).join(',')
 const records = (count: number, partition: number, sizeBytes = 1) =>
   Array.from({ length: count }, () => ({ value: Buffer.alloc(sizeBytes), partition }))
 
-describe('node/metrics/group-lags', () => {
+describe('node/health/samples/group-lags', () => {
   let world: SimWorld
   let nodes: Node[]
   let admins: (ReturnType<typeof scrapeHandlers> & ReturnType<typeof nodeStateHandlers>)[]

@@ -6,7 +6,7 @@ import { until } from '../base/testing/until.ts'
 import { createAcls } from '../kafka/api/30-create-acls.ts'
 import { GroupMember } from '../libraries/client/group-member.ts'
 import { TransactionalProducer } from '../libraries/client/transactional-producer.ts'
-import { FINDING_KINDS, Symptoms } from '../node/health/findings.ts'
+import { FINDING_KINDS, Symptoms } from '../node/health/findings/finding.ts'
 import { API_PREFIX, ROUTES, type Route } from './api/routes.ts'
 import { type ApiCluster, startApiCluster } from './testing/api-cluster.ts'
 

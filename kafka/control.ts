@@ -127,7 +127,7 @@ export interface BrokerDescription extends NodeEndpoint {
   readonly isFenced: boolean
 }
 
-/** The problems that one node observes; see `node/health/findings.ts`. */
+/** The problems that one node observes; see `node/health/findings/finding.ts`. */
 export interface NodeHealth {
   /** Includes the findings that are not listed. */
   readonly findingCount: number

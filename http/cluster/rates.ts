@@ -1,7 +1,7 @@
 /** The inbound rates of all partitions, gathered at most once per second however many tabs ask. */
 import type { Clock } from '../../base/clock.ts'
 import type { PartitionImage } from '../../kafka/metadata/image/image.ts'
-import type { ThroughputOfCluster } from '../../node/monitoring/cluster-throughput.ts'
+import type { ThroughputOfCluster } from '../../node/health/samples/cluster-throughput.ts'
 import type { NodeView } from '../../node/node-view.ts'
 
 /** A little less than the interval of the live stream. */

@@ -1,6 +1,6 @@
 /** Explains why a group rebalanced. */
 import type { GroupSnapshot } from '../../kafka/coordinator/group/group-reads.ts'
-import { causeText } from '../../node/diagnosis/rebalance-causes.ts'
+import { causeText } from '../../node/timeline/rebalance-causes.ts'
 import type { Rebalance } from '../api/groups.ts'
 
 /** Newest first. */

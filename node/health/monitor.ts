@@ -23,17 +23,17 @@ import {
   type Symptom,
   Symptoms,
   type Warning,
-} from './findings.ts'
-import { describeFailure, linkSymptoms, type ReportedLink, reportedLinks } from './links.ts'
-import { LostRecords } from './lost-records.ts'
-import { mirrorSymptoms, mirrorWarnings } from './mirror.ts'
-import { OpenTransactions } from './open-transactions.ts'
-import { PlacementReview } from './placement.ts'
-import { replicaSymptoms, STALL_MS } from './replicas.ts'
-import { Shortages } from './shortages.ts'
-import { reportedDemotions, slowNodeSymptoms } from './slow-nodes.ts'
-import { TierHealth } from './tier.ts'
-import type { Guarded } from './visibility.ts'
+} from './findings/finding.ts'
+import type { Guarded } from './findings/visibility.ts'
+import { describeFailure, linkSymptoms, type ReportedLink, reportedLinks } from './rules/links.ts'
+import { mirrorSymptoms, mirrorWarnings } from './rules/mirror.ts'
+import { PlacementReview } from './rules/placement.ts'
+import { replicaSymptoms, STALL_MS } from './rules/replicas.ts'
+import { reportedDemotions, slowNodeSymptoms } from './rules/slow-nodes.ts'
+import { TierHealth } from './rules/tier.ts'
+import { LostRecords } from './samples/lost-records.ts'
+import { OpenTransactions } from './samples/open-transactions.ts'
+import { Shortages } from './samples/shortages.ts'
 
 /**
  * How long a follower's metadata log may stall before it is reported. The limit allows for

@@ -3,7 +3,7 @@
  * users' dashboards, recording rules and alerts rely on them.
  */
 import type { Metrics } from '../../base/metrics.ts'
-import { GroupLags } from './group-lags.ts'
+import { GroupLags } from '../health/samples/group-lags.ts'
 import { GROUP_FAMILIES } from './groups.ts'
 import { HEALTH_FAMILIES } from './health.ts'
 import { LOG_FAMILIES } from './log.ts'

@@ -1,5 +1,5 @@
 /** The findings of this node. The health families have those of `odradek cluster health`. */
-import { LISTED_PER_KIND_MAX, WARNING_KINDS } from '../health/findings.ts'
+import { LISTED_PER_KIND_MAX, WARNING_KINDS } from '../health/findings/finding.ts'
 import type { Family } from './source.ts'
 
 export const HEALTH_FAMILIES: readonly Family[] = [

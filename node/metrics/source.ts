@@ -30,12 +30,12 @@ import type { Doubt } from '../../storage/log/integrity/doubts.ts'
 import type { PartitionLog } from '../../storage/log/partition-log.ts'
 import type { LogProbe } from '../../storage/log/probe.ts'
 import type { TierProbe } from '../../storage/tier/probe.ts'
-import type { Sampler } from '../diagnosis/sampler.ts'
-import type { HealthReport, Warning } from '../health/findings.ts'
-import type { ClusterLags } from '../monitoring/cluster-lags.ts'
-import type { GroupCensus } from '../monitoring/group-census.ts'
+import type { HealthReport, Warning } from '../health/findings/finding.ts'
+import type { Sampler } from '../health/sampler.ts'
+import type { ClusterLags } from '../health/samples/cluster-lags.ts'
+import type { GroupCensus } from '../health/samples/group-census.ts'
+import type { GroupLags } from '../health/samples/group-lags.ts'
 import type { RpcProbe } from '../peers/rpc-probe.ts'
-import type { GroupLags } from './group-lags.ts'
 
 export type Emit = (labels: Labels, value: number | Histogram) => void
 

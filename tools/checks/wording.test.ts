@@ -28,7 +28,7 @@ const DECODERS: Readonly<Record<string, readonly [lines: number, origin: string]
   'libraries/schemas/json-text.ts': [1, 'V8'],
   'libraries/streams/topology.ts': [1, 'a stored topology'],
   'node/backup/catalog.ts': [1, 'a stored catalog'],
-  'node/diagnosis/rules/rebalance-storm.ts': [1, "a client's reason for leaving its group"],
+  'node/health/rules/rebalance-storm.ts': [1, "a client's reason for leaving its group"],
   'proto/mixed-links.ts': [2, 'Node.js and OpenSSL'],
   'proto/rpc.ts': [13, 'gRPC'],
 }

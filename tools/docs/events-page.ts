@@ -6,7 +6,7 @@ import { table } from './markdown.ts'
 
 const FOLDERS = ['base', 'cli', 'http', 'kafka', 'node', 'proto', 'raft', 'replication', 'storage']
 /** Tests, and the timeline and audit log, whose events are not log lines. */
-const OTHER = /\.(test|suite)\.ts$|\/testing\/|^base\/sim\/|^(http|node)\/diagnosis\//
+const OTHER = /\.(test|suite)\.ts$|\/testing\/|^base\/sim\/|\/timeline(\/|\.ts$)/
 const EVENT = /\bevent: '([a-z_]+\.[a-z_.]+)'/g
 /** A logging call. Its level is unknown if it is computed, as in `logger[level](`. */
 const CALL = /(?:\.#?(debug|info|warn|error)|\blogger\[[^\]]+\])\(/g

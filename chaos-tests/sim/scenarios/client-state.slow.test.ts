@@ -20,7 +20,7 @@ import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { CoordinatorLink } from '../../../libraries/client/coordinator.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { TransactionalProducer } from '../../../libraries/client/transactional-producer.ts'
-import { clientStateNearLimit } from '../../../node/diagnosis/rules/client-state.ts'
+import { clientStateNearLimit } from '../../../node/health/rules/client-state.ts'
 import { Churn, type ChurnKind } from '../../../tools/rig/churn.ts'
 import { Operated } from './operated-cluster.ts'
 

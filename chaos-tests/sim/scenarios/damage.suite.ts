@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { seeds, shortOrLong, variants } from '../../../base/testing/test-run.ts'
-import { replicaSymptoms } from '../../../node/health/replicas.ts'
+import { replicaSymptoms } from '../../../node/health/rules/replicas.ts'
 import { DATA_DIRECTORY } from '../runner/cluster.ts'
 import { CorruptedTopic, DAMAGE_KINDS } from './corrupted-topic.ts'
 import { Operated } from './operated-cluster.ts'

@@ -5,7 +5,7 @@ import { ELIGIBLE_LEADERS_NOT_AVAILABLE, NONE } from '../../../base/wire/errors.
 import { electLeaders, UNCLEAN_ELECTION } from '../../../base/wire/messages/43-elect-leaders.ts'
 import { skipCorrupt } from '../../../cli/commands/cluster/skip-corrupt.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
-import { replicaSymptoms } from '../../../node/health/replicas.ts'
+import { replicaSymptoms } from '../../../node/health/rules/replicas.ts'
 import { CorruptedTopic } from './corrupted-topic.ts'
 import { Operated } from './operated-cluster.ts'
 

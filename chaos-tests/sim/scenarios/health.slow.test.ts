@@ -13,9 +13,13 @@ import { type ClusterHealth, healthOf, summaryOf } from '../../../cli/commands/c
 import { noOpRecord } from '../../../kafka/metadata/image/records.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { TransactionalProducer } from '../../../libraries/client/transactional-producer.ts'
-import type { Affected } from '../../../node/health/findings.ts'
-import { type FindingKind, LISTED_PER_KIND_MAX, Symptoms } from '../../../node/health/findings.ts'
-import { replicaSymptoms } from '../../../node/health/replicas.ts'
+import type { Affected } from '../../../node/health/findings/finding.ts'
+import {
+  type FindingKind,
+  LISTED_PER_KIND_MAX,
+  Symptoms,
+} from '../../../node/health/findings/finding.ts'
+import { replicaSymptoms } from '../../../node/health/rules/replicas.ts'
 import { sourceOf } from '../../../node/metrics/all.ts'
 import { HEALTH_FAMILIES } from '../../../node/metrics/health.ts'
 import { CLUSTER_OWNERS } from '../../../proto/methods.ts'

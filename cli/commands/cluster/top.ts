@@ -2,8 +2,8 @@
 
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
-import type { ThroughputOfCluster } from '../../../node/monitoring/cluster-throughput.ts'
-import type { PartitionRate } from '../../../node/monitoring/throughput.ts'
+import type { ThroughputOfCluster } from '../../../node/health/samples/cluster-throughput.ts'
+import type { PartitionRate } from '../../../node/health/samples/throughput.ts'
 import { httpUrlOf } from '../../client/http-address.ts'
 import { HttpClient, isMonitoringOnly } from '../../client/http-client.ts'
 import { commandConfigOption, EXIT, wholeNumber } from '../../client/session.ts'

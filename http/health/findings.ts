@@ -1,0 +1,152 @@
+/** Gathers the findings of all nodes, and adds the details that depend on the user. */
+
+import { durationText } from '../../base/units.ts'
+import { MAX_WAIT_DEFAULT_MS } from '../../kafka/config/group-settings.ts'
+import { rankOf } from '../../node/health/findings/catalogue.ts'
+import { groupedByCause } from '../../node/health/findings/causes.ts'
+import { LISTED_PER_KIND_MAX } from '../../node/health/findings/finding.ts'
+import { detailsOf, visible } from '../../node/health/findings/visibility.ts'
+import { availabilityFindings } from '../../node/health/rules/availability.ts'
+import { DISK_HISTORY_MIN_MS } from '../../node/health/rules/disk-filling.ts'
+import { HOT_MINUTES } from '../../node/health/rules/hot-partition.ts'
+import type { Sampler } from '../../node/health/sampler.ts'
+import { MINUTE_MS } from '../../node/health/samples/series.ts'
+import type { Finding, Findings } from '../api/diagnosis.ts'
+import { compare } from '../cluster/lists.ts'
+import { listTransactions } from '../cluster/transactions.ts'
+import type { NodeQuery } from '../cluster/user-cluster.ts'
+import type { ApiContext } from '../server/handlers.ts'
+import type { FrequentKeys } from './frequent-keys.ts'
+import { hangingTransactions, STALL_KIND, type Stall, stallsOf } from './hanging-transaction.ts'
+
+const SEVERITIES = ['critical', 'warning', 'info']
+/** Keys are sampled for this many hot partitions, which bounds the reads of one request. */
+const KEY_SAMPLES_MAX = 3
+const HISTORY_NEEDED_MS = {
+  'stuck-consumer': MAX_WAIT_DEFAULT_MS,
+  'hot-partition': HOT_MINUTES * MINUTE_MS,
+  'disk-filling': DISK_HISTORY_MIN_MS,
+}
+
+interface NodeReport {
+  readonly findings: readonly Finding[]
+  /** The number of findings that are not listed, by kind. */
+  readonly omitted: Readonly<Record<string, number>>
+  readonly stalls: readonly Stall[]
+  /** Older releases require this field, and look for hot partitions in its topics. */
+  readonly busyTopics: readonly never[]
+  readonly undecidedTopics?: readonly string[]
+  readonly historyMs: number
+}
+
+export class ClusterFindings {
+  readonly reportQuery: NodeQuery<object, NodeReport>
+  readonly #sampler: Sampler
+  readonly #keys: FrequentKeys
+
+  constructor(sampler: Sampler, keys: FrequentKeys) {
+    this.#sampler = sampler
+    this.#keys = keys
+    this.reportQuery = {
+      name: 'diagnosis-report',
+      answer(_request, node, permissions) {
+        const isShown = ({ topic }: { topic: string }) =>
+          permissions.allows('describe', 'topic', topic)
+        const health = node.health.findings()
+        const others = health.filter(({ kind }) => kind !== STALL_KIND)
+        return {
+          ...limited(visible<Finding>([...others, ...sampler.findings()], permissions)),
+          stalls: stallsOf(health, node).filter(isShown),
+          busyTopics: [],
+          undecidedTopics: sampler.traffic.undecidedTopics.filter((topic) => isShown({ topic })),
+          historyMs: sampler.historyMs,
+        }
+      },
+    }
+  }
+
+  async gather(context: ApiContext): Promise<Findings> {
+    const { cluster } = context
+    const { results, unreachableNodes } = await cluster.askAll(this.reportQuery, {})
+    const reports = [...results.values()]
+    const stalls = reports.flatMap((report) => report.stalls)
+    const [reported, transactions] = await Promise.all([
+      this.#withKeys(
+        reports.flatMap((report) => report.findings),
+        context,
+      ),
+      stalls.length === 0 ? undefined : listTransactions({ limit: 10_000 }, context),
+    ])
+    const { findings: listed, omitted } = limited([
+      ...availabilityFindings({
+        image: cluster.image,
+        unreachableNodes,
+        isVisible: (topic) => cluster.permissions.allows('describe', 'topic', topic),
+        fencedForMs: (node) => this.#sampler.events.fencedForMs(node),
+      }),
+      ...reported,
+      ...hangingTransactions(stalls, transactions?.items ?? []),
+    ])
+    const voters = cluster.node.quorum.voters.map(({ nodeId }) => nodeId)
+    const findings = groupedByCause(listed, { image: cluster.image, voters })
+    return {
+      findings: findings.map((finding, at) => {
+        const { kind } = finding
+        if (findings.findLastIndex((one) => one.kind === kind) !== at) return finding
+        const count = reports.reduce(
+          (sum, one) => sum + (one.omitted[kind] ?? 0),
+          omitted[kind] ?? 0,
+        )
+        const more = detailsOf({ 'Similar findings that are not listed': count || null })
+        return { ...finding, details: [...finding.details, ...more] }
+      }),
+      unknown: shortHistories(results),
+      unreachableNodes,
+      sampledAtMs: cluster.clock.nowMs(),
+    }
+  }
+
+  async #withKeys(findings: Finding[], context: ApiContext): Promise<Finding[]> {
+    const hot = [...findings.entries()].filter(([, { kind }]) => kind === 'hot-partition')
+    for (const [at, finding] of hot.slice(0, KEY_SAMPLES_MAX)) {
+      const { subject, details } = finding
+      const keys = await this.#keys.describe(subject.topic!, subject.partition!, context)
+      findings[at] = { ...finding, details: [...details, ...detailsOf({ 'Frequent keys': keys })] }
+    }
+    return findings
+  }
+}
+
+/** Sorts findings by harm, and keeps a limited number of each kind. */
+function limited(all: readonly Finding[]): Pick<NodeReport, 'findings' | 'omitted'> {
+  const sorted = all.toSorted(
+    (a, b) =>
+      rankOf(a) - rankOf(b) ||
+      SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity) ||
+      compare(a.title, b.title),
+  )
+  const counts: Record<string, number> = {}
+  const omitted: Record<string, number> = {}
+  const findings = sorted.filter(({ kind }) => {
+    counts[kind] = (counts[kind] ?? 0) + 1
+    if (counts[kind] > LISTED_PER_KIND_MAX) omitted[kind] = counts[kind] - LISTED_PER_KIND_MAX
+    return counts[kind] <= LISTED_PER_KIND_MAX
+  })
+  return { findings, omitted }
+}
+
+function shortHistories(reports: ReadonlyMap<number, NodeReport>): Findings['unknown'] {
+  const undecidedTopics = [
+    ...new Set([...reports.values()].flatMap((one) => one.undecidedTopics ?? [])),
+  ]
+  return Object.entries(HISTORY_NEEDED_MS).flatMap(([kind, neededMs]) => {
+    const ids = [...reports].filter(([, one]) => one.historyMs < neededMs).map(([id]) => id)
+    if (ids.length > 0) {
+      const nodes = ids.length === 1 ? `Node ${ids[0]} has` : `Nodes ${ids.join(', ')} have`
+      return [{ kind, reason: `${nodes} less than ${durationText(neededMs)} of samples.` }]
+    }
+    if (kind !== 'hot-partition' || undecidedTopics.length === 0) return []
+    const topics = undecidedTopics.slice(0, LISTED_PER_KIND_MAX).join(', ')
+    return [{ kind, reason: `Some partitions of ${topics} have no leader, or a new one.` }]
+  })
+}

@@ -1,0 +1,67 @@
+/** The rule for a partition that receives much more than the others of its topic. */
+
+import { bytesText } from '../../../base/units.ts'
+import { ofKind } from '../findings/catalogue.ts'
+import type { Finding } from '../findings/finding.ts'
+import { describeTopic, detailsOf, type Guarded } from '../findings/visibility.ts'
+import { MINUTE_MS } from '../samples/series.ts'
+
+export const HOT_MINUTES = 5
+const HOT_BYTES_PER_SECOND = 100_000
+const HOT_FACTOR = 3
+
+export interface Inflow {
+  readonly topic: string
+  readonly partition: number
+  readonly leader: number
+  /** Bytes per second in each of the last minutes, newest first. A new leader has fewer. */
+  readonly rates: readonly number[]
+}
+
+const meanOf = (values: readonly number[]) =>
+  values.reduce((sum, value) => sum + value, 0) / values.length
+
+/** Whether a partition has received enough to be hot, whatever the others received. */
+export const isBusy = ({ rates }: Inflow): boolean =>
+  rates.length >= HOT_MINUTES && rates.every((rate) => rate > HOT_BYTES_PER_SECOND)
+
+/** Examines one topic. The result is unknown until the rates of all partitions are known. */
+export function hotPartitions(
+  inflows: readonly Inflow[],
+  partitionCount: number,
+): Guarded<Finding>[] | 'unknown' {
+  const known = inflows.filter(({ rates }) => rates.length > 0)
+  if (partitionCount < 2) return []
+  if (known.length < partitionCount) return 'unknown'
+  // A partition with a new leader is assumed to have had its oldest known rate before.
+  const totals = Array.from({ length: HOT_MINUTES }, (_, minute) =>
+    known.reduce((sum, { rates }) => sum + (rates[minute] ?? rates.at(-1)!), 0),
+  )
+  return known.filter(isBusy).flatMap((inflow) => {
+    const others = inflow.rates.map((rate, at) => (totals[at]! - rate) / (known.length - 1))
+    const isHot = inflow.rates.every((rate, at) => rate > HOT_FACTOR * others[at]!)
+    return isHot ? [findingOf(inflow, meanOf(others))] : []
+  })
+}
+
+function findingOf(
+  { topic, partition, leader, rates }: Inflow,
+  othersRate: number,
+): Guarded<Finding> {
+  const place = `${topic}-${partition}`
+  return {
+    ...ofKind('hot-partition'),
+    title: `Partition ${place} receives much more than the others`,
+    resource: place,
+    subject: { topic, partition, node: leader },
+    evidence:
+      `For ${HOT_MINUTES} minutes it has received ${bytesText(meanOf(rates))}/s, while the ` +
+      `other partitions of ${topic} averaged ${bytesText(othersRate)}/s.`,
+    action:
+      'Choose a key with more distinct values, or split the most frequent key. More partitions ' +
+      'do not help, because all records with one key go to one partition.',
+    details: detailsOf({ Leader: `node ${leader}` }),
+    durationMs: HOT_MINUTES * MINUTE_MS,
+    needs: [describeTopic(topic)],
+  }
+}

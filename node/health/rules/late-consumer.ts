@@ -1,0 +1,147 @@
+/**
+ * The rule for a group whose records have waited for longer than it allows. Only that wait decides
+ * whether a group is reported. Its members and commits select the finding that explains it.
+ */
+
+import { commandOf } from '../../../base/shell-command.ts'
+import { counted, durationText, nameText } from '../../../base/units.ts'
+import { MAX_WAIT } from '../../../kafka/config/group-settings.ts'
+import { ofKind } from '../findings/catalogue.ts'
+import type { Finding } from '../findings/finding.ts'
+import { describeGroup, describeTopic, detailsOf, type Guarded } from '../findings/visibility.ts'
+import type { Wait } from '../samples/waits.ts'
+import { ofReader } from './unread-records.ts'
+
+export interface Owner {
+  readonly memberId: string
+  readonly clientId: string
+  readonly clientHost: string
+}
+
+export interface WaitingPartition {
+  readonly partition: number
+  /** Without a commit, this is where the partition ended when it was assigned. */
+  readonly offset: number
+  readonly isCommitted: boolean
+  /** Excludes transaction markers, aborted records and everything past the last stable offset. */
+  readonly lag: number
+  /** How long an open transaction has held back the records that follow. */
+  readonly blockedMs: number
+  readonly wait: Wait
+  /** Undefined during a rebalance. */
+  readonly owner: Owner | undefined
+  /** Whether the owner is working through the backlog of any partition. */
+  readonly isOwnerBusy: boolean
+}
+
+/** What a group does with one topic. */
+export interface ReaderFacts {
+  readonly group: string
+  readonly topic: string
+  readonly isQueue: boolean
+  readonly hasMembers: boolean
+  readonly limitMs: number
+  /** Whether a backlog is acceptable as long as the group advances. */
+  readonly mayHaveBacklog: boolean
+  readonly partitions: readonly WaitingPartition[]
+}
+
+export function* lateConsumers(facts: ReaderFacts): Generator<Guarded<Finding>> {
+  const { partitions, limitMs } = facts
+  const blocked = partitions.find(({ lag, blockedMs }) => lag === 0 && blockedMs >= limitMs)
+  if (blocked !== undefined) yield blockedFinding(facts, blocked)
+  const late = partitions.filter(({ wait }) => wait.waitedMs >= limitMs)
+  late.sort((a, b) => b.wait.waitedMs - a.wait.waitedMs || a.partition - b.partition)
+  const stuck = late.filter(({ wait, isOwnerBusy }) => wait.assignedMs >= limitMs && !isOwnerBusy)
+  if (stuck.length > 0) yield stuckFinding(facts, stuck[0]!, stuck.slice(1))
+  const worst = late.find(({ isCommitted }) => isCommitted)
+  if (worst === undefined) return
+  const isStalled = late.every(({ wait }) => wait.stalledMs >= limitMs) && !worst.isOwnerBusy
+  if (isStalled || !facts.mayHaveBacklog)
+    yield staleFinding(facts, worst, isStalled && !facts.hasMembers)
+}
+
+function declaration(group: string): string {
+  const options = ['--config', `${MAX_WAIT}=DURATION`]
+  const command = commandOf(
+    'odradek group alter',
+    [nameText(group) === group ? group : 'NAME'],
+    options,
+  )
+  return `If such a wait is normal, declare it with \`${command}\`, where -1 means any wait.`
+}
+
+function staleFinding(
+  facts: ReaderFacts,
+  worst: WaitingPartition,
+  isStopped: boolean,
+): Guarded<Finding> {
+  const { group, topic, isQueue, limitMs } = facts
+  const remedy = isQueue
+    ? 'Check that the running jobs finish, or add workers.'
+    : 'Add consumers, or speed them up.'
+  return {
+    ...ofKind('consumer-stale'),
+    ...ofReader(group, topic),
+    ...(isStopped && { conditions: ['stopped'] }),
+    title: `Group ${nameText(group)} ${isStopped ? 'no longer reads' : 'is behind on'} ${topic}`,
+    evidence:
+      `Records of ${topic}-${worst.partition} have waited for at least ` +
+      `${durationText(worst.wait.waitedMs)}, and the group allows ${durationText(limitMs)}.`,
+    action: `${isStopped ? 'Start its application.' : remedy} ${declaration(group)}`,
+  }
+}
+
+function stuckFinding(
+  { group, topic, isQueue }: ReaderFacts,
+  { partition, offset, isCommitted, lag, wait, owner }: WaitingPartition,
+  others: readonly WaitingPartition[],
+): Guarded<Finding> {
+  const place = `${topic}-${partition}`
+  const more = others.length === 0 ? '' : ` and ${counted(others.length, 'other partition')}`
+  const waited = durationText(wait.assignedMs)
+  const isUncommitted = !isCommitted && others.every((one) => !one.isCommitted)
+  return {
+    ...ofKind('stuck-consumer'),
+    ...ofReader(group, topic),
+    title: `${isQueue ? 'Queue' : 'Group'} ${nameText(group)} is stuck on ${place}${more}`,
+    resource: isQueue ? topic : place,
+    subject: { group, topic, partition, ...(isCommitted && { offset: String(offset) }) },
+    ...(isUncommitted && { conditions: ['uncommitted'] }),
+    evidence: isCommitted
+      ? `The group has stayed at offset ${offset} of ${place} for ${waited}, although the ` +
+        `partition is assigned and has ${counted(lag, 'unread record')}.`
+      : `The group has no committed offset in ${place}, although the partition is assigned and ` +
+        `has received ${counted(lag, 'record')} since then, the first of them ${waited} ago.`,
+    action: `Check the log of the consumer, which may fail or hang. ${declaration(group)}`,
+    details: detailsOf({
+      Member: owner?.memberId,
+      'Client ID': owner?.clientId,
+      Host: owner?.clientHost.replace(/^\//, ''),
+      'Next record': isCommitted ? offset : null,
+      'Other stuck partitions': others.map((one) => one.partition).join(', '),
+    }),
+    durationMs: Math.round(wait.assignedMs),
+  }
+}
+
+function blockedFinding(
+  { group, topic }: ReaderFacts,
+  { partition, blockedMs }: WaitingPartition,
+): Guarded<Finding> {
+  return {
+    ...ofKind('transaction-open-for-long'),
+    title: `An open transaction holds back ${topic}`,
+    resource: topic,
+    subject: { topic },
+    evidence:
+      `It has blocked ${topic}-${partition} for ${durationText(blockedMs)}, which is longer than ` +
+      `the \`${MAX_WAIT}\` of a group that waits for it.`,
+    action:
+      'Find it with `odradek transaction list --open 60`, and restart its application. ' +
+      'Read the runbook before you abort it, which discards its records.',
+    details: [{ label: 'Waiting group', value: group, needs: [describeGroup(group)] }],
+    durationMs: blockedMs,
+    needs: [describeTopic(topic)],
+  }
+}

@@ -1,0 +1,114 @@
+/** The rules for the state of one node, such as its connections, its certificate and its clock. */
+
+import { counted, durationText } from '../../../base/units.ts'
+import type { ConnectionUsage } from '../../../kafka/server/connection-limits.ts'
+import { type Kind, ofKind } from '../findings/catalogue.ts'
+import type { Finding } from '../findings/finding.ts'
+import { DESCRIBE_CLUSTER, type Guarded } from '../findings/visibility.ts'
+import { HOUR_MS, MINUTE_MS, type Series } from '../samples/series.ts'
+
+const NEAR_LIMIT_SHARE = 0.8
+const EXPIRING_MS = 14 * 24 * HOUR_MS
+
+/** Returns the fields of a finding about a node. */
+export function ofNode(kind: Kind, node: number, clientHost?: string) {
+  const subject = { node, ...(clientHost !== undefined && { clientHost }) }
+  const needs = [DESCRIBE_CLUSTER]
+  return { ...ofKind(kind), resource: `node-${node}`, subject, details: [], durationMs: 0, needs }
+}
+
+export function* connectionsNearLimit(
+  node: number,
+  { count, limit, top }: ConnectionUsage,
+): Generator<Guarded<Finding>> {
+  if (count === 0 || count < NEAR_LIMIT_SHARE * limit) return
+  yield {
+    ...ofNode('connections-near-limit', node, top.address),
+    title: `Node ${node} is running out of connections`,
+    evidence: `Clients hold ${count} of ${limit} connections, and ${top.address} has ${top.count}.`,
+    action:
+      'Restart the client if it leaks connections. Otherwise raise the open file limit ' +
+      '(LimitNOFILE) or `max.connections`.',
+  }
+}
+
+export function* certificateExpiry(
+  node: number,
+  endsMs: number | undefined,
+  nowMs: number,
+): Generator<Guarded<Finding>> {
+  if (endsMs === undefined || endsMs - nowMs >= EXPIRING_MS) return
+  const isExpired = endsMs <= nowMs
+  yield {
+    ...ofNode(isExpired ? 'certificate-expired' : 'certificate-expiring', node),
+    title: `A certificate of node ${node} ${isExpired ? 'has expired' : 'expires soon'}`,
+    evidence: `Its certificate or CA is valid only until ${new Date(endsMs).toISOString()}.`,
+    action: 'Replace the file. The node loads it without a restart.',
+  }
+}
+
+/** Both halves of the last minute must have failures, so that a single attempt does not count. */
+export function* failingHandshakes(
+  node: number,
+  counts: Series,
+  { remote, reason }: { readonly remote: string; readonly reason: string },
+): Generator<Guarded<Finding>> {
+  const first = counts.at(counts.lastMs - MINUTE_MS)
+  const middle = counts.at(counts.lastMs - MINUTE_MS / 2)
+  if (!(first < middle && middle < counts.latest)) return
+  const host = remote.replace(/:\d+$/, '')
+  yield {
+    ...ofNode('tls-handshakes-failing', node, host),
+    title: `TLS handshakes with node ${node} keep failing`,
+    evidence:
+      `${counted(counts.latest - first, 'handshake')} failed in the last minute, most recently ` +
+      `with ${host}: ${reason.trim()}.`,
+    action: "Run `odradek doctor` with that client's settings.",
+  }
+}
+
+export function* clockOff(node: number, aheadMs: number): Generator<Guarded<Finding>> {
+  if (Math.abs(aheadMs) <= MINUTE_MS) return
+  yield {
+    ...ofNode('clock-off', node),
+    title: `The clock of node ${node} is ${aheadMs > 0 ? 'ahead' : 'behind'}`,
+    evidence: `It differs from the time of the cluster by ${durationText(Math.abs(aheadMs))}.`,
+    action: 'Synchronize the clocks with NTP.',
+  }
+}
+
+export function* leaderLacksRecords(node: number, objections: Series): Generator<Guarded<Finding>> {
+  if (!(objections.increase > 0)) return
+  yield {
+    ...ofNode('leader-lacks-records', node),
+    title: `Followers on node ${node} had committed records that their leader lacked`,
+    evidence: `They have recently reported that ${counted(objections.increase, 'time')}.`,
+    action: 'Check the disk of the node that the log event controller.leader_removed names.',
+  }
+}
+
+export function* shareStateWritesFailing(
+  node: number,
+  failures: Series,
+): Generator<Guarded<Finding>> {
+  if (!(failures.increase > 0)) return
+  yield {
+    ...ofNode('share-state-writes-failing', node),
+    title: `Node ${node} cannot store the acknowledgements of share groups`,
+    evidence: `${counted(failures.increase, 'write')} to the share coordinator failed recently.`,
+    action: 'Check that every partition of __share_group_state is writable.',
+  }
+}
+
+/** `ages` counts in intervals. A new controller has a minute to find a backup. */
+export function* backupOverdue(node: number, ages: Series): Generator<Guarded<Finding>> {
+  if (!(ages.latest >= 2 && ages.at(ages.lastMs - MINUTE_MS) >= 2)) return
+  yield {
+    ...ofNode('backup-overdue', node),
+    resource: 'cluster',
+    subject: {},
+    title: 'The cluster has no recent backup',
+    evidence: 'No backup has completed within twice `backup.interval.ms`.',
+    action: 'Remove the cause that `odradek backup list` prints.',
+  }
+}

@@ -1,0 +1,180 @@
+/**
+ * Samples what this node is responsible for: the groups that it coordinates, the partitions that it
+ * leads and its disks. The console and the metrics both show the findings that result.
+ */
+
+import type { Clock, Timer } from '../../base/clock.ts'
+import { stackOf } from '../../base/errors.ts'
+import type { World } from '../../base/world.ts'
+import type { NodeView } from '../node-view.ts'
+import { EventLog } from '../timeline/event-log.ts'
+import type { Finding } from './findings/finding.ts'
+import { FINDING_KINDS, WARNING_KINDS } from './findings/finding.ts'
+import { OpenFindings } from './findings/open-findings.ts'
+import type { Guarded } from './findings/visibility.ts'
+import { availabilityFindings } from './rules/availability.ts'
+import { clientStateNearLimit } from './rules/client-state.ts'
+import { diskFilling } from './rules/disk-filling.ts'
+import { IsrDepartures } from './rules/isr-flapping.ts'
+import {
+  backupOverdue,
+  certificateExpiry,
+  clockOff,
+  connectionsNearLimit,
+  failingHandshakes,
+  leaderLacksRecords,
+  shareStateWritesFailing,
+} from './rules/node-state.ts'
+import { rejectedRequests } from './rules/rejected-requests.ts'
+import { Crashes } from './samples/crashes.ts'
+import { DiskSamples } from './samples/disks.ts'
+import { GroupSamples } from './samples/groups.ts'
+import { QueueSamples } from './samples/queues.ts'
+import { MINUTE_MS, SAMPLE_MS, Series } from './samples/series.ts'
+import { TrafficComparison } from './samples/traffic.ts'
+
+export const HEALTH_KINDS: readonly string[] = [...FINDING_KINDS, ...WARNING_KINDS]
+
+type SampledWorld = Pick<World, 'disk' | 'logger' | 'certificateEndsMs' | 'tlsFailures'>
+
+export class Sampler {
+  readonly groups: GroupSamples
+  readonly traffic: TrafficComparison
+  readonly queues: QueueSamples
+  readonly events: EventLog
+  readonly #disks: DiskSamples
+  readonly #crashes: Crashes
+  readonly #findings = new OpenFindings()
+  readonly #node: NodeView
+  readonly #clock: Clock
+  readonly #world: SampledWorld
+  readonly #departures: IsrDepartures
+  readonly #tlsFailures = new Series(MINUTE_MS)
+  readonly #objections = new Series(10 * MINUTE_MS)
+  readonly #shareFailures = new Series(2 * MINUTE_MS)
+  readonly #backupAges = new Series(MINUTE_MS)
+  readonly #unsubscribe: () => void
+  readonly #startedMs: number
+  #timer: Timer | undefined
+  #isClosed = false
+
+  constructor(node: NodeView, world: SampledWorld) {
+    // With cluster time, the events of different nodes are in order despite a wrong local clock.
+    const clock = node.member.mesh.time.asClock()
+    this.#node = node
+    this.#clock = clock
+    this.#world = world
+    this.#startedMs = clock.monotonicMs()
+    this.events = new EventLog(node, clock)
+    this.groups = new GroupSamples(node, clock, this.events)
+    this.traffic = new TrafficComparison(node, () => this.groups.consumedTopics())
+    this.queues = new QueueSamples(node)
+    this.#departures = new IsrDepartures(node.quorum.image)
+    this.#unsubscribe = node.quorum.onApplied((image, delta) =>
+      this.#departures.apply(image, delta, clock.monotonicMs()),
+    )
+    this.#disks = new DiskSamples(node, world.disk)
+    this.#crashes = new Crashes(node)
+    void this.#crashes.load(world.disk, clock.nowMs())
+    this.#timer = clock.after(0, () => void this.#tick(Math.floor(this.#startedMs)))
+  }
+
+  /** How long this node has been sampling. */
+  get historyMs(): number {
+    return this.#clock.monotonicMs() - this.#startedMs
+  }
+
+  /** The findings of the rules. Health findings are left out, because they are read afresh. */
+  findings(): Guarded<Finding>[] {
+    return this.#findings.list().filter(({ kind }) => !HEALTH_KINDS.includes(kind))
+  }
+
+  /** The findings for this node's metrics. The controller adds those that the metadata shows. */
+  exported(): Finding[] {
+    const sampled = this.#findings.current()
+    if (!this.#isController) return sampled
+    const availability = availabilityFindings({
+      image: this.#node.quorum.image,
+      unreachableNodes: [],
+      isVisible: () => true,
+      fencedForMs: (node) => this.events.fencedForMs(node),
+    })
+    return [...availability, ...sampled]
+  }
+
+  get #isController(): boolean {
+    return this.#node.quorum.leaderId === this.#node.settings.nodeId
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#timer?.cancel()
+    this.#unsubscribe()
+    this.events.close()
+  }
+
+  /** Samples are stamped with the time at which they were due, so that windows line up. */
+  async #tick(dueMs: number): Promise<void> {
+    if (this.#node.state === 'stopped') return this.close()
+    const atMs = dueMs + SAMPLE_MS * Math.floor(Math.max(0, this.#lateMs(dueMs)) / SAMPLE_MS)
+    try {
+      await this.#sample(atMs)
+    } catch (error) {
+      // Diagnosis must never take down the node that it observes.
+      this.#world.logger.error('Failed to take a diagnostic sample', {
+        event: 'diagnosis.sample_failed',
+        error: stackOf(error),
+      })
+    }
+    if (this.#isClosed) return
+    const nextMs = atMs + SAMPLE_MS
+    const delayMs = Math.max(0, -this.#lateMs(nextMs))
+    this.#timer = this.#clock.after(delayMs, () => void this.#tick(nextMs))
+  }
+
+  #lateMs(dueMs: number): number {
+    return this.#clock.monotonicMs() - dueMs
+  }
+
+  async #sample(atMs: number): Promise<void> {
+    this.#disks.sample(atMs)
+    const local = [...this.#localFindings(atMs)]
+    const [traffic] = await Promise.all([this.traffic.sample(atMs), this.groups.sample(atMs)])
+    const disks = this.#disks.disks().flatMap((disk) => {
+      const found = diskFilling(disk)
+      return found === 'unknown' ? [] : found
+    })
+    const all = [...local, ...traffic, ...disks, ...this.groups.findings()]
+    this.events.addFindings(this.#findings.update(all, atMs))
+  }
+
+  *#localFindings(atMs: number): Generator<Guarded<Finding>> {
+    const { settings, health, server, member } = this.#node
+    const { nodeId } = settings
+    const nowMs = this.#clock.nowMs()
+    yield* health.findings()
+    yield* this.queues.sample(atMs)
+    yield* this.#crashes.findings(nowMs)
+    server.probe.rejections.expect(member.settings().text('expected.rejections'))
+    yield* rejectedRequests(nodeId, server.probe.rejections, this.#clock.monotonicMs())
+    yield* connectionsNearLimit(nodeId, server.counts.usage())
+    const { clientState } = this.#node
+    yield* clientStateNearLimit(nodeId, clientState.usage(), clientState.mainSource)
+    yield* certificateExpiry(nodeId, this.#world.certificateEndsMs?.(), nowMs)
+    yield* clockOff(nodeId, member.mesh.time.aheadMs)
+    const { replicationProbe, coordinators, backups } = this.#node
+    this.#objections.add(atMs, replicationProbe.objections)
+    yield* leaderLacksRecords(nodeId, this.#objections)
+    this.#shareFailures.add(atMs, coordinators.shares.fetches.partitions.probe.stateWritesFailed)
+    yield* shareStateWritesFailing(nodeId, this.#shareFailures)
+    this.#backupAges.add(atMs, (backups?.ageMs ?? Infinity) / (backups?.intervalMs ?? Number.NaN))
+    yield* backupOverdue(nodeId, this.#backupAges)
+    // Every node keeps this history, so that it survives a change of the controller.
+    const flapping = this.#departures.findings(atMs)
+    if (this.#isController) yield* flapping
+    const { tlsFailures } = this.#world
+    if (tlsFailures === undefined) return
+    this.#tlsFailures.add(atMs, tlsFailures.count)
+    yield* failingHandshakes(nodeId, this.#tlsFailures, tlsFailures)
+  }
+}
